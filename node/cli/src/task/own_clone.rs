@@ -63,23 +63,55 @@ impl Branch {
         Ok(self.clone.run_for_user(&arguments).map_err(anyhow::Error::new)?)
     }
 
-    /// Returns the arguments with which git gets the cluster's commits.
-    fn update(&self) -> Vec<String> {
-        let is_ahead = self.divergence.is_some_and(|it| it.ahead > 0);
-        update_arguments(&self.name, self.is_checked_out(), is_ahead)
+    /// Returns several git commands, to be run in this order.
+    fn commands(&self, steps: &[Vec<String>]) -> String {
+        let commands: Vec<_> = steps.iter().map(|step| self.command(step)).collect();
+        commands.join(", ")
+    }
+
+    /// Returns the number of commits that only the clone has.
+    fn ahead(&self) -> u64 {
+        self.divergence.map_or(0, |it| it.ahead)
+    }
+
+    fn follows_origin(&self) -> bool {
+        matches!(self.land, LandMode::Push | LandMode::Pr)
+    }
+
+    /// Returns the arguments of each git command that brings the cluster's commits into the branch.
+    fn update(&self) -> Vec<Vec<String>> {
+        update_steps(&self.name, self.is_checked_out(), self.ahead() > 0)
+    }
+
+    /// Returns the arguments with which git gives the branch to the cluster.
+    fn push(&self) -> [String; 3] {
+        ["push", "nexus", self.name.as_str()].map(str::to_owned)
+    }
+
+    fn push_question(&self) -> String {
+        let also = if self.follows_origin() { ", which also pushes them to origin" } else { "" };
+        format!("Include them with {}{also}?", self.command(&self.push()))
+    }
+
+    fn unshared_warning(&self) -> String {
+        let ahead = self.ahead();
+        let count = if ahead == 1 { "1 commit".to_owned() } else { format!("{ahead} commits") };
+        format!("your {} has {count} that the task will lack", self.name)
     }
 }
 
-fn update_arguments(branch: &str, is_checked_out: bool, is_ahead: bool) -> Vec<String> {
+fn update_steps(branch: &str, is_checked_out: bool, is_ahead: bool) -> Vec<Vec<String>> {
+    let step = |words: &[&str]| words.iter().copied().map(str::to_owned).collect::<Vec<_>>();
     let both = format!("{branch}:{branch}");
-    let words = match (is_checked_out, is_ahead) {
-        (true, false) => vec!["pull", "nexus", branch],
-        // A merge rewrites no commit that origin may have.
-        (true, true) => vec!["pull", "--no-rebase", "--no-edit", "nexus", branch],
-        (false, false) => vec!["fetch", "nexus", &both],
-        (false, true) => vec!["fetch", "nexus", branch],
-    };
-    words.into_iter().map(str::to_owned).collect()
+    // A merge rewrites no commit that origin may have.
+    let merge = step(&["pull", "--no-rebase", "--no-edit", "nexus", branch]);
+    match (is_checked_out, is_ahead) {
+        (true, false) => vec![step(&["pull", "nexus", branch])],
+        (true, true) => vec![merge],
+        (false, false) => vec![step(&["fetch", "nexus", both.as_str()])],
+        // Git merges only into the branch that is checked out.
+        (false, true) => vec![step(&["switch", branch]), merge],
+    }
 }
 
 /// Says if the clone has commits that a task of a project would lack. In a terminal, it offers to
@@ -95,37 +127,48 @@ pub(crate) async fn check_before_start(
 ) -> Result<(), Failure> {
     let Some(project) = project else { return Ok(()) };
     let Some(branch) = Branch::find(local, project, branch).await else { return Ok(()) };
-    let follows_origin = matches!(branch.land, LandMode::Push | LandMode::Pr);
-    let unshared = |it: &Divergence| it.has_unshared_commits(follows_origin);
-    let Some(Divergence { ahead, behind, .. }) = branch.divergence.filter(unshared) else {
+    let unshared = |it: &Divergence| it.has_unshared_commits(branch.follows_origin());
+    let Some(Divergence { behind, .. }) = branch.divergence.filter(unshared) else {
         return Ok(());
     };
-    let name = &branch.name;
-    let count = if ahead == 1 { "1 commit".to_owned() } else { format!("{ahead} commits") };
-    out.warning(&format!("your {name} has {count} that the task will lack"));
+    out.warning(&branch.unshared_warning());
+    let (name, share) = (&branch.name, branch.command(&branch.push()));
     if branch.land == LandMode::Pr {
         out.hint(&format!("tasks start from origin's {name}: get your commits merged there first"));
-        return Ok(());
-    }
-    let push = ["push", "nexus", name].map(str::to_owned);
-    let share = branch.command(&push);
-    if behind > 0 {
-        let switch = branch.command(&["switch", name].map(str::to_owned));
-        let first = if branch.is_checked_out() { String::new() } else { format!("{switch}, ") };
-        let pull = branch.command(&update_arguments(name, true, true));
-        out.hint(&format!("to give them to later tasks, run {first}{pull}, and then {share}"));
-    } else if !prompt::is_interactive(out) {
-        out.hint(&format!("to give them to later tasks, run {share}"));
+    } else if behind > 0 {
+        let update = branch.commands(&branch.update());
+        out.hint(&format!("to give them to later tasks, run {update}, and then {share}"));
+    } else if prompt::is_interactive(out) {
+        Box::pin(offer_push(local, project, branch, out)).await?;
     } else {
-        let also = if follows_origin { ", which also pushes them to origin" } else { "" };
-        let question = format!("Include them with {share}{also}?");
-        if prompt::confirm_without_typeahead(&question, !follows_origin, out)?
-            && !branch.run(&push)?
-        {
-            return Err(anyhow!("{share} failed, so the task was not started").into());
-        }
+        out.hint(&format!("to give them to later tasks, run {share}"));
     }
     Ok(())
+}
+
+/// Offers to push a branch's commits. Asks again if their number has changed during the question.
+async fn offer_push(
+    local: &LocalArgs,
+    project: &str,
+    mut branch: Branch,
+    out: &mut Out,
+) -> Result<(), Failure> {
+    loop {
+        let question = branch.push_question();
+        if !prompt::confirm_without_typeahead(&question, !branch.follows_origin(), out)? {
+            return Ok(());
+        }
+        let current = Branch::find(local, project, Some(branch.name.as_str())).await;
+        let differs = |it: &Branch| it.ahead() != branch.ahead() || it.push_question() != question;
+        let Some(changed) = current.filter(|it| it.ahead() > 0).filter(differs) else { break };
+        branch = changed;
+        out.warning(&branch.unshared_warning());
+    }
+    let push = branch.push();
+    if branch.run(&push)? {
+        return Ok(());
+    }
+    Err(anyhow!("{} failed, so the task was not started", branch.command(&push)).into())
 }
 
 /// Like [`check_before_start`], for a task that exists.
@@ -141,30 +184,65 @@ pub(super) async fn check_task(
 /// Returns the hint on how to get a target branch into the clone.
 pub(super) async fn update_hint(local: &LocalArgs, repository: &str, target: &str) -> String {
     let command = match Branch::find(local, repository, Some(target)).await {
-        Some(branch) => branch.command(&branch.update()),
+        Some(branch) => branch.commands(&branch.update()),
         None => format!("`nexus repo clone {}`", quoted(repository)),
     };
     format!("to get it, run {command}")
 }
 
-/// Offers to bring a target branch into the clone. Returns false if nothing was run.
+/// Offers to bring a target branch into the clone, or else prints the commands that do so.
+///
+/// The right command depends on the branch that is checked out, which may change during the
+/// question. So a command runs only if it is still the right one after the answer.
 pub(super) async fn offer_update(
     local: &LocalArgs,
     repository: &str,
     target: &str,
     out: &mut Out,
-) -> Result<bool, Failure> {
-    let Some(branch) = Branch::find(local, repository, Some(target)).await else {
-        return Ok(false);
-    };
-    let update = branch.update();
-    let command = branch.command(&update);
-    if !prompt::confirm_without_typeahead(&format!("Update your clone with {command}?"), true, out)?
-    {
-        return Ok(false);
+) -> Result<(), Failure> {
+    let mut confirmed: Option<String> = None;
+    while let Some(branch) = Branch::find(local, repository, Some(target)).await {
+        let steps = branch.update();
+        let command = branch.commands(&steps);
+        if let Some(old) = confirmed.take_if(|it| *it != command) {
+            out.warning(&format!("your clone has changed, so {old} was not run"));
+        }
+        // Switching branches is left to the person.
+        let [update] = steps.as_slice() else { break };
+        if confirmed.is_some() {
+            if branch.run(update)? {
+                return Ok(());
+            }
+            let error =
+                anyhow!("the task is merged, but {command} failed: see git's message above");
+            return Err(error.into());
+        }
+        let question = format!("Update your clone with {command}?");
+        if !prompt::confirm_without_typeahead(&question, true, out)? {
+            break;
+        }
+        confirmed = Some(command);
     }
-    if branch.run(&update)? {
-        return Ok(true);
+    let hint = update_hint(local, repository, target).await;
+    out.hint(&hint);
+    Ok(())
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn update_moves_the_branch_in_every_case() {
+        let merge = "pull --no-rebase --no-edit nexus main";
+        for (is_checked_out, is_ahead, expected) in [
+            (true, false, vec!["pull nexus main"]),
+            (true, true, vec![merge]),
+            (false, false, vec!["fetch nexus main:main"]),
+            (false, true, vec!["switch main", merge]),
+        ] {
+            let steps = update_steps("main", is_checked_out, is_ahead);
+            assert_eq!(steps.iter().map(|step| step.join(" ")).collect::<Vec<_>>(), expected);
+        }
     }
-    Err(anyhow!("the task is merged, but {command} failed: see git's message above").into())
 }

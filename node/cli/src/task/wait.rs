@@ -243,9 +243,8 @@ impl Follower<'_> {
         let hint = approve::approved(caller, &found, out).await;
         if let Some(Code { landed: Some(_), target: Some(target), repository, .. }) = task.code()
             && self.is_interactive
-            && own_clone::offer_update(&caller.local, repository, target, out).await?
         {
-            return Ok(());
+            return Box::pin(own_clone::offer_update(&caller.local, repository, target, out)).await;
         }
         hint.iter().for_each(|hint| out.hint(hint));
         Ok(())

@@ -182,6 +182,32 @@ async fn neither_enter_nor_ctrl_c_decides_and_a_newer_result_is_not_approved_uns
 }
 
 #[tokio::test(flavor = "multi_thread")]
+async fn git_command_is_asked_again_if_the_clone_changes_during_the_question() {
+    if let Some(why) = Terminal::missing() {
+        return skip("--wait in a terminal", why);
+    }
+    let team = Team::with_project(&[], &[]).await;
+    let desk = &team.machines[DESK];
+    team.agent.set_script("Cart", ADD_CART);
+    desk.commit("Add the tax rate", &[("tax.txt", "19")]).await;
+    let terminal = Terminal::start_and_stay(&in_clone(desk, &["task", "add", "Cart", "--wait"]));
+    terminal.shows("Include them with").await;
+    let before = desk.commit("Add the prices", &[("prices.txt", "1")]).await;
+    terminal.answer("Include them with", "y").await;
+    terminal.shows("your main has 2 commits").await;
+    terminal.answer("Include them with", "y").await;
+
+    terminal.answer("[y] approve", "y").await;
+    terminal.shows("Update your clone with `git pull nexus main`?").await;
+    desk.git(&["switch", "--create", "other"]).await;
+    terminal.answer("Update your clone with `git pull nexus main`?", "y").await;
+    terminal.answer("Update your clone with `git fetch nexus main:main`?", "y").await;
+    terminal.shows("exit code 0").await;
+    assert_eq!(desk.git(&["rev-parse", "other"]).await, before);
+    assert_eq!(desk.git(&["show", "main:cart.txt"]).await, "cart");
+}
+
+#[tokio::test(flavor = "multi_thread")]
 async fn clone_is_added_only_after_a_yes() {
     if let Some(why) = Terminal::missing() {
         return skip("--wait in a terminal", why);
