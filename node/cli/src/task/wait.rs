@@ -3,7 +3,7 @@
 //!
 //! No signal is handled, so Ctrl-C ends only this command.
 
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
 use anyhow::anyhow;
@@ -51,14 +51,27 @@ impl Deadline {
     }
 }
 
+/// The last known states of the followed task and of its subtasks, by id.
+#[derive(Default)]
+struct States {
+    /// The last line that was printed about each task.
+    lines: BTreeMap<String, String>,
+}
+
+impl States {
+    /// Records a line about a task, and returns whether it differs from that task's last one.
+    fn record_line(&mut self, id: &str, line: &str) -> bool {
+        self.lines.insert(id.to_owned(), line.to_owned()).is_none_or(|last| last != line)
+    }
+}
+
 /// The part of a task's way that was shown.
 struct Follower<'a> {
     caller: &'a CallerArgs,
     /// The name of the person who watches.
     person: String,
     is_interactive: bool,
-    /// The last line about the task's state.
-    state: String,
+    states: States,
     /// The time up to which steps were shown; `None` before the first look.
     last_step: Option<String>,
     /// The subtasks and requests that the person has left for later.
@@ -80,7 +93,7 @@ pub(super) async fn follow(
         caller,
         person: caller.person.name(&caller.local),
         is_interactive,
-        state: String::new(),
+        states: States::default(),
         last_step: None,
         postponed: BTreeSet::new(),
         timeout_code: ErrorCode::Conflict,
@@ -99,7 +112,7 @@ pub(super) async fn follow(
                     && failing_since.get_or_insert_with(Instant::now).elapsed()
                         < UNREACHABLE_MAX =>
             {
-                follower.tell(format!("Waiting for nexus: {}", error.describe(|_| None)), out);
+                follower.tell(id, &format!("Waiting for nexus: {}", error.describe(|_| None)), out);
                 // `no_quorum` would claim that the task was never created.
                 let lacks_quorum = error.code == ErrorCode::NoQuorum;
                 follower.timeout_code =
@@ -122,7 +135,7 @@ impl Follower<'_> {
         let is_stale = json.get("stale").is_some_and(|stale| stale == true);
         self.timeout_code = if is_stale { ErrorCode::UnknownOutcome } else { ErrorCode::Conflict };
         if is_stale {
-            self.tell("Waiting for a majority of the machines: see `nexus status`.".into(), out);
+            self.tell(id, "Waiting for a majority of the machines: see `nexus status`.", out);
             return Ok(None);
         }
         if task.schedule.is_some() || task.situation() == Situation::ToDo {
@@ -185,7 +198,7 @@ impl Follower<'_> {
             asked => asked?,
         }
         if task.next_step().is_none() {
-            self.tell(state_line(task), out);
+            self.tell(&task.id, &state_line(task), out);
         }
         Ok(None)
     }
@@ -208,15 +221,15 @@ impl Follower<'_> {
             self.last_step = Some(task.updated_at.clone());
         }
         if shows_state {
-            self.tell(state_line(task), out);
+            self.tell(&task.id, &state_line(task), out);
         }
         Ok(())
     }
 
-    fn tell(&mut self, state: String, out: &mut Out) {
-        if self.state != state {
-            out.note(&state);
-            self.state = state;
+    /// Prints a line about a task, unless it repeats that task's last one.
+    fn tell(&mut self, id: &str, line: &str, out: &mut Out) {
+        if self.states.record_line(id, line) {
+            out.note(line);
         }
     }
 
@@ -351,5 +364,13 @@ mod tests {
         }
         assert_eq!(exit("question", &json!({})), Some(Exit::NeedsPerson));
         assert_eq!(exit("merging", &json!({})), None);
+    }
+
+    #[test]
+    fn lines_of_a_parent_and_its_subtask_are_each_printed_once() {
+        let mut states = States::default();
+        assert!(states.record_line("1", "running") && states.record_line("2", "waiting"));
+        assert!(!states.record_line("1", "running") && !states.record_line("2", "waiting"));
+        assert!(states.record_line("2", "running"));
     }
 }
