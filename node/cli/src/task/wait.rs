@@ -8,7 +8,7 @@ use std::time::Duration;
 
 use anyhow::anyhow;
 use nexus_contract::board::{
-    Action, Board, BoardInput, Code, NextStep, Situation, Stage, StepKind, Wait,
+    Action, Board, BoardInput, Code, NextStep, Situation, Stage, StepKind, Wait, WorkerWait,
 };
 use nexus_contract::tasks::{GetTask, GetTaskInput, Task};
 use nexus_contract::{ApiError, ErrorCode, Hint};
@@ -24,6 +24,9 @@ use crate::{Exit, Failure, prompt};
 const POLL_INTERVAL: Duration = Duration::from_millis(500);
 /// The time for which the node may be unreachable, as during a restart.
 const UNREACHABLE_MAX: Duration = Duration::from_secs(120);
+/// The time for which a review may lack a machine for its check or its first reviewer before a person
+/// is needed. A worker that restarts is missing for a moment too.
+const NO_MACHINE_MAX: Duration = UNREACHABLE_MAX;
 /// The steps that explain why a task is at work again.
 const SETBACKS: [StepKind; 3] = [StepKind::CheckFailed, StepKind::Conflicted, StepKind::Released];
 
@@ -56,12 +59,27 @@ impl Deadline {
 struct States {
     /// The last line that was printed about each task.
     lines: BTreeMap<String, String>,
+    /// The time since which each review lacks a machine.
+    no_machine_since: BTreeMap<String, Instant>,
 }
 
 impl States {
     /// Records a line about a task, and returns whether it differs from that task's last one.
     fn record_line(&mut self, id: &str, line: &str) -> bool {
         self.lines.insert(id.to_owned(), line.to_owned()).is_none_or(|last| last != line)
+    }
+
+    /// Like [`exit_of`], but gives a missing machine time to come back.
+    fn exit(&mut self, task: &Task, person: &str) -> Option<Exit> {
+        if lacks_machine(task) {
+            let since = self.no_machine_since.entry(task.id.clone()).or_insert_with(Instant::now);
+            if since.elapsed() < NO_MACHINE_MAX {
+                return None;
+            }
+        } else {
+            self.no_machine_since.remove(&task.id);
+        }
+        exit_of(task, person)
     }
 }
 
@@ -142,7 +160,7 @@ impl Follower<'_> {
             let kind = if task.schedule.is_some() { "a schedule" } else { "a to-do" };
             return Err(anyhow!("task {id} is {kind}: run `nexus task start {id} --wait`").into());
         }
-        let exit = exit_of(&task, &self.person);
+        let exit = self.states.exit(&task, &self.person);
         if exit.is_none() || self.last_step.is_none() {
             self.show_progress(&task, exit.is_none(), out).await?;
         }
@@ -160,7 +178,7 @@ impl Follower<'_> {
                 read => read?,
             };
             let is_open = !matches!(subtask.stage(), Stage::Done | Stage::Cancelled);
-            if !is_open || exit_of(&subtask, &self.person).is_none() {
+            if !is_open || self.states.exit(&subtask, &self.person).is_none() {
                 continue;
             }
             if !self.is_interactive {
@@ -268,6 +286,19 @@ fn waiting_for(task: &Task) -> Option<&Wait> {
     task.board.as_ref()?.waiting_for.as_deref()
 }
 
+/// Returns whether a task is in review, and no machine can run its check or its first reviewer now.
+fn lacks_machine(task: &Task) -> bool {
+    task.stage() == Stage::Review
+        && matches!(
+            waiting_for(task),
+            Some(
+                Wait::Check { machine: None }
+                    | Wait::FirstReview { machine: None, .. }
+                    | Wait::Worker(WorkerWait::Offline { .. })
+            )
+        )
+}
+
 fn state_line(task: &Task) -> String {
     let work = task.board.as_ref();
     let machine = work.and_then(|work| work.started_on.as_ref());
@@ -279,9 +310,17 @@ fn state_line(task: &Task) -> String {
 
 /// Returns the exit code for a task's state; `None` while it continues without the named person.
 fn exit_of(task: &Task, person: &str) -> Option<Exit> {
+    let is_in_review = task.stage() == Stage::Review;
     match waiting_for(task) {
-        Some(Wait::Check { .. } | Wait::FirstReview { .. }) => return None,
-        Some(Wait::Approval | Wait::Consent { .. }) => return Some(Exit::NeedsPerson),
+        Some(Wait::Check { machine: Some(_) } | Wait::FirstReview { machine: Some(_), .. }) => {
+            return None;
+        }
+        // In a review, these two reasons mean that the check has not run.
+        Some(Wait::Retrying { .. }) if is_in_review => return None,
+        Some(Wait::Worker(_)) if is_in_review => return Some(Exit::NeedsPerson),
+        Some(Wait::Check { machine: None } | Wait::Approval | Wait::Consent { .. }) => {
+            return Some(Exit::NeedsPerson);
+        }
         Some(Wait::Answer { from }) if from.iter().any(|it| it.eq_ignore_ascii_case(person)) => {
             return Some(Exit::NeedsPerson);
         }
@@ -331,7 +370,7 @@ mod tests {
 
     use super::*;
 
-    fn exit(situation: &str, more: &Value) -> Option<Exit> {
+    fn task(situation: &str, more: &Value) -> Task {
         let mut board =
             json!({"stage": "review", "criteria": [], "risk": "low", "epoch": 1, "seconds": 0});
         board.as_object_mut().unwrap().extend(more.as_object().unwrap().clone());
@@ -339,7 +378,11 @@ mod tests {
             "id": "7", "status": "running", "progress": 0, "created_at": "", "created_by": "",
             "updated_at": "", "updated_by": "", "situation": situation, "board": board,
         });
-        exit_of(&serde_json::from_value(task).unwrap(), "ann")
+        serde_json::from_value(task).unwrap()
+    }
+
+    fn exit(situation: &str, more: &Value) -> Option<Exit> {
+        exit_of(&task(situation, more), "ann")
     }
 
     #[tokio::test(start_paused = true)]
@@ -372,5 +415,36 @@ mod tests {
         assert!(states.record_line("1", "running") && states.record_line("2", "waiting"));
         assert!(!states.record_line("1", "running") && !states.record_line("2", "waiting"));
         assert!(states.record_line("2", "running"));
+    }
+
+    #[test]
+    fn result_whose_check_has_not_run_is_no_success() {
+        let label = json!({"kind": "worker", "cause": "unknown_label", "needs": ["gpu"]});
+        let offline = json!({"kind": "worker", "cause": "offline", "machines": ["desk"]});
+        for (wait, expected) in [
+            (json!({"kind": "retrying", "error": "the disk is full"}), None),
+            (json!({"kind": "check", "machine": null}), Some(Exit::NeedsPerson)),
+            (label, Some(Exit::NeedsPerson)),
+            (offline.clone(), Some(Exit::NeedsPerson)),
+        ] {
+            assert_eq!(exit("in_review", &json!({"waiting_for": wait})), expected, "{wait}");
+        }
+        assert_eq!(exit("ready", &json!({"stage": "ready", "waiting_for": offline})), None);
+    }
+
+    #[tokio::test(start_paused = true)]
+    async fn review_waits_for_a_missing_machine_only_for_a_while() {
+        let waiting = |wait: Value| task("in_review", &json!({"waiting_for": wait}));
+        let unchecked = waiting(json!({"kind": "check", "machine": null}));
+        let checking = waiting(json!({"kind": "check", "machine": "desk"}));
+        let checked = waiting(json!({"kind": "first_review", "profile": "pat", "machine": null}));
+        let mut states = States::default();
+        for (stuck, expected) in [(unchecked, Exit::NeedsPerson), (checked, Exit::Done)] {
+            assert_eq!(states.exit(&stuck, "ann"), None);
+            tokio::time::advance(NO_MACHINE_MAX).await;
+            assert_eq!(states.exit(&stuck, "ann"), Some(expected));
+            // The time starts again after a machine has come back.
+            assert_eq!(states.exit(&checking, "ann"), None);
+        }
     }
 }
