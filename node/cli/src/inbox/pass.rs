@@ -71,7 +71,9 @@ async fn ask(
             let own = std::slice::from_ref(&task.id);
             for id in if item.tasks.is_empty() { own } else { &item.tasks } {
                 let has_changes = task.code().is_some_and(Code::has_changes);
-                if Box::pin(task::answer::ask(caller, id, out)).await? && has_changes {
+                let mut comment = None;
+                if Box::pin(task::answer::ask(caller, id, &mut comment, out)).await? && has_changes
+                {
                     out.hint(&format!("`nexus task wait {id}` follows it into your clone"));
                 }
             }

@@ -35,7 +35,14 @@ pub(super) async fn load(caller: &CallerArgs, id: &str) -> Result<BoardOutput, F
 }
 
 /// Shows a task, and applies the person's answer. Returns false if they leave it for later.
-pub(crate) async fn ask(caller: &CallerArgs, id: &str, out: &mut Out) -> Result<bool, Failure> {
+///
+/// An approval takes `comment`, and adds it to the task.
+pub(crate) async fn ask(
+    caller: &CallerArgs,
+    id: &str,
+    comment: &mut Option<String>,
+    out: &mut Out,
+) -> Result<bool, Failure> {
     let Some((task, answer)) = Box::pin(choose(caller, id, out)).await? else { return Ok(false) };
     let shown = |action| BoardInput {
         action,
@@ -47,6 +54,9 @@ pub(crate) async fn ask(caller: &CallerArgs, id: &str, out: &mut Out) -> Result<
         Answer::Plain(action @ (Action::Confirm | Action::Start)) => {
             let proposal = task.plan.as_ref().filter(|_| task.has_proposal());
             BoardInput { revision: proposal.map(|plan| plan.revision), ..shown(action) }
+        }
+        Answer::Plain(Action::Accept) => {
+            BoardInput { text: comment.clone(), ..shown(Action::Accept) }
         }
         Answer::Plain(action) => shown(action),
         Answer::Words(question) => {
@@ -67,7 +77,11 @@ pub(crate) async fn ask(caller: &CallerArgs, id: &str, out: &mut Out) -> Result<
             shown(Action::Cancel)
         }
     };
-    change(caller, &input, out).await.map(|_| true)
+    change(caller, &input, out).await?;
+    if input.action == Action::Accept {
+        *comment = None;
+    }
+    Ok(true)
 }
 
 /// Shows a task until the person has answered for its current instructions. Returns the task as it

@@ -78,13 +78,14 @@ pub(super) async fn run(
     if commit.is_some() && tasks.len() > 1 {
         return Err(Failure::Usage("--commit names one task's commit: give one id".to_owned()));
     }
-    if let [TaskRef { id, .. }] = tasks.as_slice()
+    if let [TaskRef { id, text }] = tasks.as_slice()
         && wait
         && commit.is_none()
         && prompt::is_interactive(out)
         && is_at_work(caller, id).await
     {
-        return Box::pin(wait::follow(caller, id, timeout, out)).await;
+        let comment = Some(text.join(" ")).filter(|it| !it.is_empty());
+        return Box::pin(wait::follow_to_merge(caller, id, comment, timeout, out)).await;
     }
     let mut wanted = Vec::new();
     let mut exit = Exit::Done;

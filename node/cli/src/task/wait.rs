@@ -54,6 +54,21 @@ impl Deadline {
     }
 }
 
+/// The stage that a followed task has to reach for the exit code 0.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+enum Goal {
+    Review,
+    Done,
+}
+
+impl Goal {
+    /// Returns the command's exit code, given that of a task in this stage.
+    fn exit(self, exit: Exit, stage: Stage) -> Exit {
+        let is_missed = self == Self::Done && stage != Stage::Done;
+        if is_missed && exit == Exit::Done { Exit::NeedsPerson } else { exit }
+    }
+}
+
 /// The last known states of the followed task and of its subtasks, by id.
 #[derive(Default)]
 struct States {
@@ -86,6 +101,7 @@ impl States {
 /// The part of a task's way that was shown.
 struct Follower<'a> {
     caller: &'a CallerArgs,
+    goal: Goal,
     /// The name of the person who watches.
     person: String,
     is_interactive: bool,
@@ -105,10 +121,40 @@ pub(super) async fn follow(
     timeout_seconds: Option<u64>,
     out: &mut Out,
 ) -> Result<Exit, Failure> {
+    let mut comment = None;
+    Box::pin(follow_until(Goal::Review, caller, id, &mut comment, timeout_seconds, out)).await
+}
+
+/// Follows a task for `nexus task approve --wait`, which succeeds only if the task is done. The
+/// comment goes with the person's approval.
+pub(super) async fn follow_to_merge(
+    caller: &CallerArgs,
+    id: &str,
+    mut comment: Option<String>,
+    timeout_seconds: Option<u64>,
+    out: &mut Out,
+) -> Result<Exit, Failure> {
+    let exit =
+        Box::pin(follow_until(Goal::Done, caller, id, &mut comment, timeout_seconds, out)).await;
+    if comment.is_some() {
+        out.warning(&format!("you did not approve task {id} here: the comment was not added"));
+    }
+    exit
+}
+
+async fn follow_until(
+    goal: Goal,
+    caller: &CallerArgs,
+    id: &str,
+    comment: &mut Option<String>,
+    timeout_seconds: Option<u64>,
+    out: &mut Out,
+) -> Result<Exit, Failure> {
     let is_interactive = prompt::is_interactive(out);
     let deadline = Deadline::after(timeout_seconds);
     let mut follower = Follower {
         caller,
+        goal,
         person: caller.person.name(&caller.local),
         is_interactive,
         states: States::default(),
@@ -121,7 +167,7 @@ pub(super) async fn follow(
     }
     let mut failing_since = None;
     let exit = loop {
-        match Box::pin(follower.advance(id, out)).await {
+        match Box::pin(follower.advance(id, comment, out)).await {
             Ok(Some(exit)) => break exit,
             Ok(None) => failing_since = None,
             Err(Failure::Refused(error))
@@ -147,7 +193,12 @@ pub(super) async fn follow(
 
 impl Follower<'_> {
     /// Looks at the task once, and returns an exit code if the wait is over.
-    async fn advance(&mut self, id: &str, out: &mut Out) -> Result<Option<Exit>, Failure> {
+    async fn advance(
+        &mut self,
+        id: &str,
+        comment: &mut Option<String>,
+        out: &mut Out,
+    ) -> Result<Option<Exit>, Failure> {
         let input = GetTaskInput { task_id: id.to_owned() };
         let (task, json) = self.caller.person.call::<GetTask>(&self.caller.local, &input).await?;
         let is_stale = json.get("stale").is_some_and(|stale| stale == true);
@@ -166,10 +217,11 @@ impl Follower<'_> {
         }
         let has_ended = matches!(task.stage(), Stage::Done | Stage::Cancelled | Stage::Failed);
         if has_ended || (exit.is_some() && !self.is_interactive) {
-            return Ok(exit);
+            return Ok(exit.map(|it| self.goal.exit(it, task.stage())));
         }
         if exit.is_some() {
-            return self.ask(&task, out).await;
+            let exit = self.ask(&task, comment, out).await?;
+            return Ok(exit.map(|it| self.goal.exit(it, task.stage())));
         }
         let subtasks = task.plan.iter().flat_map(|plan| &plan.subtasks);
         for id in subtasks.filter(|_| task.situation() == Situation::SubtasksRunning) {
@@ -186,7 +238,10 @@ impl Follower<'_> {
                 return Ok(Some(Exit::NeedsPerson));
             }
             let key = format!("{id} {} {}", subtask.updated_at, subtask.situation().label());
-            if !self.postponed.contains(&key) && self.ask(&subtask, out).await?.is_some() {
+            let mut no_comment = None;
+            if !self.postponed.contains(&key)
+                && self.ask(&subtask, &mut no_comment, out).await?.is_some()
+            {
                 self.postponed.insert(key);
                 out.note(&format!("Task {id} waits in `nexus inbox`. Still following its plan."));
             }
@@ -195,7 +250,12 @@ impl Follower<'_> {
     }
 
     /// Asks the person about a task that waits. Returns an exit code if they leave it for later.
-    async fn ask(&mut self, task: &Task, out: &mut Out) -> Result<Option<Exit>, Failure> {
+    async fn ask(
+        &mut self,
+        task: &Task,
+        comment: &mut Option<String>,
+        out: &mut Out,
+    ) -> Result<Option<Exit>, Failure> {
         let (caller, postponed) = (self.caller, &mut self.postponed);
         let asked = match waiting_for(task) {
             Some(Wait::Approval) => pass::approvals_of(caller, task, postponed, out).await,
@@ -203,7 +263,7 @@ impl Follower<'_> {
             Some(Wait::Answer { .. }) => pass::new_messages(caller, out).await,
             // Somebody else reviews it.
             _ if task.next_step().is_none() && task.stage() == Stage::Review => Ok(()),
-            _ => match answer::ask(caller, &task.id, out).await {
+            _ => match Box::pin(answer::ask(caller, &task.id, comment, out)).await {
                 Ok(false) => return Ok(exit_of(task, &self.person)),
                 answered => answered.map(drop),
             },
@@ -446,5 +506,13 @@ mod tests {
             // The time starts again after a machine has come back.
             assert_eq!(states.exit(&checking, "ann"), None);
         }
+    }
+
+    #[test]
+    fn approval_succeeds_only_if_the_task_is_done() {
+        assert_eq!(Goal::Review.exit(Exit::Done, Stage::Review), Exit::Done);
+        assert_eq!(Goal::Done.exit(Exit::Done, Stage::Review), Exit::NeedsPerson);
+        assert_eq!(Goal::Done.exit(Exit::Failed, Stage::Review), Exit::Failed);
+        assert_eq!(Goal::Done.exit(Exit::Done, Stage::Done), Exit::Done);
     }
 }

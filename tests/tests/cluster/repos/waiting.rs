@@ -177,8 +177,26 @@ async fn neither_enter_nor_ctrl_c_decides_and_a_newer_result_is_not_approved_uns
     terminal.answer("[y] approve", "y").await;
     terminal.shows("+turn2").await;
     terminal.answer("[y] approve", "").await;
-    terminal.shows("exit code 0").await;
+    terminal.shows("exit code 5").await;
     assert_eq!(team.task(&id).await.stage(), "review");
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn early_approval_keeps_its_comment() {
+    if let Some(why) = Terminal::missing() {
+        return skip("--wait in a terminal", why);
+    }
+    let team = Team::with_project(&[], &[]).await;
+    let id = team.add_task("Cart", "await go; echo cart > cart.txt", &[]).await;
+    let approve = in_clone(&team.machines[DESK], &["task", "approve", &id, "Well done.", "--wait"]);
+    let terminal = Terminal::start_and_stay(&approve);
+    terminal.shows("in progress on").await;
+    team.agent.signal("go");
+    terminal.answer("[y] approve", "y").await;
+    terminal.answer("Update your clone", "n").await;
+    terminal.shows("to get it, run `git pull nexus main`").await;
+    terminal.shows("exit code 0").await;
+    assert_has(&team.task(&id).await.0.to_string(), "Well done.");
 }
 
 #[tokio::test(flavor = "multi_thread")]
