@@ -164,9 +164,10 @@ pub fn starting_plan<'a>(before: Option<&Item>, item: &'a Item) -> Option<&'a Pl
     item.plan.as_ref().filter(|plan| previous != Some(&plan.parent))
 }
 
-/// Returns the key under which the log marks an alert as dismissed.
-pub fn dismissal_key(alert: &RepositoryAlert) -> String {
-    format!("dismissed-{}", alert_item(alert).key)
+/// Returns the key under which the log marks an alert as dismissed. The log never removes a mark on
+/// request, so `occurrence` has to differ when the problem comes back.
+pub fn dismissal_key(alert: &RepositoryAlert, occurrence: &str) -> String {
+    format!("dismissed-{}-{}", alert_item(alert).key, hash(&format!("{} {occurrence}", alert.text)))
 }
 
 /// Returns the first line of a notification.
@@ -464,7 +465,8 @@ mod tests {
 
     #[test]
     fn questions_come_before_results_and_warnings_after_them() {
-        let review = |key: &str, outcome| Item { outcome, ..item(ItemKind::Review, key.into(), "") };
+        let review =
+            |key: &str, outcome| Item { outcome, ..item(ItemKind::Review, key.into(), "") };
         let alert = |key: &str, is_stuck| Item {
             key: key.to_owned(),
             ..alert_item(&RepositoryAlert { is_stuck, ..RepositoryAlert::default() })
@@ -511,6 +513,16 @@ mod tests {
         assert_eq!(first.key, item(["shop", "origin/main", "timeout after 31 s"]).key);
         assert_ne!(first.key, item(["blog", "origin/main", "timeout after 30 s"]).key);
         assert_eq!(headline(&first), "Repository shop needs attention");
+    }
+
+    #[test]
+    fn dismissal_covers_one_text_and_one_occurrence() {
+        let mark = |text: &str, occurrence: &str| {
+            let alert = RepositoryAlert { text: text.to_owned(), ..RepositoryAlert::default() };
+            dismissal_key(&alert, occurrence)
+        };
+        assert_ne!(mark("on desk", "1"), mark("on lap", "1"));
+        assert_ne!(mark("on desk", "1"), mark("on desk", "2"));
     }
 
     #[test]

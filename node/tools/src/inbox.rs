@@ -1,5 +1,6 @@
 //! The items that wait for a person. The web UI, `nexus inbox` and notifications share this list.
 
+mod dismissals;
 mod summary;
 
 use std::collections::{BTreeMap, BTreeSet};
@@ -126,7 +127,10 @@ pub async fn dismiss(
     let Inbox { pending, .. } = Inbox::load(context, approver, person, Detail::WithActions).await?;
     let found = inbox::entries(&pending, person).into_iter().find(|(item, _)| item.key == key);
     let mark = match found.map(|(_, subject)| subject) {
-        Some(Subject::Repository(alert)) if alert.can_be_dismissed() => inbox::dismissal_key(alert),
+        Some(Subject::Repository(alert)) if alert.can_be_dismissed() => {
+            let mark = context.cluster.read_local(|view| dismissals::mark(view, alert));
+            mark.map_err(errors::read_failed)?
+        }
         Some(Subject::AccessRequest(request)) => {
             approver.deny_access_request(request);
             return Ok(());
@@ -169,10 +173,11 @@ fn repository_alerts(state: &dyn Read, person: &str) -> Result<Vec<RepositoryAle
             .collect(),
         is_dismissed: false,
     });
-    let is_dismissed = |alert: &RepositoryAlert| {
-        alert.can_be_dismissed() && seen.includes(&inbox::dismissal_key(alert), None)
-    };
-    Ok(alerts.map(|it| RepositoryAlert { is_dismissed: is_dismissed(&it), ..it }).collect())
+    let mut alerts: Vec<_> = alerts.collect();
+    for alert in alerts.iter_mut().filter(|alert| alert.can_be_dismissed()) {
+        alert.is_dismissed = seen.includes(&dismissals::mark(state, alert)?, None);
+    }
+    Ok(alerts)
 }
 
 /// Returns each problem of a worker once, however many repositories it affects.

@@ -2,12 +2,12 @@
 
 use std::process::Command;
 
-use nexus_tests::repos::{Machine, Team};
+use nexus_tests::repos::{Machine, PROJECT, Team};
 use nexus_tests::terminal::Terminal;
 use nexus_tests::web::Session;
 use nexus_tests::{command, skip};
 
-use super::{ADD_CART, DESK, LAP, assert_has, team_with_clones};
+use super::{ADD_CART, DESK, LAP, MINI, assert_has, team_with_clones};
 
 const PROMPT: &str = "Add a cart to the shop. It sums the prices of its products, and an empty one \
                       costs 0. Round the total to cents, and use the tax rate of tax.txt.";
@@ -264,4 +264,26 @@ async fn warning_is_dismissed_for_one_person_and_a_review_is_not() {
     desk.nexus(&["inbox", "--dismiss", &first_key().await]).await;
     assert!(!desk.nexus(&["inbox"]).await.contains("keeps commits"));
     assert_has(&desk.node.nexus(&["inbox", "--as", "ben"]).await.stdout, "keeps commits");
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn dismissed_warning_returns_when_its_problem_occurs_again() {
+    let team = Team::with_project(&[], &[]).await;
+    let (desk, lap) = (&team.machines[DESK], &team.machines[LAP]);
+    let remove = ["repo", "remove", PROJECT];
+    lap.nexus(&remove).await;
+    team.machines[MINI].nexus(&remove).await;
+    team.land(&team.add_task("Cart", ADD_CART, &[]).await).await;
+    assert_has(&desk.nexus(&["inbox"]).await, "single copy");
+    let inbox = desk.try_nexus(&["inbox", "--json"]).await.success().json();
+    let key = nexus_tests::process::text(&inbox["pending"]["items"][0]["key"]);
+    desk.nexus(&["inbox", "--dismiss", &key]).await;
+
+    // Another landing belongs to the same occurrence.
+    team.land(&team.add_task("Tax", "echo 19 > tax.txt", &[]).await).await;
+    assert!(!desk.nexus(&["inbox"]).await.contains("single copy"));
+
+    lap.add_repository(&[]).await;
+    lap.nexus(&remove).await;
+    assert_has(&desk.nexus(&["inbox"]).await, "single copy");
 }
