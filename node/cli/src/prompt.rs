@@ -115,10 +115,10 @@ fn discard_typeahead() {
     read_pending(0).ok();
 }
 
-/// Reads from a terminal until its input pauses for this long; from a pipe or a file, reads nothing.
+/// Reads from a terminal until its input pauses for this long. Reads nothing from a pipe or a file.
 ///
-/// Unlike `tcflush` and `poll`, this also sees the buffer of [`std::io::stdin`]. It leaves canonical
-/// mode meanwhile, because that mode holds back an unfinished line.
+/// Unlike `tcflush` and `poll`, this also sees the buffer of [`std::io::stdin`]. It leaves
+/// canonical mode meanwhile, because that mode holds back an unfinished line.
 fn read_pending(pause_deciseconds: u8) -> std::io::Result<String> {
     let input = std::io::stdin();
     let Ok(usual) = tcgetattr(&input) else { return Ok(String::new()) };

@@ -24,8 +24,8 @@ use crate::{Exit, Failure, prompt};
 const POLL_INTERVAL: Duration = Duration::from_millis(500);
 /// The time for which the node may be unreachable, as during a restart.
 const UNREACHABLE_MAX: Duration = Duration::from_secs(120);
-/// The time for which a review may lack a machine for its check or its first reviewer before a person
-/// is needed. A worker that restarts is missing for a moment too.
+/// The time for which a review may lack a machine for its check or its first reviewer before a
+/// person is needed. A worker that restarts is missing for a moment too.
 const NO_MACHINE_MAX: Duration = UNREACHABLE_MAX;
 /// The steps that explain why a task is at work again.
 const SETBACKS: [StepKind; 3] = [StepKind::CheckFailed, StepKind::Conflicted, StepKind::Released];

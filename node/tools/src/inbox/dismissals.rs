@@ -1,7 +1,7 @@
 //! The marks with which people dismiss the warnings of repositories.
 //!
-//! Some warnings have the same key each time that their problem occurs. A mark therefore also covers
-//! the changes that can separate two occurrences. A landing is not among them.
+//! Some warnings have the same key each time that their problem occurs. A mark therefore also
+//! covers the changes that can separate two occurrences. A landing is not among them.
 
 use nexus_contract::inbox::RepositoryAlert;
 use nexus_domain::{Fault, Read, events, repos};
