@@ -147,8 +147,7 @@ async fn terminal_goes_from_a_prompt_to_an_updated_clone() {
     terminal.answer("What should change?", "Net after all.").await;
     terminal.shows("+net").await;
     terminal.shows("`cat tax.txt` passed").await;
-    // The second line is typed ahead, so it does not answer the next question.
-    terminal.answer("[y] approve", "y\nn").await;
+    terminal.answer("[y] approve", "y").await;
     terminal.answer("Update your clone with `git pull nexus main`?", "").await;
     terminal.shows("exit code 0").await;
     assert_eq!(desk.read("cart.txt").unwrap(), "net\n");
@@ -182,7 +181,7 @@ async fn neither_enter_nor_ctrl_c_decides_and_a_newer_result_is_not_approved_uns
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn early_approval_keeps_its_comment() {
+async fn early_approval_keeps_its_comment_and_a_stray_enter_pulls_nothing() {
     if let Some(why) = Terminal::missing() {
         return skip("--wait in a terminal", why);
     }
@@ -192,7 +191,8 @@ async fn early_approval_keeps_its_comment() {
     let terminal = Terminal::start_and_stay(&approve);
     terminal.shows("in progress on").await;
     team.agent.signal("go");
-    terminal.answer("[y] approve", "y").await;
+    terminal.shows("[y] approve").await;
+    terminal.press(&["y", "Enter", "Enter"]);
     terminal.answer("Update your clone", "n").await;
     terminal.shows("to get it, run `git pull nexus main`").await;
     terminal.shows("exit code 0").await;
