@@ -82,10 +82,12 @@ pub struct AddRequest {
     /// True if the agents run commands without approval.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub full: Option<bool>,
-    /// The shell command that prepares a workspace; empty for none.
+    /// The shell command that prepares a workspace; empty for none, or `.nexus.toml` for the
+    /// command in that file.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub setup: Option<String>,
-    /// The shell command that must pass before work is reviewed and lands; empty for none.
+    /// The shell command that must pass before work is reviewed and lands; empty for none, or
+    /// `.nexus.toml` for the command in that file.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub check: Option<String>,
     /// The timeout of each of these commands.
@@ -208,6 +210,9 @@ pub struct RepoView {
     /// True if this machine cannot read `.nexus.toml`, which may set further commands.
     #[serde(default, skip_serializing_if = "is_false")]
     pub commands_incomplete: bool,
+    /// The commands of `.nexus.toml` that a different setting overrides: `setup` or `check`.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub overridden: Vec<String>,
     /// The profile that reviews each submission before its approver.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub reviewer: Option<String>,

@@ -13,6 +13,7 @@ use nexus_node_format::join_names;
 use nexus_node_format::tasks::short_commit;
 use nexus_node_format::time::stale_notice;
 use nexus_rt::boxed;
+use nexus_vendors::install::quoted;
 
 use crate::out::Out;
 use crate::person::CallerArgs;
@@ -80,6 +81,7 @@ pub async fn run(args: RepoArgs, out: &mut Out) -> Result<Exit, Failure> {
             }
             let usage = "this folder is in no added repository: give a name from `nexus repo list`";
             let name = repository.ok_or_else(|| Failure::Usage(usage.to_owned()))?;
+            Box::pin(show_overrides_of(&name, &caller, out)).await;
             return check::run(&name, false, &caller, out).await;
         }
         Verb::List => list(&caller, out).await,
@@ -154,7 +156,30 @@ fn row(repository: &RepoView) -> Vec<String> {
     ]
 }
 
+/// Names each command of `.nexus.toml` that a flag overrides, and the way back to the file.
+fn show_overrides(repository: &RepoView, out: &mut Out) {
+    let Some(own) = repository.machines.iter().find(|machine| machine.is_local) else { return };
+    let (name, folder) = (&repository.name, quoted(&own.folder));
+    for key in &repository.overridden {
+        out.hint(&format!(
+            "{name}: --{key} overrides a different command in .nexus.toml. To use the file's \
+             command, run `nexus repo add {folder} --{key} .nexus.toml`"
+        ));
+    }
+}
+
+/// Like [`show_overrides`], by name. The request that follows reports any error.
+async fn show_overrides_of(name: &str, caller: &CallerArgs, out: &mut Out) {
+    let Some(node) = caller.local.node().ok().filter(|_| !out.is_json()) else { return };
+    let Ok(list) = node.get::<RepoList>(PATH_REPOS).await else { return };
+    if let Some(repository) = list.repositories.iter().find(|it| it.name.eq_ignore_ascii_case(name))
+    {
+        show_overrides(repository, out);
+    }
+}
+
 fn show_problems(repository: &RepoView, out: &mut Out) {
+    show_overrides(repository, out);
     if let Some(PendingSettings { from, waiting_for, change }) = &repository.pending_settings {
         let (name, machines) = (&repository.name, waiting_for.join(", "));
         let cause = if machines.is_empty() { "an empty merge queue" } else { "consent on " };

@@ -52,7 +52,8 @@ settings only after their consent. See `nexus help consent`.
 Run it again to change a setting, or after you have moved the clone. Settings
 that you leave out stay as they are. --setup, --check, --check-timeout, --cache,
 --serial-checks and --land apply to all machines, and override .nexus.toml on the
-target branch. The image and its limits apply to all machines too.
+target branch. `--setup .nexus.toml` and `--check .nexus.toml` return to the
+file's commands. The image and its limits apply to all machines too.
 
 It adds the remote `nexus`, and never changes your files or branches. A push to
 that remote is limited to 4 GiB.";

@@ -1,5 +1,6 @@
 //! Merges a request to add a repository with the current settings: what is left out stays.
 
+use nexus_agents::repos::ProjectFile;
 use nexus_contract::agents::AgentKind;
 use nexus_contract::repos::{self as contract, AddRequest};
 use nexus_contract::{ApiError, Hint, Reason};
@@ -103,8 +104,8 @@ pub(super) fn settings(
         approvers: approvers.or_else(|| current.approvers.clone()).filter(|it| !it.is_empty()),
         caches,
         has_serial_checks: request.serial_checks.or(current.has_serial_checks),
-        setup: request.setup.as_ref().or(current.setup.as_ref()).cloned(),
-        check: request.check.as_ref().or(current.check.as_ref()).cloned(),
+        setup: command(request.setup.as_deref(), current.setup.as_deref()),
+        check: command(request.check.as_deref(), current.check.as_deref()),
         check_timeout_seconds: request.check_timeout_seconds.or(current.check_timeout_seconds),
         land: match request.land {
             None => current.land,
@@ -115,6 +116,20 @@ pub(super) fn settings(
         },
     };
     (settings != *current).then_some(settings)
+}
+
+/// Returns the new setting of a command. The project file's name unsets it, so the file applies.
+fn command(given: Option<&str>, current: Option<&str>) -> Option<String> {
+    given.or(current).filter(|command| *command != ProjectFile::NAME).map(str::to_owned)
+}
+
+/// Returns the keys of the project file's commands that a different setting overrides.
+pub(super) fn overridden_keys(settings: &RepoSettings, file: &ProjectFile) -> Vec<String> {
+    [("setup", &settings.setup, &file.setup), ("check", &settings.check, &file.check)]
+        .into_iter()
+        .filter(|(_, set, in_file)| set.is_some() && in_file.is_some() && set != in_file)
+        .map(|(key, _, _)| key.to_owned())
+        .collect()
 }
 
 #[cfg(test)]
@@ -182,5 +197,24 @@ mod tests {
         let request = AddRequest { check: Some(String::new()), ..AddRequest::default() };
         let changed = settings(&request, None, &current);
         assert_eq!(changed, Some(RepoSettings { check: Some(String::new()), ..current }));
+    }
+
+    #[test]
+    fn name_of_the_project_file_unsets_a_command() {
+        let unset = RepoSettings { setup: Some("make".into()), ..RepoSettings::default() };
+        let current = RepoSettings { check: Some("true".into()), ..unset.clone() };
+        let request = AddRequest { check: Some(ProjectFile::NAME.into()), ..AddRequest::default() };
+        assert_eq!(settings(&request, None, &unset), None);
+        assert_eq!(settings(&request, None, &current), Some(unset));
+    }
+
+    #[test]
+    fn only_a_different_setting_counts_as_an_override() {
+        let file = ProjectFile { check: Some("make".into()), ..ProjectFile::default() };
+        for (check, count) in [(None, 0), (Some("make"), 0), (Some("true"), 1), (Some(""), 1)] {
+            let (setup, check) = (Some("true".to_owned()), check.map(str::to_owned));
+            let given = RepoSettings { setup, check, ..RepoSettings::default() };
+            assert_eq!(overridden_keys(&given, &file), vec!["check"; count]);
+        }
     }
 }

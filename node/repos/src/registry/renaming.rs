@@ -2,8 +2,8 @@
 
 use std::path::Path;
 
-use nexus_agents::repos::OwnerClone;
 use nexus_agents::repos::remote::Remote;
+use nexus_agents::repos::{OwnerClone, ProjectFile};
 use nexus_contract::ApiError;
 use nexus_contract::repos::AddRequest;
 use nexus_domain::command::repos::RepoCommand;
@@ -84,11 +84,16 @@ impl Registry {
     }
 
     /// Returns the branch that `.nexus.toml` names on the head, if that is another than the target.
-    pub(super) async fn branch_in_file(&self, entry: &Entry) -> Option<String> {
+    async fn branch_in_file(&self, entry: &Entry) -> Option<String> {
+        self.file_on_head(entry).await?.branch.filter(|named| *named != entry.target.branch)
+    }
+
+    /// Returns the head's `.nexus.toml`, unless it is invalid or cannot be read.
+    pub(super) async fn file_on_head(&self, entry: &Entry) -> Option<ProjectFile> {
         let (replica, head) =
             (self.replicas.open(&entry.id).await.ok()?, entry.target.head.commit.clone());
         let file = blocking(&self.context.jobs, move || read_project_file(&replica, &head)).await;
-        file.ok()?.ok()?.branch.filter(|named| *named != entry.target.branch)
+        file.ok()?.ok()
     }
 }
 

@@ -50,6 +50,22 @@ async fn add_says_what_it_permits_and_changes_only_the_given_settings() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
+async fn overridden_command_of_the_project_file_is_reported_and_can_be_restored() {
+    let desk = Machine::desk().await;
+    commit(&desk.shop, ".nexus.toml", "check = 'echo file'\n").await;
+    let way_back = "--check .nexus.toml`";
+    assert_says(&desk.add(&["--check", "echo flag", "--full"]).await, way_back);
+    assert_says(&desk.repo(&["list"]).await, way_back);
+    let tried = desk.repo(&["check", "shop"]).await;
+    assert!(tried.stderr.contains(way_back), "{tried}");
+    assert_eq!(desk.listed().await["overridden"], json!(["check"]));
+
+    let restored = desk.add(&["--check", ".nexus.toml"]).await;
+    assert_says(&restored, "Check command: echo file");
+    assert!(!restored.stderr.contains(way_back), "{restored}");
+}
+
+#[tokio::test(flavor = "multi_thread")]
 async fn second_machine_joins_by_history_and_learns_the_commands() {
     let desk = Machine::desk().await;
     let mut lap = Machine::lap(&desk).await;
