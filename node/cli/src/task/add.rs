@@ -16,13 +16,12 @@ use crate::person::CallerArgs;
 use crate::{Exit, Failure, call};
 
 #[derive(Debug, clap::Args)]
-#[command(group = clap::ArgGroup::new("work").args(["criterion", "issue"]).multiple(true))]
 pub(super) struct AddArgs {
     /// A title, or a prompt of any length; optional with --issue or --text
     #[arg(required_unless_present_any = ["issue", "text"])]
     title: Option<String>,
     /// Start it and follow it: in a terminal up to its merge, in a script to its review
-    #[arg(long, short, group = "work", conflicts_with_all = ["todo", "every", "queue"])]
+    #[arg(long, short, conflicts_with_all = ["todo", "every", "queue"])]
     pub(super) wait: bool,
     /// Stop watching after this time, such as 30m; the task continues
     #[arg(long, value_name = "DURATION", value_parser = value::seconds, requires = "wait")]
@@ -31,16 +30,16 @@ pub(super) struct AddArgs {
     #[arg(long, short, alias = "accept", short_alias = 'a', value_name = "TEXT")]
     criterion: Vec<String>,
     /// Give it to an agent now, with its title as the criterion if it has none
-    #[arg(long, group = "work")]
+    #[arg(long)]
     start: bool,
     /// Keep it as a to-do until `nexus task start`, even with criteria
-    #[arg(long, group = "work", conflicts_with = "start")]
+    #[arg(long, conflicts_with = "start")]
     todo: bool,
     /// Have a read-only agent propose subtasks, which start when you confirm them
-    #[arg(long, group = "work", conflicts_with_all = ["owner", "stack"])]
+    #[arg(long, conflicts_with_all = ["owner", "stack"])]
     plan: bool,
     /// Create this task repeatedly: 1h, "mon-fri 9:00" or a cron expression
-    #[arg(long, value_name = "WHEN", group = "work")]
+    #[arg(long, value_name = "WHEN")]
     #[arg(conflicts_with_all = ["start", "todo", "after"])]
     every: Option<String>,
     /// Read --every in this time zone, such as Europe/Berlin [default: yours]
@@ -56,58 +55,90 @@ pub(super) struct AddArgs {
     #[arg(long, value_name = "URL")]
     issue: Option<String>,
     /// Give the agent this file or image, of up to 3 MiB (repeatable)
-    #[arg(long, value_name = "FILE", requires = "work")]
+    #[arg(long, value_name = "FILE")]
     attach: Vec<PathBuf>,
     /// Assign it to this agent or person, who is notified when it starts
     #[arg(long = "assignee", alias = "owner", value_name = "NAME")]
     owner: Option<String>,
     /// Have this agent or person review it [default: you]
-    #[arg(long, value_name = "NAME", requires = "work")]
+    #[arg(long, value_name = "NAME")]
     approver: Option<String>,
     /// Wait until these tasks are done
-    #[arg(long, value_name = "ID", value_delimiter = ',', requires = "work")]
+    #[arg(long, value_name = "ID", value_delimiter = ',')]
     after: Vec<String>,
     /// Start once those tasks have passed their check, and land after them
     #[arg(long, requires = "after")]
     stack: bool,
     /// Start from this branch and land on it [default: the repository's target branch]
-    #[arg(long, requires = "work", value_parser = target_branch)]
+    #[arg(long, value_parser = target_branch)]
     branch: Option<String>,
     /// Work in this repository, or in a folder of this name [default: the repository of this clone]
     #[arg(long, visible_alias = "repo", value_name = "NAME")]
     project: Option<String>,
     /// Start the agent of this profile for it, with its model, instructions and image
-    #[arg(long, value_name = "NAME", requires = "work", conflicts_with = "agent")]
+    #[arg(long, value_name = "NAME", conflicts_with = "agent")]
     profile: Option<String>,
     /// Start this agent for it, such as codex [default: the worker's agent]
-    #[arg(long, requires = "work")]
+    #[arg(long)]
     agent: Option<String>,
     /// Have the agent use this model
-    #[arg(long, requires = "work")]
+    #[arg(long)]
     model: Option<String>,
     /// Run it only on this machine
-    #[arg(long, value_name = "MACHINE", requires = "work")]
+    #[arg(long, value_name = "MACHINE")]
     on: Option<String>,
     /// Run its agent and its checks only on workers with these labels, such as gpu or macos
-    #[arg(long, value_name = "LABEL", value_delimiter = ',', requires = "work")]
+    #[arg(long, value_name = "LABEL", value_delimiter = ',')]
     needs: Vec<String>,
     /// Assign it to a free member of this room, or else to a new agent on a worker
-    #[arg(long, requires = "work")]
+    #[arg(long)]
     room: Option<String>,
     /// Wait for `nexus task approve-start` before work begins
-    #[arg(long, requires = "work")]
+    #[arg(long)]
     high_risk: bool,
     /// Reassign it after this time without progress [default: 30m]
-    #[arg(long, alias = "lease", value_name = "TIME", requires = "work")]
+    #[arg(long, alias = "lease", value_name = "TIME")]
     idle_timeout: Option<String>,
     /// Stop and ask a person after this many tokens, such as 200k
-    #[arg(long, value_name = "N", requires = "work", value_parser = value::tokens)]
+    #[arg(long, value_name = "N", value_parser = value::tokens)]
     max_tokens: Option<u64>,
     /// Create it only if no task was created with this key before, on any machine
     #[arg(long)]
     key: Option<String>,
     #[command(flatten)]
     pub(super) queue: QueueArgs,
+}
+
+impl AddArgs {
+    /// Refuses the flags that a plain to-do cannot have. The parser would only list alternatives.
+    fn check_flags(&self) -> Result<(), Failure> {
+        let has_criteria = !self.criterion.is_empty() || self.issue.is_some();
+        let starts = self.start || self.wait || self.plan || self.every.is_some();
+        if has_criteria || starts || self.todo {
+            return Ok(());
+        }
+        let flags = [
+            ("attach", !self.attach.is_empty()),
+            ("approver", self.approver.is_some()),
+            ("after", !self.after.is_empty()),
+            ("branch", self.branch.is_some()),
+            ("profile", self.profile.is_some()),
+            ("agent", self.agent.is_some()),
+            ("model", self.model.is_some()),
+            ("on", self.on.is_some()),
+            ("needs", !self.needs.is_empty()),
+            ("room", self.room.is_some()),
+            ("high-risk", self.high_risk),
+            ("idle-timeout", self.idle_timeout.is_some()),
+            ("max-tokens", self.max_tokens.is_some()),
+        ];
+        flags.into_iter().find(|(_, is_given)| *is_given).map_or(Ok(()), |(flag, _)| {
+            Err(Failure::Usage(format!(
+                "--{flag} does not apply to a plain to-do: add --start, --wait or --criterion TEXT \
+                 to give the task to an agent, or --todo to start it later"
+            )))
+        })
+    }
 }
 
 fn target_branch(name: &str) -> Result<String, String> {
@@ -118,6 +149,7 @@ fn target_branch(name: &str) -> Result<String, String> {
 }
 
 pub(super) async fn run(caller: &CallerArgs, new: AddArgs, out: &mut Out) -> Result<Exit, Failure> {
+    new.check_flags()?;
     if new.wait && [&new.project, &new.room, &new.owner].iter().all(|name| name.is_none()) {
         Box::pin(project::offer_to_add(caller, out)).await?;
     }
@@ -215,5 +247,37 @@ fn explained(error: ApiError, input: &CreateTaskInput, names_project: bool) -> A
              with --project",
         ),
         _ => error,
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use clap::Parser as _;
+
+    use super::*;
+
+    #[derive(Debug, clap::Parser)]
+    struct Line {
+        #[command(flatten)]
+        args: AddArgs,
+    }
+
+    fn check(flags: &str) -> Result<(), Failure> {
+        Line::try_parse_from(format!("add x {flags}").split(' ')).unwrap().args.check_flags()
+    }
+
+    #[test]
+    fn flags_for_agents_are_refused_on_a_plain_to_do_with_the_fix() {
+        let flags = "--attach=a --approver=a --after=1 --branch=a --profile=a --agent=a --model=a \
+                     --on=a --needs=a --room=a --high-risk --idle-timeout=5m --max-tokens=200k";
+        for flag in flags.split(' ') {
+            let Err(Failure::Usage(text)) = check(flag) else { panic!("{flag} is accepted") };
+            let name = flag.split('=').next().unwrap();
+            assert!(text.starts_with(name) && text.contains("add --start"), "{text}");
+        }
+        for fix in ["--start", "--wait", "--todo", "--plan", "--every=1h", "-c=a", "--issue=a"] {
+            check(&format!("--agent=a {fix}")).unwrap();
+        }
+        check("--priority=high").unwrap();
     }
 }
