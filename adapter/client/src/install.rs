@@ -178,7 +178,7 @@ impl ClientArgs {
                 clients.extend(folders.map(|folder| (client, folder)));
             }
         }
-        if clients.is_empty() {
+        if clients.is_empty() && matches!(operation, Operation::Install(_)) {
             let names =
                 nexus_vendors::all().map(|vendor| vendor.id()).collect::<Vec<_>>().join(", ");
             anyhow::bail!(
@@ -193,7 +193,7 @@ impl ClientArgs {
     /// binary's name in hints.
     ///
     /// # Errors
-    /// If no client is selected.
+    /// If an install finds no client.
     pub fn apply_all(
         &self,
         command: &str,
@@ -205,6 +205,9 @@ impl ClientArgs {
         let mut changed = Vec::new();
         let mut all_succeeded = true;
         let clients = self.clients(operation, home)?;
+        if clients.is_empty() && !out.is_json() {
+            out.line(&format!("No agent was found in {}, so none is connected.", home.display()));
+        }
         for (client, folder) in &clients {
             let ended =
                 self.apply(command, operation, *client, folder, home).map(|(plan, outcomes)| {

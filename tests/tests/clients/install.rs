@@ -154,6 +154,17 @@ async fn install_and_uninstall_detect_clients() {
 }
 
 #[tokio::test]
+async fn uninstall_without_agents_lists_the_files_that_stay() {
+    let folder = tempfile::tempdir().unwrap();
+    let ended = nexus(folder.path(), &["uninstall"]).await.success();
+    for part in ["No agent was found", "These stay on this machine", "  binary "] {
+        assert!(ended.stdout.contains(part), "{part}: {ended}");
+    }
+    let report = nexus(folder.path(), &["uninstall", "--json"]).await.success().json();
+    assert_eq!(report["clients"], json!([]));
+}
+
+#[tokio::test]
 async fn install_and_doctor_respect_an_earlier_tool_set() {
     let folder = tempfile::tempdir().unwrap();
     let home = folder.path();
