@@ -101,12 +101,7 @@ impl StartError {
     /// Returns a hint on how to fix the error, if there is one.
     pub(crate) fn hint(&self) -> Option<String> {
         match self {
-            Self::Folder(FolderError::Held { .. }) => Some(
-                "nexus is already running, and one node serves all your agents. Check it with \
-                 `nexus status`, stop it with `nexus down`, or use another folder with --data DIR. \
-                 To join another cluster, run `nexus join CODE`"
-                    .to_owned(),
-            ),
+            Self::Folder(FolderError::Held { path, .. }) => Some(already_running_hint(path)),
             Self::Port(error) => Some(error.hint()),
             Self::Entry(error) => error.hint(),
             Self::Bus(..) => Some(
@@ -121,6 +116,22 @@ impl StartError {
     pub(crate) fn is_usage(&self) -> bool {
         matches!(self, Self::Entry(EntryError::NoDiscovery { .. }))
     }
+}
+
+/// Returns the hint for a data folder that a running node holds.
+fn already_running_hint(path: &std::path::Path) -> String {
+    // Without the folder, the commands would act on another node.
+    let data = if nexus_node_config::Folder::find(None).is_ok_and(|usual| usual.path() == path) {
+        String::new()
+    } else {
+        format!(" --data {}", nexus_vendors::install::quoted(&path.to_string_lossy()))
+    };
+    format!(
+        "nexus is already running, and one node serves all your agents. If you have installed a \
+         new version, run `nexus restart{data}`. Otherwise, check the node with `nexus \
+         status{data}`, stop it with `nexus down{data}`, or use another folder with --data DIR. To \
+         join another cluster, run `nexus join CODE{data}`"
+    )
 }
 
 /// A node that has its token and its HTTP ports, but no log yet.

@@ -390,6 +390,7 @@ async fn second_start_names_the_process_that_uses_the_folder() {
     let ended = intact.node.nexus(&arguments).await;
     let pid = format!("process id {}", intact.node.pid());
     refused(&ended, 1, &["in use by", &pid, intact.node.http().url(), "nexus down"]);
+    assert!(ended.stderr.contains("`nexus restart"), "{ended}");
     intact.check("a second start").await;
     assert!(intact.node.data().join("endpoint.json").exists());
 }
