@@ -20,7 +20,7 @@ mod start;
 mod undo;
 mod wait;
 
-use nexus_contract::board::{Action, Board, BoardInput, Priority};
+use nexus_contract::board::{Action, Board, BoardInput, Priority, Stage};
 use nexus_contract::tasks::{ListTasks, ListTasksInput};
 use nexus_contract::workers::WorkerRequest;
 use nexus_contract::{ErrorCode, Hint, limits};
@@ -215,7 +215,7 @@ enum Verb {
     },
     /// Cancel a task, or remove a schedule
     Cancel(TaskRef),
-    /// Reopen a finished task
+    /// Reopen a task that is done, or a cancelled to-do
     Reopen(TaskRef),
     /// Run a task's result in its sandbox, and open it in this machine's browser
     Preview(preview::PreviewArgs),
@@ -410,7 +410,7 @@ async fn dispatch(caller: &CallerArgs, verb: Verb, out: &mut Out) -> Result<Exit
         Verb::Pause { id } => of(Action::Pause, id),
         Verb::Resume { id } => of(Action::Resume, id),
         Verb::Cancel(task) => return Box::pin(cancel(caller, task, out)).await,
-        Verb::Reopen(task) => with_comment(Action::Reopen, task),
+        Verb::Reopen(task) => return Box::pin(reopen(caller, task, out)).await,
         Verb::Submit { task, files, output, diff } => BoardInput {
             files,
             output: text_or_stdin(output)?,
@@ -442,21 +442,36 @@ async fn cancel(caller: &CallerArgs, task: TaskRef, out: &mut Out) -> Result<Exi
     change(caller, &BoardInput { action, task_id, text, ..BoardInput::default() }, out).await
 }
 
+async fn reopen(caller: &CallerArgs, task: TaskRef, out: &mut Out) -> Result<Exit, Failure> {
+    let (id, reason) = (task.id, task.text.join(" "));
+    let lacks_reason = reason.is_empty();
+    let (action, task_id, text) = (Action::Reopen, Some(id.clone()), Some(reason));
+    let input = BoardInput { action, task_id, text, ..BoardInput::default() };
+    let error = match change(caller, &input, out).await {
+        Err(Failure::Refused(error)) => error,
+        ended => return ended,
+    };
+    let hint = if lacks_reason && error.code == ErrorCode::InvalidArguments {
+        format!("run `nexus task reopen {id} REASON`")
+    } else if error.code == ErrorCode::Conflict
+        && approve::get(caller, &id).await.is_ok_and(|task| task.stage() == Stage::Cancelled)
+    {
+        format!(
+            "add a new task with `nexus task add PROMPT --start`; `nexus task show {id}` has the \
+             text of this one"
+        )
+    } else {
+        return Err(Failure::Refused(error));
+    };
+    Err(error.with_hint(Hint::text(hint)).into())
+}
+
 async fn change(caller: &CallerArgs, input: &BoardInput, out: &mut Out) -> Result<Exit, Failure> {
-    let lacks_reason = input.action == Action::Reopen && input.text.as_deref() == Some("");
     caller
         .call::<Board>(input, out, |done, out| {
             out.line(&show::summary(&done.message, done.task.as_ref()));
         })
         .await
-        .map_err(|failure| match (failure, &input.task_id) {
-            (Failure::Refused(error), Some(id))
-                if lacks_reason && error.code == ErrorCode::InvalidArguments =>
-            {
-                error.with_hint(Hint::text(format!("run `nexus task reopen {id} REASON`"))).into()
-            }
-            (failure, _) => failure,
-        })
 }
 
 fn edit_input(edit: EditArgs) -> Result<BoardInput, Failure> {

@@ -46,6 +46,9 @@ async fn commands_and_pages_treat_both_kinds_of_task_alike() {
         assert_has(&anna(&node, &["task", "cancel", id]).await, "is cancelled");
         assert_has(&anna(&node, &["task", "list", "--all"]).await, title);
     }
+    assert_has(&anna(&node, &["task", "reopen", "1"]).await, "is ready");
+    let refused = node.nexus(&["task", "reopen", "2", "--as", "anna"]).await;
+    assert_has(&refused.stderr, "add a new task with `nexus task add");
 }
 
 #[tokio::test(flavor = "multi_thread")]
