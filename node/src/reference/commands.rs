@@ -71,7 +71,9 @@ fn sections_below(line: &str, parent: &Command, common: &[[String; 2]]) -> Vec<S
             words.push("COMMAND".to_owned());
         }
         parts.push(format!("{level} {line}"));
-        parts.push(format!("`{}`: {}.", words.join(" "), about(command)));
+        let mut sentences = vec![format!("`{}`: {}.", words.join(" "), about(command))];
+        sentences.extend(command.get_visible_aliases().map(|name| format!("Alias: `{name}`.")));
+        parts.push(sentences.join(" "));
         arguments
             .extend(parent.get_arguments().filter(|it| it.is_global_set() && !it.is_hide_set()));
         let (shared, own): (Vec<_>, Vec<_>) =
@@ -88,7 +90,7 @@ fn sections_below(line: &str, parent: &Command, common: &[[String; 2]]) -> Vec<S
     parts
 }
 
-/// Returns an argument's spellings, and its help with the default and the environment variable.
+/// Returns an argument's spellings, and its help with the default, the variable and the aliases.
 fn row(arg: &Arg) -> [String; 2] {
     let short = arg.get_short().filter(|_| arg.get_long().is_some());
     let short = short.map(|short| format!("`-{short}`, ")).unwrap_or_default();
@@ -97,7 +99,9 @@ fn row(arg: &Arg) -> [String; 2] {
     let default = (!defaults.is_empty() && !arg.is_hide_default_value_set())
         .then(|| format!("[default: {}]", defaults.join(",")));
     let variable = arg.get_env().map(|name| format!("[env: `{}`]", name.to_string_lossy()));
-    let meaning: Vec<String> = [help, default, variable].into_iter().flatten().collect();
+    let mut meaning: Vec<String> = [help, default, variable].into_iter().flatten().collect();
+    let aliases = arg.get_visible_aliases().unwrap_or_default();
+    meaning.extend(aliases.into_iter().map(|name| format!("[alias: `--{name}`]")));
     [format!("{short}`{}`", spelling(arg)), meaning.join(" ")]
 }
 
@@ -162,4 +166,13 @@ fn page_lists_arguments_flags_and_defaults() {
     for part in ["### nexus task offer\n", "| `TITLE` |", "`-n`, `--lines N`", "[default: 100]"] {
         assert!(page.contains(part), "{part}");
     }
+}
+
+#[test]
+fn page_lists_only_visible_aliases() {
+    let page = page();
+    for part in ["[alias: `--repo`]", "[alias: `--for`]", "Alias: `reply`."] {
+        assert!(page.contains(part), "{part}");
+    }
+    assert!(!page.contains("`--lease`") && !page.contains("Alias: `return`"));
 }
