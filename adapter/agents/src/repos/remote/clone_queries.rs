@@ -27,15 +27,6 @@ impl OwnerClone {
         self.remote_setting("nexus", "url")
     }
 
-    /// Returns whether a commit has another one in its history. False if the clone lacks either.
-    ///
-    /// # Errors
-    /// If git cannot be run.
-    pub fn descends_from(&self, commit: &CommitId, ancestor: &CommitId) -> Result<bool, GitError> {
-        let question = ["merge-base", "--is-ancestor", "--end-of-options", ancestor, commit];
-        Ok(Git::unconfined(self.root()).line(&question)?.is_some())
-    }
-
     /// Returns the content of `.nexus.toml` in a commit, if it has that file.
     ///
     /// # Errors
