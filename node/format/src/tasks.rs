@@ -3,7 +3,7 @@
 use nexus_contract::CallerId as _;
 use nexus_contract::board::TestCounts;
 use nexus_contract::board::{
-    Check, Happened, Overlap, Participant, Placement, Situation, Stage, Step, Work,
+    Check, Happened, Overlap, Participant, Placement, Situation, Stage, Step, Wait, Work,
 };
 use nexus_contract::board::{Code, PullRequestStep};
 use nexus_contract::repos::LandMode;
@@ -159,7 +159,13 @@ pub fn unchecked_warning(work: &Work, situation: Situation) -> Option<String> {
     let code = work.code.as_ref().filter(|code| code.has_changes())?;
     let commit = code.commit.as_ref().filter(|_| work.stage == Stage::Review)?;
     let is_checked = code.check.as_ref().is_some_and(|check| check.commit == *commit);
-    let why = if code.target.is_none() {
+    let is_pending = matches!(
+        work.waiting_for.as_deref(),
+        Some(Wait::Check { .. } | Wait::Worker(_) | Wait::Retrying { .. })
+    );
+    let why = if is_pending {
+        "the check is still pending"
+    } else if code.target.is_none() {
         "only a repository from `nexus repo add` has a check"
     } else if situation == Situation::PartlyDone {
         "the work is unfinished, so only the merge queue would check it"
@@ -343,6 +349,14 @@ mod tests {
         };
         assert!(warning(None).unwrap().ends_with("after approval, in the merge queue."));
         assert!(warning(Some("desk".to_owned())).unwrap().ends_with("had no check command."));
+    }
+
+    #[test]
+    fn pending_check_is_not_called_missing() {
+        let code = Some(Code { commit: Some("bb".to_owned()), ..Code::default() });
+        let waiting_for = Some(Wait::Check { machine: None }.into());
+        let work = Work { stage: Stage::Review, code, waiting_for, ..Work::default() };
+        assert!(unchecked_warning(&work, Situation::InReview).unwrap().ends_with("still pending."));
     }
 
     #[test]
