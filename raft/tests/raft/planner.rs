@@ -15,6 +15,9 @@ use nexus_raft::membership::plan::{Member, Step, View, plan};
 test_each_file::test_each_path! { in "./raft/tests/scripts/plan" => run }
 
 fn run(path: &Path) {
+    // The macro's path is in the checkout that built this binary, which may be another one.
+    let package = std::env::var_os("CARGO_MANIFEST_DIR").unwrap();
+    let path = Path::new(&package).join("tests/scripts/plan").join(path.file_name().unwrap());
     goldenscript::run(&mut Scene::default(), path).unwrap();
 }
 

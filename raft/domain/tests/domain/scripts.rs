@@ -7,5 +7,9 @@
 test_each_file::test_each_path! { in "./raft/domain/tests/scripts" => run }
 
 fn run(path: &std::path::Path) {
+    // The macro's path is in the checkout that built this binary, which may be another one.
+    let package = std::env::var_os("CARGO_MANIFEST_DIR").unwrap();
+    let (_, script) = path.to_str().unwrap().rsplit_once("/raft/domain/").unwrap();
+    let path = std::path::Path::new(&package).join(script);
     goldenscript::run(&mut nexus_script::Runner::default(), path).unwrap();
 }
