@@ -14,19 +14,26 @@ use nexus_tests::{skip, wait};
 
 const DESK: usize = 0;
 const LAP: usize = 1;
-const PROJECT: [(&str, &str); 5] = [
+const PROJECT: [(&str, &str); 6] = [
     (".scripts/Cart", WRITE_APP),
+    ("vite.config.js", VITE_CONFIG),
     (".nexus.toml", "preview = 'npm run dev'"),
     (".gitignore", "node_modules"),
     ("package.json", r#"{"type": "module", "scripts": {"dev": "vite"}}"#),
     ("index.html", r#"<button>Empty</button><script type="module" src="/cart.ts"></script>"#),
 ];
-/// The agent's work. Vite has to compile it, and opens a `WebSocket` for its updates.
+/// Answers a message on Vite's `WebSocket`. The page cannot wait for the event of the connection,
+/// which may come before its script has loaded.
+const VITE_CONFIG: &str = r#"export default {plugins: [{name: "echo", configureServer(server) {
+  server.ws.on("cart:ping", (_, client) => client.send("cart:pong"));
+}}]};"#;
+/// The agent's work, which Vite has to compile.
 const WRITE_APP: &str = r#"cat > cart.ts <<'END'
 let count: number = 0;
 const button = document.querySelector("button")!;
 button.onclick = () => button.textContent = `${++count} items`;
-import.meta.hot.on("vite:ws:connect", () => document.title = "connected");
+import.meta.hot.on("cart:pong", () => document.title = "connected");
+import.meta.hot.send("cart:ping");
 END"#;
 
 /// Installs Vite among a machine's toolchains, because its namespace has no way to a registry.
