@@ -2,7 +2,7 @@
 
 mod built_in_sandbox;
 mod configured_files;
-mod ending;
+pub(super) mod ending;
 mod instructions;
 mod logins;
 mod managed;

@@ -9,8 +9,11 @@ use std::sync::LazyLock;
 
 use nexus_contract::agents::Role;
 use serde::Deserialize;
+use serde_json::Value;
 
+use super::driver::ending;
 use super::{Claude, INFO, status};
+use crate::driver::summary_of;
 use crate::sessions::files::{SessionFile, entries, entries_named};
 use crate::sessions::turns::Parent;
 use crate::sessions::value::{Content, Field};
@@ -183,7 +186,7 @@ fn parse_line(metadata: &mut Metadata, object: &[u8]) -> serde_json::Result<Opti
         ("user", Some(message)) => {
             user(metadata, &line, &message.content).inspect(|_| is_prompt = true)
         }
-        ("assistant", Some(message)) => assistant(metadata, message),
+        ("assistant", Some(message)) => assistant(metadata, message, object),
         ("attachment", _) => line.attachment.as_ref().and_then(queued),
         ("custom-title", _) => {
             line.custom_title.text().clone_into(&mut metadata.user_title);
@@ -230,8 +233,24 @@ fn queued(attachment: &Attachment<'_>) -> Option<Record> {
     (is_typed || input::mail(text).is_some()).then(|| Input::parse(text).into_message())?
 }
 
-fn assistant(metadata: &mut Metadata, message: &Message<'_>) -> Option<Record> {
-    let text = message.content.text.trim().to_owned();
+/// Returns the answer in a call that delivers a structured result. A turn ends with that call, so
+/// no later message repeats the answer.
+fn final_answer(content: &Content, object: &[u8]) -> Option<String> {
+    if !content.has_tool_call || !content.text.contains(ending::TOOL) {
+        return None;
+    }
+    let line: Value = serde_json::from_slice(object).ok()?;
+    let blocks = line.pointer("/message/content")?.as_array()?;
+    let call = blocks.iter().find(|it| it.get("name").is_some_and(|name| name == ending::TOOL))?;
+    Some(summary_of(call.get("input")?).trim().to_owned()).filter(|it| !it.is_empty())
+}
+
+fn assistant(metadata: &mut Metadata, message: &Message<'_>, object: &[u8]) -> Option<Record> {
+    let mut text = message.content.text.trim().to_owned();
+    if let Some(answer) = final_answer(&message.content, object) {
+        let call = format!("[tool: {}]", ending::TOOL);
+        text = text.replacen(&call, &format!("{answer}\n{call}"), 1);
+    }
     let mut record = Record::new(Role::Assistant, text)?;
     record.steps.clone_from(&message.content.steps);
     metadata.is_in_turn = message.content.has_tool_call;

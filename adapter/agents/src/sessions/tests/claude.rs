@@ -32,6 +32,17 @@ fn kiln() -> String {
 }
 
 #[test]
+fn answer_in_a_structured_result_is_part_of_the_transcript() {
+    let home = Home::new();
+    let input = json!({"outcome": "done", "summary": "The test passes."});
+    let call =
+        json!([{"type": "tool_use", "id": "t1", "name": "StructuredOutput", "input": input}]);
+    home.write(FILE, lines(&[claude("user", "fix it"), claude("assistant", call)]), 600);
+    let read = home.read(AgentKind::Claude, ID);
+    assert_eq!(texts(&read.transcript), ["fix it", "The test passes.\n[tool: StructuredOutput]"]);
+}
+
+#[test]
 fn a_session_has_its_title_its_folder_and_its_last_messages() {
     let home = Home::new();
     home.write(FILE, kiln(), 600);

@@ -6,7 +6,7 @@ use crate::driver::Event;
 use crate::driver::events::{message_text, text_at};
 
 /// The tool that `--json-schema` adds.
-pub(super) const TOOL: &str = "StructuredOutput";
+pub(in crate::claude) const TOOL: &str = "StructuredOutput";
 /// The tag of the prompt with which Claude Code asks for a call of that tool.
 const REMINDER_TAG: &str = "[structured-output-enforce]";
 /// The start of the prompt with which Claude Code continues a message that hit the token limit.
