@@ -156,7 +156,7 @@ fn row(repository: &RepoView) -> Vec<String> {
     ]
 }
 
-/// Names each command of `.nexus.toml` that a flag overrides, and the way back to the file.
+/// Names each command of `.nexus.toml` that a flag overrides, and says how to use the file again.
 fn show_overrides(repository: &RepoView, out: &mut Out) {
     let Some(own) = repository.machines.iter().find(|machine| machine.is_local) else { return };
     let (name, folder) = (&repository.name, quoted(&own.folder));
