@@ -27,7 +27,7 @@ pub(crate) use background_work::{BackgroundWork, TurnEnd, WorkKind};
 pub(crate) use confinement::resolve;
 pub use confinement::{BuiltInSandbox, Confinement, PROJECT_SETTINGS, Sandbox};
 pub use context::{ENV_CONVERSATION_FILE, McpServer, Preparation, RunContext};
-pub use events::{ApprovalRequest, Decision, Event, summary_of};
+pub use events::{ApprovalRequest, Decision, Event, summary_of, summary_of_stored};
 pub use instructions::ProjectInstructions;
 pub use task_sandbox::{SandboxNeeds, TaskSandbox};
 

@@ -2,6 +2,9 @@
 //!
 //! A session keeps one schema for all its turns, so that its provider's cache stays valid. Strict
 //! providers require every field, and allow no others.
+//!
+//! `nexus_vendors::driver::summary_of_stored` recognizes these results in session files. After a
+//! change to a schema, add its new shape there, and keep the old one for existing sessions.
 
 use nexus_contract::agents::Purpose;
 use serde_json::{Value, json};
@@ -90,4 +93,25 @@ fn text(description: &str) -> Value {
 
 fn list(item: &Value) -> Value {
     json!({"type": "array", "items": item})
+}
+
+#[cfg(test)]
+mod tests {
+    use nexus_vendors::driver::summary_of_stored;
+
+    use super::*;
+
+    #[test]
+    fn result_of_every_schema_is_recognized_in_a_session_file() {
+        for schema in [task(), plan(), review(), meeting()] {
+            let fields = schema["properties"].as_object().unwrap();
+            let (choice, field) = fields.iter().find(|(_, it)| it.get("enum").is_some()).unwrap();
+            for value in field["enum"].as_array().unwrap() {
+                let mut result: Value = fields.keys().map(|name| (name.as_str(), "Hi.")).collect();
+                result[choice.as_str()] = value.clone();
+                let summary = summary_of_stored(&result.to_string());
+                assert_eq!(summary.as_deref(), Some("Hi."), "{result}");
+            }
+        }
+    }
 }

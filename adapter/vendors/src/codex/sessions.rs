@@ -21,6 +21,7 @@ use serde_json::Value;
 
 use super::Codex;
 use super::endpoints::PROVIDER_PREFIX;
+use crate::driver::summary_of_stored;
 use crate::sessions::files::{SessionFile, entries_named};
 use crate::sessions::lineage::{Reference, first_line};
 use crate::sessions::source::open_file;
@@ -275,7 +276,10 @@ fn message(role: &str, content: &Content) -> Option<Record> {
         "user" => Some(without_context(&content.text))
             .filter(|text| !is_only_markup(text))
             .and_then(prompt),
-        "assistant" => Record::new(Role::Assistant, content.text.trim().to_owned()),
+        "assistant" => {
+            let text = content.text.trim();
+            Record::new(Role::Assistant, summary_of_stored(text).unwrap_or_else(|| text.to_owned()))
+        }
         _ => None,
     }
 }

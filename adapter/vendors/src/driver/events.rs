@@ -85,6 +85,31 @@ pub fn summary_of(ending: &Value) -> &str {
     ending.get("summary").or_else(|| ending.get("text")).and_then(Value::as_str).unwrap_or_default()
 }
 
+/// Returns the text for people, if a stored message is a structured result. A session file does not
+/// record the schema, so a result is recognized by having exactly the fields of one of nexus's
+/// schemas, and a choice that this schema offers.
+pub fn summary_of_stored(message: &str) -> Option<String> {
+    const OUTCOMES: &[&str] = &["done", "partial", "question", "waiting", "gave_up"];
+    /// The field that has a choice, its values, and the other fields.
+    const SHAPES: [(&str, &[&str], &[&str]); 4] = [
+        ("outcome", OUTCOMES, &["summary", "commit_message"]),
+        ("outcome", OUTCOMES, &["summary", "subtasks"]),
+        ("verdict", &["pass", "request_changes"], &["summary", "comments"]),
+        ("action", &["say", "draft", "endorse", "object"], &["text"]),
+    ];
+    if !message.starts_with('{') {
+        return None;
+    }
+    let ending: Value = serde_json::from_str(message).ok()?;
+    let fields = ending.as_object()?;
+    let is_result = SHAPES.into_iter().any(|(choice, values, others)| {
+        fields.len() == others.len() + 1
+            && fields.get(choice).and_then(Value::as_str).is_some_and(|it| values.contains(&it))
+            && others.iter().all(|name| fields.contains_key(*name))
+    });
+    is_result.then(|| summary_of(&ending).trim().to_owned())
+}
+
 /// Returns the string at a JSON pointer; empty if there is none.
 pub(crate) fn text_at<'a>(value: &'a Value, pointer: &str) -> &'a str {
     value.pointer(pointer).and_then(Value::as_str).unwrap_or_default()

@@ -63,6 +63,35 @@ fn a_session_has_its_title_its_folder_and_its_last_messages() {
 }
 
 #[test]
+fn structured_result_is_shown_as_its_answer_in_both_formats() {
+    let result = r#"{"outcome":"done","summary":"The test passes.","commit_message":"Fix it"}"#;
+    let mut paginated = meta();
+    paginated["payload"]["history_mode"] = json!("paginated");
+    let message = json!({"type": "AgentMessage", "content": [{"type": "Text", "text": result}]});
+    let completed = codex("event_msg", &json!({"type": "item_completed", "item": message}));
+    for all in [[meta(), item("assistant", result)], [paginated, completed]] {
+        let home = Home::new();
+        home.write(FILE, lines(&all), 0);
+        assert_eq!(texts(&home.read(AgentKind::Codex, ID).transcript), ["The test passes."]);
+    }
+}
+
+#[test]
+fn other_json_in_a_message_stays_as_it_is() {
+    for (role, text) in [
+        ("assistant", r#"{"summary":"A cart."}"#),
+        ("assistant", r#"{"action":"click","text":"Buy"}"#),
+        ("assistant", r#"{"action":"say","text":"Buy","voice":"low"}"#),
+        ("assistant", r#"{"action":"say","text":"Buy"} is the request."#),
+        ("user", r#"{"action":"say","text":"Buy"}"#),
+    ] {
+        let home = Home::new();
+        home.write(FILE, lines(&[meta(), item("user", "go"), item(role, text)]), 0);
+        assert_eq!(texts(&home.read(AgentKind::Codex, ID).transcript), ["go", text]);
+    }
+}
+
+#[test]
 fn fork_keeps_its_id_and_names_its_parent() {
     let home = Home::new();
     let mut own = meta();
