@@ -99,6 +99,10 @@ pub struct AddRequest {
     /// True if each machine runs one check at a time.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub serial_checks: Option<bool>,
+    /// The settings to remove, so that `.nexus.toml` or the default applies again. A value in the
+    /// same request takes precedence.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub unset: Option<Vec<FileKey>>,
     /// The way in which approved work lands.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub land: Option<LandMode>,
@@ -122,6 +126,27 @@ pub struct AddRequest {
     /// The meaning of the clone's origin, if it differs from the repository's.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub origin: Option<OriginChoice>,
+}
+
+/// A key of `.nexus.toml` that a shared setting can override.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
+#[serde(rename_all = "snake_case")]
+pub enum FileKey {
+    /// The command that prepares a workspace.
+    Setup,
+    /// The command that must pass.
+    Check,
+    /// The timeout of each command.
+    CheckTimeout,
+    /// The ignored files that checks may reuse.
+    Caches,
+    /// The limit of one check at a time.
+    SerialChecks,
+}
+
+impl FileKey {
+    /// The value that a person gives a setting to return it to the file.
+    pub const FROM_FILE: &'static str = ".nexus.toml";
 }
 
 /// The meaning of a clone's origin that differs from the recorded one.
@@ -210,7 +235,7 @@ pub struct RepoView {
     /// True if this machine cannot read `.nexus.toml`, which may set further commands.
     #[serde(default, skip_serializing_if = "is_false")]
     pub commands_incomplete: bool,
-    /// The commands of `.nexus.toml` that a different setting overrides: `setup` or `check`.
+    /// The keys of `.nexus.toml` that a different setting overrides, each a [`FileKey`].
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub overridden: Vec<String>,
     /// The profile that reviews each submission before its approver.

@@ -5,6 +5,7 @@ mod check;
 mod clone;
 mod container;
 pub mod git_service;
+mod overrides;
 mod sandbox;
 mod transfer;
 
@@ -156,14 +157,15 @@ fn row(repository: &RepoView) -> Vec<String> {
     ]
 }
 
-/// Names each command of `.nexus.toml` that a flag overrides, and says how to use the file again.
+/// Names each key of `.nexus.toml` that a flag overrides, and says how to use the file again.
 fn show_overrides(repository: &RepoView, out: &mut Out) {
     let Some(own) = repository.machines.iter().find(|machine| machine.is_local) else { return };
     let (name, folder) = (&repository.name, quoted(&own.folder));
     for key in &repository.overridden {
+        let (flag, reset) = overrides::flag_and_reset(key);
         out.hint(&format!(
-            "{name}: --{key} overrides a different command in .nexus.toml. To use the file's \
-             command, run `nexus repo add {folder} --{key} .nexus.toml`"
+            "{name}: {flag} overrides a different value in .nexus.toml. To use the file's value, \
+             run `nexus repo add {folder} {reset}`"
         ));
     }
 }

@@ -8,15 +8,16 @@ use nexus_adapter::LocalNode;
 use nexus_agents::repos::OwnerClone;
 use nexus_contract::http::{ClusterView, Health, MemberView, PATH_CLUSTER, PATH_HEALTH};
 use nexus_contract::repos::{
-    AddRequest, Added, EnvironmentRequest, LandMode, OriginChoice, PATH_REPOS, Proposal,
+    AddRequest, Added, EnvironmentRequest, FileKey, LandMode, OriginChoice, PATH_REPOS, Proposal,
     RepoMachine, RepoView,
 };
-use nexus_node_config::{VERSION, value};
+use nexus_node_config::VERSION;
 use nexus_node_format::tasks::short_commit;
 use nexus_rt::terminal::revealed;
 use nexus_vendors::install::quoted;
 
 use super::container::ContainerArgs;
+use super::overrides::{self, Setting};
 use super::sandbox::{self, SandboxArgs};
 use super::{check, show_problems, transfer};
 use crate::machine::MachineArgs;
@@ -50,10 +51,11 @@ your consent. Likewise, a colleague's machine works with your changes to shared
 settings only after their consent. See `nexus help consent`.
 
 Run it again to change a setting, or after you have moved the clone. Settings
-that you leave out stay as they are. --setup, --check, --check-timeout, --cache,
---serial-checks and --land apply to all machines, and override .nexus.toml on the
-target branch. `--setup .nexus.toml` and `--check .nexus.toml` return to the
-file's commands. The image and its limits apply to all machines too.
+that you leave out stay as they are. --setup, --check, --check-timeout, --cache
+and --serial-checks apply to all machines, and override .nexus.toml on the target
+branch. To return one of them to the file, pass the file's name, as in
+`--check .nexus.toml` or `--serial-checks=.nexus.toml`. --land, the image and its
+limits apply to all machines too.
 
 It adds the remote `nexus`, and never changes your files or branches. A push to
 that remote is limited to 4 GiB.";
@@ -90,8 +92,8 @@ pub(super) struct AddArgs {
     #[arg(long, value_name = "CMD")]
     check: Option<String>,
     /// Stop the setup or the check after this time, such as 10m [default: 30m]
-    #[arg(long, value_name = "DURATION", value_parser = value::seconds)]
-    check_timeout: Option<u64>,
+    #[arg(long, value_name = "DURATION", value_parser = overrides::seconds)]
+    check_timeout: Option<Setting<u32>>,
     /// Keep only these ignored files between checks, as a .gitignore pattern; repeatable; "" for
     /// none [default: the folders of cargo, npm and uv]
     #[arg(long = "cache", value_name = "PATTERN")]
@@ -99,7 +101,8 @@ pub(super) struct AddArgs {
     /// Run one check at a time on each machine, such as for tests with a fixed port
     #[arg(long, value_name = "BOOL", num_args = 0..=1, require_equals = true)]
     #[arg(default_missing_value = "true", hide_possible_values = true)]
-    serial_checks: Option<bool>,
+    #[arg(value_parser = overrides::switch_parser())]
+    serial_checks: Option<Setting<bool>>,
     /// Handle approved tasks this way: merge (into the cluster's branch), push (also to origin), pr
     /// (open a pull request), branch (do not merge) [default: merge]
     #[arg(long, value_name = "MODE", value_parser = land_parser())]
@@ -142,6 +145,15 @@ pub(super) async fn run(args: AddArgs, caller: &CallerArgs, out: &mut Out) -> Re
             format!("there is no folder {word:?}: write a switch with =, as in --sandbox={word}");
         return Err(Failure::Usage(text));
     }
+    if args.serial_checks.is_some() && args.folder == Path::new(FileKey::FROM_FILE) {
+        let text = ".nexus.toml is not a folder: write --serial-checks=.nexus.toml, with =";
+        return Err(Failure::Usage(text.to_owned()));
+    }
+    let mut unset = Vec::new();
+    let timeout = args.check_timeout.and_then(|it| it.or_unset(FileKey::CheckTimeout, &mut unset));
+    let caches = args.caches.map(overrides::caches).transpose()?;
+    let caches = caches.and_then(|it| it.or_unset(FileKey::Caches, &mut unset));
+    let serial = args.serial_checks.and_then(|it| it.or_unset(FileKey::SerialChecks, &mut unset));
     let request = AddRequest {
         by: caller.by(),
         folder: absolute(&args.folder)?,
@@ -152,9 +164,10 @@ pub(super) async fn run(args: AddArgs, caller: &CallerArgs, out: &mut Out) -> Re
         full: args.full,
         setup: args.setup,
         check: args.check,
-        check_timeout_seconds: args.check_timeout.map(|it| u32::try_from(it).unwrap_or(u32::MAX)),
-        caches: args.caches,
-        serial_checks: args.serial_checks,
+        check_timeout_seconds: timeout,
+        caches,
+        serial_checks: serial,
+        unset: Some(unset).filter(|keys| !keys.is_empty()),
         land: args.land,
         container: args.container.request(),
         environment: Some(args.sandbox.request()?),

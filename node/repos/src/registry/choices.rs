@@ -1,8 +1,10 @@
 //! Merges a request to add a repository with the current settings: what is left out stays.
 
+use std::time::Duration;
+
 use nexus_agents::repos::ProjectFile;
 use nexus_contract::agents::AgentKind;
-use nexus_contract::repos::{self as contract, AddRequest};
+use nexus_contract::repos::{self as contract, AddRequest, FileKey};
 use nexus_contract::{ApiError, Hint, Reason};
 use nexus_domain::command::board::Offer;
 use nexus_domain::command::repos::{Approver, LandMode, RepoSettings};
@@ -96,17 +98,27 @@ pub(super) fn settings(
     approvers: Option<Vec<Approver>>,
     current: &RepoSettings,
 ) -> Option<RepoSettings> {
-    let mut caches = request.caches.clone().or_else(|| current.caches.clone());
+    let mut kept = current.clone();
+    for key in request.unset.iter().flatten() {
+        match key {
+            FileKey::Setup => kept.setup = None,
+            FileKey::Check => kept.check = None,
+            FileKey::CheckTimeout => kept.check_timeout_seconds = None,
+            FileKey::Caches => kept.caches = None,
+            FileKey::SerialChecks => kept.has_serial_checks = None,
+        }
+    }
+    let mut caches = request.caches.clone().or(kept.caches);
     if let Some(patterns) = &mut caches {
         patterns.retain(|pattern| !pattern.trim().is_empty());
     }
     let settings = RepoSettings {
         approvers: approvers.or_else(|| current.approvers.clone()).filter(|it| !it.is_empty()),
         caches,
-        has_serial_checks: request.serial_checks.or(current.has_serial_checks),
-        setup: command(request.setup.as_deref(), current.setup.as_deref()),
-        check: command(request.check.as_deref(), current.check.as_deref()),
-        check_timeout_seconds: request.check_timeout_seconds.or(current.check_timeout_seconds),
+        has_serial_checks: request.serial_checks.or(kept.has_serial_checks),
+        setup: command(request.setup.as_deref(), kept.setup.as_deref()),
+        check: command(request.check.as_deref(), kept.check.as_deref()),
+        check_timeout_seconds: request.check_timeout_seconds.or(kept.check_timeout_seconds),
         land: match request.land {
             None => current.land,
             Some(contract::LandMode::Merge) => LandMode::Merge,
@@ -123,13 +135,24 @@ fn command(given: Option<&str>, current: Option<&str>) -> Option<String> {
     given.or(current).filter(|command| *command != ProjectFile::NAME).map(str::to_owned)
 }
 
-/// Returns the keys of the project file's commands that a different setting overrides.
+/// Returns the keys of the project file that a different setting overrides.
 pub(super) fn overridden_keys(settings: &RepoSettings, file: &ProjectFile) -> Vec<String> {
-    [("setup", &settings.setup, &file.setup), ("check", &settings.check, &file.check)]
-        .into_iter()
-        .filter(|(_, set, in_file)| set.is_some() && in_file.is_some() && set != in_file)
-        .map(|(key, _, _)| key.to_owned())
-        .collect()
+    fn differ<T: PartialEq>(set: Option<&T>, in_file: Option<&T>) -> bool {
+        set.zip(in_file).is_some_and(|(set, in_file)| set != in_file)
+    }
+    let timeout = settings.check_timeout_seconds.map(|it| Duration::from_secs(it.into()));
+    let is_serial = settings.has_serial_checks;
+    [
+        ("setup", differ(settings.setup.as_ref(), file.setup.as_ref())),
+        ("check", differ(settings.check.as_ref(), file.check.as_ref())),
+        ("check_timeout", differ(timeout.as_ref(), file.check_timeout.as_ref())),
+        ("caches", differ(settings.caches.as_ref(), file.caches.as_ref())),
+        ("serial_checks", differ(is_serial.as_ref(), file.has_serial_checks.as_ref())),
+    ]
+    .into_iter()
+    .filter(|(_, is_overridden)| *is_overridden)
+    .map(|(key, _)| key.to_owned())
+    .collect()
 }
 
 #[cfg(test)]
@@ -206,6 +229,30 @@ mod tests {
         let request = AddRequest { check: Some(ProjectFile::NAME.into()), ..AddRequest::default() };
         assert_eq!(settings(&request, None, &unset), None);
         assert_eq!(settings(&request, None, &current), Some(unset));
+    }
+
+    #[test]
+    fn only_the_unset_keys_return_to_the_project_file() {
+        let text = b"setup='a'\ncheck='a'\ncheck_timeout=9\ncaches=['a']\nserial_checks=true";
+        let file = ProjectFile::parse(text).unwrap();
+        let current = RepoSettings {
+            setup: Some("b".into()),
+            check: Some("b".into()),
+            check_timeout_seconds: Some(5),
+            caches: Some(Vec::new()),
+            has_serial_checks: Some(false),
+            ..RepoSettings::default()
+        };
+        let all = overridden_keys(&current, &file);
+        assert_eq!(all, ["setup", "check", "check_timeout", "caches", "serial_checks"]);
+        for name in &all {
+            let key: FileKey = serde_json::from_value(name.as_str().into()).unwrap();
+            let request = AddRequest { unset: Some(vec![key]), ..AddRequest::default() };
+            let changed = settings(&request, None, &current).unwrap();
+            let left = overridden_keys(&changed, &file);
+            assert!(left.len() == 4 && !left.contains(name), "{name}: {left:?}");
+            assert_eq!(settings(&request, None, &changed), None);
+        }
     }
 
     #[test]

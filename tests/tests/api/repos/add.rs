@@ -66,6 +66,31 @@ async fn overridden_command_of_the_project_file_is_reported_and_can_be_restored(
 }
 
 #[tokio::test(flavor = "multi_thread")]
+async fn printed_flags_return_the_other_keys_to_the_project_file() {
+    let desk = Machine::desk().await;
+    let file = "check_timeout = 90\ncaches = ['out']\nserial_checks = true\n";
+    commit(&desk.shop, ".nexus.toml", file).await;
+    assert_succeeded(&desk.add(&["--check-timeout=5m", "--cache=", "--serial-checks=false"]).await);
+    let mixed = desk.add(&["--cache", ".nexus.toml", "--cache", "dist"]).await;
+    assert_refused(&mixed, "cannot be combined with the pattern \"dist\"");
+    assert_refused(&desk.add(&["--serial-checks=maybe"]).await, "maybe");
+    let overridden = json!(["check_timeout", "caches", "serial_checks"]);
+    assert_eq!(desk.listed().await["overridden"], overridden);
+
+    for reset in
+        ["--check-timeout .nexus.toml", "--cache .nexus.toml", "--serial-checks=.nexus.toml"]
+    {
+        assert_says(&desk.repo(&["list"]).await, &format!(" {reset}`"));
+        let restored = desk.add(&reset.split(' ').collect::<Vec<_>>()).await;
+        assert_succeeded(&restored);
+        assert!(!restored.stderr.contains(reset), "{restored}");
+    }
+    let listed = desk.listed().await;
+    let values = json!([listed["checkTimeoutSeconds"], listed["caches"], listed["serialChecks"]]);
+    assert_eq!(values, json!([90, ["out"], true]));
+}
+
+#[tokio::test(flavor = "multi_thread")]
 async fn second_machine_joins_by_history_and_learns_the_commands() {
     let desk = Machine::desk().await;
     let mut lap = Machine::lap(&desk).await;

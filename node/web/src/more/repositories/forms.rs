@@ -5,7 +5,7 @@ use std::sync::Arc;
 
 use maud::{Markup, html};
 use nexus_contract::coding::AgentsView;
-use nexus_contract::repos::{AddRequest, Added, LandMode, Removed, RepoView};
+use nexus_contract::repos::{AddRequest, Added, FileKey, LandMode, Removed, RepoView};
 use nexus_contract::{ApiError, ErrorCode};
 use nexus_node_coding::AgentRequest;
 use nexus_node_config::value;
@@ -176,7 +176,9 @@ fn parse(form: &Form, by: &str) -> Result<AddRequest, ApiError> {
         let mode = LandMode::ALL.into_iter().find(|mode| mode.id() == id);
         mode.ok_or_else(|| invalid("land", "use merge, push, pr or branch"))
     });
-    let timeout = chosen("timeout").map(|time| value::seconds(&time.to_lowercase()));
+    let mut timeout = chosen("timeout");
+    let from_file = timeout.take_if(|time| time.as_str() == FileKey::FROM_FILE);
+    let timeout = timeout.map(|time| value::seconds(&time.to_lowercase()));
     let timeout = timeout.transpose().map_err(|text| invalid("check_timeout_seconds", &text))?;
     Ok(AddRequest {
         by: by.to_owned(),
@@ -191,6 +193,7 @@ fn parse(form: &Form, by: &str) -> Result<AddRequest, ApiError> {
         check_timeout_seconds: timeout.map(|seconds| seconds.try_into().unwrap_or(u32::MAX)),
         caches: None,
         serial_checks: None,
+        unset: from_file.map(|_| vec![FileKey::CheckTimeout]),
         land: land.transpose()?,
         container: None,
         environment: None,
