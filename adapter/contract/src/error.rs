@@ -62,6 +62,9 @@ struct Details {
     /// True if a person has been asked for the missing permission. Repeating the call keeps asking.
     #[serde(default, skip_serializing_if = "is_false")]
     awaits_approval: bool,
+    /// The task that a command was watching at its timeout.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    task_id: Option<String>,
 }
 
 impl ApiError {
@@ -156,6 +159,13 @@ impl ApiError {
     #[must_use]
     pub fn with_tool(mut self, tool: &str) -> Self {
         self.details.tool = Some(tool.to_owned());
+        self
+    }
+
+    /// Sets the task that a command was watching.
+    #[must_use]
+    pub fn with_task_id(mut self, id: &str) -> Self {
+        self.details.task_id = Some(id.to_owned());
         self
     }
 

@@ -40,6 +40,10 @@ Most commands also take these flags, and read [environment variables](settings.m
 
 {exit_codes}
 
+A `--timeout` exits with 1, as a failed task does, or with 3 or 4 during an outage. With `--json`,
+only a timeout has `timed_out` in `details.reason`. The task continues: `details.taskId` names it,
+and `nexus task wait ID` resumes watching.
+
 {sections}
 "
     )

@@ -237,6 +237,8 @@ pub enum Reason {
     NotInstalled,
     /// The machine runs a version of nexus that does not support the request.
     NotSupported,
+    /// A command has stopped waiting at its `--timeout`. The awaited work continues.
+    TimedOut,
 }
 
 impl Reason {
@@ -249,9 +251,11 @@ impl Reason {
             | Self::NoSession
             | Self::NoRun
             | Self::NoDevice => ErrorCode::NotFound,
-            Self::NotAllowed | Self::DeviceOffline | Self::NotInstalled | Self::NotSupported => {
-                ErrorCode::Conflict
-            }
+            Self::NotAllowed
+            | Self::DeviceOffline
+            | Self::NotInstalled
+            | Self::NotSupported
+            | Self::TimedOut => ErrorCode::Conflict,
         }
     }
 }

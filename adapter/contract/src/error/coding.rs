@@ -58,7 +58,7 @@ impl CodingCode {
             (_, Some(Reason::NotSupported)) => Self::NotSupported,
             (ErrorCode::InvalidArguments | ErrorCode::BadRequest, None) => Self::Usage,
             (ErrorCode::TooLarge, None) => Self::TooLarge,
-            (_, None) => Self::Failed,
+            (_, None | Some(Reason::TimedOut)) => Self::Failed,
         }
     }
 

@@ -10,7 +10,7 @@ use nexus_contract::conversations::{Peers, PeersOutput, Status};
 use nexus_contract::http::ToolCall;
 use nexus_contract::mail::{DirectMessage, Read, ReadInput, Receipt, SentOutput};
 use nexus_contract::receipts::{Receipts, ReceiptsInput};
-use nexus_contract::{ApiError, CallerId as _, ErrorCode, Hint, Tool as _};
+use nexus_contract::{ApiError, CallerId as _, ErrorCode, Hint, Reason, Tool as _};
 use nexus_node_format::names::shown_name;
 use serde_json::{Value, json};
 use tokio::time::Instant;
@@ -103,7 +103,8 @@ impl<'a> Wait<'a> {
             let text = format!("no reply from {name} within {seconds}s: {why}");
             let id = &self.message_id;
             let hint = format!("do not send {id} again: `nexus inbox` shows a later reply");
-            Err(ApiError::new(self.delay.code(), text).with_hint(Hint::text(hint)).into())
+            let error = ApiError::new(self.delay.code(), text).with_reason(Reason::TimedOut);
+            Err(error.with_hint(Hint::text(hint)).into())
         })
     }
 

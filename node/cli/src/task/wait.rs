@@ -11,7 +11,7 @@ use nexus_contract::board::{
     Action, Board, BoardInput, Code, NextStep, Situation, Stage, StepKind, Wait, WorkerWait,
 };
 use nexus_contract::tasks::{GetTask, GetTaskInput, Task};
-use nexus_contract::{ApiError, ErrorCode, Hint};
+use nexus_contract::{ApiError, ErrorCode, Hint, Reason};
 use nexus_node_format::time::local_times;
 use tokio::time::{Instant, sleep};
 
@@ -43,14 +43,16 @@ impl Deadline {
         Self { start: Instant::now(), seconds }
     }
 
-    /// Fails with `code` if the time for watching a task has run out.
+    /// Fails with `code` if the time for watching a task has run out. A failed task has the same
+    /// exit code, so scripts read the reason.
     pub(super) fn check(self, id: &str, code: ErrorCode) -> Result<(), ApiError> {
         let Some(seconds) = self.seconds.filter(|it| self.start.elapsed().as_secs() >= *it) else {
             return Ok(());
         };
         let text = format!("timed out after {seconds}s while watching task {id}");
         let hint = format!("the task was not stopped: `nexus task wait {id}` resumes watching");
-        Err(ApiError::new(code, text).with_hint(Hint::text(hint)))
+        let error = ApiError::new(code, text).with_reason(Reason::TimedOut);
+        Err(error.with_task_id(id).with_hint(Hint::text(hint)))
     }
 }
 
@@ -453,6 +455,8 @@ mod tests {
         tokio::time::advance(Duration::from_secs(1)).await;
         let error = limited.check("7", ErrorCode::NodeUnreachable).unwrap_err();
         assert_eq!(Exit::of(error.code), Exit::NotReachable);
+        let details = error.to_json()["details"].take();
+        assert_eq!([&details["reason"], &details["taskId"]], ["timed_out", "7"]);
         unlimited.check("7", ErrorCode::Conflict).unwrap();
     }
 

@@ -49,6 +49,9 @@ async fn script_returns_at_the_review_with_the_code_of_the_outcome() {
         assert_eq!(ended.code(), code, "{ended}");
         assert_has(&ended.stdout, said);
     }
+    let failed = desk.try_nexus(&["task", "wait", "3", "--timeout", "5m", "--json"]).await;
+    assert_eq!(failed.code(), 1, "{failed}");
+    assert!(failed.json()["details"].is_null() && failed.json()["task"]["id"] == "3", "{failed}");
 
     let id = team.add_task("Slow", "await go; touch slow.txt", &[]).await;
     let early = desk.try_nexus(&["task", "approve", &id, "--wait"]).await;
@@ -65,6 +68,14 @@ async fn assert_times_out(machine: &Machine, arguments: &[&str]) {
     assert_has(&ended.stderr, "`nexus task wait 1` resumes watching");
 }
 
+/// Asserts that the JSON of a command names the timeout and task 1.
+async fn assert_json_names_timeout(machine: &Machine, arguments: &[&str]) {
+    let ended = machine.try_nexus(&[arguments, &["--timeout", "1s", "--json"]].concat()).await;
+    assert_eq!(ended.code(), 1, "{ended}");
+    let details = ended.json()["details"].take();
+    assert_eq!([&details["reason"], &details["taskId"]], ["timed_out", "1"]);
+}
+
 #[tokio::test(flavor = "multi_thread")]
 async fn timeout_only_stops_watching() {
     let mut team = team_with_clones(&[]).await;
@@ -78,6 +89,7 @@ async fn timeout_only_stops_watching() {
     team.machines[LAP].node.terminate().await;
     assert_times_out(&team.machines[DESK], &["task", "add", "Cart", "--wait"]).await;
     assert_times_out(&team.machines[DESK], &["task", "wait", "1"]).await;
+    assert_json_names_timeout(&team.machines[DESK], &["task", "wait", "1"]).await;
     team.machines[LAP].node.start(&[]).await;
     let desk = &team.machines[DESK];
     desk.nexus(&["task", "wait", "1", "--timeout", "5m"]).await;
@@ -87,6 +99,7 @@ async fn timeout_only_stops_watching() {
     desk.commit("Add the tax rate", &[("tax.txt", "19")]).await;
     desk.git(&["push", "nexus", "main"]).await;
     assert_times_out(desk, &["task", "approve", "1", "--wait"]).await;
+    assert_json_names_timeout(desk, &["task", "approve", "1", "--wait"]).await;
     team.agent.signal("go");
     team.wait_for_stage("1", "done").await;
 }
