@@ -4,6 +4,7 @@
 //! or waits for a long timer belongs in `tests/tests/api`.
 #![expect(clippy::unwrap_used, clippy::indexing_slicing, reason = "a test fails by panicking")]
 
+mod access_requests;
 mod activity;
 mod addresses;
 mod bad_input;

@@ -20,6 +20,9 @@ pub const PATH_GRANTS: &str = "/api/coding/grants";
 /// `POST` a [`RightsRequest`]; returns the new [`GrantList`]. It has a path of its own, since an
 /// older node would ignore its limits and grant more than was intended.
 pub const PATH_RIGHTS: &str = "/api/coding/rights";
+/// `POST` a [`RightsRequest`] to approve an access request; returns the new [`GrantList`]. The
+/// permissions are added to those that the machine has.
+pub const PATH_ACCESS: &str = "/api/coding/access";
 
 /// A permission for the coding agents of a machine.
 #[derive(

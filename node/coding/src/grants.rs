@@ -1,5 +1,6 @@
 //! Grants of access to this machine's coding agents.
 
+mod additions;
 pub(crate) mod enforcement;
 mod overview;
 pub(crate) mod own_machines;
@@ -8,6 +9,7 @@ pub(crate) mod writer;
 use std::path::Path;
 use std::sync::Arc;
 
+use additions::Obstacle;
 use nexus_contract::browsers::PERSON;
 use nexus_contract::rights::{Access, Grant, GrantList, RightsRequest, Terms};
 use nexus_contract::{ApiError, CallerId as _, ErrorCode};
@@ -109,6 +111,56 @@ impl Grants {
                 .await;
         }
         self.grant_locally(by, &request, request_id).await
+    }
+
+    /// Approves an access request on this machine or another one, by adding to the requesting
+    /// machine's permissions. Returns the resulting grants.
+    ///
+    /// # Errors
+    /// If the request is invalid, the answer would also change other permissions, or the write
+    /// fails.
+    #[boxed]
+    pub async fn approve(
+        &self,
+        by: &str,
+        mut request: RightsRequest,
+        request_id: Option<&str>,
+    ) -> Result<GrantList, ApiError> {
+        if request.rights.is_empty() || request.terms().is_limited() {
+            let text = "an answer to an access request needs permissions, and cannot limit them to \
+                        agents or folders";
+            return Err(ApiError::invalid(text).with_field("rights"));
+        }
+        if let Some(member) = self.peers.find_remote(request.device.take().as_deref())? {
+            let decision = AgentRequest::DecideAccess(request);
+            return self.router.ask(by, Some(&member.name), decision).await;
+        }
+        self.approve_locally(by, &request, request_id).await
+    }
+
+    /// Approves an access request on this machine. Only `nexus agents allow --on` can send terms
+    /// with limits, which replace the machine's grant as they do without `--on`.
+    async fn approve_locally(
+        &self,
+        by: &str,
+        request: &RightsRequest,
+        request_id: Option<&str>,
+    ) -> Result<GrantList, ApiError> {
+        let Grantee::Member(machine) = self.parse_grantee(&request.who)? else {
+            let text = "an answer to an access request must name the requesting machine";
+            return Err(ApiError::invalid(text).with_field("who"));
+        };
+        let terms = validated(request.terms())?;
+        if self.control.has_denied(machine) {
+            return Err(self.writer.refusal(Obstacle::Denial, machine));
+        }
+        if terms.is_limited() {
+            return Box::pin(self.grant_locally(by, request, request_id)).await;
+        }
+        self.writer
+            .add_permissions(by, machine, &terms.rights, request.seconds, request_id)
+            .await?;
+        self.list()
     }
 
     /// Sets a grantee's permissions on this machine, and stops what they do not cover.

@@ -30,6 +30,7 @@ Permissions:
   approve   Let WHO approve requests for access to this machine, with --on
 
 The new permissions replace those that WHO had. With --for, the old ones return afterwards.
+With --on, they are added instead, unless you limit them with --agent or --folder.
 If a machine without permissions tries to use an agent here, the Inbox shows an access request.
 
 Examples:

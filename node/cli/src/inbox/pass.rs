@@ -1,6 +1,6 @@
 //! Goes through the items of the Inbox in a terminal, and asks for the answer to each.
 
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::BTreeSet;
 
 use nexus_contract::approvals::{
     AnswerRequest, ApprovalList, ApprovalView, PATH_APPROVALS, QUESTION_TOOL,
@@ -12,25 +12,23 @@ use nexus_contract::http::Done;
 use nexus_contract::inbox::{Item, RepositoryAlert};
 use nexus_contract::limits::MAIL_MAX;
 use nexus_contract::mail::{DirectMessage, Read, ReadInput, Reply, ReplyInput};
-use nexus_contract::rights::{
-    Access, AccessRequestView, Grant, GrantList, PATH_GRANTS, PATH_RIGHTS, RightsRequest,
-};
+use nexus_contract::rights::{AccessRequestView, GrantList, PATH_ACCESS, RightsRequest};
 use nexus_contract::tasks::Task;
 use nexus_node_format::inbox::{self, Subject};
 use nexus_node_format::names::shown_name;
+use nexus_node_format::time::local_text;
 use serde_json::Value;
 
 use super::list;
 use crate::machine::MachineArgs;
 use crate::out::Out;
 use crate::person::CallerArgs;
-use crate::{Exit, Failure, agents, consent, meeting, outbox, prompt, task};
+use crate::{
+    Exit, Failure, agents, consent, hint_restart_if_outdated, meeting, outbox, prompt, task,
+};
 
 /// The duration of a permission that is granted here.
 const GRANT_SECONDS: u32 = 3_600;
-
-/// The permissions that this pass has granted, by machine.
-type Granted = BTreeMap<String, BTreeSet<Access>>;
 
 /// Asks about the messages that expect a reply, and then about each item.
 pub(super) async fn run(
@@ -40,9 +38,8 @@ pub(super) async fn run(
     out: &mut Out,
 ) -> Result<(), Failure> {
     reply_to(caller, messages, out).await?;
-    let mut granted = Granted::new();
     for (item, subject) in entries {
-        match Box::pin(ask(caller, item, *subject, &mut granted, out)).await {
+        match Box::pin(ask(caller, item, *subject, out)).await {
             // Somebody else was faster, or this person may not answer. The others may still work.
             Err(Failure::Refused(error)) if Exit::of(error.code) == Exit::Failed => {
                 out.error(&error.describe(|_| None));
@@ -57,7 +54,6 @@ async fn ask(
     caller: &CallerArgs,
     item: &Item,
     subject: Subject<'_>,
-    granted: &mut Granted,
     out: &mut Out,
 ) -> Result<(), Failure> {
     if !matches!(subject, Subject::Task(_)) {
@@ -80,9 +76,7 @@ async fn ask(
         }
         Subject::Approval(approval) => answer_approval(caller, approval, out).await?,
         Subject::Consent(request) => answer_consent(caller, request, out).await?,
-        Subject::AccessRequest(request) => {
-            answer_access(caller, item, request, granted, out).await?;
-        }
+        Subject::AccessRequest(request) => answer_access(caller, item, request, out).await?,
         Subject::Draft(found) => meeting::ask_for_stance(caller, found, out).await?,
         Subject::Vote(decision) => vote(caller, decision, out).await?,
         Subject::Repository(alert) => answer_alert(caller, item, alert, out).await?,
@@ -211,40 +205,34 @@ async fn answer_access(
     caller: &CallerArgs,
     item: &Item,
     request: &AccessRequestView,
-    granted: &mut Granted,
     out: &mut Out,
 ) -> Result<(), Failure> {
     list::show_access_request(request, out);
     match prompt::choose(&[("y", "allow for an hour", true), ("n", "deny", false)], out)? {
         Some(true) => {
-            // A grant replaces the machine's current one, and a yes must take nothing away.
-            let (node, machine) = (caller.local.node()?, &request.machine);
-            let current: GrantList = node.get(PATH_GRANTS).await?;
-            let mut rights = granted.get(machine).cloned().unwrap_or_default();
-            rights.extend(lasting_rights(&current.grants, machine));
-            rights.insert(request.access);
-            let grant = RightsRequest {
+            let (machine, access) = (&request.machine, request.access.as_str());
+            let answer = RightsRequest {
                 who: machine.clone(),
-                rights: rights.iter().copied().collect(),
+                rights: vec![request.access],
                 seconds: Some(GRANT_SECONDS),
                 by: Some(caller.by()),
                 ..RightsRequest::default()
             };
-            node.post::<_, GrantList>(PATH_RIGHTS, &grant).await?;
-            granted.insert(grant.who, rights);
-            out.line(&format!("Granted {} to {machine} for an hour.", request.access.as_str()));
+            let posted = caller.local.node()?.post::<_, GrantList>(PATH_ACCESS, &answer).await;
+            let grants = posted.map_err(hint_restart_if_outdated)?.grants;
+            // The permission ends with the machine's temporary grant, if that ends first.
+            let grant = grants.iter().find(|it| it.who == *machine && !it.in_settings);
+            out.line(&match grant.and_then(|grant| grant.until.as_deref()) {
+                Some(until) => {
+                    format!("Granted {access} to {machine} until {}.", local_text(until))
+                }
+                None => format!("{machine} already has the permission {access}."),
+            });
             Ok(())
         }
         Some(false) => super::dismiss(caller, &item.key, out).await,
         None => Ok(()),
     }
-}
-
-/// Returns the permissions that a machine has without a limit of time, agents or folders.
-fn lasting_rights(grants: &[Grant], machine: &str) -> BTreeSet<Access> {
-    let is_lasting = |it: &&Grant| it.until.is_none() && !it.in_settings && !it.terms.is_limited();
-    let found = grants.iter().filter(is_lasting).find(|grant| grant.who == machine);
-    found.map(|grant| grant.terms.rights.clone()).unwrap_or_default()
 }
 
 async fn vote(caller: &CallerArgs, decision: &Decision, out: &mut Out) -> Result<(), Failure> {

@@ -102,8 +102,8 @@ impl RemoteApproval {
         let decision = AccessDecision { by: requester.by.to_owned(), request, done };
         self.sender.send(decision).await.map_err(|_closed| stopping_error())?;
         is_done.await.map_err(|_closed| stopping_error())?.map_err(|error| {
-            let is_invalid = error.code == ErrorCode::InvalidArguments;
-            if is_invalid { error } else { error.with_code(ErrorCode::Busy) }
+            let is_final = matches!(error.code, ErrorCode::InvalidArguments | ErrorCode::Conflict);
+            if is_final { error } else { error.with_code(ErrorCode::Busy) }
         })
     }
 }

@@ -89,7 +89,7 @@ impl GrantEnforcer {
         let Some(mut receiver) = self.remote_approval.take_decisions() else { return };
         while let Some(AccessDecision { by, request, done }) = receiver.recv().await {
             let list = match request {
-                Some(request) => Box::pin(self.grants.grant_locally(&by, &request, None)).await,
+                Some(request) => Box::pin(self.grants.approve_locally(&by, &request, None)).await,
                 None => self.grants.list(),
             };
             // The approver may have disconnected.

@@ -1,5 +1,6 @@
 //! Writes changes of grants to the log, with their expiry.
 
+use std::collections::BTreeSet;
 use std::sync::Arc;
 use std::sync::atomic::Ordering;
 
@@ -7,10 +8,11 @@ use nexus_contract::rights::{Access, Terms};
 use nexus_contract::{ApiError, ErrorCode};
 use nexus_domain::command::agents as logged;
 use nexus_domain::command::agents::{AgentCommand, Grantee, Level};
-use nexus_domain::{Command, Rule, agents, limits, system};
+use nexus_domain::{Command, NodeId, Rule, agents, limits, system};
 use nexus_node_core::caller::{CallerState, person_caller};
 use nexus_node_core::{Call, Context, errors};
 
+use super::additions::{self, Change, Obstacle};
 use crate::access::compat::{Expiry, expiries_for_write, grantee_key};
 use crate::access::control::AccessControl;
 use crate::access::permissions::{LOG_RIGHTS, terms_from_log};
@@ -44,9 +46,70 @@ impl GrantWriter {
         seconds: Option<u32>,
         request_id: Option<&str>,
     ) -> Result<(), ApiError> {
+        let _one_at_a_time = self.control.expiries.change_lock.lock().await;
+        self.replace_permissions(by, who, terms, seconds, request_id).await
+    }
+
+    /// Adds to a machine's permissions, and fails if that would change its other permissions.
+    pub(super) async fn add_permissions(
+        &self,
+        by: &str,
+        machine: NodeId,
+        added: &BTreeSet<Access>,
+        seconds: Option<u32>,
+        request_id: Option<&str>,
+    ) -> Result<(), ApiError> {
+        let (own, who) = (self.context.cluster.node(), Grantee::Member(machine));
+        let _one_at_a_time = self.control.expiries.change_lock.lock().await;
+        let is_logged = self.has_logged_expiry()?;
+        Box::pin(self.reconcile(is_logged)).await?;
+        let logged = self.context.cluster.read_local(|view| agents::permanent_grants(view, own));
+        let permanent = logged.map_err(errors::read_failed)?.get(&who).map(terms_from_log);
+        let active = self.control.active_grants().map_err(errors::read_failed)?;
+        let temporary = active.get(&who).and_then(|(terms, end)| end.map(|end| (terms, end)));
+        let now = self.context.clock.wall_millis();
+        let until = seconds.map(|seconds| now + u64::from(seconds) * 1_000);
+        let change = match additions::plan(permanent.as_ref(), temporary, added, until) {
+            // An expiry that is not in the log cannot be carried over to another grant.
+            Ok(Change::Amend { .. }) if !is_logged => Err(Obstacle::TemporaryGrant),
+            change => change,
+        };
+        match change.map_err(|obstacle| self.refusal(obstacle, machine))? {
+            Change::Nothing => Ok(()),
+            Change::Grant(terms) => {
+                Box::pin(self.replace_permissions(by, &who, &terms, seconds, request_id)).await
+            }
+            Change::Amend { terms, deadline, afterwards } => {
+                let grant = AgentCommand::AllowFor {
+                    who: who.clone(),
+                    terms: terms_to_log(&terms),
+                    millis: deadline
+                        .saturating_sub(now)
+                        .clamp(1, limits::TEMPORARY_GRANT_MILLIS_MAX),
+                    deadline,
+                    afterwards: afterwards.as_ref().map(terms_to_log),
+                };
+                Box::pin(self.write_grant(by, &who, grant, request_id)).await
+            }
+        }
+    }
+
+    /// Returns the refusal of an answer to a machine's access request.
+    pub(super) fn refusal(&self, obstacle: Obstacle, machine: NodeId) -> ApiError {
+        obstacle.refusal(&self.peers.name_of(machine), &self.peers.own_name())
+    }
+
+    /// Replaces a grantee's permissions. The caller holds the lock for changes.
+    async fn replace_permissions(
+        &self,
+        by: &str,
+        who: &Grantee,
+        terms: &Terms,
+        seconds: Option<u32>,
+        request_id: Option<&str>,
+    ) -> Result<(), ApiError> {
         let expiries = &self.control.expiries;
         let own = self.context.cluster.node();
-        let _one_at_a_time = expiries.change_lock.lock().await;
         let is_logged = self.has_logged_expiry()?;
         // A full disk must not prevent a revocation.
         let required =

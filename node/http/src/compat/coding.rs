@@ -27,7 +27,9 @@ use nexus_contract::endpoints::{EndpointView, PATH_ENDPOINTS};
 use nexus_contract::error::coding::{self, CodingCode};
 use nexus_contract::http::{Body, Done};
 use nexus_contract::moving::{CopyList, CopyRequest, MoveRequest, Moved, PATH_COPIES, PATH_MOVE};
-use nexus_contract::rights::{GrantList, GrantRequest, PATH_GRANTS, PATH_RIGHTS, RightsRequest};
+use nexus_contract::rights::{
+    GrantList, GrantRequest, PATH_ACCESS, PATH_GRANTS, PATH_RIGHTS, RightsRequest,
+};
 use nexus_contract::timeline::{Anchor, Timeline};
 use nexus_contract::usage::{DAYS, Grouping, PATH_SPENT, PATH_USAGE, Spent, UsageReport};
 use nexus_contract::{ApiError, Reason, json};
@@ -82,6 +84,7 @@ pub(crate) fn routes() -> Routes<Arc<Shared>> {
             rights,
             "Grant permissions (`who`, `rights`, `agents`, `folders`, `seconds`, `device`)",
         )
+        .post(PATH_ACCESS, access, "Approve an access request (`who`, `rights`, `seconds`)")
         .get(PATH_GRANTS, grants, "List permissions")
         .get(PATH_PERMISSIONS, permissions, "List all that each other machine may do here")
         .post(PATH_GRANTS, grant, "Set an access level (`who`, `access`)")
@@ -493,6 +496,15 @@ async fn rights(
     let mut request: RightsRequest = parse_general(body)?;
     let by = caller_or_owner(&shared, request.by.take());
     Ok(Json(shared.node.agents.grants.grant(&by, request, None).await?))
+}
+
+async fn access(
+    State(shared): State<Arc<Shared>>,
+    body: Result<Bytes, BytesRejection>,
+) -> Result<Json<GrantList>, ErrorResponse> {
+    let mut request: RightsRequest = parse_general(body)?;
+    let by = caller_or_owner(&shared, request.by.take());
+    Ok(Json(shared.node.agents.grants.approve(&by, request, None).await?))
 }
 
 async fn approvals(

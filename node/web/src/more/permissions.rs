@@ -271,8 +271,13 @@ pub(super) async fn submit(visit: &Visit<'_>, form: &Form) -> Result<Outcome, Ap
     };
     let request = match form.get("do") {
         "ask" => return request_access(visit, &machine).await,
-        "always" => answer(rights_after_yes(visit, form, access)?, None),
-        "once" => answer(rights_after_yes(visit, form, access)?, Some(TEMPORARY_GRANT_SECONDS)),
+        action @ ("always" | "once") => {
+            visit.check_may_grant()?;
+            let seconds = (action == "once").then_some(TEMPORARY_GRANT_SECONDS);
+            let (request, id) = (answer(vec![access], seconds), form.request_id("access"));
+            Box::pin(agents.grants.approve(visit.person, request, id.as_deref())).await?;
+            return Ok(done);
+        }
         "never" if device.is_some() => answer(Vec::new(), None),
         "never" => {
             let by = form.get("by").to_owned();
@@ -287,23 +292,6 @@ pub(super) async fn submit(visit: &Visit<'_>, form: &Form) -> Result<Outcome, Ap
     let id = form.request_id("access");
     Box::pin(agents.grants.grant(visit.person, request, id.as_deref())).await?;
     Ok(done)
-}
-
-/// Returns the requested permission, with the lasting `read` that it would otherwise replace.
-fn rights_after_yes(
-    visit: &Visit<'_>,
-    form: &Form,
-    access: Access,
-) -> Result<Vec<Access>, ApiError> {
-    let has_read = |grant: &Grant| {
-        grant.who == form.get("machine")
-            && grant.until.is_none()
-            && grant.terms == Access::Read.into()
-    };
-    let keeps_read = !access.includes(Access::Read)
-        && form.optional("on").is_none()
-        && visit.node().agents.grants.list()?.grants.iter().any(has_read);
-    Ok(keeps_read.then_some(Access::Read).into_iter().chain([access]).collect())
 }
 
 /// Asks another machine for its agents, which raises an access request there if it refuses.

@@ -77,6 +77,7 @@ async fn without_the_token_nobody_is_a_person_or_starts_an_agent() {
         "/api/coding/approvals",
         "/api/coding/grants",
         "/api/coding/rights",
+        "/api/coding/access",
         "/agents",
         "/machines",
     ] {

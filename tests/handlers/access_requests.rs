@@ -1,0 +1,77 @@
+//! A yes to an access request adds one permission, and leaves the machine's other grants alone.
+
+use nexus_contract::rights::{PATH_ACCESS, PATH_GRANTS, PATH_RIGHTS};
+use serde_json::{Value, json};
+
+use crate::node::{Node, three_voters};
+use crate::task_pages::sign_in;
+
+async fn grant(node: &Node, body: Value) {
+    node.http().post(PATH_RIGHTS, &body).await.unwrap();
+}
+
+async fn grant_of(node: &Node, who: &str) -> Value {
+    let list = node.http().get(PATH_GRANTS).await.unwrap();
+    let found = list["grants"].as_array().unwrap().iter().find(|it| it["who"] == who);
+    found.cloned().unwrap_or_default()
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn answer_keeps_the_deadline_of_a_temporary_grant() {
+    let [desk, _lap, _mini] = three_voters(["desk", "lap", "mini"]).await;
+    grant(&desk, json!({"who": "lap", "rights": ["read"], "seconds": 1_800})).await;
+    let until = grant_of(&desk, "lap").await["until"].take();
+    assert!(until.is_string(), "{until}");
+
+    let send = json!({"who": "lap", "rights": ["send"], "seconds": 3_600});
+    desk.http().post(PATH_ACCESS, &send).await.unwrap();
+    let session = sign_in(&desk, "anna").await;
+    let (status, page) = session.post("/permissions", "do=always&machine=lap&access=stop").await;
+    assert_eq!(status, 303, "{page}");
+    let lap = grant_of(&desk, "lap").await;
+    assert_eq!((&lap["rights"], &lap["until"]), (&json!(["read", "send", "stop"]), &until));
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn answer_that_would_change_another_grant_or_a_denial_is_refused() {
+    let [desk, _lap, _mini] = three_voters(["desk", "lap", "mini"]).await;
+    let session = sign_in(&desk, "anna").await;
+    let send = json!({"who": "lap", "rights": ["send"], "seconds": 3_600});
+    for (earlier, why) in [
+        (json!({"who": "lap", "rights": ["read"], "seconds": 86_400}), "would cut short"),
+        (json!({"who": "lap", "rights": ["read"], "agents": ["codex"]}), "specific agents"),
+        (json!({"who": "lap", "rights": []}), "is denied"),
+    ] {
+        grant(&desk, earlier).await;
+        let before = grant_of(&desk, "lap").await;
+        let error = desk.http().post(PATH_ACCESS, &send).await.unwrap_err();
+        assert!(error.code() == "conflict" && error.to_string().contains(why), "{error}");
+        let (status, page) = session.post("/permissions", "do=once&machine=lap&access=send").await;
+        assert!(status == 409 && page.contains(why), "{status} {page}");
+        assert_eq!(grant_of(&desk, "lap").await, before);
+    }
+    for invalid in [
+        json!({"who": "all", "rights": ["read"]}),
+        json!({"who": "mini", "rights": []}),
+        json!({"who": "mini", "rights": ["read"], "agents": ["codex"]}),
+    ] {
+        desk.http().post(PATH_ACCESS, &invalid).await.unwrap_err();
+    }
+    assert_eq!(desk.http().get(PATH_GRANTS).await.unwrap()["grants"], json!([]));
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn remote_answer_keeps_the_permanent_grant() {
+    let [desk, lap, mini] = three_voters(["desk", "lap", "mini"]).await;
+    grant(&desk, json!({"who": "mini", "rights": ["approve"]})).await;
+    grant(&desk, json!({"who": "lap", "rights": ["read"]})).await;
+    let prompt = json!({"agent": "claude", "text": "x", "device": "desk", "by": "person:ben"});
+    let refused = lap.http().post("/api/coding/send", &prompt).await.unwrap_err();
+    assert!(refused.to_string().contains("you need permission"), "{refused}");
+
+    let session = sign_in(&mini, "anna").await;
+    let form = "do=always&machine=lap&access=send&on=desk";
+    let (status, page) = session.post("/permissions", form).await;
+    assert_eq!(status, 303, "{page}");
+    assert_eq!(grant_of(&desk, "lap").await["rights"], json!(["read", "send"]));
+}
