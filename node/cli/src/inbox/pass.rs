@@ -179,15 +179,19 @@ async fn answer_approval(
             request.answers.insert(question.to_owned(), Value::from(answer));
         }
     } else {
-        let mut choices = vec![("y", "allow", true), ("n", "deny", false)];
-        // Nobody may allow an action whose details were not shown.
-        choices.retain(|(_, _, allows)| !(*allows && approval.input.is_null()));
+        let choices = approval_choices(&approval.input);
         let Some(allow) = prompt::choose(&choices, out)? else { return Ok(()) };
         request.allow = allow;
     }
     let done: Done = caller.local.node()?.post(PATH_APPROVALS, &request).await?;
     out.line(&done.message);
     Ok(())
+}
+
+/// Returns the answers to an approval. Nobody may allow an action whose details were not shown.
+fn approval_choices(input: &Value) -> Vec<(&'static str, &'static str, bool)> {
+    let allow = (!input.is_null()).then_some(("y", "allow", true));
+    allow.into_iter().chain([("n", "deny", false)]).collect()
 }
 
 async fn answer_consent(
@@ -290,6 +294,13 @@ async fn answer_alert(
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn approval_without_details_can_only_be_denied() {
+        let (allow, deny) = (("y", "allow", true), ("n", "deny", false));
+        assert_eq!(approval_choices(&Value::Null), [deny]);
+        assert_eq!(approval_choices(&serde_json::json!({"command": "ls"})), [allow, deny]);
+    }
 
     #[test]
     fn vote_keys_differ_from_all_options() {
