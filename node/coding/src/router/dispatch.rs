@@ -116,6 +116,9 @@ impl Dispatcher {
         requester: Requester<'_>,
         request: AgentRequest,
     ) -> Result<Value, ApiError> {
+        if let Some(stopped) = self.interrupts.stop_for_author(requester, &request) {
+            return encode(&stopped);
+        }
         let permissions = self.control.check(requester, request.required_access())?;
         match request {
             AgentRequest::Overview { fresh } => {

@@ -5,21 +5,25 @@ use std::sync::Arc;
 use nexus_agents::runs::Runs;
 use nexus_agents::sessions::Sessions;
 use nexus_agents::terminals;
-use nexus_contract::agents::AgentKind;
+use nexus_contract::agents::{AgentKind, Purpose, Run};
 use nexus_contract::coding::Stopped;
 use nexus_contract::rights::Access;
 use nexus_contract::{ApiError, Reason};
+use nexus_domain::{TaskId, cluster, tasks};
+use nexus_raft::Cluster;
 
 use crate::access::control::AccessControl;
 use crate::approvals::pending::Approvals;
 use crate::components::Components;
-use crate::protocol::Requester;
+use crate::protocol::{AgentRequest, Requester};
+use crate::purposes;
 use crate::sessions::store::SessionStore;
 use crate::sessions::terminals::Terminals;
 
 /// Interrupts turns, whether a run or a terminal has started them.
 #[derive(Debug)]
 pub(crate) struct Interrupts {
+    cluster: Cluster,
     runs: Runs,
     sessions: Arc<Sessions>,
     control: Arc<AccessControl>,
@@ -31,6 +35,7 @@ pub(crate) struct Interrupts {
 impl Interrupts {
     pub(crate) fn new(components: &Components) -> Arc<Self> {
         Arc::new(Self {
+            cluster: components.context.cluster.clone(),
             runs: components.runs.clone(),
             sessions: Arc::clone(&components.sessions),
             control: Arc::clone(&components.control),
@@ -38,6 +43,42 @@ impl Interrupts {
             terminals: Arc::clone(&components.terminals),
             approvals: Arc::clone(&components.approvals),
         })
+    }
+
+    /// Stops a task's agent for the task's author, who needs no permission for that. Returns `None`
+    /// for any other request, and if the requester's permissions decide.
+    pub(crate) fn stop_for_author(
+        &self,
+        requester: Requester<'_>,
+        request: &AgentRequest,
+    ) -> Option<Stopped> {
+        let run = if let AgentRequest::Stop { run } = request {
+            self.runs.get(run)?
+        } else if let AgentRequest::Interrupt { agent, id, close: false } = request {
+            let is_it =
+                |run: &Run| run.agent == *agent && run.session_id == *id && task_of(run).is_some();
+            self.runs.list(usize::MAX).into_iter().find(is_it)?
+        } else {
+            return None;
+        };
+        let permissions = self.control.permissions(requester).ok()?;
+        let may_stop = permissions.covers(Access::Stop, run.agent, &run.workspace);
+        let is_exempt = !may_stop && self.is_author(requester, task_of(&run)?);
+        is_exempt.then(|| Stopped { stopped: self.runs.stop(&run.id) })
+    }
+
+    /// Returns whether a requester is the person who created a task. Any machine can claim a
+    /// person's name, so a temporary machine must also have given the task instructions.
+    fn is_author(&self, requester: Requester<'_>, id: TaskId) -> bool {
+        let read = self.cluster.read_local(|view| {
+            Ok((tasks::task(view, id)?, cluster::member(view, requester.node)?))
+        });
+        let Ok((Some(task), Some(member))) = read else { return false };
+        let ledger = task.work.as_ref().and_then(|work| work.consent.as_ref());
+        let has_written = ledger.is_some_and(|it| it.authors().any(|node| node == member.id));
+        requester.is_person()
+            && task.created_by == requester.by
+            && (member.temporary.is_none() || has_written)
     }
 
     /// Interrupts a session's turn for a person who may stop it, and closes the session on request.
@@ -75,4 +116,9 @@ impl Interrupts {
         }
         Ok(Stopped { stopped })
     }
+}
+
+/// Returns the task whose assignment a run works on.
+fn task_of(run: &Run) -> Option<TaskId> {
+    if let Purpose::Task { task, .. } = purposes::of(run) { Some(TaskId(task)) } else { None }
 }

@@ -418,3 +418,29 @@ async fn task_that_is_stopped_on_its_page_keeps_its_work() {
     desk.pull().await;
     assert_eq!(desk.read("late.txt").unwrap(), "first\nsecond\n");
 }
+
+#[tokio::test(flavor = "multi_thread")]
+async fn only_the_author_stops_a_task_on_a_colleagues_worker_without_permission() {
+    let team = Box::pin(TeamSetup::new(Link::Loopback).start_colleagues()).await;
+    let (desk, lap) =
+        (&team.machines[Team::position("desk")], &team.machines[Team::position("lap")]);
+    team.create_project(&[]).await;
+    lap.add_repository(&[]).await;
+    lap.nexus(&["consent", "always", "desk"]).await;
+    let id =
+        team.add_task("Stop me", "echo first > late.txt; signal written; await never", &[]).await;
+    team.agent.wait_for_signal("written").await;
+    let running = team.wait_for(&id, "an agent", |task| !task.board()["owner"].is_null()).await;
+    let (path, stop) =
+        (format!("/tasks/{id}"), format!("do=stop&epoch={}", running.board()["epoch"]));
+    let press = async |person: &str| {
+        let link = desk.node.nexus(&["open", "--json", "--as", person]).await.success().json();
+        Session::sign_in(&process::text(&link["url"])).await.post(&path, &stop).await
+    };
+
+    let (status, page) = press("mallory").await;
+    assert!(status >= 400 && page.contains("need permission"), "{status} {page}");
+    let (status, page) = press("anna").await;
+    assert_eq!(status, 303, "{page}");
+    team.wait_for_stage(&id, "escalated").await;
+}
