@@ -42,7 +42,7 @@ impl HttpListener {
     }
 
     /// Wraps a bound listener, with a custom connection limit.
-    pub(super) fn with_limit(listener: TcpListener, connections_max: usize) -> Self {
+    pub fn with_limit(listener: TcpListener, connections_max: usize) -> Self {
         Self { listener, slots: Slots::new(connections_max) }
     }
 

@@ -57,12 +57,12 @@ impl WebUi {
         let mut hosts = phone_hosts::list(&self.node).map_err(cannot_serve)?;
         let host = phone_hosts::choose(&hosts, host)?;
         hosts.retain(|other| other.host != host);
-        let is_vpn = phone_hosts::is_vpn(&host, &interfaces::list().map_err(cannot_serve)?);
+        let is_own = phone_hosts::is_own(&host, &interfaces::list().map_err(cannot_serve)?);
         let certificate = self.phones.certificate().await.map_err(cannot_serve)?;
         let key =
             self.browsers.create_link(person, Some(&host), created_by).ok_or_else(signed_out)?;
-        if is_vpn {
-            self.browsers.mark_vpn(&host);
+        if is_own {
+            self.browsers.mark_own_address(&host);
         }
         let port = self.phones.serve(self).await.map_err(cannot_serve)?;
         Ok(BrowserLink {

@@ -3,12 +3,13 @@
 //! A browser binds its cookie and its exception for the certificate to one host. A phone therefore
 //! stays signed in exactly as long as the host in its login link leads to this machine.
 
+use std::collections::BTreeSet;
 use std::io;
 use std::net::{IpAddr, SocketAddr};
 
 use nexus_contract::browsers::{PhoneHost, PhoneHostKind};
 use nexus_contract::{ApiError, ErrorCode};
-use nexus_discovery::interfaces::{self, Interface, Medium};
+use nexus_discovery::interfaces::{self, Interface};
 use nexus_node_http::node::Node;
 
 /// The word that chooses the node's `.local` name.
@@ -23,26 +24,31 @@ const LABEL_BYTES_MAX: usize = 63;
 pub(crate) struct Route {
     /// The host in its link. Earlier versions recorded none.
     pub(crate) host: Option<String>,
-    /// Set if that host was a VPN's address when the link was made. The VPN may be down now.
-    pub(crate) over_vpn: bool,
+    /// Set if that host was this machine's address when the link was made. It may be gone now.
+    pub(crate) was_own: bool,
 }
 
-/// Returns whether a host is this machine's address in a connected VPN.
-pub(crate) fn is_vpn(host: &str, own: &[Interface]) -> bool {
-    let Ok(address) = host.parse::<IpAddr>() else { return false };
-    own.iter().any(|it| it.medium == Medium::Tunnel && it.address == address)
+/// Returns whether a host is a current address of this machine.
+pub(crate) fn is_own(host: &str, own: &[Interface]) -> bool {
+    host.parse::<IpAddr>().is_ok_and(|address| own.iter().any(|it| it.address == address))
 }
 
-/// Returns whether a connection to a local address is served. If all routes use a VPN, only their
-/// addresses are. A name or a forwarded address can lead to any interface.
-pub(crate) fn is_served(local: IpAddr, routes: &[Route], own: &[Interface]) -> bool {
-    let may_lead_here = |route: &Route| {
-        let vpn = route.host.as_deref().filter(|host| route.over_vpn || is_vpn(host, own));
-        // An IPv6 socket shows IPv4 addresses as mapped ones.
-        vpn.is_none_or(|host| host.parse::<IpAddr>() == Ok(local.to_canonical()))
+/// Returns the addresses to listen on, or `None` for all interfaces, to any of which a name or a
+/// forwarded address can lead. An address that has disappeared stays in the list.
+pub(crate) fn addresses(routes: &[Route], own: &[Interface]) -> Option<BTreeSet<IpAddr>> {
+    let address_of = |route: &Route| {
+        let host = route.host.as_deref().filter(|host| route.was_own || is_own(host, own))?;
+        host.parse::<IpAddr>().ok()
     };
-    // A phone whose session has just ended is told so, until the port closes.
-    routes.is_empty() || routes.iter().any(may_lead_here)
+    routes.iter().map(address_of).collect()
+}
+
+/// Returns whether a connection to a local address is served.
+pub(crate) fn is_served(local: IpAddr, routes: &[Route], own: &[Interface]) -> bool {
+    // A phone whose session has just ended is told so, until the port closes. An IPv6 socket shows
+    // IPv4 addresses as mapped ones.
+    routes.is_empty()
+        || addresses(routes, own).is_none_or(|all| all.contains(&local.to_canonical()))
 }
 
 /// Returns the hosts to offer, the default first.
@@ -134,6 +140,7 @@ pub(crate) fn base_url(host: &str, port: u16) -> String {
 #[cfg(test)]
 mod tests {
     use axum::http::Uri;
+    use nexus_discovery::interfaces::Medium;
     use proptest::test_runner::{Config, RngSeed};
 
     use super::*;
@@ -159,7 +166,7 @@ mod tests {
 
     #[test]
     fn only_the_vpn_is_served_while_all_phones_use_it() {
-        let route = |host: &str, over_vpn| Route { host: Some(host.to_owned()), over_vpn };
+        let route = |host: &str, was_own| Route { host: Some(host.to_owned()), was_own };
         let served = |routes: &[Route], own: &[Interface]| {
             ["100.64.0.1", "::ffff:100.64.0.1", "192.168.1.5", "127.0.0.1"]
                 .map(|local| is_served(local.parse().unwrap(), routes, own))
@@ -170,13 +177,24 @@ mod tests {
         assert_eq!(served(&[route("100.64.0.1", true)], &own[1..]), only_vpn);
         assert_eq!(served(&[route("100.64.0.1", false)], &own), only_vpn);
         for other in [
-            route("192.168.1.5", false),
             route("203.0.113.7", false),
             route("desk.tail1.ts.net", false),
-            Route { host: None, over_vpn: false },
+            Route { host: None, was_own: false },
         ] {
             assert_eq!(served(&[route("100.64.0.1", true), other], &own), [true; 4]);
         }
+    }
+
+    #[test]
+    fn only_the_own_addresses_in_links_are_bound() {
+        let route = |host: &str| Route { host: Some(host.to_owned()), was_own: true };
+        let hosts = ["100.64.0.1", "192.168.1.5"];
+        let expected = Some(BTreeSet::from(hosts.map(|host| host.parse::<IpAddr>().unwrap())));
+        assert_eq!(addresses(&hosts.map(route), &own_interfaces()), expected);
+        // Both addresses are gone, or the interfaces cannot be listed.
+        assert_eq!(addresses(&hosts.map(route), &[]), expected);
+        let forwarded = Route { was_own: false, ..route("203.0.113.7") };
+        assert_eq!(addresses(&[route("100.64.0.1"), forwarded], &own_interfaces()), None);
     }
 
     #[test]

@@ -52,9 +52,9 @@ pub(crate) struct Browser {
     /// The host in a phone's login link. Its cookie works only there.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     host: Option<String>,
-    /// Set if that host was a VPN's address.
-    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
-    over_vpn: bool,
+    /// Set if that host was this machine's address. Earlier versions set it only for a VPN.
+    #[serde(rename = "overVpn", default, skip_serializing_if = "std::ops::Not::not")]
+    has_own_address: bool,
     /// The hash of its cookie; empty once it is revoked.
     key: String,
     /// The secret of its path prefix. Earlier versions wrote none: their cookies went to every port
@@ -91,8 +91,8 @@ struct LoginLink {
     person: String,
     /// The host in the link, if it is for a phone.
     host: Option<String>,
-    /// Set if that host is a VPN's address.
-    over_vpn: bool,
+    /// Set if that host is this machine's address.
+    has_own_address: bool,
     created_by: Option<String>,
     expires_at: u64,
 }
@@ -175,16 +175,16 @@ impl SessionStore {
         let (inner, now) = self.lock();
         let phones = inner.browsers.iter().filter(|it| it.phone && it.is_active(now));
         let links = inner.links.iter().filter(|link| link.host.is_some());
-        let of_links = links.map(|link| (link.host.clone(), link.over_vpn));
-        let all = phones.map(|phone| (phone.host.clone(), phone.over_vpn)).chain(of_links);
-        all.map(|(host, over_vpn)| Route { host, over_vpn }).collect()
+        let of_links = links.map(|link| (link.host.clone(), link.has_own_address));
+        let all = phones.map(|phone| (phone.host.clone(), phone.has_own_address)).chain(of_links);
+        all.map(|(host, was_own)| Route { host, was_own }).collect()
     }
 
-    /// Records that the host of open links is a VPN's address. Their sessions keep that mark.
-    pub(crate) fn mark_vpn(&self, host: &str) {
+    /// Records that the host of open links is this machine's address. Their sessions keep the mark.
+    pub(crate) fn mark_own_address(&self, host: &str) {
         let (mut inner, _now) = self.lock();
         for link in &mut inner.links {
-            link.over_vpn |= link.host.as_deref() == Some(host);
+            link.has_own_address |= link.host.as_deref() == Some(host);
         }
     }
 
@@ -207,8 +207,14 @@ impl SessionStore {
         let (key, expires_at) = (new_key::<KEY_BYTES>(), now.saturating_add(LINK_MILLIS));
         let (person, created_by) = (person.to_owned(), created_by.map(str::to_owned));
         let host = phone_host.map(str::to_owned);
-        let link =
-            LoginLink { key: hash(&key), person, host, over_vpn: false, created_by, expires_at };
+        let link = LoginLink {
+            key: hash(&key),
+            person,
+            host,
+            has_own_address: false,
+            created_by,
+            expires_at,
+        };
         inner.links.push(link);
         Some((key, expires_at))
     }
@@ -224,14 +230,15 @@ impl SessionStore {
         let browser = {
             let (mut inner, now) = self.lock();
             let at = inner.links.iter().position(|link| link.key == given)?;
-            let LoginLink { person, host, over_vpn, created_by, .. } = inner.links.remove(at);
+            let LoginLink { person, host, has_own_address, created_by, .. } =
+                inner.links.remove(at);
             let agent = headers.get(USER_AGENT).and_then(|agent| agent.to_str().ok());
             let mut browser = Browser {
                 id: new_key::<ID_BYTES>(),
                 person,
                 phone: host.is_some() || over_tls,
                 host,
-                over_vpn,
+                has_own_address,
                 key: hash(&secret),
                 path_key: new_key::<KEY_BYTES>(),
                 created_by,
@@ -486,11 +493,11 @@ mod tests {
         sign_in(&first, None).await;
         for host in ["100.64.0.1", "192.168.1.5"] {
             let (key, _) = first.create_link("person:anna", Some(host), None).unwrap();
-            first.mark_vpn("100.64.0.1");
+            first.mark_own_address("100.64.0.1");
             first.sign_in(&key, true, &HeaderMap::new()).await.unwrap();
         }
         let routes = browsers(data.path()).phone_routes();
-        assert_eq!(Vec::from_iter(routes.iter().map(|route| route.over_vpn)), [true, false]);
+        assert_eq!(Vec::from_iter(routes.iter().map(|route| route.was_own)), [true, false]);
     }
 
     #[tokio::test]

@@ -69,6 +69,12 @@ impl Home {
         url.to_owned()
     }
 
+    /// Asserts that nothing listens on the node's LAN address, which curl reports with code 7.
+    async fn assert_lan_is_closed(&self, page: &str) {
+        let ended = self.curl("10.78.0.1", page, &["-k"]).await;
+        assert_eq!(ended.status.code(), Some(7), "{ended}");
+    }
+
     /// Waits until a name has an address, and the session's page is there.
     async fn wait_for_page(&self, name: &str, address: &str, page: &str) {
         wait::until(&format!("{name} at {address}"), TIMEOUT, async || {
@@ -170,22 +176,22 @@ async fn lan_is_not_served_while_all_phones_use_the_vpn() {
         Err(why) => return skip("phones over WireGuard", why),
     };
     let page = home.sign_in("100.64.0.1", &home.link(&interface).await, &["-k"]).await;
+    home.assert_lan_is_closed(&page).await;
 
     // The node starts before its VPN has an address.
     let address = |verb: &str| format!("ip addr {verb} 100.64.0.1/10 dev {interface}");
     home.node.terminate().await;
     home.shell(&home.hosts[0], address("del")).await.unwrap();
     home.node.start(&[]).await;
-    // With the exit code 7, curl says that the port is still closed.
-    let refused = wait::until("the port for phones", TIMEOUT, async || {
-        let ended = home.curl("10.78.0.1", &page, &["-k"]).await;
-        if ended.status.code() == Some(7) { Err(ended) } else { Ok(ended) }
+    home.assert_lan_is_closed(&page).await;
+    home.shell(&home.hosts[0], address("add")).await.unwrap();
+    let shown = wait::until("the port on the VPN", TIMEOUT, async || {
+        let ended = home.curl("100.64.0.1", &page, &["-k"]).await;
+        if ended.status.success() { Ok(ended) } else { Err(ended) }
     })
     .await;
-    assert!(!refused.status.success(), "{refused}");
-    home.shell(&home.hosts[0], address("add")).await.unwrap();
-    let shown = home.curl("100.64.0.1", &page, &["-k"]).await.success();
     assert_eq!(last_line(&shown).0, "200", "{shown}");
+    home.assert_lan_is_closed(&page).await;
 
     home.sign_in("10.78.0.1", &home.link("10.78.0.1").await, &["-k"]).await;
 }
