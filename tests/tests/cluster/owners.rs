@@ -109,7 +109,10 @@ async fn stolen_machine_is_removed_while_online_once_most_machines_deny_it() {
     let lap = Account::start("lap", "ben", Some((&desk, &["--learner"]))).await;
     let _stolen = Account::start("mini", "eve", Some((&desk, &["--learner"]))).await;
     for (machine, is_removed) in [(&desk, false), (&lap, true)] {
-        drop(machine.nexus(&["agents", "deny", "mini"]).await.success());
+        let denied = machine.nexus(&["agents", "deny", "mini"]).await.success();
+        for said in ["cancel and approve tasks", "`nexus node remove mini --lost`"] {
+            assert!(denied.stderr.contains(said), "{denied}");
+        }
         let removal = machine.nexus(&["node", "remove", "mini", "--lost"]).await;
         assert_eq!(removal.status.success(), is_removed, "{removal}");
     }

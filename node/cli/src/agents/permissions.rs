@@ -211,10 +211,13 @@ async fn grant(
             "Consent is also withdrawn on {}, unless {who} has `steer` on it too.",
             consent::STEERED_MACHINES
         ));
-        out.warning(&format!(
-            "{who} is still in the cluster, so it can read and change tasks, schedules and \
-             documents. `nexus help node remove` explains how to end that"
-        ));
+        let cluster = node.get::<ClusterView>(PATH_CLUSTER).await.ok();
+        let members = cluster.map(|it| it.members).unwrap_or_default();
+        let is_temporary =
+            members.iter().any(|it| it.temporary && it.name.eq_ignore_ascii_case(who));
+        let permanent = members.iter().filter(|it| !it.temporary).count();
+        out.warning(&remaining_access(who, is_temporary));
+        removal_hints(who, is_temporary, permanent).iter().for_each(|hint| out.hint(hint));
     }
     if is_listed(&standing.denied) {
         for Grant { who: shared, .. } in &before.unbound {
@@ -239,6 +242,39 @@ async fn grant(
         }
     }
     Ok(Exit::Done)
+}
+
+/// Says what a denied machine can do as long as it is in the cluster.
+fn remaining_access(who: &str, is_temporary: bool) -> String {
+    let tasks = if is_temporary {
+        "add tasks, comment on any task, and change its own"
+    } else {
+        "add, change, cancel and approve tasks, and change schedules"
+    };
+    format!(
+        "{who} is still in the cluster. It can read all shared data, message any agent, and change \
+         or delete documents and files. It can also {tasks}."
+    )
+}
+
+/// Returns the ways to remove a denied machine from a cluster with this many permanent machines.
+fn removal_hints(who: &str, is_temporary: bool, permanent: usize) -> [String; 2] {
+    let remove = format!("nexus node remove {who}");
+    let place = if is_temporary {
+        "on the machine that invited it".to_owned()
+    } else {
+        format!("here if {who} is your own machine, or ask its owner to run that on {who}")
+    };
+    // One of two permanent machines is never more than half of them.
+    let online = if permanent == 2 && !is_temporary {
+        "; if it stays online, leave it behind with `nexus recover`"
+    } else {
+        ", or once more than half of the permanent machines have denied it"
+    };
+    [
+        format!("to remove it, run `{remove}` {place}"),
+        format!("otherwise, run `{remove} --lost` while it is offline{online}"),
+    ]
 }
 
 /// Rewords the refusal of an unknown machine, if a person of that name owns other machines.
@@ -280,4 +316,23 @@ fn absolute(folder: String) -> String {
 fn parse_permissions(word: &str) -> Result<Permissions, String> {
     let rights = word.trim().trim_end_matches(',').split(',').map(str::parse);
     rights.collect::<Result<_, _>>().map(Permissions)
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn denial_names_only_the_actions_and_removals_that_are_possible() {
+        assert!(remaining_access("lap", false).contains("approve"));
+        assert!(!remaining_access("ci", true).contains("approve"));
+        for (is_temporary, permanent, can_be_outvoted) in
+            [(false, 2, false), (false, 3, true), (true, 2, true)]
+        {
+            let [plain, lost] = removal_hints("lap", is_temporary, permanent);
+            assert!(plain.contains("`nexus node remove lap`"), "{plain}");
+            assert!(lost.contains("`nexus node remove lap --lost`"), "{lost}");
+            assert_eq!(lost.contains("more than half"), can_be_outvoted, "{lost}");
+        }
+    }
 }

@@ -229,8 +229,10 @@ catalogue! {
     withdraw_all = "Withdraw all", "全部撤销";
     confirm_withdrawing(machine) =
         "Withdraw all permissions and consent from {machine}? Its tasks here stop, and then need \
-         your consent even in a sandbox.",
-        "要撤销 {machine} 的全部权限和同意吗？它在本机的任务会停止，之后即使在沙箱中运行也需要你的同意。";
+         your consent even in a sandbox. It can still read and change shared data, such as tasks, \
+         until it is removed from the cluster.",
+        "要撤销 {machine} 的全部权限和同意吗？它在本机的任务会停止，之后即使在沙箱中运行也需要你的同意。\
+         在被移出集群之前，它仍可读取和更改任务等共享数据。";
     is_trusted = "Runs tasks as you, changes settings and pushes, without asking",
         "无需询问即可以你的身份运行任务、更改设置和推送";
     all_are_trusted = "Needs no consent, unless it is temporary or denied",
