@@ -2,6 +2,7 @@
 
 pub mod approval;
 pub mod attachments;
+pub mod drafts;
 pub mod firewall;
 pub mod health;
 pub mod inbox;

@@ -7,6 +7,7 @@ use nexus_contract::chat::{ReadMessages, ReadMessagesInput};
 use nexus_contract::meetings::{Approvals, EndReason, Meeting, MeetingStatus};
 use nexus_domain::chat;
 use nexus_domain::command::{Category, Room};
+use nexus_node_format::drafts::{NUMBERED_MESSAGES_MAX, number, rename};
 
 use super::room_path;
 use crate::markdown;
@@ -14,8 +15,6 @@ use crate::strings::chat as strings;
 use crate::ui::{self, Tone, lucide};
 use crate::visit::Visit;
 
-/// The number of a meeting's first messages among which drafts are numbered.
-const NUMBERED_MESSAGES_MAX: usize = 500;
 /// The words before the `#` with which nexus names a draft's message, and their replacements.
 const REFERENCES: [(&str, &str); 5] = [
     ("draft ", "Draft "),
@@ -25,8 +24,7 @@ const REFERENCES: [(&str, &str); 5] = [
     ("反对 ", "反对草案 "),
 ];
 
-/// The messages that are a meeting's drafts, oldest first. The log and the tools know a draft by
-/// its message, whose number people would take for that of a task.
+/// The messages that are a meeting's drafts, oldest first.
 #[derive(Debug, Default)]
 pub(super) struct DraftNumbers(Vec<u64>);
 
@@ -41,33 +39,14 @@ impl DraftNumbers {
         Self(messages.filter(|it| it.category == Category::Proposal).map(|it| it.id).collect())
     }
 
-    fn number(&self, message: u64) -> Option<usize> {
-        self.0.iter().position(|id| *id == message).map(|index| index + 1)
-    }
-
     /// Returns the name of the draft in a message, such as "Draft 2".
     pub(super) fn name(&self, message: u64) -> Option<String> {
-        self.number(message).map(strings::meetings::numbered_draft)
+        number(&self.0, message).map(strings::meetings::numbered_draft)
     }
 
     /// Replaces references such as "draft #7" in a text of nexus, which may be translated already.
     pub(super) fn rename(&self, text: &str) -> String {
-        let mut pieces = text.split('#');
-        let mut shown = pieces.next().unwrap_or_default().to_owned();
-        for piece in pieces {
-            let rest = piece.trim_start_matches(|it: char| it.is_ascii_digit());
-            let message = piece.strip_suffix(rest).and_then(|digits| digits.parse::<u64>().ok());
-            let reference = REFERENCES.into_iter().find(|(old, _)| shown.ends_with(*old));
-            if let Some((number, (old, new))) =
-                message.and_then(|message| self.number(message)).zip(reference)
-            {
-                shown.truncate(shown.len() - old.len());
-                shown.extend([new, number.to_string().as_str(), rest]);
-            } else {
-                shown.extend(["#", piece]);
-            }
-        }
-        shown
+        rename(&self.0, text, &REFERENCES)
     }
 }
 
