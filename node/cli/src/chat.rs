@@ -10,6 +10,7 @@ use nexus_node_format::names::shown_name;
 use nexus_node_format::time::local_text;
 use nexus_rt::boxed;
 
+use crate::meeting::drafts::Drafts;
 use crate::meeting::lookup;
 use crate::out::Out;
 use crate::person::PersonArgs;
@@ -88,7 +89,8 @@ async fn read(args: &ChatArgs, room: &str, out: &mut Out) -> Result<Exit, Failur
     if out.is_json() {
         out.value(&result);
     } else {
-        show_messages(&read.messages, out);
+        let drafts = Drafts::load(&args.person, &args.local, room).await;
+        show_messages(&read.messages, &drafts, out);
         call::show_marks(&result, out);
     }
     Ok(Exit::Done)
@@ -124,14 +126,14 @@ pub(crate) fn after(room: &str, number: u64, count: u32) -> ReadMessagesInput {
 }
 
 /// Prints messages with their senders and times.
-fn show_messages(messages: &[Message], out: &mut Out) {
+fn show_messages(messages: &[Message], drafts: &Drafts, out: &mut Out) {
     if messages.is_empty() {
         out.line("No messages yet.");
     }
     for message in messages {
         let name = shown_name(&message.from, message.sender_name.as_deref().unwrap_or_default());
         out.line(&format!("{name}, {}", local_text(&message.timestamp)));
-        message.text.lines().for_each(|line| out.line(&format!("  {line}")));
+        drafts.text_of(message).lines().for_each(|line| out.line(&format!("  {line}")));
     }
 }
 

@@ -1,10 +1,12 @@
 //! `nexus meeting`: starts, shows, takes part in and ends meetings.
 
+pub(crate) mod drafts;
 mod follow;
 pub(crate) mod lookup;
 mod show;
 mod start;
 
+use drafts::Drafts;
 use nexus_contract::chat::{SendMessage, SendMessageInput};
 use nexus_contract::meetings::{
     Approver, ArchiveMeeting, EndMeeting, EndMeetingInput, JoinMeeting, JoinMeetingInput,
@@ -15,13 +17,13 @@ use nexus_contract::tasks::{
     CreateTask, CreateTaskOutput, ListTasks, ListTasksInput, Task, TaskStatus,
 };
 use nexus_contract::tool::Tool;
-use nexus_contract::{ApiError, ErrorCode, limits};
+use nexus_contract::{ApiError, ErrorCode, Hint, limits};
 use nexus_node_format::meetings::{is_task_for, task_for};
 use nexus_rt::boxed;
 
 use crate::out::Out;
 use crate::person::CallerArgs;
-use crate::{Exit, Failure, prompt, send, task};
+use crate::{Exit, Failure, call, prompt, send, task};
 
 const AFTER_HELP: &str = "\
 A meeting brings agents and people on any machine to one decision. Each invited
@@ -41,7 +43,7 @@ Examples:
   nexus meeting follow 000k            watch it until it ends
   nexus meeting invite 000k anna       add a member
   nexus meeting say 000k \"Browsers must be able to call it.\"
-  nexus meeting endorse 000k 12        endorse draft 12
+  nexus meeting endorse 000k 12        endorse the draft with the id 12
   nexus meeting task 000k              turn the decision into a task";
 
 /// Arguments of `nexus meeting`.
@@ -164,10 +166,10 @@ struct Members {
 struct DraftRef {
     #[command(flatten)]
     meeting: MeetingRef,
-    /// The draft's number, as `nexus meeting show` prints it
+    /// The draft's id, which `nexus meeting show` prints after its number
     // Required, so that nobody endorses a draft that replaced the one they read.
     #[arg(value_name = "DRAFT")]
-    number: u64,
+    id: u64,
 }
 
 /// Runs the command.
@@ -204,22 +206,7 @@ pub async fn run(args: MeetingArgs, out: &mut Out) -> Result<Exit, Failure> {
                 .call::<JoinMeeting>(&input, out, |done, out| show::joined(&done, seat, out))
                 .await
         }
-        Verb::Say { meeting, text, draft } => {
-            let id = meeting.id(caller).await?;
-            let is_moderated =
-                draft && follow::load(caller, &id).await.is_ok_and(|it| it.0.agenda.is_some());
-            let input = SendMessageInput {
-                meeting_id: Some(id.clone()),
-                message: send::text(text)?,
-                category: None,
-                draft: draft.then_some(true),
-            };
-            caller
-                .call::<SendMessage>(&input, out, |done, out| {
-                    show::posted(&id, is_moderated, done, out);
-                })
-                .await
-        }
+        Verb::Say { meeting, text, draft } => say(caller, meeting, text, draft, out).await,
         Verb::Endorse { draft, note } => stance(caller, draft, Opinion::Endorse, &note, out).await,
         Verb::Object { draft, reason } => {
             stance(caller, draft, Opinion::Object, &reason, out).await
@@ -234,6 +221,47 @@ pub async fn run(args: MeetingArgs, out: &mut Out) -> Result<Exit, Failure> {
         Verb::Leave(meeting) => change::<LeaveMeeting>(caller, meeting, "Left", out).await,
         Verb::Reopen(meeting) => change::<ReopenMeeting>(caller, meeting, "Reopened", out).await,
         Verb::Archive(meeting) => change::<ArchiveMeeting>(caller, meeting, "Archived", out).await,
+    }
+}
+
+async fn say(
+    caller: &CallerArgs,
+    meeting: MeetingRef,
+    text: Vec<String>,
+    is_draft: bool,
+    out: &mut Out,
+) -> Result<Exit, Failure> {
+    let id = meeting.id(caller).await?;
+    let is_moderated =
+        is_draft && follow::load(caller, &id).await.is_ok_and(|it| it.0.agenda.is_some());
+    let input = SendMessageInput {
+        meeting_id: Some(id.clone()),
+        message: send::text(text)?,
+        category: None,
+        draft: is_draft.then_some(true),
+    };
+    if out.is_json() {
+        return caller.call::<SendMessage>(&input, out, |_, _| {}).await;
+    }
+    let answer = caller.person.call::<SendMessage>(&caller.local, &input).await;
+    let drafts = if is_draft {
+        Drafts::load(&caller.person, &caller.local, &id).await
+    } else {
+        Drafts::default()
+    };
+    match answer {
+        Ok((done, result)) => {
+            show::posted(&id, is_moderated, &done, &drafts, out);
+            call::show_marks(&result, out);
+            Ok(Exit::Done)
+        }
+        // The refusal may name another member's open draft.
+        Err(Failure::Refused(error))
+            if is_draft && error.code == ErrorCode::Conflict && error.hint().is_none() =>
+        {
+            Err(error.wrap(drafts.rename(&error.describe(|_| None))).into())
+        }
+        Err(failure) => Err(failure),
     }
 }
 
@@ -322,7 +350,8 @@ pub(crate) async fn ask_for_stance(
 ) -> Result<(), Failure> {
     let Some(proposal) = &meeting.proposal else { return Ok(()) };
     out.line(&format!("{} (meeting {})", meeting.topic, lookup::short_id(&meeting.id)));
-    show::show_draft(caller, meeting, proposal, out).await?;
+    let drafts = Drafts::load(&caller.person, &caller.local, &meeting.id).await;
+    show::show_draft(caller, meeting, proposal, &drafts, out).await?;
     let choices = [("y", "endorse", Opinion::Endorse), ("n", "object", Opinion::Object)];
     let Some(opinion) = prompt::choose(&choices, out)? else { return Ok(()) };
     let mut note = None;
@@ -331,7 +360,7 @@ pub(crate) async fn ask_for_stance(
         note = Some(reason);
     }
     let meeting = MeetingRef { meeting: meeting.id.clone() };
-    let draft = DraftRef { meeting, number: proposal.message_id };
+    let draft = DraftRef { meeting, id: proposal.message_id };
     stance(caller, draft, opinion, note.as_slice(), out).await.map(drop)
 }
 
@@ -343,8 +372,34 @@ async fn stance(
     out: &mut Out,
 ) -> Result<Exit, Failure> {
     let meeting_id = draft.meeting.id(caller).await?;
-    let input = StanceInput { meeting_id, message_id: draft.number, stance, note: joined(note) };
-    caller.call::<Stance>(&input, out, show::stance).await
+    let input = StanceInput { meeting_id, message_id: draft.id, stance, note: joined(note) };
+    if out.is_json() {
+        return caller.call::<Stance>(&input, out, |_, _| {}).await;
+    }
+    let (done, result) = match caller.person.call::<Stance>(&caller.local, &input).await {
+        Err(Failure::Refused(error)) if Exit::of(error.code) == Exit::Failed => {
+            return Err(Box::pin(with_id_hint(caller, &input, *error)).await.into());
+        }
+        answer => answer?,
+    };
+    let drafts = Drafts::load(&caller.person, &caller.local, &input.meeting_id).await;
+    show::stance(&done, &drafts, out);
+    call::show_marks(&result, out);
+    Ok(Exit::Done)
+}
+
+/// Adds the right command to a refusal, if the person gave the current draft's number as its id.
+async fn with_id_hint(caller: &CallerArgs, input: &StanceInput, error: ApiError) -> ApiError {
+    let Ok((meeting, _)) = follow::load(caller, &input.meeting_id).await else { return error };
+    let current = meeting.proposal.as_ref().map(|draft| draft.message_id);
+    let is_active = meeting.status == MeetingStatus::Active;
+    let Some(id) = current.filter(|id| is_active && *id != input.message_id) else { return error };
+    let label = Drafts::load(&caller.person, &caller.local, &meeting.id).await.label(id);
+    if label != input.message_id.to_string() {
+        return error;
+    }
+    let command = show::stance_command(&meeting.id, id, input.stance);
+    error.with_hint(Hint::text(format!("draft {label} has the id {id}: run `{command}`")))
 }
 
 fn joined(words: &[String]) -> Option<String> {

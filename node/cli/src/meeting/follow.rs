@@ -11,6 +11,7 @@ use nexus_node_format::names::CLUSTER;
 use serde_json::json;
 use tokio::time::{Instant, sleep};
 
+use super::drafts::Drafts;
 use super::lookup::{self, short_id};
 use super::show;
 use crate::out::Out;
@@ -33,6 +34,7 @@ const NO_NODE: &str = "Waiting for nexus on this machine, which does not answer.
 struct Progress {
     /// The number of the last message.
     message: u64,
+    drafts: Drafts,
     /// The reasons for waiting, each with its start; `None` once it was shown.
     waits: BTreeMap<String, Option<Instant>>,
 }
@@ -50,7 +52,10 @@ impl Progress {
             let input = chat::after(id, self.message, PAGE);
             let (read, _) = caller.person.call::<ReadMessages>(&caller.local, &input).await?;
             self.message = read.messages.last().map_or(meeting.message_count, |last| last.id);
-            read.messages.iter().for_each(|message| show_message(message, out));
+            for message in &read.messages {
+                self.drafts.record(message);
+                show_message(message, &self.drafts, out);
+            }
         }
         let mut members: Vec<_> = meeting.waiting_for.iter().map(show::waiting).collect();
         if meeting.members.len() < 2 {
@@ -95,7 +100,7 @@ pub(super) async fn follow(caller: &CallerArgs, id: &str, out: &mut Out) -> Resu
     if out.is_json() {
         out.value(&json!({"ok": decision.is_some(), "meeting": meeting, "decision": decision}));
     } else {
-        show_outcome(&meeting, decision.as_deref(), out);
+        show_outcome(&meeting, decision.as_deref(), &progress.drafts, out);
     }
     Ok(if decision.is_some() { Exit::Done } else { Exit::Failed })
 }
@@ -112,18 +117,19 @@ pub(super) async fn load(caller: &CallerArgs, id: &str) -> Result<(Meeting, bool
     Ok((meeting, result.contains_key("stale")))
 }
 
-fn show_message(message: &Message, out: &mut Out) {
+fn show_message(message: &Message, drafts: &Drafts, out: &mut Out) {
     // The decision repeats the draft, and is printed at the end.
     if message.category == Some(Category::Decision) && message.from == CLUSTER {
         return;
     }
-    let label = show::author_label(message);
-    let mut lines = message.text.lines();
+    let label = show::author_label(message, drafts);
+    let text = drafts.text_of(message);
+    let mut lines = text.lines();
     out.note(&format!("{label}: {}", lines.next().unwrap_or_default()));
     lines.for_each(|line| out.note(&format!("  {line}")));
 }
 
-fn show_outcome(meeting: &Meeting, decision: Option<&str>, out: &mut Out) {
+fn show_outcome(meeting: &Meeting, decision: Option<&str>, drafts: &Drafts, out: &mut Out) {
     let id = short_id(&meeting.id);
     out.note("");
     if let Some(decision) = decision {
@@ -131,7 +137,8 @@ fn show_outcome(meeting: &Meeting, decision: Option<&str>, out: &mut Out) {
         decision.lines().for_each(|line| out.line(line));
         out.note("");
     }
-    meeting.summary.iter().flat_map(|text| text.lines()).for_each(|line| out.note(line));
+    let summary = drafts.rename(meeting.summary.as_deref().unwrap_or_default());
+    summary.lines().for_each(|line| out.note(line));
     if decision.is_some() {
         out.hint(&format!("turn it into a task with `nexus meeting task {id}`"));
     } else {

@@ -10,6 +10,7 @@ use nexus_node_format::names::{CLUSTER, shown_name};
 use nexus_node_format::time::local_text;
 use serde_json::json;
 
+use super::drafts::Drafts;
 use super::lookup::{self, is_full_id, short_id};
 use crate::out::Out;
 use crate::person::CallerArgs;
@@ -61,6 +62,7 @@ pub(super) async fn meeting(
         out.value(&result);
         return Ok(Exit::Done);
     }
+    let drafts = Drafts::load(&caller.person, &caller.local, &meeting.id).await;
     out.line(&format!("{} ({})", meeting.topic, status(&meeting)));
     out.line(&format!("Id: {}", meeting.id));
     let initiator = name_in(&meeting, &meeting.initiator);
@@ -76,14 +78,14 @@ pub(super) async fn meeting(
         out.line(&format!("Time limit: {}", local_text(&agenda.deadline)));
     }
     out.line("");
-    show_messages(&meeting, &read.messages, out);
+    show_messages(&meeting, &read.messages, &drafts, out);
     if let Some(draft) = meeting.proposal.as_ref()
         && (meeting.status == MeetingStatus::Active || is_decided(&meeting))
     {
-        show_draft(caller, &meeting, draft, out).await?;
+        show_draft(caller, &meeting, draft, &drafts, out).await?;
     }
     if let Some(summary) = &meeting.summary {
-        format!("\nSummary: {summary}").lines().for_each(|line| out.line(line));
+        drafts.rename(&format!("\nSummary: {summary}")).lines().for_each(|line| out.line(line));
     }
     meeting.waiting_for.iter().for_each(|member| out.line(&waiting(member)));
     if is_decided(&meeting) {
@@ -96,7 +98,7 @@ pub(super) async fn meeting(
 
 /// Shows messages with the numbers of drafts. Leaves out the announcement of the final decision,
 /// which [`show_draft`] prints.
-fn show_messages(meeting: &Meeting, messages: &[Message], out: &mut Out) {
+fn show_messages(meeting: &Meeting, messages: &[Message], drafts: &Drafts, out: &mut Out) {
     if messages.is_empty() {
         out.line("No messages yet.");
     }
@@ -104,16 +106,17 @@ fn show_messages(meeting: &Meeting, messages: &[Message], out: &mut Out) {
         messages.iter().rfind(|it| it.from == CLUSTER && it.category == Some(Category::Decision));
     let hidden = announcement.filter(|_| is_decided(meeting)).map(|message| message.id);
     for message in messages.iter().filter(|message| Some(message.id) != hidden) {
-        out.line(&format!("{}, {}", author_label(message), local_text(&message.timestamp)));
-        message.text.lines().for_each(|line| out.line(&format!("  {line}")));
+        let author = author_label(message, drafts);
+        out.line(&format!("{author}, {}", local_text(&message.timestamp)));
+        drafts.text_of(message).lines().for_each(|line| out.line(&format!("  {line}")));
     }
 }
 
-/// Returns the name of a message's author, followed by the message's number if it is a draft.
-pub(super) fn author_label(message: &Message) -> String {
+/// Returns the name of a message's author, followed by the number of a draft.
+pub(super) fn author_label(message: &Message, drafts: &Drafts) -> String {
     let name = shown_name(&message.from, message.sender_name.as_deref().unwrap_or_default());
     if message.category == Some(Category::Proposal) {
-        format!("{name}, draft #{}", message.id)
+        format!("{name}, draft {}", drafts.label(message.id))
     } else {
         name.to_owned()
     }
@@ -125,14 +128,15 @@ pub(super) async fn show_draft(
     caller: &CallerArgs,
     meeting: &Meeting,
     draft: &Proposal,
+    drafts: &Drafts,
     out: &mut Out,
 ) -> Result<(), Failure> {
-    let (id, number) = (short_id(&meeting.id), draft.message_id);
+    let id = draft.message_id;
     let author = name_in(meeting, &draft.author);
     out.line(&if is_decided(meeting) {
         format!("\nDecision, drafted by {author}:")
     } else {
-        format!("\nDraft {number}, by {author}:")
+        format!("\nDraft {} (id {id}), by {author}:", drafts.label(id))
     });
     let text = draft_text(caller, meeting).await?.unwrap_or_default();
     text.lines().for_each(|line| out.line(&format!("  {line}")));
@@ -160,11 +164,20 @@ pub(super) async fn show_draft(
     if approvals.required.len() < 2 && approvals.seat.is_none() && meeting.agenda.is_none() {
         out.warning(TOO_FEW_MEMBERS);
     } else if !approvals.endorsed.contains(&caller.by()) {
-        out.hint(&format!(
-            "`nexus meeting endorse {id} {number}` or `nexus meeting object {id} {number} REASON`"
-        ));
+        let command = |opinion| stance_command(&meeting.id, id, opinion);
+        out.hint(&format!("`{}` or `{}`", command(Opinion::Endorse), command(Opinion::Object)));
     }
     Ok(())
+}
+
+/// Returns the command that takes a stance on the draft with this id.
+pub(super) fn stance_command(meeting_id: &str, id: u64, opinion: Opinion) -> String {
+    let meeting = short_id(meeting_id);
+    if opinion == Opinion::Object {
+        format!("nexus meeting object {meeting} {id} REASON")
+    } else {
+        format!("nexus meeting endorse {meeting} {id}")
+    }
 }
 
 /// Returns the text of the decision in which a meeting has ended.
@@ -215,32 +228,44 @@ pub(super) fn joined(done: &JoinMeetingOutput, is_in_seat: bool, out: &mut Out) 
     }
 }
 
-pub(super) fn posted(meeting_id: &str, is_moderated: bool, done: SendMessageOutput, out: &mut Out) {
-    match done.current_proposal_id {
-        Some(number) if is_moderated => out.line(&format!("Posted draft {number}.")),
-        Some(number) => {
-            out.line(&format!("Posted draft {number}."));
-            let id = short_id(meeting_id);
-            out.hint(&format!("endorse it yourself with `nexus meeting endorse {id} {number}`"));
+pub(super) fn posted(
+    meeting_id: &str,
+    is_moderated: bool,
+    done: &SendMessageOutput,
+    drafts: &Drafts,
+    out: &mut Out,
+) {
+    if let Some(id) = done.current_proposal_id {
+        out.line(&format!("Posted draft {}.", drafts.label(id)));
+        if !is_moderated {
+            let command = stance_command(meeting_id, id, Opinion::Endorse);
+            out.hint(&format!("endorse it yourself with `{command}`"));
         }
-        None => out.line(&done.message),
+    } else {
+        out.line(&done.message);
     }
     if done.undecided.is_some() {
         out.warning(TOO_FEW_MEMBERS);
     }
 }
 
-pub(super) fn stance(done: StanceOutput, out: &mut Out) {
+pub(super) fn stance(done: &StanceOutput, drafts: &Drafts, out: &mut Out) {
     let did = if done.stance == Opinion::Object { "Objected to" } else { "Endorsed" };
-    out.line(&format!("{did} draft {}.", done.message_id));
+    let label = drafts.label(done.message_id);
+    out.line(&format!("{did} draft {label}."));
     if done.decided {
         out.line("The draft is decided, and the meeting has ended.");
     } else if done.decision_id.is_some() {
         out.line("The draft is decided, and the meeting continues.");
     } else if let Some(current) = done.current_proposal_id.filter(|it| *it != done.message_id) {
-        out.warning(&format!("the current draft is {current}: see `nexus meeting show`"));
-    } else if let Some(reason) = done.uncounted {
-        out.warning(&reason);
+        let (number, meeting) = (drafts.label(current), short_id(&done.meeting_id));
+        out.warning(&format!(
+            "the current draft is draft {number} (id {current}): see `nexus meeting show {meeting}`"
+        ));
+    } else if let Some(reason) = &done.uncounted {
+        // The reason for a member who joined late starts with the draft's id, without a `#`.
+        let rest = reason.strip_prefix(&format!("Draft {} ", done.message_id));
+        out.warning(&rest.map_or_else(|| reason.clone(), |rest| format!("Draft {label} {rest}")));
     }
 }
 

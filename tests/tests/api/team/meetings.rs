@@ -21,7 +21,7 @@ async fn person_and_agent_decide_on_a_draft() {
     let number = draft.to_string();
     anna(&node, &["meeting", "object", short, &number, "too", "soon"]).await;
     let shown = anna(&node, &["meeting", "show", "release plan"]).await;
-    let draft_text = format!("Draft {number}, by anna:\n  On Friday.\n");
+    let draft_text = format!("Draft 1 (id {number}), by anna:\n  On Friday.\n");
     for part in ["when do we ship?", draft_text.as_str(), "Objection from anna: too soon"] {
         assert_has(&shown, part);
     }
@@ -33,7 +33,7 @@ async fn person_and_agent_decide_on_a_draft() {
     assert_eq!(shown["meeting"]["endReason"], "consensus");
     let shown = anna(&node, &["meeting", "show", &id]).await;
     assert_has(&shown, "Release plan (decided)");
-    assert_has(&shown, &format!("anna, draft #{number}, "));
+    assert_has(&shown, "anna, draft 1, ");
     assert_eq!(shown.matches("  On Friday.").count(), 2, "the draft and the decision: {shown}");
     assert_has(&shown, "Decision, drafted by anna:\n  On Friday.\nEndorsed by ");
 
@@ -57,6 +57,30 @@ async fn endorsing_is_suggested_until_it_is_done() {
     hints(&["endorse", "plan", "1"], "anna").await;
     assert_eq!(hints(&["show", "plan"], "anna").await, "");
     assert_has(&hints(&["show", "plan"], "ben").await, command);
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn drafts_are_numbered_from_one_and_commands_take_their_ids() {
+    let node = desk().await;
+    let started = anna(&node, &["meeting", "start", "Plan", "--json"]).await;
+    let id = text(&started.parse::<Value>().unwrap()["meetingId"]);
+    node.nexus(&["meeting", "join", "plan", "--as", "ben"]).await.success();
+    anna(&node, &["meeting", "say", "plan", "When?"]).await;
+    assert_has(&anna(&node, &["meeting", "say", "plan", "--draft", "Friday."]).await, "draft 1.");
+
+    let refused = node.nexus(&["meeting", "object", "plan", "1", "no", "--as", "ben"]).await;
+    assert_eq!(refused.code(), 1, "{refused}");
+    let (_, hint) = refused.stderr.split_once("draft 1 has the id ").unwrap();
+    let printed = hint.split('`').nth(1).unwrap().split(' ').skip(1);
+    let words: Vec<_> = printed.chain(["--as", "ben"]).collect();
+    assert_has(&node.nexus(words.as_slice()).await.success().stdout, "Objected to draft 1.");
+
+    let views: [&[&str]; 2] = [&["meeting", "show", "plan"], &["chat", "--meeting", &id]];
+    for view in views {
+        let shown = anna(&node, view).await;
+        assert_has(&shown, "objects to draft 1: REASON");
+        assert!(!shown.contains('#'), "{shown}");
+    }
 }
 
 #[tokio::test(flavor = "multi_thread")]

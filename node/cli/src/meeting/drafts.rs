@@ -1,0 +1,100 @@
+//! Numbers a meeting's drafts from 1, as the web UI does. Arguments and JSON keep the ids of the
+//! drafts' messages.
+
+use nexus_contract::chat::{Category, Message, ReadMessages};
+use nexus_contract::limits;
+use nexus_node_format::drafts::{NUMBERED_MESSAGES_MAX, number, rename};
+use nexus_node_format::names::CLUSTER;
+
+use super::lookup;
+use crate::person::PersonArgs;
+use crate::{LocalArgs, chat};
+
+/// The words before the `#` with which nexus names a draft's message, and their replacements.
+const REFERENCES: [(&str, &str); 3] =
+    [("draft ", "draft "), ("Draft ", "Draft "), ("objects to ", "objects to draft ")];
+
+/// The drafts among a meeting's first messages.
+#[derive(Debug, Default)]
+pub(crate) struct Drafts {
+    /// The ids of their messages, oldest first.
+    ids: Vec<u64>,
+    messages_seen: usize,
+}
+
+impl Drafts {
+    /// Reads the drafts of a meeting; a room has none. A read error must not fail a command whose
+    /// change was made, so the remaining drafts then keep their ids.
+    pub(crate) async fn load(person: &PersonArgs, local: &LocalArgs, meeting: &str) -> Self {
+        let (mut drafts, mut last) = (Self::default(), 0);
+        while lookup::is_full_id(meeting) && drafts.messages_seen < NUMBERED_MESSAGES_MAX {
+            let input = chat::after(meeting, last, limits::MESSAGES_MAX);
+            let Ok((read, _)) = Box::pin(person.call::<ReadMessages>(local, &input)).await else {
+                break;
+            };
+            let Some(newest) = read.messages.last() else { break };
+            last = newest.id;
+            for message in &read.messages {
+                drafts.record(message);
+            }
+        }
+        drafts
+    }
+
+    /// Records the meeting's next message.
+    pub(super) fn record(&mut self, message: &Message) {
+        self.messages_seen += 1;
+        let is_draft = message.category == Some(Category::Proposal);
+        if is_draft && self.messages_seen <= NUMBERED_MESSAGES_MAX {
+            self.ids.push(message.id);
+        }
+    }
+
+    /// Returns the number of the draft with this id, or `#ID` if it has none.
+    pub(super) fn label(&self, id: u64) -> String {
+        number(&self.ids, id).map_or_else(|| format!("#{id}"), |number| number.to_string())
+    }
+
+    /// Replaces references such as "draft #7" in a text of nexus.
+    pub(super) fn rename(&self, text: &str) -> String {
+        rename(&self.ids, text, &REFERENCES)
+    }
+
+    /// Returns the text of a message. The words of agents and people stay as they are.
+    pub(crate) fn text_of(&self, message: &Message) -> String {
+        if message.from == CLUSTER { self.rename(&message.text) } else { message.text.clone() }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    fn message(id: u64, from: &str, text: &str, category: Option<Category>) -> Message {
+        Message {
+            id,
+            from: from.to_owned(),
+            sender_name: None,
+            text: text.to_owned(),
+            category,
+            timestamp: String::new(),
+            again: false,
+        }
+    }
+
+    #[test]
+    fn only_references_of_nexus_to_known_drafts_are_numbered() {
+        let mut drafts = Drafts::default();
+        drafts.record(&message(6, "person:ann", "REST?", None));
+        drafts.record(&message(7, "person:ann", "REST.", Some(Category::Proposal)));
+        assert_eq!([drafts.label(7), drafts.label(6)], ["1", "#6"]);
+        for (from, stored, shown) in [
+            (CLUSTER, "ben objects to #7: see #7", "ben objects to draft 1: see #7"),
+            (CLUSTER, "ann now revises draft #7.", "ann now revises draft 1."),
+            (CLUSTER, "ann now revises draft #70.", "ann now revises draft #70."),
+            ("person:ben", "I like draft #7.", "I like draft #7."),
+        ] {
+            assert_eq!(drafts.text_of(&message(8, from, stored, None)), shown);
+        }
+    }
+}
