@@ -236,8 +236,11 @@ impl Registry {
     async fn current_entries(&self) -> Result<Vec<Entry>, ApiError> {
         let fresh = self.context.read(|view| Entry::all(view)).await?;
         if fresh.stale.is_some() {
-            let text = "no majority of the machines is reachable";
-            return Err(ApiError::new(ErrorCode::NoQuorum, text));
+            let text = "no majority of the machines is reachable, so this machine cannot confirm \
+                        the current state of repositories";
+            let fix = "wake the other machines or check the network, then try again; `nexus \
+                       status` shows which are offline";
+            return Err(ApiError::new(ErrorCode::NoQuorum, text).with_hint(Hint::text(fix)));
         }
         Ok(fresh.value)
     }
