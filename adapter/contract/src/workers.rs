@@ -82,6 +82,9 @@ pub struct WorkerView {
     /// True if it runs on its battery, and so gets tasks last.
     #[serde(default, skip_serializing_if = "is_false")]
     pub on_battery: bool,
+    /// True for the machine that answers.
+    #[serde(default, skip_serializing_if = "is_false")]
+    pub is_local: bool,
 }
 
 /// A period in which a machine does not start an agent, after a usage limit or a model's outage.

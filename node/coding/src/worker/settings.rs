@@ -78,6 +78,7 @@ impl WorkerSettings {
             machine: machines.name(node),
             labels: row.labels().cloned().collect(),
             on_battery: row.power() == Power::Battery,
+            is_local: node == self.context.cluster.node(),
             offers: row.offers.into_iter().map(offer).collect(),
             tokens_a_day: row.tokens_a_day,
             is_over_budget: row.is_over_budget,
