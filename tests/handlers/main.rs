@@ -32,6 +32,7 @@ mod node;
 mod notifications;
 mod profiles;
 mod projects;
+mod queueing;
 mod rate_limits;
 mod schedules;
 mod search;

@@ -77,6 +77,13 @@ pub struct Pending {
     /// The changes that were queued on this machine, and no longer fitted on its return.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub refused_actions: Vec<QueuedAction>,
+    /// The person's approvals and replies that wait on this machine for a majority. Their tasks are
+    /// still in `tasks`, but not in `items`.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub queued_answers: Vec<QueuedAction>,
+    /// The ids of the messages whose reply from the person waits on this machine for a majority.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub queued_replies: Vec<String>,
     /// The problems of repositories.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub repository_alerts: Vec<RepositoryAlert>,

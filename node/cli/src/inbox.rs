@@ -89,6 +89,7 @@ pub async fn run(args: InboxArgs, out: &mut Out) -> Result<Exit, Failure> {
         } else if !entries.is_empty() {
             list::with_commands(&entries, &pending.tasks, out);
         }
+        list::answered(pending, out);
         outbox::show_waiting(&args.local, out).await;
         if pending.more_tasks {
             out.warning(
@@ -102,7 +103,14 @@ pub async fn run(args: InboxArgs, out: &mut Out) -> Result<Exit, Failure> {
     } else if read.messages.is_empty() {
         out.line(&format!("No new messages for {}.", args.person.name(&args.local)));
     }
-    read.messages.iter().for_each(|message| show(message, out));
+    for message in &mut read.messages {
+        let is_answered = pending.iter().any(|it| it.queued_replies.contains(&message.message_id));
+        message.expects_reply &= !is_answered;
+        show(message, out);
+        if is_answered {
+            out.line("  Answered: your reply is queued until a majority is reachable.");
+        }
+    }
     if let Some(last) = read.messages.iter().rfind(|message| message.expects_reply && !asks) {
         out.hint(&format!("reply with `nexus send --answer {} TEXT`", last.message_id));
     }

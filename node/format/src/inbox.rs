@@ -59,7 +59,8 @@ pub fn entries<'a>(pending: &'a Pending, person: &str) -> Vec<(Item, Subject<'a>
     let requests =
         pending.access_requests.iter().map(|it| (access_item(it), Subject::AccessRequest(it)));
     let drafts = pending.drafts.iter().map(|it| (draft_item(it), Subject::Draft(it)));
-    let tasks = pending.tasks.iter().filter_map(|it| {
+    let unanswered = pending.tasks.iter().filter(|it| !crate::outbox::is_answered(pending, it));
+    let tasks = unanswered.filter_map(|it| {
         Some((Item { plan: plan_of(it, pending), ..task_item(it, person)? }, Subject::Task(it)))
     });
     let votes = pending.decisions.iter().map(|it| (vote_item(it), Subject::Vote(it)));

@@ -16,12 +16,14 @@ use nexus_node_core::machines::Machines;
 use nexus_node_core::{Context, errors, problems};
 use nexus_node_format::inbox::{self, Subject, link};
 use nexus_node_format::names::shown_name;
+use nexus_node_format::outbox::answers;
 use nexus_node_format::time;
 use nexus_raft::Request;
 use nexus_rt::boxed;
 use nexus_rt::terminal::plain;
 
 use crate::consent;
+use crate::messaging::local_mail::answered_id;
 use crate::people::{self, Detail, DirectMessageView};
 use crate::work::decisions;
 
@@ -64,8 +66,16 @@ impl Inbox {
         refused_actions.retain(|it| {
             it.refusal.is_some() && (it.by == person || !it.by.caller_kind().is_person())
         });
+        let mut queued_answers = context.actions.list();
+        queued_answers
+            .retain(|it| it.by == person && work.tasks.iter().any(|task| answers(it, task)));
+        let sent = context.outbox.of(person);
+        let queued_replies =
+            sent.iter().filter(|it| it.is_queued()).filter_map(answered_id).collect();
         let pending = Pending {
             refused_actions,
+            queued_answers,
+            queued_replies,
             approvals: approver.pending_approvals(person)?,
             cluster_problems: problems::describe(&status),
             access_requests: approver.access_requests(),

@@ -17,6 +17,7 @@ use nexus_contract::mail::{Read, ReadInput};
 use nexus_contract::rights::Access;
 use nexus_contract::{ApiError, CallerId as _, board, limits};
 use nexus_node_format::inbox::{Subject, entries, one_line, sort, starting_plan};
+use nexus_node_format::outbox::is_answered;
 use nexus_node_format::time;
 use nexus_node_tools::inbox::{Inbox, dismiss, message_item};
 use nexus_node_tools::people::{self, DirectMessageView};
@@ -77,12 +78,14 @@ pub(crate) async fn view(visit: &Visit<'_>) -> Result<View, ApiError> {
         list.extend(starting_plan(before, item).map(row::plan_heading));
         list.push(row::render(visit, item, content, &body, at == 0));
     }
-    let reviews = batch::candidates(&pending.tasks);
+    let mut reviews = batch::candidates(&pending.tasks);
+    reviews.retain(|task| !is_answered(&pending, task));
     let news = inbox.summary(&visit.node().context)?.filter(Summary::has_news);
     let body = html! {
         @if let Some(news) = &news { (summary::figures(news)) }
         @if pending.more_tasks { (more_tasks()) }
         @if !list.is_empty() { ul.rows #inbox { @for row in &list { (row) } } }
+        (outbox::answered(&pending))
         @if let Some(news) = &news { (summary::finished(news)) }
         @if list.is_empty() && !pending.more_tasks { (empty::render(visit)?) }
         (recently_answered(visit)?)
@@ -253,7 +256,8 @@ async fn contents(
             }
         },
         Content::Message(message, earlier) => html! {
-            (chat::reply_form(visit, message))
+            @let queued = &visit.inbox().await.pending.queued_replies;
+            (chat::reply_form(visit, message, queued.contains(&message.id)))
             (Box::pin(chat::inbox_task_form(visit, message)).await?)
             form method="post" action="/" {
                 (ui::hidden("upto", &message.id))

@@ -1,10 +1,13 @@
 //! The changes to tasks that are queued on this machine, or that were not applied.
 
 use maud::{Markup, html};
+use nexus_contract::inbox::Pending;
 use nexus_contract::outbox::{ActionKind, QueuedAction};
 use nexus_node_format::inbox::one_line;
+use nexus_node_format::outbox::is_answered;
 use nexus_node_format::tasks::short_commit;
 
+use crate::address::link;
 use crate::reasons;
 use crate::strings::inbox as strings;
 use crate::ui::{self, Tone};
@@ -47,6 +50,24 @@ pub(crate) fn waiting(visit: &Visit<'_>) -> Markup {
         }
     };
     html! { @if !actions.is_empty() { (ui::callout(Tone::Attention, &list)) } }
+}
+
+/// Renders the tasks of the Inbox whose answer is queued. They have no items.
+pub(crate) fn answered(pending: &Pending) -> Markup {
+    html! {
+        @if !pending.queued_answers.is_empty() {
+            ul.rows #queued-answers {
+                @for task in pending.tasks.iter().filter(|task| is_answered(pending, task)) {
+                    li.row id={ "answered-" (task.id) } {
+                        a.row-title href=(link(&["tasks", &task.id])) {
+                            (ui::text(&reasons::title(task)))
+                        }
+                        span.row-detail { "#" (task.id) " · " (strings::answer_queued()) }
+                    }
+                }
+            }
+        }
+    }
 }
 
 /// Renders the reason why an action was not applied, and all of its text.

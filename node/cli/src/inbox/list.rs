@@ -2,10 +2,11 @@
 
 use nexus_contract::board::{Action, NextStep, Situation};
 use nexus_contract::decisions::State;
-use nexus_contract::inbox::{Item, PlanOfItem};
+use nexus_contract::inbox::{Item, Pending, PlanOfItem};
 use nexus_contract::rights::{Access, AccessRequestView};
 use nexus_contract::tasks::Task;
 use nexus_node_format::inbox::{self, Subject};
+use nexus_node_format::outbox::is_answered;
 
 use crate::meeting::lookup::short_id;
 use crate::out::Out;
@@ -30,6 +31,16 @@ pub(super) fn titles(entries: &[(Item, Subject<'_>)], out: &mut Out) {
             format!("{}: {}", inbox::headline(item), item.title)
         };
         out.line(&format!("  {}{title}", if item.plan.is_some() { "  " } else { "" }));
+    }
+}
+
+/// Prints the tasks whose answer is queued on this machine. They have no items.
+pub(super) fn answered(pending: &Pending, out: &mut Out) {
+    if !pending.queued_answers.is_empty() {
+        out.line("Answered, and waiting for a majority of the machines:");
+    }
+    for task in pending.tasks.iter().filter(|task| is_answered(pending, task)) {
+        out.line(&format!("  {} (task {})", task.display_title(), task.id));
     }
 }
 

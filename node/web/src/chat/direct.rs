@@ -223,8 +223,12 @@ fn composer(id: &str, name: &str, answered: Option<&DirectMessageView>, names: &
 }
 
 /// Renders a received message with a field for the reply, which returns to the current page. A
-/// mention is answered in its room.
-pub(crate) fn reply_form(visit: &Visit<'_>, message: &DirectMessageView) -> Markup {
+/// mention is answered in its room. If a reply is queued, a note replaces the field.
+pub(crate) fn reply_form(
+    visit: &Visit<'_>,
+    message: &DirectMessageView,
+    has_queued_reply: bool,
+) -> Markup {
     let name = shown_name(&message.with, &message.name);
     let label = strings::reply_to(ui::isolated(name));
     let to = match &message.room {
@@ -241,7 +245,9 @@ pub(crate) fn reply_form(visit: &Visit<'_>, message: &DirectMessageView) -> Mark
                     }
                 }
             }
-            @if message.with != CLUSTER {
+            @if has_queued_reply {
+                p.muted.small { (crate::strings::inbox::answer_queued()) }
+            } @else if message.with != CLUSTER {
                 form.chat-quick-reply id={ "reply-" (message.id) } method="post" action=(to) {
                     (ui::hidden("back", &visit.address.url()))
                     @if message.room.is_some() {

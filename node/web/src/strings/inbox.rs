@@ -21,6 +21,8 @@ catalogue! {
         "已排队。多数机器可连接后即会生效。";
     queued_count(count) = "{count} change waits on this machine",
         "{count} changes wait on this machine", "本机有 {count} 项更改在等待";
+    answer_queued = "Answered. Your answer is queued until a majority is reachable.",
+        "已答复。你的答复已排队，等待多数机器可连接。";
     queued_add = "Add a task", "添加任务";
     queued_comment(task) = "Comment on task {task}", "评论任务 {task}";
     queued_reply(task) = "Reply to task {task}", "回复任务 {task}";
