@@ -136,10 +136,10 @@ pub async fn dismiss(
 ) -> Result<(), ApiError> {
     let Inbox { pending, .. } = Inbox::load(context, approver, person, Detail::WithActions).await?;
     let found = inbox::entries(&pending, person).into_iter().find(|(item, _)| item.key == key);
-    let mark = match found.map(|(_, subject)| subject) {
+    let keys = match found.map(|(_, subject)| subject) {
         Some(Subject::Repository(alert)) if alert.can_be_dismissed() => {
-            let mark = context.cluster.read_local(|view| dismissals::mark(view, alert));
-            mark.map_err(errors::read_failed)?
+            let marks = context.cluster.read_local(|view| dismissals::marks(view, alert));
+            marks.map_err(errors::read_failed)?
         }
         Some(Subject::AccessRequest(request)) => {
             approver.deny_access_request(request);
@@ -151,7 +151,7 @@ pub async fn dismiss(
         }
         None => return Err(ApiError::new(ErrorCode::NotFound, "the Inbox has no such item")),
     };
-    let seen = NotificationCommand::Seen { person: person.to_owned(), keys: vec![mark] };
+    let seen = NotificationCommand::Seen { person: person.to_owned(), keys };
     let request = Request { actor: Actor::Node, id: None, command: Command::Notification(seen) };
     let how_to_check = || Hint::text("`nexus inbox` shows whether it is gone");
     let written = context.cluster.propose(request).await;
@@ -185,7 +185,8 @@ fn repository_alerts(state: &dyn Read, person: &str) -> Result<Vec<RepositoryAle
     });
     let mut alerts: Vec<_> = alerts.collect();
     for alert in alerts.iter_mut().filter(|alert| alert.can_be_dismissed()) {
-        alert.is_dismissed = seen.includes(&dismissals::mark(state, alert)?, None);
+        alert.is_dismissed =
+            dismissals::marks(state, alert)?.iter().any(|mark| seen.includes(mark, None));
     }
     Ok(alerts)
 }
