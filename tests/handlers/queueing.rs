@@ -80,3 +80,16 @@ async fn message_with_a_queued_reply_has_no_reply_field() {
     let has_field = |id: &str| page.contains(&format!("id=\"reply-{id}\""));
     assert!(page.contains(ANSWERED) && !has_field(&ids[0]) && has_field(&ids[1]), "{page}");
 }
+
+#[tokio::test(flavor = "multi_thread")]
+async fn clone_without_a_majority_says_why_it_fails_and_what_to_do() {
+    let [_desk, lap, _pi] = three_voters(["desk", "lap", "pi"]).await;
+    let clone = async || lap.http().post("/api/repos/shop/clone", &json!({})).await.unwrap_err();
+    assert_eq!(clone().await.code(), "not_found");
+    lap.disconnect();
+    let error = clone().await;
+    assert_eq!(error.code(), "no_quorum");
+    for part in ["cannot confirm", "wake the other machines", "`nexus status`"] {
+        assert!(error.to_string().contains(part), "{error}");
+    }
+}
