@@ -240,29 +240,19 @@ async fn say(
         category: None,
         draft: is_draft.then_some(true),
     };
+    let (done, result) = caller.person.call::<SendMessage>(&caller.local, &input).await?;
     if out.is_json() {
-        return caller.call::<SendMessage>(&input, out, |_, _| {}).await;
+        out.value(&result);
+        return Ok(Exit::Done);
     }
-    let answer = caller.person.call::<SendMessage>(&caller.local, &input).await;
     let drafts = if is_draft {
         Drafts::load(&caller.person, &caller.local, &id).await
     } else {
         Drafts::default()
     };
-    match answer {
-        Ok((done, result)) => {
-            show::posted(&id, is_moderated, &done, &drafts, out);
-            call::show_marks(&result, out);
-            Ok(Exit::Done)
-        }
-        // The refusal may name another member's open draft.
-        Err(Failure::Refused(error))
-            if is_draft && error.code == ErrorCode::Conflict && error.hint().is_none() =>
-        {
-            Err(error.wrap(drafts.rename(&error.describe(|_| None))).into())
-        }
-        Err(failure) => Err(failure),
-    }
+    show::posted(&id, is_moderated, &done, &drafts, out);
+    call::show_marks(&result, out);
+    Ok(Exit::Done)
 }
 
 async fn create_task(
