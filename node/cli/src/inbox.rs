@@ -17,6 +17,7 @@ use nexus_node_format::time::local_text;
 use nexus_rt::boxed;
 use serde_json::{Value, json};
 
+use crate::meeting::drafts::rename_in_outcome;
 use crate::out::Out;
 use crate::person::{CallerArgs, PersonArgs};
 use crate::{
@@ -104,6 +105,7 @@ pub async fn run(args: InboxArgs, out: &mut Out) -> Result<Exit, Failure> {
         out.line(&format!("No new messages for {}.", args.person.name(&args.local)));
     }
     for message in &mut read.messages {
+        Box::pin(rename_in_outcome(&args.person, &args.local, message)).await;
         let is_answered = pending.iter().any(|it| it.queued_replies.contains(&message.message_id));
         message.expects_reply &= !is_answered;
         show(message, out);

@@ -3,6 +3,7 @@
 
 use nexus_contract::chat::{Category, Message, ReadMessages};
 use nexus_contract::limits;
+use nexus_contract::mail::DirectMessage;
 use nexus_node_format::drafts::{NUMBERED_MESSAGES_MAX, number, rename};
 use nexus_node_format::names::CLUSTER;
 
@@ -64,6 +65,21 @@ impl Drafts {
     pub(crate) fn text_of(&self, message: &Message) -> String {
         if message.from == CLUSTER { self.rename(&message.text) } else { message.text.clone() }
     }
+}
+
+/// Numbers the drafts in a meeting's outcome, which nexus sends as "Meeting ID (TOPIC) …".
+pub(crate) async fn rename_in_outcome(
+    person: &PersonArgs,
+    local: &LocalArgs,
+    message: &mut DirectMessage,
+) {
+    if message.from.id != CLUSTER || !message.text.contains("draft #") {
+        return;
+    }
+    let named = message.text.strip_prefix("Meeting ").and_then(|rest| rest.split_once(" ("));
+    let Some((short_id, _)) = named else { return };
+    let Ok(id) = Box::pin(lookup::full_id(person, local, short_id)).await else { return };
+    message.text = Drafts::load(person, local, &id).await.rename(&message.text);
 }
 
 #[cfg(test)]

@@ -64,7 +64,7 @@ async fn drafts_are_numbered_from_one_and_commands_take_their_ids() {
     let node = desk().await;
     let started = anna(&node, &["meeting", "start", "Plan", "--json"]).await;
     let id = text(&started.parse::<Value>().unwrap()["meetingId"]);
-    node.nexus(&["meeting", "join", "plan", "--as", "ben"]).await.success();
+    drop(node.nexus(&["meeting", "join", "plan", "--as", "ben"]).await.success());
     anna(&node, &["meeting", "say", "plan", "When?"]).await;
     assert_has(&anna(&node, &["meeting", "say", "plan", "--draft", "Friday."]).await, "draft 1.");
 
@@ -81,6 +81,21 @@ async fn drafts_are_numbered_from_one_and_commands_take_their_ids() {
         assert_has(&shown, "objects to draft 1: REASON");
         assert!(!shown.contains('#'), "{shown}");
     }
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn inbox_numbers_the_drafts_in_an_outcome() {
+    let node = desk().await;
+    anna(&node, &["meeting", "start", "Plan", "--question", "When?", "--within", "10m"]).await;
+    drop(node.nexus(&["meeting", "join", "plan", "--as", "ben"]).await.success());
+    anna(&node, &["meeting", "join", "plan"]).await;
+    let draft = anna(&node, &["meeting", "say", "plan", "--draft", "Friday.", "--json"]).await;
+    let id = draft.parse::<Value>().unwrap()["messageId"].to_string();
+    drop(node.nexus(&["meeting", "object", "plan", &id, "late", "--as", "ben"]).await.success());
+    let draft = anna(&node, &["meeting", "say", "plan", "--draft", "Monday.", "--json"]).await;
+    let id = draft.parse::<Value>().unwrap()["messageId"].to_string();
+    drop(node.nexus(&["meeting", "endorse", "plan", &id, "--as", "ben"]).await.success());
+    assert_has(&anna(&node, &["inbox"]).await, "objected to draft 1: ");
 }
 
 #[tokio::test(flavor = "multi_thread")]
