@@ -56,7 +56,8 @@ pub struct InboxArgs {
 /// If the node is unreachable or refuses the request.
 #[boxed]
 pub async fn run(args: InboxArgs, out: &mut Out) -> Result<Exit, Failure> {
-    let caller = CallerArgs { person: args.person.clone(), local: args.local.clone(), json: false };
+    let mut caller =
+        CallerArgs { person: args.person.clone(), local: args.local.clone(), json: false };
     if let Some(id) = args.discard {
         return discard(&caller, id, out).await.map(|()| Exit::Done);
     }
@@ -121,6 +122,7 @@ pub async fn run(args: InboxArgs, out: &mut Out) -> Result<Exit, Failure> {
     }
     call::show_marks(&result, out);
     if asks {
+        caller.person.may_queue = true;
         Box::pin(pass::run(&caller, &read.messages, &entries, out)).await?;
     }
     Ok(Exit::Done)

@@ -254,10 +254,7 @@ impl From<Exit> for ExitCode {
 pub fn report(failure: Failure, invocation: &Invocation, out: &mut Out) -> Exit {
     let (exit, error) = match failure {
         Failure::Queued(result) => {
-            match result.get("message").and_then(|it| it.as_str()).filter(|_| !out.is_json()) {
-                Some(message) => out.line(message),
-                None => out.value(&result),
-            }
+            outbox::show_queued(&result, out);
             return Exit::Done;
         }
         Failure::Refused(error) => (Exit::of(error.code), *error),

@@ -3,6 +3,7 @@
 use nexus_contract::outbox::{ActionList, PATH_OUTBOX, QueuedAction};
 use nexus_node_format::outbox::{kind_text, summary};
 use nexus_node_format::time::local_text;
+use serde_json::{Map, Value};
 
 use crate::out::Out;
 use crate::{LocalArgs, prompt};
@@ -20,6 +21,14 @@ impl QueueArgs {
     /// Returns whether the change may be queued. A script has to ask for that.
     pub(crate) fn is_on(self, out: &Out) -> bool {
         self.queue || prompt::is_interactive(out)
+    }
+}
+
+/// Prints the result of a call whose change went to the outbox.
+pub(crate) fn show_queued(result: &Map<String, Value>, out: &mut Out) {
+    match result.get("message").and_then(Value::as_str).filter(|_| !out.is_json()) {
+        Some(message) => out.line(message),
+        None => out.value(result),
     }
 }
 

@@ -104,7 +104,8 @@ pub async fn run(args: SendArgs, out: &mut Out) -> Result<Exit, Failure> {
     Ok(Exit::Done)
 }
 
-fn describe(sent: &SentOutput) -> String {
+/// Returns the line that says whether a message was sent or queued.
+pub(crate) fn describe(sent: &SentOutput) -> String {
     let to = shown_name(&sent.to.id, &sent.to.name);
     if sent.state == Receipt::Queued {
         format!("Queued for {to}. It arrives {}.", sent.delivery)

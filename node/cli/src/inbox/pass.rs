@@ -24,7 +24,7 @@ use crate::machine::MachineArgs;
 use crate::out::Out;
 use crate::person::CallerArgs;
 use crate::{
-    Exit, Failure, agents, consent, hint_restart_if_outdated, meeting, outbox, prompt, task,
+    Exit, Failure, agents, consent, hint_restart_if_outdated, meeting, outbox, prompt, send, task,
 };
 
 /// The duration of a permission that is granted here.
@@ -68,9 +68,13 @@ async fn ask(
             for id in if item.tasks.is_empty() { own } else { &item.tasks } {
                 let has_changes = task.code().is_some_and(Code::has_changes);
                 let mut comment = None;
-                if Box::pin(task::answer::ask(caller, id, &mut comment, out)).await? && has_changes
-                {
-                    out.hint(&format!("`nexus task wait {id}` follows it into your clone"));
+                match Box::pin(task::answer::ask(caller, id, &mut comment, out)).await {
+                    Ok(true) if has_changes => {
+                        out.hint(&format!("`nexus task wait {id}` follows it into your clone"));
+                    }
+                    Ok(_) => {}
+                    Err(Failure::Queued(result)) => outbox::show_queued(&result, out),
+                    Err(failure) => return Err(failure),
                 }
             }
         }
@@ -152,7 +156,7 @@ async fn reply_to(
             continue;
         };
         let input = ReplyInput { message_id, text, expects_reply: false, wake: true };
-        caller.call::<Reply>(&input, out, |_, out| out.line(&format!("Sent to {from}."))).await?;
+        caller.call::<Reply>(&input, out, |sent, out| out.line(&send::describe(&sent))).await?;
     }
     Ok(())
 }

@@ -3,6 +3,8 @@
 //! Each checkbox is named `approve-TASK-EPOCH`. A newer submission has another epoch, so a live
 //! update clears its checkbox, and the log refuses an approval of the older one.
 
+use std::sync::atomic::Ordering;
+
 use maud::{Markup, html};
 use nexus_contract::board::{Action, Board, BoardInput, NextStep, Risk};
 use nexus_contract::inbox::RefusedTask;
@@ -115,13 +117,15 @@ pub(super) async fn approve(
         return Err(ApiError::new(ErrorCode::BadRequest, strings::none_selected()));
     }
     selected.sort_unstable();
-    let mut refused = Vec::new();
+    let (mut refused, mut queued) = (Vec::new(), None);
     for (id, epoch) in selected {
         let task_id = Some(id.to_string());
         let epoch = Some(epoch);
         let input = BoardInput { action, task_id, epoch, ..BoardInput::default() };
-        match visit.call::<Board>(form.request_id(&format!("accept-{id}")), &input).await {
+        let request = form.request_id(&format!("accept-{id}"));
+        match visit.call_or_queue::<Board>(request, &input).await {
             Ok(_) => {}
+            Err(error) if visit.is_queued.swap(false, Ordering::Relaxed) => queued = Some(error),
             Err(error) if matches!(error.code, ErrorCode::Conflict | ErrorCode::NotFound) => {
                 refused.push(format!("#{id} ({})", crate::error::plain(&error, visit.address)));
             }
@@ -129,7 +133,9 @@ pub(super) async fn approve(
         }
     }
     if refused.is_empty() {
-        return Ok(());
+        // The page says "queued" only if that is true of every task that is not approved yet.
+        visit.is_queued.store(queued.is_some(), Ordering::Relaxed);
+        return queued.map_or(Ok(()), Err);
     }
     Err(ApiError::new(ErrorCode::Conflict, strings::not_approved(refused.join(", "))))
 }

@@ -4,7 +4,9 @@ use std::time::Duration;
 
 use nexus_tests::process::{TIMEOUT, text};
 use nexus_tests::repos::{Link, Machine, Team, TeamSetup};
-use nexus_tests::wait;
+use nexus_tests::terminal::Terminal;
+use nexus_tests::web::Session;
+use nexus_tests::{skip, wait};
 use serde_json::json;
 use tokio::time::Instant;
 
@@ -135,6 +137,45 @@ async fn laptop_with_the_vote_works_alone_and_gives_it_back() {
     wait_for_empty_queue(desk).await;
     for title in ["First stop", "Second stop", "At home"] {
         assert_eq!(count_tasks(desk, title).await, 1, "{title}");
+    }
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn answers_in_the_inbox_are_queued_and_not_asked_for_again() {
+    if let Some(why) = Terminal::missing() {
+        return skip("the Inbox in a terminal", why);
+    }
+    let mut team = start().await;
+    team.create_project(&[]).await;
+    team.machines[DESK].add_repository(&[]).await;
+    let cart = team.add_task("Cart", ADD_CART, &[]).await;
+    let tax = team.add_task("Tax", "echo $turn > tax.txt", &[]).await;
+    let docs = team.add_task("Docs", "echo $turn > docs.txt", &[]).await;
+    let mut epochs = Vec::new();
+    for id in [&cart, &tax, &docs] {
+        epochs.push(team.wait_for_stage(id, "review").await.board()["epoch"].clone());
+    }
+    team.machines[LAP].task(&docs).await.unwrap();
+    let link = team.machines[LAP].try_nexus(&["open", "--json"]).await.success().json();
+    let session = Session::sign_in(&text(&link["url"])).await;
+
+    team.cut_off(LAP);
+    let lap = &team.machines[LAP];
+    let form =
+        format!("do=approve_tasks&approve-{tax}-{}=on&approve-{docs}-{}=on", epochs[1], epochs[2]);
+    let (status, page) = session.post("/", &format!("{form}&request=batch")).await;
+    assert!(status == 200 && page.contains("Queued. It is applied"), "{status} {page}");
+    let terminal = Terminal::start_and_stay(&lap.command(&["inbox"]));
+    terminal.answer("[y] approve", "y").await;
+    terminal.shows("Not done yet").await;
+    terminal.shows("exit code 0").await;
+    let listed = lap.nexus(&["inbox"]).await;
+    assert!(!listed.contains("nexus task approve"), "{listed}");
+    assert_eq!(team.task(&cart).await.stage(), "review");
+
+    team.reconnect();
+    for id in [&cart, &tax, &docs] {
+        team.wait_for_stage(id, "done").await;
     }
 }
 
