@@ -10,10 +10,10 @@ import { say } from "./notices.js";
 import { show, showCount } from "./page.js";
 
 /** @typedef {{id: string, url: string, version: string, attention: string}} Tab */
+/** @typedef {{type: "page", id: string, url: string, version: string, html: string}} Page */
 /**
  * @typedef {{type: "tab", tab: Tab} | {type: "leader"} | {type: "connected", is: boolean} | {type: "signed-out"}
- *   | {type: "reload"} | {type: "count", count: number}
- *   | {type: "page", id: string, url: string, version: string, html: string}} Message
+ *   | {type: "reload"} | {type: "count", count: number} | Page} Message
  */
 
 const RETRY_DELAY = 1000;
@@ -32,6 +32,7 @@ let tabs = null;
 /** @type {EventSource | null} */
 let source = null;
 let connectTimer = 0;
+let showTimer = 0;
 let lastInput = Date.now();
 let lastAttention = "";
 /** True after the person has left the page. Its pending callbacks may still run. */
@@ -61,6 +62,8 @@ function post(message) {
 
 /** Tells the leader what this tab shows. */
 export function announce() {
+  // The next stream sends whatever is newer than the version that is shown.
+  clearTimeout(showTimer);
   lastAttention = attention();
   post({ type: "tab", tab: { id, url: currentUrl(), version: live.dataset.version ?? "", attention: lastAttention } });
 }
@@ -73,7 +76,7 @@ function receive(message) {
     case "leader":
       return announce();
     case "page":
-      if (message.id === id && message.url === currentUrl()) show(parse(message.html), message.version);
+      if (message.id === id) showLatest(message);
       return;
     case "count":
       return showCount(message.count);
@@ -86,6 +89,16 @@ function receive(message) {
     case "signed-out":
       return reload(strings.sessionEnded);
   }
+}
+
+/**
+ * Shows a version of the page, unless a newer one has arrived too. A slow browser would otherwise fall ever further
+ * behind an agent's output.
+ * @param {Page} page
+ */
+function showLatest(page) {
+  clearTimeout(showTimer);
+  showTimer = setTimeout(() => page.url === currentUrl() && show(parse(page.html), page.version));
 }
 
 /**

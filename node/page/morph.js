@@ -52,6 +52,7 @@ function idOf(node) {
  * @param {ChildNode} next
  */
 function morph(old, next) {
+  if (old.isEqualNode(next)) return;
   if (old.nodeName !== next.nodeName) {
     old.before(next);
     remove(old);

@@ -85,6 +85,31 @@ async fn eight_tabs_share_one_connection_through_a_closed_tab_and_a_restart() {
     assert_eq!(errors, Vec::<String>::new());
 }
 
+/// Delivers twenty versions of the page at once, as a browser gets them after it was busy. `shown`
+/// lists those that reach the page.
+const BURST: &str = "{ const stream = streams.at(-1), live = document.getElementById('live'); \
+    const [tab] = new URL(stream.url).searchParams.get('tab').split(','); \
+    stream.close(); window.shown = []; \
+    document.addEventListener('page:updated', () => shown.push(live.dataset.version)); \
+    for (let at = 1; at <= 20; at++) stream.dispatchEvent(new MessageEvent('page', { \
+      lastEventId: `${tab},v${at}`, data: live.innerHTML.replace('</main>', `word ${at}</main>`), \
+    })); }";
+
+#[tokio::test(flavor = "multi_thread")]
+async fn busy_browser_shows_only_the_newest_version_of_a_page() {
+    let mut browser = match Browser::start().await {
+        Ok(browser) => browser,
+        Err(why) => return skip("several tabs", why),
+    };
+    let node = Node::bootstrap("desk").await;
+    wait_upgraded(&node).await;
+    read_inbox(&mut browser, &node).await;
+    browser.run(BURST);
+    browser.wait_for_text("main", "word 20");
+    assert_eq!(browser.run("shown.filter((it) => /^v\\d+$/.test(it))"), json!(["v20"]));
+    assert_eq!(browser.errors(), Vec::<String>::new());
+}
+
 /// Opens anna's Inbox, and waits until the node knows that she is reading it.
 async fn read_inbox(browser: &mut Browser, node: &Node) {
     browser.record_streams();
