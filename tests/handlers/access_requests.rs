@@ -30,6 +30,21 @@ async fn answer_keeps_the_deadline_of_a_temporary_grant() {
     assert_eq!(status, 303, "{page}");
     let lap = grant_of(&desk, "lap").await;
     assert_eq!((&lap["rights"], &lap["until"]), (&json!(["read", "send", "stop"]), &until));
+    assert_eq!(lap["afterwards"], json!({"rights": ["stop"]}));
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn temporary_grant_names_the_permanent_one_that_returns() {
+    let [desk, _lap, _mini] = three_voters(["desk", "lap", "mini"]).await;
+    grant(&desk, json!({"who": "lap", "rights": ["send"]})).await;
+    assert!(grant_of(&desk, "lap").await["afterwards"].is_null());
+    for who in ["lap", "mini"] {
+        grant(&desk, json!({"who": who, "rights": ["read"], "seconds": 1_800})).await;
+    }
+    assert_eq!(grant_of(&desk, "lap").await["afterwards"], json!({"rights": ["send"]}));
+    assert!(grant_of(&desk, "mini").await["afterwards"].is_null());
+    let (_, page) = sign_in(&desk, "anna").await.get("/permissions").await;
+    assert_eq!(page.matches("Afterwards, with no expiry:").count(), 1, "{page}");
 }
 
 #[tokio::test(flavor = "multi_thread")]

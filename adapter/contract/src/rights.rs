@@ -259,6 +259,9 @@ pub struct Grant {
     /// The expiry time of a temporary grant.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub until: Option<String>,
+    /// The permanent permissions that apply again when a temporary grant expires.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub afterwards: Option<Terms>,
     /// True if the grant is in the machine's settings, and can be revoked only there.
     #[serde(default, skip_serializing_if = "is_false")]
     pub in_settings: bool,
@@ -276,6 +279,7 @@ impl Grant {
             access: *terms.rights.last()?,
             terms,
             until: None,
+            afterwards: None,
             in_settings: false,
             any_machine: false,
         })

@@ -70,7 +70,10 @@ impl Grants {
     /// If the local state cannot be read.
     pub fn list(&self) -> Result<GrantList, ApiError> {
         let (control, peers) = (&self.control, &self.peers);
+        let permanent = control.grants_at(u64::MAX).map_err(errors::read_failed)?;
         let named = |(who, (terms, deadline)): (Grantee, (Terms, Option<u64>))| {
+            let afterwards = deadline.and(permanent.get(&who)).map(|(terms, _)| terms.clone());
+            let afterwards = afterwards.filter(|terms| !terms.rights.is_empty());
             let (is_unbound, until) = (matches!(who, Grantee::Person(_)), deadline.map(time::text));
             let who = match who {
                 Grantee::Everybody => EVERYBODY.to_owned(),
@@ -78,7 +81,7 @@ impl Grants {
                 Grantee::Person(person) => person,
                 Grantee::PersonAt(person, node) => format!("{person}@{}", peers.name_of(node)),
             };
-            Some(Grant { until, any_machine: is_unbound, ..Grant::new(who, terms)? })
+            Some(Grant { until, afterwards, any_machine: is_unbound, ..Grant::new(who, terms)? })
         };
         let active_grants = control.active_grants().map_err(errors::read_failed)?;
         let mut grants: Vec<Grant> = active_grants.into_iter().filter_map(named).collect();

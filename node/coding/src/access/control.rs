@@ -121,8 +121,15 @@ impl AccessControl {
     pub(crate) fn active_grants(
         &self,
     ) -> Result<BTreeMap<Grantee, (Terms, Option<u64>)>, ReadError> {
+        self.grants_at(self.clock.wall_millis())
+    }
+
+    /// Returns the grants that will be in force at the wall time `now`, with their deadlines.
+    pub(crate) fn grants_at(
+        &self,
+        now: u64,
+    ) -> Result<BTreeMap<Grantee, (Terms, Option<u64>)>, ReadError> {
         let own = self.cluster.node();
-        let now = self.clock.wall_millis();
         // Read first: an entry is removed from the file only after the log has replaced it.
         let local = self.expiries.snapshot();
         let logged = self.cluster.read_local(|view| agents::grants(view, own, now))?;

@@ -132,6 +132,9 @@ fn grant_row(grant: &Grant) -> Markup {
                 @if let Some(until) = &grant.until {
                     " · " (strings::expires()) " " (ui::time(until))
                 }
+                @if let Some(terms) = &grant.afterwards {
+                    " · " (strings::afterwards()) " " (describe(terms))
+                }
                 @if grant.any_machine { p.error { (strings::unbound_person()) } }
             }
             @if grant.in_settings {

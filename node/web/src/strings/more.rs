@@ -19,6 +19,7 @@ catalogue! {
     remove_named(name) = "Remove {name}", "移除 {name}";
     revoke = "Revoke", "撤销";
     expires = "Expires:", "到期时间：";
+    afterwards = "Afterwards, with no expiry:", "之后长期有效：";
     unknown = "Unknown", "未知";
     period = "Period", "时间范围";
     seven_days = "7 days", "7 天";
