@@ -470,6 +470,10 @@ async fn change(caller: &CallerArgs, input: &BoardInput, out: &mut Out) -> Resul
     caller
         .call::<Board>(input, out, |done, out| {
             out.line(&show::summary(&done.message, done.task.as_ref()));
+            let cancelled = done.task.as_ref().filter(|_| input.action == Action::Cancel);
+            if let Some(branch) = cancelled.and_then(|task| task.code()?.saved_branch()) {
+                out.hint(&format!("to get its work, run `git fetch nexus {branch}`"));
+            }
         })
         .await
 }

@@ -231,6 +231,13 @@ impl Code {
     pub fn has_changes(&self) -> bool {
         self.commit.is_some() && self.commit != self.base
     }
+
+    /// Returns the task's branch, if a checkpoint or a result is saved on it.
+    #[must_use]
+    pub fn saved_branch(&self) -> Option<&str> {
+        let is_saved = self.checkpoint_at.is_some() || self.has_changes();
+        self.branch.as_deref().filter(|_| is_saved && self.purged_at.is_none())
+    }
 }
 
 /// One run of a repository's check command. A node ran it, so an agent cannot misreport it.

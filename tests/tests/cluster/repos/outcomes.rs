@@ -84,6 +84,28 @@ async fn changes_in_an_opened_workspace_are_checked_and_submitted() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
+async fn cancelled_task_says_how_to_get_its_unfinished_work() {
+    let team = Team::with_project(&[], &[]).await;
+    let desk = &team.machines[0];
+    let script = "echo draft > price.txt; tool true; await never";
+    let id = team.add_task("Show prices", script, &["--on", "desk"]).await;
+    let fetch = format!("`git fetch nexus task/{id}`");
+    wait::until("a checkpoint", TIMEOUT, async || {
+        let error = desk.try_nexus(&["task", "show", &id, "--diff"]).await.stderr;
+        if error.contains(&fetch) { Ok(()) } else { Err(error) }
+    })
+    .await;
+    assert_has(&desk.try_nexus(&["task", "cancel", &id]).await.success().stderr, &fetch);
+    assert_has(&desk.try_nexus(&["task", "show", &id, "--diff"]).await.stderr, &fetch);
+    let draft = desk.fetch(&format!("task/{id}")).await;
+    assert_eq!(desk.git(&["show", &format!("{draft}:price.txt")]).await, "draft");
+
+    let unstarted = team.add_task("Wait", "true", &["--needs", "absent"]).await;
+    let cancelled = desk.try_nexus(&["task", "cancel", &unstarted]).await.success();
+    assert!(!cancelled.stderr.contains("git fetch"), "{}", cancelled.stderr);
+}
+
+#[tokio::test(flavor = "multi_thread")]
 async fn folder_of_a_finished_task_stays_while_another_agent_runs() {
     let team = Team::with_project(&[], &["--max-agents", "2"]).await;
     let (desk, on_desk) = (&team.machines[0], ["--on", "desk"]);

@@ -54,28 +54,20 @@ pub async fn open(context: &Context, agents: &Agents, given: &str) -> Result<Dif
     if code.as_ref().is_some_and(|code| code.purged_at.is_some() && code.result.is_none()) {
         return Err(no_diff("its commits were purged"));
     }
-    if let Some(tasks::CodeChange {
-        repo,
-        base: Some(base),
-        result: Some(result),
-        checkpoint,
-        ..
-    }) = code
-    {
+    let checkpoint = code.as_ref().and_then(|code| code.checkpoint.as_ref());
+    let unfinished = checkpoint.filter(|it| !it.changed.is_empty()).map(|_| {
+        no_diff(&format!("its changes are unfinished; get them with `git fetch nexus task/{id}`"))
+    });
+    if let Some(tasks::CodeChange { repo, base: Some(base), result: Some(result), .. }) = code {
         if base.commit == result.commit {
-            return Err(if checkpoint.is_some_and(|it| !it.changed.is_empty()) {
-                no_diff(&format!(
-                    "its changes are unfinished; get them with `git fetch nexus task/{id}`"
-                ))
-            } else {
-                no_diff("it changed no files")
-            });
+            return Err(unfinished.unwrap_or_else(|| no_diff("it changed no files")));
         }
         let parts = agents.repos.replicas.diff(&repo, &base.commit, &result).await?;
         return Ok(Diff { base: Some(base.commit.0), commit: Some(result.commit.0), parts });
     }
     let evidence = submission.and_then(|step| step.evidence);
-    let diff = evidence.ok_or_else(|| no_diff("nothing was submitted for review"))?.diff;
+    let missing = || unfinished.unwrap_or_else(|| no_diff("nothing was submitted for review"));
+    let diff = evidence.ok_or_else(missing)?.diff;
     if diff.is_empty() {
         return Err(no_diff("none was submitted, or it was too large to store"));
     }
