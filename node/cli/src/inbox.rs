@@ -6,7 +6,7 @@ pub(crate) mod pass;
 pub(crate) use list::next_commands;
 use nexus_adapter::environment::has_agent_token;
 use nexus_contract::http::Done;
-use nexus_contract::inbox::{Dismissal, Failover, PATH_INBOX, Pending, Summary};
+use nexus_contract::inbox::{Dismissal, Failover, Item, PATH_INBOX, Pending, Summary};
 use nexus_contract::mail::{DirectMessage, Read, ReadInput};
 use nexus_contract::outbox::PATH_OUTBOX;
 use nexus_contract::usage::clock_time;
@@ -124,8 +124,21 @@ pub async fn run(args: InboxArgs, out: &mut Out) -> Result<Exit, Failure> {
     if asks {
         caller.person.may_queue = true;
         Box::pin(pass::run(&caller, &read.messages, &entries, out)).await?;
+        if !entries.is_empty() && Box::pin(has_new_items(&args, &entries)).await {
+            out.hint("more has arrived meanwhile: run `nexus inbox` again");
+        }
     }
     Ok(Exit::Done)
+}
+
+/// Returns whether the Inbox has an item that is not in `shown`; false if it cannot be read.
+async fn has_new_items(args: &InboxArgs, shown: &[(Item, inbox::Subject<'_>)]) -> bool {
+    let person = args.person.id(&args.local);
+    let Ok(node) = args.local.node() else { return false };
+    let path = format!("{PATH_INBOX}?by={}", percent_encoded(&person));
+    let Ok(pending) = node.get::<Pending>(&path).await else { return false };
+    let is_shown = |item: &Item| shown.iter().any(|(old, _)| old.key == item.key);
+    inbox::entries(&pending, &person).iter().any(|(item, _)| !is_shown(item))
 }
 
 async fn discard(caller: &CallerArgs, id: u64, out: &mut Out) -> Result<(), Failure> {

@@ -80,9 +80,24 @@ async fn one_pass_empties_the_inbox() {
     terminal.answer("[2] b", "2").await;
     terminal.answer("[d] done", "d").await;
     terminal.shows("exit code 0").await;
+    assert!(!terminal.screen().contains("more has arrived"), "{}", terminal.screen());
     assert_has(&one.messages().await.concat(), "8080");
     assert!(!anna(&node, &["inbox"]).await.contains("Waiting for you"));
     assert_has(&anna(&node, &["task", "1"]).await, "Task 1 is done");
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn pass_mentions_items_that_arrived_meanwhile() {
+    if let Some(why) = Terminal::missing() {
+        return skip("the Inbox in a terminal", why);
+    }
+    let node = desk().await;
+    anna(&node, &["task", "add", "Buy a domain", "--assignee", "anna"]).await;
+    let terminal = Terminal::start_and_stay(&node.command(&["inbox", "--as", "anna"]));
+    terminal.shows("[d] done").await;
+    anna(&node, &["task", "add", "Drop the orders", "-c", "gone", "--high-risk"]).await;
+    terminal.answer("[d] done", "d").await;
+    terminal.shows("more has arrived meanwhile: run `nexus inbox` again").await;
 }
 
 #[tokio::test(flavor = "multi_thread")]
