@@ -140,7 +140,12 @@ async fn list(machine: &MachineArgs, out: &mut Out) -> Result<Exit, Failure> {
     };
     if runs.is_empty() {
         out.line("No runs yet.");
-        out.hint("start one: nexus runs start codex \"run the tests\"");
+        let asked = machines.iter().find(|host| host.is_this || machine.on.is_some());
+        if let Some(agent) = asked.and_then(|host| host.agents.iter().find(|it| it.cli.is_some())) {
+            let on = machine.on.as_ref().map(|name| format!(" --on {name}")).unwrap_or_default();
+            let agent = agent.id.id();
+            out.hint(&format!("start one: nexus runs start {agent} \"run the tests\"{on}"));
+        }
     } else {
         out.table(
             &["RUN", "AGENT", "MACHINE", "STATE", "STARTED", "PROMPT"],

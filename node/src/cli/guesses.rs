@@ -32,7 +32,7 @@ const GUESSES: [(&[&str], &str); 31] = [
             "task abort",
             "cancel",
         ],
-        "`nexus task cancel ID` stops its agent, and keeps its work",
+        "`nexus task cancel ID` stops a task and keeps its work, or removes a schedule",
     ),
     (
         &["approve", "merge", "task merge", "task land"],

@@ -69,7 +69,7 @@ async fn ask(
                 let has_changes = task.code().is_some_and(Code::has_changes);
                 let mut comment = None;
                 match Box::pin(task::answer::ask(caller, id, &mut comment, out)).await {
-                    Ok(true) if has_changes => {
+                    Ok(Some(action)) if has_changes && action != Action::Cancel => {
                         out.hint(&format!("`nexus task wait {id}` follows it into your clone"));
                     }
                     Ok(_) => {}

@@ -34,7 +34,8 @@ pub(super) async fn load(caller: &CallerArgs, id: &str) -> Result<BoardOutput, F
     Ok(caller.person.call::<Board>(&caller.local, &input).await?.0)
 }
 
-/// Shows a task, and applies the person's answer. Returns false if they leave it for later.
+/// Shows a task, and applies the person's answer. Returns its action; `None` if they leave the
+/// task for later.
 ///
 /// An approval takes `comment`, and adds it to the task.
 pub(crate) async fn ask(
@@ -42,8 +43,8 @@ pub(crate) async fn ask(
     id: &str,
     comment: &mut Option<String>,
     out: &mut Out,
-) -> Result<bool, Failure> {
-    let Some((task, answer)) = Box::pin(choose(caller, id, out)).await? else { return Ok(false) };
+) -> Result<Option<Action>, Failure> {
+    let Some((task, answer)) = Box::pin(choose(caller, id, out)).await? else { return Ok(None) };
     let shown = |action| BoardInput {
         action,
         task_id: Some(task.id.clone()),
@@ -60,19 +61,19 @@ pub(crate) async fn ask(
         }
         Answer::Plain(action) => shown(action),
         Answer::Words(question) => {
-            let Some(text) = prompt::text(question, out)? else { return Ok(false) };
+            let Some(text) = prompt::text(question, out)? else { return Ok(None) };
             BoardInput { text: Some(text), ..shown(Action::Return) }
         }
-        Answer::EditPlan => return plan::edit(caller, id, out).await.map(|_| true),
+        Answer::EditPlan => return plan::edit(caller, id, out).await.map(|_| Some(Action::Edit)),
         Answer::Retry if !is_out_of_tokens(&task) => shown(Action::Assign),
         Answer::Retry | Answer::RaiseBudget => {
-            let Some(budget) = ask_budget(out)? else { return Ok(false) };
+            let Some(budget) = ask_budget(out)? else { return Ok(None) };
             let action = if answer == Answer::Retry { Action::Assign } else { Action::Edit };
             BoardInput { max_tokens: Some(budget), ..shown(action) }
         }
         Answer::Cancel => {
             if !prompt::confirm_without_typeahead(&format!("Cancel task {id}?"), false, out)? {
-                return Ok(false);
+                return Ok(None);
             }
             shown(Action::Cancel)
         }
@@ -81,7 +82,7 @@ pub(crate) async fn ask(
     if input.action == Action::Accept {
         *comment = None;
     }
-    Ok(true)
+    Ok(Some(input.action))
 }
 
 /// Shows a task until the person has answered for its current instructions. Returns the task as it

@@ -266,7 +266,7 @@ impl Follower<'_> {
             // Somebody else reviews it.
             _ if task.next_step().is_none() && task.stage() == Stage::Review => Ok(()),
             _ => match Box::pin(answer::ask(caller, &task.id, comment, out)).await {
-                Ok(false) => return Ok(exit_of(task, &self.person)),
+                Ok(None) => return Ok(exit_of(task, &self.person)),
                 answered => answered.map(drop),
             },
         };
