@@ -111,7 +111,7 @@ fn with_commands(hint: &Hint) -> String {
         Hint::Upgrade { machine } => format!("run `nexus upgrade` on {machine}"),
         Hint::GrantSteer { to } => format!("on that machine, run `nexus agents allow {to} steer`"),
         Hint::ChangeGrant { to } => {
-            format!("on that machine, run `nexus agents allow {to} PERMISSIONS`")
+            format!("on that machine, replace the grant with `nexus agents allow {to} PERMISSIONS`")
         }
         Hint::MeetingActive => "`nexus meeting say ID TEXT` posts to it".to_owned(),
         Hint::MeetingArchived => "`nexus meeting show ID` shows its messages".to_owned(),

@@ -44,7 +44,7 @@ Examples:
 pub(super) struct AllowArgs {
     /// A machine, person:NAME@MACHINE, or all. Avoid plain person:NAME, which any machine can claim
     who: String,
-    /// The permissions to grant, separated by commas
+    /// The permissions, separated by commas. They replace those that WHO has, with their limits
     #[arg(required = true, value_name = "PERMISSIONS", value_parser = parse_permissions)]
     rights: Vec<Permissions>,
     /// Limit the grant to an agent such as claude, or to acp for all added agents (repeatable)
@@ -116,10 +116,13 @@ pub(super) fn show(list: &GrantList, location: &str, out: &mut Out) {
 
 /// Says when a grant ends, or where it can be revoked, after a comma.
 pub(super) fn describe_end(grant: &Grant) -> String {
-    match &grant.until {
-        Some(until) => format!(", until {}", local_text(until)),
-        None if grant.in_settings => ", from agentRights in settings.json".to_owned(),
-        None => String::new(),
+    match (&grant.until, &grant.afterwards) {
+        (Some(until), Some(terms)) => {
+            format!(", until {}; afterwards, with no expiry: {terms}", local_text(until))
+        }
+        (Some(until), None) => format!(", until {}", local_text(until)),
+        (None, _) if grant.in_settings => ", from agentRights in settings.json".to_owned(),
+        (None, _) => String::new(),
     }
 }
 
@@ -195,6 +198,21 @@ async fn grant(
         out.line(&format!(
             "{who} is no longer denied, so its tasks run in a sandbox without asking."
         ));
+        if request.seconds.is_some() {
+            out.warning(&format!(
+                "the denial does not return when the grant expires: to restore it, run `nexus \
+                 agents deny {who}`"
+            ));
+        }
+    }
+    let earlier = before.unbound.iter().chain(before.machines.iter().flat_map(|it| &it.grants));
+    for old in earlier.filter(|old| is_replaced_with_loss(old, &request)) {
+        out.warning(&format!(
+            "this replaced the grant to {who} ({}{}): to keep a permission or a limit, repeat it \
+             in the command",
+            old.describe(),
+            describe_end(old)
+        ));
     }
     // An older node has no such route, and the permissions are revoked all the same.
     let standing: ConsentList = match request.rights.is_empty() && machine.on.is_none() {
@@ -242,6 +260,17 @@ async fn grant(
         }
     }
     Ok(Exit::Done)
+}
+
+/// Returns whether a request replaces a grant, and lacks one of its permissions or limits.
+fn is_replaced_with_loss(old: &Grant, request: &RightsRequest) -> bool {
+    let new = request.terms();
+    let lacks_permission = old.terms.rights.iter().any(|right| !new.has(*right));
+    let lacks_limit = (!old.terms.agents.is_empty() && new.agents.is_empty())
+        || (!old.terms.folders.is_empty() && new.folders.is_empty())
+        || (old.until.is_some() && request.seconds.is_none());
+    let is_replaced = !old.in_settings && old.who.eq_ignore_ascii_case(request.who.trim());
+    is_replaced && !new.rights.is_empty() && (lacks_permission || lacks_limit)
 }
 
 /// Says what a denied machine can do as long as it is in the cluster.
@@ -320,7 +349,35 @@ fn parse_permissions(word: &str) -> Result<Permissions, String> {
 
 #[cfg(test)]
 mod tests {
+    use serde_json::{Value, json};
+
     use super::*;
+
+    #[test]
+    fn replacement_is_reported_only_if_it_drops_a_permission_or_a_limit() {
+        let with = |mut base: Value, changes: Value| {
+            base.as_object_mut().unwrap().extend(changes.as_object().unwrap().clone());
+            base
+        };
+        for (old, new, is_reported) in [
+            (json!({}), json!({"rights": ["send"]}), true),
+            (json!({}), json!({"rights": ["send"], "who": " LAP"}), true),
+            (json!({"folders": ["/srv"]}), json!({}), true),
+            (json!({"agents": ["codex"]}), json!({}), true),
+            (json!({"until": "2030-01-01T00:00:00Z"}), json!({}), true),
+            (json!({"until": "2030-01-01T00:00:00Z"}), json!({"seconds": 60}), false),
+            (json!({}), json!({"rights": ["read", "send"]}), false),
+            (json!({}), json!({"rights": ["steer"]}), false),
+            (json!({}), json!({"rights": []}), false),
+            (json!({}), json!({"rights": ["send"], "who": "mini"}), false),
+        ] {
+            let old = with(json!({"who": "lap", "access": "read", "rights": ["read"]}), old);
+            let new = with(json!({"who": "lap", "rights": ["read"]}), new);
+            let case = format!("{old} {new}");
+            let (old, new) = (serde_json::from_value(old), serde_json::from_value(new));
+            assert_eq!(is_replaced_with_loss(&old.unwrap(), &new.unwrap()), is_reported, "{case}");
+        }
+    }
 
     #[test]
     fn denial_names_only_the_actions_and_removals_that_are_possible() {

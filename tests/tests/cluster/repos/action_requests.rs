@@ -149,7 +149,13 @@ async fn one_page_and_one_listing_show_and_withdraw_all_that_a_colleague_may_do(
     );
     wait_for_output(desk, &["meeting", "show", &meeting], "critic cannot answer").await;
 
-    assert_has(&lap.nexus(&["agents", "allow", "desk", "read"]).await, "no longer denied");
+    let allowed = lap.try_nexus(&["agents", "allow", "desk", "read", "--for", "1h"]).await;
+    assert_has(&allowed.stdout, "no longer denied");
+    assert_has(&allowed.stderr, "the denial does not return");
+    let replaced = lap.try_nexus(&["agents", "allow", "desk", "send"]).await.success();
+    assert_has(&replaced.stderr, "this replaced the grant to desk (read, until ");
+    lap.nexus(&["agents", "allow", "desk", "read", "--for", "1h"]).await;
+    assert_has(&permissions(lap).await, "; afterwards, with no expiry: send");
     assert_has(&lap.nexus(&["agents", "deny", "person:ben"]).await, "Nothing was granted");
     lap.nexus(&["agents", "allow", "person:ben", "read"]).await;
     let denied = lap.try_nexus(&["agents", "deny", "desk"]).await.success();
