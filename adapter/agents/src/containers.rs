@@ -7,7 +7,8 @@
 //! 1. `engine`: finds the engine, and looks up and builds images; `contents`: inspects an image.
 //!    `account`: the image's user; `home`: its files; `tools`: the programs that nexus brings.
 //!    `features`: adds dev container features to an image.
-//! 2. `instance`: one container, from its start to its removal; `arguments`: its command line.
+//! 2. `instance`: one container, from its start to its removal; `arguments`: its command line;
+//!    `proxies`: the options that hide the owner's proxy.
 //! 3. `sessions`: copies an agent's session into and out of a container.
 //! 4. `user_folder`: keeps the settings in a user's folder read-only; `logins`: passes an agent's
 //!    login and gateway.
@@ -23,6 +24,7 @@ mod features;
 mod home;
 mod instance;
 mod logins;
+mod proxies;
 pub(crate) mod sessions;
 mod tools;
 mod user_folder;

@@ -67,8 +67,9 @@ fn common(container: &Container, start: &Start<'_>) -> Vec<String> {
         format!("--env={ENV_RUN}={}", start.mark),
         format!("--workdir={}", start.folder.display()),
     ]);
+    all.extend(engine.run_proxy_options());
     if engine.is_podman {
-        all.extend(["--http-proxy=false", "--env-host=false"].map(str::to_owned));
+        all.push("--env-host=false".to_owned());
     }
     all.extend(container.network.iter().map(|network| format!("--network={network}")));
     if let Some(millicores) = limits.millicores {

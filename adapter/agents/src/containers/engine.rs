@@ -56,6 +56,8 @@ pub struct Build<'a> {
     pub target: Option<&'a str>,
     /// The network of its commands; `None` for the engine's default.
     pub network: Option<&'a str>,
+    /// The names of the variables that the owner passes to containers.
+    pub owner_variables: &'a [String],
 }
 
 impl Engine {
@@ -245,10 +247,10 @@ impl Engine {
     async fn run_build(&self, build: &Build<'_>, log: &Path) -> io::Result<bool> {
         let mut command = Command::new(&self.program);
         command.arg("build").arg(format!("--tag={}:{}", build.name, build.tag));
+        command.args(self.build_proxy_options(build.owner_variables));
         command.args(build.arguments.iter().map(|(name, it)| format!("--build-arg={name}={it}")));
         command.args(build.target.map(|target| format!("--target={target}")));
         command.args(build.network.map(|network| format!("--network={network}")));
-        command.args(self.is_podman.then_some("--http-proxy=false"));
         command.arg("--file").arg(build.dockerfile).arg(build.context);
         let output = File::create(log)?;
         command.stdin(Stdio::null()).stdout(output.try_clone()?).stderr(output).kill_on_drop(true);

@@ -20,6 +20,11 @@ export USER LOGNAME="$USER" LANG="${LANG:-C.UTF-8}"
 if [ -f /nexus/certificates.pem ]; then
   export SSL_CERT_FILE="${SSL_CERT_FILE:-/nexus/certificates.pem}"
 fi
+# Docker got these as empty values, and an empty one can hide the same name in the other case.
+for name in HTTP_PROXY HTTPS_PROXY FTP_PROXY ALL_PROXY NO_PROXY \
+  http_proxy https_proxy ftp_proxy all_proxy no_proxy; do
+  eval "[ -n \"\${$name:-}\" ]" || unset "$name"
+done
 # shellcheck source=/dev/null
 . /nexus/run/environment
 export PATH="$PATH:/nexus/bin"

@@ -44,6 +44,8 @@ pub struct FeatureBuild<'a> {
     pub is_local: bool,
     /// The network of the build's commands; `None` for the engine's default.
     pub network: Option<&'a str>,
+    /// The names of the variables that the owner passes to containers.
+    pub owner_variables: &'a [String],
 }
 
 /// The CLI's process group. Dropping it also ends the build that the CLI has started.
@@ -87,7 +89,7 @@ impl Engine {
         fs::set_permissions(home, Permissions::from_mode(0o700))?;
         // Without any entry, the CLI would ask the system's keyring for logins.
         fs::write(home.join(".docker/config.json"), r#"{"auths": {"nexus.invalid": {}}}"#)?;
-        fs::write(&script, self.script(build.network))?;
+        fs::write(&script, self.script(build))?;
         fs::set_permissions(&script, Permissions::from_mode(0o700))?;
         if build.is_local {
             // Otherwise the CLI downloads this list of advisories about published features.
@@ -114,15 +116,16 @@ impl Engine {
     }
 
     /// Returns the script that the CLI calls instead of the engine.
-    fn script(&self, network: Option<&str>) -> String {
+    fn script(&self, build: &FeatureBuild<'_>) -> String {
         let own = variables(|name| {
             ["HOME", "USER", "TMPDIR"].contains(&name)
                 || ENGINE_PREFIXES.iter().any(|prefix| name.starts_with(*prefix))
         });
         let exports: String =
             own.iter().map(|(name, it)| format!("export {name}={}\n", quoted(it))).collect();
-        let network = network.map(|it| quoted(&format!("--network={it}"))).unwrap_or_default();
-        let proxy = if self.is_podman { "--http-proxy=false" } else { "" };
+        let network = build.network.map(|it| quoted(&format!("--network={it}")));
+        let network = network.unwrap_or_default();
+        let proxy = self.build_proxy_options(build.owner_variables).join(" ");
         let program = quoted(&self.program.to_string_lossy());
         format!(
             "#!/bin/sh\nunset HOME TMPDIR\n{exports}\

@@ -36,6 +36,8 @@ pub(super) struct Recipe {
     pub(super) stages: Vec<Stage>,
     /// The network of their commands.
     pub(super) network: Option<String>,
+    /// The names of the variables that the owner passes to containers.
+    pub(super) owner_variables: Vec<String>,
 }
 
 /// One build. `tree` is the id of its files.
@@ -173,7 +175,17 @@ impl Containers {
         let (dockerfile, context) = (&folder.join("Dockerfile"), &folder.join("context"));
         let (file, network) = (&recipe.file, recipe.network.as_deref());
         let arguments = &BTreeMap::new();
-        let plain = Build { name, tag, dockerfile, context, arguments, target: None, network };
+        let owner_variables = &recipe.owner_variables;
+        let plain = Build {
+            name,
+            tag,
+            dockerfile,
+            context,
+            arguments,
+            target: None,
+            network,
+            owner_variables,
+        };
         let (action, built) = match stage {
             Stage::Dockerfile {
                 dockerfile: Dockerfile { path, arguments, target, .. }, ..
@@ -191,6 +203,7 @@ impl Containers {
                     home: &folder.join("home"),
                     is_local: file.features.keys().all(|id| id.starts_with('.')),
                     network,
+                    owner_variables,
                 };
                 let built = engine.add_features(&build, &log).await;
                 (format!("install the features of {}", file.path), built)

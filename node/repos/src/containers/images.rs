@@ -152,7 +152,8 @@ impl Containers {
             NetworkAccess::All => rules.network.clone(),
             NetworkAccess::Agent | NetworkAccess::None => Some("none".to_owned()),
         };
-        let recipe = Recipe { repo, target, replica, file, stages, network };
+        let owner_variables = rules.variables.clone();
+        let recipe = Recipe { repo, target, replica, file, stages, network, owner_variables };
         Ok(Image { base, description, recipe: Some(Box::new(recipe)) })
     }
 
