@@ -212,9 +212,9 @@ pub(crate) enum Answer {
     /// The answer to a join.
     #[n(11)]
     Joined(#[n(0)] JoinAnswer),
-    /// The members' addresses.
+    /// The members' addresses, and the authority that certifies them. Older nodes send `None`.
     #[n(13)]
-    Addresses(#[n(0)] Vec<MemberAddresses>),
+    Addresses(#[n(0)] Vec<MemberAddresses>, #[n(1)] Option<CurrentAuthority>),
     /// A certificate (DER).
     #[n(12)]
     Certificate(#[cbor(n(0), with = "minicbor::bytes")] Vec<u8>),
@@ -243,6 +243,17 @@ pub(crate) enum Answer {
     /// The vote on this node's disk, if it has voted.
     #[n(24)]
     DurableVote(#[n(0)] Option<WireVote>),
+}
+
+/// The cluster's authority, as a member's state records it.
+#[derive(Debug, Encode, Decode)]
+pub(crate) struct CurrentAuthority {
+    /// The number of authorities before it.
+    #[n(0)]
+    pub(crate) generation: u32,
+    /// Its certificate (DER).
+    #[cbor(n(1), with = "minicbor::bytes")]
+    pub(crate) certificate: Vec<u8>,
 }
 
 /// The key of the cluster's authority, and its certificate. Nothing prints it.

@@ -344,7 +344,9 @@ impl Core {
                 None => failed("this node is not the leader"),
             },
             Call::Admit(request) => Answer::Joined(self.admit_machine(request).await),
-            Call::Addresses => Answer::Addresses(self.peers.member_addresses()),
+            Call::Addresses => {
+                Answer::Addresses(self.peers.member_addresses(), self.peers.recorded_authority())
+            }
             Call::Certify { node } => {
                 // A node's id is the index of its admission, which may not have been applied here
                 // yet.

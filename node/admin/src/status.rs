@@ -88,8 +88,8 @@ fn queued_warning(count: usize, since: u64, is_cut_off: bool) -> String {
     )
 }
 
-/// Returns a warning if the certificate could not be renewed and soon expires, which would cut the
-/// node off.
+/// Returns a warning if the certificate could not be renewed and soon expires. No machine could then
+/// join through this one.
 fn certificate_warning(life: &CertificateStatus, node: &str) -> Option<String> {
     let error =
         life.renewal_error.as_ref().filter(|_| life.days_left <= CERTIFICATE_WARNING_DAYS)?;

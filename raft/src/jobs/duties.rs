@@ -154,10 +154,13 @@ impl Core {
         }
     }
 
-    /// Asks a member for the addresses of the others, and notes them.
+    /// Asks a member for the addresses of the others and for their authority, and notes both.
     async fn ask_addresses(&self, member: NodeId, timeout: Duration) {
         let answer = self.ask(member, &Call::Addresses, timeout).await;
-        let Ok(Answer::Addresses(all)) = answer else { return };
+        let Ok(Answer::Addresses(all, authority)) = answer else { return };
+        if let Some(authority) = authority {
+            self.peers.record_reported_authority(authority);
+        }
         for place in all {
             let addresses: Vec<SocketAddr> =
                 place.addresses.iter().filter_map(|address| address.parse().ok()).collect();

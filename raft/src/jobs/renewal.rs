@@ -1,10 +1,10 @@
 //! Renewal of this node's certificate, long before it expires.
 //!
-//! A certificate is valid for a year, and is accepted for a grace period of 90 more days. From half
-//! of its lifetime on, the node asks a signer for a new one every hour until it succeeds, and
-//! presents it on new connections. The key stays the same. So the signers can be offline for six
-//! months, and a machine can sleep for nine, before anything fails. Failures are logged once a day,
-//! and `status` shows them when expiry is near, so no node is cut off without a warning.
+//! A certificate is valid for a year. From half of its lifetime on, the node asks a signer for a new
+//! one every hour until it succeeds, and presents it on new connections. The key stays the same.
+//! Members accept a recorded key with any certificate, so a machine can be off for years. Only a
+//! joining machine, or one that has missed this node's admission, needs a current certificate.
+//! Failures are logged once a day, and `status` shows them when expiry is near.
 //!
 //! When the cluster's authority has been replaced, a node requests a certificate from the new one
 //! immediately, because newly joined machines trust only that authority.

@@ -228,7 +228,7 @@ impl Core {
                 self.save_authority(next, data.join(NEXT_AUTHORITY_FOLDER)).await?
             }
         };
-        let link = present.certify_successor(&next, &info.cluster, now).map_err(text)?;
+        let link = present.certify_successor(&next, now).map_err(text)?;
         let (authority, link) = (next.certificate().to_vec(), link.to_vec());
         let replace = ClusterCommand::ReplaceAuthority { generation, authority, link };
         self.propose_for_signers(replace).await?;

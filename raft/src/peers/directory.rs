@@ -18,7 +18,7 @@ use nexus_rt::lock;
 use rustls::pki_types::CertificateDer;
 
 use crate::compat;
-use crate::messages::{KnownMember, MemberAddresses};
+use crate::messages::{CurrentAuthority, KnownMember, MemberAddresses};
 use crate::peers::clocks::Clocks;
 use crate::peers::history::{History, Sender};
 use crate::snapshot::manifest;
@@ -73,6 +73,8 @@ struct Tables {
     /// The current authority, and the chain that leads to it from earlier ones; `None` before the
     /// state has a cluster.
     authorities: Option<Authorities>,
+    /// A newer authority that a member has reported, with its generation.
+    reported_authority: Option<(u32, CertificateDer<'static>)>,
     records: PeerRecords,
     /// True if `records` has changes that are not on disk.
     dirty: bool,
@@ -81,6 +83,8 @@ struct Tables {
 /// The authorities that the state records.
 #[derive(Clone, Debug)]
 struct Authorities {
+    /// The number of authorities before the current one.
+    generation: u32,
     current: CertificateDer<'static>,
     /// The former authorities, and their cross-signatures of their successors.
     former: Vec<CertificateDer<'static>>,
@@ -145,6 +149,7 @@ impl PeerDirectory {
         })?;
         let former = signers.former.into_iter().flat_map(|it| [it.link, it.authority]);
         lock(&self.tables).authorities = info.map(|info| Authorities {
+            generation: signers.generation,
             current: CertificateDer::from(info.authority),
             former: former.map(CertificateDer::from).collect(),
         });
@@ -173,7 +178,34 @@ impl PeerDirectory {
         if applied < self.this_node.node.0 {
             tables.members.append(&mut before);
         }
+
+        for node in before.keys() {
+            tables.hints.remove(node);
+            tables.dirty |= tables.records.nodes.remove(node).is_some();
+        }
         before.into_keys().collect()
+    }
+
+    /// Returns the current authority and its generation, once the state has a cluster.
+    pub(crate) fn recorded_authority(&self) -> Option<CurrentAuthority> {
+        let tables = lock(&self.tables);
+        let recorded = tables.authorities.as_ref()?;
+        Some(CurrentAuthority {
+            generation: recorded.generation,
+            certificate: recorded.current.to_vec(),
+        })
+    }
+
+    /// Accepts the authority that a member reports, for as long as it is newer than the state's.
+    ///
+    /// A handshake has the cross-signatures of the last four replacements. A node that has missed
+    /// more could not accept a leader that has joined since, and so would never catch up.
+    pub(crate) fn record_reported_authority(&self, reported: CurrentAuthority) {
+        let CurrentAuthority { generation, certificate } = reported;
+        let mut tables = lock(&self.tables);
+        if tables.reported_authority.as_ref().is_none_or(|(known, _)| *known < generation) {
+            tables.reported_authority = Some((generation, certificate.into()));
+        }
     }
 
     /// Returns the certificate of the current authority.
@@ -309,7 +341,12 @@ fn check_record(seen: &PeerRecord, peer: &Hello) -> Result<(), String> {
 
 /// Returns whether a refusal says that the refused node is not a member.
 pub(crate) fn is_not_a_member(refusal: &Refusal) -> bool {
-    refusal.code == NOT_A_MEMBER || compat::is_not_a_member(refusal.code, &refusal.text)
+    // TLS has no codes of ours, and refuses a removed node whose authority is long forgotten.
+    let is_in_handshake =
+        refusal.code == code::CERTIFICATE && refusal.text.contains(compat::NOT_A_MEMBER);
+    refusal.code == NOT_A_MEMBER
+        || is_in_handshake
+        || compat::is_not_a_member(refusal.code, &refusal.text)
 }
 
 impl Directory for PeerDirectory {
@@ -424,7 +461,15 @@ impl Directory for PeerDirectory {
     }
 
     fn roots(&self) -> Vec<CertificateDer<'static>> {
-        vec![self.authority()]
+        let mut roots = vec![self.authority()];
+        let tables = lock(&self.tables);
+        let recorded = tables.authorities.as_ref().map(|it| it.generation);
+        if let Some((generation, certificate)) = &tables.reported_authority
+            && recorded.is_some_and(|recorded| recorded < *generation)
+        {
+            roots.push(certificate.clone());
+        }
+        roots
     }
 
     fn former_roots(&self) -> Vec<CertificateDer<'static>> {

@@ -14,6 +14,7 @@ mod file;
 mod invite;
 mod node;
 mod pin;
+mod succession;
 
 pub use authority::{Authority, AuthorityError};
 pub use file::FileError;
@@ -22,6 +23,7 @@ pub use node::{IdentityError, NodeIdentity, NodeKey, join_proof_is_valid};
 pub use pin::{Fingerprint, Subject, SubjectError};
 
 pub(crate) use pin::lenient_time;
+pub(crate) use succession::with_successors;
 
 #[cfg(test)]
 mod tests;

@@ -400,7 +400,7 @@ pub trait Directory: Send + Sync + 'static {
     }
 
     /// Returns whether the membership records this key for a node. Then it does not matter which
-    /// authority has certified it.
+    /// authority has certified it, or when.
     fn has_key(&self, _node: NodeId, _spki: &[u8]) -> bool {
         false
     }

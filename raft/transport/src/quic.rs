@@ -193,7 +193,7 @@ impl QuicTransport {
         bind: impl FnOnce(EndpointConfig, Option<ServerConfig>) -> io::Result<Endpoint>,
     ) -> Result<Self, StartError> {
         let QuicConfig { bind: address, identity, jobs, clock } = config;
-        let tls = Tls::new(&identity, clock, Arc::clone(&directory))?;
+        let tls = Tls::new(&identity, clock, &directory)?;
         let mut server = ServerConfig::with_crypto(Arc::new(tls.server()?));
         server.transport_config(answering_transport());
         let endpoint = bind(ids::endpoint_config(identity.key()), Some(server))
@@ -246,7 +246,7 @@ impl QuicTransport {
     ///
     /// [`StartError::Tls`] when the identity cannot be used.
     pub fn renew(&self, identity: &NodeIdentity) -> Result<(), StartError> {
-        self.shared.tls.renew(identity)
+        self.shared.tls.renew(identity, self.shared.directory.as_ref())
     }
 }
 

@@ -15,7 +15,7 @@ use ring::rand::{SecureRandom as _, SystemRandom};
 use rustls::pki_types::CertificateDer;
 
 use super::file::{self, FileError};
-use super::pin::{Fingerprint, SubjectError, node_uri};
+use super::pin::{Fingerprint, SubjectError, node_uri, parse};
 use crate::NodeId;
 
 const KEY_FILE: &str = "authority.key";
@@ -79,8 +79,13 @@ impl Authority {
     ///
     /// [`AuthorityError`] when the cluster id is not a plain name, or no key can be made.
     pub fn generate(cluster: &str, wall_millis: u64) -> Result<Self, AuthorityError> {
-        let params = params(cluster, wall_millis)?;
+        check_cluster(cluster)?;
         let key = KeyPair::generate_for(&PKCS_ECDSA_P256_SHA256).map_err(make("a key"))?;
+
+        // Older nodes try every authority with the issuer's name, and give up after a few.
+        let public = rcgen::PublicKeyData::subject_public_key_info(&key);
+        let name = format!("nexus cluster {cluster} {:.8}", Fingerprint::of(&public).to_string());
+        let params = params(&name, wall_millis)?;
         let certificate = params.self_signed(&key).map_err(make("the authority"))?;
         Self::assemble(key, certificate.der().clone())
     }
@@ -93,10 +98,13 @@ impl Authority {
     pub fn certify_successor(
         &self,
         next: &Self,
-        cluster: &str,
         wall_millis: u64,
     ) -> Result<CertificateDer<'static>, AuthorityError> {
-        let link = params(cluster, wall_millis)?.signed_by(next.issuer.key(), &self.issuer);
+        let certificate = parse(&next.certificate)?;
+        let name = certificate.subject().iter_common_name().find_map(|it| it.as_str().ok());
+        let name = name.ok_or_else(|| make("the next authority")("it has no name"))?;
+
+        let link = params(name, wall_millis)?.signed_by(next.issuer.key(), &self.issuer);
         Ok(link.map_err(make("the next authority"))?.der().clone())
     }
 
@@ -229,10 +237,9 @@ impl Authority {
 }
 
 /// Returns the parameters of an authority's certificate.
-fn params(cluster: &str, wall_millis: u64) -> Result<CertificateParams, AuthorityError> {
-    check_cluster(cluster)?;
+fn params(name: &str, wall_millis: u64) -> Result<CertificateParams, AuthorityError> {
     let mut params = CertificateParams::default();
-    params.distinguished_name = common_name(&format!("nexus cluster {cluster}"));
+    params.distinguished_name = common_name(name);
     params.is_ca = IsCa::Ca(BasicConstraints::Unconstrained);
     params.key_usages = vec![KeyUsagePurpose::KeyCertSign, KeyUsagePurpose::CrlSign];
     params.serial_number = Some(serial()?);

@@ -134,7 +134,8 @@ pub fn join_proof_is_valid(public_key: &[u8], binding: &[u8; 32], proof: &[u8]) 
     verifies(public_key, &labelled(JOIN_PROOF_LABEL, binding), proof)
 }
 
-fn verifies(public_key: &[u8], message: &[u8], signature: &[u8]) -> bool {
+/// Checks an ECDSA P-256 signature against a public key (SPKI DER).
+pub(super) fn verifies(public_key: &[u8], message: &[u8], signature: &[u8]) -> bool {
     let Ok((rest, info)) = SubjectPublicKeyInfo::from_der(public_key) else { return false };
     if !rest.is_empty() {
         return false;

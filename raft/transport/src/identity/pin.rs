@@ -11,8 +11,8 @@ use x509_parser::prelude::{FromDer as _, X509Certificate};
 use super::invite::base32;
 use crate::NodeId;
 
-/// The time after expiry during which a certificate still opens connections, so that a machine that
-/// slept through its renewal can request a new one. Membership still decides admission.
+/// The time after expiry during which a certificate still opens connections to a node that has not
+/// recorded its key. A recorded key is accepted at any time.
 const GRACE_PERIOD: Duration = Duration::from_secs(90 * 24 * 3600);
 
 /// The scheme of the URI in a node's certificate.
@@ -129,7 +129,9 @@ pub(crate) fn lenient_time(subject: &Subject, now: UnixTime) -> UnixTime {
     UnixTime::since_unix_epoch(Duration::from_secs(nearest))
 }
 
-fn parse<'a>(certificate: &'a CertificateDer<'_>) -> Result<X509Certificate<'a>, SubjectError> {
+pub(super) fn parse<'a>(
+    certificate: &'a CertificateDer<'_>,
+) -> Result<X509Certificate<'a>, SubjectError> {
     let (rest, parsed) = X509Certificate::from_der(certificate)
         .map_err(|error| SubjectError::Unreadable(error.to_string()))?;
     if rest.is_empty() {

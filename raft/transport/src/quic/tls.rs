@@ -4,7 +4,7 @@
 //! decision about a key takes effect with the next one.
 
 use std::fmt;
-use std::sync::{Arc, OnceLock, PoisonError, RwLock};
+use std::sync::{Arc, OnceLock, PoisonError, RwLock, Weak};
 use std::time::Duration;
 
 use nexus_rt::Clock;
@@ -23,7 +23,7 @@ use rustls::{
 };
 
 use super::StartError;
-use crate::identity::{Fingerprint, NodeIdentity, Subject, lenient_time};
+use crate::identity::{Fingerprint, NodeIdentity, Subject, lenient_time, with_successors};
 use crate::{Directory, Lane, NodeId};
 
 /// The protocol of members.
@@ -55,7 +55,7 @@ impl Tls {
     pub(super) fn new(
         identity: &NodeIdentity,
         clock: Arc<dyn Clock>,
-        directory: Arc<dyn Directory>,
+        directory: &Arc<dyn Directory>,
     ) -> Result<Self, StartError> {
         let provider = Arc::new(rustls::crypto::ring::default_provider());
         let algorithms = provider.signature_verification_algorithms;
@@ -67,13 +67,17 @@ impl Tls {
                 current: RwLock::new(key),
                 former: OnceLock::new(),
             }),
-            trust: Trust { directory, algorithms },
+            trust: Trust { directory: Arc::downgrade(directory), algorithms },
         })
     }
 
     /// Presents another certificate from the next connection on.
-    pub(super) fn renew(&self, identity: &NodeIdentity) -> Result<(), StartError> {
-        let authorities = authorities(self.trust.directory.as_ref());
+    pub(super) fn renew(
+        &self,
+        identity: &NodeIdentity,
+        directory: &dyn Directory,
+    ) -> Result<(), StartError> {
+        let authorities = authorities(directory);
         let key = certified(identity, &authorities, &self.provider)?;
         *self.credentials.current.write().unwrap_or_else(PoisonError::into_inner) = key;
         Ok(())
@@ -82,8 +86,7 @@ impl Tls {
     /// Presents this node's certificate from its former cluster to peers that ask for that cluster,
     /// and accepts their certificates, so that they can be told about the recovery.
     pub(super) fn present_former(&self, identity: &NodeIdentity) -> Result<(), StartError> {
-        let mut roots = RootCertStore::empty();
-        roots.add_parsable_certificates(identity.chain().last().cloned());
+        let roots = Vec::from_iter(identity.chain().last().cloned());
         let cluster = identity.subject().cluster.clone();
         let key = certified(identity, &[], &self.provider)?;
         let former = Former { cluster, key, roots };
@@ -225,7 +228,7 @@ struct Credentials {
 struct Former {
     cluster: String,
     key: Arc<CertifiedKey>,
-    roots: RootCertStore,
+    roots: Vec<CertificateDer<'static>>,
 }
 
 impl Credentials {
@@ -265,10 +268,12 @@ impl TimeProvider for ClockTime {
     }
 }
 
-/// The trust policy: certificates of the accepted authorities, for our cluster.
+/// The trust policy: recorded keys, and certificates of the accepted authorities, for our cluster.
 #[derive(Clone)]
 struct Trust {
-    directory: Arc<dyn Directory>,
+    /// Weak, because the directory holds the databases, and an unanswered handshake keeps its
+    /// verifier for seconds after the node has stopped.
+    directory: Weak<dyn Directory>,
     algorithms: WebPkiSupportedAlgorithms,
 }
 
@@ -286,84 +291,61 @@ impl Trust {
         now: UnixTime,
     ) -> Result<Subject, Error> {
         let subject = Subject::read(certificate).map_err(|error| refuse(error.to_string()))?;
-        let cluster = self.directory.hello().cluster;
+        let directory = self.directory.upgrade();
+        let directory = directory.ok_or_else(|| refuse("this node has stopped".to_owned()))?;
+        let cluster = directory.hello().cluster;
         if subject.cluster != cluster {
             return Err(refuse(format!(
                 "node {} has a certificate of cluster {}, this is cluster {cluster}",
                 subject.node, subject.cluster
             )));
         }
-        let mut roots = RootCertStore::empty();
-        roots.add_parsable_certificates(self.directory.roots());
-        let check = |roots: &RootCertStore| {
+
+        // The handshake proves the key. Its certificate may be years old, or from an authority
+        // that only one side knows.
+        if directory.has_key(subject.node, &subject.spki) {
+            return Ok(subject);
+        }
+
+        let check = |roots: &[CertificateDer<'_>]| {
             check_chain(&subject, certificate, intermediates, roots, now, &self.algorithms)
         };
-        match check(&roots) {
-            Err(ChainError::Foreign(_)) if self.is_allowed_after_rotation(&subject, check) => {
-                Ok(subject)
-            }
+        let Err(error) = check(&directory.roots()) else { return Ok(subject) };
+
+        // A removed node gets only as far as the refusal that says so. It may have the key of a
+        // former authority, so its certificate proves nothing about a node that was never admitted.
+        let refusal = directory.admit(subject.node, &subject.spki, Lane::Log).err();
+        let Some(refusal) = refusal.filter(|_| directory.may_have_left(subject.node)) else {
+            return Err(error);
+        };
+        match check(&directory.former_roots()) {
             Ok(()) => Ok(subject),
-            Err(error) => Err(error.into()),
+            Err(_too_old) => Err(refuse(refusal.text)),
         }
     }
-
-    /// Returns whether a node may connect although the current authority has not certified it:
-    /// either side may not know yet that the authority was replaced.
-    ///
-    /// This holds if the membership records the node's key. A removed node with a certificate from
-    /// an earlier authority gets only as far as the refusal that says so. It may have that
-    /// authority's key, so the certificate proves nothing about a node that was never admitted.
-    fn is_allowed_after_rotation(
-        &self,
-        subject: &Subject,
-        check: impl Fn(&RootCertStore) -> Result<(), ChainError>,
-    ) -> bool {
-        let (node, spki) = (subject.node, subject.spki.as_slice());
-        if self.directory.has_key(node, spki) {
-            return true;
-        }
-        let mut former = RootCertStore::empty();
-        former.add_parsable_certificates(self.directory.former_roots());
-        self.directory.admit(node, spki, Lane::Log).is_err()
-            && self.directory.may_have_left(node)
-            && check(&former).is_ok()
-    }
 }
 
-/// The reason why a certificate is rejected.
-#[derive(Debug)]
-enum ChainError {
-    /// No authority that is accepted has signed it.
-    Foreign(String),
-    /// Any other reason.
-    Other(String),
-}
-
-impl From<ChainError> for Error {
-    fn from(error: ChainError) -> Self {
-        let (ChainError::Foreign(text) | ChainError::Other(text)) = error;
-        refuse(text)
-    }
-}
-
+/// Checks that one of the authorities, or a successor of one, has issued a certificate.
 fn check_chain(
     subject: &Subject,
     certificate: &CertificateDer<'_>,
     intermediates: &[CertificateDer<'_>],
-    roots: &RootCertStore,
+    authorities: &[CertificateDer<'_>],
     now: UnixTime,
     algorithms: &WebPkiSupportedAlgorithms,
-) -> Result<(), ChainError> {
+) -> Result<(), Error> {
+    let mut roots = RootCertStore::empty();
+    roots.add_parsable_certificates(with_successors(authorities, intermediates));
+
     let Subject { node, cluster, .. } = subject;
-    let unacceptable = |error: Error| {
-        ChainError::Other(format!("certificate of node {node} is not acceptable: {error}"))
-    };
+    let unacceptable =
+        |error: Error| refuse(format!("certificate of node {node} is not acceptable: {error}"));
     let parsed = ParsedCertificate::try_from(certificate).map_err(unacceptable)?;
     // The check for server certificates serves both directions: ours are valid for both uses.
     let checked = verify_server_cert_signed_by_trust_anchor(
         &parsed,
-        roots,
-        intermediates,
+        &roots,
+        &[],
         lenient_time(subject, now),
         algorithms.all,
     );
@@ -379,13 +361,13 @@ fn check_chain(
         )
     );
     Err(if is_foreign {
-        ChainError::Foreign(format!(
+        refuse(format!(
             "certificate of node {node} is not signed by an authority of cluster {cluster}"
         ))
     } else if is_over {
-        ChainError::Other(format!(
+        refuse(format!(
             "certificate of node {node} expired more than 90 days ago and was not renewed, or a \
-             clock is wrong: set the clock, or remove the node and join again"
+             clock is wrong: check the clocks, and run `nexus status` on that machine"
         ))
     } else {
         unacceptable(error)
@@ -548,9 +530,8 @@ impl ServerCertVerifier for JoinVerifier {
                 subject.node, subject.cluster
             )));
         };
-        let mut roots = RootCertStore::empty();
-        roots.add(root.clone().into_owned())?;
-        check_chain(&subject, end_entity, intermediates, &roots, now, &self.algorithms)?;
+        let roots = std::slice::from_ref(root);
+        check_chain(&subject, end_entity, intermediates, roots, now, &self.algorithms)?;
         Ok(ServerCertVerified::assertion())
     }
 
