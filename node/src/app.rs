@@ -32,6 +32,7 @@ mod running_mark;
 #[cfg(feature = "testing")]
 pub(crate) mod shifted_clock;
 mod signals;
+pub(crate) mod unfinished_join;
 
 use std::sync::Arc;
 use std::sync::atomic::Ordering;

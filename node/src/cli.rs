@@ -160,6 +160,9 @@ enum Verb {
     /// Measure writes, start-up and memory on this machine
     #[command(hide = true)]
     Bench(bench::BenchArgs),
+    /// Join a cluster and exit, on behalf of `nexus join`
+    #[command(hide = true)]
+    JoinProcess(up::join_process::JoinProcessArgs),
     /// Serve a fetch or push of the git remote `nexus`
     #[command(hide = true)]
     GitService(repo::git_service::GitServiceArgs),
@@ -218,7 +221,7 @@ pub fn main() -> ExitCode {
     {
         return print_help("call");
     }
-    let is_long_running = matches!(cli.verb, Verb::Up(_) | Verb::Join(_) | Verb::Mcp(_));
+    let is_long_running = matches!(cli.verb, Verb::Up(_) | Verb::JoinProcess(_) | Verb::Mcp(_));
     if is_long_running {
         crate::allocator::release_unused_memory();
     }
@@ -274,7 +277,7 @@ fn without_blank_variables(command: Command) -> Command {
 }
 
 fn run(verb: Verb, out: &mut Out) -> Result<Exit, Failure> {
-    let is_daemon = matches!(verb, Verb::Up(_) | Verb::Join(_));
+    let is_daemon = matches!(verb, Verb::Up(_) | Verb::JoinProcess(_));
     let format = if let Verb::Up(args) = &verb { args.log } else { LogFormat::Text };
     let level = if let Verb::Up(args) = &verb {
         // The log of a join would hide its outcome.
@@ -314,6 +317,7 @@ async fn dispatch(verb: Verb, out: &mut Out) -> Result<Exit, Failure> {
         Verb::Upgrade(args) => upgrade::run(args, out).await,
         Verb::Invite(args) => invite::run(args, out).await,
         Verb::Join(args) => Box::pin(up::join::run(args, out)).await,
+        Verb::JoinProcess(args) => Box::pin(up::join_process::run(args, out)).await,
         Verb::Away(args) => away::run(args, out).await,
         Verb::Status(args) => status::run(args, out).await,
         Verb::Node(args) => node::run(args, out).await,
@@ -401,6 +405,7 @@ impl Verb {
         match self {
             Self::Up(_)
             | Self::Join(_)
+            | Self::JoinProcess(_)
             | Self::Mcp(_)
             | Self::Hook(_)
             | Self::Completions(_)

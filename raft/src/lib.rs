@@ -63,7 +63,7 @@ pub use recovery::rebuild::{
     Unconfirmed, install_rebuilt, recover, restore, summarize_folder,
 };
 pub use recovery::unpack::{attachment_names, open_backup, remove_attachments};
-pub use start::open::{Config, Folder, OpenError, Start, abandon_join, inspect};
+pub use start::open::{Config, Folder, OpenError, Start, abandon_join, inspect, move_pending_join};
 pub use store::StoreError;
 pub use store::database_guard::wait_until_closed;
 pub use store::state::View;

@@ -62,6 +62,14 @@ impl Pause {
         Ok(pause)
     }
 
+    /// Returns another handle on the lock. The node waits until that is closed too.
+    ///
+    /// # Errors
+    /// If this process has too many open files.
+    pub fn share(&self) -> Result<File, Failure> {
+        Ok(self.file.try_clone().with_context(|| format!("cannot open {}", self.path.display()))?)
+    }
+
     /// Lets the node start, and waits until it serves. The folder must be unlocked.
     ///
     /// # Errors

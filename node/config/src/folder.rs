@@ -16,6 +16,8 @@ use serde_json::{Map, Value};
 const LOCK_FILE: &str = "lock";
 /// The maximum size of the lock file that is read.
 const LOCK_BYTES_MAX: u64 = 1024 * 1024;
+/// The file that names the old data, while a join has moved that aside.
+pub const JOIN_MARK_FILE: &str = "left-for-join";
 /// The folder in which a restore or recovery builds the new cluster.
 pub const REBUILD_FOLDER: &str = "refounding";
 /// The file that makes a data folder a member's.
@@ -365,7 +367,7 @@ impl Folder {
             std::fs::rename(&refused, &self.0).ok();
             return Err(file_error(aside, "put back")(error));
         }
-        for file in ["settings.json", TOKEN_FILE, LOCK_FILE, crate::owner::FILE] {
+        for file in ["settings.json", TOKEN_FILE, LOCK_FILE, JOIN_MARK_FILE, crate::owner::FILE] {
             std::fs::remove_file(refused.join(file)).ok();
         }
         // Any other file was added by the user, so the folder is kept in that case.

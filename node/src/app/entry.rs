@@ -25,13 +25,14 @@ use nexus_raft::transport::quic::JoinError;
 use nexus_raft::{Cluster, Folder as FolderState, InviteCode, OpenError, Start, Status};
 use nexus_rt::{Clock, Jobs};
 use serde_json::Value;
+use tokio::sync::watch;
 use tokio::time::Instant;
 use tokio_util::sync::CancellationToken;
 
 use super::carried_messages::{carry_over, continues};
 use super::carried_replicas::carry_replicas;
 use super::expiry::is_temporary;
-use super::{former_data, raft_config, running_mark};
+use super::{former_data, raft_config, running_mark, unfinished_join};
 use crate::telemetry::QuietConnections;
 pub(crate) use error::EntryError;
 use error::open_error;
@@ -40,6 +41,8 @@ use error::open_error;
 const SEARCH_TIMEOUT: Duration = Duration::from_secs(5);
 /// The time after which a join that a person waits for fails, unless a member has answered.
 const ANSWER_TIMEOUT: Duration = Duration::from_secs(11);
+/// The time after which such a join fails although a member has answered.
+const ADMISSION_TIMEOUT: Duration = Duration::from_secs(30);
 /// The delay after a failed attempt, unless a new address is found.
 const RETRY_DELAY: Duration = Duration::from_secs(3);
 /// The interval at which a join that has found nobody empties its mDNS cache. A cached record from
@@ -213,22 +216,24 @@ impl Parts<'_> {
     /// Joins with the code. That may never succeed, so it is given up when the node must stop.
     async fn join(&self, code: &InviteCode, out: &mut Out) -> Result<Cluster, EntryError> {
         let folder = self.config.folder.path();
-        let unanswered = async {
-            tokio::time::sleep(ANSWER_TIMEOUT).await;
-            // Only a request that was never sent can be undone.
-            if !self.config.is_attended || !nexus_raft::abandon_join(folder).unwrap_or(false) {
-                std::future::pending::<()>().await;
-            }
-        };
-        tokio::select! {
+        let (last_error, latest) = watch::channel(String::new());
+        let mut joining = Box::pin(self.ask_to_join(code, &last_error, out));
+        let timeout = tokio::select! {
             biased;
-            joined = Box::pin(self.ask_to_join(code, out)) => return joined,
-            () = unanswered => {
-                let seeds = self.config.seeds.iter().map(|given| given.seed.to_string());
-                return Err(EntryError::NoAnswer { seeds: seeds.collect() });
-            }
-            () = self.stop.cancelled() => {}
+            joined = &mut joining => return joined,
+            error = self.give_up(&latest) => Some(error),
+            () = self.stop.cancelled() => None,
+        };
+
+        // A machine that has been admitted only has its own folder left to open.
+        if matches!(nexus_raft::inspect(folder), Ok(FolderState::Member { .. })) {
+            return joining.await;
         }
+        drop(joining);
+        if let Some(error) = timeout {
+            return Err(error);
+        }
+
         let was_undone = nexus_raft::abandon_join(folder).unwrap_or_else(|error| {
             tracing::warn!("the join could not be undone: {}", nexus_rt::error_chain(&error));
             false
@@ -236,8 +241,31 @@ impl Parts<'_> {
         Err(EntryError::Stopped { was_undone })
     }
 
+    /// Returns the error for a person who has waited long enough. Other joins never time out.
+    async fn give_up(&self, last_error: &watch::Receiver<String>) -> EntryError {
+        if !self.config.is_attended {
+            std::future::pending::<()>().await;
+        }
+
+        tokio::time::sleep(ANSWER_TIMEOUT).await;
+        // Only a request that was never sent can be undone.
+        if nexus_raft::abandon_join(self.config.folder.path()).unwrap_or(false) {
+            let seeds = self.config.seeds.iter().map(|given| given.seed.to_string());
+            return EntryError::NoAnswer { seeds: seeds.collect() };
+        }
+
+        tokio::time::sleep(ADMISSION_TIMEOUT.saturating_sub(ANSWER_TIMEOUT)).await;
+        EntryError::NotAdmitted { why: last_error.borrow().clone() }
+    }
+
     /// Searches for a member that knows the code, and retries until one admits this machine.
-    async fn ask_to_join(&self, code: &InviteCode, out: &mut Out) -> Result<Cluster, EntryError> {
+    async fn ask_to_join(
+        &self,
+        code: &InviteCode,
+        last_error: &watch::Sender<String>,
+        out: &mut Out,
+    ) -> Result<Cluster, EntryError> {
+        last_error.send_replace("no machine has answered".to_owned());
         let target = code.id().parse().map(SearchTarget::Invite).map_err(|error| {
             tracing::debug!(%error, "invite id cannot be searched for");
         });
@@ -276,7 +304,9 @@ impl Parts<'_> {
                         return Ok(cluster);
                     }
                     Err(error) if self.is_transient(&error) => {
-                        tracing::info!("not joined yet: {}", nexus_rt::error_chain(&error));
+                        let why = nexus_rt::error_chain(&error);
+                        tracing::info!("not joined yet: {why}");
+                        last_error.send_replace(why);
                     }
                     Err(source @ OpenError::Transport(_)) => {
                         let (path, address) =
@@ -463,12 +493,14 @@ impl Parts<'_> {
         let stamp = file_timestamp(self.clock.wall_millis());
         let aside = folder.set_aside("join", &stamp)?;
         drop(lock);
+        let lock = folder.lock(self.clock.wall_millis())?;
+        unfinished_join::begin(folder, &aside)?;
         let settings = folder.settings();
         Settings::change(&settings, &[("clusterId", Value::Null), ("lan", Value::Null)])?;
         out.note(&format!("The old cluster's data is kept in {}.", aside.display()));
-        let lock = folder.lock(self.clock.wall_millis())?;
         match self.join(code, out).await {
             Ok(cluster) => {
+                unfinished_join::finish(folder);
                 if continues(&cluster, before).await {
                     former_data::export(&cluster, &aside, self.jobs, out).await;
                 }
@@ -476,21 +508,17 @@ impl Parts<'_> {
                 Ok((Entered { cluster, lock }, aside))
             }
             Err(error) => {
-                self.put_back(&aside, out);
+                self.put_back(out);
                 Err(error)
             }
         }
     }
 
-    /// Restores the old folder after a failed join. If the join may have succeeded, the new folder
-    /// stays, because its key is needed.
-    fn put_back(&self, aside: &Path, out: &mut Out) {
-        let folder = &self.config.folder;
-        if !matches!(nexus_raft::inspect(folder.path()), Ok(FolderState::Empty)) {
-            return;
-        }
-        match folder.put_back(aside) {
-            Ok(()) => out.note("Restored the old cluster's data."),
+    /// Restores the old folder after a failed join.
+    fn put_back(&self, out: &mut Out) {
+        match unfinished_join::undo(&self.config.folder) {
+            Ok(true) => out.note("Restored the old cluster's data."),
+            Ok(false) => {}
             Err(error) => out.warning(&format!(
                 "cannot restore the old cluster's data ({}): move it back manually",
                 nexus_rt::error_chain(&error)

@@ -2,6 +2,7 @@
 
 pub(super) mod join;
 mod join_file;
+pub(super) mod join_process;
 
 use std::ffi::OsString;
 use std::pin::pin;
@@ -13,7 +14,7 @@ use nexus_node_config::{Config, Flags, Folder, Holder, predecessor};
 use nexus_rt::console;
 use tokio_util::sync::CancellationToken;
 
-use crate::app::{App, Running, Signals, StopReason, exit_immediately};
+use crate::app::{App, Running, Signals, StopReason, exit_immediately, unfinished_join};
 use crate::telemetry::LogFormat;
 
 const AFTER_HELP: &str = "\
@@ -69,7 +70,8 @@ impl UpArgs {
 pub(crate) async fn run(args: UpArgs, out: &mut Out) -> Result<Exit, Failure> {
     let folder = Folder::find(args.data.as_deref())?;
     if let Some(holder) = args.rejoining_node() {
-        return join::for_running_node(folder, &holder, (args.flags, false), out).await;
+        let join = join_process::Join { folder, flags: args.flags, is_attended: false };
+        return join::for_running_node(join, &holder, out).await;
     }
     if args.detach {
         return detach::run(&folder, out).await;
@@ -82,6 +84,7 @@ pub(crate) async fn run(args: UpArgs, out: &mut Out) -> Result<Exit, Failure> {
         () = pause::wait(&folder) => {}
         () = signals.next() => return Ok(Exit::Done),
     }
+    undo_unfinished_join(&folder, out)?;
     let mut flags = args.flags;
     if let Some(file) = args.join_file.filter(|_| flags.join.is_none()) {
         tokio::select! {
@@ -118,6 +121,14 @@ pub(crate) async fn run(args: UpArgs, out: &mut Out) -> Result<Exit, Failure> {
             Ok(Exit::Failed)
         }
     }
+}
+
+/// Restores the data that a killed join has moved aside.
+fn undo_unfinished_join(folder: &Folder, out: &mut Out) -> Result<(), Failure> {
+    if folder.holder().is_none() && unfinished_join::undo(folder)? {
+        out.note("A join was not finished. Restored the old cluster's data.");
+    }
+    Ok(())
 }
 
 fn load(folder: Folder, flags: Flags) -> Result<Config, Failure> {

@@ -368,6 +368,19 @@ pub fn abandon_join(data: &Path) -> Result<bool, OpenError> {
     Ok(inspect(data)? == Folder::Empty)
 }
 
+/// Moves the key and the record of an unfinished join to another folder, if there is such a join.
+///
+/// # Errors
+/// Fails if the files cannot be moved.
+pub fn move_pending_join(from: &Path, to: &Path) -> std::io::Result<()> {
+    if !from.join(JOINING).exists() {
+        return Ok(());
+    }
+    std::fs::create_dir_all(to)?;
+    std::fs::rename(from.join(JOINING), to.join(JOINING))?;
+    std::fs::rename(from.join(KEY_FILE), to.join(KEY_FILE))
+}
+
 /// Undoes a refused join: deletes the file that records it, then the key that was made for it. The
 /// key stays while an earlier invite may have made it a member's.
 fn undo_join(data: &Path, before: Option<String>) -> Result<(), StoreError> {

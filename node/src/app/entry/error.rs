@@ -57,6 +57,8 @@ pub(crate) enum EntryError {
     },
     #[error("no machine of the cluster answered{}", at_addresses(seeds))]
     NoAnswer { seeds: Vec<String> },
+    #[error("the cluster has not admitted this machine ({why})")]
+    NotAdmitted { why: String },
     #[error("the join was cancelled before this machine was admitted")]
     Stopped {
         /// Set if the folder was restored to its earlier state.
@@ -116,6 +118,10 @@ impl EntryError {
                 ))
             }
             Self::NoAnswer { seeds } => Some(no_answer_hint(seeds)),
+            Self::NotAdmitted { .. } => Some(
+                "check `nexus status` on the inviting machine, and run the same command again"
+                    .to_owned(),
+            ),
             Self::Stopped { was_undone: true } => Some(UNDONE_HINT.to_owned()),
             Self::Stopped { was_undone: false } => Some(
                 "the cluster may already have admitted this machine: run the same command again to \

@@ -1,26 +1,30 @@
 //! `nexus join`, and `nexus up --join CODE --discard` while a node runs in the folder.
 //!
-//! This process joins, so that its terminal shows the outcome. The node then continues in the new
-//! cluster, or with its old data if the join has failed.
+//! A child of this process joins, so that this terminal shows the outcome. The node then continues
+//! in the new cluster, or with its old data if the join has failed.
 
 use std::ffi::OsString;
 use std::net::SocketAddr;
 use std::path::PathBuf;
+use std::process::Stdio;
 
 use nexus_discovery::Seed;
 use nexus_node_cli::out::Out;
 use nexus_node_cli::pause::Pause;
 use nexus_node_cli::{Exit, Failure, detach};
-use nexus_node_config::{Config, Flags, Folder, Holder, value};
-use tokio_util::sync::CancellationToken;
+use nexus_node_config::{Flags, Folder, Holder, value};
 
-use crate::app::{Signals, StopReason};
+use super::join_process::Join;
 
 const AFTER_HELP: &str = "\
 Run `nexus invite` on a machine of the cluster, and then the command that it prints here.
 
 A running node or service continues in the new cluster. Otherwise a node starts in the background.
 This machine's earlier data is kept next to its data folder.";
+
+/// The warning after a join that has succeeded. An error would make people use up another invite.
+const NOT_RUNNING: &str = "this machine has joined, but its node is not running: check `nexus \
+                           logs`, and start it with `nexus up --detach`";
 
 /// Arguments of `nexus join`.
 #[derive(Debug, clap::Args)]
@@ -62,54 +66,52 @@ pub(crate) async fn run(args: JoinArgs, out: &mut Out) -> Result<Exit, Failure> 
     let join = Some(code);
     let flags =
         Flags { name, http, cluster, join, seeds, no_mdns, discard, mine, ..Flags::default() };
-    if let Some(holder) = folder.holder().filter(|holder| holder.http.is_some()) {
-        return for_running_node(folder, &holder, (flags, true), out).await;
+    let join = Join { folder, flags, is_attended: true };
+    match join.folder.holder().filter(|holder| holder.http.is_some()) {
+        Some(holder) => for_running_node(join, &holder, out).await,
+        None => and_start_node(join, out).await,
     }
+}
+
+/// Joins, and then starts a node in the background.
+async fn and_start_node(join: Join, out: &mut Out) -> Result<Exit, Failure> {
+    let exit = join.run(Stdio::null(), out).await?;
+    if exit != Exit::Done {
+        return Ok(exit);
+    }
+
+    let Join { folder, flags, .. } = join;
     let mut up = vec![OsString::from("up"), "--data".into(), folder.path().into()];
-    for (flag, address) in [("--http", http), ("--cluster", cluster)] {
+    for (flag, address) in [("--http", flags.http), ("--cluster", flags.cluster)] {
         up.extend(address.map(|address| format!("{flag}={address}").into()));
     }
-    up.extend(no_mdns.then(|| "--no-mdns".into()));
-    let config = Config { is_attended: true, ..super::load(folder.clone(), flags)? };
-    let exit = join_once(config, out).await?;
-    if matches!(exit, Exit::Done) { detach::run_with(&folder, up, out).await } else { Ok(exit) }
+    up.extend(flags.no_mdns.then(|| "--no-mdns".into()));
+    if !matches!(detach::run_with(&folder, up, out).await, Ok(Exit::Done)) {
+        out.warning(NOT_RUNNING);
+    }
+    Ok(Exit::Done)
 }
 
 /// Joins on behalf of the node that holds the folder.
 pub(super) async fn for_running_node(
-    folder: Folder,
+    mut join: Join,
     holder: &Holder,
-    (mut flags, is_attended): (Flags, bool),
     out: &mut Out,
 ) -> Result<Exit, Failure> {
-    holder.flag_settings.iter().for_each(|settings| flags.inherit(settings));
-    let config = Config { is_attended, ..super::load(folder.clone(), flags)? };
-    let pause = Pause::begin(&folder).await?;
-    let joined = join_once(config, out).await;
-    pause.end().await?;
-    if matches!(joined, Ok(Exit::Done)) {
-        out.line("The node runs in the invite's cluster.");
-    }
-    joined
-}
+    holder.flag_settings.iter().for_each(|settings| join.flags.inherit(settings));
+    // A mistyped code must not interrupt the node.
+    super::load(join.folder.clone(), join.flags.clone())?;
 
-/// Runs a node until it has joined. It keeps its name.
-async fn join_once(mut config: Config, out: &mut Out) -> Result<Exit, Failure> {
-    if !config.name_given
-        && let Ok(summary) = nexus_raft::summarize_folder(config.folder.path()).await
-    {
-        config.name = summary.name;
+    let pause = Pause::begin(&join.folder).await?;
+    let joined = join.run(pause.share()?.into(), out).await;
+    let resumed = pause.end().await;
+    if !matches!(joined, Ok(Exit::Done)) {
+        return resumed.and(joined);
     }
-    nexus_rt::secrets::Store::of(config.folder.path()).activate();
-    let (stop, mut signals) = (CancellationToken::new(), Signals::listen());
-    let running = match super::start(config, &stop, &mut signals, out).await? {
-        Ok(running) => running,
-        Err(exit) => return Ok(exit),
-    };
-    running.finish_join(out).await;
-    stop.cancel();
-    match running.wait(&mut signals).await {
-        StopReason::Requested | StopReason::Restart => Ok(Exit::Done),
-        StopReason::Fatal(message) => Err(anyhow::anyhow!(message).into()),
+
+    match resumed {
+        Ok(()) => out.line("The node runs in the invite's cluster."),
+        Err(_not_started) => out.warning(NOT_RUNNING),
     }
+    Ok(Exit::Done)
 }

@@ -11,7 +11,7 @@ use std::path::Path;
 use std::process::{Command, Stdio};
 use std::time::Duration;
 
-use rustix::process::{Pid, getppid, test_kill_process};
+use rustix::process::{Pid, Signal, getppid, kill_process, test_kill_process};
 
 /// True on Windows.
 pub const IS_WINDOWS: bool = false;
@@ -37,6 +37,13 @@ pub fn parent_process() -> Option<u32> {
 #[must_use]
 pub fn process_exists(id: u32) -> bool {
     id.try_into().ok().and_then(Pid::from_raw).is_some_and(|id| test_kill_process(id).is_ok())
+}
+
+/// Asks a child process to stop. One that has ended already needs no signal.
+pub fn terminate_process(id: u32) {
+    if let Some(id) = id.try_into().ok().and_then(Pid::from_raw) {
+        kill_process(id, Signal::TERM).ok();
+    }
 }
 
 /// Starts this command again in the background, with one more flag. Ctrl-C does not end the new
