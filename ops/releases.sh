@@ -1,8 +1,10 @@
 # shellcheck shell=bash
 # Builds earlier releases for the mixed-version tests. Sourced after ops/needs.sh, never run.
 
-# 0.19.0. Change it after each release.
-export LAST_RELEASE=1c6ad3ea
+# 0.24.0. Change it after each release.
+export LAST_RELEASE=866ba1f3
+# 0.19.0, which knows no questions and no unfinished work.
+export RELEASE_WITHOUT_QUESTIONS=1c6ad3ea
 # 0.13.0, the last release before sandboxes, invitations and consent.
 export RELEASE_WITHOUT_CONSENT=51d48003
 # The last release before state version 9.

@@ -33,6 +33,7 @@ mod running_mark;
 pub(crate) mod shifted_clock;
 mod signals;
 pub(crate) mod unfinished_join;
+mod welcome;
 
 use std::sync::Arc;
 use std::sync::atomic::Ordering;
@@ -180,7 +181,7 @@ impl Prepared {
         let lan = Arc::new(Lan::new(&config, cluster.clone(), discovery));
         let name = lan.rename(name).await;
         let context = Context::new(cluster, Arc::clone(&clock), jobs.clone(), &config);
-        let is_new_member = owner::recorded(&context, context.cluster.node()).is_none();
+        let is_new_member = context.cluster.boot() == 1;
         let node = Node::new(context, &config, (name, lan), metrics, stop);
         let questions = PeerRequestHandler::new(BinaryServer::new(jobs.clone()), &node.agents);
         node.cluster.set_ask_handler(Arc::new(questions));
@@ -215,7 +216,7 @@ pub(crate) struct App {
     jobs: Jobs,
     clock: Arc<dyn Clock>,
     started_at: u64,
-    /// True if the machine had no owner at the start.
+    /// True at the first start of this data folder.
     is_new_member: bool,
 }
 
@@ -269,6 +270,9 @@ impl App {
         jobs.spawn("seeds", lan::check_seeds(config.seeds.clone(), jobs.token()));
         jobs.spawn("name", Arc::clone(node).sync_name(jobs.token()));
         jobs.spawn("owner", owner::follow(node.context.clone(), jobs.token()));
+        let is_own = node.agents.own_machines.has_joined();
+        let spare_names = owner::hide_spare_names(node.context.clone(), is_own, jobs.token());
+        jobs.spawn("spare names", spare_names);
         jobs.spawn("first read", Arc::clone(node).first_read(jobs.token()));
         let files = config.invite_files.clone();
         jobs.spawn("invite files", invite_files::write(Arc::clone(node), files, jobs.token()));
@@ -314,7 +318,7 @@ fn raft_config(config: &Config, clock: &Arc<dyn Clock>, jobs: &Jobs) -> nexus_ra
             _ => lan::advertised(config.cluster_bind, bind, &config.advertise),
         },
         portable: config.portable,
-        keeps_votes: config.keeps_votes,
+        availability: config.availability,
         timing: config.timing,
         software: VERSION.to_owned(),
         clock: Arc::clone(clock),
@@ -406,7 +410,7 @@ pub(crate) struct Running {
     lock: Lock,
     jobs: Jobs,
     served: Vec<watch::Receiver<bool>>,
-    /// True if the machine had no owner at the start.
+    /// True at the first start of this data folder.
     is_new_member: bool,
 }
 
@@ -426,12 +430,8 @@ impl Running {
                 Err(error) => out.warning(&error.to_string()),
             }
         }
-        if self.is_new_member
-            && let Some(name) = owner::wait_after_join(&self.node.context).await
-        {
-            out.note(&format!(
-                "You are {name} in this cluster. To change that, run `nexus node owner NAME`."
-            ));
+        if self.is_new_member {
+            Box::pin(welcome::print(&self.node, &self.config.name, out)).await;
         }
         // `--detach` shows the log up to the ready line.
         nexus_rt::console::stderr().finish();

@@ -24,10 +24,10 @@ use nexus_node_cli::error::Invocation;
 use nexus_node_cli::out::Out;
 use nexus_node_cli::{
     Exit, Failure, agents, attach, away, backup, call, chat, completions, consent, decide, doc,
-    doctor, down, hook, inbox, install, invite, lan, mcp, meeting, move_session, node, notify,
-    open, peers, principles, profile, quota, receipts, remind, repo, report, restart, retention,
-    room, runs, search, secret, send, service, sessions, setup, status, task, token, upgrade,
-    usage, version,
+    doctor, down, hook, inbox, install, invite, lan, leave, mcp, meeting, move_session, node,
+    notify, open, peers, principles, profile, quota, receipts, remind, repo, report, restart,
+    retention, room, runs, search, secret, send, service, sessions, setup, status, task, token,
+    upgrade, usage, version,
 };
 use nexus_rt::console;
 
@@ -62,7 +62,9 @@ enum Verb {
     Invite(invite::InviteArgs),
     /// Join a cluster with an invite code
     Join(up::join::JoinArgs),
-    /// Keep working on this machine while it is away from the other one
+    /// Take this machine out of its cluster
+    Leave(leave::LeaveArgs),
+    /// Keep working on this machine while it is away from the others
     Away(away::AwayArgs),
     /// Show the machines and the health of the cluster
     Status(status::StatusArgs),
@@ -318,6 +320,7 @@ async fn dispatch(verb: Verb, out: &mut Out) -> Result<Exit, Failure> {
         Verb::Invite(args) => invite::run(args, out).await,
         Verb::Join(args) => Box::pin(up::join::run(args, out)).await,
         Verb::JoinProcess(args) => Box::pin(up::join_process::run(args, out)).await,
+        Verb::Leave(args) => leave::run(args, out).await,
         Verb::Away(args) => away::run(args, out).await,
         Verb::Status(args) => status::run(args, out).await,
         Verb::Node(args) => node::run(args, out).await,
@@ -420,6 +423,7 @@ impl Verb {
             Self::Invite(args) => args.json,
             Self::Secret(args) => args.json,
             Self::Token(args) => args.json,
+            Self::Leave(args) => args.json,
             Self::Away(args) => args.json,
             Self::Status(args) => args.json,
             Self::Node(args) => args.json(),

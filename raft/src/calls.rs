@@ -1,11 +1,14 @@
 //! Writes and reads on behalf of callers, routed to the leader.
 //!
 //! In reading order: `propose` and `request_ids`, `forward` (from a follower to the leader),
-//! `suspend` (abandoning old writes), `removal` (a write that may have to wait), `read`,
+//! `suspend` (abandoning old writes), `removal` (a write that may have to wait), `handover` and
+//! `leadership` (moving the vote and the lead away from a machine that leaves), `read`,
 //! `read_index` (the leader's part of a read), `reach` (finding and calling the leader), `outage`
 //! (explaining a lost quorum) and `status`.
 
 pub(crate) mod forward;
+mod handover;
+mod leadership;
 pub(crate) mod outage;
 pub(crate) mod propose;
 pub(crate) mod questions;

@@ -28,7 +28,7 @@ use crate::calls::read::{Fresh, ReadError};
 use crate::core::ask_handler::{AskError, AskHandler};
 use crate::core::{CertificateStatus, Core, LeaveStage};
 use crate::jobs::{conflicts, duties, renewal, upkeep};
-use crate::leader::{campaigns, catch_up, compare, leadership, ticks, timing};
+use crate::leader::{campaigns, catch_up, compare, disk, ticks, timing};
 use crate::membership::{runner, signers};
 use crate::messages::Call;
 use crate::messages::status::Status;
@@ -264,6 +264,14 @@ impl Cluster {
     #[must_use]
     pub fn local_status(&self) -> Status {
         self.core.local_status()
+    }
+
+    /// Returns whether a member has founded another cluster with this one's data. After a start or
+    /// a sleep, it first waits until the members have been asked.
+    #[boxed]
+    pub async fn is_forked(&self) -> bool {
+        self.core.conflicts().checked().await;
+        !self.core.conflicts().moved_on().is_empty()
     }
 
     /// Returns by how many milliseconds the cluster's time is ahead of this machine's wall clock; 0
@@ -520,7 +528,7 @@ pub(crate) fn spawn_jobs(
     jobs.spawn_core("catch up", until_stopped(core, catch_up::run(core.clone())));
     jobs.spawn_core("compare", until_stopped(core, compare::run(core.clone())));
     jobs.spawn_core("upkeep", until_stopped(core, upkeep::run(core.clone())));
-    jobs.spawn_core("disk", until_stopped(core, leadership::watch_disk(core.clone())));
+    jobs.spawn_core("disk", until_stopped(core, disk::watch_disk(core.clone())));
     jobs.spawn("watch raft", until_stopped(core, watch_raft(core.clone())));
     let announce = duties::announce(core.clone(), founding, describe);
     jobs.spawn("announce", until_stopped(core, announce));

@@ -2,6 +2,7 @@
 //! broken links.
 
 mod address_exchange;
+mod aging;
 mod clock;
 mod compare;
 mod copied_folder;
@@ -91,7 +92,7 @@ fn config(folder: &Path, name: &str, clock: Arc<dyn Clock>) -> Config {
         bind: SocketAddr::from(([127, 0, 0, 1], 0)),
         advertise: Vec::new(),
         portable: false,
-        keeps_votes: false,
+        availability: nexus_domain::cluster::Availability::Late,
         timing: Some(Timing::Wired),
         software: "test".to_owned(),
         clock,

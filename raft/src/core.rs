@@ -10,7 +10,7 @@ use std::sync::{Arc, Mutex, OnceLock};
 use std::time::Duration;
 
 use nexus_domain::NodeId;
-use nexus_domain::cluster::{self, Trip};
+use nexus_domain::cluster::Availability;
 use nexus_rt::{Clock, Jobs, lock};
 use openraft::Instant as _;
 use openraft::async_runtime::WatchReceiver as _;
@@ -69,8 +69,8 @@ pub(crate) struct Core {
     pub(crate) links: Arc<Links>,
     /// Members that have reconnected and need the log.
     pub(crate) reconnects: Arc<Reconnects>,
-    /// True if sleeping machines keep their votes instead of leaving a single voter.
-    pub(crate) keeps_votes: bool,
+    /// The rule by which one of three voters may decide alone, while this node leads.
+    pub(crate) availability: Availability,
     /// The cluster's authority, on a signer only; it may have been replaced since.
     pub(crate) authority: Mutex<Option<Arc<Authority>>>,
     /// The authority that issued this node's certificate, and that its invite codes name.
@@ -234,11 +234,6 @@ impl Core {
     /// Returns whether this node leads, as far as it knows.
     pub(crate) fn leads(&self) -> bool {
         self.leader() == Some(self.node)
-    }
-
-    /// Returns the stage of this node's trip, if it is on one.
-    pub(crate) fn own_trip(&self) -> Option<Trip> {
-        self.state.view(|view| cluster::member(view, self.node)).ok()??.trip
     }
 
     /// Returns the applied index.

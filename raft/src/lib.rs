@@ -7,12 +7,13 @@
 //! From the bottom up: `types` (openraft's configuration), `wire` (our encodings), `store` (the
 //! log, the state, local files), `progress`, `timing`, `snapshot`, `messages`, `peers` (knowledge
 //! of other members), `network` (Raft's messages), `machine` (applying entries), `core` (shared
-//! state), `calls` (writes and reads), `leader`, `membership`, `jobs` (background work), `server`
-//! (answers members), `start`, `recovery` (backup, restore and recover) and `cluster` (the handle).
+//! state), `planner` (who votes), `calls` (writes and reads), `leader`, `membership`, `jobs`
+//! (background work), `server` (answers members), `start`, `recovery` (backup, restore and recover)
+//! and `cluster` (the handle).
 //!
 //! Layers: `cluster_tests`, `store_tests`, fuzzing → testing → cluster → `recovery` → start, server
-//! → jobs → leader, membership → calls → core → machine, network → peers → messages → snapshot →
-//! store, progress, timing → wire → compat, types.
+//! → jobs → leader, membership → calls → planner → core → machine, network → peers → messages →
+//! snapshot → store, progress, timing → wire → compat, types.
 
 mod calls;
 mod cluster;
@@ -29,6 +30,7 @@ pub mod membership;
 mod messages;
 mod network;
 mod peers;
+pub mod planner;
 mod progress;
 mod recovery;
 mod server;
@@ -53,7 +55,9 @@ pub use cluster::{Cluster, DigestAt, DigestReport, Storage};
 pub use core::CertificateStatus;
 pub use core::ask_handler::{AskError, AskHandler, StreamHandler};
 pub use identity::{InviteCode, InviteError, InviteRole};
-pub use messages::status::{Conflict, Difference, MemberRole, MemberState, MemberStatus, Status};
+pub use messages::status::{
+    Conflict, Difference, MemberRole, MemberState, MemberStatus, Status, WritesWithout,
+};
 pub use nexus_domain::command::{Role, Timing};
 pub use nexus_transport::{self as transport, identity};
 pub use progress::Hint;

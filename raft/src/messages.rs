@@ -122,6 +122,13 @@ pub(crate) enum Call {
     /// Asks for the vote on the receiver's disk, to confirm a read. Older nodes refuse this call.
     #[n(24)]
     DurableVote,
+    /// The sender is a voter that is about to sleep or stop, so the leader should manage without
+    /// its vote. Older nodes refuse this call, and the next.
+    #[n(25)]
+    HandOver,
+    /// The sender is the only signer, and is about to leave the cluster.
+    #[n(26)]
+    AppointSigner,
 }
 
 /// The answer to a [`Call`].

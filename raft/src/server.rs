@@ -109,6 +109,8 @@ fn check_sender(call: &Call, from: NodeId) -> Result<(), Refusal> {
         | Call::Digest { .. }
         | Call::Sleep
         | Call::Stop
+        | Call::HandOver
+        | Call::AppointSigner
         | Call::Ping
         | Call::Ask(_)
         | Call::Key => return Ok(()),
@@ -356,6 +358,8 @@ impl Core {
             Call::Digest { index, majority } => self.answer_digest(from, index, majority).await,
             Call::Sleep => self.record_leave(from, NodeState::Asleep).await,
             Call::Stop => self.record_leave(from, NodeState::Down).await,
+            Call::HandOver => self.answer_handover(from).await,
+            Call::AppointSigner => self.answer_signer_request(from).await,
             Call::Ping => self.answer_ping(),
             Call::Key => self.answer_key_request(from),
             Call::Ask(question) => self.answer_question(from, question).await,

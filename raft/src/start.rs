@@ -203,7 +203,7 @@ pub(crate) async fn build_core(
         clock: config.clock.clone(),
         jobs: config.jobs.clone(),
         timing,
-        keeps_votes: config.keeps_votes,
+        availability: config.availability,
         links: network.links,
         reconnects: network.reconnects,
         authority: Mutex::new(authority.map(Arc::new)),

@@ -6,8 +6,8 @@
 //! rounds of calls with an fsync. `failover` is the worst-case total. If only the leader's process
 //! has ended, a follower waits just for the lease (`leader/crashes.rs`).
 //!
-//! Users choose a profile instead of five related numbers. Heartbeats are at least 250 ms apart:
-//! a heartbeat has failed after one interval, and Wi-Fi in power save can take 200 ms.
+//! Users choose a profile instead of five related numbers. The heartbeat interval is at least 290
+//! ms, which allows a round trip of 217 ms: Wi-Fi in power save, or a VPN, can take 200.
 
 use std::ops::Range;
 use std::time::Duration;
@@ -38,7 +38,7 @@ pub(crate) const fn profile(timing: Timing) -> Profile {
         // A heartbeat counts only if it is answered within three quarters of its interval. So this
         // is the longest round trip, not what a wire needs.
         Timing::Wired => Profile {
-            heartbeat_millis: 250,
+            heartbeat_millis: 290,
             election_min_millis: 300,
             election_max_millis: 500,
             quiet_millis: 0..0,

@@ -9,6 +9,7 @@ use std::pin::pin;
 
 use futures::future::select;
 use nexus_domain::NodeId;
+use nexus_domain::cluster::Availability;
 use nexus_domain::command::presence::NodeState;
 use nexus_domain::conversations::node_state;
 use nexus_raft::Role;
@@ -18,7 +19,7 @@ use crate::faults::{network, sleep};
 use crate::machine::Freeze;
 use crate::workload::{Node, Violation};
 
-/// The pause between two sleeps, in which the planner takes the first sleeper's vote.
+/// The pause between two sleeps, in which the planner may take the first sleeper's vote.
 const PAUSE_MILLIS: u64 = 2_500;
 /// The time in which the vote must move, with fast links and disks.
 const VOTE_MILLIS_MAX: u64 = 500;
@@ -31,7 +32,7 @@ const RETURN_MILLIS_MAX: u64 = 5_000;
 pub(crate) fn applies(director: &Director) -> bool {
     let world = director.world();
     let may_vote = |node: &Node| world.machines[node.machine].role == Role::Voter;
-    world.nodes().iter().all(may_vote) && !world.scenario.keeps_votes
+    world.nodes().iter().all(may_vote) && world.scenario.availability() != Availability::Keep
 }
 
 /// Sends all machines but one to sleep, and wakes them again.

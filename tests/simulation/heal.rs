@@ -4,7 +4,7 @@ use std::collections::BTreeSet;
 
 use nexus_domain::{NodeId, cluster};
 use nexus_raft::Role;
-use nexus_raft::membership::plan::VOTERS;
+use nexus_raft::planner::plan::VOTERS;
 
 use crate::director::Director;
 use crate::handover;
@@ -28,16 +28,15 @@ pub(crate) async fn heal(director: &Director) -> Result<(), Violation> {
     if !director.until(RECOVERY_MILLIS_MAX, || director.is_idle()).await {
         return Err(Violation::new("the cluster heals", "a call of a fault never returned"));
     }
-    wait_for(director, "the cluster heals", RECOVERY_MILLIS_MAX, unhealthy).await?;
+    rest(director).await?;
     if director.chance(0.5) && handover::applies(director) {
-        director.wait(CALM_MILLIS).await;
-        wait_for(director, "the cluster heals", RECOVERY_MILLIS_MAX, unhealthy).await?;
+        calm_down(director).await?;
         if director.chance(0.6) {
             handover::check(director).await?;
         } else {
             handover::check_cut(director).await?;
         }
-        wait_for(director, "the cluster heals", RECOVERY_MILLIS_MAX, unhealthy).await?;
+        rest(director).await?;
     }
     let unfinished = |world: &mut World| {
         // This comes first, because it ends a removed machine, whose clients are never served.
@@ -50,6 +49,17 @@ pub(crate) async fn heal(director: &Director) -> Result<(), Violation> {
     let nodes = world.nodes();
     digests::verify(&nodes)?;
     world.workloads.iter().try_for_each(|workload| workload.verify(&nodes))
+}
+
+/// Waits until the cluster is at rest.
+pub(crate) async fn rest(director: &Director) -> Result<(), Violation> {
+    wait_for(director, "the cluster heals", RECOVERY_MILLIS_MAX, unhealthy).await
+}
+
+/// Waits until nothing that the faults began is under way.
+pub(crate) async fn calm_down(director: &Director) -> Result<(), Violation> {
+    director.wait(CALM_MILLIS).await;
+    rest(director).await
 }
 
 /// Waits until `problem` finds none.

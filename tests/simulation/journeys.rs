@@ -17,9 +17,11 @@ use crate::workload::Violation;
 
 /// The time that `nexus away` waits for the vote.
 const VOTE_TIMEOUT: Duration = Duration::from_secs(15);
+/// The duration of a trip. The machines may meet before it is over.
+const TRIP: Duration = Duration::from_secs(50);
 /// The time in which a machine with a quorum must write, after a cut, a sleep or a restart.
 const WRITE_MILLIS_MAX: u64 = 30_000;
-/// The time in which a trip must be recorded as begun, or as over.
+/// The time in which a trip must be recorded as over.
 const TRIP_MILLIS_MAX: u64 = 90_000;
 
 /// Makes both journeys, in either order.
@@ -54,21 +56,24 @@ async fn with_vote(director: &Director, traveller: usize) -> Result<(), Violatio
     if director.chance(0.5) {
         cut_handover(director, traveller).await?;
     }
-    let has_vote = director.call(traveller, async |it| it.take_vote_along(VOTE_TIMEOUT).await);
+    let has_vote =
+        director.call(traveller, async |it| it.take_vote_along(Some(TRIP), VOTE_TIMEOUT).await);
     require(matches!(has_vote.await, Some(Ok(true))), "the vote can be taken along")?;
     if director.chance(0.3) {
         // The lid closes while the machines are still together.
         close_lid(director, traveller, 1_000).await;
     }
+    let begun = director.now();
     let links = network::unplug(director, traveller);
     for _ in 0..director.draw(1..=3) {
         interrupt(director, traveller).await;
         must_write(director, traveller, "a traveller with the vote writes alone").await?;
     }
-    let is_at = |stage| trip(director, traveller) == stage;
-    require(director.until(TRIP_MILLIS_MAX, || is_at(Some(Trip::Begun))).await, "a trip begins")?;
     network::restore(director, &links);
-    require(director.until(TRIP_MILLIS_MAX, || is_at(None)).await, "a trip ends on return")?;
+    let has_ended = || trip(director, traveller).is_none();
+    require(director.until(TRIP_MILLIS_MAX, has_ended).await, "a trip ends on return")?;
+    let lasted = Duration::from_millis(director.now() - begun + sleep::DELAY_MILLIS_MAX + 2_000);
+    require(lasted >= TRIP, "a trip lasts for its duration")?;
     director.count("trips with the vote");
     Ok(())
 }
@@ -76,7 +81,8 @@ async fn with_vote(director: &Director, traveller: usize) -> Result<(), Violatio
 /// Cuts the network or the power of either machine while the vote moves. If the traveller was told
 /// that it has the vote, it must have it. In any case, the cluster must recover on return.
 async fn cut_handover(director: &Director, traveller: usize) -> Result<(), Violation> {
-    let asked = director.call(traveller, async |it| it.take_vote_along(VOTE_TIMEOUT).await);
+    let asked =
+        director.call(traveller, async |it| it.take_vote_along(Some(TRIP), VOTE_TIMEOUT).await);
     let longest = director.choose(&[30, 200, 1_500]).unwrap();
     director.wait(director.draw(0..=longest)).await;
     let links = network::unplug(director, traveller);

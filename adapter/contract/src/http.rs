@@ -5,6 +5,7 @@
 //! path, that of [`crate::ApiError`]. The other paths return the types given here. Times are in RFC
 //! 3339 format, in UTC and with milliseconds. Readers ignore unknown fields.
 
+mod cluster;
 mod invites;
 
 use std::sync::LazyLock;
@@ -15,6 +16,10 @@ use serde::{Deserialize, Serialize};
 use serde_json::{Map, Value};
 
 use crate::documents::Replaced;
+pub use crate::http::cluster::{
+    ClusterView, ConflictView, DifferenceView, DigestPoint, DigestView, IfOffline, MemberState,
+    MemberView, OfflineOutcome, OutageView, Role, TaskFate, TaskOutcome, TripRequest,
+};
 pub use crate::http::invites::{
     InviteList, InviteRequest, InviteState, InviteView, NewInvite, ReusableView,
 };
@@ -103,6 +108,8 @@ pub enum Caller {
 
 /// `POST` takes the only vote along on a trip, and `DELETE` ends the trip. Both return [`Done`].
 pub const PATH_AWAY: &str = "/api/away";
+/// `POST`: removes this machine from its cluster, after it has handed everything over.
+pub const PATH_LEAVE: &str = "/api/leave";
 
 /// A call of a tool.
 #[derive(Debug, Clone, Default, PartialEq, Serialize, Deserialize, JsonSchema)]
@@ -328,198 +335,6 @@ pub struct Health {
     pub cluster: String,
     /// True if [`PATH_READY`] answers 200.
     pub ready: bool,
-}
-
-/// A member's role in Raft.
-#[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
-#[serde(rename_all = "lowercase")]
-pub enum Role {
-    /// The member votes.
-    Voter,
-    /// The member replicates the log and does not vote.
-    Learner,
-}
-
-/// The state of a member.
-#[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
-#[serde(rename_all = "lowercase")]
-pub enum MemberState {
-    /// The member answers.
-    Up,
-    /// The member has announced a sleep.
-    Asleep,
-    /// The member does not answer.
-    Down,
-    /// The member was admitted, but has not caught up yet.
-    Joining,
-}
-
-/// A member of the cluster.
-#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
-#[serde(rename_all = "camelCase")]
-pub struct MemberView {
-    /// Its node id, never reused.
-    pub id: u64,
-    /// Its name, unique among members.
-    pub name: String,
-    /// Its role.
-    pub role: Role,
-    /// Its state, as the leader sees it.
-    pub state: MemberState,
-    /// The member's addresses, as `host:port`.
-    pub addresses: Vec<String>,
-    /// The version of its binary; empty if not known yet.
-    pub version: String,
-    /// The member's lag in log entries; null if unknown.
-    pub lag: Option<u64>,
-    /// The time at which the member entered this state; null if unknown.
-    pub since: Option<String>,
-    /// The lead of its machine's clock over the leader's, in milliseconds; null if unknown.
-    #[serde(default)]
-    pub clock_ahead_millis: Option<i64>,
-    /// True if it was invited as a learner, so that it never gets a vote.
-    #[serde(default)]
-    pub never_votes: bool,
-    /// True if it joined with a reusable invite, and so is removed when it stays offline.
-    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
-    pub temporary: bool,
-    /// The name of the person who owns it; absent before state version 20.
-    #[serde(default, skip_serializing_if = "Option::is_none")]
-    pub owner: Option<String>,
-}
-
-/// The cluster as the leader sees it. If no leader answers, it is this node's own view, marked as
-/// `stale`.
-#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
-#[serde(rename_all = "camelCase")]
-pub struct ClusterView {
-    /// The cluster's id.
-    pub cluster: String,
-    /// The name of the node that answers.
-    pub node: String,
-    /// The name of the leader, if one is known.
-    pub leader: Option<String>,
-    /// The Raft term.
-    pub term: u64,
-    /// The last applied index of the log.
-    pub applied: u64,
-    /// The number of voters that a write needs.
-    pub quorum: u32,
-    /// The number of further voters that can fail before writes stop.
-    pub tolerance: u32,
-    /// The members, by id.
-    pub members: Vec<MemberView>,
-    /// The member that founded the cluster; `None` once it was removed.
-    #[serde(default, skip_serializing_if = "Option::is_none")]
-    pub founder: Option<String>,
-    /// The members that hold the key that lets machines join.
-    #[serde(default)]
-    pub signers: Vec<String>,
-    /// The members that have founded another cluster with their copy.
-    #[serde(default, skip_serializing_if = "Vec::is_empty")]
-    pub moved_on: Vec<String>,
-    /// True if it is this node's own view.
-    #[serde(default, skip_serializing_if = "Option::is_none")]
-    pub stale: Option<bool>,
-    /// The time at which a stale view was last known to be current, or a sentence that says why
-    /// that is unknown.
-    #[serde(default, skip_serializing_if = "Option::is_none")]
-    pub as_of: Option<String>,
-    /// The lead of the cluster's time over the answering machine's clock, in milliseconds. Cluster
-    /// time never goes back, so it stays ahead after a clock was wrong.
-    #[serde(default)]
-    pub time_ahead_millis: u64,
-    /// The members whose state differs, if any does.
-    #[serde(default, skip_serializing_if = "Option::is_none")]
-    pub differs: Option<DifferenceView>,
-    /// The number of messages queued on the answering machine until there is a quorum.
-    #[serde(default)]
-    pub queued: u32,
-    /// True if the answering machine's data folder is on a disk that is nearly full.
-    #[serde(default, skip_serializing_if = "Option::is_none")]
-    pub disk_full: Option<bool>,
-    /// The effects on the answering machine, while writes are blocked.
-    #[serde(default, skip_serializing_if = "Option::is_none")]
-    pub outage: Option<OutageView>,
-    /// The machine that keeps the only vote for a trip.
-    #[serde(default, skip_serializing_if = "Option::is_none")]
-    pub away: Option<String>,
-    /// Those of the warnings that are about a member which is refused, is stuck or has other data.
-    #[serde(default, skip_serializing_if = "Vec::is_empty")]
-    pub problems: Vec<String>,
-    /// The machines that refuse each other, because they do not have the same data.
-    #[serde(default, skip_serializing_if = "Vec::is_empty")]
-    pub conflicts: Vec<ConflictView>,
-    /// Warnings for the user, one sentence each.
-    #[serde(default, skip_serializing_if = "Vec::is_empty")]
-    pub warnings: Vec<String>,
-}
-
-/// Two machines whose histories do not agree.
-#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
-#[serde(rename_all = "camelCase")]
-pub struct ConflictView {
-    /// The machine whose data folder is outdated, or one side of a fork.
-    pub machine: String,
-    /// The machine that knows better, or the other side.
-    pub other: String,
-    /// True if each has writes that the other lacks.
-    pub is_fork: bool,
-    /// The side that has continued without the answering machine, if one has.
-    #[serde(default, skip_serializing_if = "Option::is_none")]
-    pub kept: Option<String>,
-}
-
-/// The effects of a lost quorum on one machine, as text for people.
-#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
-pub struct OutageView {
-    /// The features that still work.
-    pub works: Vec<String>,
-    /// The work that resumes by itself.
-    pub waits: Vec<String>,
-    /// The actions that fail.
-    pub fails: Vec<String>,
-    /// The steps that end the outage, or prevent the next one.
-    pub advice: Vec<String>,
-}
-
-/// A difference between states that must be equal, as found by the leader.
-#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
-#[serde(rename_all = "camelCase")]
-pub struct DifferenceView {
-    /// The index at which digests were compared.
-    pub index: u64,
-    /// True if most of the compared members have the same state. The others then stop.
-    pub majority: bool,
-    /// The members whose state differs from that of most; all compared members if there is no
-    /// majority.
-    pub members: Vec<String>,
-}
-
-/// The digest of the state at an index.
-#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
-#[serde(rename_all = "camelCase")]
-pub struct DigestPoint {
-    /// The applied index.
-    pub index: u64,
-    /// The digest of the user content, in hex.
-    pub content: String,
-    /// The digest of the metadata (clocks, request records and timers), in hex.
-    #[serde(rename = "books")]
-    pub bookkeeping: String,
-}
-
-/// The digest of the current state and at the last multiples of 64, so that two nodes can be
-/// compared at an index that both have.
-#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
-#[serde(rename_all = "camelCase")]
-pub struct DigestView {
-    /// The name of the node that answers.
-    pub node: String,
-    /// The digest at the last applied index.
-    pub now: DigestPoint,
-    /// The digests at earlier indexes, oldest first.
-    pub kept: Vec<DigestPoint>,
 }
 
 /// Sets the limit for the total size of all project files.

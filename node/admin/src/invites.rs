@@ -55,6 +55,10 @@ pub async fn create(
     };
     let created =
         created.map_err(|error| errors::admin_write_failed("invite", error, HOW_TO_CHECK))?;
+    if request.mine {
+        share_owner(handle, &created.id).await?;
+    }
+
     let code = created.code.encode();
     let mine = if request.mine { " --mine" } else { "" };
     let command = format!("nexus up --join {code}{mine}");
@@ -74,6 +78,22 @@ pub async fn create(
         addresses: addresses.iter().map(SocketAddr::to_string).collect(),
         reusable: reuse.map(|limits| reusable_view(Reusable { limits, uses: 0 })),
     })
+}
+
+/// Gives the machine of an invite this machine's owner from the start. An older cluster cannot, and
+/// its machines get that owner only once they have joined with `--mine`.
+///
+/// # Errors
+/// If no quorum answers.
+#[boxed]
+pub async fn share_owner(handle: &Cluster, invite: &str) -> Result<(), ApiError> {
+    let can_share =
+        handle.read_local(|view| nexus_domain::Rule::OwnMachinesShareOwner.holds_in(view));
+    if !can_share.map_err(errors::read_failed)? {
+        return Ok(());
+    }
+    let shared = handle.share_owner(invite).await;
+    shared.map_err(|error| errors::admin_write_failed("invite", error, HOW_TO_CHECK))
 }
 
 fn invalid(field: &str, message: impl Into<String>) -> ApiError {

@@ -272,6 +272,13 @@ impl Lan {
         }
     }
 
+    /// Asks for another name, and returns the name that this node has afterwards.
+    #[boxed]
+    pub(crate) async fn take_name(&self, wanted: String) -> String {
+        *nexus_rt::lock(&self.wanted) = Some(wanted);
+        self.rename(own_name(&self.cluster).ok().flatten().unwrap_or_default()).await
+    }
+
     /// Requests the wanted name from the cluster, and logs the outcome.
     async fn request_name(&self) -> Result<(), ProposeError> {
         let Some(wanted) = self.wanted() else { return Ok(()) };

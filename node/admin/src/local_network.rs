@@ -56,6 +56,7 @@ mod tests {
             never_votes: false,
             temporary: false,
             owner: None,
+            if_offline: None,
         }
     }
 

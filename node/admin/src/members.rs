@@ -1,15 +1,20 @@
 //! Removes machines, and changes their owners.
 
+use std::time::Duration;
+
 use nexus_contract::browsers::PERSON;
 use nexus_contract::http::Done;
 use nexus_contract::{ApiError, CallerId as _, ErrorCode, Hint, Listing};
 use nexus_domain::cluster::{self, Member};
-use nexus_domain::{NodeId, Rule};
+use nexus_domain::{NodeId, Rejection, Rule};
 use nexus_node_config::value;
 use nexus_node_core::machines::require_permanent;
 use nexus_node_core::{Context, errors, owner};
-use nexus_raft::Cluster;
+use nexus_raft::{Cluster, ProposeError};
 use nexus_rt::boxed;
+
+/// The interval between checks whether the other machines refuse this one.
+const POLL_INTERVAL: Duration = Duration::from_millis(250);
 
 /// A person's statements about a machine that is to be removed.
 #[derive(Debug, Clone, Copy, Default)]
@@ -43,7 +48,8 @@ pub async fn set_owner(context: &Context, name: &str, person: &str) -> Result<Do
     Ok(Done::new(report))
 }
 
-fn find<'a>(members: &'a [Member], name: &str) -> Result<&'a Member, ApiError> {
+/// Returns the member with this name or id.
+pub(crate) fn find<'a>(members: &'a [Member], name: &str) -> Result<&'a Member, ApiError> {
     let named = members.iter().find(|member| member.name == name);
     let by_id = || {
         let id = name.parse::<NodeId>().ok()?;
@@ -70,6 +76,35 @@ fn only_signer_protected(name: &str) -> ApiError {
              (force=true)"
         ),
     )
+}
+
+/// Returns the error for removing the only voter, whose vote no other machine has taken.
+fn vote_cannot_move(name: &str) -> ApiError {
+    ApiError::new(
+        ErrorCode::Conflict,
+        format!(
+            "{name} is the only voter, and no other machine could take its vote, so nothing was \
+             done. One must be online that was not invited with --learner, and no trip may be \
+             under way"
+        ),
+    )
+}
+
+/// Removes this machine. The others close the connection on which the answer would arrive, so their
+/// refusal counts as one.
+async fn remove_self(handle: &Cluster) -> Result<(), ProposeError> {
+    let refused = async {
+        loop {
+            tokio::time::sleep(POLL_INTERVAL).await;
+            if handle.status().await.is_removed {
+                return;
+            }
+        }
+    };
+    tokio::select! {
+        removed = handle.remove(handle.node()) => removed,
+        () = refused => Ok(()),
+    }
 }
 
 /// Removes the member with this name or id. A temporary member can remove only itself.
@@ -106,12 +141,20 @@ pub async fn remove(handle: &Cluster, name: &str, options: Removal) -> Result<Do
     } else {
         Hint::CheckList { of: Listing::Machines }
     };
-    let removed = if options.is_lost {
+    let removed = if member.id == handle.node() {
+        remove_self(handle).await
+    } else if options.is_lost {
         handle.remove_lost(member.id).await
     } else {
         handle.remove(member.id).await
     };
     removed.map_err(|error| {
+        if matches!(error, ProposeError::Rejected(Rejection::Conflict { .. }))
+            && members.len() > 1
+            && handle.read_local(|view| cluster::voters(view)).is_ok_and(|it| it == [member.id])
+        {
+            return vote_cannot_move(&member.name);
+        }
         let error = errors::admin_write_failed("node remove", error, how_to_check);
         // An earlier removal is about to finish.
         if error.code == ErrorCode::Busy { error.with_retry_after(1) } else { error }

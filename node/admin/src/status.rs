@@ -12,7 +12,7 @@ use nexus_node_format::{health, join_names, time, versions};
 use nexus_raft::{CertificateStatus, Cluster, DigestAt, MemberRole, MemberStatus, Status};
 use nexus_rt::boxed;
 
-use crate::{damaged_files, local_network};
+use crate::{damaged_files, forecasts, local_network, newest_writes};
 
 /// The remaining days at which a failed certificate renewal causes a warning: a quarter of the
 /// lifetime. Renewal starts at half.
@@ -33,7 +33,24 @@ pub async fn view(context: &Context) -> ClusterView {
         member.temporary = row.is_some_and(|row| row.temporary.is_some());
         member.owner = row.and_then(|row| Some(row.owner.as_ref()?.caller_kind().person()?.into()));
     }
-    view.away = rows.iter().find(|row| row.trip.is_some()).map(|row| row.name.clone());
+    for (member, shown) in status.members.iter().zip(&mut view.members) {
+        let forecast = handle.read_local(|view| forecasts::of(view, &status, member));
+        shown.if_offline = forecast.ok().flatten();
+    }
+    // A leader that has restarted does not know whether an offline machine is portable.
+    let is_certain = |id: &NodeId| {
+        let is_up = |it: &MemberStatus| it.id == *id && it.state == nexus_raft::MemberState::Up;
+        status.members.iter().any(is_up) || rows.iter().any(|row| row.is_always_on.is_some())
+    };
+    view.always_on = status.always_on.filter(is_certain).map(|id| status.name_of(id));
+    let traveller = rows.iter().find(|row| row.trip.is_some());
+    view.away = traveller.map(|row| row.name.clone());
+    view.away_until = traveller.and_then(|row| row.trip_until).map(time::text);
+    view.warnings = warnings(&status, &view);
+    if !view.conflicts.is_empty() {
+        view.newest_writes =
+            handle.read_local(|view| newest_writes::list(view)).unwrap_or_default();
+    }
     let founder = handle.read_local(|view| cluster::founder(view)).ok().flatten();
     view.founder = founder.map(|founder| founder.name);
     let signers = handle.read_local(|view| cluster::signers(view)).ok().unwrap_or_default();
@@ -88,8 +105,8 @@ fn queued_warning(count: usize, since: u64, is_cut_off: bool) -> String {
     )
 }
 
-/// Returns a warning if the certificate could not be renewed and soon expires. No machine could then
-/// join through this one.
+/// Returns a warning if the certificate could not be renewed and soon expires. No machine could
+/// then join through this one.
 fn certificate_warning(life: &CertificateStatus, node: &str) -> Option<String> {
     let error =
         life.renewal_error.as_ref().filter(|_| life.days_left <= CERTIFICATE_WARNING_DAYS)?;
@@ -108,7 +125,7 @@ fn cluster_view(status: &Status, own: NodeId) -> ClusterView {
         is_fork: conflict.is_fork,
         kept: status.kept_side(conflict).map(|id| status.name_of(id)),
     };
-    let mut view = ClusterView {
+    ClusterView {
         cluster: status.cluster.clone(),
         node: status.name_of(own),
         leader: status.leader.map(|leader| status.name_of(leader)),
@@ -127,6 +144,9 @@ fn cluster_view(status: &Status, own: NodeId) -> ClusterView {
         disk_full: None,
         outage: None,
         away: None,
+        away_until: None,
+        always_on: None,
+        newest_writes: Vec::new(),
         differs: status.differs.as_ref().map(|difference| DifferenceView {
             index: difference.index,
             majority: difference.majority,
@@ -135,9 +155,7 @@ fn cluster_view(status: &Status, own: NodeId) -> ClusterView {
         problems: problems::describe(status),
         conflicts: status.conflicts.iter().map(conflict_view).collect(),
         warnings: Vec::new(),
-    };
-    view.warnings = warnings(status, &view);
-    view
+    }
 }
 
 fn member_view(member: &MemberStatus) -> MemberView {
@@ -164,6 +182,7 @@ fn member_view(member: &MemberStatus) -> MemberView {
         never_votes: false,
         temporary: false,
         owner: None,
+        if_offline: None,
     }
 }
 
@@ -180,15 +199,6 @@ fn warnings(status: &Status, view: &ClusterView) -> Vec<String> {
         .map(|text| format!("another machine refuses this one: {text}"))
         .into_iter()
         .collect();
-    for name in moved_on(status) {
-        let stay = format!(". To continue without it, run `nexus node remove {name}`");
-        warnings.push(format!(
-            "{name} has started a separate cluster with `nexus recover`, and does not receive \
-             writes from this one: {}{}",
-            nexus_raft::rejoin_instructions(name),
-            if status.stale { "" } else { &stay }
-        ));
-    }
     if !status.members.is_empty() && status.members.iter().all(|it| it.id != status.node) {
         // The voters are irrelevant to a removed node.
         warnings.push(
@@ -273,6 +283,7 @@ pub fn digest(handle: &Cluster) -> Result<DigestView, ApiError> {
 #[cfg(test)]
 mod tests {
     use super::*;
+    use nexus_contract::http::{IfOffline, OfflineOutcome};
     use nexus_raft::Difference;
     use nexus_raft::MemberState::{self, Down, Up};
 
@@ -287,6 +298,7 @@ mod tests {
             lag: 0,
             since: 0,
             clock_ahead_millis: None,
+            writes_without: None,
         }
     }
 
@@ -297,7 +309,20 @@ mod tests {
     }
 
     fn warnings_of(status: &Status) -> Vec<String> {
-        cluster_view(status, status.node).warnings
+        view_of(status).warnings
+    }
+
+    /// Returns the view, with a forecast that no voter may fail.
+    fn view_of(status: &Status) -> ClusterView {
+        let mut view = cluster_view(status, status.node);
+        let outcome = OfflineOutcome { writes_continue: status.tolerance > 0, tasks: Vec::new() };
+        let online = view.members.iter_mut().filter(|it| it.state == super::MemberState::Up);
+        for member in online {
+            member.if_offline =
+                Some(IfOffline { sleeps: outcome.clone(), vanishes: outcome.clone() });
+        }
+        view.warnings = warnings(status, &view);
+        view
     }
 
     fn differing(differs: Option<Difference>) -> Status {
@@ -318,11 +343,11 @@ mod tests {
             ),
             (
                 status(2, 0, &[("desk", Up), ("box", Up), ("lap", Down)]),
-                "lap is offline: writes stop if desk or box goes offline too",
+                "lap is offline: writes stop if desk or box fails too",
             ),
             (
                 status(3, 0, &[("a", Up), ("b", Up), ("c", Up), ("d", Down), ("e", Down)]),
-                "d and e are offline: writes stop if a, b or c goes offline too",
+                "d and e are offline: writes stop if a, b or c fails too",
             ),
             (status(2, 0, &[("desk", Up), ("box", Up)]), "writes stop if desk or box fails."),
         ] {
@@ -355,7 +380,7 @@ mod tests {
     fn diverged_members_are_named() {
         assert_eq!(cluster_view(&differing(None), NodeId(1)).differs, None);
         let minority = Difference { index: 128, majority: true, members: vec![NodeId(7)] };
-        let view = cluster_view(&differing(Some(minority)), NodeId(1));
+        let view = view_of(&differing(Some(minority)));
         assert_eq!(health::summary(&view).0, health::HealthLevel::Fair);
         let members = vec!["beta".to_owned()];
         let expected = DifferenceView { index: 128, majority: true, members };
@@ -371,7 +396,7 @@ mod tests {
         ));
         assert!(has_warning(&view, "nexus node remove beta"), "{:?}", view.warnings);
         let split = Difference { index: 64, majority: false, members: vec![NodeId(1), NodeId(9)] };
-        let view = cluster_view(&differing(Some(split)), NodeId(1));
+        let view = view_of(&differing(Some(split)));
         assert!(
             has_warning(&view, "the data of alpha and gamma differs at log entry 64"),
             "{view:?}"

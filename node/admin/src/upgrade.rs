@@ -275,6 +275,7 @@ mod tests {
             lag: 0,
             since: 0,
             clock_ahead_millis: None,
+            writes_without: None,
         }
     }
 

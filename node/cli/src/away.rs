@@ -1,10 +1,10 @@
-//! `nexus away`: lets one of two machines work alone on a trip.
+//! `nexus away`: lets a machine work alone on a trip.
 
 use std::time::Duration;
 
-use nexus_contract::http::{Done, PATH_AWAY};
+use nexus_contract::http::{Done, PATH_AWAY, TripRequest};
+use nexus_node_config::value;
 use nexus_rt::boxed;
-use serde_json::json;
 
 use crate::out::Out;
 use crate::{Exit, Failure, LocalArgs, hint_restart_if_outdated};
@@ -13,14 +13,23 @@ use crate::{Exit, Failure, LocalArgs, hint_restart_if_outdated};
 const TIMEOUT: Duration = Duration::from_secs(60);
 
 const AFTER_HELP: &str = "\
-In a cluster of two, only the machine with the vote can write alone. Run this on a laptop before it
-leaves. It keeps the vote across sleeps and restarts, and gives it back after the machines have met
-again. Meanwhile the other machine can read, and queues your changes.";
+Only a machine with the only vote can write alone. Run this on a laptop before it leaves. It keeps
+the vote across sleeps and restarts, and gives it back when the machines meet after the trip's time.
+While it is away, the other machines can read, and queue your changes.
+
+Examples:
+  nexus away            Keep the vote for a day, or until you are back if that is later
+  nexus away --for 3d   The same for three days
+  nexus away --cancel   Give the vote back earlier";
 
 /// Arguments of `nexus away`.
 #[derive(Debug, clap::Args)]
 #[command(after_help = AFTER_HELP)]
 pub struct AwayArgs {
+    /// Keep the vote at least this long, such as 8h or 3d [default: 1d]
+    #[arg(long = "for", value_name = "DURATION", value_parser = value::seconds)]
+    #[arg(conflicts_with = "cancel")]
+    seconds: Option<u64>,
     /// End the trip now, or call it off
     #[arg(long, alias = "back")]
     cancel: bool,
@@ -41,7 +50,7 @@ pub async fn run(args: AwayArgs, out: &mut Out) -> Result<Exit, Failure> {
     let done: Result<Done, _> = if args.cancel {
         node.delete(PATH_AWAY).await
     } else {
-        node.post(PATH_AWAY, &json!({})).await
+        node.post(PATH_AWAY, &TripRequest { seconds: args.seconds }).await
     };
     let done = done.map_err(hint_restart_if_outdated)?;
     if out.is_json() {

@@ -12,6 +12,7 @@ use nexus_contract::http::{
 };
 use nexus_node_config::{Folder, rejoins};
 use nexus_node_format::join_names;
+use nexus_node_format::time::local_times;
 use nexus_rt::{Clock as _, SystemClock, boxed};
 use serde::Serialize;
 use tokio::time::Instant;
@@ -70,7 +71,13 @@ pub async fn find(folder: &Folder) -> Result<Option<Plan>, Failure> {
                     data. To let a machine join again, run `nexus invite`";
         return Err(Failure::Usage(text.to_owned()));
     }
-    Ok(Some(Plan { step: Step::Invite, machines, behind: None, may_remove_original: false }))
+    Ok(Some(Plan {
+        step: Step::Invite,
+        machines,
+        behind: None,
+        may_remove_original: false,
+        newest_writes: Vec::new(),
+    }))
 }
 
 /// Records the machines that have to join again, so that their commands can be printed again.
@@ -145,6 +152,14 @@ pub fn describe(plan: &Plan) -> String {
          machine has."
     );
     text.extend(warnings(plan).iter().map(|warning| format!("\n{warning}")));
+
+    if !plan.newest_writes.is_empty() {
+        text.push_str(&format!(
+            "\n\nThese are the newest changes here. To compare them, run `nexus recover` on \
+             {names}."
+        ));
+        text.extend(plan.newest_writes.iter().map(|line| format!("\n  {}", local_times(line))));
+    }
     text
 }
 

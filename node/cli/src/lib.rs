@@ -30,6 +30,7 @@ pub mod inbox;
 pub mod install;
 pub mod invite;
 pub mod lan;
+pub mod leave;
 pub mod log_file;
 pub mod machine;
 pub mod mcp;

@@ -1,8 +1,9 @@
-//! `nexus node`: removes machines from the cluster, and shows or changes their owners.
+//! `nexus node`: removes and replaces machines, and changes their owners and the one that stays on.
 
 use nexus_contract::colleagues::OwnerRequest;
 use nexus_contract::http::{ClusterView, Done, PATH_CLUSTER, PATH_MEMBERS};
 use nexus_node_config::value;
+use nexus_node_format::offline;
 use nexus_rt::boxed;
 use serde_json::json;
 
@@ -18,6 +19,18 @@ Examples:
   nexus node owner ann              Make ann the owner of this machine
   nexus node owner ann --on lap     Do that for lap, which has to trust this machine";
 
+const ALWAYS_ON_HELP: &str = "\
+With two machines, one has the only vote. It passes the vote on before it sleeps or shuts down, and
+gets it back on return. If it crashes or loses its network, the other machine cannot write.
+
+Examples:
+  nexus node always-on         Show the machine that should stay on
+  nexus node always-on desk    Choose desk";
+
+const REPLACE_HELP: &str = "\
+Run this on a machine that was reinstalled, and has joined again under a name such as lap-2. It
+removes the old entry, which must be offline, and takes its name and its owner.";
+
 /// Arguments of `nexus node`.
 #[derive(Debug, clap::Args)]
 #[command(after_help = "To list the machines, run `nexus status`.")]
@@ -32,6 +45,36 @@ enum NodeVerb {
     Remove(RemoveArgs),
     /// Show or change the person who owns a machine
     Owner(OwnerArgs),
+    /// Show or choose which of two machines stays on, and has the vote
+    AlwaysOn(AlwaysOnArgs),
+    /// Take the place of this machine's entry from before a reinstall
+    Replace(ReplaceArgs),
+}
+
+#[derive(Debug, clap::Args)]
+#[command(after_help = ALWAYS_ON_HELP)]
+struct AlwaysOnArgs {
+    /// Name of the machine
+    #[arg(value_parser = value::member)]
+    name: Option<String>,
+    #[command(flatten)]
+    local: LocalArgs,
+    /// Print the result as JSON
+    #[arg(long)]
+    json: bool,
+}
+
+#[derive(Debug, clap::Args)]
+#[command(after_help = REPLACE_HELP)]
+struct ReplaceArgs {
+    /// Name of the old entry
+    #[arg(value_parser = value::member)]
+    name: String,
+    #[command(flatten)]
+    local: LocalArgs,
+    /// Print the result as JSON
+    #[arg(long)]
+    json: bool,
 }
 
 #[derive(Debug, clap::Args)]
@@ -74,6 +117,8 @@ impl NodeArgs {
         match &self.verb {
             NodeVerb::Remove(args) => args.json,
             NodeVerb::Owner(args) => args.json,
+            NodeVerb::AlwaysOn(args) => args.json,
+            NodeVerb::Replace(args) => args.json,
         }
     }
 }
@@ -87,6 +132,8 @@ pub async fn run(args: NodeArgs, out: &mut Out) -> Result<Exit, Failure> {
     match args.verb {
         NodeVerb::Remove(args) => remove(&args, out).await?,
         NodeVerb::Owner(args) => owner(args, out).await?,
+        NodeVerb::AlwaysOn(args) => always_on(args, out).await?,
+        NodeVerb::Replace(args) => act_on(&args.local, &args.name, "replace", out).await?,
     }
     Ok(Exit::Done)
 }
@@ -112,6 +159,30 @@ async fn owner(args: OwnerArgs, out: &mut Out) -> Result<(), Failure> {
     };
     let machine = percent_encoded(args.on.as_deref().unwrap_or(&cluster.node));
     let done = node.post(&format!("{PATH_MEMBERS}/{machine}/owner"), &OwnerRequest { owner }).await;
+    show(&done.map_err(hint_restart_if_outdated)?, out);
+    Ok(())
+}
+
+async fn always_on(args: AlwaysOnArgs, out: &mut Out) -> Result<(), Failure> {
+    if let Some(name) = &args.name {
+        return act_on(&args.local, name, "always-on", out).await;
+    }
+
+    let cluster: ClusterView = args.local.node()?.get(PATH_CLUSTER).await?;
+    if out.is_json() {
+        out.value(&json!({"alwaysOn": cluster.always_on}));
+    } else if let Some(name) = &cluster.always_on {
+        out.paragraph(&offline::describe_always_on(name), 0);
+    } else {
+        out.line("No machine is chosen to stay on. `nexus status` says which can go offline.");
+    }
+    Ok(())
+}
+
+/// Posts an action that needs only the name of a machine.
+async fn act_on(local: &LocalArgs, name: &str, action: &str, out: &mut Out) -> Result<(), Failure> {
+    let path = format!("{PATH_MEMBERS}/{}/{action}", percent_encoded(name));
+    let done = local.node()?.post(&path, &json!({})).await;
     show(&done.map_err(hint_restart_if_outdated)?, out);
     Ok(())
 }

@@ -327,12 +327,23 @@ pub async fn run(args: TaskArgs, out: &mut Out) -> Result<Exit, Failure> {
     let verb = verb.unwrap_or(Verb::List { all: false, scheduled: false });
     let (queue, is_list) = (verb.queue(), matches!(verb, Verb::List { .. }));
     caller.person.may_queue = queue.is_some_and(|queue| queue.is_on(out));
-    let could_queue = queue.is_some() && !caller.person.may_queue && !out.is_json();
+    let queue_hint = match &verb {
+        Verb::Add(args) if args.wait => {
+            Some("replace --wait with --start --queue to add it on return")
+        }
+        _ if queue.is_some() && !caller.person.may_queue => {
+            Some("add --queue to apply it on return")
+        }
+        _ => None,
+    };
+    let queue_hint = queue_hint.filter(|_| !out.is_json());
     match Box::pin(dispatch(&caller, verb, out)).await {
         Err(Failure::Refused(error))
-            if could_queue && error.code == ErrorCode::NoQuorum && error.hint().is_none() =>
+            if let Some(hint) = queue_hint
+                && error.code == ErrorCode::NoQuorum
+                && error.hint().is_none() =>
         {
-            Err(error.with_hint(Hint::text("add --queue to apply it on return")).into())
+            Err(error.with_hint(Hint::text(hint)).into())
         }
         Ok(exit) if is_list => {
             outbox::show_waiting(&caller.local, out).await;

@@ -24,6 +24,7 @@ use nexus_contract::catalog::ToolSet;
 use nexus_contract::limits;
 use nexus_contract::rights::Terms;
 use nexus_discovery::Seed;
+use nexus_domain::cluster::Availability;
 use nexus_domain::command::Timing;
 use nexus_rt::platform;
 use nexus_vendors::{Homes, VendorRef};
@@ -279,8 +280,8 @@ pub struct Config {
     pub backups: u32,
     /// Set for a portable machine, which may sleep at any time.
     pub portable: bool,
-    /// Makes sleeping machines keep their votes, so that one machine never decides alone.
-    pub keeps_votes: bool,
+    /// The rule by which one of three machines may decide alone.
+    pub availability: Availability,
     /// Queues messages on this machine while there is no quorum.
     pub outbox: bool,
     /// The tools of `/mcp`.
@@ -391,7 +392,7 @@ impl Config {
             max_auto_turns: settings.max_auto_turns.unwrap_or(0),
             backups: settings.backups.unwrap_or(BACKUPS_DEFAULT),
             portable: settings.portable.unwrap_or_else(platform::has_battery),
-            keeps_votes: settings.keeps_votes,
+            availability: settings.availability,
             outbox: settings.outbox,
             tools: settings.tools,
             bus: settings.bus,

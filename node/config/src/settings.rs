@@ -20,6 +20,7 @@ use std::path::{Path, PathBuf};
 use nexus_contract::catalog::ToolSet;
 use nexus_contract::json::JsonError;
 use nexus_contract::spelling;
+use nexus_domain::cluster::Availability;
 use nexus_domain::command::Timing;
 use nexus_domain::limits;
 use serde_json::{Map, Value};
@@ -130,8 +131,8 @@ pub struct Settings {
     pub outbox: bool,
     /// Marks this machine as portable.
     pub portable: Option<bool>,
-    /// Sleeping machines keep their votes, so that one machine never decides alone.
-    pub keeps_votes: bool,
+    /// The rule by which one of three machines may decide alone.
+    pub availability: Availability,
     /// The tool set that `/mcp` offers.
     pub tools: ToolSet,
     /// The listener for 0xAgent's registry.
@@ -227,7 +228,7 @@ impl Settings {
             backups: keys.number("backups", 0..=366, "a whole number from 0 (none) to 366")?,
             outbox: keys.switch("outbox")?.unwrap_or(true),
             portable: keys.switch("portable")?,
-            keeps_votes: keys.keeps_votes()?,
+            availability: keys.availability()?,
             tools: keys.tools()?,
             bus: keys.bus()?,
             seeds: keys.seeds()?,
@@ -532,11 +533,11 @@ impl Keys<'_> {
         set.ok_or_else(|| self.invalid("tools", value, "\"all\" or \"core\""))
     }
 
-    fn keeps_votes(&self) -> Result<bool, SettingsError> {
-        let Some(value) = self.get("availability") else { return Ok(false) };
+    fn availability(&self) -> Result<Availability, SettingsError> {
+        let Some(value) = self.get("availability") else { return Ok(Availability::Late) };
         match keyword(value).as_deref() {
-            Some("prefer") => Ok(false),
-            Some("keep") => Ok(true),
+            Some("prefer") => Ok(Availability::Prefer),
+            Some("keep") => Ok(Availability::Keep),
             _ => Err(self.invalid("availability", value, "\"prefer\" or \"keep\"")),
         }
     }

@@ -53,7 +53,7 @@ fn every_setting_is_read_and_flags_win() {
     assert_eq!((config.rate_limit, config.rate_burst, config.seeds.len()), (0, 5, 1));
     assert_eq!((config.stance_reminder_minutes, config.max_auto_turns), (43_200, 7));
     assert_eq!(config.warnings, [""; 0]);
-    assert_eq!((config.tools, config.keeps_votes), (ToolSet::Core, true));
+    assert_eq!((config.tools, config.availability), (ToolSet::Core, Availability::Keep));
     assert_eq!(config.seeds[0].field, "seeds[0] of the settings");
     let flags = Flags {
         name: Some("other".to_owned()),

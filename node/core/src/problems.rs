@@ -1,5 +1,5 @@
-//! The members that are refused, stuck or in disagreement. `status`, `doctor` and the Inbox share
-//! these texts, and a cluster that has one is not called healthy.
+//! The members that are refused, stuck, in disagreement or forked. `status`, `doctor` and the Inbox
+//! share these texts, and a cluster that has one is not called healthy.
 
 use nexus_node_format::join_names;
 use nexus_raft::{Difference, Status};
@@ -7,6 +7,10 @@ use nexus_raft::{Difference, Status};
 /// Describes each problem, with its fix.
 pub fn describe(status: &Status) -> Vec<String> {
     let mut problems = status.describe_conflicts();
+    // A conflict with such a member already says what to do.
+    if problems.is_empty() {
+        problems.extend(status.moved_on.iter().map(|id| fork_warning(&status.name_of(*id))));
+    }
     problems.extend(status.differs.as_ref().map(|found| difference_warning(status, found)));
     problems.extend(status.stuck.iter().map(|id| {
         format!(
@@ -16,6 +20,16 @@ pub fn describe(status: &Status) -> Vec<String> {
         )
     }));
     problems
+}
+
+/// Returns the warning about a member that has continued without this cluster.
+fn fork_warning(name: &str) -> String {
+    format!(
+        "{name} has started a separate cluster with `nexus recover`, so this one is a fork, and \
+         runs no schedules: {}. To continue without it instead, run `nexus node remove {name} \
+         --lost`",
+        nexus_raft::rejoin_instructions(name)
+    )
 }
 
 /// Returns the warning about members whose state differs, and what to do about it.

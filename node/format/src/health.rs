@@ -1,13 +1,17 @@
-//! A short summary of the cluster's health, and which machines can go offline.
+//! A short summary of the cluster's health, and the effects of blocked writes.
 
 use nexus_contract::http::{ClusterView, MemberState, MemberView, OutageView, Role};
 
 use crate::join_names;
+use crate::offline::Tolerance;
 
 /// Returns the cluster's health, with a sentence that says whether writes are possible.
 pub fn summary(view: &ClusterView) -> (HealthLevel, String) {
     if is_removed(view) {
         return (HealthLevel::Bad, "This machine was removed from the cluster.".to_owned());
+    }
+    if !view.moved_on.is_empty() && view.conflicts.is_empty() {
+        return fork_summary(view);
     }
     if is_blocked_by_problem(view) {
         let text = "Writes are blocked: the machines do not have the same data.";
@@ -59,6 +63,20 @@ pub fn summary(view: &ClusterView) -> (HealthLevel, String) {
     (HealthLevel::Good, text)
 }
 
+/// Returns the summary of a cluster that a machine has left with `nexus recover`.
+fn fork_summary(view: &ClusterView) -> (HealthLevel, String) {
+    let names: Vec<&str> = view.moved_on.iter().map(String::as_str).collect();
+    let names = join_names(&names, "and");
+    if view.stale == Some(true) {
+        let text =
+            format!("Writes are blocked: this is a fork, because {names} ran `nexus recover`.");
+        return (HealthLevel::Bad, text);
+    }
+    let text =
+        format!("This is a fork, because {names} ran `nexus recover`. Schedules do not run.");
+    (HealthLevel::Fair, text)
+}
+
 /// Describes the effects of blocked writes on this machine; `None` if writes work, or the machine
 /// was removed.
 pub fn outage(view: &ClusterView, has_outbox: bool) -> Option<OutageView> {
@@ -75,6 +93,10 @@ pub fn outage(view: &ClusterView, has_outbox: bool) -> Option<OutageView> {
     ];
     if is_blocked_by_problem(view) {
         advice = vec!["choose the data to keep, as the warning describes"];
+    } else if waits_for_last_machine(view) {
+        advice.push(
+            "keep one machine awake: after all were off, the one that was on last must start first",
+        );
     }
     if has_outbox {
         works.push("direct messages between agents and people on this machine");
@@ -90,8 +112,8 @@ pub fn outage(view: &ClusterView, has_outbox: bool) -> Option<OutageView> {
         );
         if view.away.is_none() && !is_blocked_by_problem(view) {
             advice.push(
-                "next time, run `nexus away` before this machine leaves. If the other one has \
-                 failed instead, a third machine would help: `nexus invite --voter`",
+                "if you are travelling, run `nexus away` before you leave next time. Against \
+                 crashes, a third machine would help: `nexus invite --voter`",
             );
         }
     } else {
@@ -100,6 +122,11 @@ pub fn outage(view: &ClusterView, has_outbox: bool) -> Option<OutageView> {
     let [works, waits, fails, advice] = [works, waits, fails, advice]
         .map(|items| items.into_iter().map(str::to_owned).collect::<Vec<_>>());
     Some(OutageView { works, waits, fails, advice })
+}
+
+/// Returns whether a blocked cluster waits for its only voter, which is on no trip.
+pub fn waits_for_last_machine(view: &ClusterView) -> bool {
+    view.quorum == 1 && view.away.is_none() && !is_blocked_by_problem(view)
 }
 
 /// Returns whether the view is stale although a quorum is up, so an election should fix it.
@@ -112,71 +139,38 @@ pub fn is_blocked_by_problem(view: &ClusterView) -> bool {
     view.stale == Some(true) && !view.problems.is_empty()
 }
 
-/// Describes which machines can go offline without blocking writes. Returns `None` if the cluster
-/// has one machine, or already lacks a quorum.
-///
-/// A sole voter may go offline by `nexus down` or a sleep that the system announces: its vote then
-/// moves to a machine that stays online.
-pub fn describe_tolerance(view: &ClusterView) -> Option<String> {
-    let (up, _offline) = voters(view);
-    let is_in_doubt = view.stale == Some(true) || !view.problems.is_empty();
-    if view.members.len() < 2 || is_in_doubt || up.len() < quorum(view) {
-        return None;
-    }
-    if let Some(away) = &view.away {
-        return Some(format!(
-            "{away} keeps the vote for a trip, also while it sleeps. To end that, run `nexus away \
-             --cancel` on {away}."
-        ));
-    }
-    let is_copy =
-        |member: &&MemberView| member.role == Role::Learner && member.state == MemberState::Up;
-    let copies = names(view.members.iter().filter(is_copy));
-    let has_successor = view.members.iter().filter(is_copy).any(|member| !member.never_votes);
-    let (needed, free) = (join_names(&up, "and"), join_names(&copies, "and"));
-    let spare = if view.tolerance == 1 { "one".to_owned() } else { view.tolerance.to_string() };
-    Some(match (view.tolerance, copies.is_empty()) {
-        (0, true) => format!("{needed} must stay online."),
-        (0, false) if up.len() == 1 && has_successor => {
-            format!("Writes stop only if {needed} goes offline unexpectedly.")
-        }
-        (0, false) => format!("{free} can go offline, but {needed} must stay online."),
-        (_, true) if up.len() == view.members.len() => format!("Any {spare} can go offline."),
-        (_, true) => format!("Any {spare} of {needed} can go offline."),
-        (_, false) => format!("{free} can go offline, and so can any {spare} of {needed}."),
-    })
-}
-
-/// Returns a warning if writes are blocked, or if one more offline machine would block them.
+/// Returns a warning if writes are blocked, or if one more failure would block them.
 pub fn availability_warning(view: &ClusterView) -> Option<String> {
     let (up, offline) = voters(view);
-    let needed = join_names(&up, "or");
     if is_blocked_by_problem(view) {
-        None
-    } else if up.len() < quorum(view) {
-        Some(format!(
+        return None;
+    }
+    if up.len() < quorum(view) {
+        return Some(format!(
             "writes are blocked: {}. Start or wake {}, or check the network",
             blocked_cause(view, &offline),
             join_names(&offline, "and")
-        ))
-    } else if view.tolerance > 0 || view.members.len() < 2 {
-        None
-    } else if offline.is_empty() && view.members.len() > 2 {
-        Some(format!(
+        ));
+    }
+
+    let critical = Some(Tolerance::of(view)?.critical()).filter(|names| !names.is_empty())?;
+    let needed = join_names(&critical, "or");
+    Some(if !offline.is_empty() {
+        format!("{}: writes stop if {needed} fails too", describe_offline(&offline))
+    } else if view.members.len() > 2 {
+        format!(
             "writes stop if {needed} fails, until three machines count toward the majority. A new \
              machine counts after ten minutes online, unless it was invited with --learner"
-        ))
-    } else if offline.is_empty() {
-        Some(format!(
-            "writes stop if {needed} fails. With three machines, any one can go offline: add one \
-             with `nexus invite --voter`"
-        ))
+        )
     } else {
-        Some(format!("{}: writes stop if {needed} goes offline too", describe_offline(&offline)))
-    }
+        format!(
+            "writes stop if {needed} fails. With three machines, any two can write: add one with \
+             `nexus invite --voter`"
+        )
+    })
 }
 
-/// Returns the warnings that [`summary`] and [`describe_tolerance`] do not already cover.
+/// Returns the warnings that the headline does not already cover.
 pub fn other_warnings(view: &ClusterView) -> Vec<&str> {
     let covered = availability_warning(view);
     view.warnings.iter().filter(|it| Some(*it) != covered.as_ref()).map(String::as_str).collect()
@@ -228,7 +222,21 @@ pub enum HealthLevel {
 
 #[cfg(test)]
 mod tests {
+    use nexus_contract::http::{IfOffline, OfflineOutcome};
+
     use super::*;
+    use crate::offline::describe_tolerance;
+
+    /// Returns the view with these forecasts, in the order of the machines: whether writes continue
+    /// after a sleep, and after a crash.
+    fn with_forecasts(mut view: ClusterView, forecasts: &[(bool, bool)]) -> ClusterView {
+        let outcome = |writes_continue| OfflineOutcome { writes_continue, tasks: Vec::new() };
+        for (member, (sleeps, vanishes)) in view.members.iter_mut().zip(forecasts) {
+            member.if_offline =
+                Some(IfOffline { sleeps: outcome(*sleeps), vanishes: outcome(*vanishes) });
+        }
+        view
+    }
 
     fn cluster(tolerance: u32, members: &[(&str, Role, MemberState)]) -> ClusterView {
         let member = |&(name, role, state): &(&str, Role, MemberState)| MemberView {
@@ -244,6 +252,7 @@ mod tests {
             never_votes: name == "copy",
             temporary: false,
             owner: None,
+            if_offline: None,
         };
         let voters = members.iter().filter(|(_, role, _)| *role == Role::Voter).count();
         ClusterView {
@@ -268,6 +277,9 @@ mod tests {
             conflicts: Vec::new(),
             outage: None,
             away: None,
+            away_until: None,
+            always_on: None,
+            newest_writes: Vec::new(),
             warnings: Vec::new(),
         }
     }
@@ -277,38 +289,45 @@ mod tests {
         use MemberState::{Asleep, Down, Up};
         use Role::{Learner, Voter};
         let (desk, lap, bx) = (("desk", Voter, Up), ("lap", Voter, Up), ("box", Voter, Up));
-        let (far, copy, d) = (("lap", Learner, Up), ("copy", Learner, Up), ("d", Learner, Up));
-        let gone = |name| (name, Voter, Down);
+        let (far, copy) = (("lap", Learner, Up), ("copy", Learner, Up));
         let (two, three) = ("Healthy: 2 machines online.", "Healthy: 3 machines online.");
         let good = HealthLevel::Good;
-        for (tolerance, members, level, text, can_go) in [
-            (0, vec![desk], good, "Healthy: 1 machine online.", ""),
-            (0, vec![desk, far], good, two, "Writes stop only if desk goes offline unexpectedly."),
-            (0, vec![desk, copy], good, two, "copy can go offline, but desk must stay online."),
+        let (free, may_sleep, needed) = ((true, true), (true, false), (false, false));
+        for (members, forecasts, level, text, can_go) in [
+            (vec![desk], vec![needed], good, "Healthy: 1 machine online.", ""),
             (
-                0,
+                vec![desk, far],
+                vec![may_sleep, free],
+                good,
+                two,
+                "Writes stop only if desk goes offline unexpectedly.",
+            ),
+            (
+                vec![desk, copy],
+                vec![needed, free],
+                good,
+                two,
+                "copy can go offline, but desk must stay online.",
+            ),
+            (
                 vec![desk, ("lap", Learner, Asleep)],
+                vec![needed],
                 good,
                 "Healthy: 1 of 2 machines online.",
                 "desk must stay online.",
             ),
-            (1, vec![desk, bx, lap], good, three, "Any one can go offline."),
+            (vec![desk, bx, lap], vec![free; 3], good, three, "Any one can go offline."),
+            // An older leader makes no forecast, so nothing is promised.
+            (vec![desk, bx, lap], vec![], good, three, ""),
             (
-                1,
-                vec![desk, bx, lap, d],
-                good,
-                "Healthy: 4 machines online.",
-                "d can go offline, and so can any one of desk, box and lap.",
-            ),
-            (
-                0,
-                vec![desk, bx, gone("lap")],
+                vec![desk, bx, ("lap", Voter, Down)],
+                vec![may_sleep; 2],
                 HealthLevel::Fair,
                 "Writes work without lap: 2 of 3 machines online.",
-                "desk and box must stay online.",
+                "Writes stop only if desk or box goes offline unexpectedly.",
             ),
         ] {
-            let view = cluster(tolerance, &members);
+            let view = with_forecasts(cluster(0, &members), &forecasts);
             assert_eq!(summary(&view), (level, text.to_owned()));
             assert_eq!(describe_tolerance(&view).unwrap_or_default(), can_go, "{text}");
         }
@@ -327,7 +346,7 @@ mod tests {
         use MemberState::Up;
         use Role::{Learner, Voter};
         let view = cluster(0, &[("desk", Voter, Up), ("lap", Learner, Up), ("box", Learner, Up)]);
-        let warning = availability_warning(&view).unwrap();
+        let warning = availability_warning(&with_forecasts(view, &[(true, false)])).unwrap();
         assert!(warning.contains("ten minutes") && !warning.contains("add one"), "{warning}");
     }
 

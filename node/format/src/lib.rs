@@ -8,6 +8,7 @@ pub mod health;
 pub mod inbox;
 pub mod meetings;
 pub mod names;
+pub mod offline;
 pub mod outbox;
 pub mod plans;
 pub mod schedules;

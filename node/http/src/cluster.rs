@@ -9,7 +9,9 @@ use axum::extract::rejection::BytesRejection;
 use axum::extract::{Path, State};
 use nexus_contract::ApiError;
 use nexus_contract::colleagues::OwnerRequest;
+use nexus_contract::http::TripRequest;
 use nexus_contract::http::{ClusterView, DigestView, Done};
+use nexus_node_admin::departure;
 use nexus_node_admin::members::{self, Removal};
 use nexus_node_admin::{status, trips};
 
@@ -19,6 +21,8 @@ use crate::respond::ErrorResponse;
 
 /// The longest time that one request waits for an index. Callers can ask again.
 const WAIT_TIMEOUT: Duration = Duration::from_secs(10);
+/// The timeout for checkpointing the running tasks before this machine leaves its cluster.
+const CHECKPOINT_TIMEOUT: Duration = Duration::from_secs(20);
 
 /// `GET /api/cluster`.
 pub(super) async fn view(State(shared): State<Arc<Shared>>) -> Json<ClusterView> {
@@ -96,11 +100,39 @@ pub(super) async fn set_owner(
     Ok(Json(members::set_owner(&shared.node.context, &name, &request.owner).await?))
 }
 
+/// `POST /api/members/{name}/always-on`.
+pub(super) async fn set_always_on(
+    State(shared): State<Arc<Shared>>,
+    name: Result<Path<String>, axum::extract::rejection::PathRejection>,
+) -> Result<Json<Done>, ErrorResponse> {
+    let name = crate::respond::path_segment(name, "machine name")?;
+    Ok(Json(trips::set_always_on(&shared.node.cluster, &name).await?))
+}
+
+/// `POST /api/members/{name}/replace`.
+pub(super) async fn replace(
+    State(shared): State<Arc<Shared>>,
+    name: Result<Path<String>, axum::extract::rejection::PathRejection>,
+) -> Result<Json<Done>, ErrorResponse> {
+    let name = crate::respond::path_segment(name, "machine name")?;
+    Ok(Json(departure::replace(&shared.node.context, &shared.node.lan, &name).await?))
+}
+
+/// `POST /api/leave`.
+pub(super) async fn leave(State(shared): State<Arc<Shared>>) -> Result<Json<Done>, ErrorResponse> {
+    let node = &shared.node;
+    node.agents.worker.hand_over(CHECKPOINT_TIMEOUT).await;
+    let left = departure::leave(&node.cluster).await;
+    Ok(Json(left.inspect_err(|_refused| node.agents.worker.wake_up())?))
+}
+
 /// `POST /api/away`.
 pub(super) async fn begin_trip(
     State(shared): State<Arc<Shared>>,
+    body: Result<Bytes, BytesRejection>,
 ) -> Result<Json<Done>, ErrorResponse> {
-    Ok(Json(trips::begin(&shared.node.cluster).await?))
+    let request: TripRequest = crate::respond::parse_body(body)?;
+    Ok(Json(trips::begin(&shared.node.cluster, &request).await?))
 }
 
 /// `DELETE /api/away`.

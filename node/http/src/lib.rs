@@ -63,9 +63,9 @@ use nexus_contract::directory::PATH_DIRECTORY;
 use nexus_contract::documents::PATH_DOCUMENTS;
 use nexus_contract::http::{
     Body as _, PATH_AWAY, PATH_BACKUP, PATH_CALL, PATH_CLUSTER, PATH_DIGEST, PATH_HEALTH,
-    PATH_HOOK, PATH_INVITES, PATH_LAN, PATH_MCP, PATH_MEMBERS, PATH_METRICS, PATH_PEERS,
-    PATH_PROJECTS, PATH_QUOTA, PATH_READY, PATH_RECEIPTS, PATH_STOP, PATH_TOOLS, PATH_WAIT,
-    ToolCall,
+    PATH_HOOK, PATH_INVITES, PATH_LAN, PATH_LEAVE, PATH_MCP, PATH_MEMBERS, PATH_METRICS,
+    PATH_PEERS, PATH_PROJECTS, PATH_QUOTA, PATH_READY, PATH_RECEIPTS, PATH_STOP, PATH_TOOLS,
+    PATH_WAIT, ToolCall,
 };
 use nexus_contract::inbox::PATH_INBOX;
 use nexus_contract::limits::CALL_BYTES_MAX;
@@ -191,6 +191,9 @@ fn node_routes() -> Routes<Arc<Shared>> {
         )
         .delete(&format!("{PATH_MEMBERS}/{{name}}"), cluster::remove, INTERNAL)
         .post(&format!("{PATH_MEMBERS}/{{name}}/owner"), cluster::set_owner, INTERNAL)
+        .post(&format!("{PATH_MEMBERS}/{{name}}/always-on"), cluster::set_always_on, INTERNAL)
+        .post(&format!("{PATH_MEMBERS}/{{name}}/replace"), cluster::replace, INTERNAL)
+        .post(PATH_LEAVE, cluster::leave, INTERNAL)
         .post(PATH_AWAY, cluster::begin_trip, INTERNAL)
         .delete(PATH_AWAY, cluster::end_trip, INTERNAL)
         .get(PATH_INVITES, invites::list, INTERNAL)

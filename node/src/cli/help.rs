@@ -36,7 +36,7 @@ const GROUPS: [Group; 6] = [
     Group {
         heading: "Manage machines",
         everyday: &["up", "down", "invite", "join", "upgrade", "logs"],
-        rare: &["away", "restart", "service", "node", "lan", "token", "secret"],
+        rare: &["leave", "away", "restart", "service", "node", "lan", "token", "secret"],
     },
     Group {
         heading: "Manage data",

@@ -2,6 +2,7 @@
 
 mod activity;
 mod machines;
+mod offline;
 mod permissions;
 mod phone;
 mod projects;

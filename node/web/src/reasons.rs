@@ -47,6 +47,14 @@ pub(crate) fn waiting(task: &Task) -> Option<String> {
     }
 }
 
+/// Returns the translated reason why a task would wait.
+pub(crate) fn wait(id: &str, wait: &nexus_contract::board::Wait) -> String {
+    match Language::current() {
+        Language::English => nexus_node_format::waiting::describe_wait(id, wait),
+        Language::Chinese => waiting::chinese(id, wait),
+    }
+}
+
 /// Translates a reason.
 pub(crate) fn plain(reason: &str) -> String {
     known(reason).unwrap_or_else(|| reason.to_owned())

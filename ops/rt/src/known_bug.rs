@@ -23,11 +23,13 @@ pub enum KnownBug {
     RefBeforeObjects,
     /// Members accept each other without comparing their histories.
     UncomparedHistories,
+    /// Three voters become one as soon as one of them sleeps, and never for a shutdown.
+    EarlyReduction,
 }
 
 impl KnownBug {
     /// All known bugs.
-    pub const ALL: [Self; 7] = [
+    pub const ALL: [Self; 8] = [
         Self::AnswerBeforeSync,
         Self::ReadWithoutQuorum,
         Self::RetryWithNewId,
@@ -35,6 +37,7 @@ impl KnownBug {
         Self::ReusedNodeId,
         Self::RefBeforeObjects,
         Self::UncomparedHistories,
+        Self::EarlyReduction,
     ];
 
     /// Returns whether a test has put this bug back.

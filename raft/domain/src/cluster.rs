@@ -4,6 +4,8 @@
 //! node has the fixed id 1. The log never contains an invite's secret, only its hash: the leader
 //! checks the secret before it proposes the admission.
 
+mod aliases;
+mod always_on;
 mod former;
 mod invites;
 mod owners;
@@ -20,6 +22,7 @@ use alloc::vec::Vec;
 
 use minicbor::{Decode, Encode};
 
+pub use crate::cluster::aliases::is_spare_name;
 pub use crate::cluster::former::may_have_left;
 pub(crate) use crate::cluster::former::remember_removals_above;
 pub(crate) use crate::cluster::invites::expire_invite;
@@ -39,7 +42,7 @@ pub use crate::cluster::temporary::{Temporary, expired_members};
 pub(crate) use crate::cluster::trips::on_absence;
 pub use crate::cluster::trips::{Trip, traveller};
 pub(crate) use crate::cluster::voters::Voters;
-pub use crate::cluster::voters::voters;
+pub use crate::cluster::voters::{Availability, voters};
 use crate::command::{ClusterCommand, Role, Timing};
 use crate::context::{CommandError, Context};
 use crate::event::Event;
@@ -140,6 +143,15 @@ pub struct Member {
     /// Set while it keeps the only vote for a trip. State version 23.
     #[n(16)]
     pub trip: Option<Trip>,
+    /// The time before which only a person can end that trip. State version 25, as are those below.
+    #[n(17)]
+    pub trip_until: Option<u64>,
+    /// True if it has been one of several voters.
+    #[n(18)]
+    pub has_voted: Option<bool>,
+    /// True if a person has chosen it to have the only vote whenever it is online.
+    #[n(19)]
+    pub is_always_on: Option<bool>,
 }
 
 /// Returns information about the cluster as a whole; `None` before it is founded.
@@ -234,6 +246,10 @@ pub(crate) fn run(
         ClusterCommand::ClaimOwner { person } => owners::claim(context, person),
         ClusterCommand::SetOwner { node, person } => owners::set(context, *node, person),
         ClusterCommand::SetAway { is_away } => trips::set_away(context, *is_away),
+        ClusterCommand::BeginTrip { millis } => trips::begin(context, *millis),
+        ClusterCommand::SetAlwaysOn { node } => always_on::choose(context, *node),
+        ClusterCommand::ShareOwner { invite } => invites::share_owner(context, invite),
+        ClusterCommand::MergePerson { person } => aliases::merge(context, person),
         ClusterCommand::SetTiming { timing } => set_timing(context, *timing),
         ClusterCommand::Appoint { node } => signers::appoint(context, *node),
         ClusterCommand::HoldKey { generation } => signers::record_key(context, *generation),
@@ -278,6 +294,9 @@ impl Machine<'_> {
             owner: None,
             needs_new_owner: None,
             trip: None,
+            trip_until: None,
+            has_voted: None,
+            is_always_on: None,
         }
     }
 }
@@ -362,7 +381,11 @@ fn admit(
     let name = free_name(&members, machine.name, None)?;
     let mut member = machine.member(context, NodeId(context.index), name.clone(), invite.role);
     member.invited_by = Some(invite.by);
-    member.needs_new_owner = (context.has(Rule::MachinesHaveOwners)).then_some(true);
+    if invite.shares_owner.is_some() {
+        member.owner = owner_of(context.state, invite.by)?;
+    }
+    let is_ownerless = context.has(Rule::MachinesHaveOwners) && member.owner.is_none();
+    member.needs_new_owner = is_ownerless.then_some(true);
     member.temporary = invite.reusable.map(|reusable| Temporary {
         invite: invite.id.clone(),
         absence_ticks_max: reusable.limits.absence_ticks_max,

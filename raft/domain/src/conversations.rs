@@ -28,7 +28,9 @@ pub use crate::conversations::addresses::{
 pub(crate) use crate::conversations::closed::{check_tomorrow, remove_inactive};
 pub(crate) use crate::conversations::commands::run;
 pub use crate::conversations::nodes::{NodeRecord, node_state, nodes};
-pub(crate) use crate::conversations::presence::{mark_active, relabel, set_offline, take_offline};
+pub(crate) use crate::conversations::presence::{
+    mark_active, relabel, save, set_offline, take_offline,
+};
 pub use crate::conversations::turns::is_awaited;
 use crate::rejection::Rejection;
 use crate::store::{Direction, Fault, Read};
@@ -83,6 +85,9 @@ pub struct CallerRow {
     /// 16.
     #[n(14)]
     pub first_home: Option<NodeId>,
+    /// The person of whom this is only a second name. State version 25.
+    #[n(15)]
+    pub alias_of: Option<String>,
 }
 
 impl CallerRow {
@@ -194,6 +199,7 @@ pub fn peers(
         })?,
     };
     found.extend(named.into_iter().flatten());
+    found.retain(|row| row.alias_of.is_none());
     found.sort_unstable_by(|one, other| {
         (other.last_active_tick, &other.id).cmp(&(one.last_active_tick, &one.id))
     });

@@ -104,6 +104,10 @@ pub const SIGNERS_MAX: usize = 8;
 /// Authorities that are remembered after they were replaced: a machine that was away for more of
 /// them still finds the members that it knows. Each one makes every connection handshake longer.
 pub const FORMER_AUTHORITIES_MAX: usize = 4;
+/// The longest trip: a year. A longer one is a typing error, and blocks the other machines.
+pub const TRIP_MILLIS_MAX: u64 = 365 * 24 * 60 * 60 * 1000;
+/// The unread messages that one entry passes on from a second name to its person.
+pub(crate) const FORWARDED_MAX: u64 = 32;
 
 /// Bytes of the binary's version.
 pub const SOFTWARE_BYTES_MAX: usize = 100;

@@ -33,7 +33,7 @@ use minicbor::{Decode, Encode};
 
 use crate::chat::{self, Cursor};
 use crate::command::Room;
-pub(crate) use crate::mail::commands::{inform, notify, run, tell};
+pub(crate) use crate::mail::commands::{forward_unread, inform, notify, run, tell};
 pub(crate) use crate::mail::expiry::{report_unread, sweep_inbox};
 pub use crate::mail::heard::{has_reached, unshown};
 pub(crate) use crate::mail::heard::{mark_announced, newest_question, next_after, unheard};

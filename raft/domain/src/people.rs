@@ -46,6 +46,19 @@ pub(crate) fn own_machine(state: &dyn Read, person: &str) -> Result<Option<NodeI
 /// Finds a conversation or person by id or address. A person's name also resolves while they are
 /// offline.
 pub(crate) fn find(state: &dyn Read, name: &str) -> Result<Option<CallerRow>, Fault> {
+    find_literally(state, name)?.map(|row| follow_alias(state, row)).transpose()
+}
+
+/// Returns the person of whom a caller is a second name, or else that caller.
+///
+/// # Errors
+/// A fault if the state cannot be read.
+pub fn follow_alias(state: &dyn Read, row: CallerRow) -> Result<CallerRow, Fault> {
+    let person = row.alias_of.as_deref().map(|id| caller_row(state, id)).transpose()?;
+    Ok(person.flatten().unwrap_or(row))
+}
+
+fn find_literally(state: &dyn Read, name: &str) -> Result<Option<CallerRow>, Fault> {
     if name.caller_kind().is_conversation() {
         return caller_row(state, name);
     }

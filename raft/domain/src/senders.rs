@@ -22,8 +22,8 @@ use crate::context::Context;
 use crate::entry::Actor;
 use crate::rejection::Rejection;
 pub(crate) use crate::senders::approvers::{can_review, check_approvers};
-pub use crate::senders::erasing::is_denied_by_most;
 pub(crate) use crate::senders::erasing::tell_of_purge;
+pub use crate::senders::erasing::{is_denied_by_most, may_remove};
 use crate::store::{Fault, Read};
 use crate::{
     NodeId, RepoId, Rule, TaskId, cluster, conversations, people, repos, rooms, tasks, tokens,

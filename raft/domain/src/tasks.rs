@@ -96,6 +96,7 @@ pub(crate) use review::first_review::report_first_review;
 pub(crate) use scheduling::consent_answers::save_answer;
 #[cfg(feature = "testing")]
 pub(crate) use scheduling::failover::stranded;
+pub use scheduling::forecast::{Fate, fates, in_progress_on};
 pub use scheduling::peer_waits::{awaits_answer, can_await_answer, heard_messages};
 pub(crate) use scheduling::profile_choice::follow_profile;
 pub(crate) use scheduling::scheduler::assign_ready;

@@ -22,7 +22,7 @@ impl Core {
             return format!("another member refuses this node: {}", refusal.text);
         }
         let members = self.state.view(|view| cluster::members(view)).unwrap_or_default();
-        let moved_on = self.reach.moved_on();
+        let moved_on = self.conflicts().moved_on();
         if let Some(member) = members.iter().find(|member| moved_on.contains(&member.id)) {
             return format!(
                 "{} has founded another cluster: {}",

@@ -22,6 +22,7 @@ use openraft::raft::ClientWriteResponse;
 use tokio::sync::oneshot;
 use tokio::time::Instant;
 
+use crate::calls::removal::Removal;
 use crate::calls::request_ids::{
     OpenRequest, expired_id_message, format_request_id, parse_request_id,
 };
@@ -416,7 +417,7 @@ impl Core {
         if let Some(node) = proposal.command.removed_member() {
             let is_lost =
                 matches!(proposal.command, Command::Cluster(ClusterCommand::RemoveLost { .. }));
-            return self.write_removal(node, is_lost, data).await;
+            return self.write_removal(Removal { node, by: from, is_lost }, data).await;
         }
         let attempt = attempt_from_write(self.raft().client_write(data).await);
         // The member that was to keep the second copy may have refused it.
@@ -424,8 +425,8 @@ impl Core {
     }
 
     /// Writes the removal of a member, if the others keep a quorum without it.
-    async fn write_removal(&self, node: NodeId, is_lost: bool, data: LogData) -> Attempt {
-        let guard = match self.permit_removal(node, is_lost).await {
+    async fn write_removal(&self, removal: Removal, data: LogData) -> Attempt {
+        let guard = match Box::pin(self.permit_removal(removal)).await {
             Ok(guard) => guard,
             // The new leader decides that for itself.
             Err(_) if !self.leads() => return Attempt::NotLeader(self.leader()),

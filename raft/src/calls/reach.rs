@@ -74,9 +74,11 @@ impl Core {
             Ok(_) => {
                 self.reach.answered(node);
                 *lock(&self.refused) = None;
-                self.conflicts().clear(node, Finding::OutdatedHere);
+                for finding in [Finding::OutdatedHere, Finding::Recovered, Finding::Separated] {
+                    self.conflicts().clear(node, finding);
+                }
             }
-            Err(CallError::Refused { code: code::MOVED_ON, .. }) => self.reach.set_moved_on(node),
+            Err(CallError::Refused { code: code::MOVED_ON, .. }) => self.record_moved_on(node),
             Err(CallError::Refused { text, code, sent, .. }) if !sent || *code >= code::OWNER => {
                 if *sent {
                     self.conflicts().record_refusal(node, *code);
@@ -94,6 +96,18 @@ impl Core {
                 failed(format!("the answer of node {node} cannot be read: {text}"))
             })
         })
+    }
+
+    /// Records that a member has continued alone. Only a machine that this one trusts can stop its
+    /// writes in that way.
+    fn record_moved_on(&self, node: NodeId) {
+        if self.conflicts().moved_on().contains(&node) {
+            return;
+        }
+        tracing::warn!(node = node.0, "a member has founded another cluster");
+        let trusts = self.state.view(|view| nexus_domain::consent::trusts(view, self.node, node));
+        let finding = if trusts.unwrap_or(true) { Finding::Recovered } else { Finding::Separated };
+        self.conflicts().record(node, finding);
     }
 
     /// Finds the leader and calls it.

@@ -5,19 +5,21 @@
 //! the quorum permanently. So the leader appends a removal only if the remaining responsive voters
 //! are a majority of every voter set, and no other removal or membership change is in progress.
 //!
+//! If the others need the vote of a member that is online, one of them first gets the only vote.
+//!
 //! The leader also checks that a lost member is silent. The state cannot tell, because it records
 //! no absence while two histories conflict.
 
 use std::collections::BTreeSet;
 use std::time::Duration;
 
-use nexus_domain::{NodeId, Rejection};
+use nexus_domain::{NodeId, Rejection, senders};
 use openraft::async_runtime::WatchReceiver as _;
 use openraft::{Instant as _, TokioInstant};
 use tokio::sync::OwnedMutexGuard;
 use tokio::time::Instant;
 
-use crate::core::Core;
+use crate::core::{Core, LeaveStage};
 
 /// The maximum wait for a removal to become safe. The planner needs milliseconds for an earlier
 /// removal, and a new leader needs a few heartbeats to hear from the voters.
@@ -26,6 +28,16 @@ const REMOVAL_TIMEOUT: Duration = Duration::from_secs(2);
 const LOST_SILENCE: Duration = Duration::from_millis(1_500);
 /// The interval between safety checks while a removal waits.
 const POLL_INTERVAL: Duration = Duration::from_millis(20);
+
+/// A request to remove a member.
+#[derive(Clone, Copy, Debug)]
+pub(crate) struct Removal {
+    pub(crate) node: NodeId,
+    /// The member that asks.
+    pub(crate) by: NodeId,
+    /// True if the member is said to be gone for good.
+    pub(crate) is_lost: bool,
+}
 
 /// The inputs of the safety check.
 #[derive(Debug, Default)]
@@ -53,6 +65,10 @@ impl RemovalInput {
     fn obstacle(&self, node: NodeId) -> Option<Obstacle> {
         let votes = self.voters.iter().any(|set| set.contains(&node));
         let is_only_voter = self.voters == [BTreeSet::from([node])] && self.recorded == [node];
+        // The state machine would refuse, until the leader has recorded where the vote went.
+        if !votes && self.recorded == [node] {
+            return Some(Obstacle::Unsettled);
+        }
         // The state machine itself refuses to remove a non-member, the last member or the only
         // voter.
         if !votes || !self.members.contains(&node) || self.members.len() == 1 || is_only_voter {
@@ -85,9 +101,14 @@ impl Core {
     /// leader.
     pub(crate) async fn permit_removal(
         &self,
-        node: NodeId,
-        is_lost: bool,
+        removal: Removal,
     ) -> Result<OwnedMutexGuard<()>, Rejection> {
+        let Removal { node, is_lost, .. } = removal;
+        let may_take_vote = self.may_take_vote(removal);
+        if may_take_vote && node == self.node {
+            self.give_up_vote().await;
+        }
+
         let (begun, deadline) = (TokioInstant::now(), Instant::now() + REMOVAL_TIMEOUT);
         if let Err(error) = self.raft().trigger().heartbeat().await {
             tracing::debug!("removal: {error}");
@@ -95,6 +116,11 @@ impl Core {
         loop {
             let guard = tokio::time::timeout_at(deadline, self.membership.clone().lock_owned());
             let Ok(guard) = guard.await else { return Err(unsettled(node)) };
+            // Under the same lock, or the planner would give the member its vote back.
+            if may_take_vote && node != self.node {
+                let taking = self.continue_without_locked(node, REMOVAL_TIMEOUT);
+                tokio::time::timeout_at(deadline, taking).await.ok();
+            }
             let is_online = || is_lost.then(|| self.refuse_if_online(node, begun))?;
             match self.obstacle(node, begun).or_else(is_online) {
                 None => return Ok(guard),
@@ -109,13 +135,33 @@ impl Core {
         }
     }
 
+    /// Returns whether a removal may change the voters before the state machine has judged it.
+    fn may_take_vote(&self, Removal { node, by, is_lost }: Removal) -> bool {
+        let timeout = self.profile().silence_timeout;
+        let is_online = self.silence_of(node).is_some_and(|silence| silence < timeout);
+        let (_tick, at) = self.stamp();
+        let is_allowed = self.state.view(|view| senders::may_remove(view, node, by, at));
+        !is_lost && is_online && is_allowed.unwrap_or(false) && self.leads_quorum()
+    }
+
+    /// Passes the only vote on, if the others need this leader's. Its successor then removes it.
+    async fn give_up_vote(&self) {
+        self.begin_leaving(LeaveStage::HandingOver);
+        self.continue_without(self.node, REMOVAL_TIMEOUT).await;
+        if self.voters().contains(&self.node) {
+            self.end_leaving();
+        } else {
+            self.step_down(REMOVAL_TIMEOUT).await;
+        }
+    }
+
     /// Refuses to call a member lost while it answers, unless most machines have denied it.
     fn refuse_if_online(&self, node: NodeId, begun: TokioInstant) -> Option<Rejection> {
         if self.silence_of(node).unwrap_or_else(|| begun.elapsed()) >= LOST_SILENCE {
             return None;
         }
         let name = self.state.view(|view| {
-            let is_denied = nexus_domain::senders::is_denied_by_most(view, node)?;
+            let is_denied = senders::is_denied_by_most(view, node)?;
             Ok(nexus_domain::cluster::member(view, node)?.filter(|_| !is_denied).map(|it| it.name))
         });
         Some(match name {
@@ -235,5 +281,9 @@ mod tests {
             ..situation(&[&[1]], &[1, 3], &[1, 3])
         };
         assert_eq!(unrecorded.obstacle(NodeId(1)), Some(Obstacle::Unsettled));
+        // The state still records the member that has just given its vote away.
+        let passed_on =
+            RemovalInput { recorded: vec![NodeId(1)], ..situation(&[&[3]], &[1, 3], &[1, 3]) };
+        assert_eq!(passed_on.obstacle(NodeId(1)), Some(Obstacle::Unsettled));
     }
 }

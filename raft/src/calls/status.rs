@@ -57,7 +57,7 @@ impl Core {
 
     /// Returns the status if this node leads, and a quorum has acknowledged it recently.
     pub(crate) fn leader_status(&self) -> Option<Status> {
-        self.leads_quorum().then(|| self.local_status())
+        self.leads_quorum().then(|| self.with_forecasts(self.local_status()))
     }
 
     /// Returns whether this node leads, and a quorum has acknowledged it recently.
@@ -110,6 +110,7 @@ impl Core {
                     lag: self.lag(row.id).unwrap_or(0),
                     since,
                     clock_ahead_millis: leads.then(|| self.clock_ahead(row.id)).flatten(),
+                    writes_without: None,
                 }
             })
             .collect();
@@ -131,7 +132,8 @@ impl Core {
             members,
             differs: lock(&self.difference).clone(),
             single_copy: self.copies.is_missing().then_some(true),
-            moved_on: self.reach.moved_on(),
+            moved_on: self.conflicts().moved_on(),
+            always_on: None,
             conflicts: self.reported_conflicts(),
             stuck: if leads { self.stuck_members() } else { Vec::new() },
             refused: None,

@@ -4,10 +4,12 @@ use std::time::Duration;
 
 use nexus_domain::command::{ClusterCommand, Reuse, Role};
 use nexus_rt::{boxed, lock};
+use rustls::pki_types::CertificateDer;
 
 use crate::calls::propose::ProposeError;
 use crate::cluster::Cluster;
 use crate::identity::{Fingerprint, InviteCode, InviteRole};
+use crate::transport::Directory as _;
 
 /// A new invite. Its creator sees it only once.
 #[derive(Debug)]
@@ -21,6 +23,15 @@ pub struct Invitation {
 }
 
 impl Cluster {
+    /// Marks an invite of this node, so that its machine gets this machine's owner.
+    ///
+    /// # Errors
+    /// See [`ProposeError`].
+    #[boxed]
+    pub async fn share_owner(&self, invite: &str) -> Result<(), ProposeError> {
+        self.act(ClusterCommand::ShareOwner { invite: invite.to_owned() }).await
+    }
+
     /// Creates an invite and returns its code.
     ///
     /// # Errors
@@ -58,7 +69,7 @@ impl Cluster {
         ttl: Duration,
         command: impl FnOnce(String, Vec<u8>, u64) -> ClusterCommand,
     ) -> Result<Invitation, ProposeError> {
-        let fingerprint = Fingerprint::of_certificate(&lock(&self.core.certified_by))
+        let fingerprint = Fingerprint::of_certificate(&self.authority_for_invites())
             .map_err(|error| ProposeError::Fatal(error.to_string()))?;
         let code = InviteCode::generate(role, fingerprint)
             .map_err(|error| ProposeError::Fatal(error.to_string()))?;
@@ -67,6 +78,17 @@ impl Cluster {
         self.act(command(id.clone(), code.secret_hash().0.to_vec(), ttl)).await?;
         let expires_at_millis = self.core.clock.wall_millis().saturating_add(ttl);
         Ok(Invitation { code, id, expires_at_millis })
+    }
+
+    /// Returns the authority that a joining machine is to expect.
+    ///
+    /// It is that of this node's certificate, so that the machine can join through this node. After
+    /// a long absence, no member presents that one any more, and this node is about to renew.
+    fn authority_for_invites(&self) -> CertificateDer<'static> {
+        let own = lock(&self.core.certified_by).clone();
+        let key = |certificate| Fingerprint::of_certificate(certificate).ok();
+        let is_presented = self.core.peers.former_roots().iter().any(|it| key(it) == key(&own));
+        if is_presented { own } else { self.core.peers.authority() }
     }
 
     /// Withdraws an open invite.

@@ -57,6 +57,7 @@ mod tests {
             lag,
             since: 0,
             clock_ahead_millis: None,
+            writes_without: None,
         }
     }
 

@@ -15,10 +15,12 @@ use crate::messages::Call;
 
 /// The interval between checks whether the leader or the voters have changed.
 const POLL_INTERVAL: Duration = Duration::from_millis(10);
+/// The interval between checks whether a new signer has fetched the key.
+const KEY_POLL_INTERVAL: Duration = Duration::from_millis(250);
 
 impl Cluster {
-    /// Hands over leadership and the sole vote, as the first step before a sleep. The node still
-    /// accepts writes, but declines to take the vote back.
+    /// Hands over leadership, and the vote if the others need it, as the first step before a sleep.
+    /// The node still accepts writes, but declines to take the vote back.
     #[boxed]
     pub async fn hand_over_before_sleep(&self, timeout: Duration) {
         let begun = Instant::now();
@@ -39,13 +41,12 @@ impl Cluster {
         core.begin_leaving(LeaveStage::Sleeping);
         let ready = async {
             loop {
-                self.hand_over_duties(left()).await;
+                self.stop_leading(left()).await;
                 if core.leads() {
                     break;
                 }
-                match self.announce_leaving(&Call::Sleep, left()).await {
-                    Ok(()) => self.wait_for_demotion(left() / 2).await,
-                    Err(error) => tracing::debug!("the sleep is not announced: {error}"),
+                if let Err(error) = self.announce_leaving(&Call::Sleep, left()).await {
+                    tracing::debug!("the sleep is not announced: {error}");
                 }
                 // Another sleeping machine may have chosen this one just before its own signal.
                 if !core.leads() || !core.is_about_to_sleep() || left() < timeout / 2 {
@@ -79,21 +80,49 @@ impl Cluster {
         core.probe_leader();
     }
 
-    /// If this node leads, finishes any change of voters and then steps down.
+    /// Makes sure that another machine holds the authority's key, before this one leaves the
+    /// cluster. Returns whether one does.
+    #[boxed]
+    pub async fn share_key(&self, timeout: Duration) -> bool {
+        let core = &self.core;
+        let is_shared = || {
+            let signers = core.state.view(|view| nexus_domain::cluster::signers(view));
+            signers.is_ok_and(|signers| signers.holders != [core.node])
+        };
+        let sharing = async {
+            while !is_shared() {
+                let asked = if core.leads() {
+                    core.appoint_successor().await
+                } else {
+                    core.ask_leader(&Call::AppointSigner, timeout).await.map(drop)
+                };
+                if let Err(error) = asked {
+                    tracing::debug!("no signer is appointed: {error}");
+                }
+                tokio::time::sleep(KEY_POLL_INTERVAL).await;
+            }
+        };
+        tokio::time::timeout(timeout, sharing).await.is_ok()
+    }
+
+    /// Leaves the other machines able to write, whichever role this node has.
     pub(super) async fn hand_over_duties(&self, timeout: Duration) {
+        let (core, begun) = (&self.core, Instant::now());
+        if !core.leads() && core.voters().contains(&core.node) {
+            let asked = tokio::time::timeout(timeout, core.ask_leader(&Call::HandOver, timeout));
+            if let Ok(Err(error)) = asked.await {
+                tracing::debug!("the leader has not taken this node's vote: {error}");
+            }
+        }
+        // Another leaving machine may just have made this one the leader.
+        self.stop_leading(timeout.saturating_sub(begun.elapsed())).await;
+    }
+
+    /// If this node leads, finishes any change of voters and then steps down.
+    async fn stop_leading(&self, timeout: Duration) {
         if self.core.leads() {
             self.core.finish_voter_change(timeout / 2).await;
             self.core.step_down(timeout).await;
-        }
-    }
-
-    /// Waits until the leader has taken this node's vote. If two of three voters go to sleep
-    /// together, the third needs one of them to commit that change.
-    async fn wait_for_demotion(&self, timeout: Duration) {
-        let (core, begun) = (&self.core, Instant::now());
-        let is_due = || !core.keeps_votes && !core.leads() && core.voters().contains(&core.node);
-        while is_due() && begun.elapsed() < timeout {
-            tokio::time::sleep(POLL_INTERVAL).await;
         }
     }
 

@@ -1,7 +1,8 @@
-//! Takes the only vote along on a trip, and gives it back.
+//! Takes the only vote along on a trip, and gives it back. Also chooses where it returns to.
 
 use std::time::Duration;
 
+use nexus_domain::NodeId;
 use nexus_domain::command::ClusterCommand;
 use nexus_rt::boxed;
 
@@ -13,19 +14,31 @@ const POLL_INTERVAL: Duration = Duration::from_millis(20);
 
 impl Cluster {
     /// Asks for the only vote, and returns whether this node has written alone within `timeout`.
-    /// It then keeps the vote across sleeps and restarts, until it meets the other machine again.
+    /// It then keeps the vote across sleeps and restarts, until it meets another machine after
+    /// `duration`. A cluster before state version 25 knows no duration, and takes `None`.
     ///
     /// # Errors
     /// If the log refuses the trip, or no quorum answers.
     #[boxed]
-    pub async fn take_vote_along(&self, timeout: Duration) -> Result<bool, ProposeError> {
-        let (core, request) = (&self.core, ClusterCommand::SetAway { is_away: true });
+    pub async fn take_vote_along(
+        &self,
+        duration: Option<Duration>,
+        timeout: Duration,
+    ) -> Result<bool, ProposeError> {
+        let request = match duration {
+            Some(duration) => ClusterCommand::BeginTrip {
+                millis: u64::try_from(duration.as_millis()).unwrap_or(u64::MAX),
+            },
+            None => ClusterCommand::SetAway { is_away: true },
+        };
         self.act(request.clone()).await?;
+
+        let core = &self.core;
         let arrival = async {
             while !(core.leads() && core.voters() == [core.node]) {
                 tokio::time::sleep(POLL_INTERVAL).await;
             }
-            // This also renews a trip that the other machine has ended meanwhile.
+            // This also renews a trip that another machine has ended meanwhile.
             self.act(request).await
         };
         Ok(tokio::time::timeout(timeout, arrival).await.is_ok_and(|written| written.is_ok()))
@@ -38,5 +51,14 @@ impl Cluster {
     #[boxed]
     pub async fn end_trip(&self) -> Result<(), ProposeError> {
         self.act(ClusterCommand::SetAway { is_away: false }).await
+    }
+
+    /// Chooses the machine that has the only vote whenever it is online.
+    ///
+    /// # Errors
+    /// If the log refuses that machine, or no quorum answers.
+    #[boxed]
+    pub async fn set_always_on(&self, node: NodeId) -> Result<(), ProposeError> {
+        self.act(ClusterCommand::SetAlwaysOn { node }).await
     }
 }

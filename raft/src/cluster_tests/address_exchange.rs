@@ -29,7 +29,7 @@ async fn open(folder: TempDir, name: &str, start: Start) -> QuicNode {
         bind: ([127, 0, 0, 1], 0).into(),
         advertise: Vec::new(),
         portable: false,
-        keeps_votes: false,
+        availability: nexus_domain::cluster::Availability::Late,
         timing: Some(Timing::Wired),
         software: "test".to_owned(),
         clock: Arc::new(SystemClock),

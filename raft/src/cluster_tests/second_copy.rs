@@ -75,16 +75,15 @@ async fn last_member_to_leave_keeps_the_vote() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn remaining_machine_of_two_gets_the_vote() {
+async fn remaining_machine_of_two_has_the_vote_until_the_other_returns() {
     let folders = [(); 2].map(|()| tempfile::tempdir().unwrap());
     let mut here = Node::found(&folders[0], Arc::new(SystemClock)).await;
     here.register("mcp-a").await;
-    let mut there = Node::join(&folders[1], "two", &here, Role::Voter).await;
+    let there = Node::join(&folders[1], "two", &here, Role::Voter).await;
     for round in 0..4 {
-        // The member that stays online gets the vote, even if it has just come back.
         let applied = here.cluster.local_status().applied;
         assert!(there.cluster.wait_applied(applied, TIMEOUT).await, "round {round}");
-        // The member restarted on another port, which the leader may not know yet.
+        // This node restarted on another port, and may not have reached the member yet.
         let deadline = Instant::now() + TIMEOUT;
         while here.cluster.core.ask_intent(there.cluster.node()).await != Intent::Stays {
             assert!(Instant::now() < deadline, "round {round}");
@@ -97,7 +96,8 @@ async fn remaining_machine_of_two_gets_the_vote() {
         here = Node::start(stopped).await.unwrap();
         let applied = there.cluster.local_status().applied;
         assert!(here.cluster.wait_applied(applied, TIMEOUT).await, "round {round}");
-        assert_eq!(there.voters(), 1, "never a pair");
-        std::mem::swap(&mut here, &mut there);
+        let voters = || [&here, &there].map(|node| node.cluster.core.voters());
+        let is_back = |voters: &[Vec<_>; 2]| voters.iter().all(|it| *it == [here.cluster.node()]);
+        wait_for("the vote to return", voters, is_back).await;
     }
 }

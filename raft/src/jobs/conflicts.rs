@@ -17,10 +17,10 @@ use crate::store::local::Local;
 const CALL_TIMEOUT: Duration = Duration::from_secs(1);
 /// The pause between two rounds of calls while a conflict lasts.
 const CALL_INTERVAL: Duration = Duration::from_secs(1);
-/// The file in `local/` with the conflicts that block writes.
+/// The file in `local/` with the conflicts that outlast a restart.
 const CONFLICTS_FILE: &str = "conflicts";
 
-/// Returns the conflicts that blocked a folder's writes when it last ran.
+/// Returns the conflicts that a folder had when it last ran.
 pub(crate) fn saved(local: &Local) -> Vec<(NodeId, Finding)> {
     local.read(CONFLICTS_FILE)
 }
@@ -86,12 +86,14 @@ pub(crate) async fn publish(core: Arc<Core>) {
     let mut changes = conflicts.changes();
     let (mut on_disk, mut announced) = (saved(core.peers.local()), Vec::new());
     loop {
-        let blocking = conflicts.blocking();
-        if blocking != on_disk {
-            let (local, value) = (core.peers.local().clone(), blocking.clone());
+        let lasting = conflicts.lasting();
+        if lasting != on_disk {
+            // The Inbox shows them.
+            core.progress.publish(Hint::Reset);
+            let (local, value) = (core.peers.local().clone(), lasting.clone());
             let write = move || local.write(CONFLICTS_FILE, &value);
             match core.jobs.blocking("save conflicts", write).await {
-                Ok(Ok(())) => on_disk = blocking,
+                Ok(Ok(())) => on_disk = lasting,
                 failed => tracing::warn!("local/{CONFLICTS_FILE}: cannot be written: {failed:?}"),
             }
         }

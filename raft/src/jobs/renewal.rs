@@ -1,10 +1,10 @@
 //! Renewal of this node's certificate, long before it expires.
 //!
-//! A certificate is valid for a year. From half of its lifetime on, the node asks a signer for a new
-//! one every hour until it succeeds, and presents it on new connections. The key stays the same.
-//! Members accept a recorded key with any certificate, so a machine can be off for years. Only a
-//! joining machine, or one that has missed this node's admission, needs a current certificate.
-//! Failures are logged once a day, and `status` shows them when expiry is near.
+//! A certificate is valid for a year. From half of its lifetime on, the node asks a signer for a
+//! new one every hour until it succeeds, and presents it on new connections. The key stays the
+//! same. Members accept a recorded key with any certificate, so a machine can be off for years.
+//! Only a joining machine, or one that has missed this node's admission, needs a current
+//! certificate. Failures are logged once a day, and `status` shows them when expiry is near.
 //!
 //! When the cluster's authority has been replaced, a node requests a certificate from the new one
 //! immediately, because newly joined machines trust only that authority.
@@ -17,7 +17,7 @@ use nexus_rt::{error_chain, lock};
 use rustls::pki_types::CertificateDer;
 
 use crate::core::{CertificateStatus, Core};
-use crate::identity::NodeIdentity;
+use crate::identity::{NodeIdentity, has_signed};
 use crate::transport::quic::QuicTransport;
 
 /// The interval between checks whether the certificate is due for renewal.
@@ -109,6 +109,11 @@ fn renewed_identity(
     certificate: CertificateDer<'static>,
     authority: CertificateDer<'static>,
 ) -> Result<NodeIdentity, String> {
+    // Invites name the authority in this node's chain, so a wrong one would make them useless.
+    if !has_signed(&authority, &certificate) {
+        return Err("the signer uses an authority that this node has yet to learn of".to_owned());
+    }
+
     let key = old.key().duplicate().map_err(|error| error.to_string())?;
     let is_same = is_issued_by(old, &authority);
     let renewed = NodeIdentity::new(key, vec![certificate, authority]);
@@ -158,6 +163,7 @@ mod tests {
         // A new authority may have been made in the same second.
         let next = Authority::generate("c1", NOW).unwrap();
         let certificate = next.issue(NodeId(3), "c1", &key.public_key(), NOW).unwrap();
+        assert!(refused(certificate.clone()).contains("yet to learn"));
         let renewed = renewed_identity(&old, certificate, next.certificate().clone()).unwrap();
         assert!(
             is_issued_by(&renewed, next.certificate()) && !is_issued_by(&old, next.certificate())

@@ -27,6 +27,9 @@ use crate::messages::Answer;
 /// The time for which a member may still be heard after it has announced a sleep or shutdown.
 const ASLEEP_WITHIN: Duration = Duration::from_secs(3);
 
+/// The time in which the leader moves the vote for another member.
+const HANDOVER_TIMEOUT: Duration = Duration::from_millis(1_500);
+
 /// The time that a leader waits for a temporary member that it has never heard, before it removes
 /// that member. The member may be starting, or may have come back while there was no leader.
 const FIRST_CONTACT_TIMEOUT: Duration = Duration::from_secs(60);
@@ -102,6 +105,17 @@ fn changes(
 }
 
 impl Core {
+    /// Answers a voter that is about to sleep or stop, once the others can write without it.
+    pub(crate) async fn answer_handover(&self, leaver: NodeId) -> Answer {
+        if !self.leads() {
+            let leader = self.leader().unwrap_or(NodeId(0));
+            return Answer::NotLeader { leader, maybe_written: false };
+        }
+        self.finish_voter_change(HANDOVER_TIMEOUT / 2).await;
+        self.continue_without(leaver, HANDOVER_TIMEOUT).await;
+        Answer::Written
+    }
+
     /// Records in the state which members are up, where that has changed. A leader that has just
     /// resumed records no member as down.
     pub(super) async fn record_member_states(&self, has_just_resumed: bool) {
@@ -159,10 +173,8 @@ impl Core {
             self.update_liveness();
         }
         self.propose_states(vec![NodeChange { node, state }]).await;
-        if state == NodeState::Asleep {
-            // Wakes the planner: the member delays its sleep until it has lost its vote.
-            self.progress.members.send_replace(());
-        }
+        // A third voter may have left since the member's handover, and older nodes ask for none.
+        self.continue_without(node, HANDOVER_TIMEOUT).await;
         // A leader that was handing over could not write the entry. Repeating it is harmless.
         if self.leads() { Answer::Written } else { redirect() }
     }

@@ -5,18 +5,17 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use nexus_domain::command::ClusterCommand;
-use nexus_domain::command::presence::NodeState;
-use nexus_domain::{Actor, Command, Fault, NodeId};
+use nexus_domain::{Actor, Command, NodeId};
 use nexus_rt::{lock, next_aligned_tick};
 use openraft::async_runtime::WatchReceiver as _;
 use openraft::{ChangeMembers, EmptyNode};
 use tokio::time::Instant;
 
 use super::nodes::is_gone;
-use super::plan::{Member, Step, View, plan};
 use crate::calls::propose::Request;
 use crate::calls::reach::Intent;
 use crate::core::{Core, Liveness};
+use crate::planner::plan::{Step, plan};
 
 /// The time without a new entry after which a member that lags counts as stuck.
 const STUCK_TIME: Duration = Duration::from_secs(if cfg!(test) { 1 } else { 30 });
@@ -24,10 +23,6 @@ const STUCK_TIME: Duration = Duration::from_secs(if cfg!(test) { 1 } else { 30 }
 const CHECK_INTERVAL: Duration = Duration::from_millis(500);
 /// The timeout of one change, after which the runner plans again.
 const CHANGE_TIMEOUT: Duration = Duration::from_secs(10);
-/// A member that lags by at most this many entries is caught up.
-const CAUGHT_UP_ENTRIES: u64 = 64;
-/// The time that a machine invited without a role must be steady before it becomes a voter.
-const PROMOTION_DELAY: Duration = Duration::from_secs(600);
 /// The pause after a failed change.
 const RETRY_DELAY: Duration = Duration::from_secs(1);
 /// A wait between planner runs that is this long shows that this machine was asleep or frozen.
@@ -99,7 +94,8 @@ impl Core {
         match tokio::time::timeout(CHANGE_TIMEOUT, self.take_step(&step)).await {
             Ok(Ok(())) => tracing::info!(?step, "membership: done"),
             Ok(Err(text)) => {
-                tracing::warn!(?step, "membership: {text}");
+                // This is usual while a machine is about to leave.
+                tracing::info!(?step, "membership: postponed: {text}");
                 return Err(Failed);
             }
             Err(_elapsed) => tracing::warn!(?step, "membership: still under way, replanning"),
@@ -196,59 +192,20 @@ impl Core {
         }
     }
 
-    pub(super) fn planner_view(&self) -> Result<View, Fault> {
-        let (rows, recorded) = self.state.view(|view| {
-            let members = nexus_domain::cluster::members(view)?;
-            Ok((members, nexus_domain::conversations::nodes(view)?))
-        })?;
-        let sleeps = |id| {
-            recorded
-                .iter()
-                .any(|recorded| recorded.node == id && recorded.state == NodeState::Asleep)
-        };
-        let metrics = self.raft().server_metrics();
-        let membership = metrics.borrow_watched().membership_config.clone();
-        let liveness = lock(&self.liveness).clone();
-        let traveller = rows.iter().find(|row| row.trip.is_some()).map(|row| row.id);
-        let members = rows
-            .into_iter()
-            .map(|row| {
-                let observed = liveness.get(&row.id).filter(|observed| observed.up);
-                let near = self.lag(row.id).is_some_and(|lag| lag <= CAUGHT_UP_ENTRIES);
-                Member {
-                    id: row.id,
-                    role: row.role,
-                    host: row.host,
-                    caught_up: near && observed.is_some(),
-                    steady: near
-                        && observed.is_some_and(|it| it.since.elapsed() >= PROMOTION_DELAY),
-                    asleep: sleeps(row.id),
-                    portable: self.portables.has(row.id),
-                }
-            })
-            .collect();
-        Ok(View {
-            leader: self.node,
-            voters: membership.membership().get_joint_config().clone(),
-            learners: membership.membership().non_write_voter_ids().collect(),
-            members,
-            keeps_votes: self.keeps_votes,
-            traveller,
-        })
-    }
-
-    /// Checks that no leaving member is promoted, and that at least one voter stays online.
+    /// Checks that no leaving member is promoted, and that a majority of the new voters stays
+    /// online. Without that majority, the change would block all writes.
     async fn check_voters_stay(&self, voters: &BTreeSet<NodeId>) -> Result<(), String> {
-        let (current, keeps_vote) = (self.voters(), voters.contains(&self.node));
-        let mut asked: Vec<NodeId> = voters.iter().copied().collect();
-        asked.retain(|id| *id != self.node && !(keeps_vote && current.contains(id)));
-        let asking: Vec<_> = asked.into_iter().map(|id| self.ask_intent(id)).collect();
+        let current = self.voters();
+        let others = voters.iter().copied().filter(|id| *id != self.node);
+        let asking: Vec<_> = others.map(async |id| (id, self.ask_intent(id).await)).collect();
         let intents = futures::future::join_all(asking).await;
-        if intents.contains(&Intent::Leaves) {
+
+        if intents.iter().any(|(id, intent)| *intent == Intent::Leaves && !current.contains(id)) {
             return Err("one of the new voters is about to stop or sleep".to_owned());
         }
-        if !keeps_vote && !intents.contains(&Intent::Stays) {
-            return Err("none of the new voters has confirmed that it stays online".to_owned());
+        let staying = intents.iter().filter(|(_, intent)| *intent == Intent::Stays).count();
+        if staying + usize::from(voters.contains(&self.node)) <= voters.len() / 2 {
+            return Err("too few of the new voters have confirmed that they stay online".to_owned());
         }
         Ok(())
     }

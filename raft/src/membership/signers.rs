@@ -17,11 +17,11 @@ use nexus_rt::{error_chain, lock, next_aligned_tick};
 use rustls::pki_types::CertificateDer;
 use tokio::time::timeout_at;
 
-use super::plan::View;
 use crate::calls::propose::Request;
 use crate::core::Core;
 use crate::identity::{Authority, AuthorityError};
 use crate::messages::{Answer, AuthorityKey, Call, failed};
+use crate::planner::plan::View;
 
 /// The number of stationary machines that hold the key.
 const SIGNERS: usize = 3;
@@ -127,6 +127,18 @@ impl Core {
         Ok(())
     }
 
+    /// As the leader, appoints a second signer although no machine has been steady for long enough.
+    /// The only signer is about to leave the cluster.
+    pub(crate) async fn appoint_successor(&self) -> Result<(), String> {
+        let Some((_info, signers)) = self.signers()? else { return Ok(()) };
+        let mut view = self.planner_view().map_err(|fault| fault.to_string())?;
+        view.members.iter_mut().for_each(|member| member.steady = true);
+        match next_signer(&view, &signers) {
+            Some(node) => self.propose_for_signers(ClusterCommand::Appoint { node }).await,
+            None => Ok(()),
+        }
+    }
+
     /// Returns the cluster and its signers, as the state records them; `None` before it is founded.
     fn signers(&self) -> Result<Option<(ClusterInfo, Signers)>, String> {
         let read = self.state.view(|view| {
@@ -187,6 +199,15 @@ impl Core {
             }
         }
         Err(last_error)
+    }
+
+    /// Answers a signer that asks for a successor. No other member can skip the trial period.
+    pub(crate) async fn answer_signer_request(&self, from: NodeId) -> Answer {
+        let is_signer = matches!(self.signers(), Ok(Some((_, it))) if it.holders.contains(&from));
+        if !is_signer || !self.leads() {
+            return failed("only the leader appoints a signer, and only for another one");
+        }
+        self.appoint_successor().await.map_or_else(failed, |()| Answer::Written)
     }
 
     /// Gives the key to a member that the cluster has appointed.
@@ -277,12 +298,22 @@ impl Core {
 
 #[cfg(test)]
 mod tests {
-    use super::super::plan::Member;
     use super::*;
+    use crate::planner::plan::Member;
 
     fn member(id: NodeId, role: Role, portable: bool) -> Member {
         let host = id.to_string();
-        Member { id, role, host, caught_up: true, steady: false, asleep: false, portable }
+        Member {
+            id,
+            role,
+            host,
+            caught_up: true,
+            steady: false,
+            has_voted: false,
+            asleep: false,
+            down: false,
+            portable,
+        }
     }
 
     #[test]

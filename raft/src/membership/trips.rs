@@ -13,11 +13,17 @@ use crate::core::Core;
 const RETURN_FACTOR: u32 = 3;
 
 impl Core {
-    /// Ends this leader's trip once the other machine is steadily reachable again.
+    /// Ends this leader's trip once its time is over, and another machine is steadily reachable.
     pub(super) async fn end_trip_on_return(&self) {
-        if self.own_trip() != Some(Trip::Begun) || self.is_leaving() {
+        let own = self.state.view(|view| cluster::member(view, self.node)).ok().flatten();
+        let (_tick, now) = self.stamp();
+        let is_due = own.is_some_and(|own| {
+            own.trip == Some(Trip::Begun) && own.trip_until.is_none_or(|until| until <= now)
+        });
+        if !is_due || self.is_leaving() {
             return;
         }
+
         let members = self.state.view(|view| cluster::members(view)).unwrap_or_default();
         let delay = Timings::get().down_after * RETURN_FACTOR;
         let is_back = |member: &cluster::Member| {

@@ -51,6 +51,9 @@ pub struct Status {
     /// The members that answer the leader, but do not store its entries.
     #[cbor(n(14), default)]
     pub stuck: Vec<NodeId>,
+    /// The member that has the only vote whenever it is online, if the cluster has one voter.
+    #[n(15)]
+    pub always_on: Option<NodeId>,
     /// The reason why another member rejects the answering node, and the fix. Never sent by the
     /// leader.
     #[cbor(skip)]
@@ -91,6 +94,20 @@ pub struct MemberStatus {
     /// The lead of its wall clock over the leader's, in milliseconds, if a leader knows it.
     #[n(8)]
     pub clock_ahead_millis: Option<i64>,
+    /// The leader's prediction for a member that is online. Older leaders send `None`.
+    #[n(9)]
+    pub writes_without: Option<WritesWithout>,
+}
+
+/// Whether the other members can write after one has gone offline.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Encode, Decode)]
+pub struct WritesWithout {
+    /// True if they can after an announced sleep or shutdown.
+    #[n(0)]
+    pub if_asleep: bool,
+    /// True if they can after a crash, or the loss of its power or its network.
+    #[n(1)]
+    pub if_vanished: bool,
 }
 
 /// A member's role in Raft.

@@ -42,9 +42,20 @@ pub(crate) enum Finding {
     /// This node knows of a newer state of the member's folder.
     #[n(2)]
     OutdatedThere,
+    /// A trusted member has continued with `nexus recover`, so its cluster replaces this one.
+    #[n(3)]
+    Recovered,
+    /// Any other member has done that. This cluster continues beside it.
+    #[n(4)]
+    Separated,
 }
 
 impl Finding {
+    /// Returns whether the finding keeps this node from writing as leader.
+    fn blocks_writes(self) -> bool {
+        matches!(self, Self::Forked | Self::OutdatedHere | Self::Recovered)
+    }
+
     /// Returns the meaning of a refusal that this node has received.
     pub(crate) fn of_refusal(code: u32) -> Option<Self> {
         match code {
@@ -196,15 +207,22 @@ impl Conflicts {
         self.table.borrow().found.is_empty()
     }
 
-    /// Returns the findings that keep this node from writing as leader.
-    pub(crate) fn blocking(&self) -> Vec<(NodeId, Finding)> {
+    /// Returns the findings that must outlast a restart.
+    pub(crate) fn lasting(&self) -> Vec<(NodeId, Finding)> {
         let table = self.table.borrow();
         table.found.keys().filter(|it| it.1 != Finding::OutdatedThere).copied().collect()
     }
 
     /// Returns whether this node must not write as leader.
     pub(crate) fn blocks_writes(&self) -> bool {
-        !self.blocking().is_empty()
+        self.table.borrow().found.keys().any(|(_, finding)| finding.blocks_writes())
+    }
+
+    /// Returns the members that have founded another cluster.
+    pub(crate) fn moved_on(&self) -> Vec<NodeId> {
+        let table = self.table.borrow();
+        let has_moved = |finding| matches!(finding, Finding::Recovered | Finding::Separated);
+        table.found.keys().filter(|it| has_moved(it.1)).map(|(node, _)| *node).collect()
     }
 
     /// Returns whether this node's folder may lack votes and entries that it has acknowledged.
@@ -247,6 +265,7 @@ impl Conflicts {
             Finding::Forked => {
                 Some(Conflict { member: own.min(node), other: own.max(node), is_fork: true })
             }
+            Finding::Recovered | Finding::Separated => None,
             Finding::OutdatedHere => Some(Conflict { member: own, other: node, is_fork: false }),
             Finding::OutdatedThere => (seen.last.saturating_sub(seen.first) >= REPORT_DELAY)
                 .then_some(Conflict { member: node, other: own, is_fork: false }),

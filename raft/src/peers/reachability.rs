@@ -36,8 +36,6 @@ struct Contacts {
     pinging: BTreeSet<NodeId>,
     /// The result of the search for a leader that is under way.
     search: Option<watch::Receiver<Option<Option<Leader>>>>,
-    /// Members that have founded another cluster since.
-    moved_on: BTreeSet<NodeId>,
 }
 
 /// The leader, as seen from this node.
@@ -88,7 +86,6 @@ impl Reachability {
     pub(crate) fn answered(&self, node: NodeId) {
         let mut contacts = lock(&self.contacts);
         contacts.answered.insert(node, Instant::now());
-        contacts.moved_on.remove(&node);
         if contacts.lost_leader == Some(node) {
             contacts.lost_leader = None;
             drop(contacts);
@@ -115,18 +112,6 @@ impl Reachability {
         if contacts.lost_leader.is_some_and(|lost| lost != leader) {
             contacts.lost_leader = None;
         }
-    }
-
-    /// Records that a member has founded another cluster.
-    pub(crate) fn set_moved_on(&self, node: NodeId) {
-        if lock(&self.contacts).moved_on.insert(node) {
-            tracing::warn!(node = node.0, "a member has founded another cluster");
-        }
-    }
-
-    /// Returns the members that have founded another cluster.
-    pub(crate) fn moved_on(&self) -> Vec<NodeId> {
-        lock(&self.contacts).moved_on.iter().copied().collect()
     }
 
     /// Returns when a member last answered.
@@ -179,7 +164,6 @@ impl Reachability {
         let mut contacts = lock(&self.contacts);
         contacts.answered.retain(|node, _| !gone.contains(node));
         contacts.heard.retain(|node, _| !gone.contains(node));
-        contacts.moved_on.retain(|node| !gone.contains(node));
     }
 }
 

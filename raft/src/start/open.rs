@@ -10,6 +10,7 @@ use std::time::Duration;
 
 use minicbor::{Decode, Encode};
 use nexus_domain::NodeId;
+use nexus_domain::cluster::Availability;
 use nexus_domain::command::Timing;
 use nexus_rt::{Clock, Jobs};
 use rustls::pki_types::CertificateDer;
@@ -42,9 +43,8 @@ pub struct Config {
     /// True if this machine is portable, and so may sleep at any time. Others are preferred as
     /// voters.
     pub portable: bool,
-    /// True if, while this node leads, sleeping machines keep their votes instead of leaving a
-    /// single voter.
-    pub keeps_votes: bool,
+    /// The rule by which one of three voters may decide alone, while this node leads.
+    pub availability: Availability,
     /// The timing profile; `None` for the cluster's own.
     pub timing: Option<Timing>,
     /// The version of this binary.

@@ -302,7 +302,7 @@ async fn two_removals_in_a_row_leave_a_cluster_that_writes() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn a_voter_that_the_others_need_stays_until_the_dead_one_is_removed() {
+async fn a_voter_that_the_others_need_leaves_its_vote_with_the_last_machine() {
     let one = Node::found("one").await;
     let two = Node::join("two", &one, Role::Voter).await;
     let three = Node::join("three", &one, Role::Voter).await;
@@ -312,14 +312,12 @@ async fn a_voter_that_the_others_need_stays_until_the_dead_one_is_removed() {
     let gone = three.cluster.node();
     let _three = three.crash().await;
     // The leader decides, regardless of which node forwards the request.
-    let refused = two.cluster.remove(two.cluster.node()).await;
-    let Err(ProposeError::Rejected(Rejection::Conflict { what })) = &refused else {
-        panic!("{refused:?}")
-    };
-    assert!(what.contains("three"), "{what}");
-    assert_eq!(post(&two, "mcp-two", "goes on").await.unwrap(), 1);
-    two.cluster.remove_lost(gone).await.unwrap();
-    assert_eq!(post(&two, "mcp-two", "without it").await.unwrap(), 2);
+    two.cluster.remove(two.cluster.node()).await.unwrap();
+    let _two = two.crash().await;
+
+    register(&one, "mcp-one").await.unwrap();
+    one.cluster.remove_lost(gone).await.unwrap();
+    assert_eq!(post(&one, "mcp-one", "without both").await.unwrap(), 1);
 }
 
 /// Lets `other` remove `node`.

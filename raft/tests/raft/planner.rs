@@ -9,8 +9,10 @@ use std::path::Path;
 
 use goldenscript::{Command, Context, Runner};
 use nexus_domain::NodeId;
+use nexus_domain::cluster::Availability;
 use nexus_raft::Role;
-use nexus_raft::membership::plan::{Member, Step, View, plan};
+use nexus_raft::planner::forecast::writes_without;
+use nexus_raft::planner::plan::{Member, Step, View, plan, successors};
 
 test_each_file::test_each_path! { in "./raft/tests/scripts/plan" => run }
 
@@ -28,19 +30,24 @@ struct Scene {
 
 /// A command of a script.
 enum Say {
-    /// `cluster leader=1 voters=1,2,3 [learners=4] [joint=1,2] [keep]`: what Raft knows,
+    /// `cluster leader=1 voters=1,2,3 [learners=4] [joint=1,2] [keep|prefer]`: what Raft knows,
     /// and the settings say.
     Cluster {
         leader: NodeId,
         voters: Vec<BTreeSet<NodeId>>,
         learners: BTreeSet<NodeId>,
-        keeps_votes: bool,
+        availability: Availability,
     },
-    /// `member ID [role=voter|learner] [host=NAME] [away] [steady] [asleep]
+    /// `member ID [role=voter|learner] [host=NAME] [away] [steady] [voted] [asleep] [down]
     /// [portable]`: what the state records.
     Member(Member),
-    /// `plan`: one step, not taken.
+    /// `traveller ID`: the member on a trip.
     Traveller(NodeId),
+    /// `always-on ID`: the member that a person has chosen.
+    AlwaysOn(NodeId),
+    /// `leaves ID`: who could take the only vote from this member, and whether writes continue.
+    Leaves(NodeId),
+    /// `plan`: one step, not taken.
     Plan,
     /// `settle`: steps, taken until none is due.
     Settle,
@@ -59,12 +66,13 @@ impl TryFrom<&Command> for Say {
                     voters.push(ids(joint)?);
                 }
                 let learners = args.take_key("learners").map_or(Ok(BTreeSet::new()), ids)?;
-                let keeps_votes = match args.next_pos() {
-                    None => false,
-                    Some("keep") => true,
+                let availability = match args.next_pos() {
+                    None => Availability::Late,
+                    Some("prefer") => Availability::Prefer,
+                    Some("keep") => Availability::Keep,
                     Some(other) => return Err(format!("no such word: {other}").into()),
                 };
-                Self::Cluster { leader, voters, learners, keeps_votes }
+                Self::Cluster { leader, voters, learners, availability }
             }
             "member" => {
                 let id: NodeId = args.next_pos().ok_or("id is missing")?.parse()?;
@@ -81,13 +89,17 @@ impl TryFrom<&Command> for Say {
                     host,
                     caught_up: true,
                     steady: false,
+                    has_voted: false,
                     asleep: false,
+                    down: false,
                     portable: false,
                 };
                 while let Some(word) = args.next_pos() {
                     match word {
                         "away" => member.caught_up = false,
                         "steady" => member.steady = true,
+                        "voted" => member.has_voted = true,
+                        "down" => member.down = true,
                         "asleep" => member.asleep = true,
                         "portable" => member.portable = true,
                         other => return Err(format!("no such word: {other}").into()),
@@ -96,6 +108,8 @@ impl TryFrom<&Command> for Say {
                 Self::Member(member)
             }
             "traveller" => Self::Traveller(args.next_pos().ok_or("id is missing")?.parse()?),
+            "always-on" => Self::AlwaysOn(args.next_pos().ok_or("id is missing")?.parse()?),
+            "leaves" => Self::Leaves(args.next_pos().ok_or("id is missing")?.parse()?),
             "plan" => Self::Plan,
             "settle" => Self::Settle,
             other => return Err(format!("no such command: {other}").into()),
@@ -111,8 +125,10 @@ impl Runner for Scene {
     fn run(&mut self, say: &Say, _context: &Context) -> Result<String, Box<dyn Error>> {
         match say {
             Say::Traveller(id) => self.view.traveller = Some(*id),
-            Say::Cluster { leader, voters, learners, keeps_votes } => {
-                self.view.keeps_votes = *keeps_votes;
+            Say::AlwaysOn(id) => self.view.chosen = Some(*id),
+            Say::Leaves(id) => return Ok(self.leaves(*id)),
+            Say::Cluster { leader, voters, learners, availability } => {
+                self.view.availability = *availability;
                 self.view.leader = *leader;
                 self.view.voters = voters.clone();
                 self.view.learners = learners.clone();
@@ -130,6 +146,13 @@ impl Runner for Scene {
 }
 
 impl Scene {
+    fn leaves(&self, id: NodeId) -> String {
+        let to: Vec<String> = successors(&self.view, id).iter().map(ToString::to_string).collect();
+        let to = if to.is_empty() { "nobody".to_owned() } else { to.join(" or ") };
+        let writes = writes_without(&self.view, id);
+        format!("{id} gives the only vote to {to}; {writes:?}\n")
+    }
+
     /// Takes the planner's steps until none is due, at most ten.
     fn settle(&mut self) -> String {
         let mut output = String::new();

@@ -34,7 +34,7 @@ pub(crate) fn config(data: &Path, name: &str) -> Config {
         bind: SocketAddr::from(([127, 0, 0, 1], 0)),
         advertise: Vec::new(),
         portable: false,
-        keeps_votes: false,
+        availability: nexus_domain::cluster::Availability::Late,
         timing: Some(Timing::Wired),
         software: "test".to_owned(),
         clock: Arc::new(SystemClock),

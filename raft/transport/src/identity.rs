@@ -21,6 +21,7 @@ pub use file::FileError;
 pub use invite::{InviteCode, InviteError, InviteRole, SecretHash};
 pub use node::{IdentityError, NodeIdentity, NodeKey, join_proof_is_valid};
 pub use pin::{Fingerprint, Subject, SubjectError};
+pub use succession::has_signed;
 
 pub(crate) use pin::lenient_time;
 pub(crate) use succession::with_successors;

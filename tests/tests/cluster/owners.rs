@@ -46,6 +46,8 @@ async fn mine_carries_the_person_and_any_other_invite_makes_another() {
     assert!(lap.node.log().contains("You are ann-lap in this cluster"), "{}", lap.node.log());
 
     desk.inbox(&[]).await;
+    let peers = desk.nexus(&["peers", "--all"]).await.success();
+    assert!(!peers.stdout.contains("a.smith"), "{peers}");
     drop(lap.nexus(&["send", "ann", "for the first ann"]).await.success());
     assert!(lap.inbox(&[]).await.contains("No new messages for ann-lap"));
     assert!(work.inbox(&[]).await.contains("for the first ann"));

@@ -256,6 +256,10 @@ async fn survivor_of_two_machines_recovers_all_acknowledged_writes() {
         if says { Ok(()) } else { Err(warnings) }
     })
     .await;
+    for command in [&["status"][..], &["inbox", "--list"]] {
+        let shown = one.nexus(command).await;
+        assert!(shown.stdout.contains("is a fork"), "{shown}");
+    }
     one.terminate().await;
     rejoin(&mut one, &two).await;
     converge(&[&one, &two], TIMEOUT).await;

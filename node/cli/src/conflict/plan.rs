@@ -20,6 +20,9 @@ pub struct Plan {
     /// True if a machine is removed for an outdated folder, which a copy of it also has.
     #[serde(skip)]
     pub(super) may_remove_original: bool,
+    /// The newest changes in this machine's data.
+    #[serde(skip_serializing_if = "Vec::is_empty")]
+    pub(super) newest_writes: Vec<String>,
 }
 
 /// The step that this machine takes before it invites the others.
@@ -58,6 +61,7 @@ impl Plan {
         Some(Self {
             step,
             may_remove_original: step == Step::Remove && view.stale.is_none(),
+            newest_writes: view.newest_writes.clone(),
             machines: names.into_iter().map(|name| machine(view, name)).collect(),
             behind: outdated.filter(|_| view.stale.is_some()).map(|it| it.other.clone()),
         })

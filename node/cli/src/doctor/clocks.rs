@@ -114,6 +114,7 @@ mod tests {
             never_votes: false,
             temporary: false,
             owner: None,
+            if_offline: None,
         }
     }
 
@@ -132,6 +133,9 @@ mod tests {
             founder: None,
             signers: Vec::new(),
             moved_on: Vec::new(),
+            away_until: None,
+            always_on: None,
+            newest_writes: Vec::new(),
             stale: None,
             as_of: None,
             time_ahead_millis,

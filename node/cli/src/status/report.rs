@@ -3,16 +3,17 @@
 use nexus_contract::http::{ClusterView, MemberState, MemberView, OutageView, Role};
 use nexus_contract::inbox::RepositoryAlert;
 use nexus_node_format::health::{self, HealthLevel};
-use nexus_node_format::join_names;
 use nexus_node_format::time::{local_times, stale_notice};
+use nexus_node_format::{join_names, offline};
 
 use crate::out::{Out, date_cell};
 
 const COLUMNS: [&str; 8] = ["ID", "NAME", "ROLE", "STATE", "SINCE", "LAG", "VERSION", "ADDRESSES"];
 const THIRD_MACHINE_HINT: &str =
-    "with three machines, any one can go offline: add one with `nexus invite --voter`";
+    "with three machines, any two can write: add one with `nexus invite --voter`";
 const NEW_MACHINES_HINT: &str =
-    "any one machine can go offline once the new ones have been online for ten minutes";
+    "any two of three machines can write once the new ones have been online for ten minutes";
+const LAST_MACHINE_RULE: &str = "After both were off, the one that was on last must start first.";
 
 /// The parts of the output, in the order in which they are printed.
 #[derive(Debug)]
@@ -23,6 +24,8 @@ pub(super) struct Report {
     details: Option<String>,
     header: Vec<&'static str>,
     rows: Vec<Vec<String>>,
+    /// What follows if a machine goes offline, line by line.
+    forecasts: Vec<String>,
     /// The effects of blocked writes, line by line.
     outage: Vec<String>,
     warnings: Vec<String>,
@@ -33,7 +36,7 @@ impl Report {
     /// Describes a cluster.
     pub(super) fn new(view: &ClusterView, verbose: bool) -> Self {
         let (level, summary) = health::summary(view);
-        let headline = match health::describe_tolerance(view) {
+        let headline = match offline::describe_tolerance(view) {
             Some(tolerance) => format!("{summary} {tolerance}"),
             None => summary,
         };
@@ -53,7 +56,10 @@ impl Report {
         let can_vote = |it: &&MemberView| it.state == MemberState::Up && !it.never_votes;
         let hint = if view.members.len() == 2 {
             Some(THIRD_MACHINE_HINT)
-        } else if view.tolerance == 0 && view.members.iter().filter(can_vote).count() > 2 {
+        } else if view.quorum == 1
+            && view.away.is_none()
+            && view.members.iter().filter(can_vote).count() > 2
+        {
             Some(NEW_MACHINES_HINT)
         } else {
             None
@@ -64,6 +70,7 @@ impl Report {
             details: verbose.then(|| details(view)),
             header: COLUMNS.into_iter().filter(|column| is_shown(column)).collect(),
             rows: view.members.iter().map(row).collect(),
+            forecasts: forecast_lines(view, verbose),
             outage: view.outage.as_ref().map(outage_lines).unwrap_or_default(),
             warnings: stale.into_iter().chain(others).collect(),
             hint: hint.filter(|_| level == HealthLevel::Good),
@@ -94,6 +101,13 @@ impl Report {
         }
         out.line("");
         out.table(&self.header, self.rows);
+        if !self.forecasts.is_empty() {
+            out.line("");
+        }
+        for line in &self.forecasts {
+            let text = line.trim_start();
+            out.paragraph(text, line.len() - text.len());
+        }
         self.outage.iter().for_each(|line| out.line(line));
         for warning in &self.warnings {
             out.warning(warning);
@@ -102,6 +116,18 @@ impl Report {
             out.hint(hint);
         }
     }
+}
+
+fn forecast_lines(view: &ClusterView, verbose: bool) -> Vec<String> {
+    let mut lines = offline::describe_machines(view, verbose);
+    if view.away.is_some() || view.stale == Some(true) {
+        return lines;
+    }
+    lines.extend(view.always_on.as_deref().map(offline::describe_always_on));
+    if view.members.iter().filter(|member| !member.never_votes).count() == 2 {
+        lines.push(LAST_MACHINE_RULE.to_owned());
+    }
+    lines
 }
 
 fn outage_lines(outage: &OutageView) -> Vec<String> {
@@ -159,6 +185,8 @@ fn cells(member: &MemberView, view: &ClusterView) -> [String; 8] {
 mod tests {
     use MemberState::{Down, Up};
     use Role::{Learner, Voter};
+    use nexus_contract::board::{Wait, WorkerWait};
+    use nexus_contract::http::{IfOffline, OfflineOutcome, TaskFate, TaskOutcome};
 
     use super::*;
 
@@ -177,12 +205,16 @@ mod tests {
             never_votes: false,
             temporary: false,
             owner: None,
+            if_offline: None,
         };
         let voters = || machines.iter().filter(|(_, role, _)| *role == Voter);
         let quorum = voters().count() / 2 + 1;
         let up = voters().filter(|(_, _, state)| *state == Up).count();
         let mut view = ClusterView {
             away: None,
+            away_until: None,
+            always_on: (machines.len() == 2).then(|| "desk".to_owned()),
+            newest_writes: Vec::new(),
             cluster: "c1".to_owned(),
             node: "desk".to_owned(),
             leader: Some("desk".to_owned()),
@@ -205,6 +237,11 @@ mod tests {
             outage: None,
             warnings: Vec::new(),
         };
+        let outcome = |writes_continue| OfflineOutcome { writes_continue, tasks: Vec::new() };
+        for member in view.members.iter_mut().filter(|it| it.state == Up && up >= quorum) {
+            let vanishes = outcome(member.role == Learner || up > quorum);
+            member.if_offline = Some(IfOffline { sleeps: outcome(machines.len() > 1), vanishes });
+        }
         view.outage = health::outage(&view, true);
         view.warnings = health::availability_warning(&view).into_iter().collect();
         view
@@ -216,10 +253,24 @@ mod tests {
         lines.extend(report.details);
         lines.push(report.header.join(" | "));
         lines.extend(report.rows.iter().map(|row| row.join(" | ")));
+        lines.extend(report.forecasts);
         lines.extend(report.outage);
         lines.extend(report.warnings.iter().map(|warning| format!("warning: {warning}")));
         lines.extend(report.hint.map(|hint| format!("hint: {hint}")));
         lines.join("\n")
+    }
+
+    /// Gives the last machine a task that another one can take, and a task that none can.
+    fn with_tasks(mut view: ClusterView) -> ClusterView {
+        let wait = Wait::Worker(WorkerWait::Offline { machines: vec!["box".to_owned()] });
+        let task = |id: &str, fate| TaskOutcome { id: id.to_owned(), fate };
+        let tasks = vec![
+            task("3", TaskFate::Resumes { on: "desk".to_owned() }),
+            task("4", TaskFate::Waits { waiting_for: Some(wait) }),
+        ];
+        let outcome = OfflineOutcome { writes_continue: true, tasks };
+        view.members[2].if_offline = Some(IfOffline { sleeps: outcome.clone(), vanishes: outcome });
+        view
     }
 
     #[test]
@@ -234,6 +285,7 @@ mod tests {
             text("one offline", &cluster(&[desk, lap, offline("box")]), false),
             text("no majority", &cluster(&[desk, offline("lap"), offline("box")]), false),
         ];
+        all.push(text("with tasks", &with_tasks(three.clone()), false));
         three.warnings.push("lap runs an older nexus".to_owned());
         all.push(text("verbose, with a warning", &three, true));
         insta::with_settings!({snapshot_path => "snapshots"}, {

@@ -110,6 +110,12 @@ impl OwnMachines {
         })
     }
 
+    /// Returns whether this machine has joined with `--mine`, and its inviter has confirmed that.
+    #[must_use]
+    pub fn has_joined(&self) -> bool {
+        self.snapshot().confirmed.is_some()
+    }
+
     /// Records that this machine joined with `--mine`, and waits briefly for the inviter. Returns a
     /// report for the user.
     ///

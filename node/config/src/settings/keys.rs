@@ -55,9 +55,9 @@ pub(super) const KEYS: &[&str] = &[
     // Mark this machine as one that often sleeps or leaves, so that it votes only if no other can.
     // Default: true if it has a battery.
     "portable",
-    // When one of three machines sleeps, `"prefer"` lets one of the others decide alone, so that
-    // either can sleep next. With `"keep"`, both must stay online. Use the same value on every
-    // machine. Default: `"prefer"`.
+    // When one of three machines may decide alone. With `"prefer"`, it does as soon as another one
+    // sleeps, and with `"keep"`, never. Use the same value on every machine. Default: once both
+    // others have left.
     "availability",
     // The tool set of `/mcp`: `"all"` or `"core"`. Default: `"all"`.
     "tools",

@@ -299,6 +299,7 @@ mod tests {
             last_active_tick: 7,
             listens: None,
             first_home: None,
+            alias_of: None,
         }
     }
 

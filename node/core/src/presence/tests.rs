@@ -39,7 +39,7 @@ impl TestNode {
             bind: SocketAddr::from((Ipv4Addr::LOCALHOST, 0)),
             advertise: Vec::new(),
             portable: false,
-            keeps_votes: false,
+            availability: nexus_domain::cluster::Availability::Late,
             timing: None,
             software: "0".to_owned(),
             clock: Arc::new(SystemClock),

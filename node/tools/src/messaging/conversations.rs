@@ -157,6 +157,7 @@ fn add_unreported(context: &Context, all: &mut Vec<(Option<String>, CallerRow)>)
             last_active_tick: 0,
             listens: None,
             first_home: None,
+            alias_of: None,
         };
         all.push((None, row));
     }
@@ -376,6 +377,7 @@ mod tests {
             last_active_tick: 0,
             listens: Some(true),
             first_home: None,
+            alias_of: None,
         }
     }
 

@@ -42,6 +42,7 @@ use nexus_node_format::time;
 use nexus_node_repos::PullRequests;
 use nexus_raft::Committed;
 use serde_json::{Map, Value};
+pub use waiting::convert as convert_wait;
 
 /// The maximum length of a metadata path in an error. Field names may be very long.
 const FIELD_CHARS_MAX: usize = 100;

@@ -12,10 +12,10 @@ use nexus_node_admin::members::{self, Removal};
 use nexus_node_admin::{invites, status};
 use nexus_node_core::agent_tokens;
 use nexus_node_core::errors::read_failed;
-use nexus_node_format::health::{HealthLevel, other_warnings, summary};
+use nexus_node_format::health::{HealthLevel, other_warnings, summary, waits_for_last_machine};
 use nexus_node_format::versions;
 
-use super::{listed, phone, tokens};
+use super::{offline, phone, tokens};
 use crate::address::Form;
 use crate::machine_list::{self, Machine};
 use crate::pages::{self, Outcome};
@@ -45,7 +45,7 @@ pub(super) async fn view(visit: &Visit<'_>) -> Result<View, ApiError> {
             (ui::callout(tone, &html! {
                 p { b { (headline) } }
                 @if tone == Tone::Danger { p { (reasons::render(&summary(&cluster).1)) } }
-                @else { p { (tolerance(&cluster)) } }
+                @else { (offline::summary(&cluster)) }
             }))
             @if cluster.outage.is_some() { (outage(&cluster, node.context.outbox.is_on())) }
             @for warning in other_warnings(&cluster) {
@@ -54,6 +54,7 @@ pub(super) async fn view(visit: &Visit<'_>) -> Result<View, ApiError> {
         }
         ul.rows.boxed #machines { @for member in &cluster.members { (row(member, &cluster)) } }
         (work(visit)?)
+        (offline::section(&cluster))
         @if !invites.is_empty() {
             section.section #invites {
                 h2 { (strings::open_invites()) }
@@ -138,6 +139,7 @@ fn outage(cluster: &ClusterView, has_outbox: bool) -> Markup {
             ul {
                 li { (strings::outage_wake()) }
                 li { (strings::outage_vpn()) }
+                @if waits_for_last_machine(cluster) { li { (strings::outage_last_machine()) } }
                 li { (strings::outage_recover()) " " code { "nexus recover --help" } }
                 @if is_pair && cluster.away.is_none() {
                     li { (ui::sentence(strings::outage_trip())) }
@@ -160,25 +162,6 @@ pub(super) fn health(cluster: &ClusterView) -> (Tone, String) {
         HealthLevel::Good => (Tone::Success, machines),
         HealthLevel::Fair => (Tone::Attention, machines),
         HealthLevel::Bad => (Tone::Danger, strings::writes_blocked().to_owned()),
-    }
-}
-
-/// Says which machines a working cluster can do without.
-fn tolerance(cluster: &ClusterView) -> String {
-    let online = || cluster.members.iter().filter(|member| member.state == MemberState::Up);
-    let needed: Vec<&str> =
-        online().filter(|it| it.role == Role::Voter).map(|it| it.name.as_str()).collect();
-    let has_successor = online().any(|it| it.role == Role::Learner && !it.never_votes);
-    if cluster.members.len() < 2 {
-        strings::add_two_machines().to_owned()
-    } else if let Some(away) = &cluster.away {
-        strings::keeps_the_vote(ui::isolated(away))
-    } else if cluster.tolerance > 0 {
-        strings::can_go_offline(cluster.tolerance)
-    } else if needed.len() == 1 && has_successor {
-        strings::must_not_fail(listed(needed))
-    } else {
-        strings::must_stay_online(listed(needed))
     }
 }
 

@@ -81,16 +81,31 @@ catalogue! {
     outage_vpn = "If they are on another network, connect them with a VPN such as Tailscale or \
         WireGuard.",
         "如果它们在其他网络中，请用 Tailscale 或 WireGuard 等 VPN 连接。";
-    outage_trip = "Next time, run `nexus away` before this machine leaves. If the other one has \
-        failed instead, a third machine would help.",
-        "下次请在本机离开前运行 `nexus away`。如果是另一台机器发生故障，添加第三台机器会有帮助。";
+    outage_trip = "If you are travelling, run `nexus away` before you leave next time. Against \
+        crashes, a third machine would help.",
+        "如果您正在外出，下次请在离开前运行 `nexus away`。添加第三台机器有助于应对故障。";
+    outage_last_machine = "Keep one machine awake. After all were off, the one that was on last \
+        must start first.",
+        "请保持一台机器不休眠。所有机器都关闭后，必须先启动最后在线的那一台。";
     keeps_the_vote(name) = "{name} keeps the vote for a trip, also while it sleeps.",
         "{name} 因外出而保留投票权，休眠时也不交出。";
-    add_two_machines = "Add two more machines, so that any one can go offline.",
-        "再添加两台机器，任意一台离线都不会中断工作。";
-    can_go_offline(count) = "{count} machine can go offline without interrupting work.",
-        "{count} machines can go offline without interrupting work.",
-        "任意 {count} 台机器离线都不会中断工作。";
+    add_two_machines = "Add two more machines, so that any two can save changes.",
+        "再添加两台机器，任意两台在线即可保存更改。";
+    can_go_offline = "Changes are still saved if any one machine goes offline.",
+        "任意一台机器离线后，仍可保存更改。";
+    tasks_would_wait(names) = "Tasks on {names} could not resume elsewhere.",
+        "{names} 上的任务无法在其他机器上继续。";
+    keep_on(name) = "Keep {name} on: it has the vote whenever it is online.",
+        "请保持 {name} 开机：它在线时持有投票权。";
+    if_offline = "If a machine goes offline", "如果机器离线";
+    if_asleep = "After a sleep or shutdown:", "休眠或关机后：";
+    if_vanished = "After a crash or a lost connection:", "崩溃或断网后：";
+    writes_continue = "Changes are still saved.", "仍可保存更改。";
+    writes_stop = "Changes cannot be saved.", "无法保存更改。";
+    task_resumes(machine) = "resumes on {machine}", "在 {machine} 上继续";
+    task_stops = "stops", "停止";
+    task_stays = "waits for its agent", "等待其智能体";
+    task_blocked = "cannot move", "无法转移";
     must_not_fail(name) = "Changes stop only if {name} goes offline unexpectedly.",
         "只有 {name} 意外离线时，才无法保存更改。";
     must_stay_online(names) = "Keep {names} online, or changes cannot be saved.",

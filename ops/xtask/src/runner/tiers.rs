@@ -16,6 +16,7 @@ const PROCESSES: &[&str] = &["api::", "cluster::", "clients::"];
 const DEFAULT_PROCESSES: &[&str] = &[
     "api::transcripts::",
     "cluster::install_script::",
+    "cluster::join::running_node_joins_and_a_failed_try_changes_nothing",
     "cluster::membership::single_node_serves_after_start_and_after_a_crash",
     "cluster::membership::stopping_leader_hands_over_leadership",
     "cluster::merge_queue::queue_lands_only_what_merges_and_passes_the_check",

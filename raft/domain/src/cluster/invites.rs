@@ -70,6 +70,9 @@ pub struct Invite {
     /// Set if several machines may join with it.
     #[n(9)]
     pub reusable: Option<Reusable>,
+    /// True if its machine gets the owner of the inviting one. State version 25.
+    #[n(10)]
+    pub shares_owner: Option<bool>,
 }
 
 /// The limits of a reusable invite, and its use so far.
@@ -194,6 +197,7 @@ pub(super) fn open(
         state: InviteState::Open,
         used_by: None,
         reusable: reuse.map(|limits| Reusable { limits, uses: 0 }),
+        shares_owner: None,
     };
     tables::INVITES.put(context.state, id, &invite)?;
     context.arm(&invite.expiry_timer())?;
@@ -249,6 +253,16 @@ pub(super) fn usable(context: &Context<'_>, id: &str) -> Result<Invite, CommandE
         InviteState::Open | InviteState::Used => Ok(invite),
         InviteState::Withdrawn | InviteState::Burned => Err(state_refusal(&invite)),
     }
+}
+
+/// Marks an invite as one for a machine of the same person.
+pub(super) fn share_owner(context: &mut Context<'_>, id: &str) -> Result<Reply, CommandError> {
+    let invite = existing(context.state, id)?;
+    if invite.by != context.node {
+        return Err(Rejection::forbidden("invite: was created on another machine").into());
+    }
+    tables::INVITES.put(context.state, id, &Invite { shares_owner: Some(true), ..invite })?;
+    Ok(Reply::Done)
 }
 
 fn existing(state: &dyn Read, id: &str) -> Result<Invite, CommandError> {

@@ -96,6 +96,7 @@ fn is_taken(state: &dyn Read, name: &str, own: NodeId) -> Result<bool, Fault> {
 }
 
 fn save(context: &mut Context<'_>, member: Member, owner: String) -> Result<Reply, CommandError> {
+    super::aliases::separate(context, &owner)?;
     let member = Member { owner: Some(owner), needs_new_owner: None, ..member };
     tables::MEMBERS.put(context.state, member.id, &member)?;
     context.events.push(Event::Members { node: member.id });

@@ -8,13 +8,26 @@ use alloc::vec::Vec;
 
 use minicbor::{Decode, Encode};
 
-use super::{display_name, existing};
+use super::{Member, display_name, existing};
 use crate::context::{CommandError, Context};
 use crate::event::Event;
 use crate::rejection::Rejection;
 use crate::reply::Reply;
 use crate::store::{Fault, Read, Store};
-use crate::{NodeId, events, limits, tables};
+use crate::{NodeId, Rule, events, limits, tables};
+
+/// The setting `availability`, which says when one of three voters may decide alone. It is not part
+/// of the state.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+pub enum Availability {
+    /// Once the second of the others has announced a sleep or a shutdown.
+    #[default]
+    Late,
+    /// Also as soon as one of the others sleeps.
+    Prefer,
+    /// Never.
+    Keep,
+}
 
 /// The recorded set of voters.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Encode, Decode)]
@@ -56,8 +69,23 @@ pub(super) fn record(context: &mut Context<'_>, wanted: &[NodeId]) -> Result<Rep
     if wanted.len() > 1 {
         super::trips::end_all(context)?;
     }
+    if context.has(Rule::VotersAreRemembered) {
+        remember(context.state, &known)?;
+        remember(context.state, wanted)?;
+    }
     tables::VOTERS.put(context.state, (), &Voters { voters: wanted.into() })?;
     Ok(Reply::Done)
+}
+
+/// Marks the members of a set of several voters. They get their votes back after an absence without
+/// a new trial period, and even before they have returned.
+fn remember(state: &mut dyn Store, voters: &[NodeId]) -> Result<(), Fault> {
+    for node in voters.iter().filter(|_| voters.len() > 1) {
+        if let Some(member) = super::member(state, *node)? {
+            tables::MEMBERS.put(state, *node, &Member { has_voted: Some(true), ..member })?;
+        }
+    }
+    Ok(())
 }
 
 /// Removes a removed node from the voters.

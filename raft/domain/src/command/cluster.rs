@@ -228,13 +228,41 @@ pub enum ClusterCommand {
         #[n(0)]
         node: NodeId,
     },
-    /// Begins or ends a trip of the proposing machine, on which it keeps the only vote. State
-    /// version 23.
+    /// Ends a trip of the proposing machine, or begins one without a duration. State version 23.
     #[n(17)]
     SetAway {
         /// True if the trip begins.
         #[n(0)]
         is_away: bool,
+    },
+    /// Begins a trip of the proposing machine, on which it keeps the only vote. State version 25,
+    /// as are those below.
+    #[n(18)]
+    BeginTrip {
+        /// The time before which only a person can end the trip.
+        #[n(0)]
+        millis: u64,
+    },
+    /// Chooses the machine that has the only vote whenever it is online.
+    #[n(19)]
+    SetAlwaysOn {
+        /// The node's id.
+        #[n(0)]
+        node: NodeId,
+    },
+    /// Marks an invite of the proposing machine, so that its machine gets the same owner.
+    #[n(20)]
+    ShareOwner {
+        /// The public part of the code.
+        #[n(0)]
+        invite: String,
+    },
+    /// Makes a person a second name of the proposing machine's owner.
+    #[n(21)]
+    MergePerson {
+        /// The person's id.
+        #[n(0)]
+        person: String,
     },
 }
 
@@ -251,6 +279,10 @@ impl ClusterCommand {
             | Self::ClaimOwner { .. }
             | Self::SetOwner { .. }
             | Self::SetAway { .. }
+            | Self::BeginTrip { .. }
+            | Self::SetAlwaysOn { .. }
+            | Self::ShareOwner { .. }
+            | Self::MergePerson { .. }
             | Self::SetTiming { .. }
             | Self::HoldKey { .. }
             | Self::ReplaceAuthority { .. } => Origin::Member,
@@ -284,6 +316,10 @@ impl ClusterCommand {
             Self::SetOwner { .. } => "set_owner",
             Self::RemoveLost { .. } => "remove_lost",
             Self::SetAway { .. } => "set_away",
+            Self::BeginTrip { .. } => "begin_trip",
+            Self::SetAlwaysOn { .. } => "set_always_on",
+            Self::ShareOwner { .. } => "share_owner",
+            Self::MergePerson { .. } => "merge_person",
         }
     }
 }

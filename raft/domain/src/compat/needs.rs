@@ -5,7 +5,7 @@ use super::versions::{
     VERSION_HISTORY, VERSION_IDLE_RUNS, VERSION_INVITATIONS, VERSION_LABELS, VERSION_NOTIFICATIONS,
     VERSION_OUTCOMES, VERSION_OWNERS, VERSION_PERMISSIONS, VERSION_PLANS, VERSION_QUESTIONS,
     VERSION_REPOSITORIES, VERSION_REVIEWS, VERSION_REVISIONS, VERSION_SIGNERS, VERSION_TEAMS,
-    VERSION_TEMPORARY_GRANTS,
+    VERSION_TEMPORARY_GRANTS, VERSION_VOTES,
 };
 use crate::command::agents::Grantee;
 use crate::command::board::{Observation, Placement};
@@ -205,6 +205,10 @@ impl ClusterCommand {
     /// Returns the state version that this command needs.
     fn needs(&self) -> u32 {
         match self {
+            Self::BeginTrip { .. }
+            | Self::SetAlwaysOn { .. }
+            | Self::ShareOwner { .. }
+            | Self::MergePerson { .. } => VERSION_VOTES,
             Self::SetAway { .. } => VERSION_LABELS,
             Self::ClaimOwner { .. } | Self::SetOwner { .. } | Self::RemoveLost { .. } => {
                 VERSION_OWNERS

@@ -5,7 +5,7 @@ use super::versions::{
     VERSION_CONTAINERS, VERSION_HISTORY, VERSION_IDLE_RUNS, VERSION_INVITATIONS, VERSION_LABELS,
     VERSION_NOTIFICATIONS, VERSION_OFFER_FOLLOW_UPS, VERSION_OUTCOMES, VERSION_OWNERS,
     VERSION_PLANS, VERSION_QUESTIONS, VERSION_REPOSITORIES, VERSION_REVIEWS, VERSION_REVISIONS,
-    VERSION_SIGNERS, VERSION_TEAMS, VERSION_TEMPORARY_GRANTS,
+    VERSION_SIGNERS, VERSION_TEAMS, VERSION_TEMPORARY_GRANTS, VERSION_VOTES,
 };
 use crate::store::{Fault, Read};
 use crate::system;
@@ -154,6 +154,12 @@ pub enum Rule {
     IdleRunsNeedNoReview,
     /// A person's comment on a file in review waits for the verdict, and can change until then.
     ReviewCommentsArePending,
+    /// A member's row records that it has been one of several voters.
+    VotersAreRemembered,
+    /// A trip has a duration, and a person can choose the machine that is always on.
+    PeopleMoveTheVote,
+    /// An invite can give its machine the inviter's owner, and a second name can be hidden.
+    OwnMachinesShareOwner,
 }
 
 impl Rule {
@@ -226,6 +232,9 @@ impl Rule {
             Self::PullRequestsAreAnswered | Self::OpenPullRequestsAreUnfinished => VERSION_REVIEWS,
             Self::WorkersHaveLabels => VERSION_LABELS,
             Self::IdleRunsNeedNoReview | Self::ReviewCommentsArePending => VERSION_IDLE_RUNS,
+            Self::VotersAreRemembered | Self::PeopleMoveTheVote | Self::OwnMachinesShareOwner => {
+                VERSION_VOTES
+            }
         }
     }
 

@@ -93,5 +93,9 @@ pub const VERSION_LABELS: u32 = 23;
 /// of a review can be edited until they are sent.
 pub const VERSION_IDLE_RUNS: u32 = 24;
 
+/// The state version in which a trip has a duration, a machine can be chosen to be always on, and
+/// a person's own machines have one owner from the start.
+pub const VERSION_VOTES: u32 = 25;
+
 /// The newest state version that this binary supports.
-pub const SUPPORTED: u32 = VERSION_IDLE_RUNS;
+pub const SUPPORTED: u32 = VERSION_VOTES;

@@ -165,6 +165,7 @@ fn new_row(
         last_active_tick: context.now.tick,
         listens: None,
         first_home: None,
+        alias_of: None,
     })
 }
 

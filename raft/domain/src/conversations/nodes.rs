@@ -159,7 +159,8 @@ pub(crate) fn mark_up(context: &mut Context<'_>, node: NodeId) -> Result<(), Fau
     set(context, NodeChange { node, state: NodeState::Up })
 }
 
-fn set(context: &mut Context<'_>, change: NodeChange) -> Result<(), Fault> {
+/// Records a node's state, and sets the timers that follow from it.
+pub(crate) fn set(context: &mut Context<'_>, change: NodeChange) -> Result<(), Fault> {
     let NodeChange { node, state: now } = change;
     let before = row(context.state, node)?;
     if before.state == now {

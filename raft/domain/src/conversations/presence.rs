@@ -14,7 +14,7 @@ use crate::store::{Direction, Fault, Read, Store};
 use crate::{CallerId as _, NodeId, Rule, limits, mail, names, people, tables, texts, tokens};
 
 /// Writes a caller's row with its index rows; `before` is the present row.
-pub(super) fn save(
+pub(crate) fn save(
     state: &mut dyn Store,
     before: Option<&CallerRow>,
     after: &CallerRow,

@@ -159,9 +159,40 @@ fn send_from_cluster(
 ) -> Result<(), Fault> {
     let found = conversations::caller_row(context.state, to)?;
     let Some(recipient) = found.filter(|row| row.client != Client::Instance) else { return Ok(()) };
+    let recipient = people::follow_alias(context.state, recipient)?;
     let text = texts::truncate(text, limits::TEXT_CHARS_MAX.saturating_sub(1));
     let outgoing = Outgoing { subject, ..Outgoing::new(&text, false, wake) };
     deliver_unless_full(context, (chat::CLUSTER, chat::CLUSTER), &recipient, &outgoing).map(drop)
+}
+
+/// Copies the oldest unread messages of a second name to its person, and says where the rest are.
+pub(crate) fn forward_unread(
+    context: &mut Context<'_>,
+    alias: &CallerRow,
+    person: &CallerRow,
+) -> Result<(), Fault> {
+    let inbox = tables::INBOXES.get(context.state, &alias.id)?.unwrap_or_default();
+    let after = inbox.cursor.seen;
+    let upto = inbox.last.min(after.saturating_add(limits::FORWARDED_MAX));
+    let mut left = inbox.last.saturating_sub(after);
+
+    for message in super::load(context.state, &alias.id, IdRange { after, upto }, usize::MAX)? {
+        let from = (message.envelope.from.as_str(), message.envelope.from_name.as_str());
+        if deliver_unless_full(context, from, person, &Outgoing::new(&message.text, false, false))?
+        {
+            left = left.saturating_sub(1);
+        }
+    }
+
+    if left > 0 {
+        let name = &alias.name;
+        let text = format!(
+            "{name} was a second name of yours, and has {left} more unread messages. To read them, \
+             run `nexus inbox --as {name}`."
+        );
+        inform(context, &person.id, &text)?;
+    }
+    Ok(())
 }
 
 /// Sends a copy of a message to each recipient whose inbox has room. A copy wakes only an agent
@@ -209,10 +240,11 @@ fn find_recipient(state: &dyn Read, to: &str) -> Result<CallerRow, CommandError>
     // Names have no colon, and the ids of all conversations have one.
     if to.caller_kind().is_conversation() {
         let found = conversations::caller_row(state, to)?;
-        return found.ok_or_else(|| Rejection::not_found(EntityKind::Conversation, to).into());
+        let found = found.ok_or_else(|| Rejection::not_found(EntityKind::Conversation, to))?;
+        return Ok(people::follow_alias(state, found)?);
     }
     if let Some(holder) = conversations::by_address(state, to)? {
-        return Ok(holder);
+        return Ok(people::follow_alias(state, holder)?);
     }
     if conversations::caller_row(state, to)?.is_some() {
         let rule = "has no session, so it cannot receive direct messages";

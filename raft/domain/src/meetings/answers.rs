@@ -156,5 +156,6 @@ fn speaker(context: &Context<'_>, id: &str) -> Result<CallerRow, CommandError> {
         last_active_tick: context.now.tick,
         listens: None,
         first_home: None,
+        alias_of: None,
     })
 }

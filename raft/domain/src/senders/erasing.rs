@@ -77,13 +77,23 @@ fn untrusting_member(
     Ok((!consent::trusts(state, node, sender)?).then_some(member.name))
 }
 
+/// Returns whether a machine may remove a member that is not lost, at this time.
+///
+/// # Errors
+/// A fault if the state cannot be read.
+pub fn may_remove(state: &dyn Read, node: NodeId, sender: NodeId, at: u64) -> Result<bool, Fault> {
+    if consent::trusts(state, node, sender)? {
+        return Ok(true);
+    }
+    Ok(agents::grants(state, node, at)?.iter().any(|(who, grant)| {
+        who.member() == Some(sender) && grant.terms.rights.contains(&Right::Approve)
+    }))
+}
+
 fn refuse_removal(context: &Context<'_>, node: NodeId) -> Result<Option<String>, Fault> {
     let Some(name) = untrusting_member(context.state, node, context.node)? else { return Ok(None) };
-    let grants = agents::grants(context.state, node, context.now.at)?;
-    let is_approver = grants.iter().any(|(who, grant)| {
-        who.member() == Some(context.node) && grant.terms.rights.contains(&Right::Approve)
-    });
-    Ok((!is_approver).then(|| {
+    let is_allowed = may_remove(context.state, node, context.node, context.now.at)?;
+    Ok((!is_allowed).then(|| {
         format!(
             "{name} does not trust this machine; ask its owner to remove it, or if it is gone for \
              good, run `nexus node remove {name} --lost`"

@@ -2,6 +2,7 @@
 
 pub(super) mod consent_answers;
 pub(super) mod failover;
+pub(super) mod forecast;
 pub(super) mod peer_waits;
 pub(super) mod profile_choice;
 pub(super) mod releases;

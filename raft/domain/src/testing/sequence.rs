@@ -472,6 +472,13 @@ impl Sequence {
                 if expired.contains(&node) {
                     return ClusterCommand::Expire { node };
                 }
+                let moves_votes = crate::Rule::PeopleMoveTheVote.holds_in(&self.state) == Ok(true);
+                if moves_votes && self.random.chance(30) {
+                    return match self.random.below(2) {
+                        0 => ClusterCommand::BeginTrip { millis: 60_000 },
+                        _ => ClusterCommand::SetAlwaysOn { node },
+                    };
+                }
                 if self.labels().is_some() && self.random.chance(40) {
                     return ClusterCommand::SetAway { is_away: self.random.chance(70) };
                 }

@@ -104,6 +104,10 @@ fn cluster_number(command: &ClusterCommand) -> usize {
         ClusterCommand::SetOwner { .. } => 5_001,
         ClusterCommand::RemoveLost { .. } => 5_002,
         ClusterCommand::SetAway { .. } => 5_003,
+        ClusterCommand::BeginTrip { .. } => 5_004,
+        ClusterCommand::SetAlwaysOn { .. } => 5_005,
+        ClusterCommand::ShareOwner { .. } => 5_006,
+        ClusterCommand::MergePerson { .. } => 5_007,
     }
 }
 
@@ -179,7 +183,8 @@ fn every_command_keeps_its_bytes() {
             + logs::v21::COMMANDS
             + logs::v22::COMMANDS
             + logs::v23::COMMANDS
-            + logs::v24::COMMANDS,
+            + logs::v24::COMMANDS
+            + logs::v25::COMMANDS,
         "a command is missing in the logs: {covered:?}"
     );
 }

@@ -24,4 +24,5 @@ mod senders;
 mod todos;
 mod transitions;
 mod visits;
+mod votes;
 mod webhooks;

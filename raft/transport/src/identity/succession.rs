@@ -30,9 +30,15 @@ pub(crate) fn with_successors<'a>(
 
 /// Returns whether `link` is the certificate of an authority, signed with the key of `issuer`.
 fn certifies_authority(issuer: &CertificateDer<'_>, link: &CertificateDer<'_>) -> bool {
-    let (Ok(issuer), Ok(link)) = (parse(issuer), parse(link)) else { return false };
+    parse(link).is_ok_and(|link| link.is_ca()) && has_signed(issuer, link)
+}
+
+/// Returns whether a certificate is signed with the key of `issuer`.
+#[must_use]
+pub fn has_signed(issuer: &CertificateDer<'_>, certificate: &CertificateDer<'_>) -> bool {
+    let (Ok(issuer), Ok(signed)) = (parse(issuer), parse(certificate)) else { return false };
     let key = issuer.tbs_certificate.subject_pki.raw;
-    link.is_ca() && verifies(key, link.tbs_certificate.as_ref(), &link.signature_value.data)
+    verifies(key, signed.tbs_certificate.as_ref(), &signed.signature_value.data)
 }
 
 #[cfg(test)]

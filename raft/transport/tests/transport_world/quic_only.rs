@@ -197,7 +197,7 @@ async fn a_certificate_of_another_authority_is_refused() {
     let error = dial_raw(address, b"nexus/1", Some(&identity)).await;
     let quinn::ConnectionError::ConnectionClosed(closed) = &error else { panic!("{error:?}") };
     let reason = String::from_utf8_lossy(&closed.reason).into_owned();
-    assert!(reason.contains("not signed by an authority of cluster home"), "{reason}");
+    assert!(reason.contains("node 2 is not a member with this key"), "{reason}");
     // The right authority and the right id, with a key that membership does not know.
     let key = NodeKey::generate().unwrap();
     let other = world.cluster.authority.issue(NodeId(2), "home", &key.public_key(), now).unwrap();

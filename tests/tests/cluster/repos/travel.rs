@@ -109,7 +109,8 @@ async fn queued_changes_apply_once_and_an_outdated_approval_reaches_the_inbox() 
 #[tokio::test(flavor = "multi_thread")]
 async fn laptop_with_the_vote_works_alone_and_gives_it_back() {
     let mut team = start().await;
-    assert_has(&team.machines[LAP].node.nexus(&["away"]).await.success().stdout, "has the vote");
+    let begun = team.machines[LAP].node.nexus(&["away", "--for", "5s"]).await.success();
+    assert_has(&begun.stdout, "has the vote");
     assert_has(&team.machines[DESK].node.nexus(&["away", "--cancel"]).await.stderr, "only lap");
     team.cut_off(LAP);
     team.machines[LAP].nexus(&["task", "add", "First stop"]).await;

@@ -104,7 +104,8 @@ async fn fire(
     lags_since: &mut Option<Instant>,
 ) -> bool {
     let (cluster, due) = (&context.cluster, schedule.repeat.next);
-    if !cluster.is_leader() {
+    // The other side of a fork has the same schedules, and runs them.
+    if !cluster.is_leader() || cluster.is_forked().await {
         *lags_since = None;
         return false;
     }

@@ -34,7 +34,10 @@ pub(super) fn reason(
 }
 
 /// Adds the names and settings that the scheduler's reason refers to.
-fn convert(state: &dyn Read, work: &Workflow, waiting: Waiting) -> Result<Wait, Fault> {
+///
+/// # Errors
+/// A fault if the state cannot be read.
+pub fn convert(state: &dyn Read, work: &Workflow, waiting: Waiting) -> Result<Wait, Fault> {
     use Wait::{Landing, Worker};
     let placement = work.placement.clone().unwrap_or_default();
     let ids = |tasks: Vec<TaskId>| tasks.iter().map(TaskId::to_string).collect();

@@ -6,7 +6,7 @@ use crate::compat::Timer;
 use crate::context::Context;
 use crate::conversations::CallerRow;
 use crate::due::{self, Due};
-use crate::store::{Direction, Fault};
+use crate::store::{Direction, Fault, Read};
 use crate::tasks::queries::priorities::{List, Position};
 use crate::tasks::queries::{lists, open_agents};
 use crate::{Rule, TaskId, repos, tables};
@@ -29,14 +29,29 @@ pub(crate) fn schedule_at(context: &mut Context<'_>, first: Position) -> Result<
     if !context.has(Rule::TasksAreScheduled) || List::Ready.first(context.state, first)?.is_none() {
         return Ok(());
     }
-    let range = tables::DUE.prefix_range::<(u64, u8)>((0, due::number(DueKind::AssignTasks)));
-    let set = tables::DUE.keys(context.state, range, Direction::Forward).next().transpose()?;
-    match set {
-        Some((.., from)) if Position::from_generation(from) <= first => return Ok(()),
-        Some((.., from)) => due::disarm(context.state, &assignment_timer(from))?,
-        None => {}
+    if pending_assignment(context.state)?
+        .is_some_and(|from| Position::from_generation(from) <= first)
+    {
+        return Ok(());
     }
+    take_assignment(context)?;
     context.arm(&assignment_timer(first.generation()))
+}
+
+/// Removes the timer of the scheduler run, and returns it.
+pub(crate) fn take_assignment(context: &mut Context<'_>) -> Result<Option<Due>, Fault> {
+    let Some(timer) = pending_assignment(context.state)?.map(assignment_timer) else {
+        return Ok(None);
+    };
+    due::disarm(context.state, &timer)?;
+    Ok(Some(timer))
+}
+
+/// Returns the generation of the scheduler run that is due.
+fn pending_assignment(state: &dyn Read) -> Result<Option<u64>, Fault> {
+    let range = tables::DUE.prefix_range::<(u64, u8)>((0, due::number(DueKind::AssignTasks)));
+    let key = tables::DUE.keys(state, range, Direction::Forward).next().transpose()?;
+    Ok(key.map(|(.., generation)| generation))
 }
 
 /// Schedules a run if a conversation has begun to wait for messages, or now waits in another place.

@@ -119,6 +119,10 @@ fn cluster() -> BoxedStrategy<ClusterCommand> {
         number().prop_map(|node| ClusterCommand::Remove { node: NodeId(node) }),
         number().prop_map(|node| ClusterCommand::RemoveLost { node: NodeId(node) }),
         any::<bool>().prop_map(|is_away| ClusterCommand::SetAway { is_away }),
+        number().prop_map(|millis| ClusterCommand::BeginTrip { millis }),
+        number().prop_map(|node| ClusterCommand::SetAlwaysOn { node: NodeId(node) }),
+        text().prop_map(|invite| ClusterCommand::ShareOwner { invite }),
+        text().prop_map(|person| ClusterCommand::MergePerson { person }),
         text().prop_map(|person| ClusterCommand::ClaimOwner { person }),
         (number(), text())
             .prop_map(|(node, person)| ClusterCommand::SetOwner { node: NodeId(node), person }),

@@ -31,6 +31,7 @@ pub(crate) mod v21;
 pub(crate) mod v22;
 pub(crate) mod v23;
 pub(crate) mod v24;
+pub(crate) mod v25;
 mod v3;
 pub(crate) mod v4;
 pub(crate) mod v5;
@@ -57,7 +58,7 @@ pub(crate) struct Log {
 }
 
 /// Returns all logs.
-pub(crate) fn all() -> [Log; 36] {
+pub(crate) fn all() -> [Log; 37] {
     let shared = base::SHARED;
     [
         Log { prefix: "v1/", entries: base::log(), shared: 0 },
@@ -96,5 +97,6 @@ pub(crate) fn all() -> [Log; 36] {
         Log { prefix: "v22/", entries: v22::log(), shared: 0 },
         Log { prefix: "v23/", entries: v23::log(), shared: 0 },
         Log { prefix: "v24/", entries: v24::log(), shared: 0 },
+        Log { prefix: "v25/", entries: v25::log(), shared: 0 },
     ]
 }

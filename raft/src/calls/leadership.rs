@@ -1,54 +1,17 @@
-//! Handover of leadership and of the sole vote, before a sleep or shutdown, or when the disk hangs.
-//!
-//! A leader whose disk hangs still sends heartbeats, but applies nothing (decision 15), so no write
-//! would be answered. The sole vote moves in one change, never through a pair of voters of which
-//! one is about to sleep.
+//! Hands leadership over, before a sleep, a shutdown or a removal, or when the disk hangs.
 
-use std::sync::Arc;
 use std::time::Duration;
 
 use futures::StreamExt as _;
 use futures::stream::FuturesUnordered;
 use nexus_domain::NodeId;
-use nexus_domain::command::Role;
-use nexus_rt::next_aligned_tick;
-use openraft::ChangeMembers;
 use openraft::async_runtime::WatchReceiver as _;
 
-use crate::calls::reach::Intent;
+use super::reach::Intent;
 use crate::core::Core;
 
 /// The interval between checks whether a successor has caught up.
 const SUCCESSOR_POLL_INTERVAL: Duration = Duration::from_millis(5);
-/// The interval between checks whether the disk responds.
-const DISK_CHECK_INTERVAL: Duration = Duration::from_millis(500);
-
-/// Notices when the log's disk hangs, and then hands leadership over.
-///
-/// Raft would keep this leader, because the followers' disks are a majority and entries still
-/// commit. But this node applies only entries that are on its own disk, so it would answer no
-/// write.
-pub(crate) async fn watch_disk(core: Arc<Core>) {
-    loop {
-        tokio::time::sleep_until(next_aligned_tick(DISK_CHECK_INTERVAL)).await;
-        let timeout = core.profile().failover;
-        let hangs = core.log.flusher().busy_for().is_some_and(|busy| busy >= timeout);
-        let changed =
-            core.disk_hangs.send_if_modified(|hung| std::mem::replace(hung, hangs) != hangs);
-        if changed && hangs {
-            tracing::error!("log: the disk has not responded for {} ms", timeout.as_millis());
-        } else if changed {
-            tracing::info!("log: the disk responds again");
-        }
-        if hangs
-            && core.leads()
-            && let Some(to) = core.successor()
-        {
-            tracing::warn!(to = to.0, "leadership: handed over, because the disk hangs");
-            core.hand_over(to, timeout).await;
-        }
-    }
-}
 
 impl Core {
     /// Returns the most up-to-date voter among those that acknowledged recently.
@@ -60,11 +23,10 @@ impl Core {
         up.min_by_key(|id| self.lag(*id).unwrap_or(u64::MAX))
     }
 
-    /// Hands over leadership and the sole vote, if this node has them and is on no trip.
+    /// Hands over leadership, if this node has it. If the others need this node's vote, it first
+    /// gives one of them the only vote.
     pub(crate) async fn step_down(&self, timeout: Duration) {
-        if self.leads() && self.voters() == [self.node] && self.own_trip().is_none() {
-            self.transfer_sole_vote(timeout).await;
-        }
+        self.continue_without(self.node, timeout).await;
         // A transfer cannot be withdrawn, and is useless while every quorum needs this node.
         if !self.leads() || self.is_sole_voter_of_a_set() {
             return;
@@ -87,34 +49,12 @@ impl Core {
         sets.iter().any(|set| set.len() == 1 && set.contains(&self.node))
     }
 
-    /// Gives the only vote to a member that keeps up, so that the remaining machine can continue
-    /// alone. Does nothing if there is no such member.
-    async fn transfer_sole_vote(&self, timeout: Duration) {
-        let members = self.state.view(|view| nexus_domain::cluster::members(view));
-        let mut members = members.unwrap_or_default();
-        members.retain(|member| member.role != Role::Learner);
-        let may_vote: Vec<NodeId> = members.iter().map(|member| member.id).collect();
-        let passing = async {
-            // The lock excludes other membership changes.
-            let _guard = self.membership.lock().await;
-            let Some(to) = self.find_successor(may_vote, timeout / 2).await else {
-                tracing::info!("membership: no other machine could take the vote");
-                return;
-            };
-            // A single joint change: never a pair of voters of which one sleeps.
-            let change = ChangeMembers::ReplaceAllVoters([to].into());
-            match self.raft().change_membership(change, true).await {
-                Ok(_) => tracing::info!(to = to.0, "membership: the vote was passed on"),
-                Err(error) => tracing::warn!(to = to.0, "membership: the vote stays here: {error}"),
-            }
-        };
-        if tokio::time::timeout(timeout, passing).await.is_err() {
-            tracing::warn!("membership: the vote could not be passed on in time");
-        }
-    }
-
     /// Asks the other candidates concurrently, and returns the first that can take over.
-    async fn find_successor(&self, candidates: Vec<NodeId>, timeout: Duration) -> Option<NodeId> {
+    pub(super) async fn find_successor(
+        &self,
+        candidates: Vec<NodeId>,
+        timeout: Duration,
+    ) -> Option<NodeId> {
         let last = self.raft().metrics().borrow_watched().last_log_index.unwrap_or(0);
         let mut asking: FuturesUnordered<_> = candidates
             .into_iter()

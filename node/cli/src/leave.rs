@@ -1,0 +1,73 @@
+//! `nexus leave`: takes this machine out of its cluster, and lets it continue alone.
+
+use std::path::PathBuf;
+use std::time::Duration;
+
+use nexus_contract::http::{Done, PATH_LEAVE};
+use nexus_node_config::{Folder, Settings};
+use nexus_node_format::time::file_timestamp;
+use nexus_rt::{Clock as _, SystemClock, boxed};
+use serde_json::{Value, json};
+
+use crate::out::Out;
+use crate::pause::Pause;
+use crate::{Exit, Failure, LocalArgs, hint_restart_if_outdated};
+
+/// Longer than the node's own waits, so that its account of a failure arrives.
+const TIMEOUT: Duration = Duration::from_secs(90);
+
+const AFTER_HELP: &str = "\
+The other machines get this one's vote and its tasks, and keep all shared data. This machine then
+continues as a new cluster of its own. Its old data is kept next to its data folder.
+
+To remove another machine, use `nexus node remove`.";
+
+/// Arguments of `nexus leave`.
+#[derive(Debug, clap::Args)]
+#[command(after_help = AFTER_HELP)]
+pub struct LeaveArgs {
+    /// Data folder [default on Linux: ~/.local/share/n2n-nexus]
+    #[arg(long, value_name = "DIR", env = "NEXUS_ROOT")]
+    data: Option<PathBuf>,
+    /// Print the result as JSON
+    #[arg(long)]
+    pub json: bool,
+}
+
+/// Runs the command. It can be repeated after any failure.
+///
+/// # Errors
+/// If the node is unreachable, or the other machines could not continue.
+#[boxed]
+pub async fn run(args: LeaveArgs, out: &mut Out) -> Result<Exit, Failure> {
+    let folder = Folder::find(args.data.as_deref())?;
+    let node = LocalArgs::of(&folder).node()?.with_timeout(TIMEOUT);
+    let left: Done = node.post(PATH_LEAVE, &json!({})).await.map_err(hint_restart_if_outdated)?;
+
+    let pause = Pause::begin(&folder).await?;
+    let aside = set_data_aside(&folder)?;
+    pause.end().await?;
+
+    let message = format!(
+        "{} Its node now runs alone, and its old data is kept in {}.",
+        left.message,
+        aside.display()
+    );
+    if out.is_json() {
+        out.value(&json!({"ok": true, "message": message, "oldData": aside}));
+    } else {
+        out.line(&message);
+    }
+    Ok(Exit::Done)
+}
+
+/// Leaves an empty folder, in which the node creates a cluster. Returns the path of the old data.
+fn set_data_aside(folder: &Folder) -> Result<PathBuf, Failure> {
+    let now = SystemClock.wall_millis();
+    let _lock = folder.lock(now)?;
+    let aside = folder.set_aside("leave", &file_timestamp(now))?;
+
+    let forgotten = [("clusterId", Value::Null), ("lan", Value::Null)];
+    Settings::change(&folder.settings(), &forgotten).map_err(anyhow::Error::new)?;
+    Ok(aside)
+}
