@@ -11,7 +11,8 @@
 //! 4. Between rounds, the scripts of `run` and `faults` act on the world through `director`.
 //! 5. When the faults end, the cluster must `heal`, and the `workloads` verify their results.
 //!    Some runs also check the `handover` from sleeping machines in the healed cluster.
-//! 6. Last, `forks` starts some machines from older copies of their folders.
+//! 6. Some runs then follow a `routine` of absences, which checks forecasts and liveness.
+//! 7. Last, `forks` starts some machines from older copies of their folders.
 //!
 //! # Not simulated
 //!
@@ -33,6 +34,7 @@ mod heal;
 mod invariants;
 mod journeys;
 mod machine;
+mod routine;
 mod run;
 mod scenario;
 mod seeds;

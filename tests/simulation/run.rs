@@ -14,7 +14,7 @@ use crate::scenario::Scenario;
 use crate::trace::Trace;
 use crate::workload::{Node, Violation};
 use crate::world::World;
-use crate::{faults, forks, heal, journeys};
+use crate::{faults, forks, heal, journeys, routine};
 
 /// The time in which a cluster without faults must be founded, and then admit its machines.
 const FORMING_MILLIS_MAX: u64 = 30_000;
@@ -28,6 +28,7 @@ pub(crate) fn world_of(seed: u64, bug: Option<KnownBug>, trace: Trace, folder: P
     } else {
         // No kept seed has these remainders, and a further draw would change their runs.
         scenario.has_plans = seed % 8 < 2 && !scenario.has_tasks;
+        scenario.has_routine = seed.is_multiple_of(3);
         if seed % 8 == 7 {
             scenario.add_journeys();
         }
@@ -52,6 +53,11 @@ pub(crate) async fn run(director: &Director) -> Result<(), Violation> {
     }
     director.until(director.draw(1_000..=15_000), || director.is_idle()).await;
     heal::heal(director).await?;
+    if scenario.has_routine && director.world().nodes().len() > 1 {
+        heal::calm_down(director).await?;
+        routine::check(director).await?;
+        heal::rest(director).await?;
+    }
     forks::check(director).await
 }
 

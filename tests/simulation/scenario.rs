@@ -5,6 +5,7 @@
 
 use std::ops::RangeInclusive;
 
+use nexus_domain::cluster::Availability;
 use nexus_domain::command::repos::LandMode;
 use nexus_raft::Timing;
 use nexus_rt::KnownBug;
@@ -21,7 +22,7 @@ pub(crate) struct Scenario {
     pub(crate) machines: usize,
     /// The probability that a machine is a laptop.
     pub(crate) portable: f64,
-    pub(crate) keeps_votes: bool,
+    keeps_votes: bool,
     pub(crate) timing: Option<Timing>,
     /// The length of a round. Machines can disagree about the time by this much.
     pub(crate) round_millis: u64,
@@ -42,6 +43,8 @@ pub(crate) struct Scenario {
     pub(crate) has_plans: bool,
     /// True if one of two machines travels before the faults begin, and people queue actions.
     pub(crate) has_journeys: bool,
+    /// True if machines leave and return one at a time, after the cluster has healed.
+    pub(crate) has_routine: bool,
 }
 
 impl Scenario {
@@ -72,6 +75,7 @@ impl Scenario {
             has_tasks: random.random_bool(0.3),
             has_plans: false,
             has_journeys: false,
+            has_routine: false,
         }
     }
 
@@ -81,6 +85,15 @@ impl Scenario {
             0 => LandMode::Merge,
             1 => LandMode::Push,
             _ => LandMode::PullRequest,
+        }
+    }
+
+    /// Returns the setting `availability` of all machines.
+    pub(crate) fn availability(&self) -> Availability {
+        match (self.keeps_votes, self.fault_count % 8) {
+            (true, _) => Availability::Keep,
+            (false, 0) => Availability::Prefer,
+            (false, _) => Availability::Late,
         }
     }
 
@@ -100,11 +113,12 @@ impl Scenario {
             KnownBug::SnapshotWithoutRequests => &[Fault::Snapshot],
             KnownBug::ReusedNodeId => &[Fault::Remove, Fault::Join],
             KnownBug::RefBeforeObjects => &[Fault::Kill, Fault::Remove],
-            KnownBug::UncomparedHistories => &[Fault::Transfer],
+            KnownBug::UncomparedHistories | KnownBug::EarlyReduction => &[Fault::Transfer],
         };
         self.faults = faults.iter().map(|fault| (*fault, 1)).collect();
         self.machines = if bug == KnownBug::UncomparedHistories { 2 } else { 3 };
         self.client_pause_millis_max = 300;
+        self.has_routine = bug == KnownBug::EarlyReduction;
         self.has_tasks = bug == KnownBug::RefBeforeObjects;
         (self.has_receipts, self.has_outbox) = (false, false);
     }

@@ -42,7 +42,7 @@ const PROGRESS_SEEDS: u64 = 250;
 /// The number of seeds from which a search must have raised every required counter.
 const COVERAGE_SEEDS_MIN: u64 = 200;
 /// The events without which a search proves little.
-const REQUIRED_COUNTERS: [&str; 26] = [
+const REQUIRED_COUNTERS: [&str; 31] = [
     "writes",
     "reads",
     "stale reads",
@@ -56,6 +56,11 @@ const REQUIRED_COUNTERS: [&str; 26] = [
     "second copies",
     "writes beside sleepers",
     "writes after a cut handover",
+    "steps of two",
+    "steps of three",
+    "forecasts of an outage",
+    "forecasts of a move",
+    "forecasts of a wait",
     "trips with the vote",
     "trips cut at the start",
     "trips without the vote",
@@ -217,6 +222,11 @@ fn a_reused_node_id_is_caught() {
 #[test]
 fn a_ref_that_moves_before_its_objects_is_caught() {
     assert_caught(KnownBug::RefBeforeObjects, "a moved ref has its copies");
+}
+
+#[test]
+fn reducing_the_voters_at_the_first_sleep_is_caught() {
+    assert_caught(KnownBug::EarlyReduction, "any two of three machines write");
 }
 
 #[test]

@@ -112,7 +112,7 @@ impl World {
             bind: SocketAddr::from(([0, 0, 0, 0], 0)),
             advertise: Vec::new(),
             portable: machine.is_portable,
-            keeps_votes: self.scenario.keeps_votes,
+            availability: self.scenario.availability(),
             timing: self.scenario.timing,
             software: "simulation".to_owned(),
             clock: machine.clock.clone(),
