@@ -109,6 +109,26 @@ impl Network {
         Ok(format!("[{subnet}::2]:5688"))
     }
 
+    /// Connects two hosts by a second link that looks like a VPN: it is called `wg0`, has addresses
+    /// such as 100.64.0.NUMBER, and carries no multicast.
+    ///
+    /// # Errors
+    /// If `ip` fails, for example without root.
+    pub fn vpn(&self, one: u8, other: u8) -> Result<(), String> {
+        let host = |number| format!("{}h{number}", self.name);
+        ip(&format!(
+            "-n {} link add wg0 type veth peer name wg0 netns {}",
+            host(one),
+            host(other)
+        ))?;
+        for number in [one, other] {
+            ip(&format!("-n {} addr add 100.64.0.{number}/24 dev wg0", host(number)))?;
+            ip(&format!("-n {} link set wg0 multicast off addrgenmode none", host(number)))?;
+            ip(&format!("-n {} link set wg0 up", host(number)))?;
+        }
+        Ok(())
+    }
+
     /// Silently drops the packets from one host to another, but not those in the other direction.
     ///
     /// # Panics

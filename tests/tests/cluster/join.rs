@@ -1,7 +1,9 @@
 //! `nexus join`, beside a running node and without one.
 
 use std::net::UdpSocket;
+use std::process::Command;
 
+use nexus_tests::command::Running;
 use nexus_tests::process::{Node, TIMEOUT, text};
 use nexus_tests::wait;
 use serde_json::Value;
@@ -63,4 +65,42 @@ async fn machine_without_a_node_joins_and_keeps_running() {
         if history.len() == 1 { Ok(()) } else { Err(format!("{history:?}")) }
     })
     .await;
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn killed_join_leaves_the_node_running_and_can_be_repeated() {
+    let (desk, lap) = tokio::join!(Node::bootstrap("desk"), Node::bootstrap("lap"));
+    let (invite, before) = (desk.invite(&[]).await, status(&lap).await);
+
+    desk.freeze();
+    let joining = Running::start(lap.command(&words(&invite)));
+    wait::file(&lap.data().join("joining"), TIMEOUT).await;
+    let lock = std::fs::read(lap.data().join("lock")).unwrap();
+    let child = serde_json::from_slice::<Value>(&lock).unwrap()["pid"].to_string();
+    assert!(Command::new("kill").args(["-KILL", &child]).status().unwrap().success());
+
+    let failed = joining.wait(TIMEOUT).await;
+    assert!(failed.code() == 1 && failed.stderr.contains("interrupted"), "{failed}");
+    assert_eq!(status(&lap).await["cluster"], before["cluster"]);
+
+    desk.thaw();
+    drop(lap.nexus(&words(&invite)).await.success());
+    assert_eq!(status(&lap).await["cluster"], desk.status().await["cluster"]);
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn join_that_was_admitted_without_an_answer_keeps_the_old_node_and_resumes() {
+    // The only signer is off, so the leader admits the machine, but has no certificate for it.
+    let mut desk = Node::bootstrap("desk").await;
+    let (pi, lap) = tokio::join!(Node::join("pi", &desk, &[]), Node::bootstrap("lap"));
+    let (invite, before) = (pi.invite(&[]).await, status(&lap).await);
+    desk.terminate().await;
+
+    let failed = lap.nexus(&words(&invite)).await;
+    assert!(failed.code() == 1 && failed.stderr.contains("no signer is online"), "{failed}");
+    assert_eq!(status(&lap).await["cluster"], before["cluster"]);
+
+    desk.start(&[]).await;
+    drop(lap.nexus(&words(&invite)).await.success());
+    assert_eq!(status(&lap).await["members"].as_array().unwrap().len(), 3);
 }

@@ -1,0 +1,144 @@
+//! The commands that move the vote or change the machines: `down`, `node always-on`, `away`,
+//! `leave` and `node replace`.
+
+use nexus_tests::process::{Node, TIMEOUT, text, three_voters, wait_upgraded};
+use nexus_tests::wait;
+use serde_json::{Value, json};
+
+async fn pair(invite: &[&str]) -> (Node, Node) {
+    let desk = Node::bootstrap("desk").await;
+    wait_upgraded(&desk).await;
+    let lap = Node::join("lap", &desk, invite).await;
+    (desk, lap)
+}
+
+fn names(status: &Value, is_wanted: impl Fn(&Value) -> bool) -> Vec<String> {
+    let members = status["members"].as_array().unwrap().iter();
+    members.filter(|member| is_wanted(member)).map(|member| text(&member["name"])).collect()
+}
+
+/// Waits until a node's leader reports exactly these voters, and returns that status.
+async fn wait_for_voters(node: &Node, voters: &[&str]) -> Value {
+    wait::until(&format!("the voters {voters:?}"), TIMEOUT, async || {
+        let status = node.status().await;
+        let is_settled =
+            status["stale"].is_null() && names(&status, |it| it["role"] == "voter") == voters;
+        if is_settled { Ok(status) } else { Err(format!("{status:#}")) }
+    })
+    .await
+}
+
+async fn write(node: &Node) {
+    let written = node.nexus(&["call", "send_message", r#"{"message": "hello"}"#]).await.success();
+    assert!(!written.stdout.contains("queued"), "{written}");
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn second_shutdown_leaves_the_last_machine_able_to_write() {
+    let [mut desk, mut lap, pi] = three_voters(["desk", "lap", "pi"]).await;
+    wait_upgraded(&desk).await;
+
+    lap.terminate().await;
+    let status = wait_for_voters(&pi, &["desk", "lap", "pi"]).await;
+    let forecast = &status["members"][0]["ifOffline"];
+    assert_eq!(forecast["sleeps"]["writesContinue"], true, "{status:#}");
+    assert_eq!(forecast["vanishes"]["writesContinue"], false, "{status:#}");
+
+    desk.terminate().await;
+    wait_for_voters(&pi, &["pi"]).await;
+    write(&pi).await;
+
+    // Once a second machine is back, the third need not be.
+    lap.start(&[]).await;
+    wait_for_voters(&lap, &["desk", "lap", "pi"]).await;
+    write(&lap).await;
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn vote_returns_to_the_chosen_machine_after_each_restart() {
+    let (mut desk, mut lap) = pair(&[]).await;
+    assert!(lap.log().contains("Keep desk on"), "{}", lap.log());
+    desk.terminate().await;
+    desk.start(&[]).await;
+    wait_for_voters(&lap, &["desk"]).await;
+
+    let refused = lap.nexus(&["node", "always-on", "lap"]).await;
+    assert!(refused.stderr.contains("run `nexus node always-on lap` on desk"), "{refused}");
+    drop(desk.nexus(&["node", "always-on", "lap"]).await.success());
+    wait_for_voters(&desk, &["lap"]).await;
+    lap.terminate().await;
+    lap.start(&[]).await;
+    assert_eq!(wait_for_voters(&desk, &["lap"]).await["alwaysOn"], "lap");
+    let shown = desk.nexus(&["status"]).await.success();
+    assert!(shown.stdout.contains("the one that was on last must start"), "{shown}");
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn trip_outlasts_a_night_of_the_other_machine() {
+    let (mut desk, lap) = pair(&["--mine"]).await;
+    let refused = lap.nexus(&["away", "--for", "400d"]).await;
+    assert!(refused.stderr.contains("give 30d or less"), "{refused}");
+    drop(lap.nexus(&["away"]).await.success());
+
+    desk.terminate().await;
+    desk.start(&[]).await;
+    write(&desk).await;
+    let status = wait_for_voters(&desk, &["lap"]).await;
+    assert!(status["away"] == "lap" && status["awayUntil"].is_string(), "{status:#}");
+
+    drop(lap.nexus(&["away", "--cancel"]).await.success());
+    wait_for_voters(&lap, &["desk"]).await;
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn machine_with_the_only_vote_and_the_only_key_leaves() {
+    let (desk, lap) = pair(&[]).await;
+    let before = desk.status().await["cluster"].clone();
+
+    let left = desk.nexus(&["leave", "--json"]).await.success().json();
+
+    assert!(std::path::Path::new(&text(&left["oldData"])).join("member").exists(), "{left}");
+    let alone = desk.nexus(&["status", "--json"]).await.success().json();
+    assert!(alone["cluster"] != before && names(&alone, |_| true) == ["desk"], "{alone:#}");
+    let refused = desk.nexus(&["leave"]).await;
+    assert!(refused.code() != 0 && refused.stderr.contains("only machine"), "{refused}");
+
+    assert_eq!(names(&wait_for_voters(&lap, &["lap"]).await, |_| true), ["lap"]);
+    write(&Node::join("pi", &lap, &[]).await).await;
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn leaving_needs_another_machine_but_not_a_third() {
+    let [mut desk, mut lap, pi] = three_voters(["desk", "lap", "pi"]).await;
+    let before = pi.status().await["cluster"].clone();
+    desk.kill();
+    lap.kill();
+    assert_ne!(pi.nexus(&["leave"]).await.code(), 0);
+    assert_eq!(pi.status().await["cluster"], before);
+
+    desk.start(&[]).await;
+    write(&desk).await;
+    drop(pi.nexus(&["leave"]).await.success());
+    assert_eq!(names(&wait_for_voters(&desk, &["desk"]).await, |_| true), ["desk", "lap"]);
+    write(&desk).await;
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn reinstalled_machine_replaces_its_old_entry() {
+    let (desk, mut old) = pair(&["--learner"]).await;
+    drop(old.nexus(&["node", "owner", "bea"]).await.success());
+    old.terminate().await;
+
+    let mut lap = Node::new("lap");
+    lap.join_as_colleague(&desk, &[]).await;
+    assert!(lap.log().contains("nexus node replace lap"), "{}", lap.log());
+    let refused = lap.nexus(&["node", "replace", "desk"]).await;
+    assert!(refused.stderr.contains("desk is online"), "{refused}");
+    drop(lap.nexus(&["node", "replace", "lap"]).await.success());
+
+    let owners = desk.nexus(&["node", "owner", "--json"]).await.success().json();
+    assert_eq!(
+        owners["machines"].as_array().unwrap()[1..],
+        [json!({"machine": "lap", "owner": "bea"})]
+    );
+}
