@@ -7,11 +7,15 @@ use std::time::Duration;
 
 use futures::future::join_all;
 use nexus_domain::NodeId;
-use openraft::ChangeMembers;
+use openraft::{ChangeMembers, EmptyNode};
+use tokio::time::Instant;
 
 use super::reach::Intent;
 use crate::core::Core;
 use crate::planner::plan::{self, Member, View};
+
+/// The interval between attempts while the leader has no lease.
+const LEASE_POLL_INTERVAL: Duration = Duration::from_millis(10);
 
 impl Core {
     /// Makes one machine the only voter, if the others could not write without `leaver`. Only the
@@ -46,9 +50,30 @@ impl Core {
             return;
         };
         let change = ChangeMembers::ReplaceAllVoters([to].into());
-        match self.raft().change_membership(change, true).await {
-            Ok(_) => tracing::info!(to = to.0, "membership: the vote was passed on"),
+        match self.change_membership(change).await {
+            Ok(()) => tracing::info!(to = to.0, "membership: the vote was passed on"),
             Err(error) => tracing::warn!(to = to.0, "membership: the vote stays here: {error}"),
+        }
+    }
+
+    /// Changes Raft's membership. The caller holds the membership lock, and limits the time.
+    ///
+    /// On a slow link, the leader's lease ends shortly before each heartbeat is answered, and
+    /// openraft refuses entries meanwhile. Repeating a change finishes it if it is half done.
+    pub(crate) async fn change_membership(
+        &self,
+        change: ChangeMembers<NodeId, EmptyNode>,
+    ) -> Result<(), String> {
+        let deadline = Instant::now() + self.profile().failover;
+        loop {
+            let Err(error) = self.raft().change_membership(change.clone(), true).await else {
+                return Ok(());
+            };
+            let has_no_lease = error.forward_to_leader().is_some() && self.leads();
+            if !has_no_lease || Instant::now() >= deadline {
+                return Err(error.to_string());
+            }
+            tokio::time::sleep(LEASE_POLL_INTERVAL).await;
         }
     }
 

@@ -229,10 +229,10 @@ impl Core {
             }
             Step::RemoveLearner(id) => ChangeMembers::RemoveNodes(BTreeSet::from([*id])),
         };
-        let changed = raft.change_membership(change, true).await;
+        let changed = self.change_membership(change).await;
         if let Step::RemoveLearner(id) = step {
             self.transport.disconnect(*id);
         }
-        changed.map(drop).map_err(|error| error.to_string())
+        changed
     }
 }

@@ -43,7 +43,11 @@ pub fn writes_without(view: &View, node: NodeId) -> WritesWithout {
         |voters: &BTreeSet<NodeId>| voters.intersection(&others).count() > voters.len() / 2;
 
     let if_vanished = view.voters.iter().all(has_majority);
-    let if_asleep = if_vanished || !plan::successors(view, node).is_empty();
+
+    // A change of voters that is under way is finished before a handover.
+    let settled = View { voters: Vec::from_iter(view.voters.last().cloned()), ..view.clone() };
+    let if_asleep =
+        settled.voters.iter().all(has_majority) || !plan::successors(&settled, node).is_empty();
     WritesWithout { if_asleep, if_vanished }
 }
 
