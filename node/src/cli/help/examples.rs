@@ -11,6 +11,7 @@ nexus demo --no-open
 nexus join CODE --mine
 nexus away
 nexus node remove old-laptop
+nexus node replace lap
 nexus inbox
 nexus notify remove 1
 nexus task list --all
