@@ -327,14 +327,12 @@ pub async fn run(args: TaskArgs, out: &mut Out) -> Result<Exit, Failure> {
     let verb = verb.unwrap_or(Verb::List { all: false, scheduled: false });
     let (queue, is_list) = (verb.queue(), matches!(verb, Verb::List { .. }));
     caller.person.may_queue = queue.is_some_and(|queue| queue.is_on(out));
-    let queue_hint = match &verb {
-        Verb::Add(args) if args.wait => {
-            Some("replace --wait with --start --queue to add it on return")
-        }
-        _ if queue.is_some() && !caller.person.may_queue => {
-            Some("add --queue to apply it on return")
-        }
-        _ => None,
+    let queue_hint = if matches!(&verb, Verb::Add(args) if args.wait) {
+        Some("replace --wait with --start --queue to add it on return")
+    } else if queue.is_some() && !caller.person.may_queue {
+        Some("add --queue to apply it on return")
+    } else {
+        None
     };
     let queue_hint = queue_hint.filter(|_| !out.is_json());
     match Box::pin(dispatch(&caller, verb, out)).await {

@@ -210,7 +210,8 @@ fn absent_voters(view: &View, voters: &BTreeSet<NodeId>, taken: &BTreeSet<NodeId
         .members
         .iter()
         .filter(|member| member.has_voted || voters.contains(&member.id))
-        .filter(|member| !taken.contains(&member.id) && !(member.asleep && drops_sleepers))
+        .filter(|member| !taken.contains(&member.id))
+        .filter(|member| !(member.asleep && drops_sleepers))
         .map(|member| member.id)
         .collect();
     absent.sort_by_key(|id| !voters.contains(id));
