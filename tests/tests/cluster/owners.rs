@@ -119,3 +119,23 @@ async fn stolen_machine_is_removed_while_online_once_most_machines_deny_it() {
         assert_eq!(removal.status.success(), is_removed, "{removal}");
     }
 }
+
+#[tokio::test(flavor = "multi_thread")]
+async fn machine_that_joins_through_an_invite_file_has_the_same_owner() {
+    let folder = tempfile::tempdir().unwrap();
+    let file = folder.path().join("code");
+    let file = file.to_str().unwrap();
+    let account = |machine: &str, login: &'static str| {
+        let variables = vec![("USER".to_owned(), login.to_owned())];
+        Account { node: Node::with(machine, Setup { variables, ..Setup::default() }), login }
+    };
+    let (mut first, mut second) = (account("first", "ann"), account("second", "nexus"));
+
+    first.node.start(&["--invite-file", file]).await;
+    let seed = text(&first.node.invite(&[]).await["addresses"][0]);
+    second.node.start(&["--join-file", file, "--seed", &seed]).await;
+
+    assert_eq!(second.owners().await, ["ann", "ann"]);
+    let peers = second.nexus(&["peers", "--all"]).await.success();
+    assert!(!peers.stdout.contains("nexus"), "{peers}");
+}

@@ -220,6 +220,8 @@ async fn survivor_of_two_machines_recovers_all_acknowledged_writes() {
         if warnings.contains("are stored only on") { Err(warnings) } else { Ok(()) }
     })
     .await;
+    // Only the recovery of a trusted machine blocks this one's writes.
+    one.trust_all().await;
     let mut answered = BTreeSet::new();
     for number in 0..200 {
         answered.insert(say(&one, format!("message {number}")).await);
@@ -260,6 +262,8 @@ async fn survivor_of_two_machines_recovers_all_acknowledged_writes() {
         let shown = one.nexus(command).await;
         assert!(shown.stdout.contains("is a fork"), "{shown}");
     }
+    let refused = one.nexus(&["invite"]).await;
+    assert!(refused.code() != 0 && refused.stderr.contains("nexus recover"), "{refused}");
     one.terminate().await;
     rejoin(&mut one, &two).await;
     converge(&[&one, &two], TIMEOUT).await;

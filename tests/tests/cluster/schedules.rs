@@ -2,7 +2,7 @@
 
 use jiff::Timestamp;
 use nexus_tests::api::bus::person_call;
-use nexus_tests::process::{Node, Setup, TIMEOUT, start_voters, text, wait_upgraded};
+use nexus_tests::process::{Node, Setup, TIMEOUT, converge, start_voters, text, wait_upgraded};
 use nexus_tests::webhook::Webhook;
 use nexus_tests::{command, skip, wait};
 use serde_json::{Value, json};
@@ -122,4 +122,41 @@ async fn corrected_clocks_cause_no_second_catch_up_and_a_missed_time_is_notified
     let sent = webhook.wait_for(2).await[1].json();
     assert!(text(&sent["link"]).ends_with("/tasks/1"), "{sent}");
     assert_eq!(sent["title"], "A schedule creates no tasks");
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn fork_runs_no_schedule_until_it_gives_up_the_other_machine() {
+    let binary = command::conformance_binary();
+    let Ok(binary) = binary.map_err(|why| skip("a clock that can be set forward", why)) else {
+        return;
+    };
+    let node =
+        |name: &str| Node::with(name, Setup { binary: Some(binary.clone()), ..Setup::default() });
+    let mut nodes = ["one", "two"].map(node);
+    let [one, two] = &mut nodes;
+    one.start(&[]).await;
+    wait_upgraded(one).await;
+    // A colleague's recovery does not block this machine's writes.
+    two.join_as_colleague(one, &["--voter"]).await;
+    drop(one.nexus(&["task", "add", "Tidy", "--every", "1h"]).await.success());
+    converge(&[one, two], TIMEOUT).await;
+
+    one.kill();
+    two.terminate().await;
+    drop(two.nexus(&["recover", "--yes"]).await.success());
+    two.start(&[]).await;
+    one.start(&["--seed", &text(&two.invite(&[]).await["addresses"][0])]).await;
+    wait::until("the fork's headline", TIMEOUT, async || {
+        let shown = one.nexus(&["status"]).await.stdout;
+        shown.contains("Schedules do not run").then_some(()).ok_or(shown)
+    })
+    .await;
+
+    set_clocks_ahead(&nodes, 61);
+    let [one, two] = &nodes;
+    cancel_occurrence(two, "2").await;
+    assert_eq!(task(one, "1").await["schedule"]["lastTask"], Value::Null);
+
+    drop(one.nexus(&["node", "remove", "two", "--lost"]).await.success());
+    cancel_occurrence(one, "2").await;
 }

@@ -304,8 +304,10 @@ async fn interrupted_join_stays_pending_once_a_member_saw_it() {
     for words in ["may already have admitted this machine", "run the same command again"] {
         assert!(ended.stderr.contains(words), "{words}: {ended}");
     }
-    assert!(alone.data().join("joining").exists(), "{ended}");
-    assert_eq!(sibling_folders(&alone).len(), 1, "the former folder is kept: {ended}");
+    for file in ["member", "pending-join/joining"] {
+        assert!(alone.data().join(file).exists(), "{file}: {ended}");
+    }
+    assert_eq!(sibling_folders(&alone), [""; 0], "the former data is back: {ended}");
     first.start(&[]).await;
     alone.start(&["--join", &code, "--seed", &seed]).await;
     let status = first.status().await;
