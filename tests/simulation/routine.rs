@@ -216,10 +216,19 @@ impl Routine<'_> {
     async fn forecast(&self, machine: usize) -> Result<Forecast, Violation> {
         let asked = self.director.choose(&self.online).unwrap();
         let id = self.node(machine).cluster.node();
-        let status = self.director.call(asked, async |it| it.status().await).await.unwrap();
-        let member = status.members.iter().find(|member| member.id == id);
-        let Some(writes) = member.and_then(|member| member.writes_without) else {
-            return Err(Violation::new("forecasts are right", format!("none in {status:?}")));
+
+        // A link that has just become slow can cause an election, during which there is none.
+        let deadline = self.director.now() + WRITE_MILLIS_MAX;
+        let writes = loop {
+            let status = self.director.call(asked, async |it| it.status().await).await.unwrap();
+            let member = status.members.iter().find(|member| member.id == id);
+            if let Some(writes) = member.and_then(|member| member.writes_without) {
+                break writes;
+            }
+            if self.director.now() >= deadline {
+                return Err(Violation::new("forecasts are right", format!("none in {status:?}")));
+            }
+            self.director.wait(100).await;
         };
         Ok(self.node(asked).cluster.read_local(|view| forecast::forecast(view, id, writes))?)
     }
