@@ -7,7 +7,7 @@ use std::sync::Mutex;
 use nexus_rt::lock;
 
 use super::dial::DialError;
-use crate::{Lane, NodeId, Refusal};
+use crate::{Lane, NodeId, Refusal, code};
 
 /// The maximum number of remembered sources. Beyond it all are forgotten, which only repeats some
 /// log lines.
@@ -35,11 +35,16 @@ fn is_new(logged: &mut BTreeSet<String>, text: &str) -> bool {
     logged.insert(text.to_owned())
 }
 
+/// Returns whether a refusal deserves a warning. A connection that was merely closed does not.
+fn is_fault(refusal: &Refusal) -> bool {
+    refusal.code != code::DONE
+}
+
 impl FailureLog {
     /// Logs a failed dial.
     pub(super) fn failed_dial(&self, node: NodeId, lane: Lane, error: &DialError) {
         let (text, refused) = match error {
-            DialError::Refused(refusal) => (refusal.to_string(), true),
+            DialError::Refused(refusal) => (refusal.to_string(), is_fault(refusal)),
             DialError::Failed(text) => (text.clone(), false),
         };
         let mut dials = lock(&self.dials);
@@ -68,7 +73,7 @@ impl FailureLog {
         let text = refusal.to_string();
         let is_new = is_new(sources.entry(from).or_default(), &text);
         drop(sources);
-        if is_new {
+        if is_new && is_fault(refusal) {
             tracing::warn!(%from, node = node.map(u64::from), "connection from a peer refused: \
                                                                {text}");
         } else {
