@@ -326,7 +326,7 @@ pub enum ConfigError {
     #[error(transparent)]
     Settings(#[from] SettingsError),
     /// The invite code is malformed.
-    #[error("invite code (--join) cannot be used")]
+    #[error("the invite code cannot be used")]
     Code(#[source] nexus_transport::identity::InviteError),
 }
 

@@ -169,10 +169,7 @@ fn malformed_invite_code_is_rejected() {
     let error = Config::load(folder, flags).unwrap_err();
     assert!(error.is_usage());
     let text = nexus_rt::error_chain(&error);
-    assert!(
-        text.starts_with("invite code (--join) cannot be used: invite code is truncated"),
-        "{text}"
-    );
+    assert!(text.starts_with("the invite code cannot be used: invite code is truncated"), "{text}");
 }
 
 #[test]

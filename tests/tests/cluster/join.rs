@@ -89,6 +89,28 @@ async fn killed_join_leaves_the_node_running_and_can_be_repeated() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
+async fn killing_the_command_cancels_its_join() {
+    let (desk, lap) = tokio::join!(Node::bootstrap("desk"), Node::bootstrap("lap"));
+    let (invite, before) = (desk.invite(&[]).await, status(&lap).await);
+
+    // With --discard, `nexus up` keeps trying, so only the cancellation brings the node back.
+    desk.freeze();
+    let seed = text(&invite["addresses"][0]);
+    let arguments = ["up", "--join", &text(&invite["code"]), "--seed", &seed, "--discard"];
+    let mut joining = lap.command(&arguments).spawn().unwrap();
+    wait::file(&lap.data().join("joining"), TIMEOUT).await;
+    joining.kill().unwrap();
+    joining.wait().unwrap();
+
+    wait::until("the old node", TIMEOUT, async || {
+        let shown = lap.nexus(&["status", "--json"]).await;
+        let is_back = shown.code() == 0 && shown.json()["cluster"] == before["cluster"];
+        if is_back { Ok(()) } else { Err(shown.to_string()) }
+    })
+    .await;
+}
+
+#[tokio::test(flavor = "multi_thread")]
 async fn join_that_was_admitted_without_an_answer_keeps_the_old_node_and_resumes() {
     // The only signer is off, so the leader admits the machine, but has no certificate for it.
     let mut desk = Node::bootstrap("desk").await;

@@ -14,7 +14,7 @@ use nexus_vendors::install::quoted;
 use crate::app::port;
 
 /// The note for a join that was undone.
-const UNDONE_HINT: &str = "this attempt was undone, so `nexus up` works as before";
+const UNDONE_HINT: &str = "this attempt was undone, so this machine has its data as before";
 
 /// An error in creating, resuming or joining a cluster.
 #[derive(Debug, thiserror::Error)]
@@ -59,7 +59,7 @@ pub(crate) enum EntryError {
     NoAnswer { seeds: Vec<String> },
     #[error("the cluster has not admitted this machine ({why})")]
     NotAdmitted { why: String },
-    #[error("the join was cancelled before this machine was admitted")]
+    #[error("the join was cancelled before it was complete")]
     Stopped {
         /// Set if the folder was restored to its earlier state.
         was_undone: bool,

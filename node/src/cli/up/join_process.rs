@@ -7,6 +7,7 @@ use std::ffi::OsString;
 use std::os::unix::process::CommandExt as _;
 use std::path::PathBuf;
 use std::process::{Command, Stdio};
+use std::time::Duration;
 
 use anyhow::Context as _;
 use nexus_node_cli::out::Out;
@@ -18,12 +19,17 @@ use tokio_util::sync::CancellationToken;
 
 use crate::app::{Signals, StopReason, unfinished_join};
 
+const PARENT_POLL_INTERVAL: Duration = Duration::from_millis(100);
+
 /// Arguments of the hidden command `nexus join-process`.
 #[derive(Debug, clap::Args)]
 pub(crate) struct JoinProcessArgs {
     /// Data folder
     #[arg(long, value_name = "DIR")]
     data: PathBuf,
+    /// Process id of `nexus join`, whose end cancels the join
+    #[arg(long, value_name = "ID")]
+    parent: u32,
     /// Leave a cluster of one machine without --discard, and give up if no machine answers
     #[arg(long)]
     attended: bool,
@@ -75,7 +81,7 @@ impl Join {
             return Ok(Exit::Done);
         }
         if status.code().is_none() {
-            out.error(&format!("the join was interrupted ({status}): run the same command again"));
+            out.error("the join was interrupted: run the same command again");
         }
         super::undo_unfinished_join(&self.folder, out)?;
         Ok(if status.code() == Some(2) { Exit::Usage } else { Exit::Failed })
@@ -83,7 +89,7 @@ impl Join {
 
     fn arguments(&self) -> Vec<OsString> {
         let flags = &self.flags;
-        let mut words = Vec::new();
+        let mut words = vec![format!("--parent={}", std::process::id())];
         words.extend(flags.name.iter().map(|name| format!("--name={name}")));
         words.extend(flags.http.map(|address| format!("--http={address}")));
         words.extend(flags.cluster.map(|address| format!("--cluster={address}")));
@@ -102,10 +108,20 @@ impl Join {
     }
 }
 
+/// Cancels the join once its parent was killed, because nobody would see the outcome.
+async fn stop_when_orphaned(parent: u32) {
+    while std::os::unix::process::parent_id() == parent {
+        tokio::time::sleep(PARENT_POLL_INTERVAL).await;
+    }
+    nexus_rt::platform::terminate_process(std::process::id());
+}
+
 /// Runs a node until it has joined. It keeps its name.
 pub(crate) async fn run(args: JoinProcessArgs, out: &mut Out) -> Result<Exit, Failure> {
     let folder = Folder::find(Some(&args.data))?;
     let mut signals = Signals::listen();
+    let jobs = Jobs::new();
+    jobs.spawn("parent watch", stop_when_orphaned(args.parent));
     if folder.holder().is_none() {
         unfinished_join::undo(&folder)?;
     }

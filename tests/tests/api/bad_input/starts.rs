@@ -256,7 +256,7 @@ async fn stopped_join(joiner: &mut Node, code: &str, seed: &str, words: &str) ->
     .await;
     joiner.interrupt();
     let ended = joiner.wait_for_failure().await;
-    refused(&ended, 1, &["cancelled before this machine was admitted"]);
+    refused(&ended, 1, &["cancelled before it was complete"]);
     ended
 }
 
