@@ -32,8 +32,8 @@ impl StopAnswer {
 fn outbox_warning(waiting: usize) -> Option<String> {
     match waiting {
         0 => None,
-        1 => Some("a message waits here until it is started again".to_owned()),
-        count => Some(format!("{count} messages wait here until it is started again")),
+        1 => Some("a message waits here until this node is started again".to_owned()),
+        count => Some(format!("{count} messages wait here until this node is started again")),
     }
 }
 

@@ -137,6 +137,7 @@ fn cluster_view(status: &Status, own: NodeId) -> ClusterView {
         founder: None,
         signers: Vec::new(),
         moved_on: moved_on(status).map(str::to_owned).collect(),
+        seems_removed: problems::seems_removed(status),
         stale: status.stale.then_some(true),
         as_of: None,
         time_ahead_millis: 0,
@@ -209,7 +210,7 @@ fn warnings(status: &Status, view: &ClusterView) -> Vec<String> {
         return warnings;
     }
     warnings.extend(health::availability_warning(view));
-    if status.single_copy == Some(true) && !status.stale {
+    if status.single_copy == Some(true) && !status.stale && status.members.len() > 1 {
         let up = view.members.iter().filter(|member| member.state == MemberState::Up);
         let voters = up.filter(|member| member.role == Role::Voter);
         let voters: Vec<&str> = voters.map(|member| member.name.as_str()).collect();
@@ -358,7 +359,11 @@ mod tests {
 
     #[test]
     fn single_copy_causes_a_warning() {
-        let alone = Status { single_copy: Some(true), ..status(1, 0, &[("desk", Up)]) };
+        let only = Status { single_copy: Some(true), ..status(1, 0, &[("desk", Up)]) };
+        assert_eq!(warnings_of(&only), [""; 0]);
+
+        let machines = [("desk", Up), ("lap", Down)];
+        let alone = Status { single_copy: Some(true), ..status(1, 0, &machines) };
         let expected_text = "new writes are stored only on desk,";
         assert!(
             warnings_of(&alone).iter().any(|it| it.starts_with(expected_text)),

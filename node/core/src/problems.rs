@@ -4,12 +4,27 @@
 use nexus_node_format::join_names;
 use nexus_raft::{Difference, Status};
 
+const REMOVAL_WARNING: &str = "this machine seems to have been removed from the cluster. To \
+                               continue alone, run `nexus leave`. To rejoin, run `nexus invite` on \
+                               another machine, and then the printed command here, with --discard \
+                               added";
+
+/// Returns whether only a refusal shows this machine's removal, because it was offline then. A
+/// member that has missed its join would refuse it in the same way.
+pub fn seems_removed(status: &Status) -> bool {
+    let is_listed = status.members.iter().any(|member| member.id == status.node);
+    status.is_removed && is_listed && status.conflicts.is_empty()
+}
+
 /// Describes each problem, with its fix.
 pub fn describe(status: &Status) -> Vec<String> {
     let mut problems = status.describe_conflicts();
     // A conflict with such a member already says what to do.
     if problems.is_empty() {
         problems.extend(status.moved_on.iter().map(|id| fork_warning(&status.name_of(*id))));
+    }
+    if seems_removed(status) {
+        problems.push(REMOVAL_WARNING.to_owned());
     }
     problems.extend(status.differs.as_ref().map(|found| difference_warning(status, found)));
     problems.extend(status.stuck.iter().map(|id| {

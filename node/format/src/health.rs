@@ -10,6 +10,10 @@ pub fn summary(view: &ClusterView) -> (HealthLevel, String) {
     if is_removed(view) {
         return (HealthLevel::Bad, "This machine was removed from the cluster.".to_owned());
     }
+    if view.seems_removed {
+        let text = "Writes are blocked: this machine seems to have been removed from the cluster.";
+        return (HealthLevel::Bad, text.to_owned());
+    }
     if !view.moved_on.is_empty() && view.conflicts.is_empty() {
         return fork_summary(view);
     }
@@ -32,6 +36,15 @@ pub fn summary(view: &ClusterView) -> (HealthLevel, String) {
         let cause = blocked_cause(view, &offline);
         let text =
             format!("Writes are blocked: {cause}. Start or wake {needed}, or check the network.");
+        return (HealthLevel::Bad, text);
+    }
+    if view.stale == Some(true) && !offline.is_empty() {
+        // This machine may have missed that one of them got the only vote.
+        let text = format!(
+            "Writes are blocked: the cluster does not answer this machine. Start or wake {}, or \
+             check the network.",
+            join_names(&offline, "and")
+        );
         return (HealthLevel::Bad, text);
     }
     if view.stale == Some(true) {
@@ -80,7 +93,7 @@ fn fork_summary(view: &ClusterView) -> (HealthLevel, String) {
 /// Describes the effects of blocked writes on this machine; `None` if writes work, or the machine
 /// was removed.
 pub fn outage(view: &ClusterView, has_outbox: bool) -> Option<OutageView> {
-    if is_removed(view) || summary(view).0 != HealthLevel::Bad {
+    if is_removed(view) || view.seems_removed || summary(view).0 != HealthLevel::Bad {
         return None;
     }
     let mut works = vec!["reading this machine's copy of the data"];
@@ -124,9 +137,12 @@ pub fn outage(view: &ClusterView, has_outbox: bool) -> Option<OutageView> {
     Some(OutageView { works, waits, fails, advice })
 }
 
-/// Returns whether a blocked cluster waits for its only voter, which is on no trip.
+/// Returns whether a blocked cluster waits for its only voter, which is on no trip. A machine that
+/// was off when the vote moved sees a majority online instead.
 pub fn waits_for_last_machine(view: &ClusterView) -> bool {
-    view.quorum == 1 && view.away.is_none() && !is_blocked_by_problem(view)
+    let (up, offline) = voters(view);
+    let has_missed_handover = up.len() >= quorum(view) && !offline.is_empty();
+    (view.quorum == 1 || has_missed_handover) && view.away.is_none() && !is_blocked_by_problem(view)
 }
 
 /// Returns whether the view is stale although a quorum is up, so an election should fix it.
@@ -267,6 +283,7 @@ mod tests {
             founder: None,
             signers: Vec::new(),
             moved_on: Vec::new(),
+            seems_removed: false,
             stale: None,
             as_of: None,
             time_ahead_millis: 0,
@@ -376,5 +393,19 @@ mod tests {
         let (level, text) = summary(&cut_off);
         assert_eq!((level, text.contains("does not answer")), (HealthLevel::Bad, true), "{text}");
         assert!(is_electing(&cut_off) && !is_electing(&cluster(1, &[desk, bx, lap])));
+    }
+
+    #[test]
+    fn machine_that_missed_the_handover_names_the_last_one() {
+        let voter = |name, state| (name, Role::Voter, state);
+        let machines = [
+            voter("desk", MemberState::Up),
+            voter("lap", MemberState::Up),
+            voter("pi", MemberState::Down),
+        ];
+        let view = ClusterView { stale: Some(true), ..cluster(0, &machines) };
+
+        assert!(summary(&view).1.contains("Start or wake pi,"), "{:?}", summary(&view));
+        assert!(waits_for_last_machine(&view));
     }
 }

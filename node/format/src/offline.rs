@@ -59,7 +59,7 @@ pub fn describe_tolerance(view: &ClusterView) -> Option<String> {
     let tolerance = Tolerance::of(view)?;
     if let Some(away) = view.away.as_deref().filter(|away| tolerance.needed == [*away]) {
         let until = view.away_until.as_deref().map(crate::time::local_text);
-        let until = until.map(|until| format!(" until {until}")).unwrap_or_default();
+        let until = until.map(|until| format!(", at least until {until}")).unwrap_or_default();
         return Some(format!(
             "{away} keeps the vote for a trip{until}, also while it sleeps. To end that, run \
              `nexus away --cancel` on {away}."

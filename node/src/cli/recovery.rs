@@ -428,7 +428,7 @@ async fn rebuild(
 /// never have been acknowledged.
 fn print_recovered(out: &mut Out, recovered: &Recovered, folder: Option<&Path>) {
     let until = local_time(recovered.cluster.at_millis);
-    out.line(&format!("Created a new cluster from this machine's data, up to {until}."));
+    out.line(&format!("Created a new cluster from this machine's data, last changed at {until}."));
     if !recovered.is_complete {
         out.line(&match recovered.complete_until {
             Some(until) => format!(

@@ -1,11 +1,16 @@
 //! Explanations of a lost quorum, with instructions for restoring it.
 
 use std::collections::BTreeSet;
+use std::time::Duration;
 
 use nexus_domain::{NodeId, cluster};
 
 use crate::core::Core;
 use crate::messages::status::{Conflict, Status};
+
+/// The time without an answer after which a voter is worth waking. A node without a leader asks all
+/// members each second.
+const SILENCE: Duration = Duration::from_secs(2);
 
 impl Core {
     /// Returns why there is no leader with a quorum, and what to do about it.
@@ -31,9 +36,9 @@ impl Core {
             );
         }
         let voters = self.voters();
-        let others: Vec<String> = voters
+        let others: Vec<String> = self
+            .missing_voters()
             .iter()
-            .filter(|id| **id != self.node)
             .map(|id| {
                 let name = members.iter().find(|member| member.id == *id);
                 name.map_or_else(|| format!("node {id}"), |member| member.name.clone())
@@ -60,6 +65,16 @@ impl Core {
             "no majority of the machines is reachable: wake the others ({}) or check the network",
             others.join(", ")
         )
+    }
+
+    /// Returns the other voters that have not answered lately, or all of them if each has.
+    fn missing_voters(&self) -> Vec<NodeId> {
+        let mut others = self.voters();
+        others.retain(|id| *id != self.node);
+
+        let is_silent = |id: &NodeId| !self.reach.has_answered(*id, SILENCE);
+        let silent: Vec<NodeId> = others.iter().copied().filter(is_silent).collect();
+        if silent.is_empty() { others } else { silent }
     }
 }
 

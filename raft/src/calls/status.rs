@@ -82,11 +82,7 @@ impl Core {
             Ok((members, nexus_domain::conversations::nodes(view)?))
         });
         let (rows, recorded) = known.unwrap_or_default();
-        let sleeps = |id| {
-            recorded
-                .iter()
-                .any(|recorded| recorded.node == id && recorded.state == NodeState::Asleep)
-        };
+        let is_recorded = |id, state| recorded.iter().any(|it| it.node == id && it.state == state);
         let metrics = self.raft().metrics().borrow_watched().clone();
         let membership = metrics.membership_config.membership();
         let voters: Vec<NodeId> = membership.voter_ids().collect();
@@ -97,8 +93,14 @@ impl Core {
                 let role =
                     if voters.contains(&row.id) { MemberRole::Voter } else { MemberRole::Learner };
                 let (mut state, since) = self.member_state(row.id, leads, row.boot);
-                if row.id != self.node && sleeps(row.id) {
+                let is_other = row.id != self.node;
+                // A follower hears only the leader, so for the others it relies on the log.
+                let is_unheard = !leads && !self.reach.seen_within(row.id, LIVENESS_TTL);
+                let is_gone = is_other && is_unheard && is_recorded(row.id, NodeState::Down);
+                if is_other && is_recorded(row.id, NodeState::Asleep) {
                     state = MemberState::Asleep;
+                } else if is_gone && state == MemberState::Up {
+                    state = MemberState::Down;
                 }
                 MemberStatus {
                     id: row.id,

@@ -3,6 +3,7 @@
 use std::time::Duration;
 
 use nexus_domain::Fault;
+use nexus_domain::command::Role;
 use nexus_domain::command::presence::NodeState;
 use nexus_rt::lock;
 use openraft::async_runtime::WatchReceiver as _;
@@ -72,7 +73,9 @@ impl Core {
         for member in status.members.iter_mut().filter(|it| it.state == MemberState::Up) {
             member.writes_without = Some(writes_without(&view, member.id));
         }
-        status.always_on = always_on(&view).filter(|_| self.voters().len() < VOTERS);
+        // With a third machine, a choice matters only while it has the vote alone.
+        let is_pair = view.members.iter().filter(|it| it.role != Role::Learner).count() < VOTERS;
+        status.always_on = always_on(&view).filter(|home| is_pair || self.voters() == [*home]);
         status
     }
 }

@@ -263,7 +263,7 @@ async fn survivor_of_two_machines_recovers_all_acknowledged_writes() {
         assert!(shown.stdout.contains("is a fork"), "{shown}");
     }
     let refused = one.nexus(&["invite"]).await;
-    assert!(refused.code() != 0 && refused.stderr.contains("nexus recover"), "{refused}");
+    assert!(refused.stderr.contains("writes are blocked because two has founded"), "{refused}");
     one.terminate().await;
     rejoin(&mut one, &two).await;
     converge(&[&one, &two], TIMEOUT).await;

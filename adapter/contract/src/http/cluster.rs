@@ -101,6 +101,9 @@ pub struct ClusterView {
     /// The members that have founded another cluster with their copy.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub moved_on: Vec<String>,
+    /// True if another machine refuses the answering one as no member, which follows a removal.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub seems_removed: bool,
     /// True if it is this node's own view.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub stale: Option<bool>,

@@ -133,6 +133,7 @@ mod tests {
             founder: None,
             signers: Vec::new(),
             moved_on: Vec::new(),
+            seems_removed: false,
             away_until: None,
             always_on: None,
             newest_writes: Vec::new(),

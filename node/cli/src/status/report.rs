@@ -226,6 +226,7 @@ mod tests {
             founder: None,
             signers: Vec::new(),
             moved_on: Vec::new(),
+            seems_removed: false,
             stale: (up < quorum).then_some(true),
             as_of: None,
             time_ahead_millis: 0,
