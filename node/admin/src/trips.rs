@@ -4,6 +4,8 @@ use std::time::Duration;
 
 use nexus_contract::http::{Done, TripRequest};
 use nexus_contract::{ApiError, ErrorCode, Hint, Listing};
+use nexus_domain::cluster::Member;
+use nexus_domain::command::Role;
 use nexus_domain::command::presence::{NodeChange, NodeState};
 use nexus_domain::tasks::{self, Fate};
 use nexus_domain::{Fault, NodeId, Read, Rule, TaskId, cluster};
@@ -27,8 +29,11 @@ const HOW_TO_CHECK: Hint = Hint::CheckList { of: Listing::Machines };
 #[boxed]
 pub async fn begin(handle: &Cluster, request: &TripRequest) -> Result<Done, ApiError> {
     let has_durations = handle.read_local(|view| Rule::PeopleMoveTheVote.holds_in(view));
+    let earlier =
+        handle.read_local(|view| cluster::traveller(view)).map_err(errors::read_failed)?;
+    let usual = default_seconds(handle, earlier.as_ref());
     // An older cluster refuses a duration that was asked for, and says what to upgrade.
-    let seconds = request.seconds.or(has_durations.unwrap_or(true).then_some(TRIP_SECONDS));
+    let seconds = request.seconds.or(has_durations.unwrap_or(true).then_some(usual));
     let has_vote = handle.take_vote_along(seconds.map(Duration::from_secs), TIMEOUT).await;
     if !has_vote.map_err(|error| errors::admin_write_failed("away", error, HOW_TO_CHECK))? {
         let text = "the vote has not reached this machine, and no machine may be able to write \
@@ -38,7 +43,19 @@ pub async fn begin(handle: &Cluster, request: &TripRequest) -> Result<Done, ApiE
     }
 
     let report = handle.read_local(|view| describe_trip(view, handle.node()));
-    Ok(Done::new(report.map_err(errors::read_failed)?))
+    let mut report = report.map_err(errors::read_failed)?;
+    if let Some(other) = earlier.filter(|member| member.id != handle.node()) {
+        report.push_str(&format!(" This has ended the trip of {}.", other.name));
+    }
+    Ok(Done::new(report))
+}
+
+/// Returns the duration of a trip for which none is given. It does not shorten this machine's trip.
+fn default_seconds(handle: &Cluster, traveller: Option<&Member>) -> u64 {
+    let own = traveller.filter(|member| member.id == handle.node());
+    let until = own.and_then(|member| member.trip_until).unwrap_or(0);
+    let left = until.saturating_sub(handle.time_millis()) / 1_000;
+    left.max(TRIP_SECONDS)
 }
 
 /// Says when a trip ends, and what becomes of the tasks that it leaves behind.
@@ -107,8 +124,9 @@ pub async fn set_always_on(handle: &Cluster, name: &str) -> Result<Done, ApiErro
     set.map_err(|error| errors::admin_write_failed("node always-on", error, HOW_TO_CHECK))?;
 
     let name = &chosen.name;
-    let status = handle.status().await;
-    Ok(Done::new(if status.quorum > 1 {
+    // While the vote moves, two machines vote for a moment.
+    let has_third = all.iter().filter(|member| member.role != Role::Learner).count() > 2;
+    Ok(Done::new(if has_third && handle.status().await.quorum > 1 {
         format!(
             "Any two of three machines can write, so none has to stay on now. With only two \
              machines, it would be {name}."
