@@ -4,8 +4,9 @@ use std::time::Duration;
 
 use nexus_contract::http::Done;
 use nexus_contract::{ApiError, ErrorCode, Hint};
+use nexus_domain::cluster::Member;
 use nexus_domain::{Fault, NodeId, Read, cluster, repos};
-use nexus_node_core::{Context, errors, owner};
+use nexus_node_core::{Context, errors, owner, problems};
 use nexus_raft::{Cluster, MemberState};
 use nexus_rt::boxed;
 
@@ -31,6 +32,12 @@ pub async fn leave(handle: &Cluster) -> Result<Done, ApiError> {
         return Err(ApiError::new(ErrorCode::Conflict, text));
     }
     let name = status.name_of(own);
+    if status.stale
+        && let Some(problem) = problems::describe(&status).into_iter().next()
+    {
+        let text = format!("this machine cannot leave, so nothing was done: {problem}");
+        return Err(ApiError::new(ErrorCode::Conflict, text));
+    }
     let has_other = status.members.iter().any(|it| it.id != own && it.state == MemberState::Up);
     if status.stale || !has_other {
         let text = "this machine cannot leave while the others are offline, so nothing was done";
@@ -73,23 +80,31 @@ fn only_copies(state: &dyn Read, node: NodeId) -> Result<Vec<String>, Fault> {
 /// owner. Permissions are not taken over, because nothing proves that it is the same machine.
 ///
 /// # Errors
-/// If there is no such machine, it is online, or no quorum answers.
+/// If there is no such machine, it is online, or no quorum answers. If it has another owner, unless
+/// `options` say that it is lost.
 #[boxed]
-pub async fn replace(context: &Context, lan: &Lan, name: &str) -> Result<Done, ApiError> {
+pub async fn replace(
+    context: &Context,
+    lan: &Lan,
+    name: &str,
+    options: Removal,
+) -> Result<Done, ApiError> {
     let handle = &context.cluster;
     let all = context.read(|view| cluster::members(view)).await?.value;
     let old = members::find(&all, name)?;
-    let status = handle.status().await;
-    if status.members.iter().any(|it| it.id == old.id && it.state == MemberState::Up) {
+    check_offline(handle, old).await?;
+    let own = all.iter().find(|member| member.id == handle.node());
+    let has_same_owner = old.owner.is_some() && own.is_some_and(|own| own.owner == old.owner);
+    if !has_same_owner && !options.is_lost {
         let text = format!(
-            "{} is online, so nothing was done. Run this on the reinstalled machine, with the name \
-             of its old entry",
+            "{} does not belong to this machine's owner, so nothing was done. If it is this \
+             machine's old entry, add --lost. All owners are then told",
             old.name
         );
         return Err(ApiError::new(ErrorCode::Conflict, text));
     }
 
-    members::remove(handle, name, Removal { is_lost: true, ..Removal::default() }).await?;
+    members::remove(handle, name, Removal { is_lost: true, ..options }).await?;
     let name = lan.take_name(old.name.clone()).await;
     if let Some(person) = old.owner.clone() {
         owner::set(context, handle.node(), person).await?;
@@ -103,4 +118,20 @@ pub async fn replace(context: &Context, lan: &Lan, name: &str) -> Result<Done, A
     }
     report.push_str(" Repeat `nexus repo add` in its clones.");
     Ok(Done::new(report))
+}
+
+/// Fails if the entry that is to be replaced belongs to a running node.
+async fn check_offline(handle: &Cluster, old: &Member) -> Result<(), ApiError> {
+    let status = handle.status().await;
+    if !status.members.iter().any(|it| it.id == old.id && it.state == MemberState::Up) {
+        return Ok(());
+    }
+
+    let what = if old.id == handle.node() { "this machine" } else { "online" };
+    let text = format!(
+        "{} is {what}, so nothing was done. Run this on the reinstalled machine, with the name of \
+         its old entry",
+        old.name
+    );
+    Err(ApiError::new(ErrorCode::Conflict, text))
 }

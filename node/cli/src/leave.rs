@@ -3,7 +3,7 @@
 use std::path::PathBuf;
 use std::time::Duration;
 
-use nexus_contract::http::{Done, PATH_LEAVE};
+use nexus_contract::http::{ClusterView, Done, PATH_CLUSTER, PATH_LEAVE};
 use nexus_node_config::{Folder, Settings};
 use nexus_node_format::time::file_timestamp;
 use nexus_rt::{Clock as _, SystemClock, boxed};
@@ -42,11 +42,13 @@ pub struct LeaveArgs {
 pub async fn run(args: LeaveArgs, out: &mut Out) -> Result<Exit, Failure> {
     let folder = Folder::find(args.data.as_deref())?;
     let node = LocalArgs::of(&folder).node()?.with_timeout(TIMEOUT);
+    let cluster: ClusterView = node.get(PATH_CLUSTER).await?;
     let left: Done = node.post(PATH_LEAVE, &json!({})).await.map_err(hint_restart_if_outdated)?;
 
     let pause = Pause::begin(&folder).await?;
     let aside = set_data_aside(&folder)?;
-    pause.end().await?;
+    let name = cluster.members.iter().find(|member| member.name == cluster.node);
+    resume(pause, &folder, name.map(|member| member.name.as_str())).await?;
 
     let message = format!(
         "{} Its node now runs alone, and its old data is kept in {}.",
@@ -59,6 +61,20 @@ pub async fn run(args: LeaveArgs, out: &mut Out) -> Result<Exit, Failure> {
         out.line(&message);
     }
     Ok(Exit::Done)
+}
+
+/// Starts the node under its earlier name, instead of the host name. The setting lasts only for
+/// this start, or it would undo every later rename.
+async fn resume(pause: Pause, folder: &Folder, name: Option<&str>) -> Result<(), Failure> {
+    let path = folder.settings();
+    let has_name = Settings::read(&path).map_err(anyhow::Error::new)?.name.is_some();
+    let Some(name) = name.filter(|_| !has_name) else { return pause.end().await };
+
+    let set_name = |name| Settings::change(&path, &[("name", name)]).map_err(anyhow::Error::new);
+    set_name(Value::from(name))?;
+    let resumed = pause.end().await;
+    set_name(Value::Null)?;
+    resumed
 }
 
 /// Leaves an empty folder, in which the node creates a cluster. Returns the path of the old data.

@@ -70,6 +70,9 @@ struct ReplaceArgs {
     /// Name of the old entry
     #[arg(value_parser = value::member)]
     name: String,
+    /// Replace an entry that has another owner than this machine; all owners are told
+    #[arg(long)]
+    lost: bool,
     #[command(flatten)]
     local: LocalArgs,
     /// Print the result as JSON
@@ -133,7 +136,10 @@ pub async fn run(args: NodeArgs, out: &mut Out) -> Result<Exit, Failure> {
         NodeVerb::Remove(args) => remove(&args, out).await?,
         NodeVerb::Owner(args) => owner(args, out).await?,
         NodeVerb::AlwaysOn(args) => always_on(args, out).await?,
-        NodeVerb::Replace(args) => act_on(&args.local, &args.name, "replace", out).await?,
+        NodeVerb::Replace(args) => {
+            let action = if args.lost { "replace?lost=true" } else { "replace" };
+            act_on(&args.local, &args.name, action, out).await?;
+        }
     }
     Ok(Exit::Done)
 }

@@ -60,7 +60,7 @@ pub(super) async fn digest(
     Ok(Json(status::digest(&node.cluster)?))
 }
 
-/// The query of `DELETE /api/members/{name}`.
+/// The query of the routes that remove or replace a member.
 #[derive(Debug, Default)]
 pub(super) struct RemoveQuery {
     options: Removal,
@@ -113,9 +113,11 @@ pub(super) async fn set_always_on(
 pub(super) async fn replace(
     State(shared): State<Arc<Shared>>,
     name: Result<Path<String>, axum::extract::rejection::PathRejection>,
+    Query(query): Query<RemoveQuery>,
 ) -> Result<Json<Done>, ErrorResponse> {
     let name = crate::respond::path_segment(name, "machine name")?;
-    Ok(Json(departure::replace(&shared.node.context, &shared.node.lan, &name).await?))
+    let node = &shared.node;
+    Ok(Json(departure::replace(&node.context, &node.lan, &name, query.options).await?))
 }
 
 /// `POST /api/leave`.

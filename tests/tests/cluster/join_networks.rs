@@ -96,9 +96,10 @@ async fn join_and_leave(letter: char, has_lan: bool, has_vpn: bool) {
         let mine: &[&str] = if round % 4 == 3 { &[] } else { &["--mine"] };
         let invite = desk.nexus(&[&["invite", "--json"], mine].concat()).await.json();
         let line = text(&invite["joinCommand"]);
+        let arguments: Vec<&str> = line.split(' ').skip(1).chain(["--name", "lap"]).collect();
 
         let begun = Instant::now();
-        let joined = lap.nexus(&line.split(' ').skip(1).collect::<Vec<_>>()).await;
+        let joined = lap.nexus(&arguments).await;
         times.push(begun.elapsed());
 
         assert_eq!(lap.status().await["cluster"], cluster, "round {round}: {joined}");
@@ -107,6 +108,7 @@ async fn join_and_leave(letter: char, has_lan: bool, has_vpn: bool) {
         assert!(desk.nexus(&["chat"]).await.stdout.contains(&words));
 
         let left = lap.nexus(&["leave"]).await;
+        assert_eq!(lap.status().await["node"], "lap");
         assert_eq!(desk.status().await["members"].as_array().unwrap().len(), 1, "{left}");
     }
 

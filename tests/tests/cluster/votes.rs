@@ -1,6 +1,7 @@
 //! The commands that move the vote or change the machines: `down`, `node always-on`, `away`,
 //! `leave` and `node replace`.
 
+use jiff::Timestamp;
 use nexus_tests::process::{Node, TIMEOUT, text, three_voters, wait_upgraded};
 use nexus_tests::wait;
 use serde_json::{Value, json};
@@ -64,7 +65,8 @@ async fn vote_returns_to_the_chosen_machine_after_each_restart() {
 
     let refused = lap.nexus(&["node", "always-on", "lap"]).await;
     assert!(refused.stderr.contains("run `nexus node always-on lap` on desk"), "{refused}");
-    drop(desk.nexus(&["node", "always-on", "lap"]).await.success());
+    let chosen = desk.nexus(&["node", "always-on", "lap"]).await.success();
+    assert!(chosen.stdout.starts_with("Keep lap on"), "{chosen}");
     wait_for_voters(&desk, &["lap"]).await;
     lap.terminate().await;
     lap.start(&[]).await;
@@ -78,7 +80,10 @@ async fn trip_outlasts_a_night_of_the_other_machine() {
     let (mut desk, lap) = pair(&["--mine"]).await;
     let refused = lap.nexus(&["away", "--for", "400d"]).await;
     assert!(refused.stderr.contains("give 30d or less"), "{refused}");
+    drop(lap.nexus(&["away", "--for", "3d"]).await.success());
     drop(lap.nexus(&["away"]).await.success());
+    let until: Timestamp = text(&lap.status().await["awayUntil"]).parse().unwrap();
+    assert!(until.duration_since(Timestamp::now()).as_hours() > 48, "shortened to {until}");
 
     desk.terminate().await;
     desk.start(&[]).await;
@@ -134,11 +139,34 @@ async fn reinstalled_machine_replaces_its_old_entry() {
     assert!(lap.log().contains("nexus node replace lap"), "{}", lap.log());
     let refused = lap.nexus(&["node", "replace", "desk"]).await;
     assert!(refused.stderr.contains("desk is online"), "{refused}");
-    drop(lap.nexus(&["node", "replace", "lap"]).await.success());
+    let refused = lap.nexus(&["node", "replace", "lap"]).await;
+    assert!(refused.code() != 0 && refused.stderr.contains("add --lost"), "{refused}");
+    drop(lap.nexus(&["node", "replace", "lap", "--lost"]).await.success());
 
     let owners = desk.nexus(&["node", "owner", "--json"]).await.success().json();
     assert_eq!(
         owners["machines"].as_array().unwrap()[1..],
         [json!({"machine": "lap", "owner": "bea"})]
     );
+
+    let seed = text(&desk.invite(&[]).await["addresses"][0]);
+    old.start(&["--seed", &seed]).await;
+    for command in [&["status"][..], &["inbox", "--list"]] {
+        wait::until("a notice of the removal", TIMEOUT, async || {
+            let shown = old.nexus(command).await.stdout;
+            shown.contains("seems to have been removed").then_some(()).ok_or(shown)
+        })
+        .await;
+    }
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn own_machine_replaces_its_old_entry_without_a_flag() {
+    let (desk, mut old) = pair(&["--mine"]).await;
+    old.terminate().await;
+
+    let lap = Node::join("lap", &desk, &["--mine"]).await;
+    drop(lap.nexus(&["node", "replace", "lap"]).await.success());
+
+    assert_eq!(names(&desk.status().await, |_| true), ["desk", "lap"]);
 }
