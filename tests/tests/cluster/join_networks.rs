@@ -61,6 +61,7 @@ impl Drop for Account {
 }
 
 /// Joins a desktop's cluster from a new laptop, writes there, and leaves again, several times.
+#[expect(clippy::print_stdout, reason = "it reports the times")]
 async fn join_and_leave(letter: char, has_lan: bool, has_vpn: bool) {
     let mut network = match Network::new(letter) {
         Ok(network) => network,
@@ -114,7 +115,7 @@ async fn join_and_leave(letter: char, has_lan: bool, has_vpn: bool) {
 
     times.sort();
     let (median, longest) = (times[times.len() / 2], times[times.len() - 1]);
-    eprintln!("{} joins: median {median:.1?}, longest {longest:.1?}", times.len());
+    println!("{} joins: median {median:.1?}, longest {longest:.1?}", times.len());
 }
 
 #[tokio::test(flavor = "multi_thread")]
