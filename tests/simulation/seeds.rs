@@ -32,7 +32,8 @@ const KEPT_SEEDS: &[(&str, &[u64])] = &[
     ("a forwarded write is handled twice, and refused once", &[7397]),
     ("all voters are rolled back, and nobody says so", &[92]),
     ("a handover or its forecast ignores a change that has to wait", &[210, 501, 711, 840]),
-    ("an election follows when a link becomes slow", &[432]),
+    ("an election follows when a link becomes slow", &[432, 966]),
+    ("a new leader's forecast counts on a machine that is offline", &[1536]),
 ];
 
 /// The number of seeds within which each known bug must be caught. Most need fewer than five.

@@ -94,8 +94,10 @@ impl Core {
                     if voters.contains(&row.id) { MemberRole::Voter } else { MemberRole::Learner };
                 let (mut state, since) = self.member_state(row.id, leads, row.boot);
                 let is_other = row.id != self.node;
-                // A follower hears only the leader, so for the others it relies on the log.
-                let is_unheard = !leads && !self.reach.seen_within(row.id, LIVENESS_TTL);
+                // A follower hears only the leader, and a new leader has observed nobody yet. For
+                // the others, they rely on the log.
+                let is_observed = leads && lock(&self.liveness).contains_key(&row.id);
+                let is_unheard = !is_observed && !self.reach.seen_within(row.id, LIVENESS_TTL);
                 let is_gone = is_other && is_unheard && is_recorded(row.id, NodeState::Down);
                 if is_other && is_recorded(row.id, NodeState::Asleep) {
                     state = MemberState::Asleep;
