@@ -72,8 +72,8 @@ fn outcome(case: &str, outcome: &OfflineOutcome) -> Markup {
     let writes =
         if outcome.writes_continue { strings::writes_continue() } else { strings::writes_stop() };
     html! {
-        div { (case) " " (writes) }
-        @for task in &outcome.tasks { div { (fate(task)) } }
+        p { (case) " " (writes) }
+        @for task in &outcome.tasks { p { (fate(task)) } }
     }
 }
 
