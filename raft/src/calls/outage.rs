@@ -71,6 +71,10 @@ impl Core {
     fn missing_voters(&self) -> Vec<NodeId> {
         let mut others = self.voters();
         others.retain(|id| *id != self.node);
+        // Early in an outage, a recent answer may be from before it.
+        if self.reach.leader_silent_for() < SILENCE * 2 {
+            return others;
+        }
 
         let is_silent = |id: &NodeId| !self.reach.has_answered(*id, SILENCE);
         let silent: Vec<NodeId> = others.iter().copied().filter(is_silent).collect();
