@@ -67,8 +67,10 @@ pub async fn run(args: LeaveArgs, out: &mut Out) -> Result<Exit, Failure> {
 /// this start, or it would undo every later rename.
 async fn resume(pause: Pause, folder: &Folder, name: Option<&str>) -> Result<(), Failure> {
     let path = folder.settings();
-    let has_name = Settings::read(&path).map_err(anyhow::Error::new)?.name.is_some();
-    let Some(name) = name.filter(|_| !has_name) else { return pause.end().await };
+    let Some(name) = name else { return pause.end().await };
+    if Settings::read(&path).map_err(anyhow::Error::new)?.name.is_some() {
+        return pause.end().await;
+    }
 
     let set_name = |name| Settings::change(&path, &[("name", name)]).map_err(anyhow::Error::new);
     set_name(Value::from(name))?;

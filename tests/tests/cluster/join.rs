@@ -91,7 +91,8 @@ async fn killed_join_leaves_the_node_running_and_can_be_repeated() {
 #[tokio::test(flavor = "multi_thread")]
 async fn killing_the_command_cancels_its_join() {
     let (desk, lap) = tokio::join!(Node::bootstrap("desk"), Node::bootstrap("lap"));
-    let (invite, before) = (desk.invite(&[]).await, status(&lap).await);
+    let invite = desk.invite(&[]).await;
+    let before = status(&lap).await;
 
     // With --discard, `nexus up` keeps trying, so only the cancellation brings the node back.
     desk.freeze();

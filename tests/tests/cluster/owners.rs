@@ -129,7 +129,8 @@ async fn machine_that_joins_through_an_invite_file_has_the_same_owner() {
         let variables = vec![("USER".to_owned(), login.to_owned())];
         Account { node: Node::with(machine, Setup { variables, ..Setup::default() }), login }
     };
-    let (mut first, mut second) = (account("first", "ann"), account("second", "nexus"));
+    let mut first = account("first", "ann");
+    let mut second = account("second", "nexus");
 
     first.node.start(&["--invite-file", file]).await;
     let seed = text(&first.node.invite(&[]).await["addresses"][0]);
