@@ -64,11 +64,21 @@ async fn invalid_invite_codes_are_rejected() {
     let (good, _, _) = invite(&intact.node, &["--voter"]).await;
     let cut = &good[..good.len() - 5];
     let mut blank = Node::new("blank");
-    assert_invalid_code(&mut blank, cut, &seed, &["--join", "truncated", "copy the whole code"])
-        .await;
-    assert_invalid_code(&mut blank, &format!("{good}abc"), &seed, &["--join", "extra characters"])
-        .await;
-    assert_invalid_code(&mut blank, "nonsense", &seed, &["--join", "not a nexus invite code"])
+    assert_invalid_code(
+        &mut blank,
+        cut,
+        &seed,
+        &["invite code", "truncated", "copy the whole code"],
+    )
+    .await;
+    assert_invalid_code(
+        &mut blank,
+        &format!("{good}abc"),
+        &seed,
+        &["invite code", "extra characters"],
+    )
+    .await;
+    assert_invalid_code(&mut blank, "nonsense", &seed, &["invite code", "not a nexus invite code"])
         .await;
     let mut wrong = good.clone();
     let last = if wrong.pop() == Some('a') { 'b' } else { 'a' };
