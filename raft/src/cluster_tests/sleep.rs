@@ -89,9 +89,12 @@ async fn interrupted_change_of_the_voter_finishes_after_waking() {
 
     one.reconnect();
     world.net.heal();
-    let seen = || (two.core.voters(), one.core.leader());
-    wait_for("the new voter", seen, |it| *it == (vec![two.id()], Some(two.id()))).await;
+    // The second machine has the vote only for a moment, because the first is always on.
+    let seen = || (one.core.voters(), two.core.voters(), two.core.leader());
+    let home = world.one.id();
+    wait_for("the vote's return", seen, |it| *it == (vec![home], vec![home], Some(home))).await;
     world.one.register("mcp-one").await.unwrap();
+    two.register("mcp-again").await.unwrap();
 }
 
 #[tokio::test(flavor = "multi_thread")]
