@@ -24,6 +24,13 @@ const KEY_TIMEOUT: Duration = Duration::from_secs(10);
 pub async fn leave(handle: &Cluster) -> Result<Done, ApiError> {
     let own = handle.node();
     let status = handle.status().await;
+    if problems::seems_removed(&status) {
+        return Ok(Done::new(format!(
+            "This machine seems to have been removed already. If `nexus status` on another machine \
+             still lists it, run `nexus node remove {} --lost` there.",
+            status.name_of(own)
+        )));
+    }
     if status.is_removed || status.members.iter().all(|member| member.id != own) {
         return Ok(Done::new("This machine was already removed from its cluster."));
     }
