@@ -199,6 +199,9 @@ impl StreamJson {
                 }
                 vec![self.answer(&request.id, &decision).map_or(event, Event::Send)]
             }
+            (Event::Ending(ending), _) => {
+                vec![Event::Ending(self.background.complete_ending(ending.clone()))]
+            }
             (Event::Finished(Ok(_)), _) if !self.is_interrupted => {
                 match self.background.at_end_of_turn() {
                     // Claude Code starts a turn when a subagent finishes.

@@ -33,7 +33,7 @@ impl AppServerTurn {
                 tool(item, Phase::Started)
             }
             "item/completed" if text_at(params, "/item/type") == "agentMessage" => {
-                item.map(|item| self.messages.on_message(item))
+                item.map(|item| self.on_message(item))
             }
             "item/completed" => tool(item, Phase::Completed),
             "thread/tokenUsage/updated" => self.usage_event(params),
@@ -47,6 +47,12 @@ impl AppServerTurn {
             _ => None,
         };
         events.into_iter().collect()
+    }
+
+    fn on_message(&mut self, item: &Value) -> Event {
+        let event = self.messages.on_message(item);
+        let Event::Ending(ending) = event else { return event };
+        Event::Ending(self.background.complete_ending(ending))
     }
 
     /// Shows the steps of a subagent, whose messages are addressed to its parent. Codex starts no
