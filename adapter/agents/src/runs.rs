@@ -232,6 +232,7 @@ impl Runs {
             ending: None,
             stopped_work: Vec::new(),
             has_unknown_api_error: false,
+            cannot_resume: false,
             purpose: Some(request.purpose.clone()),
         };
         tracing::info!(run = id, agent = request.agent.id(), by = request.by, "run requested");

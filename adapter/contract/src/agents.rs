@@ -336,6 +336,9 @@ pub struct Run {
     /// True if the run failed with an error of its model provider that nexus does not know.
     #[serde(default, skip_serializing_if = "crate::marks::is_false")]
     pub has_unknown_api_error: bool,
+    /// True if the agent has said that it can resume no session.
+    #[serde(default, skip_serializing_if = "crate::marks::is_false")]
+    pub cannot_resume: bool,
 }
 
 impl Run {

@@ -127,6 +127,7 @@ impl Exchange {
                 | Event::Usage(_)
                 | Event::Outage(_)
                 | Event::UnknownSession
+                | Event::CannotResume
                 | Event::Warning(_) => {}
             }
         }

@@ -52,6 +52,7 @@ impl Progress {
             | Event::Send(_)
             | Event::Usage(_)
             | Event::Outage(_)
+            | Event::CannotResume
             | Event::FinalMessage(_)
             | Event::StoppedWork(_) => {}
             Event::Delta(_) | Event::Message(_) | Event::Answer(_) | Event::Ending(_) => {

@@ -105,6 +105,7 @@ impl Record {
                 self.run.stopped_work = all.iter().map(|it| redact(it)).collect();
             }
             Event::UnknownApiError => self.run.has_unknown_api_error = true,
+            Event::CannotResume => self.run.cannot_resume = true,
             Event::Answer(text) => {
                 let before = self.run.output.get(..self.message.unwrap_or(self.run.output.len()));
                 match rest_after(&text, before.unwrap_or_default()) {

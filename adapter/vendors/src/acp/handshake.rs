@@ -32,6 +32,8 @@ pub(super) struct Handshake {
     pub(super) session: String,
     /// The requested model, and later the one in use, if the agent names it.
     pub(super) model: Option<String>,
+    /// True if the agent has said that it can load or resume sessions.
+    pub(super) can_resume: bool,
 }
 
 #[derive(Debug)]
@@ -54,6 +56,7 @@ impl Handshake {
             settings: VecDeque::new(),
             session: session.unwrap_or_default(),
             model: turn.model.map(str::to_owned),
+            can_resume: false,
         }
     }
 
@@ -117,14 +120,17 @@ impl Handshake {
                  for others require: update it to {major}.{minor} or later"
             )));
         }
+
+        let can_load = result.pointer("/agentCapabilities/loadSession") == Some(&Value::Bool(true));
+        let resume = result.pointer("/agentCapabilities/sessionCapabilities/resume");
+        self.can_resume = can_load || resume.is_some_and(Value::is_object);
+
         self.stage = Stage::Opening;
         let mut params = self.opening.clone();
         if self.session.is_empty() {
             return Ok(("session/new", params));
         }
-        let can_load = result.pointer("/agentCapabilities/loadSession") == Some(&Value::Bool(true));
-        let resume = result.pointer("/agentCapabilities/sessionCapabilities/resume");
-        if !can_load && !resume.is_some_and(Value::is_object) {
+        if !self.can_resume {
             return Err(HandshakeError::UnknownSession);
         }
         if let Some(fields) = params.as_object_mut() {

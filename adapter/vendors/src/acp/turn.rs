@@ -151,7 +151,12 @@ impl AcpTurn {
         }
         self.state = State::Working;
         let (model, text) = (self.handshake.model.clone(), self.first_prompt());
-        Ok(vec![Event::Session { id, model }, self.prompt(&text)])
+        let mut events = vec![Event::Session { id, model }];
+        if !self.handshake.can_resume {
+            events.push(Event::CannotResume);
+        }
+        events.push(self.prompt(&text));
+        Ok(events)
     }
 
     /// Returns true if a container names its new session after one that has a transcript.

@@ -50,6 +50,8 @@ pub enum Event {
     Outage(Outage),
     /// The agent does not have the session to resume, so the turn is about to fail.
     UnknownSession,
+    /// The agent can resume no session, so its next turn would start without this one's history.
+    CannotResume,
     /// A line that must be sent to the agent.
     Send(String),
     /// The turn ended, with its final text or an error.

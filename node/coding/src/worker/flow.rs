@@ -105,7 +105,7 @@ pub(super) async fn run(
 }
 
 /// Returns the last run of a turn, and its ending. An agent whose ending is unclear, or who owes an
-/// answer, is asked once more. A parent's plan has its own corrections.
+/// answer, is asked once more in the same session. A parent's plan has its own corrections.
 async fn conclude<P: Policy>(
     policy: &P,
     agents: &AgentRuns,
@@ -128,7 +128,9 @@ async fn conclude<P: Policy>(
     };
     let mut paragraphs = Vec::from_iter(questions.reminder());
     paragraphs.extend(unclear.map(str::to_owned));
-    if !paragraphs.is_empty() {
+    // A new session would get the whole task again, and could not know how this one has ended.
+    let can_resume = current.session().is_some() && !run.cannot_resume;
+    if can_resume && !paragraphs.is_empty() {
         paragraphs.push(prompt::OUTCOMES.to_owned());
         let again = agents.start(&current, &folder, current.session(), &paragraphs).await?;
         run = Box::pin(policy.follow(&current, prepared, &again)).await?;

@@ -2,7 +2,7 @@
 
 use nexus_tests::api::delivery::Conversation;
 use nexus_tests::api::hooks::{bind_tool_use, start};
-use nexus_tests::repos::{Task, Team};
+use nexus_tests::repos::{Task, Team, write_script};
 use serde_json::json;
 
 use super::{ADD_CART, DESK, MINI, assert_has, assert_no_failure};
@@ -45,6 +45,34 @@ async fn partial_cut_foreign_and_contradictory_endings_are_never_finished_work()
     let id = team.add_task("Forgetful", script, &[]).await;
     assert_eq!(situation(&team.wait_for_stage(&id, "review").await), "in_review");
     assert_has(&team.agent.turns(&id)[1].prompt, "cannot tell how your last turn has ended");
+}
+
+/// An ACP agent that appends a line for each prompt, names no outcome, and resumes no session.
+const FIXED_PROGRAM: &str = r#"#!/bin/sh
+respond() { read -r line; printf '{"jsonrpc":"2.0","id":%s,"result":%s}\n' "$1" "$2"; }
+respond 1 '{"protocolVersion":1}'
+respond 2 '{"sessionId":"s"}'
+read -r prompt || exit
+echo entry >> CHANGES
+printf '{"method":"session/update","params":{"sessionId":"s","update":'
+printf '{"sessionUpdate":"agent_message_chunk","content":{"text":"I added the entry."}}}}\n'
+echo '{"id":3,"result":{"stopReason":"end_turn"}}'
+"#;
+
+#[tokio::test(flavor = "multi_thread")]
+async fn agent_that_cannot_resume_its_session_gets_its_task_once() {
+    let team = Team::with_project(&[], &["--check", "true"]).await;
+    let desk = &team.machines[DESK];
+    let program = team.folder().join("mine");
+    write_script(&program, FIXED_PROGRAM);
+    let program = program.display().to_string();
+    drop(desk.node.nexus(&["agents", "add", "mine", "--acp", &program]).await.success());
+    desk.add_repository(&["--check", "true", "--agent", "mine", "--full=true"]).await;
+
+    let id = team.add_plain_task("Add an entry", &["--agent", "mine"]).await;
+    assert_eq!(situation(&team.wait_for_stage(&id, "review").await), "unclear_ending");
+    let diff = desk.nexus(&["task", "show", &id, "--diff"]).await;
+    assert_eq!(diff.matches("+entry").count(), 1, "{diff}");
 }
 
 #[tokio::test(flavor = "multi_thread")]

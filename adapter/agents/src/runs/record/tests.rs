@@ -31,6 +31,7 @@ fn record() -> Record {
         ending: None,
         stopped_work: Vec::new(),
         has_unknown_api_error: false,
+        cannot_resume: false,
         purpose: None,
         endpoint: None,
     })

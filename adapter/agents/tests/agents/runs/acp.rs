@@ -94,6 +94,7 @@ async fn acp_agent_that_cannot_load_sessions_gets_a_new_one() {
     let run = machine.finish(RunRequest { session_id, ..added(script) }).await;
     assert_done(&run, "fired");
     assert!(!run.resumed && run.steps[0].contains("a new one was started"), "{run:?}");
+    assert!(run.cannot_resume, "{run:?}");
 }
 
 #[tokio::test]

@@ -90,6 +90,7 @@ impl Replayed {
             | Event::Warning(_)
             | Event::Outage(_)
             | Event::UnknownSession
+            | Event::CannotResume
             | Event::Send(_) => {}
         }
     }
