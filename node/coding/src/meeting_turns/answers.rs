@@ -59,19 +59,15 @@ fn parse(step: &Step, answer: &str) -> Option<TurnAnswer> {
     match *step {
         Step::Positions => Some(TurnAnswer::Message(answer.to_owned())),
         Step::Drafting { .. } => draft(split("DRAFT", answer)?.1),
-        Step::Stances { draft } => {
-            let (opinion, (before, after)) =
-                match (split("ENDORSE", answer), split("OBJECT", answer)) {
-                    (Some(parts), None) => (Opinion::Endorse, parts),
-                    (None, Some(parts)) => (Opinion::Object, parts),
-                    _ => return None,
-                };
-            // The reasons often come before the keyword.
-            let note = format!("{before}\n\n{after}");
-            let is_bare = opinion == Opinion::Object && note.trim().is_empty();
-            (!is_denial(after))
-                .then(|| stance(draft, opinion, if is_bare { answer } else { &note }))
-        }
+        Step::Stances { draft } => match (split("ENDORSE", answer), split("OBJECT", answer)) {
+            // Any words after the keyword may be a condition, or may take it back.
+            (Some((reasons, "")), None) => Some(stance(draft, Opinion::Endorse, reasons)),
+            (None, Some(("", ""))) => Some(stance(draft, Opinion::Object, answer)),
+            (None, Some((before, after))) if !is_denial(after) => {
+                Some(stance(draft, Opinion::Object, &format!("{before}\n\n{after}")))
+            }
+            _ => None,
+        },
     }
 }
 
@@ -84,7 +80,7 @@ fn stance(proposal: u64, opinion: Opinion, note: &str) -> TurnAnswer {
     TurnAnswer::Stance { proposal, opinion, note: note.trim().to_owned() }
 }
 
-/// Returns whether the text after a keyword negates it, as in "Endorse: no".
+/// Returns whether the text after a keyword negates it, as in "Object: no".
 fn is_denial(note: &str) -> bool {
     let clause = note.split(['.', ',', '\n']).next().unwrap_or_default().trim();
     ["no", "none", "not yet"].iter().any(|word| clause.eq_ignore_ascii_case(word))
@@ -125,25 +121,30 @@ mod tests {
 
     #[test]
     fn stance_is_found_in_every_mix_of_remarks_case_and_markup() {
-        let words = [("ENDORSE", Opinion::Endorse), ("Object", Opinion::Object)];
+        let stance = |opinion, note: &str| {
+            Some(TurnAnswer::Stance { proposal: 7, opinion, note: note.trim().to_owned() })
+        };
         for before in ["", "\n", "Let me look.\r\n\r\n", "Objects are cached. 好\n"] {
             for form in [
                 "W: ",
                 "**W:** ",
                 "**W** — ",
+                "**W**\n",
                 "## W\r\n",
                 "I W. ",
-                "`W` - ",
+                "`W`: ",
+                "W – ",
                 "W：",
                 "I W the draft. ",
                 "**Stance:** W\n",
             ] {
-                for (word, opinion) in words {
-                    let text = format!("{before}{}add `/v1`\nfirst\n", form.replace('W', word));
-                    let note = format!("{}\n\nadd `/v1`\nfirst", before.trim()).trim().to_owned();
-                    let stance = TurnAnswer::Stance { proposal: 7, opinion, note };
-                    assert_eq!(parse(&STANCES, &text), Some(stance), "{text:?}");
-                }
+                let text = format!("{before}{}add `/v1`\nfirst\n", form.replace('W', "Object"));
+                let note = format!("{}\n\nadd `/v1`\nfirst", before.trim());
+                assert_eq!(parse(&STANCES, &text), stance(Opinion::Object, &note), "{text:?}");
+
+                let text = format!("{before}{}", form.replace('W', "ENDORSE"));
+                assert_eq!(parse(&STANCES, &text), stance(Opinion::Endorse, before), "{text:?}");
+                assert_eq!(parse(&STANCES, &format!("{text}if it has `/v1`")), None, "{text:?}");
             }
         }
     }
@@ -159,6 +160,10 @@ mod tests {
             "Object-oriented is fine",
             "好好好",
             "Endorse: no",
+            "Object: none",
+            "I endorse the draft, except for point 2, which must change",
+            "ENDORSE\n\nBut point 2 must change first.",
+            "Endorse - once the tests pass",
             " \n",
         ] {
             assert_eq!(parse(&STANCES, text), None, "{text}");
