@@ -38,3 +38,22 @@ async fn drafts_are_numbered_and_only_decided_meetings_stay_in_the_list() {
     let list = anna.get("/chat?view=list").await.1;
     assert!(list.contains("Refunds") && !list.contains("Shipping"), "{list}");
 }
+
+#[tokio::test(flavor = "multi_thread")]
+async fn endorsement_with_a_reason_is_one_row() {
+    let node = Node::bootstrap("desk").await;
+    let id = start(&node, &codex("writer"), "Refunds").await;
+    for member in ["writer", "critic", "silent"] {
+        join(&node, &codex(member), &id).await;
+    }
+    let draft = draft(&node, &codex("writer"), &id, "Refund half").await;
+    let endorse =
+        json!({"meetingId": id, "messageId": draft, "stance": "endorse", "note": "Fine."});
+    call(&node, &codex("critic"), "stance", endorse).await;
+
+    let page = sign_in(&node, "anna").await.get(&format!("/chat/meetings/{id}")).await.1;
+    let (_, list) = page.split_once("chat-responses").unwrap();
+    let rows: Vec<_> = list.split("</ul>").next().unwrap().split("<li").skip(1).collect();
+    assert_eq!(rows.len(), 3, "{rows:?}");
+    assert!(rows.iter().any(|row| row.contains("Endorses") && row.contains("Fine.")), "{rows:?}");
+}

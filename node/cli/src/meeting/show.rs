@@ -152,7 +152,7 @@ pub(super) async fn show_draft(
         out.line(&format!("{label} {}.", join_names(&names, "and")));
     }
     for (label, remarks) in
-        [("Objection", &approvals.objections), ("Reservation", &approvals.reservations)]
+        [("Objection", &approvals.objections), ("Note", &approvals.reservations)]
     {
         for remark in remarks {
             out.line(&format!("{label} from {}: {}", name_in(meeting, &remark.id), remark.note));

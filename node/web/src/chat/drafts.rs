@@ -142,14 +142,20 @@ fn stances(meeting: &Meeting, approvals: &Approvals) -> Markup {
             }
         }
     };
+    // An optional member is listed only if it has given a reason.
+    let optional = approvals.reservations.iter().map(|remark| &remark.id);
+    let optional = optional.filter(|id| !approvals.endorsed.contains(id));
+    let reason = |id: &str| {
+        let remark = approvals.reservations.iter().find(|remark| remark.id == id);
+        remark.map_or("", |remark| remark.note.as_str())
+    };
     html! {
         ul.chat-stances.chat-responses {
-            @for id in &approvals.endorsed { (stance(id, Tone::Success, strings::endorses(), "")) }
+            @for id in approvals.endorsed.iter().chain(optional) {
+                (stance(id, Tone::Success, strings::endorses(), reason(id)))
+            }
             @for it in &approvals.objections {
                 (stance(&it.id, Tone::Danger, strings::objects(), &it.note))
-            }
-            @for it in &approvals.reservations {
-                (stance(&it.id, Tone::Neutral, strings::has_doubts(), &it.note))
             }
             @for id in &approvals.waiting {
                 (stance(id, Tone::Neutral, strings::no_response(), ""))

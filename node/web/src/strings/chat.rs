@@ -134,7 +134,6 @@ catalogue! {
     reason = "Reason", "理由";
     endorses = "Endorses", "赞成";
     objects = "Objects", "反对";
-    has_doubts = "Has doubts", "有保留意见";
     no_response = "No response yet", "尚未表态";
 
     ask_vote = "Ask for a vote", "发起投票";
