@@ -17,7 +17,7 @@ use nexus_contract::tasks::{
     CreateTask, CreateTaskOutput, ListTasks, ListTasksInput, Task, TaskStatus,
 };
 use nexus_contract::tool::Tool;
-use nexus_contract::{ApiError, ErrorCode, Hint, limits};
+use nexus_contract::{ApiError, ErrorCode, limits};
 use nexus_node_format::meetings::{is_task_for, task_for};
 use nexus_rt::boxed;
 
@@ -166,7 +166,7 @@ struct Members {
 struct DraftRef {
     #[command(flatten)]
     meeting: MeetingRef,
-    /// The draft's id, which `nexus meeting show` prints after its number
+    /// The draft's number, or the id of its message
     // Required, so that nobody endorses a draft that replaced the one they read.
     #[arg(value_name = "DRAFT")]
     id: u64,
@@ -362,34 +362,16 @@ async fn stance(
     out: &mut Out,
 ) -> Result<Exit, Failure> {
     let meeting_id = draft.meeting.id(caller).await?;
-    let input = StanceInput { meeting_id, message_id: draft.id, stance, note: joined(note) };
+    let drafts = Drafts::load(&caller.person, &caller.local, &meeting_id).await;
+    let message_id = drafts.resolve(draft.id);
+    let input = StanceInput { meeting_id, message_id, stance, note: joined(note) };
     if out.is_json() {
         return caller.call::<Stance>(&input, out, |_, _| {}).await;
     }
-    let (done, result) = match caller.person.call::<Stance>(&caller.local, &input).await {
-        Err(Failure::Refused(error)) if Exit::of(error.code) == Exit::Failed => {
-            return Err(Box::pin(with_id_hint(caller, &input, *error)).await.into());
-        }
-        answer => answer?,
-    };
-    let drafts = Drafts::load(&caller.person, &caller.local, &input.meeting_id).await;
+    let (done, result) = caller.person.call::<Stance>(&caller.local, &input).await?;
     show::stance(&done, &drafts, out);
     call::show_marks(&result, out);
     Ok(Exit::Done)
-}
-
-/// Adds the right command to a refusal, if the person gave the current draft's number as its id.
-async fn with_id_hint(caller: &CallerArgs, input: &StanceInput, error: ApiError) -> ApiError {
-    let Ok((meeting, _)) = follow::load(caller, &input.meeting_id).await else { return error };
-    let current = meeting.proposal.as_ref().map(|draft| draft.message_id);
-    let is_active = meeting.status == MeetingStatus::Active;
-    let Some(id) = current.filter(|id| is_active && *id != input.message_id) else { return error };
-    let label = Drafts::load(&caller.person, &caller.local, &meeting.id).await.label(id);
-    if label != input.message_id.to_string() {
-        return error;
-    }
-    let command = show::stance_command(&meeting.id, id, input.stance);
-    error.with_hint(Hint::text(format!("draft {label} has the id {id}: run `{command}`")))
 }
 
 fn joined(words: &[String]) -> Option<String> {

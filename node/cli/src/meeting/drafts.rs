@@ -1,5 +1,5 @@
-//! Numbers a meeting's drafts from 1, as the web UI does. Arguments and JSON keep the ids of the
-//! drafts' messages.
+//! Numbers a meeting's drafts from 1, as the web UI does. JSON keeps the ids of the drafts'
+//! messages, and arguments take either.
 
 use nexus_contract::chat::{Category, Message, ReadMessages};
 use nexus_contract::limits;
@@ -56,6 +56,16 @@ impl Drafts {
         number(&self.ids, id).map_or_else(|| format!("#{id}"), |number| number.to_string())
     }
 
+    /// Returns the id of the draft that a person means. An id takes precedence over a number, so
+    /// that the id of a replaced draft never stands for a newer one.
+    pub(super) fn resolve(&self, given: u64) -> u64 {
+        if self.ids.contains(&given) {
+            return given;
+        }
+        let numbered = (1..).zip(&self.ids).find(|(number, _)| *number == given);
+        numbered.map_or(given, |(_, id)| *id)
+    }
+
     /// Replaces references such as "draft #7" in a text of nexus.
     pub(super) fn rename(&self, text: &str) -> String {
         rename(&self.ids, text, &REFERENCES)
@@ -96,6 +106,12 @@ mod tests {
             timestamp: String::new(),
             again: false,
         }
+    }
+
+    #[test]
+    fn draft_is_found_by_its_id_or_else_by_its_number() {
+        let drafts = Drafts { ids: vec![2, 7, 9], messages_seen: 9 };
+        assert_eq!([1, 2, 3, 4, 7].map(|given| drafts.resolve(given)), [2, 2, 9, 4, 7]);
     }
 
     #[test]

@@ -60,7 +60,7 @@ async fn endorsing_is_suggested_until_it_is_done() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn drafts_are_numbered_from_one_and_commands_take_their_ids() {
+async fn drafts_are_numbered_from_one_and_commands_take_their_numbers() {
     let node = desk().await;
     let started = anna(&node, &["meeting", "start", "Plan", "--json"]).await;
     let id = text(&started.parse::<Value>().unwrap()["meetingId"]);
@@ -68,12 +68,8 @@ async fn drafts_are_numbered_from_one_and_commands_take_their_ids() {
     anna(&node, &["meeting", "say", "plan", "When?"]).await;
     assert_has(&anna(&node, &["meeting", "say", "plan", "--draft", "Friday."]).await, "draft 1.");
 
-    let refused = node.nexus(&["meeting", "object", "plan", "1", "no", "--as", "ben"]).await;
-    assert_eq!(refused.code(), 1, "{refused}");
-    let (_, hint) = refused.stderr.split_once("draft 1 has the id ").unwrap();
-    let printed = hint.split('`').nth(1).unwrap().split(' ').skip(1);
-    let words: Vec<_> = printed.chain(["--as", "ben"]).collect();
-    assert_has(&node.nexus(words.as_slice()).await.success().stdout, "Objected to draft 1.");
+    let object = ["meeting", "object", "plan", "1", "REASON", "--as", "ben"];
+    assert_has(&node.nexus(&object).await.success().stdout, "Objected to draft 1.");
 
     let views: [&[&str]; 2] = [&["meeting", "show", "plan"], &["chat", "--meeting", &id]];
     for view in views {
@@ -81,6 +77,11 @@ async fn drafts_are_numbered_from_one_and_commands_take_their_ids() {
         assert_has(&shown, "objects to draft 1: REASON");
         assert!(!shown.contains('#'), "{shown}");
     }
+
+    anna(&node, &["meeting", "say", "plan", "--draft", "Monday."]).await;
+    let replaced = node.nexus(&["meeting", "endorse", "plan", "1", "--as", "ben"]).await.success();
+    assert_has(&replaced.stdout, "Endorsed draft 1.");
+    assert_has(&replaced.stderr, "the current draft is draft 2");
 }
 
 #[tokio::test(flavor = "multi_thread")]
