@@ -22,7 +22,7 @@ pub use wait::{LandingWait, Wait, WorkerError, WorkerWait};
 
 use crate::limits;
 use crate::marks::is_false;
-use crate::schema::{KnownId, brief, listed_as, no_description};
+use crate::schema::{KnownId, brief, listed_as};
 use crate::tasks::Task;
 use crate::tool::{Hints, Tool, ToolSpec};
 use crate::validate::Violation;
@@ -250,12 +250,11 @@ pub enum Action {
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 pub struct BoardInput {
     /// The action. All but list need `taskId`.
-    #[schemars(transform = no_description)]
     pub action: Action,
     /// The task's id.
     #[serde(rename = "taskId")]
     #[serde(default, skip_serializing_if = "Option::is_none")]
-    #[schemars(with = "Option<KnownId>", transform = no_description)]
+    #[schemars(with = "Option<KnownId>")]
     pub task_id: Option<String>,
     /// The epoch that you saw. The call fails if the task was assigned again since.
     #[serde(default, skip_serializing_if = "Option::is_none")]
@@ -268,11 +267,10 @@ pub struct BoardInput {
     /// For `hand_in`: the changed files.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     #[schemars(length(max = limits::FILES_MAX), inner(length(max = limits::LINE_CHARS_MAX)))]
-    #[schemars(transform = no_description)]
     pub files: Vec<String>,
     /// For `hand_in`: the diff.
     #[serde(default, skip_serializing_if = "Option::is_none")]
-    #[schemars(length(max = limits::DIFF_BYTES_MAX), transform = brief, transform = no_description)]
+    #[schemars(length(max = limits::DIFF_BYTES_MAX), transform = brief)]
     pub diff: Option<String>,
     /// For `hand_in`: test output, or the result itself.
     #[serde(default, skip_serializing_if = "Option::is_none")]
@@ -285,7 +283,7 @@ pub struct BoardInput {
     pub owner: Option<String>,
     /// For depend: all tasks that must be done first.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
-    #[schemars(with = "Vec<KnownId>", transform = no_description)]
+    #[schemars(with = "Vec<KnownId>")]
     #[schemars(length(max = limits::DEPENDENCIES_MAX))]
     pub depends_on: Vec<String>,
     /// For promise: the due date, such as 2h or "tomorrow 9:00".
@@ -295,22 +293,20 @@ pub struct BoardInput {
     pub at: Option<String>,
     /// For assign or edit: the token budget.
     #[serde(default, skip_serializing_if = "Option::is_none")]
-    #[schemars(range(min = 1), transform = brief, transform = no_description)]
+    #[schemars(range(min = 1), transform = brief)]
     pub max_tokens: Option<u64>,
     /// For edit: the title.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     #[schemars(length(max = limits::TASK_TITLE_CHARS_MAX))]
-    #[schemars(transform = brief, transform = no_description)]
+    #[schemars(transform = brief)]
     pub title: Option<String>,
     /// For edit: the description.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     #[schemars(length(max = limits::MESSAGE_CHARS_MAX), transform = brief)]
-    #[schemars(transform = no_description)]
     pub details: Option<String>,
     /// For edit: all acceptance criteria.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     #[schemars(length(max = limits::CRITERIA_MAX), inner(length(max = limits::LINE_CHARS_MAX)))]
-    #[schemars(transform = no_description)]
     pub criteria: Option<Vec<String>>,
     /// For edit: the idle timeout, such as 30m.
     #[serde(default, skip_serializing_if = "Option::is_none")]
@@ -320,67 +316,64 @@ pub struct BoardInput {
     /// For edit: the repository or folder name, until work begins; "" clears it.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     #[schemars(length(max = limits::LINE_CHARS_MAX))]
-    #[schemars(transform = brief, transform = no_description)]
+    #[schemars(transform = brief)]
     pub project: Option<String>,
     /// For edit: the coding agent that a worker must start; "" clears it.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     #[schemars(length(max = limits::ID_CHARS_MAX))]
-    #[schemars(transform = brief, transform = no_description)]
+    #[schemars(transform = brief)]
     pub agent: Option<String>,
     /// For edit: the model that this agent must use; "" clears it.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     #[schemars(length(max = limits::ID_CHARS_MAX))]
-    #[schemars(transform = brief, transform = no_description)]
+    #[schemars(transform = brief)]
     pub model: Option<String>,
     /// For edit: the machine that must run it; "" clears it.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     #[schemars(length(max = limits::ID_CHARS_MAX))]
-    #[schemars(transform = brief, transform = no_description)]
+    #[schemars(transform = brief)]
     pub machine: Option<String>,
     /// For edit: the labels that its machines must have; [] clears them.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     #[schemars(length(max = limits::LABELS_MAX), inner(length(max = limits::LABEL_CHARS_MAX)))]
-    #[schemars(transform = brief, transform = no_description)]
+    #[schemars(transform = brief)]
     pub needs: Option<Vec<String>>,
-    /// For edit: a name from `nexus profile list`, which decides the agent; "" clears it.
+    /// For edit: the profile that decides the agent; "" clears it.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     #[schemars(length(max = limits::ID_CHARS_MAX))]
-    #[schemars(transform = brief, transform = no_description)]
+    #[schemars(transform = brief)]
     pub profile: Option<String>,
     /// For edit: the priority.
     #[serde(default, skip_serializing_if = "Option::is_none")]
-    #[schemars(transform = no_description)]
     pub priority: Option<Priority>,
     /// For comment: the file that it is about.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     #[schemars(length(max = limits::LINE_CHARS_MAX), transform = brief)]
-    #[schemars(transform = no_description)]
     pub file: Option<String>,
     /// For comment: the line in that file.
     #[serde(default, skip_serializing_if = "Option::is_none")]
-    #[schemars(range(min = 1), transform = brief, transform = no_description)]
+    #[schemars(range(min = 1), transform = brief)]
     pub line: Option<u64>,
-    /// For confirm: the edited plan, each with title, text, criteria, project and after.
+    /// For confirm: the edited subtasks, with title, text, criteria, project, after.
     #[serde(default, skip_serializing_if = "Option::is_none")]
-    #[schemars(length(max = limits::SUBTASKS_MAX), transform = no_description)]
+    #[schemars(length(max = limits::SUBTASKS_MAX))]
     pub subtasks: Option<Vec<Subtask>>,
     /// For confirm: the revision of the plan that you saw.
     #[serde(default, skip_serializing_if = "Option::is_none")]
-    #[schemars(range(max = u32::MAX), transform = brief, transform = no_description)]
+    #[schemars(range(max = u32::MAX), transform = brief)]
     pub revision: Option<u32>,
     /// For edit: the times of a schedule.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     #[schemars(length(min = 1, max = limits::LINE_CHARS_MAX))]
-    #[schemars(transform = brief, transform = no_description)]
+    #[schemars(transform = brief)]
     pub every: Option<String>,
     /// For edit: the IANA time zone of a schedule.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     #[schemars(length(min = 1, max = limits::LINE_CHARS_MAX))]
-    #[schemars(transform = brief, transform = no_description)]
+    #[schemars(transform = brief)]
     pub time_zone: Option<String>,
     /// For list: true to list the schedules.
     #[serde(default, skip_serializing_if = "Option::is_none")]
-    #[schemars(transform = no_description)]
     pub scheduled: Option<bool>,
 }
 

@@ -6,7 +6,7 @@ use serde_json::{Map, Value};
 
 use crate::mail::Receipt;
 use crate::marks::is_false;
-use crate::schema::{KnownId, no_description};
+use crate::schema::KnownId;
 use crate::tool::{Hints, Tool, ToolSpec};
 use crate::validate::Violation;
 use crate::{conversion, limits};
@@ -60,10 +60,9 @@ pub enum Identity {
 #[serde(rename_all = "camelCase")]
 pub struct SendMessageInput {
     /// The text.
-    #[schemars(transform = no_description, length(min = 1, max = limits::MESSAGE_CHARS_MAX))]
+    #[schemars(length(min = 1, max = limits::MESSAGE_CHARS_MAX))]
     pub message: String,
     /// Its kind.
-    #[schemars(transform = no_description)]
     #[serde(skip_serializing_if = "Option::is_none")]
     pub category: Option<Category>,
     /// Default: your newest, else global.
@@ -147,22 +146,19 @@ pub enum ReadMode {
 pub struct ReadMessagesInput {
     /// The maximum number of messages.
     #[serde(default = "count_default")]
-    #[schemars(transform = no_description, range(min = 1, max = limits::MESSAGES_MAX))]
+    #[schemars(range(min = 1, max = limits::MESSAGES_MAX))]
     pub count: u32,
     /// As in `send_message`.
     #[schemars(with = "Option<KnownId>")]
     #[serde(skip_serializing_if = "Option::is_none")]
     pub meeting_id: Option<String>,
-    /// Newest history.
-    #[schemars(transform = no_description)]
+    /// True for the newest messages, read or not.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub latest: Option<bool>,
     /// History after this id.
-    #[schemars(transform = no_description)]
     #[serde(skip_serializing_if = "Option::is_none")]
     pub after_id: Option<u64>,
-    /// With `after_id`: where to continue a long message.
-    #[schemars(transform = no_description)]
+    /// With `afterId`: where to continue a long message.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub offset: Option<u64>,
 }

@@ -7,7 +7,6 @@ use serde::{Deserialize, Serialize};
 
 use crate::CallerId as _;
 use crate::marks::is_false;
-use crate::schema::no_description;
 use crate::text;
 use crate::tool::{Hints, Tool, ToolSpec};
 use crate::validate::Violation;
@@ -219,7 +218,6 @@ impl Tool for SetProfile {
 #[serde(rename_all = "camelCase")]
 pub struct ListenInput {
     /// True to wait for messages when a turn ends.
-    #[schemars(transform = no_description)]
     pub on: bool,
 }
 

@@ -30,13 +30,13 @@ pub struct SendInput {
     #[schemars(with = "KnownId")]
     pub to: String,
     /// The text.
-    #[schemars(transform = no_description, length(min = 1, max = limits::MESSAGE_CHARS_MAX))]
+    #[schemars(length(min = 1, max = limits::MESSAGE_CHARS_MAX))]
     pub text: String,
     /// Notify when its turn ends.
     #[serde(default)]
     pub notify_when_idle: bool,
     /// True if the sender wants an answer.
-    #[schemars(transform = no_description)]
+    #[schemars(transform = listed_as("False if you need no answer."))]
     #[serde(default = "default_true")]
     pub expects_reply: bool,
     /// If false, the recipient sees the message at its next prompt or tool call.
@@ -50,17 +50,17 @@ pub struct SendInput {
 #[serde(rename_all = "camelCase")]
 pub struct ReplyInput {
     /// The message to answer.
-    #[schemars(transform = no_description, with = "KnownId")]
+    #[schemars(with = "KnownId")]
     pub message_id: String,
     /// The text.
-    #[schemars(transform = no_description, length(min = 1, max = limits::MESSAGE_CHARS_MAX))]
+    #[schemars(length(min = 1, max = limits::MESSAGE_CHARS_MAX))]
     pub text: String,
     /// True if the sender wants an answer.
-    #[schemars(transform = no_description)]
+    #[schemars(transform = listed_as("As in send."))]
     #[serde(default = "default_true")]
     pub expects_reply: bool,
     /// As in `send`.
-    #[schemars(transform = no_description)]
+    #[schemars(transform = listed_as("As in send."))]
     #[serde(default = "default_true")]
     pub wake: bool,
 }

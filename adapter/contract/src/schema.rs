@@ -164,7 +164,7 @@ pub(crate) fn add_offset(schema: &mut Map<String, Value>) {
             "type": "integer",
             "minimum": 0,
             "description": "The position at which to continue a long result.",
-            LISTED_AS: "",
+            LISTED_AS: "Continues a long result.",
         });
         properties.insert(crate::tool::OFFSET.into(), offset);
     }

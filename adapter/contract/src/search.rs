@@ -10,7 +10,7 @@ use serde::{Deserialize, Serialize};
 
 use crate::limits;
 use crate::marks::is_false;
-use crate::schema::{brief, no_description};
+use crate::schema::brief;
 use crate::tool::{Hints, Tool, ToolSpec};
 
 /// The tool of this family.
@@ -196,15 +196,14 @@ pub struct Results {
 pub struct SearchInput {
     /// The words to find. Put a phrase in double quotes.
     #[schemars(length(min = 1, max = limits::QUERY_CHARS_MAX))]
-    #[schemars(transform = brief, transform = no_description)]
+    #[schemars(transform = brief)]
     pub query: String,
     /// The only kind of content to find.
     #[serde(default, skip_serializing_if = "Option::is_none")]
-    #[schemars(transform = no_description)]
     pub kind: Option<Kind>,
     /// The maximum number of hits.
     #[serde(default = "limit_default")]
-    #[schemars(transform = no_description, range(min = 1, max = limits::SEARCH_MAX))]
+    #[schemars(range(min = 1, max = limits::SEARCH_MAX))]
     pub limit: u32,
 }
 

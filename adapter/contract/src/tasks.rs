@@ -253,15 +253,14 @@ impl Tool for GetTask {
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 pub struct ListTasksInput {
     /// Only tasks in this state.
-    #[schemars(transform = no_description)]
     #[serde(skip_serializing_if = "Option::is_none")]
     pub status: Option<TaskStatus>,
     /// The maximum number of tasks.
     #[serde(default = "limit_default")]
-    #[schemars(transform = no_description, range(min = 1, max = limits::TASKS_MAX))]
+    #[schemars(range(min = 1, max = limits::TASKS_MAX))]
     pub limit: u32,
     /// Older than this one.
-    #[schemars(transform = no_description, with = "Option<KnownId>")]
+    #[schemars(with = "Option<KnownId>")]
     #[serde(skip_serializing_if = "Option::is_none")]
     pub before: Option<String>,
 }
@@ -307,46 +306,29 @@ impl Tool for ListTasks {
 pub struct UpdateTaskInput {
     /// The task.
     #[serde(rename = "taskId")]
-    #[schemars(transform = no_description, with = "KnownId")]
+    #[schemars(with = "KnownId")]
     pub task_id: String,
     /// The new title.
-    #[schemars(
-        transform = no_description,
-        length(min = 1, max = limits::TASK_TITLE_CHARS_MAX),
-        transform = brief
-    )]
+    #[schemars(length(min = 1, max = limits::TASK_TITLE_CHARS_MAX), transform = brief)]
     #[serde(skip_serializing_if = "Option::is_none")]
     pub title: Option<String>,
     /// The new text; an empty one deletes it.
-    #[schemars(
-        transform = no_description,
-        length(max = limits::MESSAGE_CHARS_MAX),
-        transform = brief
-    )]
+    #[schemars(length(max = limits::MESSAGE_CHARS_MAX), transform = brief)]
     #[serde(skip_serializing_if = "Option::is_none")]
     pub text: Option<String>,
     /// The new state.
-    #[schemars(transform = no_description)]
     #[serde(skip_serializing_if = "Option::is_none")]
     pub status: Option<TaskStatus>,
     /// The new progress, from 0 to 1.
-    #[schemars(transform = no_description, with = "Option<f64>", range(min = 0, max = 1))]
+    #[schemars(with = "Option<f64>", range(min = 0, max = 1))]
     #[serde(skip_serializing_if = "Option::is_none")]
     pub progress: Option<Progress>,
     /// The address of the result.
-    #[schemars(
-        transform = no_description,
-        length(max = limits::TASK_URI_BYTES_MAX),
-        transform = brief
-    )]
+    #[schemars(length(max = limits::TASK_URI_BYTES_MAX), transform = brief)]
     #[serde(skip_serializing_if = "Option::is_none")]
     pub result_uri: Option<String>,
     /// The error message.
-    #[schemars(
-        transform = no_description,
-        length(max = limits::TASK_ERROR_BYTES_MAX),
-        transform = brief
-    )]
+    #[schemars(length(max = limits::TASK_ERROR_BYTES_MAX), transform = brief)]
     #[serde(skip_serializing_if = "Option::is_none")]
     pub error_message: Option<String>,
     /// Replaces all keys.
@@ -357,11 +339,7 @@ pub struct UpdateTaskInput {
     #[serde(skip_serializing_if = "Option::is_none")]
     pub expected_status: Option<TaskStatus>,
     /// Refuse if it was changed at another time.
-    #[schemars(
-        transform = no_description,
-        length(min = 1, max = limits::ID_CHARS_MAX),
-        transform = brief
-    )]
+    #[schemars(length(min = 1, max = limits::ID_CHARS_MAX), transform = brief)]
     #[serde(skip_serializing_if = "Option::is_none")]
     pub expected_updated_at: Option<String>,
 }

@@ -5,7 +5,7 @@ use serde::{Deserialize, Serialize};
 
 use super::Approvals;
 use crate::limits;
-use crate::schema::{KnownId, no_description};
+use crate::schema::KnownId;
 use crate::tool::{Hints, Tool};
 use crate::validate::Violation;
 
@@ -26,13 +26,12 @@ pub enum Opinion {
 #[serde(rename_all = "camelCase")]
 pub struct StanceInput {
     /// The meeting.
-    #[schemars(transform = no_description, with = "KnownId")]
+    #[schemars(with = "KnownId")]
     pub meeting_id: String,
     /// The proposal's number.
-    #[schemars(transform = no_description, range(min = 1))]
+    #[schemars(range(min = 1))]
     pub message_id: u64,
     /// The opinion.
-    #[schemars(transform = no_description)]
     pub stance: Opinion,
     /// Required to object.
     #[schemars(length(max = limits::STANCE_NOTE_CHARS_MAX))]

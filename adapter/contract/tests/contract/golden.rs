@@ -10,9 +10,9 @@ use nexus_contract::{CONTRACT_VERSION, ErrorCode};
 use serde_json::{Map, Value, json};
 
 /// The maximum size of the response to `tools/list` with all tools.
-const ALL_BYTES_MAX: usize = 27_000;
-/// The maximum size with the set `core`: about 3,000 tokens.
-const CORE_BYTES_MAX: usize = 9_000;
+const ALL_BYTES_MAX: usize = 30_500;
+/// The maximum size with the set `core`, in which every parameter is described.
+const CORE_BYTES_MAX: usize = 12_500;
 
 fn golden(name: &str, value: &Value) {
     let package = std::env::var_os("CARGO_MANIFEST_DIR").unwrap();
@@ -279,6 +279,16 @@ fn lists_are_small_and_stable() {
         assert_eq!(text, response(set));
         println!("tools/list, {}: {} of {bytes_max} bytes", set.as_str(), text.len());
         assert!(text.len() <= bytes_max, "{} takes {} bytes", set.as_str(), text.len());
+    }
+}
+
+#[test]
+fn every_parameter_of_a_core_tool_is_described() {
+    for tool in ToolSet::Core.tools() {
+        for (name, schema) in tool.listed_input()["properties"].as_object().unwrap() {
+            let description = schema["description"].as_str().unwrap_or_default();
+            assert!(!description.is_empty(), "{name} of {}", tool.name);
+        }
     }
 }
 
