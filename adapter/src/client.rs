@@ -32,6 +32,7 @@ pub use with_token::needs_own_node;
 
 use crate::endpoint::{Endpoint, EndpointSource};
 use crate::proof::ProofError;
+use crate::waiting;
 
 /// The default timeout for a response. The node itself gives up on a write after ten seconds.
 const RESPONSE_TIMEOUT: Duration = Duration::from_secs(15);
@@ -244,7 +245,8 @@ impl LocalNode {
         if let Some(remote) = &self.source.remote {
             return Ok(with_token::call(Arc::clone(remote), call, self.timeout).await?);
         }
-        let answer: Result<ToolAnswer, ClientError> = self.post(http::PATH_CALL, call).await;
+        let node = self.clone().with_timeout(self.timeout + waiting::duration(call));
+        let answer: Result<ToolAnswer, ClientError> = node.post(http::PATH_CALL, call).await;
         match answer {
             Ok(answer) => Ok(answer.result),
             Err(mut error) => {
@@ -261,7 +263,8 @@ impl LocalNode {
     /// Calls a tool, and retries under the same request id while the node is down or starting, or
     /// does not know the call's outcome.
     ///
-    /// A call without a request id is not retried once it may have reached the node.
+    /// A call without a request id is not retried once it may have reached the node. A waiting read
+    /// is retried at least until its time is up.
     ///
     /// # Errors
     /// Fails if the node refuses the call, or is down for longer than `retry_for`. The outcome is
@@ -277,8 +280,9 @@ impl LocalNode {
         let mut maybe_executed = false;
         let began_at = SystemClock.boot_millis();
         let age = || SystemClock.boot_millis().saturating_sub(began_at);
+        let elapsed = || Duration::from_millis(age());
         loop {
-            let mut error = match self.call(call).await {
+            let mut error = match self.call(&waiting::retry(call, elapsed())).await {
                 Ok(result) => return Ok(result),
                 Err(error) => error,
             };
@@ -297,7 +301,8 @@ impl LocalNode {
             }
             let since = *first_failure.get_or_insert_with(Instant::now);
             let is_safe = || !maybe_executed || is_repeatable(call, age());
-            if is_safe() && error.is_worth_retrying(maybe_executed) && since.elapsed() < retry_for {
+            let has_time = since.elapsed() < retry_for || elapsed() < waiting::duration(call);
+            if is_safe() && error.is_worth_retrying(maybe_executed) && has_time {
                 tracing::warn!(tool = call.tool, %error, "no answer yet, retrying");
                 tokio::time::sleep(backoff.next()).await;
                 // The machine may have been suspended meanwhile.

@@ -42,6 +42,7 @@ mod server;
 pub mod stdio;
 mod stdio_backend;
 pub mod streamable;
+pub mod waiting;
 mod wire;
 
 pub use client::{ClientError, LocalNode};

@@ -15,6 +15,7 @@ use std::sync::{Arc, Mutex, MutexGuard};
 use std::time::Duration;
 
 use nexus_contract::http::{Caller, ToolCall};
+use nexus_rt::CancellationToken;
 use sha2::{Digest as _, Sha256};
 use tokio::time::Instant;
 
@@ -118,9 +119,15 @@ enum DeliveryState {
 pub(crate) struct DeliveryTracker {
     state: Arc<Mutex<DeliveryState>>,
     lost_responses: Arc<LostResponses>,
+    ended: CancellationToken,
 }
 
 impl DeliveryTracker {
+    /// Waits until no response can reach the client any more.
+    pub(crate) async fn ended(&self) {
+        self.ended.cancelled().await;
+    }
+
     /// Returns the request id for a call that has none: that of a lost response to an identical
     /// call, else a new one. Returns `None` when the client is gone already.
     pub(crate) fn assign_request_id(
@@ -172,7 +179,8 @@ impl DeliveryGuard {
     /// Creates the guard and the tracker of a new request.
     pub(crate) fn new(lost_responses: &Arc<LostResponses>) -> (Self, DeliveryTracker) {
         let lost_responses = Arc::clone(lost_responses);
-        let tracker = DeliveryTracker { state: Arc::default(), lost_responses };
+        let ended = CancellationToken::new();
+        let tracker = DeliveryTracker { state: Arc::default(), lost_responses, ended };
         (Self(tracker.clone()), tracker)
     }
 
@@ -184,6 +192,7 @@ impl DeliveryGuard {
 
 impl Drop for DeliveryGuard {
     fn drop(&mut self) {
+        self.0.ended.cancel();
         let state = std::mem::replace(&mut *self.0.lock(), DeliveryState::ClientGone);
         match state {
             DeliveryState::Pending { key, request_id, .. } => {

@@ -5,10 +5,13 @@
 //! that it cannot parse are answered here, with the same errors as over stdio (`wire/jsonrpc.rs`).
 //! The node checks access before it calls this module.
 
+mod cancellations;
+
 use std::net::IpAddr;
 use std::sync::Arc;
 
 use bytes::Bytes;
+use cancellations::Cancellations;
 use http::header::{ACCEPT, CONTENT_LENGTH, CONTENT_TYPE, HeaderValue};
 use http::request::Parts;
 use http::{HeaderMap, Response, StatusCode};
@@ -32,6 +35,7 @@ use crate::fixtures::{self, WithFixtures};
 pub use crate::lost_responses::DeliveryGuard;
 use crate::lost_responses::{self, DeliveryTracker, LostResponses};
 use crate::server::{self, Backend, Purpose, Server};
+use crate::waiting;
 use crate::wire::jsonrpc::{self, Parsed};
 
 /// The header in which a client of 2026-07-28 names the protocol's version.
@@ -58,7 +62,7 @@ pub trait Node: Send + Sync + 'static {
 }
 
 /// The origin of an HTTP request.
-#[derive(Debug, Clone)]
+#[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Sender {
     /// The client's IP address.
     pub address: IpAddr,
@@ -76,6 +80,7 @@ pub struct McpHttpServer<N: Node> {
     #[cfg(feature = "testing")]
     with_fixtures: Option<Service<WithFixtures<Server<InProcessBackend<N>>>>>,
     lost_responses: Arc<LostResponses>,
+    cancellations: Cancellations,
     tool_set: ToolSet,
 }
 
@@ -97,6 +102,7 @@ impl<N: Node> McpHttpServer<N> {
             with_fixtures: fixtures::are_on().then(|| service(WithFixtures(server.clone()))),
             service: service(server),
             lost_responses: Arc::new(lost_responses),
+            cancellations: Cancellations::new(),
             tool_set,
         }
     }
@@ -112,7 +118,7 @@ impl<N: Node> McpHttpServer<N> {
         body: &[u8],
         sender: Sender,
     ) -> (Response<Body>, DeliveryGuard) {
-        let (guard, tracker) = DeliveryGuard::new(&self.lost_responses);
+        let (mut guard, tracker) = DeliveryGuard::new(&self.lost_responses);
         let stateless = is_stateless(&parts.headers);
         let accepted_format = Format::accepted(&parts.headers);
         let message = match jsonrpc::parse(body, self.tool_set, stateless) {
@@ -132,12 +138,26 @@ impl<N: Node> McpHttpServer<N> {
         if accepted_format.is_some() {
             parts.headers.insert(ACCEPT, ACCEPTED);
         }
+        let cancellation = self.cancellations.track(&sender, &message);
         parts.extensions.insert(sender);
         parts.extensions.insert(tracker);
         // Serialized again, so that rmcp handles exactly what was checked.
         let body = serde_json::to_vec::<ClientJsonRpcMessage>(&message).unwrap_or_default();
         let request = http::Request::from_parts(parts, Full::new(Bytes::from(body)));
-        let response = self.respond(request).await;
+        let responding = Box::pin(self.respond(request));
+        let response = match cancellation {
+            Some(cancellation) => tokio::select! {
+                response = responding => response,
+                () = cancellation.wait() => {
+                    // Dropping the first guard ends the call, and keeps its messages unread.
+                    guard = DeliveryGuard::new(&self.lost_responses).0;
+                    let text = "cancelled by the client";
+                    let error = jsonrpc::error(&id, ErrorCode::INTERNAL_ERROR, text);
+                    json_response(StatusCode::OK, &error)
+                }
+            },
+            None => responding.await,
+        };
         (into_format(accepted_format, with_our_errors(response, &id).await).await, guard)
     }
 
@@ -387,9 +407,16 @@ impl<N: Node> Backend for InProcessBackend<N> {
         context: &RequestContext<RoleServer>,
     ) -> Result<Map<String, Value>, ApiError> {
         let from = from_request::<Sender>(context)?.address;
-        let outcome = self.node.call(call, from).await;
+        let tracker = from_request::<DeliveryTracker>(context)?;
+        // rmcp finishes a call whose client has gone, and a wait would then take its messages.
+        let waits = !waiting::duration(&call).is_zero();
+        let outcome = tokio::select! {
+            biased;
+            () = tracker.ended(), if waits => Err(ApiError::internal("the client has gone")),
+            outcome = self.node.call(call, from) => outcome,
+        };
         if outcome.as_ref().is_err_and(|error| error.code.is_retryable()) {
-            from_request::<DeliveryTracker>(context)?.keep_for_retry();
+            tracker.keep_for_retry();
         }
         outcome
     }

@@ -4,6 +4,7 @@
 mod events;
 mod questions;
 mod turns;
+mod waiting_reads;
 
 use nexus_tests::api::delivery::{Conversation, QUIET_PERIOD, assert_no_news};
 use nexus_tests::process::{TIMEOUT, text};

@@ -8,7 +8,7 @@ use nexus_tests::api::delivery::Conversation;
 use nexus_tests::api::hooks::{get_peer, start, wait_for_field};
 use nexus_tests::api::tokens::{self, TokenClient, assert_refused, url_of};
 use nexus_tests::api::{call, codex, instance, texts, wait_for_status};
-use nexus_tests::call::CallError;
+use nexus_tests::call::{CallError, Caller};
 use nexus_tests::process::TIMEOUT;
 use nexus_tests::wait;
 use serde_json::{Value, json};
@@ -142,6 +142,27 @@ async fn node_without_a_quorum_refuses_tokens_that_the_others_can_revoke() {
         if error.code() == "unauthorized" { Ok(()) } else { Err(error) }
     })
     .await;
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn waiting_read_is_sent_away_from_a_node_without_a_quorum() {
+    let [first, second, third] = three_voters(["first", "second", "third"]).await;
+    let secret = tokens::create(&first, "ci").await;
+    let on_second = TokenClient::connect(second.data(), &secret).await;
+    let on_third = TokenClient::connect(third.data(), &secret).await;
+    let bot = Caller::Other("vscode:s".to_owned());
+    let id = "vscode:s~token.ci";
+    let arguments = json!({"waitSeconds": 50});
+
+    let cut_off = async {
+        wait_for_status(&first, id, "listening").await;
+        third.disconnect();
+    };
+    let waiting = on_third.http().call_as(&bot, "read", arguments.clone(), None);
+    assert_refused(tokio::join!(waiting, cut_off).0, "no_quorum", "use another node");
+
+    call(&first, &codex("host"), "send", json!({"to": id, "text": "meanwhile"})).await;
+    assert_eq!(texts(&call(&on_second, &bot, "read", arguments).await), ["meanwhile"]);
 }
 
 #[tokio::test(flavor = "multi_thread")]

@@ -7,7 +7,7 @@ use std::time::Duration;
 use nexus_contract::{catalog, validate};
 use serde_json::{Value, json};
 
-/// The timeout of a request. A node ends every call by itself well before that.
+/// The timeout of a request. A node ends every call well before that, unless it is asked to wait.
 const RESPONSE_TIMEOUT: Duration = Duration::from_secs(20);
 /// The timeout of a request on a Unix socket, which may be a long poll.
 const SOCKET_TIMEOUT: Duration = Duration::from_secs(nexus_contract::hook::WAIT_SECONDS + 20);

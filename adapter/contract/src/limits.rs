@@ -14,6 +14,10 @@ pub const MESSAGES_DEFAULT: u32 = 10;
 pub const MAIL_MAX: u32 = 50;
 /// Direct messages that one `read` returns by default.
 pub const MAIL_DEFAULT: u32 = 10;
+/// The longest wait of one `read`. Codex and the MCP SDKs end a tool call after 60 seconds.
+pub const READ_WAIT_SECONDS_MAX: u32 = 50;
+/// The wait that nexus advises, which also leaves time for an election at its end.
+pub const READ_WAIT_SECONDS_ADVISED: u32 = 45;
 /// Events that one `list_events` returns at most (`EVENTS_LIST_MAX`).
 pub const EVENTS_MAX: u32 = 500;
 /// The longest retention of finished tasks and events that can be set, in days.

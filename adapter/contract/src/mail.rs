@@ -3,6 +3,8 @@
 //! These tools need an identified conversation; an instance is refused with `unidentified`. A
 //! result never claims that a message has come further than is known.
 
+use std::time::Duration;
+
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 
@@ -139,21 +141,40 @@ impl Tool for Send {
 pub struct ReadInput {
     /// The maximum number of messages.
     #[serde(default = "count_default")]
-    #[schemars(transform = no_description, range(min = 1, max = limits::MAIL_MAX))]
+    #[schemars(transform = listed_as("At most this many."), range(min = 1, max = limits::MAIL_MAX))]
     pub count: u32,
     /// Reads this one again.
-    #[schemars(transform = no_description, with = "Option<KnownId>")]
+    #[schemars(with = "Option<KnownId>")]
     #[serde(skip_serializing_if = "Option::is_none")]
     pub message_id: Option<String>,
-    /// With `message_id`: where to continue a long message.
-    #[schemars(transform = no_description)]
+    /// With `messageId`: where to continue a long message.
+    #[schemars(transform = listed_as("Continues a long message."))]
     #[serde(skip_serializing_if = "Option::is_none")]
     pub offset: Option<u64>,
+    /// The longest time to wait for a message, or for a turn in a meeting.
+    #[schemars(transform = listed_as("Wait for a message or a meeting's turn."))]
+    #[schemars(range(max = limits::READ_WAIT_SECONDS_MAX))]
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub wait_seconds: Option<u32>,
+}
+
+/// The name of [`ReadInput::wait_seconds`] in JSON.
+pub const WAIT_SECONDS: &str = "waitSeconds";
+
+impl ReadInput {
+    /// Returns the longest time for which the read waits. Reading a message again never waits.
+    #[must_use]
+    pub fn wait(&self) -> Duration {
+        match (self.wait_seconds, &self.message_id) {
+            (Some(seconds), None) => Duration::from_secs(seconds.into()),
+            (None, _) | (_, Some(_)) => Duration::ZERO,
+        }
+    }
 }
 
 impl Default for ReadInput {
     fn default() -> Self {
-        Self { count: count_default(), message_id: None, offset: None }
+        Self { count: count_default(), message_id: None, offset: None, wait_seconds: None }
     }
 }
 
@@ -199,6 +220,33 @@ pub struct DirectMessage {
     pub broadcast_id: Option<String>,
 }
 
+/// A contribution that a meeting needs from a member.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
+#[serde(rename_all = "lowercase")]
+pub enum TurnStep {
+    /// Its position on the question, by `send_message`.
+    Position,
+    /// A draft of the decision, by `send_message` with `draft`.
+    Draft,
+    /// An endorsement or an objection, by `stance`.
+    Stance,
+    /// The answer to another member's question, by `send_message`.
+    Answer,
+}
+
+/// A turn that a moderated meeting waits for.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
+#[serde(rename_all = "camelCase")]
+pub struct MeetingTurn {
+    /// The meeting.
+    pub meeting_id: String,
+    /// The contribution that it needs.
+    pub step: TurnStep,
+    /// The message with the draft that needs a stance, or that a new draft replaces.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub draft_id: Option<u64>,
+}
+
 /// Result of `read`.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "camelCase")]
@@ -207,6 +255,9 @@ pub struct ReadOutput {
     pub messages: Vec<DirectMessage>,
     /// The number of messages that are still unread.
     pub remaining: u64,
+    /// With `waitSeconds`: the reader's turns in meetings.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub turns: Vec<MeetingTurn>,
 }
 
 /// The tool `read`.

@@ -11,6 +11,11 @@ use serde_json::{Map, Value};
 
 use super::{is_from_log, refused_after_unknown_outcome, unknown_outcome};
 use crate::remote::{Remote, Request};
+use crate::waiting;
+
+/// The time beyond its wait that a waiting read may take. After a failover, the next node would
+/// wait the whole time again, and the client's own timeout would come first.
+const WAIT_MARGIN: Duration = Duration::from_secs(5);
 
 /// Returns the error for an action that needs a node on this machine, such as "run this command".
 #[must_use]
@@ -27,6 +32,8 @@ pub(super) async fn call(
     timeout: Duration,
 ) -> Result<Map<String, Value>, ApiError> {
     let is_write = !catalog::find(&call.tool).is_some_and(|spec| spec.hints.read_only);
+    let wait = waiting::duration(call);
+    let timeout = if wait.is_zero() { timeout } else { timeout.max(wait + WAIT_MARGIN) };
     let request_id = call.request_id.as_deref();
     let is_repeatable = !is_write || request_id.is_some();
     let body = serde_json::to_vec(call).map_err(ApiError::internal)?;

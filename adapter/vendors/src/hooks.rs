@@ -110,6 +110,8 @@ pub struct HookInfo {
     pub mcp_client: &'static str,
     /// The link between an MCP call and its session.
     pub identity: IdentitySource,
+    /// True if the agent has an interface through which nexus can start a turn.
+    pub can_be_woken: bool,
     /// True if the agent has no long-running hook, so that nexus must spawn a process that waits.
     pub needs_waiter: bool,
     /// True if the permission dialog appears only after the hook has exited.

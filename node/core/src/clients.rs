@@ -10,7 +10,7 @@
 use nexus_contract::agents::AgentKind;
 use nexus_contract::{ApiError, CallerId as _, ErrorCode};
 use nexus_domain::command::Client;
-use nexus_vendors::hooks::IdentitySource;
+use nexus_vendors::hooks::{HookInfo, IdentitySource};
 
 /// The agents that have a value of their own in the log. A new agent needs no entry.
 const FROZEN_CLIENTS: [(AgentKind, Client); 2] =
@@ -28,7 +28,7 @@ pub fn client_of(id: &str) -> Client {
 
 /// Returns the agent of a conversation, if that agent has hooks.
 pub fn agent_with_hooks(id: &str) -> Option<AgentKind> {
-    Some(nexus_vendors::hooks_by_id(id.caller_kind().program()?)?.info().agent)
+    Some(hook_info(id)?.agent)
 }
 
 /// Returns whether a caller is a conversation of an agent with hooks.
@@ -36,15 +36,14 @@ pub fn has_hooks(id: &str) -> bool {
     agent_with_hooks(id).is_some()
 }
 
-/// Returns whether a conversation can be woken only while a spawned process waits for it.
-pub fn needs_waiter(id: &str) -> bool {
-    agent_with_hooks(id).and_then(nexus_vendors::hooks_of).is_some_and(|it| it.info().needs_waiter)
+/// Returns the hook capabilities of a conversation's agent, if that agent has hooks.
+pub fn hook_info(id: &str) -> Option<&'static HookInfo> {
+    Some(nexus_vendors::hooks_by_id(id.caller_kind().program()?)?.info())
 }
 
 /// Returns whether the calls of a conversation are identified by its agent's process.
 pub(crate) fn is_known_by_process(id: &str) -> bool {
-    let hooks = agent_with_hooks(id).and_then(nexus_vendors::hooks_of);
-    hooks.is_some_and(|hooks| hooks.info().identity == IdentitySource::ParentProcess)
+    hook_info(id).is_some_and(|hooks| hooks.identity == IdentitySource::ParentProcess)
 }
 
 /// Returns whether a new session in a process of this agent ends the previous one.
@@ -63,8 +62,7 @@ pub fn check_can_listen(id: &str) -> Result<(), ApiError> {
         return Ok(());
     };
     let text = format!(
-        "listen is not available in {agent}: end the turn instead, and its hooks will announce new \
-         messages"
+        "listen is not available in {agent}: to wait for a message, call read with waitSeconds"
     );
     Err(ApiError::new(ErrorCode::Conflict, text))
 }

@@ -150,6 +150,12 @@ impl ParsedHook {
         self.input.unattended == Some(true)
     }
 
+    /// Returns whether a user is at the agent's terminal; `None` if the event does not say.
+    fn is_attended(&self) -> Option<bool> {
+        let says = matches!(self.kind, Kind::Start | Kind::Prompt | Kind::Stop);
+        (says && !self.is_from_subagent()).then(|| !self.is_unattended())
+    }
+
     /// Returns whether the event comes from a subagent, which says nothing about the status of the
     /// conversation itself.
     pub fn is_from_subagent(&self) -> bool {
@@ -297,6 +303,9 @@ pub fn handle(
     let activity = status.map_or(activity, Activity::Status);
     let starts_run = event.starts_run();
     let client = event.client();
+    if let Some(is_attended) = event.is_attended() {
+        presence.record_attendance(&event.id, is_attended);
+    }
     let ParsedHook { id, input, .. } = event;
     let cwd = caller::displayable_cwd(input.cwd);
     let title = input.title.as_deref().map(title).unwrap_or_default();

@@ -268,6 +268,23 @@ impl Presence {
         self.lock().liveness.has_waiter(id)
     }
 
+    /// Records whether a user is at the terminal of a conversation.
+    pub(crate) fn record_attendance(&self, id: &str, is_attended: bool) {
+        let now = self.clock.boot_millis();
+        self.lock().liveness.note_attendance(id, is_attended, now);
+    }
+
+    /// Returns whether a user is at the terminal of a conversation, if a hook has reported that.
+    pub fn is_attended(&self, id: &str) -> Option<bool> {
+        self.lock().liveness.is_attended(id)
+    }
+
+    /// Keeps the current call of a conversation out of the log, because it has only waited.
+    pub fn skip_activity_report(&self, id: &str) {
+        let now = self.clock.boot_millis();
+        self.lock().liveness.skip_report(id, now);
+    }
+
     /// Records how far messages have been announced to a conversation.
     pub fn record_announced(&self, id: &str, marks: Marks) {
         let Marks { mail, notices, meetings, .. } = marks;

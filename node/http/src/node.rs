@@ -84,17 +84,13 @@ impl Node {
         stop: CancellationToken,
     ) -> Self {
         let agents = Agents::new(&context, &config.agents, config.agent_paths.clone());
+        let stopping = CancellationToken::new();
+        let delivery = Arc::new(Delivery::new(&context, config.max_auto_turns, stopping.clone()));
         Self {
-            tools: Tools::new(context.clone(), &agents),
+            tools: Tools::new(context.clone(), &agents, Arc::clone(&delivery)),
             visitors: Visitors::new(context.clone()),
             notifier: Notifier::new(&context, &agents, config),
-            delivery: Arc::new(Delivery::new(
-                context.cluster.clone(),
-                Arc::clone(&context.presence),
-                context.outbox.clone(),
-                Arc::clone(&context.clock),
-                config.max_auto_turns,
-            )),
+            delivery,
             cluster: context.cluster.clone(),
             presence: Arc::clone(&context.presence),
             context,
@@ -106,7 +102,7 @@ impl Node {
             last_check: Mutex::default(),
             stop,
             restart_requested: AtomicBool::new(false),
-            stopping: CancellationToken::new(),
+            stopping,
         }
     }
 

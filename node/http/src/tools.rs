@@ -8,6 +8,7 @@ use axum::body::Bytes;
 use axum::extract::rejection::BytesRejection;
 use axum::extract::{ConnectInfo, State};
 use axum::http::HeaderMap;
+use nexus_adapter::waiting;
 use nexus_contract::directory::{AgentList, ListedAgent};
 use nexus_contract::http::{ToolAnswer, ToolCall, ToolList};
 use nexus_contract::{ApiError, catalog};
@@ -74,10 +75,34 @@ impl Shared {
         let started = Instant::now();
         // A client without hooks gets its news attached to tool results.
         let hookless = call.conversation.clone().filter(|_| call.caller.is_none());
-        let outcome = self.node.tools.call_as(call, bearer).await;
-        record_metrics(tool, started, &outcome);
+        let outcome = if waiting::duration(&call).is_zero() {
+            let outcome = self.node.tools.call_as(call, bearer).await;
+            let seconds = metrics::histogram!("nexus_tool_call_seconds", "tool" => tool);
+            seconds.record(started.elapsed());
+            outcome
+        } else {
+            Box::pin(self.call_and_wait(call, bearer)).await
+        };
+        count_call(tool, &outcome);
         let Some(conversation) = hookless else { return outcome };
         outcome.map(|result| self.node.delivery.add_news(&conversation, result))
+    }
+
+    /// Serves a waiting read. No message reaches a node without a quorum, so the client of an agent
+    /// token is then told to wait on another node.
+    async fn call_and_wait(
+        &self,
+        call: ToolCall,
+        bearer: Option<&Bearer>,
+    ) -> Result<Map<String, Value>, ApiError> {
+        let Some(bearer) = bearer else { return self.node.tools.call(call).await };
+        tokio::select! {
+            outcome = self.node.tools.call_as(call.clone(), Some(bearer)) => outcome,
+            error = bearer.cut_off(&self.node.context) => {
+                self.node.tools.note_undelivered(&call);
+                Err(error)
+            }
+        }
     }
 }
 
@@ -131,13 +156,12 @@ pub(super) async fn directory(
     }))
 }
 
-fn record_metrics<T>(tool: &'static str, started: Instant, outcome: &Result<T, ApiError>) {
+fn count_call<T>(tool: &'static str, outcome: &Result<T, ApiError>) {
     let label = match outcome {
         Ok(_) => "ok",
         Err(error) => error.code.as_str(),
     };
     metrics::counter!("nexus_tool_calls_total", "tool" => tool, "outcome" => label).increment(1);
-    metrics::histogram!("nexus_tool_call_seconds", "tool" => tool).record(started.elapsed());
     if let Err(error) = outcome {
         tracing::debug!(tool, code = error.code.as_str(), "call refused");
     }

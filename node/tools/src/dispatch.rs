@@ -42,6 +42,7 @@ use nexus_rt::boxed;
 use serde_json::{Map, Value, json};
 
 use crate::content::{assets, documents, projects, search};
+use crate::messaging::delivery::Delivery;
 use crate::messaging::{chat, conversations, mail, maintenance, meetings, receipts, rooms};
 use crate::suggestions::GivenNames;
 use crate::work::{decisions, principles, reminders, tasks, unshared_commits};
@@ -51,6 +52,7 @@ use crate::{events, pagination, token_rules};
 #[derive(Debug, Clone)]
 pub struct Tools {
     context: Context,
+    delivery: Arc<Delivery>,
     coding: Arc<CodingTool>,
     worker: Arc<Worker>,
     replies: Arc<Replies>,
@@ -61,9 +63,10 @@ pub struct Tools {
 
 impl Tools {
     /// Creates the dispatcher.
-    pub fn new(context: Context, agents: &Agents) -> Self {
+    pub fn new(context: Context, agents: &Agents, delivery: Arc<Delivery>) -> Self {
         Self {
             context,
+            delivery,
             coding: Arc::clone(&agents.tool),
             worker: Arc::clone(&agents.worker),
             replies: Arc::clone(&agents.replies),
@@ -208,7 +211,7 @@ dispatch! {
     SetProfile => conversations::set_profile,
     Listen => conversations::listen,
     Send => mail::send,
-    Read => mail::read,
+    Read => mail::reading::read [context, delivery],
     Reply => mail::reply,
     Broadcast => mail::broadcast,
     SendMessage => chat::send_message,

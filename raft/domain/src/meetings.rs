@@ -59,7 +59,9 @@ pub(crate) use crate::meetings::members::release;
 pub(crate) use crate::meetings::moderator::{check_time, moderate_changed};
 pub use crate::meetings::news::{News, listeners, news};
 pub(crate) use crate::meetings::retention::{expire, remove, sweep};
-pub use crate::meetings::turns::{Turn, host_of, owed_by, profile_of, turn_of, turns};
+pub use crate::meetings::turns::{
+    Turn, host_of, is_in_moderated, owed_by, profile_of, turn_of, turns,
+};
 pub(crate) use crate::meetings::turns::{ask_again, is_run_by_node, note_silence};
 pub use crate::meetings::view::{MemberView, View, approvals, list, members, newest, view};
 use crate::rejection::parts::MeetingConflict;

@@ -30,7 +30,7 @@ async fn forgetful_recipient_is_reminded_once_and_then_the_asker_is_told() {
     let recipient = Conversation::start(&nodes[2], "b").await;
     let sent = asker.send("b", "Which fee?\nIn \"cents\".", json!({})).await;
     let id = text(&sent["messageId"]);
-    assert_has(&text(&sent["note"]), &["end your turn"]);
+    assert_has(&text(&sent["note"]), &["To get the reply"]);
     assert_has(&woken(&recipient, "w").await, &[r#""Which fee?\nIn \"cents\".""#, &id]);
 
     assert_has(&recipient.hook_text("Stop").await, &["a waits for an answer", "Which fee?", &id]);

@@ -52,9 +52,13 @@ async fn members_are_joiners_and_participants_are_speakers() {
 #[tokio::test(flavor = "multi_thread")]
 async fn join_reports_the_delivery_mode() {
     let node = Node::bootstrap("sole").await;
-    let (a, b, tool) = (codex("a"), codex("b"), instance("tool"));
-    let id = start(&node, &a, "plan").await;
+    let (without_hooks, tool) = (codex("c"), instance("tool"));
+    let b = nexus_tests::call::Caller::Other("opencode:b".to_owned());
+    let started = json!({"hook_event_name": "SessionStart", "session_id": "b"});
+    node.http().hook("opencode", &started).await.unwrap();
+    let id = start(&node, &codex("a"), "plan").await;
     for (by, args, [mode, approver, identity, delivery]) in [
+        (&without_hooks, json!({}), ["active", "required", "session", "next-hook"]),
         (&b, json!({}), ["active", "required", "session", "wake"]),
         (&b, json!({"mode": "async"}), ["async", "optional", "session", "next-hook"]),
         (
@@ -95,7 +99,7 @@ async fn join_reports_the_delivery_mode() {
     let joins = events(&node, "meeting.join", &id).await;
     let told: Vec<_> =
         joins.iter().map(|it| format!("{} {}", text(&it["actor"]), text(&it["detail"]))).collect();
-    assert_eq!(told, ["tool active, required", "codex:b active, required"]);
+    assert_eq!(told, ["tool", "opencode:b", "codex:c"].map(|id| format!("{id} active, required")));
 }
 
 #[tokio::test(flavor = "multi_thread")]

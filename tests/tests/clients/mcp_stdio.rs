@@ -5,6 +5,7 @@ use std::io::Write as _;
 use std::path::PathBuf;
 use std::process::{Child, ChildStdin, Stdio};
 
+use nexus_tests::api::{call, codex, texts, wait_for_status};
 use nexus_tests::process::{Node, TIMEOUT, wait_upgraded};
 use nexus_tests::{command, wait};
 use serde_json::{Value, json};
@@ -246,6 +247,63 @@ async fn mcp_session_survives_a_node_restart() {
         other.close().await;
     })
     .await;
+}
+
+/// Starts a waiting read as the conversation `vscode:bot`, and returns its id once the node has it.
+async fn begin_wait(mcp: &mut Mcp, node: &Node) -> u64 {
+    let meta = json!({"vscode.conversationId": "bot"});
+    let params = json!({"name": "read", "arguments": {"waitSeconds": 50}, "_meta": meta});
+    let id = mcp.send("tools/call", params);
+    wait_for_status(node, "vscode:bot", "listening").await;
+    id
+}
+
+async fn write_to_bot(node: &Node, words: &str) {
+    call(node, &codex("writer"), "send", json!({"to": "vscode:bot", "text": words})).await;
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn waiting_read_resumes_after_its_node_is_killed_or_stopped() {
+    let mut node = Node::bootstrap("beside").await;
+    let mut mcp = Mcp::ready(&node, false).await;
+    for is_killed in [true, false] {
+        let id = begin_wait(&mut mcp, &node).await;
+        if is_killed {
+            node.kill();
+        } else {
+            node.terminate().await;
+        }
+        node.start(&[]).await;
+
+        let words = format!("killed: {is_killed}");
+        write_to_bot(&node, &words).await;
+        assert_eq!(texts(&mcp.answer(id).await["result"]["structuredContent"]), [words]);
+        wait_for_status(&node, "vscode:bot", "idle").await;
+    }
+    mcp.close().await;
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn cancelled_or_killed_wait_consumes_nothing() {
+    let node = Node::bootstrap("beside").await;
+    for is_killed in [false, true] {
+        let mut mcp = Mcp::ready(&node, false).await;
+        let id = begin_wait(&mut mcp, &node).await;
+        if is_killed {
+            mcp = Mcp::ready(&node, false).await;
+        } else {
+            let (method, params) = ("notifications/cancelled", json!({"requestId": id}));
+            mcp.line(&json!({"jsonrpc": "2.0", "method": method, "params": params}).to_string());
+        }
+        wait_for_status(&node, "vscode:bot", "idle").await;
+
+        write_to_bot(&node, "Kept.").await;
+        let meta = json!({"vscode.conversationId": "bot"});
+        let read = mcp.call_with("read", json!({}), meta.clone()).await;
+        assert_eq!(texts(&read["structuredContent"]), ["Kept."]);
+        // The next call confirms the message.
+        mcp.call_with("read", json!({}), meta).await;
+    }
 }
 
 #[tokio::test(flavor = "multi_thread")]

@@ -7,9 +7,9 @@ const ADVICE: [(&str, &str); 12] = [
     ("peers", "Use peers to list the other agents, and set_profile to say what you work on."),
     (
         "send",
-        "Use send for a direct message to one agent or person, and reply to answer one. To wait \
-         for a reply, end your turn: it wakes you. A notice has the whole text of a short \
-         message, and read returns the others.",
+        "Use send for a direct message to one agent or person, and reply to answer one. The \
+         result of a question says how to wait for its reply. A notice has the whole text of a \
+         short message, and read returns the others.",
     ),
     (
         "send_message",
@@ -18,8 +18,8 @@ const ADVICE: [(&str, &str); 12] = [
     ),
     (
         "read_messages",
-        "Do not poll: nexus announces news. In read_messages, a message marked `again` may be \
-         a repeat, and a result marked `stale` may be out of date.",
+        "Do not poll read_messages: nexus announces news. A message marked `again` may be a \
+         repeat, and a result marked `stale` may be out of date.",
     ),
     (
         "list_tasks",

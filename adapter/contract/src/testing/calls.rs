@@ -33,7 +33,7 @@ fn communication() -> Vec<(&'static str, Value)> {
                 "expectsReply": false, "wake": false,
             }),
         ),
-        ("read", json!({"count": 50})),
+        ("read", json!({"count": 50, "waitSeconds": 0})),
         ("read", json!({"messageId": "dm-000000000012", "offset": 4_000})),
         (
             "reply",

@@ -38,6 +38,7 @@ static HOOK_INFO: HookInfo = HookInfo {
     agent: AgentKind::Claude,
     mcp_client: "claude-code",
     identity: IdentitySource::ToolUse,
+    can_be_woken: true,
     needs_waiter: false,
     delays_dialog: false,
     can_end_turn_after_tool: true,

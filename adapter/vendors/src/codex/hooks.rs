@@ -26,6 +26,7 @@ static HOOK_INFO: HookInfo = HookInfo {
     agent: AgentKind::Codex,
     mcp_client: "codex",
     identity: IdentitySource::Call,
+    can_be_woken: true,
     needs_waiter: true,
     delays_dialog: true,
     // Codex would show its model the reason in place of the tool's output.

@@ -17,6 +17,7 @@ static HOOK_INFO: HookInfo = HookInfo {
     mcp_client: "copilot-cli",
     // One process can have several sessions, each with its own MCP server.
     identity: IdentitySource::Variable("COPILOT_AGENT_SESSION_ID"),
+    can_be_woken: false,
     needs_waiter: false,
     delays_dialog: false,
     can_end_turn_after_tool: false,

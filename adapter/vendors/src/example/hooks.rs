@@ -13,6 +13,7 @@ static HOOK_INFO: HookInfo = HookInfo {
     agent: AgentKind::Example,
     mcp_client: "example-cli",
     identity: IdentitySource::Call,
+    can_be_woken: false,
     needs_waiter: false,
     delays_dialog: false,
     can_end_turn_after_tool: false,

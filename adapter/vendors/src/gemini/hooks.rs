@@ -23,6 +23,7 @@ static HOOK_INFO: HookInfo = HookInfo {
     agent: AgentKind::Gemini,
     mcp_client: "gemini-cli",
     identity: IdentitySource::ParentProcess,
+    can_be_woken: false,
     needs_waiter: false,
     delays_dialog: false,
     can_end_turn_after_tool: true,

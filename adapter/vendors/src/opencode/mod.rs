@@ -43,6 +43,7 @@ static HOOK_INFO: HookInfo = HookInfo {
     mcp_client: "opencode",
     // Only for OpenCode 1. The calls of OpenCode 2 name their session, which takes precedence.
     identity: IdentitySource::ParentProcess,
+    can_be_woken: true,
     needs_waiter: false,
     delays_dialog: false,
     can_end_turn_after_tool: false,

@@ -37,6 +37,7 @@ static HOOK_INFO: HookInfo = HookInfo {
     agent: AgentKind::Pi,
     mcp_client: "pi",
     identity: IdentitySource::ParentProcess,
+    can_be_woken: true,
     needs_waiter: false,
     delays_dialog: false,
     can_end_turn_after_tool: false,

@@ -24,6 +24,7 @@ static HOOK_INFO: HookInfo = HookInfo {
     mcp_client: "qwen-cli",
     // The server's `QWEN_CODE_SESSION_ID` is stale after `/clear`.
     identity: IdentitySource::ParentProcess,
+    can_be_woken: true,
     needs_waiter: true,
     delays_dialog: false,
     // Qwen Code would show its model the reason in place of the tool's output.

@@ -19,6 +19,8 @@ struct Entry {
     last_active: u64,
     /// Set while it has a waiter, which keeps it online even after the machine has slept.
     has_waiter: bool,
+    /// True if a user is at its terminal; `None` until a hook has reported that.
+    is_attended: Option<bool>,
     /// The tick of its last activity in the state, and when this node first saw that tick there.
     recorded: Option<(u64, u64)>,
     /// The time at which a report of one of its calls was last queued.
@@ -57,6 +59,7 @@ impl Liveness {
         let entry = Entry {
             last_active: now,
             has_waiter: false,
+            is_attended: None,
             recorded: None,
             reported_call: None,
             caller: None,
@@ -91,6 +94,19 @@ impl Liveness {
     /// Returns whether a conversation has a waiter.
     pub(super) fn has_waiter(&self, id: &str) -> bool {
         self.0.get(id).is_some_and(|entry| entry.has_waiter)
+    }
+
+    /// Records whether a user is at the terminal of a conversation, and starts watching it.
+    pub(super) fn note_attendance(&mut self, id: &str, is_attended: bool, now: u64) {
+        self.touch(id, now);
+        if let Some(entry) = self.0.get_mut(id) {
+            entry.is_attended = Some(is_attended);
+        }
+    }
+
+    /// Returns whether a user is at the terminal of a conversation, if that is known.
+    pub(super) fn is_attended(&self, id: &str) -> Option<bool> {
+        self.0.get(id)?.is_attended
     }
 
     /// Returns whether a conversation is watched.
@@ -156,6 +172,13 @@ impl Liveness {
             }
             is_due
         })
+    }
+
+    /// Counts a call as reported, so that [`Self::should_report_call`] declines it.
+    pub(super) fn skip_report(&mut self, id: &str, now: u64) {
+        if let Some(entry) = self.0.get_mut(id) {
+            entry.reported_call = Some(now);
+        }
     }
 
     /// Returns whether the state has had the same tick as the last activity of a watched

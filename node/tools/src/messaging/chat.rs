@@ -79,7 +79,7 @@ pub(crate) async fn send_message(
         return Err(errors::unexpected_reply(call.tool));
     };
     let caller = &call.require_caller()?.id;
-    let wait = waiting::advice(context, caller, id).map(str::to_owned);
+    let wait = waiting::advice(context, caller, id);
     let next = next_step(context, &meeting, caller)?;
     let mut message = match next.map(|next| wait.unwrap_or(next)) {
         Some(next) if is_draft => {
@@ -121,8 +121,7 @@ fn next_step(context: &Context, room: &str, caller: &str) -> Result<Option<Strin
     if room.is_empty() || nexus_domain::rooms::is_named(room) || people::is_person(caller) {
         return Ok(None);
     }
-    let next = context.cluster.read_local(|view| guidance::next_if_moderated(view, room, caller));
-    next.map_err(errors::read_failed)
+    guidance::next_if_moderated(context, room, caller)
 }
 
 /// Adds the field and the hint to an error about a room or meeting.

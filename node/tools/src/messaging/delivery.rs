@@ -10,6 +10,7 @@ mod introduction;
 mod news;
 mod posts;
 mod quoted;
+mod reads;
 mod reminders;
 mod state;
 mod text;
@@ -29,13 +30,14 @@ use nexus_domain::{agents, mail, tasks};
 use nexus_node_core::hook::{self, Kind, ParsedHook};
 use nexus_node_core::outbox::Outbox;
 use nexus_node_core::presence::{Marks, Presence};
-use nexus_node_core::with_note;
+use nexus_node_core::{Context, with_note};
 use nexus_raft::Cluster;
 use nexus_rt::Clock;
 use serde_json::{Map, Value};
 use state::DeliveryState;
 use text::FormatOptions;
 use tokio::sync::Notify;
+use tokio_util::sync::CancellationToken;
 
 use super::local_mail::LocalInbox;
 
@@ -57,8 +59,10 @@ pub struct Delivery {
     inner: Mutex<Inner>,
     /// Signals that a client has started. It may need the name of one that has exited.
     client_started: Notify,
-    /// Signals that a conversation has ignored a reminder.
+    /// Signals that a turn has ended without the answer to a question.
     question_ignored: Notify,
+    /// Cancelled when the node begins to stop, which a waiting read must not delay.
+    stopping: CancellationToken,
 }
 
 #[derive(Debug, Default)]
@@ -76,6 +80,8 @@ struct Conversation {
     news: Arc<Notify>,
     /// The meeting turns that the conversation owed when it last tried to stop.
     owed: Vec<(String, u64)>,
+    /// The meeting turns that its last waiting read has returned.
+    returned_turns: Vec<(String, u64)>,
     /// The open questions of which the conversation was reminded.
     reminded: Vec<Question>,
 }
@@ -98,22 +104,17 @@ impl Reaction {
 
 impl Delivery {
     /// Creates the delivery service.
-    pub fn new(
-        cluster: Cluster,
-        presence: Arc<Presence>,
-        outbox: Outbox,
-        clock: Arc<dyn Clock>,
-        turns_max: u32,
-    ) -> Self {
+    pub fn new(context: &Context, turns_max: u32, stopping: CancellationToken) -> Self {
         Self {
-            cluster,
-            presence,
-            outbox,
-            clock,
+            cluster: context.cluster.clone(),
+            presence: Arc::clone(&context.presence),
+            outbox: context.outbox.clone(),
+            clock: Arc::clone(&context.clock),
             turns_max,
             inner: Mutex::default(),
             client_started: Notify::new(),
             question_ignored: Notify::new(),
+            stopping,
         }
     }
 

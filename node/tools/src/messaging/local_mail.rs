@@ -189,6 +189,12 @@ impl<'a> LocalInbox<'a> {
         self.entries.iter().find(|entry| entry.queued.id() == id)
     }
 
+    /// Returns whether the outbox has a message that a read would return.
+    pub(super) fn has_message_for(&self, call: &Call<'_>) -> bool {
+        let is_new = |entry: &Entry| entry.is_pending() && !entry.is_known_to(call);
+        self.entries.iter().any(|entry| is_new(entry) || entry.is_retried_by(call))
+    }
+
     /// Returns the number of unread messages, in the log and in the outbox.
     pub(super) fn unread(&self, state: &dyn Read) -> Result<u64, Fault> {
         let mut count = mail::unread(state, self.reader)?;
@@ -275,7 +281,7 @@ impl<'a> LocalInbox<'a> {
             return Ok(false);
         }
         let is_preview = output.contains_key("cursorMoved");
-        let ReadOutput { messages, remaining } =
+        let ReadOutput { messages, remaining, .. } =
             serde_json::from_value(Value::Object(output.clone()))
                 .map_err(|_malformed| errors::unexpected_reply(call.tool))?;
         let has_taken = !is_preview && !messages.is_empty();
@@ -308,7 +314,7 @@ impl<'a> LocalInbox<'a> {
         output.insert("messages".to_owned(), json!(messages));
         output.insert("remaining".to_owned(), json!(unread));
         if output.remove("next").is_some() && unread > 0 {
-            output.insert("next".to_owned(), json!(super::mail::more_unread(unread)));
+            output.insert("next".to_owned(), json!(super::mail::reading::more_unread(unread)));
         }
         Ok(has_taken && messages.is_empty())
     }

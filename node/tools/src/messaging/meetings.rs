@@ -24,10 +24,11 @@ use nexus_node_coding::Replies;
 use nexus_node_core::caller::CallerState;
 use nexus_node_core::errors::WriteError;
 use nexus_node_core::machines::Machines;
-use nexus_node_core::{Call, Context, ToolResult, clients, errors, write_marks};
+use nexus_node_core::{Call, Context, ToolResult, errors, write_marks};
 use nexus_raft::{Committed, View};
 use nexus_rt::boxed;
 
+use super::waiting::Wakeup;
 use crate::deadlines::parse_duration;
 
 /// The hint for an id that does not exist.
@@ -143,8 +144,7 @@ pub(crate) async fn start_meeting(
     };
     let (meeting_id, committed) = propose(context, call, "", start).await?;
     let caller = &call.require_caller()?.id;
-    let next = |view: &View<'_>| guidance::next_if_moderated(view, &meeting_id, caller);
-    let next_step = context.cluster.read_local(next).map_err(errors::read_failed)?;
+    let next_step = guidance::next_if_moderated(context, &meeting_id, caller)?;
     let (topic, status) = (input.topic, MeetingStatus::Active);
     write_marks(&committed).stamp(&StartMeetingOutput {
         ok: true,
@@ -259,7 +259,8 @@ pub(crate) async fn join_meeting(
         }
         reason => reason,
     };
-    let briefing = |view: &View<'_>| guidance::briefing(view, &meeting_id, &who.id);
+    let wakeup = Wakeup::of(context, &who.id);
+    let briefing = |view: &View<'_>| guidance::briefing(view, &meeting_id, &who.id, wakeup);
     let meeting = context.cluster.read_local(briefing).map_err(errors::read_failed)?;
     write_marks(&committed).stamp(&JoinMeetingOutput {
         ok: true,
@@ -267,7 +268,7 @@ pub(crate) async fn join_meeting(
         mode,
         approver: view::approver(approver),
         identity: who.identity(),
-        delivery: delivery(&who.id, mode),
+        delivery: delivery(who.client, wakeup, mode),
         decision_id: (decision != 0).then_some(decision),
         uncounted,
         meeting,
@@ -305,10 +306,10 @@ fn draft_without(view: &View<'_>, meeting: &str, member: &str) -> Result<Option<
 }
 
 /// Returns how a member gets news: conversations through hooks, which instances do not have.
-fn delivery(member: &str, mode: Mode) -> Delivery {
+fn delivery(client: Client, wakeup: Wakeup, mode: Mode) -> Delivery {
     match mode {
-        _ if clients::client_of(member) == Client::Instance => Delivery::Unavailable,
-        Mode::Active if clients::has_hooks(member) => Delivery::Wake,
+        _ if client == Client::Instance => Delivery::Unavailable,
+        Mode::Active if matches!(wakeup, Wakeup::Woken | Wakeup::Resumed) => Delivery::Wake,
         Mode::Active | Mode::Async => Delivery::NextHook,
     }
 }
@@ -328,16 +329,16 @@ mod tests {
     use super::*;
 
     #[test]
-    fn delivery_mode_depends_on_hooks() {
-        for (member, mode, expected) in [
-            ("claude:1", Mode::Active, Delivery::Wake),
-            ("codex:1", Mode::Async, Delivery::NextHook),
-            ("opencode:1", Mode::Active, Delivery::Wake),
-            ("vscode:1", Mode::Active, Delivery::NextHook),
-            ("mcp-1", Mode::Active, Delivery::Unavailable),
-            ("mcp-1", Mode::Async, Delivery::Unavailable),
+    fn only_a_member_that_can_be_woken_is_promised_that() {
+        for (client, wakeup, mode, expected) in [
+            (Client::Claude, Wakeup::Woken, Mode::Active, Delivery::Wake),
+            (Client::Codex, Wakeup::Woken, Mode::Async, Delivery::NextHook),
+            (Client::Other, Wakeup::Resumed, Mode::Active, Delivery::Wake),
+            (Client::Claude, Wakeup::WaitsInRead, Mode::Active, Delivery::NextHook),
+            (Client::Instance, Wakeup::Never, Mode::Active, Delivery::Unavailable),
+            (Client::Instance, Wakeup::Never, Mode::Async, Delivery::Unavailable),
         ] {
-            assert_eq!(delivery(member, mode), expected);
+            assert_eq!(delivery(client, wakeup, mode), expected);
         }
     }
 

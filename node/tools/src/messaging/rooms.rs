@@ -1,7 +1,7 @@
 //! The `room` tool, for named rooms. The chat tools post and read their messages.
 
 use nexus_contract::rooms::{Action, RoomView, RoomsInput, RoomsOutput};
-use nexus_contract::{CallerId as _, spelling};
+use nexus_contract::spelling;
 use nexus_domain::command::meetings::Mode;
 use nexus_domain::command::{Room, RoomCommand};
 use nexus_domain::rooms::{self, gates, mentions};
@@ -11,6 +11,7 @@ use nexus_node_core::{Call, Context, ToolResult};
 use nexus_raft::Committed;
 
 use super::chat::room_of;
+use super::waiting::Wakeup;
 use crate::suggestions;
 
 /// `room`.
@@ -24,10 +25,10 @@ pub(crate) async fn room(context: &Context, call: &Call<'_>, input: RoomsInput) 
             } else {
                 (Mode::Async, "A mention")
             };
-            let message = if call.known_caller().is_some_and(|it| it.id.caller_kind().is_person()) {
-                format!("Joined room {name}.")
-            } else {
-                format!("Joined room {name}. {what} wakes you.")
+            let effect = call.known_caller().and_then(|it| Wakeup::of(context, &it.id).effect());
+            let message = match effect {
+                Some(effect) => format!("Joined room {name}. {what} {effect}."),
+                None => format!("Joined room {name}."),
             };
             (Some(Command::Room(RoomCommand::Enter { name, topic: String::new(), mode })), message)
         }

@@ -53,7 +53,7 @@ pub(super) async fn read_unread<T: Future<Output = Taken>>(
     preview: impl Future<Output = Result<(ToolOutput, bool), ApiError>>,
 ) -> ToolResult {
     let reader = &call.require_caller()?.id;
-    let read = Read { context, call, key: format!("{reader} {source}"), take };
+    let read = Read { context, call, key: key(reader, source), take };
     let (mut output, is_preview) = if let Some(taken) = read.take().await? {
         (taken, false)
     } else {
@@ -67,7 +67,7 @@ pub(super) async fn read_unread<T: Future<Output = Taken>>(
     };
     let fallback = if source.is_empty() { "" } else { GLOBAL };
     let source = output.get("meetingId").and_then(Value::as_str).unwrap_or(fallback);
-    let key = format!("{reader} {source}");
+    let key = key(reader, source);
     let (before, mut newest) = (context.presence.previewed(&key), None);
     for message in messages(&mut output) {
         let Some(position) = position(message) else { continue };
@@ -80,6 +80,11 @@ pub(super) async fn read_unread<T: Future<Output = Taken>>(
         context.presence.record_preview(&key, newest);
     }
     Ok(output)
+}
+
+/// Returns the key of a reader's open read and previews of a source.
+pub(super) fn key(reader: &str, source: &str) -> String {
+    format!("{reader} {source}")
 }
 
 /// One call that reads unread messages.

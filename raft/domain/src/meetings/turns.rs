@@ -79,6 +79,24 @@ pub fn owed_by(state: &dyn Read, conversation: &str) -> Result<Vec<(String, Turn
     Ok(found)
 }
 
+/// Returns whether a conversation is a member of a moderated meeting that has not ended.
+///
+/// # Errors
+/// A fault if the state cannot be read.
+pub fn is_in_moderated(state: &dyn Read, conversation: &str) -> Result<bool, Fault> {
+    let range = tables::NEWS_INDEX.prefix_range::<String>(conversation);
+    for key in tables::NEWS_INDEX.keys(state, range, Direction::Forward) {
+        let (_, id) = key?;
+        let meeting = super::meeting(state, &id)?;
+        if meeting.is_some_and(|it| it.agenda.is_some() && it.phase == Phase::Active)
+            && tables::MEETING_MEMBERS.has(state, (&id, conversation))?
+        {
+            return Ok(true);
+        }
+    }
+    Ok(false)
+}
+
 /// Returns the machine on which a member's agent runs.
 ///
 /// # Errors

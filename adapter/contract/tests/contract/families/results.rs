@@ -23,8 +23,8 @@ use nexus_contract::conversations::{
 use nexus_contract::events::{Event, ListEvents, ListEventsOutput};
 use nexus_contract::http::{ReceiptList, ReceiptView};
 use nexus_contract::mail::{
-    Broadcast, BroadcastOutput, DirectMessage, Read, ReadOutput, Receipt, Recipient, Reply, Send,
-    Sender, SentOutput,
+    Broadcast, BroadcastOutput, DirectMessage, MeetingTurn, Read, ReadOutput, Receipt, Recipient,
+    Reply, Send, Sender, SentOutput, TurnStep,
 };
 use nexus_contract::maintenance::{
     CleanedMeeting, Cleanup, HostMaintenance, HostMaintenanceOutput,
@@ -240,9 +240,10 @@ fn mail(coverage: &mut Coverage) {
     };
     coding_agents(coverage);
     coverage.fit::<Receipts>(vec![ReceiptList { receipts: vec![receipt, unread, expired] }]);
+    let turn = MeetingTurn { meeting_id: "m".into(), step: TurnStep::Stance, draft_id: Some(4) };
     coverage.fit::<Read>(vec![
-        ReadOutput { messages: vec![], remaining: 0 },
-        ReadOutput { messages: vec![direct, odd], remaining: 9 },
+        ReadOutput { messages: vec![], remaining: 0, turns: vec![turn] },
+        ReadOutput { messages: vec![direct, odd], remaining: 9, turns: vec![] },
     ]);
 }
 

@@ -121,6 +121,11 @@ impl News {
         (!is_limited && self.counts()) || self.meetings.iter().any(|news| news.wakes)
     }
 
+    /// Returns whether a notice or a meeting may wake the conversation.
+    pub(super) fn wakes_without_mail(&self) -> bool {
+        self.notices.notices.iter().any(|notice| notice.wake) || self.wakes(true)
+    }
+
     /// Returns whether a turn for this counts towards the user's limit.
     pub(super) fn counts(&self) -> bool {
         let wakes = |notice: &notices::Notice| notice.wake;

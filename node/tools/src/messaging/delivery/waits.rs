@@ -24,11 +24,22 @@ use super::{Delivery, text};
 const SWEEP_INTERVAL: Duration = Duration::from_secs(5);
 
 /// A guard for a held request, which ends the wait if the request is dropped unanswered.
-struct WaitGuard<'a> {
+pub(super) struct WaitGuard<'a> {
     delivery: &'a Delivery,
     id: String,
     waiter: &'a str,
     is_answered: bool,
+}
+
+impl<'a> WaitGuard<'a> {
+    pub(super) fn new(delivery: &'a Delivery, id: &str, waiter: &'a str) -> Self {
+        Self { delivery, id: id.to_owned(), waiter, is_answered: false }
+    }
+
+    /// Ends the request with an answer, so that its waiter may ask again.
+    pub(super) fn finish(mut self) {
+        self.is_answered = true;
+    }
 }
 
 impl Drop for WaitGuard<'_> {
@@ -88,12 +99,7 @@ impl Delivery {
                     "a turn has begun, or something else waits for this conversation",
                 ));
             }
-            let mut held = WaitGuard {
-                delivery: self,
-                id: id.clone(),
-                waiter: &call.waiter,
-                is_answered: false,
-            };
+            let held = WaitGuard::new(self, &id, &call.waiter);
             let answer = match self.offer(&id, call.kind) {
                 Some(answer) => Some(answer),
                 None => match tokio::time::timeout_at(until, arrival).await {
@@ -101,8 +107,7 @@ impl Delivery {
                     Err(_elapsed) => Some(WaitAnswer::default()),
                 },
             };
-            held.is_answered = true;
-            drop(held);
+            held.finish();
             if let Some(answer) = answer {
                 return Ok(answer);
             }
@@ -168,7 +173,7 @@ impl Delivery {
         }
     }
 
-    fn news_of(&self, id: &str) -> Arc<Notify> {
+    pub(super) fn news_of(&self, id: &str) -> Arc<Notify> {
         Arc::clone(&self.lock().conversations.entry(id.to_owned()).or_default().news)
     }
 
@@ -211,6 +216,7 @@ impl Delivery {
         let mut hints = self.cluster.hints();
         let mut queued = self.outbox.changes();
         let mut sweep = tokio::time::interval(SWEEP_INTERVAL);
+        self.expect_interrupted_reads();
         let work = async {
             loop {
                 tokio::select! {

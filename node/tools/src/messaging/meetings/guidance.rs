@@ -1,12 +1,15 @@
 //! Tells a model where a meeting stands, and what it needs from the model.
 
+use nexus_contract::ApiError;
 use nexus_contract::meetings::Briefing;
 use nexus_domain::meetings::{self, Meeting, Phase, Step};
 use nexus_domain::{Fault, chat, questions};
+use nexus_node_core::{Context, errors};
 use nexus_node_format::names::shown_name;
 use nexus_raft::View;
 
 use crate::messaging::chat::to_messages;
+use crate::messaging::waiting::Wakeup;
 
 /// The most messages in a briefing, and the most bytes of their texts.
 const RECENT_MAX: usize = 20;
@@ -36,15 +39,19 @@ pub(crate) fn turn(meeting: &str, step: &Step) -> String {
 
 /// Returns a member's next step; `None` if the meeting is not moderated.
 pub(crate) fn next_if_moderated(
-    view: &View<'_>,
+    context: &Context,
     id: &str,
     member: &str,
-) -> Result<Option<String>, Fault> {
-    let meeting = meetings::meeting(view, id)?.filter(|meeting| meeting.agenda.is_some());
-    meeting.map(|meeting| next(view, &meeting, member)).transpose()
+) -> Result<Option<String>, ApiError> {
+    let wakeup = Wakeup::of(context, member);
+    let found = context.cluster.read_local(|view| {
+        let meeting = meetings::meeting(view, id)?.filter(|meeting| meeting.agenda.is_some());
+        meeting.map(|meeting| next(view, &meeting, member, wakeup)).transpose()
+    });
+    found.map_err(errors::read_failed)
 }
 
-fn next(view: &View<'_>, meeting: &Meeting, member: &str) -> Result<String, Fault> {
+fn next(view: &View<'_>, meeting: &Meeting, member: &str, wakeup: Wakeup) -> Result<String, Fault> {
     let room = meeting.room();
     let asked = questions::asked_of(view, member)?.into_iter().find(|it| it.is_in(&room));
     Ok(match meetings::turn_of(view, meeting, member)? {
@@ -54,18 +61,21 @@ fn next(view: &View<'_>, meeting: &Meeting, member: &str) -> Result<String, Faul
             format!("The question in #{} waits for this agent's answer.", question.message)
         }
         None if meeting.agenda.is_some() => {
-            "The meeting needs nothing from this agent now. There is no need to poll: nexus says \
-             when it does."
-                .to_owned()
+            format!("The meeting needs nothing from this agent now. {}", wakeup.for_turn())
         }
         None => "send_message with this meetingId posts here.".to_owned(),
     })
 }
 
 /// Returns the briefing for a member; `None` if the meeting is not in this state.
-pub(super) fn briefing(view: &View<'_>, id: &str, member: &str) -> Result<Option<Briefing>, Fault> {
+pub(super) fn briefing(
+    view: &View<'_>,
+    id: &str,
+    member: &str,
+    wakeup: Wakeup,
+) -> Result<Option<Briefing>, Fault> {
     let Some(meeting) = meetings::meeting(view, id)? else { return Ok(None) };
-    let (room, mut next) = (meeting.room(), next(view, &meeting, member)?);
+    let (room, mut next) = (meeting.room(), next(view, &meeting, member, wakeup)?);
     let draft = match meeting.draft_number() {
         0 => Vec::new(),
         number => chat::after(view, &room, number - 1, 1)?,

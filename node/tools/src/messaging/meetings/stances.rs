@@ -12,9 +12,10 @@ use nexus_domain::rejection::EntityKind;
 use nexus_domain::{Command, Fault, MeetingCommand, Read, Reply, chat};
 use nexus_node_core::caller::display_name;
 use nexus_node_core::errors::{self, WriteError};
-use nexus_node_core::{AfterWrite, Call, Context, ToolResult};
+use nexus_node_core::{AfterWrite, Call, Context, ToolResult, with_note};
 
-use super::{explain_error, reasons, view};
+use super::{explain_error, guidance, reasons, view};
+use crate::messaging::waiting::Wakeup;
 
 /// `stance`.
 pub(crate) async fn stance(context: &Context, call: &Call<'_>, input: StanceInput) -> ToolResult {
@@ -66,7 +67,14 @@ pub(crate) async fn stance(context: &Context, call: &Call<'_>, input: StanceInpu
     let undecided = is_open
         .then(|| reasons::undecided(&found, draft == message_id, may_draft, name_of))
         .flatten();
-    marks.stamp(&StanceOutput {
+    // An agent that ends its turn here would miss a later draft, unless something wakes it.
+    let must_wait = is_open && Wakeup::of(context, &caller.id) == Wakeup::WaitsInRead;
+    let next = if must_wait {
+        guidance::next_if_moderated(context, &meeting_id, &caller.id)?
+    } else {
+        None
+    };
+    let output = marks.stamp(&StanceOutput {
         ok: true,
         meeting_id,
         message_id,
@@ -78,7 +86,8 @@ pub(crate) async fn stance(context: &Context, call: &Call<'_>, input: StanceInpu
         // After a decision by the user's seat, the meeting continues without a draft.
         decided: decision != 0 && draft != 0,
         decision_id: (decision != 0).then_some(decision),
-    })
+    })?;
+    Ok(with_note(output, next))
 }
 
 /// Returns whether a member is the one to post another draft, and the message of a person that
