@@ -16,6 +16,7 @@ Any step may also have
   "ending": {..}           fields of the structured result, which is otherwise derived from the text
   "prose": true            say the text as it is: with no structured result, and no added outcome
   "message": "WORDS"       the message of an error
+  "type": "NAME"           the type of an error, such as usage_limit_reached
   "usage": [IN, OUT]       the tokens that the answer reports, instead of one each
   "finish": "length"       the finish reason of a chat completion
   "expect": "REGEX"        the newest tool result must match, or the step is not taken and the
@@ -552,7 +553,7 @@ class Handler(BaseHTTPRequestHandler):
         step = as_spoken(request, step)
         if "error" in step:
             message = step.get("message", "the script refuses this")
-            error = {"type": "invalid_request_error", "message": message}
+            error = {"type": step.get("type", "invalid_request_error"), "message": message}
             self.reply(step["error"], {"type": "error", "error": error})
         elif path.endswith("/responses"):
             self.stream(openai_events(request, step))

@@ -64,6 +64,34 @@ async fn asker_is_told_when_its_recipient_ends() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
+async fn asker_is_told_when_an_error_or_an_interrupt_ends_the_turn() {
+    let node = Node::bootstrap("desk").await;
+    for event in ["StopFailure", "Interrupt"] {
+        let asker = Conversation::start(&node, &format!("asker-{event}")).await;
+        let recipient = Conversation::start(&node, event).await;
+        asker.send(event, "Which fee?", json!({})).await;
+        woken(&recipient, "w").await;
+        recipient.event("UserPromptSubmit", json!({"automatic": true})).await;
+        recipient.event(event, json!({})).await;
+        assert_has(&woken(&asker, "w").await, &["has ended its turn without answering"]);
+    }
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn question_that_a_failed_turn_has_not_seen_stays_open() {
+    let node = Node::bootstrap("desk").await;
+    let asker = Conversation::start(&node, "a").await;
+    let recipient = Conversation::start(&node, "b").await;
+    recipient.prompt().await;
+    asker.send("b", "Which fee?", json!({})).await;
+    recipient.event("StopFailure", json!({})).await;
+
+    assert_has(&woken(&recipient, "w").await, &["Which fee?"]);
+    let read = asker.call("read", json!({"waitSeconds": 1})).await;
+    assert_has(&text(&read["note"]), &["b has not answered yet"]);
+}
+
+#[tokio::test(flavor = "multi_thread")]
 async fn monitor_prints_a_headline_and_the_next_hook_has_the_long_text() {
     let node = Node::bootstrap("desk").await;
     let asker = Conversation::start(&node, "a").await;

@@ -29,6 +29,7 @@ mod rewound;
 mod sandbox;
 pub(crate) mod terminal_client;
 mod tutorial;
+mod unanswered;
 mod with_token;
 
 use std::path::Path;

@@ -160,15 +160,13 @@ impl Delivery {
             }
             Kind::Stop => self.stop(event),
             Kind::Interrupted => {
+                self.abort_turn(id);
                 let waits = must_spawn_waiter(event);
-                self.with_state(id, |state| {
-                    state.set_working(false);
-                    // The hook checks whether the conversation can be woken now, and starts a new
-                    // waiter if so.
-                    if waits {
-                        state.dismiss();
-                    }
-                });
+                // The hook checks whether the conversation can be woken now, and starts a new
+                // waiter if so.
+                if waits {
+                    self.with_state(id, DeliveryState::dismiss);
+                }
                 self.wake(id);
                 let answer = HookAnswer { output: None, wait: waits.then_some(WaitKind::Idle) };
                 Reaction { answer, status: Some(self.idle_status(id)) }

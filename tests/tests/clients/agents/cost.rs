@@ -16,10 +16,10 @@ use super::{clients, wait_for_status};
 const CLAUDE: Program = Program::Claude;
 const CODEX: Program = Program::CodexWithServer;
 /// The requests before an agent is ready.
-const GREETING: usize = 2;
+pub(super) const GREETING: usize = 2;
 
 /// Opens an agent under a name, and waits until it is idle.
-async fn open(
+pub(super) async fn open(
     clients: &Clients,
     program: Program,
     name: &'static str,
@@ -39,7 +39,7 @@ async fn open(
 }
 
 /// Returns the requests of a conversation, without those for titles.
-fn turns(model: &Model) -> Vec<Value> {
+pub(super) fn turns(model: &Model) -> Vec<Value> {
     let mut requests = model.requests();
     requests.retain(|request| request["tools"].as_array().is_some_and(|it| !it.is_empty()));
     requests

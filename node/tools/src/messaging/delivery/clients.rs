@@ -103,7 +103,7 @@ impl Delivery {
             let is_silent = now.saturating_sub(client.last_event_at) >= STATUS_CHECK_MILLIS;
             let Some(file) = client.status.filter(|_| is_working && is_silent) else { continue };
             if file.is_working().await == Some(false) {
-                self.with_state(&id, |state| state.set_working(false));
+                self.abort_turn(&id);
                 self.wake(&id);
                 self.presence.record_status(&id, self.idle_status(&id));
             }

@@ -1,6 +1,7 @@
 //! Reminds an agent that is about to stop of its turns in meetings, and of the questions to it.
 //!
 //! Each is repeated once. If the agent then stops without answering a question, its asker is told.
+//! The asker is also told if an error or an interrupt ends the turn, which allows no reminder.
 
 use nexus_adapter::hook::NOTICE;
 use nexus_domain::command::{MailCommand, Room};
@@ -64,7 +65,26 @@ impl Delivery {
         Some(new.into_iter().map(|(_, line)| line).collect())
     }
 
-    /// Tells askers of the reminders that were ignored. Never returns.
+    /// Ends a turn that cannot be continued, and queues a report of the questions that it has left.
+    pub(super) fn abort_turn(&self, id: &str) {
+        let was_working = self.with_state(id, |state| state.is_working());
+        self.with_state(id, |state| state.set_working(false));
+        // The worker retries the agent of a task.
+        if !was_working || self.is_started_for_task(id) {
+            return;
+        }
+
+        // A question that a monitor is still delivering gets a turn of its own.
+        let shown = self.with_state(id, |state| state.confirmed_mail());
+        let open = self.cluster.read_local(|view| reminders(view, id, shown)).unwrap_or_default();
+        let mut inner = self.lock();
+        if !open.is_empty() && inner.ignored.len() < REPORTS_MAX {
+            inner.ignored.extend(open.into_iter().map(|(question, _)| question));
+            self.question_ignored.notify_one();
+        }
+    }
+
+    /// Tells askers of the turns that have ended without their answers. Never returns.
     pub(super) async fn report_unanswered(&self) {
         loop {
             self.question_ignored.notified().await;

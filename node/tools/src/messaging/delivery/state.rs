@@ -91,6 +91,11 @@ impl DeliveryState {
         }
     }
 
+    /// Returns the number of the last message that is known to have reached the model.
+    pub(super) fn confirmed_mail(&self) -> u64 {
+        self.announced.mail
+    }
+
     /// Returns whether the next hook has to deliver the news behind a monitor's headline.
     pub(super) fn has_headline(&self) -> bool {
         self.offer.as_ref().is_some_and(|offer| offer.is_headline)
