@@ -10,6 +10,7 @@ use std::convert::Infallible;
 use std::sync::Arc;
 use std::time::Duration;
 
+use axum::http::header::CONNECTION;
 use axum::http::{HeaderMap, Uri};
 use axum::response::sse::{Event, KeepAlive, Sse};
 use axum::response::{IntoResponse as _, Response};
@@ -180,7 +181,11 @@ fn respond(
         let _held_until_the_stream_ends = &guards;
         Ok::<_, Infallible>(event)
     });
-    Sse::new(events).keep_alive(KeepAlive::new().interval(KEEP_ALIVE_INTERVAL)).into_response()
+    let events = Sse::new(events).keep_alive(KeepAlive::new().interval(KEEP_ALIVE_INTERVAL));
+
+    // To reuse the connection, Chromium may read a closed stream for five more seconds. Items that
+    // arrive meanwhile would count as seen on a page that the person has left.
+    ([(CONNECTION, "close")], events).into_response()
 }
 
 /// Returns the keys of the Inbox's items, and the items that the person has not seen, as JSON.

@@ -257,6 +257,17 @@ async fn mention_shown_in_a_focused_room_is_not_sent_to_a_webhook() {
     assert_eq!(browser.errors(), Vec::<String>::new());
 }
 
+#[tokio::test(flavor = "multi_thread")]
+async fn stream_forbids_the_reuse_of_its_connection() {
+    let (_node, session) = start().await;
+    for path in ["/", "/live"] {
+        let request = session.request(Method::GET, path).header("accept", "text/event-stream");
+        let stream = request.send().await.unwrap();
+        assert_eq!(stream.headers()["content-type"], "text/event-stream", "{path}");
+        assert_eq!(stream.headers()["connection"], "close", "{path}");
+    }
+}
+
 /// Returns the next version of a page from its stream.
 async fn next_version(stream: &mut reqwest::Response) -> String {
     let mut event = Vec::new();
