@@ -357,7 +357,7 @@ fn shared_state(
 fn serve(node: &Node, listener: TcpListener, router: axum::Router) -> watch::Receiver<bool> {
     let (ended, served) = watch::channel(false);
     let stopping = node.stopping.clone();
-    let listener = HttpListener::new(listener);
+    let listener = HttpListener::for_api(listener);
     let service = router.into_make_service_with_connect_info::<ClientConnection>();
     node.context.jobs.spawn_core("http", async move {
         let stop = async move { stopping.cancelled().await };

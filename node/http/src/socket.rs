@@ -3,6 +3,7 @@
 //! A response counts as written once hyper has flushed its last byte to the kernel. If the
 //! connection closes earlier, the response counts as lost.
 
+pub(crate) mod limits;
 mod slots;
 
 use std::io;
@@ -15,20 +16,18 @@ use std::time::Duration;
 
 use axum::extract::connect_info::Connected;
 use axum::serve::{IncomingStream, Listener};
+use limits::{API_CONNECTIONS_DEFAULT, ConnectionLimits};
 use nexus_adapter::streamable::DeliveryGuard;
 use slots::{Admission, Slot, Slots};
 use tokio::io::{AsyncRead, AsyncWrite, ReadBuf};
 use tokio::net::{TcpListener, TcpStream, UnixListener, UnixStream, unix};
 use tokio::time::{Instant, Sleep};
 
-/// The maximum number of open connections; further ones wait in the kernel. The default limit is
-/// 1,024 open files, and a node that cannot open its database files stops.
-const CONNECTIONS_MAX: usize = 512;
 /// The idle timeout of a connection without an active request. Without it, idle clients could
 /// occupy all connections.
 const IDLE_TIMEOUT: Duration = Duration::from_secs(120);
 
-/// The HTTP listener.
+/// The HTTP listener. Connections beyond its limit wait in the kernel.
 #[derive(Debug)]
 pub struct HttpListener {
     listener: TcpListener,
@@ -38,7 +37,12 @@ pub struct HttpListener {
 impl HttpListener {
     /// Wraps a bound listener.
     pub fn new(listener: TcpListener) -> Self {
-        Self::with_limit(listener, CONNECTIONS_MAX)
+        Self::with_limit(listener, API_CONNECTIONS_DEFAULT)
+    }
+
+    /// Wraps the listener of the main API, on which each waiting agent holds a connection.
+    pub fn for_api(listener: TcpListener) -> Self {
+        Self::with_limit(listener, ConnectionLimits::current().api)
     }
 
     /// Wraps a bound listener, with a custom connection limit.

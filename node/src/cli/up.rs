@@ -98,9 +98,6 @@ pub(crate) async fn run(args: UpArgs, out: &mut Out) -> Result<Exit, Failure> {
     for warning in config.warnings.iter().chain(&old_data) {
         out.warning(warning);
     }
-    if let Err(error) = nexus_rt::platform::raise_open_file_limit() {
-        tracing::warn!("cannot raise the limit of open files: {error}");
-    }
     let stop = CancellationToken::new();
     let running = match start(config, &stop, &mut signals, out).await? {
         Ok(running) => running,
@@ -148,6 +145,10 @@ async fn start(
     signals: &mut Signals,
     out: &mut Out,
 ) -> Result<Result<Running, Exit>, Failure> {
+    if let Err(error) = nexus_rt::platform::raise_open_file_limit() {
+        tracing::warn!("cannot raise the limit of open files: {error}");
+    }
+
     let built = {
         let mut build = pin!(App::build(config, out, stop.clone()));
         tokio::select! {

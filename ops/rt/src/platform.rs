@@ -48,8 +48,8 @@ pub const PROCESS_START_IS_UNIX_TIME: bool = system::PROCESS_START_IS_UNIX_TIME;
 /// The monotonic clock that keeps running during sleep.
 const BOOT_CLOCK: ClockId = system::BOOT_CLOCK;
 
-/// The number of open files that a node's connection limits and databases assume.
-const OPEN_FILES_MIN: u64 = 1_024;
+/// The number of open files with which a node accepts the most connections.
+pub const OPEN_FILES_WANTED: u64 = 5_120;
 
 /// Returns a stable id of this machine, if the system has one.
 #[must_use]
@@ -159,15 +159,20 @@ pub fn sign_binary(path: &Path, identifier: &str) -> io::Result<()> {
     system::sign_binary(path, identifier)
 }
 
-/// Raises a low soft limit of open files as far as a node needs. macOS starts with 256.
+/// Raises the soft limit of open files towards [`OPEN_FILES_WANTED`]. macOS starts with 256.
 ///
 /// # Errors
 /// If the system refuses.
 pub fn raise_open_file_limit() -> io::Result<()> {
     let Rlimit { current, maximum } = getrlimit(Resource::Nofile);
-    let wanted = maximum.map_or(OPEN_FILES_MIN, |maximum| maximum.min(OPEN_FILES_MIN));
+    let wanted = maximum.unwrap_or(u64::MAX).min(OPEN_FILES_WANTED);
     if current.is_some_and(|current| current < wanted) {
         setrlimit(Resource::Nofile, Rlimit { current: Some(wanted), maximum })?;
     }
     Ok(())
+}
+
+/// Returns the soft limit of open files.
+pub fn open_file_limit() -> u64 {
+    getrlimit(Resource::Nofile).current.unwrap_or(u64::MAX)
 }

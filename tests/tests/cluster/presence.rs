@@ -6,6 +6,8 @@ use nexus_tests::call::Caller;
 use nexus_tests::process::{Node, TIMEOUT, every_role, text};
 use nexus_tests::wait;
 use serde_json::{Value, json};
+use tokio::io::AsyncWriteExt as _;
+use tokio::net::TcpStream;
 use tokio::time::Instant;
 
 fn codex(name: &str) -> Caller {
@@ -70,4 +72,40 @@ async fn conversations_go_offline_and_return_with_their_machine() {
     status(&[&one, &two, &three, &four], &goes, "idle").await;
     let read = call(&two, &goes, "read", json!({})).await;
     assert_eq!(text(&read["messages"][0]["text"]), "for later");
+}
+
+/// Begins a waiting read on a connection of its own.
+async fn begin_read(node: &Node, id: &str) -> TcpStream {
+    let address = node.http().url().trim_start_matches("http://");
+    let body = json!({"tool": "read", "args": {"waitSeconds": 50}, "conversation": id}).to_string();
+    let request = format!(
+        "POST /api/tools/call HTTP/1.1\r\nhost: {address}\r\nauthorization: Bearer {}\r\n\
+         content-type: application/json\r\ncontent-length: {}\r\n\r\n{body}",
+        node.http().token(),
+        body.len(),
+    );
+    let mut connection = TcpStream::connect(address).await.unwrap();
+    connection.write_all(request.as_bytes()).await.unwrap();
+    connection
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn many_waiting_reads_leave_room_for_other_clients() {
+    const READERS: usize = 600;
+    nexus_rt::platform::raise_open_file_limit().unwrap();
+    let node = Node::bootstrap("desk").await;
+    let mut connections = Vec::new();
+    for number in 0..READERS {
+        connections.push(begin_read(&node, &format!("bot{number}:a")).await);
+    }
+
+    wait::until("all readers", TIMEOUT, async || {
+        let list = node.nexus(&["peers", "--json"]).await.success().json();
+        let peers = list["peers"].as_array().unwrap();
+        let count = peers.iter().filter(|peer| peer["status"] == "listening").count();
+        if count == READERS { Ok(()) } else { Err(count) }
+    })
+    .await;
+    let sent = node.nexus(&["send", "bot599", "Still there?"]).await.success();
+    assert!(sent.stdout.contains("at once"), "{sent}");
 }

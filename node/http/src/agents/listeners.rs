@@ -21,24 +21,16 @@ use nexus_node_core::agent_tokens::{self, Channel, ListenerState, SOCKET_NAME};
 use nexus_raft::Cluster;
 use nexus_raft::identity::NodeIdentity;
 use nexus_rt::boxed;
-use rustix::process::{Resource, Rlimit, getrlimit, setrlimit};
 use tokio::net::{TcpListener, UnixListener};
 use tokio_rustls::rustls::ServerConfig;
 use tokio_rustls::rustls::pki_types::CertificateDer;
 use tokio_util::sync::{CancellationToken, DropGuard};
 
 use super::AgentServer;
+use crate::socket::limits::{ConnectionLimits, TOKEN_CONNECTIONS_DEFAULT};
 use crate::socket::{ClientConnection, HttpListener, SocketListener};
 use crate::tls::{self, TlsListener};
 
-/// The number of connections of each listener that, with those of the main API, stay below
-/// [`OPEN_FILES_DEFAULT`].
-const CONNECTIONS_DEFAULT: usize = 160;
-/// The limit of open files that every node has.
-const OPEN_FILES_DEFAULT: u64 = 1_024;
-/// The limit of open files while the TLS listener is in use. A waiting agent holds two connections,
-/// so this is enough for a thousand.
-const OPEN_FILES_WANTED: u64 = OPEN_FILES_DEFAULT + 2_048;
 /// The delay after a listener could not be opened, or its addresses could not be written.
 const RETRY_DELAY: Duration = Duration::from_secs(5);
 /// The interval between checks for new addresses, and for expiries while there is no quorum.
@@ -85,7 +77,7 @@ impl AgentServer {
         let folder = agent_tokens::socket_folder(self.context());
         let listener = loop {
             match bind_socket(&folder) {
-                Ok(listener) => break SocketListener::new(listener, CONNECTIONS_DEFAULT),
+                Ok(listener) => break SocketListener::new(listener, TOKEN_CONNECTIONS_DEFAULT),
                 Err(error) => {
                     let message = format!(
                         "cannot open the socket for agent tokens in {} ({error}): make sure that \
@@ -157,7 +149,7 @@ impl AgentServer {
 
     /// Serves the TLS listener for as long as a token needs it.
     async fn serve_lan(self: &Arc<Self>, listener: TcpListener, port: u16) {
-        let connections_max = lan_connections_max(raise_open_file_limit());
+        let connections_max = ConnectionLimits::current().lan;
         tracing::info!(port, connections_max, "accepting agent tokens on the LAN");
         let (context, jobs) = (self.context(), &self.shared.jobs);
         let (data, cluster) = (Arc::clone(&context.data), context.cluster.clone());
@@ -232,24 +224,6 @@ impl AgentServer {
     }
 }
 
-/// Raises the soft limit of open files towards [`OPEN_FILES_WANTED`], and returns the result.
-fn raise_open_file_limit() -> u64 {
-    let Rlimit { current, maximum } = getrlimit(Resource::Nofile);
-    let wanted = maximum.unwrap_or(u64::MAX).min(OPEN_FILES_WANTED);
-    if current.is_some_and(|current| current < wanted)
-        && let Err(error) = setrlimit(Resource::Nofile, Rlimit { current: Some(wanted), maximum })
-    {
-        tracing::warn!(%error, "cannot raise the limit of open files for agent tokens");
-    }
-    getrlimit(Resource::Nofile).current.unwrap_or(u64::MAX)
-}
-
-/// Returns the number of connections that the TLS listener can have within a limit of open files.
-fn lan_connections_max(open_files: u64) -> usize {
-    let spare = open_files.min(OPEN_FILES_WANTED).saturating_sub(OPEN_FILES_DEFAULT);
-    CONNECTIONS_DEFAULT + usize::try_from(spare).unwrap_or_default()
-}
-
 /// Returns the settings that present this node's certificate, and after it the authority's.
 fn tls_config(data: &Path, handle: &Cluster) -> io::Result<Arc<ServerConfig>> {
     let identity = NodeIdentity::load(data).map_err(io::Error::other)?;
@@ -290,12 +264,6 @@ mod tests {
     use std::os::unix::fs::FileTypeExt as _;
 
     use super::*;
-
-    #[test]
-    fn tls_listener_gets_the_open_files_that_the_rest_of_the_node_does_not_need() {
-        let limits = [256, 1_024, 1_500, u64::MAX].map(lan_connections_max);
-        assert_eq!(limits, [160, 160, 636, 2_208]);
-    }
 
     #[tokio::test]
     async fn socket_is_bound_again_and_in_a_folder_with_a_long_path() {
