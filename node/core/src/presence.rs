@@ -31,6 +31,8 @@ use file::{PresenceFile, SavedReport, SavedState};
 use liveness::Liveness;
 pub use marks::Marks;
 use marks::MeetingMarksQueue;
+use nexus_adapter::process;
+use nexus_contract::hook::Process;
 use nexus_domain::command::{Client, Status};
 use nexus_domain::conversations::{CallerRow, caller_row, is_awaited};
 use nexus_domain::{Rule, mail, tokens};
@@ -382,6 +384,29 @@ impl Presence {
     /// Returns the current conversation of a client process, if a hook reported it.
     pub fn conversation_of_process(&self, process: &str) -> Option<String> {
         self.lock().processes.get(process).cloned()
+    }
+
+    /// Returns the client process of each conversation, also from before this node's restart. Of
+    /// several, it returns one that may still run.
+    pub fn client_processes(&self) -> BTreeMap<String, Process> {
+        let reported = self.lock().processes.clone();
+        let mut by_conversation = BTreeMap::new();
+        for (text, id) in reported {
+            let Ok(client) = text.parse::<Process>() else { continue };
+            if !by_conversation.contains_key(&id) || process::is_running(&client) != Some(false) {
+                by_conversation.insert(id, client);
+            }
+        }
+        by_conversation
+    }
+
+    /// Returns whether a client process of a conversation is known to run.
+    pub fn has_running_client(&self, id: &str) -> bool {
+        let inner = self.lock();
+        let own = inner.processes.iter().filter(|(_, conversation)| *conversation == id);
+        let clients: Vec<Process> = own.filter_map(|(text, _)| text.parse().ok()).collect();
+        drop(inner);
+        clients.iter().any(|client| process::is_running(client) == Some(true))
     }
 
     /// Notes that a tool has run.

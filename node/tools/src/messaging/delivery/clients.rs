@@ -7,6 +7,8 @@ use std::time::Duration;
 use nexus_adapter::process;
 use nexus_contract::agents::AgentKind;
 use nexus_contract::hook::Process;
+use nexus_domain::command::Status;
+use nexus_domain::conversations::caller_row;
 use nexus_node_core::hook::ParsedHook;
 use tokio::io::{AsyncReadExt as _, AsyncSeekExt as _};
 
@@ -82,6 +84,21 @@ impl Delivery {
     pub(super) fn expects_hook(&self, id: &str, now: u64) -> bool {
         let last = self.lock().conversations.get(id).map(|it| it.client.last_event_at);
         last.is_some_and(|at| now.saturating_sub(at) < HOOK_GAP_MILLIS)
+    }
+
+    /// Watches the clients from before this node's restart. One that has exited meanwhile would
+    /// otherwise stay listed, and keep its name from its successor.
+    pub(super) fn restore_clients(&self) {
+        for (id, process) in self.presence.client_processes() {
+            let row = self.cluster.read_local(|view| caller_row(view, &id)).ok().flatten();
+            let is_online_here = row.is_some_and(|row| {
+                row.home == self.cluster.node() && row.status != Status::Offline
+            });
+            if is_online_here {
+                let mut inner = self.lock();
+                inner.conversations.entry(id).or_default().client.process.get_or_insert(process);
+            }
+        }
     }
 
     /// Records ended turns and exited clients that no hook reported.

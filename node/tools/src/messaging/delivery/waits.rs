@@ -216,6 +216,7 @@ impl Delivery {
         let mut hints = self.cluster.hints();
         let mut queued = self.outbox.changes();
         let mut sweep = tokio::time::interval(SWEEP_INTERVAL);
+        self.restore_clients();
         self.expect_interrupted_reads();
         let work = async {
             loop {
