@@ -121,6 +121,7 @@ impl Agents {
         let copy_sender = CopySender::new(&components, &archives, &copies);
         let claims = Claims::new(context, &components.runs, &components.peers, &components.owners);
         let recorder = RunRecorder::new(&components, &copy_sender);
+        recorder.end_earlier_task_agents();
         let launcher = RunLauncher::new(&components, &claims, &recorder);
         let run_control = RunControl::new(&components, launcher);
         let remote_runs = RemoteRuns::new(context, &components.peers, &components.audit);

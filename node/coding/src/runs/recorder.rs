@@ -3,9 +3,11 @@
 use std::sync::Arc;
 
 use nexus_agents::runs::Runs;
-use nexus_contract::agents::Run;
+use nexus_contract::agents::{Run, RunStatus};
 use nexus_contract::audit::AuditEntry;
-use nexus_node_core::Context;
+use nexus_domain::conversations::folder_task;
+use nexus_node_core::presence::{Activity, HookEvent};
+use nexus_node_core::{Context, clients};
 
 use crate::access::audit::{self, AuditLog};
 use crate::components::Components;
@@ -13,6 +15,7 @@ use crate::copies::sender::CopySender;
 use crate::log_entries;
 use crate::peers::Peers;
 use crate::protocol::Requester;
+use crate::sessions::ids::session_key;
 
 /// Follows each local run to its end.
 #[derive(Debug)]
@@ -60,7 +63,40 @@ impl RunRecorder {
             Box::pin(token.run_until_cancelled(async { tokio::join!(log, audit) })).await;
             if let Some(run) = this.runs.get(&id) {
                 this.copy_sender.refresh_in_background(run.agent, &run.session_id);
+                this.end_task_agent(&run);
             }
+        });
+    }
+
+    /// Takes the agents of tasks offline whose runs have ended with this node's last process.
+    pub(crate) fn end_earlier_task_agents(&self) {
+        for run in self.runs.list(usize::MAX) {
+            self.end_task_agent(&run);
+        }
+    }
+
+    /// Takes a task's agent offline if its run was cut short. A killed agent runs no hook, and the
+    /// node cannot see a process in a sandbox.
+    fn end_task_agent(&self, run: &Run) {
+        let is_cut_short = matches!(run.status, RunStatus::Stopped | RunStatus::Failed);
+        if !is_cut_short || folder_task(&run.workspace).is_none() {
+            return;
+        }
+
+        // Another run, or a person's terminal, may have the session now.
+        let presence = &self.context.presence;
+        let id = presence.conversation_of_session(&session_key(run.agent, &run.session_id));
+        if self.runs.is_live(run.agent, &run.session_id) || presence.has_running_client(&id) {
+            return;
+        }
+
+        presence.record_event(HookEvent {
+            id,
+            client: clients::log_client(run.agent),
+            cwd: String::new(),
+            title: String::new(),
+            activity: Activity::Ended,
+            starts_run: false,
         });
     }
 }

@@ -1,6 +1,6 @@
 //! A turn ends in a result, an answer, a question or a reason for giving up, and can be continued.
 
-use nexus_tests::api::hooks::hook;
+use nexus_tests::api::hooks::{get_peer, hook, wait_for_field};
 use nexus_tests::command::Running;
 use nexus_tests::process::{self, TIMEOUT};
 use nexus_tests::repos::{Link, PROJECT, Task, Team, TeamSetup, write_file, write_script};
@@ -103,6 +103,37 @@ async fn cancelled_task_says_how_to_get_its_unfinished_work() {
     let unstarted = team.add_task("Wait", "true", &["--needs", "absent"]).await;
     let cancelled = desk.try_nexus(&["task", "cancel", &unstarted]).await.success();
     assert!(!cancelled.stderr.contains("git fetch"), "{}", cancelled.stderr);
+}
+
+/// Starts a task whose agent is listed as working, but reports neither its process nor its end.
+/// Returns the ids of the task and the session.
+async fn start_unseen_agent(team: &Team, title: &str) -> (String, String) {
+    let node = &team.machines[0].node;
+    let id = team.add_task(title, "await never", &["--on", "desk"]).await;
+    let turn = team.agent.wait_for_turn(&id, 1).await;
+    team.wait_for(&id, "its session", |task| task.0.to_string().contains(&turn.session)).await;
+    hook(node, &turn.session, "UserPromptSubmit", json!({"cwd": turn.folder})).await;
+    wait_for_field(&[node], &turn.session, "status", "working").await;
+    (id, turn.session)
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn agent_of_a_task_is_offline_once_its_run_is_stopped() {
+    let mut team = Team::with_project(&[], &["--max-agents", "2"]).await;
+    let (first_task, first) = start_unseen_agent(&team, "Show prices").await;
+    let (second_task, second) = start_unseen_agent(&team, "Add tax").await;
+
+    let desk = &team.machines[0];
+    desk.nexus(&["task", "cancel", &first_task]).await;
+    wait_for_field(&[&desk.node], &first, "status", "offline").await;
+    assert_eq!(get_peer(&desk.node, &second).await["status"], "working");
+
+    team.machines[0].node.kill();
+    team.available().nexus(&["task", "cancel", &second_task]).await;
+    team.machines[0].node.start(&[]).await;
+    let third = start_unseen_agent(&team, "Add a cart").await.1;
+    wait_for_field(&[&team.machines[0].node], &second, "status", "offline").await;
+    assert_eq!(get_peer(&team.machines[0].node, &third).await["status"], "working");
 }
 
 #[tokio::test(flavor = "multi_thread")]
