@@ -37,6 +37,8 @@ struct Event {
     agent_id: Option<Value>,
     transcript_path: Option<PathBuf>,
     prompt: Option<PromptPrefix>,
+    /// Set by a plugin whose session has no terminal.
+    unattended: Option<Value>,
     /// Set by this program when it passes an event to the waiting process.
     process: Option<String>,
 }
@@ -74,11 +76,12 @@ pub fn read(input: impl Read, hooks: &dyn Hooks, environment: &Environment) -> O
         Details { process: hooks.host(environment).process, ..Details::default() }
     };
     let has_run = [POST_TOOL_USE, POST_TOOL_USE_FAILURE].contains(&name);
+    let is_unattended = details.is_unattended || event.unattended == Some(Value::Bool(true));
     let continued = |source: &str| hooks.continued_session(environment, source, &event.session_id);
     Some(HookInput {
         continued_session: event.source.as_deref().and_then(continued),
         automatic,
-        unattended: details.is_unattended.then_some(true),
+        unattended: is_unattended.then_some(true),
         process: event.process.or_else(|| Some(process::find(details.process?)?.to_string())),
         status_file: details.status_file,
         title: details.title,

@@ -70,7 +70,7 @@ export class Conversation {
    *   out for a session without a terminal, which is never woken.
    */
   constructor(id, folder, deliver) {
-    this.#session = { session_id: id, cwd: folder };
+    this.#session = { session_id: id, cwd: folder, unattended: !deliver };
     this.#deliver = deliver;
   }
 

@@ -72,23 +72,39 @@ async fn codex_exec_gets_its_answer_in_six_requests() {
     Box::pin(headless_run_gets_its_answer(Program::Codex)).await;
 }
 
-#[tokio::test(flavor = "multi_thread")]
-async fn gemini_cli_gets_its_answer_in_six_requests() {
+/// Runs another agent with `flags`, which a prompt follows.
+async fn other_agent_gets_its_answer(agent: OtherAgent, flags: &[&str]) {
     let found = OtherAgents::find().map_err(|why| skip("other agents", why));
     let Ok(agents) = found else { return };
-    let gemini = OtherAgent::Gemini;
     let folder = tempfile::tempdir_in(command::scratch()).unwrap();
     let folder = folder.path();
     let nodes = three_voters(["desk", "lap", "mini"]).await;
     let home = Home::new(folder, "shop");
-    let model = Model::start(folder, "shop", &asks(|tool, input| gemini.tool(tool, input))).await;
+    let model = Model::start(folder, "shop", &asks(|tool, input| agent.tool(tool, input))).await;
 
-    let mut asker = agents.command(gemini, home.path(), model.url());
-    asker.args(["--approval-mode=yolo", "-p", "Ask billing for the fee."]);
-    let mut install = nodes[2].command(&["install", gemini.id()]);
-    install.env("HOME", home.path());
+    let mut asker = agents.command(agent, home.path(), model.url());
+    asker.args(flags).arg("Ask billing for the fee.");
+    let mut install = nodes[2].command(&["install", agent.id()]);
+    install.env("HOME", home.path()).env_remove("PI_CODING_AGENT_DIR");
     let _connected = command::run(install).await.success();
     Box::pin(gets_its_answer(asker, &model, &nodes[1], folder)).await;
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn gemini_cli_gets_its_answer_in_six_requests() {
+    let flags = ["--approval-mode=yolo", "-p"];
+    Box::pin(other_agent_gets_its_answer(OtherAgent::Gemini, &flags)).await;
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn qwen_code_without_a_terminal_gets_its_answer_in_six_requests() {
+    let flags = ["--approval-mode=yolo", "-p"];
+    Box::pin(other_agent_gets_its_answer(OtherAgent::Qwen, &flags)).await;
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn pi_in_print_mode_gets_its_answer_in_six_requests() {
+    Box::pin(other_agent_gets_its_answer(OtherAgent::Pi, &["-p"])).await;
 }
 
 #[tokio::test(flavor = "multi_thread")]
