@@ -4,6 +4,7 @@
 //! Hooks and waiting programs are processes of their own, as clients start them.
 
 mod meetings;
+mod reads;
 
 use std::fmt;
 use std::fs::File;
@@ -88,6 +89,9 @@ pub struct WakeReport {
     /// Invitations and posts in meetings.
     #[serde(default)]
     pub meetings: meetings::MeetingReport,
+    /// Agents that wait inside `read`.
+    #[serde(default)]
+    pub reads: reads::ReadReport,
 }
 
 /// Latency percentiles, in microseconds.
@@ -128,7 +132,8 @@ impl WakeReport {
         let (median, most) = WAKE_MICROS_MAX;
         let wake = self.wake.p50_micros <= median && self.wake.p99_micros <= most;
         let is_quiet = |idle: IdleReport| idle.told == 0 && idle.entries == 0;
-        hook && wake && self.meetings.meets_targets() && self.idle.is_none_or(is_quiet)
+        let waits = self.meetings.meets_targets() && self.reads.meets_targets();
+        hook && wake && waits && self.idle.is_none_or(is_quiet)
     }
 }
 
@@ -159,6 +164,8 @@ pub async fn run_wake(options: &WakeOptions) -> anyhow::Result<WakeReport> {
     }
     (options.progress)("meetings");
     report.meetings = meetings::measure(options, &members).await?;
+    (options.progress)("waiting reads");
+    report.reads = reads::measure(options, &members).await?;
     for mut member in members {
         member.node.kill().await?;
     }
@@ -321,9 +328,9 @@ impl Bench<'_> {
         let waits = (0..IDLE_CONVERSATIONS).map(|number| Box::pin(self.wait(number, &told)));
         let counted = async {
             tokio::time::sleep(SETTLE_TIME).await;
-            let before = self.applied().await?;
+            let before = applied(caller).await?;
             tokio::time::sleep(duration).await;
-            anyhow::Ok(self.applied().await?.saturating_sub(before))
+            anyhow::Ok(applied(caller).await?.saturating_sub(before))
         };
         let entries = tokio::select! {
             (error, ..) = select_all(waits) => return Err(error),
@@ -348,11 +355,12 @@ impl Bench<'_> {
             }
         }
     }
+}
 
-    async fn applied(&self) -> anyhow::Result<u64> {
-        let view = get(&self.woken.caller, "/api/cluster").await?;
-        view.get("applied").and_then(Value::as_u64).context("/api/cluster: has no applied")
-    }
+/// Returns the index of the last entry that a node has applied.
+async fn applied(node: &Caller) -> anyhow::Result<u64> {
+    let view = get(node, "/api/cluster").await?;
+    view.get("applied").and_then(Value::as_u64).context("/api/cluster: has no applied")
 }
 
 /// Returns the session of an idle conversation.
@@ -402,6 +410,9 @@ impl fmt::Display for WakeReport {
             ("meeting start to invitation", self.meetings.invitation),
             ("post in a meeting", self.meetings.post),
             ("post while 300 agents wait", self.meetings.post_crowded),
+            ("from send to a waiting read", self.reads.wake),
+            ("post while no read waits", self.reads.post),
+            ("post while 1,000 reads wait", self.reads.post_crowded),
         ] {
             let millis = |micros: u64| format!("{}.{:02} ms", micros / 1_000, micros % 1_000 / 10);
             let (median, most) = (millis(spread.p50_micros), millis(spread.p99_micros));
@@ -415,17 +426,22 @@ impl fmt::Display for WakeReport {
                 idle.conversations, idle.seconds, idle.told, idle.entries
             )?;
         }
+        if let Some(entries) = self.reads.idle_entries {
+            writeln!(f, "1,000 waiting reads, idle for as long: {entries} entries in the log")?;
+        }
         let word = if self.meets_targets() { "passed" } else { "FAILED" };
         writeln!(
             f,
             "Targets (hook: p50 of /bin/true + 2 ms, p99 15 ms during writes; wake: 9 and 20 ms; \
-             invitation: 100 ms; post while agents wait: 1.2 times; idle: nothing): {word}"
+             invitation: 100 ms; waiting read: 10 ms; post while agents wait: 1.2 times; idle: \
+             nothing): {word}"
         )
     }
 }
 
 #[cfg(test)]
 mod tests {
+    use super::reads::ReadReport;
     use super::{IdleReport, Percentiles, WakeReport};
 
     #[test]
@@ -442,7 +458,11 @@ mod tests {
         assert!(good.meets_targets());
         let told = IdleReport { told: 1, ..IdleReport::default() };
         let logged = IdleReport { entries: 1, ..IdleReport::default() };
+        let with_reads = |reads| WakeReport { reads, ..good.clone() };
         for bad in [
+            with_reads(ReadReport { wake: spread(10_001, 0), ..good.reads }),
+            with_reads(ReadReport { post_crowded: spread(1, 0), ..good.reads }),
+            with_reads(ReadReport { idle_entries: Some(1), ..good.reads }),
             WakeReport { hook: spread(2_601, 0), ..good.clone() },
             WakeReport { hook_busy: spread(0, 15_001), ..good.clone() },
             WakeReport { wake: spread(9_001, 0), ..good.clone() },

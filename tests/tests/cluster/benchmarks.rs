@@ -96,6 +96,10 @@ async fn hooks_wakes_and_idle_conversations_are_measured() {
     for name in ["invitation", "post", "post_crowded"] {
         assert!(report["meetings"][name]["p50_micros"].as_u64() > Some(10), "{name}: {report}");
     }
+    for name in ["wake", "post", "post_crowded"] {
+        assert!(report["reads"][name]["p50_micros"].as_u64() > Some(10), "{name}: {report}");
+    }
+    assert!(report["reads"]["idle_entries"].is_u64(), "{report}");
     assert_eq!(report["idle"]["conversations"], 50, "{report}");
     assert_eq!(report["idle"]["told"], 0, "{report}");
 }

@@ -21,13 +21,13 @@ use crate::harness::usage::micros;
 /// The maximum median time from the command to the last invitation.
 const INVITATION_MICROS_MAX: u64 = 100_000;
 /// The maximum time of a post beside waiting agents, in percent of the time without them.
-const CROWDED_PERCENT_MAX: u64 = 120;
+pub(super) const CROWDED_PERCENT_MAX: u64 = 120;
 /// The number of waiting agents on each of the three nodes.
 const WAITERS_PER_NODE: usize = 100;
 /// The most meetings that are started.
 const MEETINGS_MAX: usize = 20;
 /// The number of times that posts are measured without and then with waiting agents.
-const ALTERNATIONS: usize = 3;
+pub(super) const ALTERNATIONS: usize = 3;
 
 /// The latencies of meetings.
 #[derive(Clone, Copy, Debug, Default, Serialize, Deserialize)]
@@ -85,7 +85,12 @@ pub(super) async fn measure(
     Ok(MeetingReport { invitation, post, post_crowded })
 }
 
-async fn posts(caller: &Caller, count: usize, latency: &mut Latency) -> anyhow::Result<()> {
+/// Measures posts in the sender's current meeting, or else in the general chat.
+pub(super) async fn posts(
+    caller: &Caller,
+    count: usize,
+    latency: &mut Latency,
+) -> anyhow::Result<()> {
     let message = body(Identity::Codex("bench-sender"), "send_message", &json!({"message": "m"}));
     for _ in 0..count {
         let begun = Instant::now();
