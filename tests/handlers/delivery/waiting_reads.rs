@@ -1,5 +1,7 @@
 //! `read` with `waitSeconds`, and the advice that leads to it.
 
+use std::time::Duration;
+
 use nexus_tests::api::delivery::{Conversation, QUIET_PERIOD, assert_no_news};
 use nexus_tests::api::mcp::{Client, PROTOCOLS, read};
 use nexus_tests::api::{call, codex, texts, wait_for_status};
@@ -125,6 +127,23 @@ async fn wait_that_its_client_has_given_up_takes_no_message() {
             assert!(read["messages"][0]["again"].is_null(), "{read}");
         }
     }
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn client_that_reconnects_a_hundred_times_is_one_peer_and_misses_nothing() {
+    let node = Node::bootstrap("desk").await;
+    let reader = bot(&node, "bot").await;
+    for _ in 0..100 {
+        let waiting = wait_for(&node, &reader, 50);
+        let early = tokio::time::timeout(Duration::from_millis(60), waiting).await;
+        assert!(early.is_err(), "{early:?}");
+    }
+    wait_for_status(&node, "vscode:bot", "idle").await;
+
+    send(&node, "bot", "Kept.").await;
+    assert_eq!(texts(&wait_for(&node, &reader, 50).await), ["Kept."]);
+    let listed = call(&node, &codex("writer"), "peers", json!({})).await;
+    assert_eq!(listed["peers"].as_array().unwrap().len(), 1, "{listed}");
 }
 
 #[tokio::test(flavor = "multi_thread")]
