@@ -125,13 +125,13 @@ mod tests {
     use super::*;
 
     #[test]
-    fn board_arguments_are_described_although_the_tool_list_omits_some() {
+    fn board_arguments_are_described_more_fully_than_in_the_tool_list() {
         let board = catalog::find("board").unwrap();
         let listed = board.listed_input();
         for argument in arguments(&listed) {
             assert!(board.argument_description(argument.name).is_some(), "{}", argument.name);
         }
-        assert_eq!(listed["properties"]["line"], json!({"type": "integer"}));
+        assert!(listed["properties"]["line"]["description"].is_string());
         assert_eq!(listed["properties"]["at"]["description"], "Due date, or 2h.");
         assert!(board.argument_description("at").unwrap().contains("tomorrow 9:00"));
     }
