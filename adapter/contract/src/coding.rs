@@ -72,6 +72,10 @@ pub struct AgentsView {
     /// The latest runs, newest first. Long output is truncated to its end.
     #[serde(deserialize_with = "newer_agents::known_entries")]
     pub runs: Vec<Run>,
+    /// The agents that are open, and wait for their first prompt.
+    #[serde(deserialize_with = "newer_agents::known_entries")]
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub unprompted: Vec<UnpromptedAgent>,
     /// The caller's permissions on that machine.
     #[serde(deserialize_with = "newer_agents::known_terms")]
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
@@ -82,6 +86,23 @@ pub struct AgentsView {
     /// The machine, if it is another one.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub device: Option<String>,
+}
+
+/// An agent that is open in a terminal. It has no address until somebody types a first prompt.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+pub struct UnpromptedAgent {
+    /// The agent.
+    pub agent: AgentKind,
+    /// Its working directory.
+    pub folder: String,
+}
+
+impl UnpromptedAgent {
+    /// Returns the name that it will get, such as `codex@shop`.
+    #[must_use]
+    pub fn name(&self) -> String {
+        format!("{}@{}", self.agent.id(), self.folder.rsplit('/').next().unwrap_or_default())
+    }
 }
 
 /// A list of sessions, most recently changed first.
@@ -133,6 +154,9 @@ pub struct AgentMachine {
     pub acp_agents: Vec<String>,
     /// The newest runs there.
     pub runs: Vec<Run>,
+    /// The agents that are open there, and wait for their first prompt.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub unprompted: Vec<UnpromptedAgent>,
     /// The caller's permissions on that machine.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub may: Vec<Terms>,
@@ -154,8 +178,10 @@ impl AgentMachine {
     /// Creates a machine's entry from its answer.
     #[must_use]
     pub fn of(name: String, view: AgentsView) -> Self {
-        let AgentsView { agents, endpoints, acp_agents, runs, may, requests, device: _ } = view;
-        Self { name, agents, endpoints, acp_agents, runs, may, requests, ..Self::default() }
+        let AgentsView { agents, endpoints, acp_agents, runs, unprompted, may, requests, .. } =
+            view;
+        let known = Self { name, agents, endpoints, acp_agents, runs, ..Self::default() };
+        Self { unprompted, may, requests, ..known }
     }
 }
 

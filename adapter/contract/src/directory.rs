@@ -68,6 +68,9 @@ pub struct ListedAgent {
     pub title: String,
     /// The time of the last activity (RFC 3339, UTC, milliseconds).
     pub last_active_at: String,
+    /// The step that makes an open agent addressable. Such an agent has an empty id.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub needs: Option<String>,
 }
 
 /// The agents of all machines.

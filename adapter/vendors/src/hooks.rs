@@ -61,6 +61,17 @@ pub trait Hooks: Debug + Sync {
         false
     }
 
+    /// Returns true if a start event with this `source`, or an end event with this `reason`, shows
+    /// that the process leaves one session for another.
+    fn switches_session(&self, _cause: &str) -> bool {
+        false
+    }
+
+    /// Returns true if a session stays open, without any event, when its terminal starts another.
+    fn keeps_left_session_open(&self) -> bool {
+        false
+    }
+
     /// Collects the details for an event at the start or end of a turn. May read files.
     fn details(&self, environment: &Environment, transcript: Option<&Path>) -> Details;
 

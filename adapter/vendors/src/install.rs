@@ -328,6 +328,13 @@ pub fn uninstall(client: VendorRef, folder: &Path, home: &Path) -> Result<Plan, 
     Ok(plan)
 }
 
+/// Returns whether any configuration folder of an agent has something that [`install`] added.
+#[must_use]
+pub fn is_connected(client: VendorRef, home: &Path) -> bool {
+    let default = uninstall(client, &client.default_home(home), home);
+    default.is_ok_and(|plan| !plan.steps.is_empty()) || !known_folders(client, home).is_empty()
+}
+
 /// Returns whether a binary is `nexus-client`.
 fn is_client_binary(program: &Path) -> bool {
     program.file_stem().is_some_and(|name| name == CLIENT_BINARY)

@@ -64,7 +64,9 @@ use nexus_contract::agents::AgentKind;
 
 pub use homes::{ENV_HOME, Homes};
 use hooks::Hooks;
-pub use vendor::{EnvironmentRules, Info, ProcessPattern, SharedName, Vendor, VendorRef};
+pub use vendor::{
+    EnvironmentRules, Info, ProcessPattern, SharedName, TerminalPattern, Vendor, VendorRef,
+};
 
 /// Defines both views of the registry from its lines.
 macro_rules! define_vendors {

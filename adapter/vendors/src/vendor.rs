@@ -115,6 +115,17 @@ pub struct ProcessPattern {
     pub server_argument: Option<&'static str>,
     /// Part of the command line of the shells in which the agent runs commands.
     pub tool_shell: Option<&'static str>,
+    /// Set if the agent reports a session only with its first prompt.
+    pub silent_terminal: Option<TerminalPattern>,
+}
+
+/// Marks that tell an agent's terminals from its other processes.
+#[derive(Debug)]
+pub struct TerminalPattern {
+    /// The subcommands and options with which it shows no session.
+    pub headless: &'static [&'static str],
+    /// The starts of the arguments that choose another folder than the working directory.
+    pub folder_arguments: &'static [&'static str],
 }
 
 impl ProcessPattern {
@@ -127,6 +138,7 @@ impl ProcessPattern {
             helper_argument: None,
             server_argument: None,
             tool_shell: None,
+            silent_terminal: None,
         }
     }
 }

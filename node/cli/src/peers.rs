@@ -1,7 +1,6 @@
 //! `nexus peers`: lists the agents and people on all machines. It needs no identity.
 
 use std::collections::BTreeMap;
-use std::path::Path;
 
 use nexus_adapter::LocalNode;
 use nexus_contract::conversations::{NEEDS_APPROVAL, Peers, PeersOutput, Profile, Program};
@@ -10,7 +9,7 @@ use nexus_contract::http::{PATH_PEERS, ToolCall};
 use nexus_contract::{ErrorCode, Tool as _};
 use nexus_node_format::names::{shown_name, token_of};
 use nexus_rt::boxed;
-use nexus_vendors::install::known_folders;
+use nexus_vendors::install::is_connected;
 use serde_json::{Map, Value, json};
 
 use crate::out::{Out, age_cell};
@@ -78,7 +77,8 @@ pub async fn run(args: PeersArgs, out: &mut Out) -> Result<Exit, Failure> {
     agents.extend(people.into_iter().filter(is_shown));
     if !agents.is_empty() {
         // An ended or unregistered agent can only be addressed by its id.
-        let with_id = args.verbose || args.all || agents.iter().any(|agent| !agent.is_registered);
+        let has_only_id = |agent: &ListedAgent| !agent.is_registered && agent.needs.is_none();
+        let with_id = args.verbose || args.all || agents.iter().any(has_only_id);
         let mut header = vec!["NAME", "STATUS", "CLIENT", "MACHINE", "ACTIVE", "TITLE", "NOTE"];
         header.extend(with_id.then_some("ID"));
         out.table(&header, agents.into_iter().map(|agent| row(agent, with_id)).collect());
@@ -150,9 +150,8 @@ fn is_blocked(answer: &Map<String, Value>, id: &str) -> bool {
 
 /// Returns whether this user has connected a client.
 fn is_installed() -> bool {
-    let noted =
-        |home: &Path| nexus_vendors::all().any(|vendor| !known_folders(vendor, home).is_empty());
-    nexus_node_config::home().is_ok_and(|home| noted(&home))
+    let Ok(home) = nexus_node_config::home() else { return false };
+    nexus_vendors::all().any(|vendor| is_connected(vendor, &home))
 }
 
 async fn query(node: &LocalNode, offline_too: bool) -> Result<Map<String, Value>, Failure> {
@@ -184,6 +183,7 @@ fn listed(peer: Profile, answer: &Map<String, Value>) -> ListedAgent {
         machine: peer.node,
         title: if peer.note.is_empty() { peer.title } else { peer.note },
         last_active_at: peer.last_active_at,
+        needs: None,
     }
 }
 
@@ -202,7 +202,11 @@ fn row(agent: ListedAgent, with_id: bool) -> Vec<String> {
         Some(_) => format!("token, via {}", agent.machine),
         None => agent.machine,
     };
-    let note = if agent.is_registered { "" } else { "gets no messages" };
+    let note = match agent.needs {
+        Some(step) => format!("gets no messages yet: {step}"),
+        None if agent.is_registered => String::new(),
+        None => "gets no messages".to_owned(),
+    };
     let mut row = vec![
         agent.name,
         status.to_owned(),
@@ -210,7 +214,7 @@ fn row(agent: ListedAgent, with_id: bool) -> Vec<String> {
         machine,
         age_cell(&agent.last_active_at),
         agent.title,
-        note.to_owned(),
+        note,
     ];
     row.extend(with_id.then_some(agent.id));
     row

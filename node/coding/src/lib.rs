@@ -12,7 +12,7 @@
 //! `usage_reports`, watch, worker → lists, replies, search → router → overview, queries, transfer
 //! → runs → copies → archives → components → approvals, profiles, `remote_agents` → access, models,
 //! usage → sessions → peers → protocol, persisted, `log_entries` → authors, outages, purposes,
-//! schemas → compat.
+//! schemas, unprompted → compat, `open_terminals`.
 
 mod access;
 mod agents;
@@ -32,6 +32,7 @@ mod meeting_turns;
 mod mentions;
 mod models;
 mod mover;
+pub mod open_terminals;
 mod outages;
 mod overview;
 mod peers;
@@ -49,6 +50,7 @@ mod search;
 mod sessions;
 mod tool;
 mod transfer;
+mod unprompted;
 mod usage;
 mod usage_reports;
 mod watch;

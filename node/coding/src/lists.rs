@@ -47,8 +47,9 @@ impl CachedList {
         self.sessions.retain(|old| !new.sessions.iter().any(|fresh| is_same(old, fresh)));
         self.sessions.splice(..0, new.sessions.iter().cloned());
         self.sessions.truncate(CACHED_SESSIONS_MAX);
-        // Permissions and access requests depend on the caller and the time, so are not cached.
-        let view = AgentsView { may: Vec::new(), requests: Vec::new(), ..new.view.clone() };
+        // These depend on the caller and the time, so are not cached.
+        let (unprompted, may, requests) = (Vec::new(), Vec::new(), Vec::new());
+        let view = AgentsView { unprompted, may, requests, ..new.view.clone() };
         (self.fetched_at, self.view) = (new.fetched_at, view);
     }
 }

@@ -6,16 +6,19 @@ use nexus_agents::programs::Programs;
 use nexus_agents::runs::Runs;
 use nexus_contract::coding::AgentsView;
 use nexus_contract::rights::Access;
+use nexus_raft::Cluster;
 
 use crate::access::permissions::Permissions;
 use crate::access::remote_approval::RemoteApproval;
 use crate::components::Components;
 use crate::models::Models;
 use crate::protocol::{LISTED_RUNS_MAX, Requester, with_short_output};
+use crate::unprompted;
 
 /// Builds the overview that a requester may see.
 #[derive(Debug)]
 pub(crate) struct Overview {
+    cluster: Cluster,
     runs: Runs,
     programs: Arc<Programs>,
     remote_approval: Arc<RemoteApproval>,
@@ -25,6 +28,7 @@ pub(crate) struct Overview {
 impl Overview {
     pub(crate) fn new(components: &Components) -> Self {
         Self {
+            cluster: components.context.cluster.clone(),
             runs: components.runs.clone(),
             programs: Arc::clone(&components.programs),
             remote_approval: Arc::clone(&components.remote_approval),
@@ -43,8 +47,10 @@ impl Overview {
         let runs = runs.filter(|run| permissions.covers_run(requester, Access::Read, run));
         let runs = runs.take(LISTED_RUNS_MAX).map(with_short_output).collect();
         let (agents, endpoints) = (self.programs.agents(fresh).await, self.models.endpoint_views());
+        let mut unprompted = unprompted::find(&self.cluster, self.programs.user_home()).await;
+        unprompted.retain(|open| permissions.covers(Access::Read, open.agent, &open.folder));
         let requests = self.remote_approval.decidable_requests(requester);
         let (acp_agents, may) = (self.models.acp_names(), permissions.0);
-        AgentsView { agents, endpoints, acp_agents, runs, may, requests, device: None }
+        AgentsView { agents, endpoints, acp_agents, runs, unprompted, may, requests, device: None }
     }
 }

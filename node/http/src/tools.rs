@@ -15,7 +15,7 @@ use nexus_contract::{ApiError, catalog};
 use nexus_node_coding::SessionFilter;
 use nexus_node_core::agent_tokens::Bearer;
 use nexus_node_core::caller;
-use nexus_node_tools::directory::{Directory, SESSIONS_DEFAULT};
+use nexus_node_tools::directory::{Directory, SESSIONS_DEFAULT, unprompted};
 use nexus_node_tools::messaging::{addresses, conversations};
 use nexus_rt::boxed;
 use serde_json::{Map, Value};
@@ -149,11 +149,12 @@ pub(super) async fn directory(
     let filter = SessionFilter { limit: SESSIONS_DEFAULT, ..SessionFilter::default() };
     let found = node.agents.lists.list_all(&by, &filter).await;
     let agents = Directory::load(&node.context)?.list(&found, &node.name())?;
+    let mut agents: Vec<_> = agents.into_iter().map(ListedAgent::from).collect();
+    agents.extend(unprompted(&found));
+    agents.sort_by_key(|agent| agent.state);
+
     let incomplete = found.machines.into_iter().filter(|machine| machine.trouble.is_some());
-    Ok(Json(AgentList {
-        agents: agents.into_iter().map(ListedAgent::from).collect(),
-        incomplete: incomplete.map(|machine| machine.name).collect(),
-    }))
+    Ok(Json(AgentList { agents, incomplete: incomplete.map(|machine| machine.name).collect() }))
 }
 
 fn count_call<T>(tool: &'static str, outcome: &Result<T, ApiError>) {

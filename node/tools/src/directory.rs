@@ -83,8 +83,27 @@ impl From<Agent> for ListedAgent {
     fn from(agent: Agent) -> Self {
         let last_active_at = time::text(agent.active_at);
         let Agent { id, name, kind, state, is_registered, machine, title, .. } = agent;
-        Self { id, name, kind, state, is_registered, machine, title, last_active_at }
+        Self { id, name, kind, state, is_registered, machine, title, last_active_at, needs: None }
     }
+}
+
+/// Returns the agents that are open, but have no session before their first prompt.
+pub fn unprompted(found: &SessionList) -> Vec<ListedAgent> {
+    let mut all = Vec::new();
+    for machine in &found.machines {
+        all.extend(machine.unprompted.iter().map(|open| ListedAgent {
+            id: String::new(),
+            name: open.name(),
+            kind: open.agent.id().to_owned(),
+            state: State::Idle,
+            is_registered: false,
+            machine: machine.name.clone(),
+            title: String::new(),
+            last_active_at: String::new(),
+            needs: Some(format!("type a first prompt in {}", open.agent.name())),
+        }));
+    }
+    all
 }
 
 /// The facts about agents that the log has.

@@ -62,6 +62,13 @@ pub fn load_average() -> Option<f64> {
     Some(System::load_average().ok()?.one)
 }
 
+/// Returns the working folder of a live process, if the system shows it.
+#[must_use]
+pub fn working_folder(id: u32) -> Option<PathBuf> {
+    let details = ProcessRefreshKind::nothing().with_cwd(Always);
+    inspect(id, details, |process| process.cwd().map(PathBuf::from))?
+}
+
 /// Reads the given details of one live process.
 pub(crate) fn inspect<T>(
     id: u32,

@@ -55,6 +55,10 @@ impl Hooks for ClaudeHooks {
         &HOOK_INFO
     }
 
+    fn switches_session(&self, cause: &str) -> bool {
+        ["clear", "resume"].contains(&cause)
+    }
+
     fn probe(&self) -> Option<HookProbe> {
         let fix = "remove disableAllHooks from its settings, or have your administrator change \
                    allowManagedHooksOnly or strictKnownMarketplaces";

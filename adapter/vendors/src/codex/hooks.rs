@@ -73,6 +73,10 @@ impl Hooks for CodexHooks {
         Some(HookProbe { arguments, input, read: lists_active_hooks, fix })
     }
 
+    fn keeps_left_session_open(&self) -> bool {
+        true
+    }
+
     fn details(&self, environment: &Environment, transcript: Option<&Path>) -> Details {
         Details {
             // Codex generates thread names from the first prompt, and its index does not tell

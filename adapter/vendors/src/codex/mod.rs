@@ -16,7 +16,7 @@ use crate::install::Installer;
 use crate::login::Login;
 use crate::sessions::SessionReader;
 use crate::transfer::Transfer;
-use crate::{EnvironmentRules, Info, ProcessPattern, Vendor};
+use crate::{EnvironmentRules, Info, ProcessPattern, TerminalPattern, Vendor};
 
 static INFO: Info = Info {
     kind: AgentKind::Codex,
@@ -31,6 +31,10 @@ static INFO: Info = Info {
     process: ProcessPattern {
         package: Some("@openai/codex/"),
         server_argument: Some("app-server"),
+        silent_terminal: Some(TerminalPattern {
+            headless: &["app-server", "exec", "exec-server", "mcp-server", "queue", "sandbox"],
+            folder_arguments: &["-C", "--cd"],
+        }),
         ..ProcessPattern::named(&["codex"])
     },
     environment: EnvironmentRules {

@@ -12,7 +12,7 @@ use crate::driver::Driver;
 use crate::hooks::Hooks;
 use crate::install::Installer;
 use crate::sessions::SessionReader;
-use crate::{EnvironmentRules, Info, ProcessPattern, Vendor};
+use crate::{EnvironmentRules, Info, ProcessPattern, TerminalPattern, Vendor};
 
 static INFO: Info = Info {
     kind: AgentKind::Copilot,
@@ -26,6 +26,10 @@ static INFO: Info = Info {
     login_command: "copilot login",
     process: ProcessPattern {
         package: Some("@github/copilot/"),
+        silent_terminal: Some(TerminalPattern {
+            headless: &["--acp", "-p", "--prompt"],
+            folder_arguments: &["-C"],
+        }),
         ..ProcessPattern::named(&["copilot"])
     },
     environment: EnvironmentRules {

@@ -11,7 +11,7 @@ use crate::hooks::{HookInfo, Hooks, IdentitySource};
 use crate::install::Installer;
 use crate::plugin::PluginHooks;
 use crate::sessions::SessionReader;
-use crate::{EnvironmentRules, Info, ProcessPattern, Vendor};
+use crate::{EnvironmentRules, Info, ProcessPattern, TerminalPattern, Vendor};
 
 static INFO: Info = Info {
     kind: AgentKind::Opencode,
@@ -26,6 +26,10 @@ static INFO: Info = Info {
     login_command: "opencode auth login",
     process: ProcessPattern {
         server_argument: Some("serve"),
+        silent_terminal: Some(TerminalPattern {
+            headless: &["acp", "api", "run", "serve", "service"],
+            folder_arguments: &["/", "."],
+        }),
         ..ProcessPattern::named(&["opencode"])
     },
     environment: EnvironmentRules {

@@ -203,6 +203,11 @@ fn omissions(found: &SessionList) -> Markup {
                 }
             }
         }
+        @for machine in &found.machines {
+            @for open in &machine.unprompted {
+                p { (strings::unprompted(ui::isolated(&open.name()), ui::isolated(&machine.name))) }
+            }
+        }
         @for reason in &found.left_out { p { (crate::reasons::render(reason)) } }
     }
 }

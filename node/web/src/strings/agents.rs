@@ -28,6 +28,9 @@ catalogue! {
     search_sessions = "Search all sessions", "搜索全部会话";
     not_permitted(machine) = "You do not have permission to see the sessions on {machine}.",
         "你没有查看 {machine} 上会话的权限。";
+    unprompted(name, machine) =
+        "{name} is open on {machine}, but gets no messages yet. Type a first prompt there.",
+        "{name} 已在 {machine} 上打开，但还收不到消息。请先在那里输入一条提示词。";
     request_access = "Request access", "申请权限";
     unreachable(machine) = "{machine} is not responding, so its sessions may be missing.",
         "{machine} 没有响应，其会话可能未列出。";
