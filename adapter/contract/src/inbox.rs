@@ -21,6 +21,33 @@ use crate::tasks::Task;
 /// `GET` with `by=person:NAME` returns the [`Pending`] items of that person. With `visit=true`,
 /// the [`Summary`] of their next visit starts now. `POST` takes a [`Dismissal`].
 pub const PATH_INBOX: &str = "/api/inbox";
+/// `GET` a person's [`EarlierMessages`], with `?by=person:NAME`.
+pub const PATH_MESSAGES: &str = "/api/messages";
+
+/// A person's newest direct messages: up to 200 in each direction.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+pub struct EarlierMessages {
+    /// The messages, oldest first.
+    pub messages: Vec<EarlierMessage>,
+}
+
+/// A direct message that a person has sent or received.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(rename_all = "camelCase")]
+pub struct EarlierMessage {
+    /// The id of the message.
+    pub id: String,
+    /// The id of the other side.
+    pub with: String,
+    /// The name of the other side.
+    pub name: String,
+    /// The time of sending (RFC 3339).
+    pub at: String,
+    /// The text.
+    pub text: String,
+    /// True if the person has received it.
+    pub is_received: bool,
+}
 
 /// A request to hide a repository's warning, or to deny an access request.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]

@@ -5,6 +5,7 @@ use std::mem::take;
 use nexus_contract::chat::{
     GLOBAL, Message, ReadMessages, ReadMessagesInput, SendMessage, SendMessageInput,
 };
+use nexus_contract::inbox::EarlierMessage;
 use nexus_contract::rooms::{Action, Rooms, RoomsInput};
 use nexus_node_format::names::shown_name;
 use nexus_node_format::time::local_text;
@@ -14,13 +15,14 @@ use crate::meeting::drafts::Drafts;
 use crate::meeting::lookup;
 use crate::out::Out;
 use crate::person::PersonArgs;
-use crate::{Exit, Failure, LocalArgs, call, send, words};
+use crate::{Exit, Failure, LocalArgs, call, earlier_messages, send, words};
 
 const AFTER_HELP: &str = "\
 Examples:
   nexus chat                         show the latest messages
   nexus chat \"lunch is here\"         post to the global chat
   nexus chat --room backend \"hello\"  post to a room
+  nexus chat codex@api               show your direct messages with an agent
   nexus chat -- list                 post the word \"list\"";
 
 /// Arguments of `nexus chat`.
@@ -35,6 +37,9 @@ pub struct ChatArgs {
     /// Use this room or meeting instead of the global chat
     #[arg(long, visible_alias = "meeting", value_name = "NAME")]
     room: Option<String>,
+    /// Show your direct messages with this agent or person
+    #[arg(long, value_name = "NAME", conflicts_with_all = ["room", "words", "literal"])]
+    with: Option<String>,
     /// Show this many messages
     #[arg(long, short = 'n', default_value_t = 20)]
     count: u32,
@@ -53,6 +58,11 @@ pub struct ChatArgs {
 /// If the node is unreachable or refuses the request.
 #[boxed]
 pub async fn run(mut args: ChatArgs, out: &mut Out) -> Result<Exit, Failure> {
+    if let Some(exchange) = exchange(&args).await? {
+        show_exchange(&exchange, args.count, out);
+        return Ok(Exit::Done);
+    }
+
     let may_name_room = args.room.is_none() && args.words.len() > 1 && !out.is_json();
     let first_word = args.words.first().filter(|_| may_name_room).cloned();
     let words = message_words(take(&mut args.words), take(&mut args.literal))?;
@@ -74,6 +84,38 @@ pub async fn run(mut args: ChatArgs, out: &mut Out) -> Result<Exit, Failure> {
         out.hint(&format!("to post to room {word}, use `nexus chat --room {word} TEXT`"));
     }
     Ok(exit)
+}
+
+/// Returns the direct messages that the command asks for, if it does. An address alone does so if
+/// there are any, because nobody means to post it.
+async fn exchange(args: &ChatArgs) -> Result<Option<Vec<EarlierMessage>>, Failure> {
+    let is_bare = args.room.is_none() && args.literal.is_empty();
+    let address = match (&args.with, args.words.as_slice()) {
+        (Some(name), _) => name.trim_start_matches('@'),
+        (None, [word]) if is_bare && word.find('@').is_some_and(|at| at > 0) => word,
+        (None, _) => return Ok(None),
+    };
+    let mut messages = earlier_messages::load(None, &args.person, &args.local).await?;
+    messages.retain(|message| earlier_messages::is_with(message, address));
+    Ok((args.with.is_some() || !messages.is_empty()).then_some(messages))
+}
+
+fn show_exchange(messages: &[EarlierMessage], count: u32, out: &mut Out) {
+    let skipped = messages.len().saturating_sub(usize::try_from(count).unwrap_or(usize::MAX));
+    let shown = messages.get(skipped..).unwrap_or_default();
+    if out.is_json() {
+        return out.value(&serde_json::json!({"messages": shown}));
+    }
+
+    if shown.is_empty() {
+        out.line("No direct messages in the last 30 days.");
+    }
+    for message in shown {
+        earlier_messages::print(message, out);
+    }
+    if skipped > 0 {
+        out.hint(&format!("add `--count {}` for all of them", messages.len()));
+    }
 }
 
 /// Returns whether a word is the name of a room; `false` if the node cannot tell.

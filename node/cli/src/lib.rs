@@ -24,6 +24,7 @@ pub mod detach;
 pub mod doc;
 pub mod doctor;
 pub mod down;
+mod earlier_messages;
 pub mod error;
 pub mod hook;
 pub mod inbox;

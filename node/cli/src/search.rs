@@ -1,5 +1,6 @@
 //! `nexus search`: one search over tasks, chat, documents, projects and sessions.
 
+use nexus_contract::inbox::EarlierMessage;
 use nexus_contract::search::{
     Cause, Excerpt, HITS_DEFAULT, HITS_MAX, Hit, Kind, PATH_SEARCH_ALL, QUERY_CHARS_MAX, Results,
 };
@@ -10,13 +11,15 @@ use nexus_rt::boxed;
 use crate::meeting::lookup::short_id;
 use crate::out::{Out, age_cell};
 use crate::person::PersonArgs;
-use crate::{Exit, Failure, LocalArgs, hint_restart_if_outdated, percent_encoded};
+use crate::{
+    Exit, Failure, LocalArgs, earlier_messages, hint_restart_if_outdated, percent_encoded,
+};
 
 const AFTER_HELP: &str = "\
 Words match in any order, and the last one may be incomplete. Case, accents and English word endings
 do not matter. If nothing matches every word, partial matches are shown.
-Sessions are searched on every machine whose agents you may see, commands included. Direct messages
-are not searched.
+Sessions are searched on every machine whose agents you may see, commands included. Your own direct
+messages are searched for the exact words; those of others are not.
 
 Examples:
   nexus search coupon expiry
@@ -57,15 +60,22 @@ pub async fn run(args: SearchArgs, out: &mut Out) -> Result<Exit, Failure> {
     if words.is_empty() {
         return Err(Failure::Usage("the search is empty: give at least one word".to_owned()));
     }
+    let (messages, has_more_messages) = own_messages(&args, &words).await?;
     let (words, by) = (percent_encoded(&words), percent_encoded(&args.person.id(&args.local)));
     let kind = args.kind.map(|kind| format!("&in={}", kind.as_str())).unwrap_or_default();
     let path = format!("{PATH_SEARCH_ALL}?words={words}&limit={}&by={by}{kind}", args.limit);
-    let results: Results = args.local.node()?.get(&path).await.map_err(hint_restart_if_outdated)?;
+    let mut results: Results =
+        args.local.node()?.get(&path).await.map_err(hint_restart_if_outdated)?;
+    results.more |= has_more_messages;
     if out.is_json() {
-        out.value(&results);
+        out.value(&Found { results, direct_messages: messages });
         return Ok(Exit::Done);
     }
-    if results.hits.is_empty() {
+
+    for message in &messages {
+        earlier_messages::print(message, out);
+    }
+    if results.hits.is_empty() && messages.is_empty() {
         out.line(if results.gaps.is_empty() {
             "No matches."
         } else {
@@ -96,6 +106,29 @@ pub async fn run(args: SearchArgs, out: &mut Out) -> Result<Exit, Failure> {
         });
     }
     Ok(Exit::Done)
+}
+
+/// The output of `--json`.
+#[derive(serde::Serialize)]
+#[serde(rename_all = "camelCase")]
+struct Found {
+    #[serde(flatten)]
+    results: Results,
+    #[serde(skip_serializing_if = "Vec::is_empty")]
+    direct_messages: Vec<EarlierMessage>,
+}
+
+/// Returns the person's newest direct messages that match, and whether there are more.
+async fn own_messages(
+    args: &SearchArgs,
+    words: &str,
+) -> Result<(Vec<EarlierMessage>, bool), Failure> {
+    if args.kind.is_some_and(|kind| kind != Kind::Chat) {
+        return Ok((Vec::new(), false));
+    }
+    let all = earlier_messages::load(Some(words), &args.person, &args.local).await?;
+    let mut found = all.into_iter().rev();
+    Ok((found.by_ref().take(args.limit).collect(), found.next().is_some()))
 }
 
 /// Prints a hit under the id that the command of its kind accepts.

@@ -20,6 +20,7 @@ mod inbox;
 mod invites;
 mod limit;
 mod mcp;
+mod messages;
 pub mod node;
 mod outbox;
 mod previews;
@@ -67,7 +68,7 @@ use nexus_contract::http::{
     PATH_PEERS, PATH_PROJECTS, PATH_QUOTA, PATH_READY, PATH_RECEIPTS, PATH_STOP, PATH_TOOLS,
     PATH_WAIT, ToolCall,
 };
-use nexus_contract::inbox::PATH_INBOX;
+use nexus_contract::inbox::{PATH_INBOX, PATH_MESSAGES};
 use nexus_contract::limits::CALL_BYTES_MAX;
 use nexus_contract::maintenance::PATH_RETENTION;
 use nexus_contract::outbox::PATH_OUTBOX;
@@ -148,6 +149,7 @@ fn api_routes() -> Routes<Arc<Shared>> {
             inbox::dismiss,
             "Dismiss a warning, or deny an access request (`by`, `key`)",
         )
+        .get(PATH_MESSAGES, messages::list, "List a person's direct messages (`by`, `words`)")
         .get(
             PATH_RECEIPTS,
             receipts::list,

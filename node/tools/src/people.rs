@@ -4,6 +4,7 @@
 //! messages and join meetings. This module has the queries that only people need: their sent and
 //! received direct messages, and the drafts and tasks that wait for them.
 
+pub mod earlier;
 pub mod rooms;
 pub mod threads;
 

@@ -3,8 +3,11 @@
 //! The page loads its results as a part. So it appears before other machines have answered, and
 //! live updates neither repeat the search nor reorder the list under the reader.
 
+mod messages;
+
 use maud::{Markup, html};
 use nexus_contract::ApiError;
+use nexus_contract::inbox::EarlierMessage;
 use nexus_contract::search::{Cause, Excerpt, Gap, HITS_MAX, Hit, Kind, QUERY_CHARS_MAX, Results};
 use nexus_domain::command::Room;
 use nexus_domain::rooms;
@@ -97,7 +100,7 @@ pub(crate) async fn view(visit: &Visit<'_>) -> Result<View, ApiError> {
         Some("results") => {
             let results = search.run(visit, false).await;
             visit.note_stale(results.as_of.clone());
-            result_list(search, &results)
+            result_list(search, &results, &messages::find(visit, search).await?)
         }
         _ => ui::part("results", &search.url("results"), strings::show_results(), Load::Visible),
     };
@@ -134,8 +137,8 @@ fn toolbar(search: Search<'_>) -> Markup {
     }
 }
 
-fn result_list(search: Search<'_>, results: &Results) -> Markup {
-    let count = results.hits.len();
+fn result_list(search: Search<'_>, results: &Results, own: &[EarlierMessage]) -> Markup {
+    let count = results.hits.len() + own.len();
     let summary = if results.more { strings::best(count) } else { strings::count(count) };
     let is_indexing = |gap: &&Gap| matches!(gap.cause, Cause::Indexing { .. });
     let (indexing, others): (Vec<&Gap>, Vec<&Gap>) = results.gaps.iter().partition(is_indexing);
@@ -151,6 +154,7 @@ fn result_list(search: Search<'_>, results: &Results) -> Markup {
             } @else {
                 p.muted.small role="status" { (summary) }
                 ul.rows.boxed {
+                    @for message in own.iter().rev() { (messages::row(message)) }
                     @for (index, hit) in results.hits.iter().enumerate() { (row(index, hit)) }
                 }
             }

@@ -32,8 +32,9 @@ catalogue! {
     show_more = "Show more results", "显示更多结果";
     nothing_title(words) = "No results for “{words}”", "没有找到“{words}”";
     nothing_explanation =
-        "Check the spelling, or try other words. Direct messages are not searched.",
-        "请检查拼写，或尝试其他的词。私信不在搜索范围内。";
+        "Check the spelling, or try other words. Other people's direct messages are not searched.",
+        "请检查拼写，或尝试其他的词。他人的私信不在搜索范围内。";
+    direct_message = "Direct message", "私信";
     search_all_kinds = "Search all kinds", "搜索所有类型";
     change_words = "Change the search", "修改搜索词";
     search_again = "Search again", "重新搜索";
