@@ -9,8 +9,8 @@
 //! names a tool use, which a hook has bound to a conversation. An agent whose calls name nothing is
 //! known by the process or the environment of the MCP server that it started. Any other caller is
 //! an instance, named after its host, folder and client so that it survives restarts. An instance
-//! id has no colon, so it cannot pass for a conversation. Two windows of such a client in one
-//! folder share one read position.
+//! id has no colon, so it cannot pass for a conversation. The node gives a second window of such a
+//! client in one folder an id of its own.
 
 use std::net::IpAddr;
 use std::path::Path;
@@ -72,14 +72,6 @@ pub fn claim(meta: &Map<String, Value>) -> Claim {
         CallOrigin::Session(session) => (None, Some(format!("{}:{session}", agent.id()))),
     };
     Claim { caller, conversation, call_id }
-}
-
-/// Returns whether an MCP client, by its `clientInfo`, is known to call from a session.
-pub(crate) fn has_sessions(name: &str) -> bool {
-    const PREFIXES: [&str; 2] = ["visual studio code", "code - oss"];
-    let name = name.to_ascii_lowercase();
-    nexus_vendors::hooks_of_mcp_client(&name).is_some()
-        || PREFIXES.iter().any(|prefix| name.starts_with(prefix))
 }
 
 /// Returns the conversation of a program without hooks.

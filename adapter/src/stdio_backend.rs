@@ -27,6 +27,8 @@ pub(crate) struct StdioBackend {
     client_session: Option<String>,
     /// The parent of this process. It is looked up at the start, because orphans get a new one.
     parent_process: Option<String>,
+    /// This process, as the operating system knows it.
+    server_process: Option<String>,
 }
 
 impl StdioBackend {
@@ -44,6 +46,7 @@ impl StdioBackend {
             client_process,
             client_session: host.session,
             parent_process: parent.map(|parent| parent.to_string()),
+            server_process: crate::process::find(std::process::id()).map(|own| own.to_string()),
         }
     }
 
@@ -100,6 +103,7 @@ impl Backend for StdioBackend {
             client_name: client,
             client_process: self.client_process.clone(),
             client_session: self.client_session.clone(),
+            server_process: self.server_process.clone(),
             ..ToolCall::default()
         }))
     }

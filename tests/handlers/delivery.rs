@@ -2,7 +2,9 @@
 //! nodes as hooks do; `tests/tests/clients/hook_command.rs` runs `nexus hook`.
 
 mod events;
+mod loops;
 mod questions;
+mod successors;
 mod turns;
 mod waiting_reads;
 
@@ -82,7 +84,7 @@ async fn waking_message_extends_a_turn_once() {
     b.prompt().await;
     a.send("b", "when you have time", json!({"wake": false})).await;
     assert_eq!(b.hook_text("Stop").await, "", "it holds nothing");
-    a.send("b", "now", json!({})).await;
+    a.send("b", "now", json!({"expectsReply": true})).await;
     let shown = b.hook_text("Stop").await;
     let is_whole = shown.contains("\"when you have time\"") && shown.contains("\"now\"");
     assert!(shown.contains("2 new direct messages") && is_whole, "{shown}");
@@ -223,6 +225,7 @@ async fn hooks_do_not_announce_mail_while_a_monitor_runs() {
     let (news, hooks) = tokio::join!(waits, sends);
     assert!(text(&news["text"]).contains("during the turn"), "{news}");
     assert_eq!(hooks, (String::new(), String::new()));
+    b.call("read", json!({})).await;
     // After /clear the same process runs another conversation, and the monitor follows it.
     let next = Conversation { node: &node, session: "next".to_owned() };
     b.event("SessionEnd", json!({"reason": "clear", "process": "pid:[1]/7/9"})).await;

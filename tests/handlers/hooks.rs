@@ -87,8 +87,8 @@ async fn codex_identifies_itself_and_hooks_set_its_status() {
     assert_eq!(own["self"]["name"], "codex@app", "{own}");
     // Codex's tool uses are not bound, so their ids identify no Claude Code conversation.
     told("PreToolUse").await;
-    let other = nodes[1].http().call_as(&claude("call_1"), "read", json!({}), None).await;
-    assert_eq!(other.unwrap_err().code(), "unidentified");
+    let other = nodes[1].http().call_as(&claude("call_1"), "peers", json!({}), None).await;
+    assert_eq!(other.unwrap()["self"], Value::Null);
 }
 
 #[tokio::test(flavor = "multi_thread")]
@@ -133,11 +133,10 @@ async fn unbound_call_does_not_fall_back_to_its_instance() {
     let unknown = claude("toolu_unknown");
     let said = node.http().call_as(&unknown, "send_message", json!({"message": "x"}), None).await;
     assert_eq!(said.unwrap()["identity"], "instance");
-    let none = node.http().call_as(&unknown, "read", json!({}), None).await.unwrap_err();
-    // As when the conversation began before nexus was installed.
-    let said = none.to_string();
-    assert!(said.contains("This call carries no agent session"), "{said}");
-    assert!(said.contains("in sessions that start after `nexus install`"), "{said}");
+    // As when the conversation began before nexus was installed: it is a peer without hooks.
+    node.http().call_as(&unknown, "read", json!({}), None).await.unwrap();
+    let list = node.http().call_as(&unknown, "peers", json!({}), None).await.unwrap();
+    assert_eq!(list["self"]["name"], "mcp-app", "{list}");
     let said = call(&node, "a", "send_message", json!({"message": "y"})).await;
     assert_eq!(said["identity"], "session", "{said}");
     // From now on, an unbound call is treated as one whose hook was late.
@@ -217,8 +216,8 @@ async fn conversation_belongs_to_the_node_of_its_last_event() {
     assert_eq!((&own["name"], &own["status"]), (&json!("roamer"), &json!("working")), "{own}");
     // A use of a tool is known where it was bound and nowhere else.
     let by = bind_tool_use(&nodes[1], "a").await;
-    let elsewhere = nodes[2].http().call_as(&by, "read", json!({}), None).await.unwrap_err();
-    assert_eq!(elsewhere.code(), "unidentified", "{elsewhere}");
+    let elsewhere = nodes[2].http().call_as(&by, "peers", json!({}), None).await.unwrap();
+    assert_eq!(elsewhere["self"], Value::Null, "{elsewhere}");
     nodes[1].http().call_as(&by, "peers", json!({}), None).await.unwrap();
 }
 

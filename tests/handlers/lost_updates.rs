@@ -201,7 +201,7 @@ async fn uncounted_stance_explains_the_reason_and_the_fix() {
     let (a, b) = (instance("a"), instance("b"));
     let id = text(&call(&node, &a, "start_meeting", json!({"topic": "plan"})).await["meetingId"]);
     let joined = call(&node, &b, "join_meeting", json!({"meetingId": id})).await;
-    assert!(text(&joined["uncounted"]).contains("has no hooks"), "{joined}");
+    assert!(text(&joined["uncounted"]).contains("was no peer"), "{joined}");
     let draft =
         call(&node, &a, "send_message", json!({"message": "so be it", "draft": true})).await;
     let why = text(&draft["undecided"]);
@@ -209,7 +209,7 @@ async fn uncounted_stance_explains_the_reason_and_the_fix() {
     let stance = json!({"meetingId": id, "messageId": 1, "stance": "endorse"});
     let endorsed = call(&node, &b, "stance", stance).await;
     assert_eq!((&endorsed["counted"], &endorsed["decided"]), (&json!(false), &json!(false)));
-    assert!(text(&endorsed["uncounted"]).contains("nexus install"), "{endorsed}");
+    assert!(text(&endorsed["uncounted"]).contains("?instance=NAME"), "{endorsed}");
     assert_eq!(endorsed["approvals"]["undecided"], json!(why));
     let list = call(&node, &a, "list_meetings", json!({})).await;
     assert_eq!(list["meetings"][0]["proposal"]["undecided"], json!(why));

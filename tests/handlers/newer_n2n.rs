@@ -50,7 +50,7 @@ async fn broadcast_reaches_each_agent_once_and_replies_go_to_the_sender() {
 
     let elsewhere = json!({"text": "x", "project": "/nowhere"});
     assert_eq!(call(&node, &a, "broadcast", elsewhere).await["recipients"], 0);
-    let (code, _) = refused(&node, &instance("tool"), "broadcast", json!({"text": "x"})).await;
+    let (code, _) = refused(&node, &instance("cli-ann"), "broadcast", json!({"text": "x"})).await;
     assert_eq!(code, "unidentified");
 }
 

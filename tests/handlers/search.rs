@@ -100,7 +100,7 @@ async fn replaced_deleted_and_pruned_content_is_not_found() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn direct_messages_are_not_searchable() {
+async fn direct_messages_of_others_are_not_searchable() {
     let node = Node::bootstrap("sole").await;
     call(&node, &codex("reader"), "set_profile", json!({"name": "ada"})).await;
     call(&node, &codex("writer"), "send", json!({"to": "ada", "text": "walrus"})).await;

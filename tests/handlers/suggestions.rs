@@ -21,9 +21,9 @@ async fn unknown_recipient_suggests_other_agents() {
     let node = Node::bootstrap("desk").await;
     register(&node, &codex("me"), "codex@own").await;
     register(&node, &codex("other"), "codex@shop").await;
-    for to in ["codex@shpo", "shop"] {
+    for (to, hint) in [("codex@shpo", "if Codex is open there"), ("shop", "peers shows")] {
         let error = not_found(&node, "send", json!({"to": to, "text": "hi"})).await;
-        assert!(error.contains(" (did you mean codex@shop?); peers shows"), "{error}");
+        assert!(error.contains(&format!(" (did you mean codex@shop?); {hint}")), "{error}");
     }
     let error = not_found(&node, "send", json!({"to": "nobody", "text": "hi"})).await;
     assert!(!error.contains("did you mean"), "{error}");

@@ -157,6 +157,13 @@ pub struct ToolCall {
     /// now.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub client_session: Option<String>,
+    /// The process of `nexus mcp`, in the form of `clientProcess`. Its instance is online for as
+    /// long as it runs, and no other process gets the same instance meanwhile.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub server_process: Option<String>,
+    /// True if an MCP client has called the tool, which makes its instance a peer.
+    #[serde(default, skip_serializing_if = "is_false")]
+    pub from_mcp_client: bool,
     /// The size limit of the result in bytes of JSON. A truncated result says how to get the rest.
     /// Default: no limit.
     #[serde(default, skip_serializing_if = "Option::is_none")]

@@ -1,6 +1,6 @@
 //! Direct messages from one conversation to another.
 //!
-//! These tools need an identified conversation; an instance is refused with `unidentified`. A
+//! These tools need a peer. A client that cannot be one is refused with `unidentified`. A
 //! result never claims that a message has come further than is known.
 
 use std::time::Duration;
@@ -37,10 +37,11 @@ pub struct SendInput {
     /// Notify when its turn ends.
     #[serde(default)]
     pub notify_when_idle: bool,
-    /// True if the sender wants an answer.
-    #[schemars(transform = listed_as("False if you need no answer."))]
-    #[serde(default = "default_true")]
-    pub expects_reply: bool,
+    /// True if the sender waits for an answer, and false if it wants none. By default, a question
+    /// mark decides.
+    #[schemars(transform = listed_as("Default: if it has a question mark."))]
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub expects_reply: Option<bool>,
     /// If false, the recipient sees the message at its next prompt or tool call.
     #[schemars(transform = listed_as("False: seen at its next step."))]
     #[serde(default = "default_true")]
@@ -57,10 +58,10 @@ pub struct ReplyInput {
     /// The text.
     #[schemars(length(min = 1, max = limits::MESSAGE_CHARS_MAX))]
     pub text: String,
-    /// True if the sender wants an answer.
+    /// As in `send`.
     #[schemars(transform = listed_as("As in send."))]
-    #[serde(default = "default_true")]
-    pub expects_reply: bool,
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub expects_reply: Option<bool>,
     /// As in `send`.
     #[schemars(transform = listed_as("As in send."))]
     #[serde(default = "default_true")]

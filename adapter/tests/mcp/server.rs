@@ -40,17 +40,9 @@ async fn tools_are_listed_while_no_node_runs() {
 }
 
 #[tokio::test]
-async fn only_clients_with_sessions_are_told_to_use_direct_messages() {
+async fn every_client_is_told_to_use_direct_messages() {
     let data = tempfile::tempdir().unwrap();
-    for (name, version, has_sessions) in [
-        ("claude-code", "2.1.332", true),
-        ("codex-mcp-client", "0.171.0", true),
-        ("opencode", "2.2.5", true),
-        ("opencode", "1.19.5", true),
-        ("pi", "1.10.0", true),
-        ("pieces", "1.0.0", false),
-        ("gemini-cli-mcp-client", "0.72.0", true),
-    ] {
+    for (name, version) in [("claude-code", "2.1.332"), ("pieces", "1.0.0")] {
         let info = json!({"name": name, "version": version});
         let hello =
             json!({"protocolVersion": "2025-11-25", "capabilities": {}, "clientInfo": info});
@@ -60,7 +52,7 @@ async fn only_clients_with_sessions_are_told_to_use_direct_messages() {
             let mut client = RawClient::start(options(data.path()));
             let answer = client.ask(method, params).await;
             let text = answer["result"]["instructions"].as_str().unwrap();
-            assert_eq!(text.contains("send writes to one"), has_sessions, "{name} {method}");
+            assert!(text.contains("send writes to one"), "{name} {method}");
             // Codex reads no more than 512 characters.
             assert!(text.contains("peers lists them") && text.len() <= 512, "{text}");
             client.close().await;

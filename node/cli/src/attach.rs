@@ -122,7 +122,7 @@ async fn send(
         // The session is open in a terminal, so it gets a direct message.
         let to = format!("{}:{}", session.agent.id(), session.id);
         let input =
-            SendInput { to, text, notify_when_idle: false, expects_reply: false, wake: true };
+            SendInput { to, text, notify_when_idle: false, expects_reply: Some(false), wake: true };
         machine.person.call::<Send>(&machine.local, &input).await?;
         return Ok(());
     }

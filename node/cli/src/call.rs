@@ -43,7 +43,7 @@ pub struct CallArgs {
     /// The tool's arguments, as a JSON object; `-` reads them from standard input
     #[arg(default_value = "{}")]
     args: String,
-    /// Call under this id, which cannot receive direct messages [default: cli-USER]
+    /// Call under this id; `send` or `read` makes it a peer [default: cli-USER]
     #[arg(long, value_name = "ID", value_parser = value::instance_id)]
     instance: Option<String>,
     /// Act as this person, who can also join meetings, endorse drafts and get messages

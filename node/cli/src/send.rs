@@ -66,11 +66,11 @@ pub struct SendArgs {
 /// If the node is unreachable or refuses the request, or the wait times out.
 #[boxed]
 pub async fn run(args: SendArgs, out: &mut Out) -> Result<Exit, Failure> {
-    let expects_reply = !args.no_answer;
+    let expects_reply = if args.no_answer { Some(false) } else { args.wait.then_some(true) };
     let mut words = args.words.into_iter();
     let (sent, mut result) = if let Some(message_id) = args.answer {
         let text = text(words.collect())?;
-        let input = ReplyInput { message_id, text, expects_reply: args.wait, wake: true };
+        let input = ReplyInput { message_id, text, expects_reply: Some(args.wait), wake: true };
         args.person.call::<Reply>(&args.local, &input).await?
     } else {
         let to = words.next().unwrap_or_default();

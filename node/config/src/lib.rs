@@ -275,7 +275,7 @@ pub struct Config {
     /// this node; 0 disables reminders.
     pub stance_reminder_minutes: u32,
     /// The maximum number of turns that nexus may start between two user prompts; 0 means no limit.
-    pub max_auto_turns: u32,
+    pub max_auto_turns: Option<u32>,
     /// The number of daily backups to keep; 0 disables them.
     pub backups: u32,
     /// Set for a portable machine, which may sleep at any time.
@@ -389,7 +389,7 @@ impl Config {
             rate_limit: settings.rate_limit.unwrap_or(RATE_DEFAULT),
             rate_burst: settings.rate_burst.unwrap_or(BURST_DEFAULT),
             stance_reminder_minutes: settings.stance_reminder_minutes.unwrap_or(REMINDER_DEFAULT),
-            max_auto_turns: settings.max_auto_turns.unwrap_or(0),
+            max_auto_turns: settings.max_auto_turns,
             backups: settings.backups.unwrap_or(BACKUPS_DEFAULT),
             portable: settings.portable.unwrap_or_else(platform::has_battery),
             availability: settings.availability,

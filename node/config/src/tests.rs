@@ -25,7 +25,7 @@ fn default_config_binds_loopback() {
     assert_eq!((config.http, config.cluster_bind), (HTTP_DEFAULT, ClusterBind::Loopback));
     assert!(config.cluster_bind.bind().ip().is_loopback() && !config.cluster_bind.is_open());
     assert_eq!((config.rate_limit, config.rate_burst, config.mdns), (20, 60, true));
-    assert_eq!((config.stance_reminder_minutes, config.max_auto_turns), (10, 0));
+    assert_eq!((config.stance_reminder_minutes, config.max_auto_turns), (10, None));
     assert_eq!(config.local_trust, LocalTrust::Token);
     assert!(!config.name.is_empty() && !config.name_given && !config.host.is_empty());
     assert!(!temp.path().join("new").exists(), "reading makes nothing");
@@ -51,7 +51,7 @@ fn every_setting_is_read_and_flags_win() {
     assert_eq!(config.expected.as_deref(), Some("c"));
     assert_eq!((config.mdns, config.timing), (false, Some(Timing::Wifi)));
     assert_eq!((config.rate_limit, config.rate_burst, config.seeds.len()), (0, 5, 1));
-    assert_eq!((config.stance_reminder_minutes, config.max_auto_turns), (43_200, 7));
+    assert_eq!((config.stance_reminder_minutes, config.max_auto_turns), (43_200, Some(7)));
     assert_eq!(config.warnings, [""; 0]);
     assert_eq!((config.tools, config.availability), (ToolSet::Core, Availability::Keep));
     assert_eq!(config.seeds[0].field, "seeds[0] of the settings");

@@ -131,6 +131,10 @@ pub fn resolve(
             if expects_conversation && conversations.was_identified(&instance.id) {
                 CallerState::LostSession(instance)
             } else {
+                if let Some(process) = call.server_process.as_ref().filter(|_| call.from_mcp_client)
+                {
+                    instance.id = conversations.claim_instance(&instance.id, process);
+                }
                 CallerState::Known(instance)
             }
         }
@@ -175,7 +179,7 @@ fn depends_on_hook(call: &ToolCall) -> bool {
 }
 
 /// Returns whether the call's instance id is shared by all clients at its address.
-fn is_shared_by_address(call: &ToolCall) -> bool {
+pub fn is_shared_by_address(call: &ToolCall) -> bool {
     let id = call.instance_id.as_deref().unwrap_or_default();
     !call.instance_given && nexus_adapter::caller::is_derived_from_address(id)
 }
@@ -226,6 +230,8 @@ pub trait KnownConversations {
     fn run_id(&self, id: &str) -> Option<u64>;
     /// Returns whether the state version supports conversations of clients without hooks.
     fn supports_hookless_clients(&self) -> bool;
+    /// Returns the instance of a `nexus mcp` process: `wanted`, unless another process has that.
+    fn claim_instance(&self, wanted: &str, process: &str) -> String;
 }
 
 impl KnownConversations for Presence {
@@ -255,6 +261,10 @@ impl KnownConversations for Presence {
 
     fn supports_hookless_clients(&self) -> bool {
         Presence::supports_hookless_clients(self)
+    }
+
+    fn claim_instance(&self, wanted: &str, process: &str) -> String {
+        Presence::claim_instance(self, wanted, process)
     }
 }
 
@@ -364,6 +374,10 @@ mod tests {
 
         fn supports_hookless_clients(&self) -> bool {
             true
+        }
+
+        fn claim_instance(&self, wanted: &str, _process: &str) -> String {
+            wanted.to_owned()
         }
     }
 

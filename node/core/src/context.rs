@@ -80,6 +80,8 @@ pub struct Call<'a> {
     pub has_agent_token: bool,
     /// Set if a change to a task may wait in the outbox. That needs a request id.
     pub may_queue: bool,
+    /// Set if the caller is an instance that is a peer.
+    pub is_from_instance_peer: bool,
 }
 
 impl Call<'_> {
@@ -94,6 +96,7 @@ impl Call<'_> {
             last_tick: u64::MAX,
             has_agent_token: false,
             may_queue: false,
+            is_from_instance_peer: false,
         }
     }
 

@@ -51,6 +51,9 @@ const COMPACT: &str = "compact";
 /// The `source` values of a start event that restores earlier history.
 const RESUME_SOURCES: [&str; 2] = ["resume", "fork"];
 
+/// The `reason` values of an end event after which the same process starts another session.
+const SWITCH_REASONS: [&str; 2] = ["clear", "resume"];
+
 /// The kind of an event.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Kind {
@@ -176,7 +179,22 @@ impl ParsedHook {
     /// Returns whether the conversation ends the one that its process had before. A run may keep
     /// several sessions in one process.
     pub fn replaces_previous_session(&self) -> bool {
-        !self.is_unattended() && crate::clients::has_one_session_per_process(self.agent())
+        let cause = self.input.source.as_deref().or(self.input.reason.as_deref());
+        let switches = nexus_vendors::hooks_of(self.agent())
+            .is_some_and(|hooks| hooks.switches_session(cause.unwrap_or_default()));
+        !self.is_unattended()
+            && (switches || crate::clients::has_one_session_per_process(self.agent()))
+    }
+
+    /// Returns whether the event ends a session whose process is about to start another one.
+    fn announces_successor(&self, presence: &Presence) -> bool {
+        let reason = self.input.reason.as_deref().unwrap_or_default();
+        let current = || presence.conversation_of_process(self.process()?);
+        self.kind == Kind::End
+            && SWITCH_REASONS.contains(&reason)
+            && self.replaces_previous_session()
+            && current().is_some_and(|current| current == self.id)
+            && presence.supports_successors()
     }
 
     /// Returns the activity that the event implies, or `None` for an unknown event.
@@ -284,6 +302,10 @@ pub fn handle(
         presence.continue_session(&event.id, &earlier);
     }
     event.id = presence.conversation_of_session(&event.id);
+    // The next start ends the session. Until then, its askers must not be told that it has stopped.
+    if event.announces_successor(presence) {
+        return HookAnswer::default();
+    }
     let Some(activity) = event.activity() else {
         tracing::debug!("hook for an unknown event");
         return HookAnswer::default();

@@ -513,14 +513,20 @@ fn number_of(reply: &Reply) -> u64 {
 /// Returns the command that posts a message to an address.
 fn command(post: &Post, to: &Address) -> Command {
     let Post { text, category, expects_reply, wake, notify_when_idle, .. } = post.clone();
+    let is_question = post.is_question.then_some(true);
     let category = category.map_or(command::Category::None, into_command);
     let in_room = |room| Command::Chat(ChatCommand::Send { room, text: text.clone(), category });
     match to.clone() {
-        Address::Conversation(to) => {
-            Command::Mail(MailCommand::Send { to, text, expects_reply, wake, notify_when_idle })
-        }
+        Address::Conversation(to) => Command::Mail(MailCommand::Send {
+            to,
+            text,
+            expects_reply,
+            wake,
+            notify_when_idle,
+            is_question,
+        }),
         Address::Answer(message) => {
-            Command::Mail(MailCommand::Reply { message, text, expects_reply, wake })
+            Command::Mail(MailCommand::Reply { message, text, expects_reply, wake, is_question })
         }
         Address::Global => in_room(command::Room::Global),
         Address::Meeting(id) => in_room(command::Room::Meeting(id)),

@@ -14,6 +14,7 @@
 
 mod bindings;
 mod file;
+mod instances;
 mod liveness;
 mod marks;
 mod open_reads;
@@ -248,6 +249,28 @@ impl Presence {
         }
     }
 
+    /// Records the end of a conversation that no hook has reported.
+    pub fn record_end(&self, id: &str) {
+        let awaited = self.awaited_status(id);
+        let mut inner = self.lock();
+        inner.liveness.forget(id);
+        inner.add_status(id, PendingReport::new(Activity::Ended), awaited);
+        drop(inner);
+        self.reports_added.notify_one();
+        self.unsaved.notify_one();
+    }
+
+    /// Stops watching a conversation, without a report, until its next event.
+    pub fn stop_watching(&self, id: &str) {
+        self.lock().liveness.forget(id);
+    }
+
+    /// Keeps a watched caller online, although it is silent.
+    pub fn keep_online(&self, id: &str) {
+        let now = self.clock.boot_millis();
+        self.lock().liveness.touch_if_watched(id, now);
+    }
+
     /// Reports a conversation as offline, unless it was active since. If it moved to another node,
     /// that node decides.
     fn report_silent(&self, row: &CallerRow) {
@@ -432,6 +455,11 @@ impl Presence {
     /// Returns whether the state version supports conversations of clients without hooks.
     pub(crate) fn supports_hookless_clients(&self) -> bool {
         self.cluster.read_local(|view| Rule::ClientsNeedNoHooks.holds_in(view)).unwrap_or(false)
+    }
+
+    /// Returns whether the state version lets a session take the address of another.
+    pub(crate) fn supports_successors(&self) -> bool {
+        self.cluster.read_local(|view| Rule::SessionsHaveSuccessors.holds_in(view)).unwrap_or(false)
     }
 
     /// Returns the id of a conversation's current run, if a hook reported its start.

@@ -43,7 +43,9 @@ use serde_json::{Map, Value, json};
 
 use crate::content::{assets, documents, projects, search};
 use crate::messaging::delivery::Delivery;
-use crate::messaging::{chat, conversations, mail, maintenance, meetings, receipts, rooms};
+use crate::messaging::{
+    chat, conversations, instances, mail, maintenance, meetings, receipts, rooms,
+};
 use crate::suggestions::GivenNames;
 use crate::work::{decisions, principles, reminders, tasks, unshared_commits};
 use crate::{events, pagination, token_rules};
@@ -107,13 +109,14 @@ impl Tools {
         let caller = caller::resolve(&request, node, presence).map_err(invalid)?;
         let caller =
             if catalog::depends_on_caller(spec.name) { caller } else { caller.or_instance() };
+        let peer_name = instances::wanted_name(&request, bearer);
         let may_queue = request.queue && bearer.is_none();
         let new_id = || format!("queue-{:032x}", u128::from_le_bytes(nexus_rt::unique_bytes()));
         let request_id = request.request_id.or_else(|| may_queue.then(new_id));
         let request_id = request_id.as_deref();
         let id_is_optional = request.request_id_is_optional;
         let bytes_max = request.result_bytes_max.and_then(|max| usize::try_from(max).ok());
-        let call = Call {
+        let mut call = Call {
             request_id,
             id_is_optional,
             bytes_max,
@@ -124,6 +127,13 @@ impl Tools {
         if let Some(bearer) = bearer {
             Box::pin(token_rules::check(&self.context, bearer, &call, &request.args)).await?;
         }
+        let admission = instances::admit(&self.context, &call, peer_name, request.from_mcp_client);
+        call.is_from_instance_peer = Box::pin(admission).await?;
+        let peer = call.known_caller().filter(|_| call.is_from_instance_peer);
+        if let Some((peer, process)) = peer.zip(request.server_process.as_deref()) {
+            self.delivery.watch_process(&peer.id, process);
+        }
+
         let offset = pagination::offset(&request.args);
         let was_watched =
             call.known_caller().is_some_and(|caller| self.context.presence.is_watched(&caller.id));
@@ -144,7 +154,12 @@ impl Tools {
                 was_watched,
             );
         }
-        result.map(|result| pagination::part(spec, result, offset, bytes_max))
+        let result = pagination::part(spec, result?, offset, bytes_max);
+        // Nothing else tells an instance of its news.
+        Ok(match peer {
+            Some(peer) => self.delivery.add_news(&peer.id, result),
+            None => result,
+        })
     }
 
     /// Returns the result of a call that has failed because its change went to the outbox.

@@ -259,9 +259,7 @@ pub fn message_item(message: &DirectMessageView) -> Item {
     let item = inbox::item(ItemKind::Message, key, message.text.as_deref().unwrap_or_default());
     let link = match message.room.as_deref().zip(message.room_message) {
         Some((room, id)) => mention_link(room, id),
-        None if message.with.caller_kind().is_conversation() => {
-            link(&["chat", "with", &message.with])
-        }
+        None if message.with != chat::CLUSTER => link(&["chat", "with", &message.with]),
         None => item.link.clone(),
     };
     Item {

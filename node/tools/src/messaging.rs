@@ -6,6 +6,7 @@ pub mod chat;
 pub mod conversations;
 pub mod delivery;
 pub mod gates;
+pub(crate) mod instances;
 pub(crate) mod local_mail;
 pub(crate) mod mail;
 pub mod maintenance;

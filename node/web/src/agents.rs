@@ -32,8 +32,8 @@ use crate::visit::Visit;
 pub(crate) async fn view(visit: &Visit<'_>, rest: &[&str]) -> Result<View, ApiError> {
     match rest {
         [] => Box::pin(list::view(visit)).await,
-        [target] => Box::pin(session::view(visit, &Target::parse(target)?)).await,
-        [target, "changes"] => Box::pin(changes::view(visit, &Target::parse(target)?)).await,
+        [target] => Box::pin(session::view(visit, &Target::parse(target))).await,
+        [target, "changes"] => Box::pin(changes::view(visit, &Target::parse(target))).await,
         _ => Err(pages::not_found()),
     }
 }
@@ -47,7 +47,7 @@ pub(crate) async fn submit(
     match (rest, form.get("do")) {
         ([], "start") => Box::pin(actions::start(visit, form)).await,
         ([], action) => Err(pages::unknown_action(action)),
-        ([target], _) => Box::pin(actions::submit(visit, form, &Target::parse(target)?)).await,
+        ([target], _) => Box::pin(actions::submit(visit, form, &Target::parse(target))).await,
         _ => Err(pages::not_found()),
     }
 }

@@ -25,7 +25,7 @@ use nexus_contract::http::{
     PATH_LAN, PATH_MCP, PATH_MEMBERS, PATH_METRICS, PATH_PEERS, PATH_PROJECTS, PATH_QUOTA,
     PATH_READY, PATH_RECEIPTS, PATH_STOP, PATH_TOOLS, PATH_WAIT,
 };
-use nexus_contract::inbox::PATH_INBOX;
+use nexus_contract::inbox::{PATH_INBOX, PATH_MESSAGES};
 use nexus_contract::limits::BODY_BYTES_MAX;
 use nexus_contract::maintenance::PATH_RETENTION;
 use nexus_contract::notifications::{PATH_DESKTOP, PATH_NOTIFICATION_TEST, PATH_NOTIFICATIONS};
@@ -202,6 +202,7 @@ fn known_path(uri: &Uri) -> &'static str {
         PATH_DIRECTORY,
         PATH_RECEIPTS,
         PATH_INBOX,
+        PATH_MESSAGES,
         PATH_CONSENT,
         PATH_SEARCH_ALL,
         PATH_CLUSTER,

@@ -164,9 +164,12 @@ impl Command {
             Self::Notification(command) => command.origin(),
             Self::Token(_)
             | Self::Consent(_)
-            | Self::Mail(MailCommand::MarkRead { .. } | MailCommand::Unanswered { .. }) => {
-                Origin::Member
-            }
+            | Self::Mail(
+                MailCommand::MarkRead { .. }
+                | MailCommand::Unanswered { .. }
+                | MailCommand::MarkShown { .. }
+                | MailCommand::Prompted { .. },
+            ) => Origin::Member,
             Self::Profile(command) => command.origin(),
             Self::Chat(_)
             | Self::Document(_)

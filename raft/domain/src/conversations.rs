@@ -9,9 +9,11 @@ mod activity;
 mod addresses;
 mod closed;
 mod commands;
+mod instances;
 pub(crate) mod nodes;
 mod presence;
 mod reports;
+mod successors;
 pub(crate) mod turns;
 
 use alloc::string::String;
@@ -27,14 +29,15 @@ pub use crate::conversations::addresses::{
 };
 pub(crate) use crate::conversations::closed::{check_tomorrow, remove_inactive};
 pub(crate) use crate::conversations::commands::run;
-pub use crate::conversations::nodes::{NodeRecord, node_state, nodes};
+pub use crate::conversations::nodes::{NodeRecord, has_turn_limit, node_state, nodes};
 pub(crate) use crate::conversations::presence::{
     mark_active, relabel, save, set_offline, take_offline,
 };
+pub use crate::conversations::successors::takes_name;
 pub use crate::conversations::turns::is_awaited;
 use crate::rejection::Rejection;
 use crate::store::{Direction, Fault, Read};
-use crate::{NodeId, limits, system, tables};
+use crate::{CallerId as _, NodeId, limits, system, tables};
 
 /// The stored record of a caller: a conversation or an instance.
 #[derive(Clone, Debug, PartialEq, Eq, Encode, Decode)]
@@ -45,7 +48,7 @@ pub struct CallerRow {
     /// The client that the conversation runs in.
     #[n(1)]
     pub client: Client,
-    /// Its name; empty for an instance. While it is offline, others may take the name.
+    /// Its name; empty for an instance that is no peer. While it is offline, others may take it.
     #[n(2)]
     pub name: String,
     /// The title that its client shows; empty if unknown.
@@ -97,6 +100,12 @@ impl CallerRow {
         self.own_title.as_deref().unwrap_or(&self.title)
     }
 
+    /// Returns whether it has a name and an inbox, and can take a stance in meetings.
+    #[must_use]
+    pub fn is_peer(&self) -> bool {
+        self.client != Client::Instance || !self.name.is_empty()
+    }
+
     /// Returns the name that it holds, unless it is offline.
     pub(crate) fn held_name(&self) -> Option<&str> {
         let holds = self.status != Status::Offline && !self.name.is_empty();
@@ -134,6 +143,14 @@ pub fn next_name(state: &dyn Read, client: Client, id: &str, cwd: &str) -> Resul
 /// A fault if the state cannot be read.
 pub fn caller_row(state: &dyn Read, id: &str) -> Result<Option<CallerRow>, Fault> {
     tables::CALLERS.get(state, id)
+}
+
+/// Returns whether an id is that of a conversation, or of an instance that is a peer.
+///
+/// # Errors
+/// A fault if the state cannot be read.
+pub fn is_peer(state: &dyn Read, id: &str) -> Result<bool, Fault> {
+    Ok(id.caller_kind().is_conversation() || caller_row(state, id)?.is_some_and(|it| it.is_peer()))
 }
 
 /// Returns the conversation that holds a name, which is never an offline one.
@@ -174,8 +191,8 @@ pub fn list(state: &dyn Read, limit: usize) -> Result<Vec<CallerRow>, Fault> {
 }
 
 /// Returns conversations that are not offline, most recently active first. With `offline_since` it
-/// includes offline ones that were active since then (milliseconds since 1970). There are no
-/// instances among them.
+/// includes offline ones that were active since then (milliseconds since 1970). Instances are among
+/// them only if they are peers.
 ///
 /// Returns at most `limit` and 1,000. As long as at most 4,096 hold a name, those that are not
 /// offline are found by name, and offline ones among the 4,096 that were last active. With more

@@ -504,6 +504,15 @@ pub const MAIL_BYTES_MAX: u64 = 1024 * 1024 * 1024;
 /// deleted.
 pub const RECEIPTS_MAX: u64 = 1_000;
 
+/// Messages that one report marks as shown, and that the cursor then passes at once.
+pub const MAIL_SHOWN_MAX: usize = 50;
+
+/// Messages that a session passes on to its successor, besides its open questions.
+pub const PASSED_MESSAGES_MAX: u8 = 16;
+
+/// Meetings in which a session's successor takes its place.
+pub const PASSED_MEETINGS_MAX: usize = 8;
+
 /// Receipts in one list.
 pub const RECEIPTS_LIST_MAX: usize = 200;
 

@@ -9,8 +9,8 @@
 //!
 //! A text is deleted a day after it was seen, when no repeated call can ask for it any more. The
 //! rest of the message is kept for receipts and replies, until it is 30 days old or a thousand
-//! newer messages were read. An unread message is deleted after 30 days, and its sender is
-//! notified.
+//! newer messages were read. An inbox with a person's messages keeps its texts that long too. An
+//! unread message is deleted after 30 days, and its sender is notified.
 //!
 //! # Rationale (decision 45)
 //!
@@ -22,9 +22,12 @@
 mod broadcasts;
 mod commands;
 mod expiry;
+mod forwarding;
 mod heard;
 mod inbox;
 mod local_reads;
+mod loops;
+mod shown;
 
 use alloc::string::String;
 use alloc::vec::Vec;
@@ -35,12 +38,14 @@ use crate::chat::{self, Cursor};
 use crate::command::Room;
 pub(crate) use crate::mail::commands::{forward_unread, inform, notify, run, tell};
 pub(crate) use crate::mail::expiry::{report_unread, sweep_inbox};
+pub(crate) use crate::mail::forwarding::{forward_waiting, redirect_replies};
 pub use crate::mail::heard::{has_reached, unshown};
 pub(crate) use crate::mail::heard::{mark_announced, newest_question, next_after, unheard};
 pub(crate) use crate::mail::inbox::{
     Inbox, arm_unread_timer, follow_reader, forget, is_empty, mark_arrived, report,
 };
 pub use crate::mail::local_reads::read_out_of_order;
+pub use crate::mail::loops::is_in_streak;
 use crate::{Epoch, NodeId, TaskId, conversations, limits};
 
 #[cfg(feature = "testing")]
@@ -97,9 +102,18 @@ pub struct Envelope {
     /// The id of the broadcast, if the message is a copy of one.
     #[n(14)]
     pub broadcast: Option<u64>,
-    /// Set if the message was read from an outbox; true once the reader was active again.
+    /// Set if the message was read out of order, as from an outbox; true once that is certain.
     #[n(15)]
     pub local_read: Option<bool>,
+    /// The id of the copy that the reader's successor has got. State version 26.
+    #[n(16)]
+    pub forwarded_as: Option<u64>,
+    /// For such a copy, the id that the sender knows. State version 26.
+    #[n(17)]
+    pub copy_of: Option<u64>,
+    /// The sender's successor, which gets the replies. State version 26.
+    #[n(18)]
+    pub answer_to: Option<String>,
 }
 
 impl Envelope {
@@ -434,7 +448,8 @@ pub fn waiting(state: &dyn Read, reader: &str, shown: u64, limit: usize) -> Resu
     Ok(waiting)
 }
 
-/// Returns the receipt of a message, for its sender only.
+/// Returns the receipt of a message, for its sender only. If the message was passed on to another
+/// session, the receipt describes that copy, which has none of its own.
 ///
 /// # Errors
 /// A fault if the state cannot be read, or an index refers to a missing row.
@@ -442,12 +457,24 @@ pub fn receipt(state: &dyn Read, sender: &str, id: u64) -> Result<Option<Receipt
     if !tables::SENT.has(state, (sender, id))? {
         return Ok(None);
     }
-    let Location { owner, number } = tables::MAIL_IDS.require(state, id)?;
-    let envelope = tables::ENVELOPES.require(state, (&owner, number))?;
+    let Location { mut owner, mut number } = tables::MAIL_IDS.require(state, id)?;
+    let mut envelope = tables::ENVELOPES.require(state, (&owner, number))?;
+    if envelope.copy_of.is_some() {
+        return Ok(None);
+    }
+
+    let at = envelope.at;
+    if let Some(copy) = envelope.forwarded_as
+        && let Some(location) = tables::MAIL_IDS.get(state, copy)?
+    {
+        Location { owner, number } = location;
+        envelope = tables::ENVELOPES.require(state, (&owner, number))?;
+    }
+
     let inbox = tables::INBOXES.get(state, &owner)?.unwrap_or_default();
     Ok(Some(Receipt {
         id,
-        at: envelope.at,
+        at,
         state: inbox.receipt_state(number, &envelope),
         unread: number <= inbox.notified
             && number > inbox.cursor.offered

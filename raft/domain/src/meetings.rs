@@ -30,6 +30,7 @@ mod news;
 mod report;
 mod retention;
 mod seat;
+mod successors;
 mod turns;
 mod view;
 
@@ -59,6 +60,7 @@ pub(crate) use crate::meetings::members::release;
 pub(crate) use crate::meetings::moderator::{check_time, moderate_changed};
 pub use crate::meetings::news::{News, listeners, news};
 pub(crate) use crate::meetings::retention::{expire, remove, sweep};
+pub(crate) use crate::meetings::successors::replace_member;
 pub use crate::meetings::turns::{
     Turn, host_of, is_in_moderated, owed_by, profile_of, turn_of, turns,
 };

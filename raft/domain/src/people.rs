@@ -68,8 +68,15 @@ fn find_literally(state: &dyn Read, name: &str) -> Result<Option<CallerRow>, Fau
     if let Some(person) = caller_row(state, &format!("{PERSON}{lowercase}"))? {
         return Ok(Some(person));
     }
-    match by_address(state, name)? {
-        None if lowercase != name => by_address(state, &lowercase),
+    let found = match by_address(state, name)? {
+        None if lowercase != name => by_address(state, &lowercase)?,
+        found => found,
+    };
+    match found {
+        // The id of an instance has no colon either.
+        None if name.len() <= crate::limits::ACTOR_ID_BYTES_MAX => {
+            Ok(caller_row(state, name)?.filter(CallerRow::is_peer))
+        }
         found => Ok(found),
     }
 }

@@ -6,6 +6,7 @@
 //!
 //! An asker has at most one open question to each recipient.
 
+use alloc::collections::BTreeMap;
 use alloc::format;
 use alloc::string::String;
 use alloc::vec::Vec;
@@ -21,7 +22,7 @@ use crate::reply::Reply;
 use crate::store::{Direction, Fault, Read};
 use crate::tables::{ASKERS, BUS_AGENTS, QUESTIONS};
 use crate::tasks::{self, Stage};
-use crate::{CallerId as _, Rule, mail, meetings, people};
+use crate::{Rule, mail, meetings, people};
 
 /// The id of the timer that looks for ended recipients. Other timers have a `/` in theirs.
 const ENDED_TIMER: &str = "ended";
@@ -123,7 +124,7 @@ pub(crate) fn open(
     let mut questions = asked_by(context.state, asker)?;
     let mut askers = ASKERS.get(context.state, recipient)?.unwrap_or_default();
     if questions.len().max(askers.len()) >= limits::OPEN_MAX
-        || !asker.caller_kind().is_conversation()
+        || !conversations::is_peer(context.state, asker)?
         || BUS_AGENTS.has(context.state, asker)?
         || !can_answer(context.state, recipient, room)?
     {
@@ -191,6 +192,38 @@ pub(crate) fn give_up(
     mail::tell(context, &question.asker, &text, !people::is_person(&question.recipient))
 }
 
+/// Passes the questions to a session, and its own, on to its successor. `copies` has the ids of the
+/// successor's messages, by those of the session. A question that cannot move ends like any other
+/// whose recipient has stopped.
+pub(crate) fn pass_on(
+    context: &mut Context<'_>,
+    previous: &str,
+    successor: &str,
+    copies: &BTreeMap<u64, u64>,
+) -> Result<(), Fault> {
+    for question in asked_of(context.state, previous)? {
+        let Question { asker, room, message, .. } = &question;
+        let moved = if room.is_some() { Some(message) } else { copies.get(message) };
+        if let Some(message) = moved.filter(|_| asker != successor) {
+            close(context, &question)?;
+            open(context, asker, successor, room.as_ref(), *message)?;
+        }
+    }
+
+    for question in asked_by(context.state, previous)? {
+        let Question { recipient, room, message, .. } = &question;
+        close(context, &question)?;
+        if recipient == successor {
+            continue;
+        }
+        open(context, successor, recipient, room.as_ref(), *message)?;
+        if room.is_none() {
+            mail::redirect_replies(context, *message, successor)?;
+        }
+    }
+    Ok(())
+}
+
 /// Closes the questions of a task's agent that no longer waits, and looks for its own askers.
 pub(crate) fn end_agent(context: &mut Context<'_>, agent: &str) -> Result<(), Fault> {
     for question in asked_by(context.state, agent)? {
@@ -220,7 +253,7 @@ pub(crate) fn can_answer(
         return Ok(true);
     }
     let Some(row) = conversations::caller_row(state, recipient)? else { return Ok(false) };
-    if !recipient.caller_kind().is_conversation() || BUS_AGENTS.has(state, recipient)? {
+    if !row.is_peer() || BUS_AGENTS.has(state, recipient)? {
         return Ok(false);
     }
     Ok(match stage_of_own_task(state, &row)? {

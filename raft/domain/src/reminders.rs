@@ -18,7 +18,7 @@ use crate::rejection::{EntityKind, Rejection};
 use crate::reply::Reply;
 use crate::store::{Direction, Fault, Read};
 use crate::tables::REMINDERS;
-use crate::{CallerId as _, conversations, people, tally, texts};
+use crate::{conversations, people, tally, texts};
 
 /// A pending reminder.
 #[derive(Clone, Debug, PartialEq, Eq, Encode, Decode)]
@@ -79,7 +79,7 @@ fn set(
     let to = to.map_or(Ok(by.clone()), |name| {
         people::resolve(context.state, EntityKind::Conversation, name)
     })?;
-    if !to.caller_kind().is_conversation() {
+    if !conversations::is_peer(context.state, &to)? {
         let rule =
             "is missing, and a caller without a session has no inbox; name an agent or person";
         return Err(Rejection::invalid("to", rule).into());

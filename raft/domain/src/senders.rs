@@ -32,7 +32,7 @@ use crate::{
 /// The command kinds for messages and tasks, which tokens and temporary machines may propose.
 #[rustfmt::skip]
 const FOR_BOTH: &[&str] = &[
-    "register", "set_profile", "listen",
+    "register", "set_profile", "listen", "appear",
     "chat_send", "chat_take", "mail_send", "mail_reply", "mail_take", "mail_broadcast",
     "meeting_join", "meeting_leave", "meeting_post", "meeting_draft", "meeting_stance",
     "room_enter", "decision_vote",
@@ -44,7 +44,8 @@ const FOR_BOTH: &[&str] = &[
 const FOR_TEMPORARY: &[&str] = &[
     // The machine's own membership, agents and permissions.
     "started", "describe", "remove", "claim_owner", "set_owner",
-    "transition", "report", "token_listen", "token_bind_process",
+    "transition", "report", "replace_session", "set_turn_limit",
+    "token_listen", "token_bind_process",
     "agents_allow", "agents_permit", "agents_allow_for", "agents_deny", "profile_trust",
     "approval_ask", "approval_answer", "approval_close", "run_began", "run_ended", "session_move",
     "consent_trust", "consent_answer", "consent_set_confined", "consent_ask_head",
@@ -57,7 +58,7 @@ const FOR_TEMPORARY: &[&str] = &[
     "repo_set_problem", "repo_set_stuck", "repo_report_origin", "profile_reviewed",
     "principle_learn",
     // Meetings and messages.
-    "mail_mark_read", "mail_unanswered",
+    "mail_mark_read", "mail_unanswered", "mail_mark_shown", "mail_prompted",
     "meeting_start", "meeting_start_in_seat", "meeting_join_in_seat", "meeting_convene",
     "meeting_change_members", "meeting_take_turn", "meeting_told", "meeting_end",
     "meeting_archive", "meeting_reopen", "decision_open", "decision_reopen",

@@ -70,6 +70,7 @@ fn send(state: &mut MemoryStore, index: u64) -> Result<Reply, Rejection> {
         expects_reply: true,
         wake: true,
         notify_when_idle: false,
+        is_question: None,
     };
     run(state, index, "claude:a", Command::Mail(command))
 }

@@ -29,7 +29,8 @@ use crate::store::{Direction, Fault, Read, Store};
 use crate::tables::{CALLERS, NAMES, TOKEN_LISTENERS, TOKEN_NAMES, TOKEN_PROCESSES, TOKENS};
 pub use crate::tokens::callers::{caller_id, conversation_of_process, online_agents, token_of};
 pub(crate) use crate::tokens::callers::{
-    count_caller, forget_caller, is_counted, may_be_online, refuse_actor, token_at_version,
+    count_caller, forget_caller, is_counted, may_be_online, refuse_actor, refuse_another_agent,
+    token_at_version,
 };
 pub use crate::tokens::repositories::claimed_repository;
 pub(crate) use crate::tokens::repositories::{check_push, refuse_task};

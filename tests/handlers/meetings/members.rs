@@ -79,7 +79,7 @@ async fn join_reports_the_delivery_mode() {
         });
         // A member that does not count as an approver is told how to change that.
         let fix = match (identity, approver) {
-            ("instance", _) => Some("nexus install"),
+            ("instance", _) => Some("call read and join again"),
             (_, "optional") => Some("join again with approver required"),
             _ => None,
         };

@@ -95,12 +95,14 @@ fn mail_command(name: &str, args: &mut ArgumentConsumer<'_>) -> Result<Option<Ma
             expects_reply: key(args, "reply")?.unwrap_or(true),
             wake: key(args, "wake")?.unwrap_or(true),
             notify_when_idle: key(args, "notify")?.unwrap_or(false),
+            is_question: None,
         },
         "reply" => MailCommand::Reply {
             message: position(args, "message")?,
             text: text(args.next_pos().unwrap_or_default()),
             expects_reply: key(args, "reply")?.unwrap_or(true),
             wake: key(args, "wake")?.unwrap_or(true),
+            is_question: None,
         },
         "broadcast" => MailCommand::Broadcast {
             text: text(args.next_pos().unwrap_or_default()),

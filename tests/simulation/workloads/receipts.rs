@@ -84,6 +84,7 @@ impl Receipts {
                     expects_reply: false,
                     wake: false,
                     notify_when_idle: false,
+                    is_question: None,
                 }),
                 4 | 5 => Command::Mail(MailCommand::Take { limit: 2 }),
                 _ => {

@@ -307,6 +307,34 @@ async fn cancelled_or_killed_wait_consumes_nothing() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
+async fn two_clients_with_one_name_keep_their_own_messages_and_one_returns() {
+    let node = Node::bootstrap("desk").await;
+    let start = || Mcp::start(&node, true, &["--id", "twin"]);
+    let write = async |to: &str| {
+        call(&node, &codex("writer"), "send", json!({"to": to, "text": format!("For {to}.")})).await
+    };
+    let read = async |mcp: &mut Mcp| texts(&mcp.call("read", json!({})).await["structuredContent"]);
+
+    let mut first = start();
+    first.ask("tools/list", json!({})).await;
+    first.ask("resources/list", json!({})).await;
+    assert_eq!(node.http().get("/api/peers").await.unwrap()["peers"], json!([]));
+    first.call("list_tasks", json!({})).await;
+    let mut second = start();
+    second.call("list_tasks", json!({})).await;
+
+    write("twin").await;
+    write("twin#2").await;
+    assert_eq!(read(&mut second).await, ["For twin#2."]);
+    first.close().await;
+    wait_for_status(&node, "twin", "offline").await;
+
+    write("twin").await;
+    assert_eq!(read(&mut second).await, [""; 0]);
+    assert_eq!(read(&mut start()).await, ["For twin.", "For twin."]);
+}
+
+#[tokio::test(flavor = "multi_thread")]
 async fn hook_bound_tool_use_is_attributed_to_its_conversation() {
     for_both_protocols(async |stateless| {
         let node = Node::bootstrap("beside").await;
@@ -341,15 +369,15 @@ async fn hook_bound_tool_use_is_attributed_to_its_conversation() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn peers_works_without_a_session_and_lists_opencode() {
+async fn client_is_listed_from_its_first_call_and_opencode_by_its_session() {
     for_both_protocols(async |stateless| {
         let node = Node::bootstrap("desk").await;
         wait_upgraded(&node).await;
         let mut opencode = Mcp::ready(&node, stateless).await;
         let mut plain = Mcp::ready(&node, stateless).await;
         let listed = plain.call("peers", json!({})).await["structuredContent"].clone();
-        assert_eq!((&listed["self"], &listed["peers"]), (&Value::Null, &json!([])), "{listed}");
-        assert!(listed["note"].as_str().unwrap().contains("send_message"), "{listed}");
+        assert!(listed["self"]["name"].as_str().unwrap().starts_with("raw@"), "{listed}");
+        assert_eq!(listed["peers"], json!([]), "a client that has called nothing is no peer");
         let meta = json!({"ai.opencode/sessionID": "ses_1"});
         let own = opencode.call_with("peers", json!({}), meta).await;
         assert_eq!(own["structuredContent"]["self"]["id"], "opencode:ses_1", "{own}");
@@ -371,14 +399,14 @@ async fn refusals_are_results_and_never_retried() {
         let said = text(&result);
         let right = "Invalid arguments for send_message: message: ";
         assert!(said.starts_with(right), "{said}");
-        // An instance is no conversation, here and on the command line.
-        let result = mcp.call("read", json!({})).await;
-        assert!(text(&result).starts_with("unidentified: This call carries no agent session"));
+        let result = mcp.call("send", json!({"to": "nobody", "text": "Hi."})).await;
+        assert!(text(&result).starts_with("not_found: "), "{result}");
+        // The command line is no peer.
         let typed = node.nexus(&["call", "read"]).await;
         assert_eq!(typed.code(), 1, "{typed}");
-        assert!(typed.stderr.contains("This call carries no agent session"), "{typed}");
+        assert!(typed.stderr.contains("This call names no agent session"), "{typed}");
         let shown = node.nexus(&["peers"]).await.success();
-        assert!(shown.stdout.contains("No agents yet."), "{shown}");
+        assert!(!shown.stdout.contains("cli-"), "{shown}");
         let unknown = json!({"name": "send_mesage", "arguments": {}});
         let answer = mcp.ask("tools/call", unknown).await;
         assert_eq!(answer["error"]["code"], -32602, "{answer}");

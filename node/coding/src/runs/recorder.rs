@@ -6,8 +6,7 @@ use nexus_agents::runs::Runs;
 use nexus_contract::agents::{Run, RunStatus};
 use nexus_contract::audit::AuditEntry;
 use nexus_domain::conversations::folder_task;
-use nexus_node_core::presence::{Activity, HookEvent};
-use nexus_node_core::{Context, clients};
+use nexus_node_core::Context;
 
 use crate::access::audit::{self, AuditLog};
 use crate::components::Components;
@@ -86,17 +85,8 @@ impl RunRecorder {
         // Another run, or a person's terminal, may have the session now.
         let presence = &self.context.presence;
         let id = presence.conversation_of_session(&session_key(run.agent, &run.session_id));
-        if self.runs.is_live(run.agent, &run.session_id) || presence.has_running_client(&id) {
-            return;
+        if !self.runs.is_live(run.agent, &run.session_id) && !presence.has_running_client(&id) {
+            presence.record_end(&id);
         }
-
-        presence.record_event(HookEvent {
-            id,
-            client: clients::log_client(run.agent),
-            cwd: String::new(),
-            title: String::new(),
-            activity: Activity::Ended,
-            starts_run: false,
-        });
     }
 }

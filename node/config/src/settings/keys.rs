@@ -44,7 +44,7 @@ pub(super) const KEYS: &[&str] = &[
     // never. Default: `10`.
     "stanceReminderMinutes",
     // Turns that nexus may start in an agent between two prompts of its user; 0 means no limit.
-    // Default: `0`.
+    // Setting it replaces the loop protection of direct messages. Default: none.
     "maxAutoTurns",
     // Daily backups to keep in `backups/`; 0 disables them. All but the newest take at most 1 GiB.
     // Default: `7`.

@@ -75,6 +75,7 @@ impl Bearer {
             client_session,
             result_bytes_max: call.result_bytes_max,
             undelivered: call.undelivered,
+            from_mcp_client: call.from_mcp_client,
             ..ToolCall::default()
         })
     }

@@ -79,6 +79,9 @@ pub struct Post {
     pub category: Option<Category>,
     /// Set if the sender of a direct message wants a reply.
     pub expects_reply: bool,
+    /// Set if the sender says that a direct message is a question, whatever its text is.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub is_question: bool,
     /// Set if a direct message may wake its recipient.
     pub wake: bool,
     /// Set if the sender of a direct message wants to know when the recipient's turn ends.
@@ -88,7 +91,15 @@ pub struct Post {
 impl Post {
     /// Creates a message to a chat.
     pub fn to_room(to: Address, text: String, category: Option<Category>) -> Self {
-        Self { to, text, category, expects_reply: false, wake: false, notify_when_idle: false }
+        Self {
+            to,
+            text,
+            category,
+            expects_reply: false,
+            is_question: false,
+            wake: false,
+            notify_when_idle: false,
+        }
     }
 }
 

@@ -32,11 +32,10 @@ pub(super) fn resolve_for_queue(
         }
         Address::Global | Address::Meeting(_) | Address::Default => None,
     };
-    // The log refuses messages to oneself and to an instance, whose id has no colon. Agents of the
-    // bus poll only the log.
-    let can_read = |id: &String| {
-        id != sender && id.caller_kind().is_conversation() && !id.caller_kind().is_bus()
-    };
+    // The log refuses messages to oneself and to an instance that is no peer. Agents of the bus
+    // poll only the log.
+    let is_peer = reader.as_ref().map_or(Ok(false), |id| conversations::is_peer(view, id))?;
+    let can_read = |id: &String| is_peer && id != sender && !id.caller_kind().is_bus();
     Ok(Some((address, reader.filter(can_read))))
 }
 

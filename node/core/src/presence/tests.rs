@@ -299,6 +299,7 @@ async fn turn_end_is_notified_once() {
         expects_reply: false,
         wake: true,
         notify_when_idle: true,
+        is_question: None,
     };
     node.propose("claude:a", Command::Mail(send)).await;
     let pending_notices =
@@ -332,6 +333,7 @@ async fn later_event_of_the_same_run_confirms_delivery() {
         expects_reply: false,
         wake: false,
         notify_when_idle: false,
+        is_question: None,
     };
     let register = |incarnation| {
         let (client, cwd) = (Client::Claude, String::new());

@@ -29,12 +29,13 @@ const OFFLINE_LISTED_MILLIS: u64 = 24 * 60 * 60 * 1_000;
 const PEERS_BYTES_MAX: usize = 1024 * 1024;
 
 /// The note of `peers` for a client that names no session.
-const NO_SESSION_NOTE: &str = "This client has no agent session, so it is not listed and has no \
-                               direct messages. Use send_message and read_messages.";
+const NO_SESSION_NOTE: &str = "This client is no peer, so it is not listed. A client with a name \
+                               becomes one with send or read; over MCP, add ?instance=NAME to the \
+                               URL.";
 
 /// `peers`: a read, open to every client.
 pub(crate) async fn peers(context: &Context, call: &Call<'_>, input: PeersInput) -> ToolResult {
-    let caller = match require_conversation(call) {
+    let caller = match require_peer(call) {
         Ok(caller) => caller,
         // An agent whose hook was late must not conclude that it has no session.
         Err(error) if matches!(call.caller, CallerState::LostSession(_)) => return Err(error),
@@ -226,7 +227,7 @@ pub(crate) async fn set_profile(
     call: &Call<'_>,
     input: SetProfileInput,
 ) -> ToolResult {
-    let caller = require_conversation(call)?;
+    let caller = require_peer(call)?;
     let SetProfileInput { name, note, title } = input;
     let change = ConversationCommand::SetProfile { name, note, title };
     let committed = context.propose(call, Command::Conversation(change.clone())).await?;
@@ -269,22 +270,24 @@ fn apply_change(row: &mut CallerRow, named: &str, change: &ConversationCommand) 
 
 /// `listen`: sets the flag on which hooks act.
 pub(crate) async fn listen(context: &Context, call: &Call<'_>, input: ListenInput) -> ToolResult {
-    clients::check_can_listen(&require_conversation(call)?.id)?;
+    clients::check_can_listen(&require_peer(call)?.id)?;
     let command = ConversationCommand::Listen { on: input.on };
     let committed = context.propose(call, Command::Conversation(command)).await?;
     write_marks(&committed).stamp(&ListenOutput { listening: input.on })
 }
 
-/// Returns the calling conversation, or an error if an instance calls.
-pub(crate) fn require_conversation<'a>(call: &'a Call<'_>) -> Result<&'a Caller, ApiError> {
+/// Returns the caller, or an error if it is no peer.
+pub(crate) fn require_peer<'a>(call: &'a Call<'_>) -> Result<&'a Caller, ApiError> {
     if matches!(call.caller, CallerState::LostSession(_)) {
         return call.require_caller();
     }
-    call.known_caller().filter(|caller| caller.client != Client::Instance).ok_or_else(|| {
+    let is_peer =
+        |caller: &&Caller| caller.client != Client::Instance || call.is_from_instance_peer;
+    call.known_caller().filter(is_peer).ok_or_else(|| {
         let text = format!(
-            "This call carries no agent session, and {} needs one. Claude Code and Codex have one \
-             in sessions that start after `nexus install`. Other clients can use peers, \
-             send_message and read_messages, and people can run `nexus peers` to see who is online",
+            "This call names no agent session and no client, and {} needs one. Add ?instance=NAME \
+             to the URL of /mcp, or instanceId to a call of the HTTP API. People can run `nexus \
+             send`, and `nexus peers` to see who is online",
             call.tool
         );
         ApiError::new(ErrorCode::Unidentified, text)
@@ -328,12 +331,14 @@ fn stem(name: &str) -> &str {
     name.split('#').next().unwrap_or(name)
 }
 
-/// Returns the profile of a conversation; `None` for an instance, which has none.
+/// Returns the profile of a peer; `None` for an instance that is none.
 pub fn profile(row: &CallerRow, machines: &Machines) -> Option<Profile> {
-    if row.client == Client::Instance {
+    if !row.is_peer() {
         return None;
     }
-    let (client, status) = (Program::of(&row.id), machines.status(row));
+    // The id of an instance may be any word, such as `claude`.
+    let client = if row.client == Client::Instance { Program::Other } else { Program::of(&row.id) };
+    let status = machines.status(row);
     // A person's activity is unknown.
     let is_unknown = client == Program::Person && status == Status::Working;
     Some(Profile {

@@ -12,11 +12,13 @@ mod posts;
 mod quoted;
 mod reads;
 mod reminders;
+mod reports;
 mod state;
+mod successors;
 mod text;
 mod waits;
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, VecDeque};
 use std::sync::{Arc, Mutex, MutexGuard};
 
 use news::News;
@@ -24,15 +26,15 @@ use nexus_adapter::hook as client;
 use nexus_contract::CallerId as _;
 use nexus_contract::hook::{ConversationHookStatus, HookAnswer, HookStatus, WaitKind};
 use nexus_domain::command::Status;
-use nexus_domain::conversations::caller_row;
+use nexus_domain::conversations::{CallerRow, caller_row};
 use nexus_domain::questions::Question;
-use nexus_domain::{agents, mail, tasks};
+use nexus_domain::{Command, agents, mail, tasks};
 use nexus_node_core::hook::{self, Kind, ParsedHook};
 use nexus_node_core::outbox::Outbox;
 use nexus_node_core::presence::{Marks, Presence};
 use nexus_node_core::{Context, with_note};
 use nexus_raft::Cluster;
-use nexus_rt::Clock;
+use nexus_rt::{Clock, Jobs};
 use serde_json::{Map, Value};
 use state::DeliveryState;
 use text::FormatOptions;
@@ -54,13 +56,14 @@ pub struct Delivery {
     presence: Arc<Presence>,
     outbox: Outbox,
     clock: Arc<dyn Clock>,
-    /// The maximum number of turns to start between two user prompts; 0 means no limit.
-    turns_max: u32,
+    jobs: Jobs,
+    /// The setting for the number of turns to start between two user prompts; 0 means no limit.
+    turns_max: Option<u32>,
     inner: Mutex<Inner>,
     /// Signals that a client has started. It may need the name of one that has exited.
     client_started: Notify,
-    /// Signals that a turn has ended without the answer to a question.
-    question_ignored: Notify,
+    /// Signals that a report waits for the log.
+    report_queued: Notify,
     /// Cancelled when the node begins to stop, which a waiting read must not delay.
     stopping: CancellationToken,
 }
@@ -68,8 +71,10 @@ pub struct Delivery {
 #[derive(Debug, Default)]
 struct Inner {
     conversations: BTreeMap<String, Conversation>,
-    /// The questions whose askers are to be told that there is no answer.
-    ignored: Vec<Question>,
+    /// The reports that wait for the log.
+    reports: Vec<Command>,
+    /// The conversations whose clients have exited, newest first, each with the time.
+    exits: VecDeque<(String, u64)>,
 }
 
 /// The delivery state of one conversation, and the signal that wakes its waiters.
@@ -104,16 +109,17 @@ impl Reaction {
 
 impl Delivery {
     /// Creates the delivery service.
-    pub fn new(context: &Context, turns_max: u32, stopping: CancellationToken) -> Self {
+    pub fn new(context: &Context, turns_max: Option<u32>, stopping: CancellationToken) -> Self {
         Self {
             cluster: context.cluster.clone(),
             presence: Arc::clone(&context.presence),
             outbox: context.outbox.clone(),
             clock: Arc::clone(&context.clock),
+            jobs: context.jobs.clone(),
             turns_max,
             inner: Mutex::default(),
             client_started: Notify::new(),
-            question_ignored: Notify::new(),
+            report_queued: Notify::new(),
             stopping,
         }
     }
@@ -172,6 +178,9 @@ impl Delivery {
                 Reaction { answer, status: Some(self.idle_status(id)) }
             }
             Kind::End => {
+                if event.process().is_some() && self.presence.is_watched(id) {
+                    self.note_exit(id);
+                }
                 self.mark_ended(id);
                 Reaction::default()
             }
@@ -182,7 +191,7 @@ impl Delivery {
     /// Handles the start of a session: introduces it, unless the model would not get that.
     fn start(&self, event: &ParsedHook) -> Reaction {
         self.client_started.notify_one();
-        self.note_process(event);
+        let previous = self.note_process(event);
         let is_shown = event.shows_start_context();
         self.with_state(&event.id, |state| {
             state.needs_introduction = !is_shown;
@@ -190,7 +199,7 @@ impl Delivery {
                 state.set_working(false);
             }
         });
-        let introduction = is_shown.then(|| self.introduce(event)).flatten();
+        let introduction = is_shown.then(|| self.introduce(event, previous.as_ref())).flatten();
         let mut reaction = Reaction::context(event, introduction);
         let waits = event.starts_run() && must_spawn_waiter(event);
         reaction.answer.wait = waits.then_some(WaitKind::Idle);
@@ -200,7 +209,7 @@ impl Delivery {
     /// Handles a prompt: starts a turn, and announces the news.
     fn prompt(&self, event: &ParsedHook) -> Reaction {
         let (id, now) = (event.id.as_str(), self.clock.boot_millis());
-        self.note_process(event);
+        let previous = self.note_process(event);
         let automatic = event.automatic();
         let (is_from_user, woke, is_new) = self.with_state(id, |state| {
             let woke = automatic.unwrap_or(false).then(|| state.confirm(None)).flatten();
@@ -210,8 +219,11 @@ impl Delivery {
         if let Some(marks) = woke {
             self.record_announced(id, marks);
         }
+        if is_from_user {
+            self.report_prompt(id);
+        }
         self.wake(id);
-        let introduction = is_new.then(|| self.introduce(event)).flatten();
+        let introduction = is_new.then(|| self.introduce(event, previous.as_ref())).flatten();
         let options = FormatOptions { counts_earlier: is_from_user, turn: None };
         let text = joined(introduction, self.announce(id, options));
         let mut reaction = Reaction::context(event, text);
@@ -244,6 +256,7 @@ impl Delivery {
             return Reaction { answer, status: Some(Status::Working) };
         }
         self.with_state(id, |state| state.set_working(false));
+        self.report_quoted(id);
         // Waiters may deliver now that the turn has ended.
         self.wake(id);
         if has_monitor {
@@ -279,7 +292,7 @@ impl Delivery {
             });
             if announced {
                 self.record_announced(id, marks);
-                return Some(text::news(&news, self.options(turns, counts)));
+                return Some(self.format_news(id, &news, self.options(turns, counts)));
             }
         }
         None
@@ -336,10 +349,16 @@ impl Delivery {
             let marks = news.marks(has_headline);
             if self.with_state(id, |state| state.announce(&marks, revision)) {
                 self.record_announced(id, marks);
-                return Some(text::news(&news, options)).filter(|text| !text.is_empty());
+                return Some(self.format_news(id, &news, options)).filter(|text| !text.is_empty());
             }
         }
         None
+    }
+
+    /// Formats news that is being announced, and remembers the messages that it quotes whole.
+    fn format_news(&self, id: &str, news: &News, options: FormatOptions) -> String {
+        self.with_state(id, |state| state.note_quoted(text::quoted_messages(news)));
+        text::news(news, options)
     }
 
     /// Returns a conversation's news, the revision of its marks, and the number of automatic turns.
@@ -385,13 +404,13 @@ impl Delivery {
 
     /// Returns whether the automatic turn limit is reached.
     fn is_at_limit(&self, turns: u32) -> bool {
-        self.turns_max > 0 && turns >= self.turns_max
+        self.turns_max.is_some_and(|most| most > 0 && turns >= most)
     }
 
     /// Returns the format options for an announcement after `turns` automatic turns.
     fn options(&self, turns: u32, counts: bool) -> FormatOptions {
-        let turn =
-            (self.turns_max > 0 && counts).then(|| (turns.saturating_add(1), self.turns_max));
+        let most = self.turns_max.filter(|most| *most > 0 && counts);
+        let turn = most.map(|most| (turns.saturating_add(1), most));
         FormatOptions { counts_earlier: false, turn }
     }
 
@@ -403,13 +422,14 @@ impl Delivery {
     }
 
     /// Returns the introduction for a conversation that starts or resumes.
-    fn introduce(&self, event: &ParsedHook) -> Option<String> {
+    fn introduce(&self, event: &ParsedHook, previous: Option<&CallerRow>) -> Option<String> {
         let own = introduction::NewConversation {
             id: &event.id,
             client: event.client(),
             cwd: event.cwd().unwrap_or_default(),
             node: self.cluster.node(),
             is_known: event.is_resumed(),
+            previous,
         };
         let text = self.cluster.read_local(|view| {
             let inbox = LocalInbox::load(view, &self.outbox, own.node, own.id)?;
@@ -422,21 +442,6 @@ impl Delivery {
             introduction::text(view, &own, unread)
         });
         text.ok()
-    }
-
-    /// Records the current conversation of a client process.
-    fn note_process(&self, event: &ParsedHook) {
-        let before =
-            event.process().and_then(|process| self.presence.note_process(process, &event.id));
-        let Some(before) = before else { return };
-        if !event.replaces_previous_session() {
-            // The previous conversation's monitor now serves this one.
-            return self.wake(&before);
-        }
-        self.mark_ended(&before);
-        if self.presence.is_watched(&before) {
-            self.presence.record_gone(&before);
-        }
     }
 
     /// Updates the delivery state of a conversation.

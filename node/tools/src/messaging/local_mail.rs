@@ -127,6 +127,9 @@ impl Entry {
             subject: None,
             broadcast: None,
             local_read: None,
+            forwarded_as: None,
+            copy_of: None,
+            answer_to: None,
         };
         Ok(Heading { number: 0, envelope, first_line: mail::heading_of(&post.text), text: None })
     }

@@ -13,7 +13,7 @@ use nexus_contract::{ApiError, CallerId as _, ErrorCode, Hint, Listing, ReadMark
 use nexus_domain::command::mail::MailCommand;
 use nexus_domain::conversations::{self, CallerRow, caller_row};
 use nexus_domain::rejection::EntityKind;
-use nexus_domain::{Command, Fault, Reply, command, mail};
+use nexus_domain::{Command, Fault, Reply, Rule, command, mail};
 use nexus_node_core::machines::Machines;
 use nexus_node_core::outbox::{Address, Post, QueuedMessage};
 use nexus_node_core::posting::{self, Posted, named_or_id, when_sent};
@@ -22,7 +22,7 @@ use nexus_node_format::names::MESSAGE_ID_PREFIX;
 pub(crate) use nexus_node_format::names::message_id;
 use nexus_raft::{Committed, View};
 
-use super::conversations::require_conversation;
+use super::conversations::require_peer;
 use super::local_mail::{self, LocalInbox};
 use super::receipts::{self, from_state};
 use super::{addresses, waiting};
@@ -30,7 +30,7 @@ use crate::suggestions::offline_with_name;
 
 /// `send`.
 pub(crate) async fn send(context: &Context, call: &Call<'_>, input: SendInput) -> ToolResult {
-    require_conversation(call)?;
+    require_peer(call)?;
     local_mail::confirm_reads(context, call);
     let SendInput { to, text, notify_when_idle, expects_reply, wake } = input;
     if to.caller_kind().is_conversation() {
@@ -41,7 +41,8 @@ pub(crate) async fn send(context: &Context, call: &Call<'_>, input: SendInput) -
     });
     let to = resolved.unwrap_or(to);
     let address = Address::Conversation(to.clone());
-    let post = Post { to: address, text, category: None, expects_reply, wake, notify_when_idle };
+    let post =
+        Post { wake, notify_when_idle, ..direct_post(context, address, text, expects_reply) };
     match posting::post(context, call, post).await {
         Ok(posted) => posted_output(context, call, posted, wake).await,
         Err(error) if error.code() == ErrorCode::NotFound => {
@@ -53,7 +54,7 @@ pub(crate) async fn send(context: &Context, call: &Call<'_>, input: SendInput) -
 
 /// `reply`: answers the sender of a message to the caller.
 pub(crate) async fn reply(context: &Context, call: &Call<'_>, input: ReplyInput) -> ToolResult {
-    let caller = require_conversation(call)?;
+    let caller = require_peer(call)?;
     local_mail::confirm_reads(context, call);
     let ReplyInput { message_id, text, expects_reply, wake } = input;
     let unknown = || errors::not_found("messageId", &message_to_caller(&message_id), LISTING);
@@ -64,7 +65,7 @@ pub(crate) async fn reply(context: &Context, call: &Call<'_>, input: ReplyInput)
             inbox.find(&message_id).ok_or_else(unknown)?.reply_address(&context.outbox, call)
         }
     };
-    let post = Post { to, text, category: None, expects_reply, wake, notify_when_idle: false };
+    let post = Post { wake, ..direct_post(context, to, text, expects_reply) };
     if let Some(question) = question {
         return queued_output(context, &posting::queue_reply(context, call, post, question).await?);
     }
@@ -82,13 +83,27 @@ pub(crate) async fn reply(context: &Context, call: &Call<'_>, input: ReplyInput)
     posted_output(context, call, posted, wake).await
 }
 
+/// Returns a direct message that wakes nobody. An older cluster cannot record an explicit question.
+fn direct_post(context: &Context, to: Address, text: String, expects_reply: Option<bool>) -> Post {
+    let has_rule = || context.cluster.read_local(|view| Rule::MessagesFollowRooms.holds_in(view));
+    Post {
+        to,
+        text,
+        category: None,
+        expects_reply: expects_reply != Some(false),
+        is_question: expects_reply == Some(true) && has_rule().unwrap_or(false),
+        wake: false,
+        notify_when_idle: false,
+    }
+}
+
 /// `broadcast`. It is never queued, because its recipients are the agents that are online now.
 pub(crate) async fn broadcast(
     context: &Context,
     call: &Call<'_>,
     input: BroadcastInput,
 ) -> ToolResult {
-    require_conversation(call)?;
+    require_peer(call)?;
     let BroadcastInput { text, project, expects_reply } = input;
     let folder = project.unwrap_or_default();
     let command = Command::Mail(MailCommand::Broadcast { text, folder, expects_reply });
@@ -174,10 +189,12 @@ async fn sent_output(
         let Some(reader) = caller_row(view, to)? else { return Ok(None) };
         let (shown, delay) =
             (recipient(view, &reader)?, addresses::delayed_delivery(view, &reader)?);
-        Ok(Some((reader, shown, delay, mail::receipt(view, &sender.id, *message)?)))
+        let is_stopped = wakes && mail::envelope(view, *message)?.is_some_and(|(_, it)| !it.wake);
+        let receipt = mail::receipt(view, &sender.id, *message)?;
+        Ok(Some((reader, shown, delay, receipt, is_stopped)))
     };
     let after = context.read_after_write(call, committed, query).await?;
-    let (reader, to, delay, receipt) = after.value.ok_or_else(|| {
+    let (reader, to, delay, receipt, is_in_loop) = after.value.ok_or_else(|| {
         let text = format!(
             "message {} to {to} was sent, so do not send it again; this machine is too far behind \
              to show the recipient's status",
@@ -194,6 +211,8 @@ async fn sent_output(
     let is_machine_down = to.status == Status::Offline && reader.status != command::Status::Offline;
     let delivery = if is_machine_down {
         "when its machine is back online"
+    } else if is_in_loop {
+        "at its next prompt: agents have woken each other 12 times, so loop protection lets it rest"
     } else {
         expected_delivery(&reader, to.status, wakes)
     };
@@ -259,6 +278,17 @@ fn recipient(view: &View<'_>, row: &CallerRow) -> Result<Recipient, Fault> {
     Ok(Recipient { id: row.id.clone(), name, status: Machines::load(view)?.status(row) })
 }
 
+/// Returns the hint for an address such as `codex@shop`, if that agent can be open without one.
+fn first_prompt_hint(to: &str) -> Option<Hint> {
+    let (program, _folder) = to.split_once('@')?;
+    let vendor = nexus_vendors::all().find(|vendor| vendor.id().eq_ignore_ascii_case(program))?;
+    vendor.info().process.silent_terminal.as_ref()?;
+    let name = vendor.kind().name();
+    Some(Hint::text(format!(
+        "if {name} is open there, type a first prompt in it: it has no address before that"
+    )))
+}
+
 /// Returns the error for an unknown recipient, with suggestions.
 async fn recipient_not_found(context: &Context, to: &str) -> Result<ApiError, ApiError> {
     // Names never have a colon, and ids of conversations always do.
@@ -270,7 +300,7 @@ async fn recipient_not_found(context: &Context, to: &str) -> Result<ApiError, Ap
     }
     let fresh = context.read(|view| offline_with_name(view, to)).await?;
     let hint = if fresh.value.is_empty() {
-        Listing::Peers.into()
+        first_prompt_hint(to).unwrap_or_else(|| Listing::Peers.into())
     } else {
         let ids = fresh.value.join(", ");
         Hint::text(format!("offline agents can be reached by id: {ids}"))

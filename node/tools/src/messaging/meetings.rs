@@ -250,7 +250,8 @@ pub(crate) async fn join_meeting(
         return Err(errors::unexpected_reply(call.tool));
     };
     let mode = view::mode(mode);
-    let uncounted = match reasons::not_required(who.client, approver) {
+    let is_peer = who.client != Client::Instance || call.is_from_instance_peer;
+    let uncounted = match reasons::not_required(is_peer, approver) {
         _ if seat.is_some() => None,
         None if decision == 0 => {
             let joined_late =
@@ -268,7 +269,7 @@ pub(crate) async fn join_meeting(
         mode,
         approver: view::approver(approver),
         identity: who.identity(),
-        delivery: delivery(who.client, wakeup, mode),
+        delivery: delivery(is_peer, wakeup, mode),
         decision_id: (decision != 0).then_some(decision),
         uncounted,
         meeting,
@@ -305,10 +306,10 @@ fn draft_without(view: &View<'_>, meeting: &str, member: &str) -> Result<Option<
     Ok((!is_in_seat && !found.required.iter().any(|id| id == member)).then_some(draft))
 }
 
-/// Returns how a member gets news: conversations through hooks, which instances do not have.
-fn delivery(client: Client, wakeup: Wakeup, mode: Mode) -> Delivery {
+/// Returns how a member gets news.
+fn delivery(is_peer: bool, wakeup: Wakeup, mode: Mode) -> Delivery {
     match mode {
-        _ if client == Client::Instance => Delivery::Unavailable,
+        _ if !is_peer => Delivery::Unavailable,
         Mode::Active if matches!(wakeup, Wakeup::Woken | Wakeup::Resumed) => Delivery::Wake,
         Mode::Active | Mode::Async => Delivery::NextHook,
     }
@@ -330,15 +331,15 @@ mod tests {
 
     #[test]
     fn only_a_member_that_can_be_woken_is_promised_that() {
-        for (client, wakeup, mode, expected) in [
-            (Client::Claude, Wakeup::Woken, Mode::Active, Delivery::Wake),
-            (Client::Codex, Wakeup::Woken, Mode::Async, Delivery::NextHook),
-            (Client::Other, Wakeup::Resumed, Mode::Active, Delivery::Wake),
-            (Client::Claude, Wakeup::WaitsInRead, Mode::Active, Delivery::NextHook),
-            (Client::Instance, Wakeup::Never, Mode::Active, Delivery::Unavailable),
-            (Client::Instance, Wakeup::Never, Mode::Async, Delivery::Unavailable),
+        for (is_peer, wakeup, mode, expected) in [
+            (true, Wakeup::Woken, Mode::Active, Delivery::Wake),
+            (true, Wakeup::Woken, Mode::Async, Delivery::NextHook),
+            (true, Wakeup::Resumed, Mode::Active, Delivery::Wake),
+            (true, Wakeup::WaitsInRead, Mode::Active, Delivery::NextHook),
+            (false, Wakeup::Never, Mode::Active, Delivery::Unavailable),
+            (false, Wakeup::Never, Mode::Async, Delivery::Unavailable),
         ] {
-            assert_eq!(delivery(client, wakeup, mode), expected);
+            assert_eq!(delivery(is_peer, wakeup, mode), expected);
         }
     }
 

@@ -16,7 +16,7 @@ use nexus_node_format::time;
 use nexus_raft::View;
 use nexus_rt::boxed;
 
-use super::conversations::require_conversation;
+use super::conversations::require_peer;
 use super::local_mail;
 use super::mail::{message_id, parse_message_id};
 
@@ -46,7 +46,7 @@ pub(crate) async fn receipts(
     call: &Call<'_>,
     input: ReceiptsInput,
 ) -> ToolResult {
-    let caller = require_conversation(call)?;
+    let caller = require_peer(call)?;
     let query = ReceiptQuery {
         of: caller.id.clone(),
         message: input.message_id,

@@ -5,7 +5,7 @@
 
 use nexus_contract::CallerId as _;
 use nexus_contract::limits::READ_WAIT_SECONDS_ADVISED;
-use nexus_domain::conversations::{caller_row, workspace_task};
+use nexus_domain::conversations::{self, caller_row, workspace_task};
 use nexus_domain::{Fault, Read, people, questions, tasks};
 use nexus_node_core::{Context, clients};
 
@@ -25,7 +25,8 @@ pub(crate) enum Wakeup {
 impl Wakeup {
     /// Returns the way for a caller of this node.
     pub(crate) fn of(context: &Context, caller: &str) -> Self {
-        if !caller.caller_kind().is_conversation() || people::is_person(caller) {
+        let is_peer = context.cluster.read_local(|view| conversations::is_peer(view, caller));
+        if !is_peer.unwrap_or(false) || people::is_person(caller) {
             return Self::Never;
         }
         // Other readers of the state report an error.

@@ -104,7 +104,8 @@ async fn send(visit: &Visit<'_>, form: &Form, place: &Place) -> Result<(), ApiEr
 async fn write(visit: &Visit<'_>, form: &Form, place: &Place) -> Result<(), ApiError> {
     let to = form.optional("to").unwrap_or_else(|| place.key());
     let text = form.get("text").to_owned();
-    let input = SendInput { to, text, notify_when_idle: false, expects_reply: false, wake: true };
+    let input =
+        SendInput { to, text, notify_when_idle: false, expects_reply: Some(false), wake: true };
     Box::pin(visit.call::<mail::Send>(form.request_id("write"), &input)).await.map(drop)
 }
 

@@ -68,7 +68,7 @@ pub(crate) async fn stop_turn(
     id: &str,
     machine: &str,
 ) -> Result<bool, ApiError> {
-    let Target::Session(place) = Target::parse(&format!("{id}@{machine}"))? else {
+    let Target::Session(place) = Target::parse(&format!("{id}@{machine}")) else {
         return Ok(false);
     };
     let request = AgentRequest::Interrupt { agent: place.agent, id: place.id, close: false };
@@ -96,9 +96,11 @@ async fn read(
     is_started: bool,
 ) -> Result<Option<(Place, Timeline)>, ApiError> {
     let place = match Target::parse(&format!("{id}@{machine}")) {
-        Ok(Target::Session(place)) if is_started => Some(place),
+        Target::Session(place) if is_started => Some(place),
         // The id of an open agent may differ from that of its session.
-        Ok(_) | Err(_) => source::find(visit, id, Some(machine)).await.ok(),
+        Target::Session(_) | Target::Run { .. } | Target::Agent(_) => {
+            source::find(visit, id, Some(machine)).await.ok()
+        }
     };
     let Some(place) = place else { return Ok(None) };
     let request =

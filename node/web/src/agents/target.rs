@@ -1,11 +1,10 @@
 //! The agent in a page's path: `claude:ID`, `claude:ID@MACHINE`, `run_ID@MACHINE`, or the id of an
 //! agent whose sessions nexus cannot read.
 
+use nexus_contract::CallerId as _;
 use nexus_contract::agents::{AgentKind, Run};
-use nexus_contract::{ApiError, CallerId as _};
 
 use crate::address::link;
-use crate::pages;
 
 /// The agent that a page is about.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -28,7 +27,7 @@ pub(super) struct Place {
 
 impl Target {
     /// Parses a path segment. A machine's name may contain `@`, but a session's id cannot.
-    pub(super) fn parse(text: &str) -> Result<Self, ApiError> {
+    pub(super) fn parse(text: &str) -> Self {
         let on_machine = text.split_once('@').and_then(|(id, machine)| {
             let machine = machine.to_owned();
             Some(match id.caller_kind().conversation() {
@@ -38,8 +37,7 @@ impl Target {
                 None => Self::Run { id: id.to_owned(), machine },
             })
         });
-        let agent = || text.caller_kind().is_conversation().then(|| Self::Agent(text.to_owned()));
-        on_machine.or_else(agent).ok_or_else(pages::not_found)
+        on_machine.unwrap_or_else(|| Self::Agent(text.to_owned()))
     }
 }
 
@@ -71,15 +69,14 @@ mod tests {
 
     #[test]
     fn parses_sessions_runs_and_agents() {
-        let target = |text| Target::parse(text).ok();
+        let target = Target::parse;
         let (id, machine) = ("019a-b2".to_owned(), "root@desk".to_owned());
         let session = Target::Session(Place { agent: AgentKind::Codex, id, machine });
-        assert_eq!(target("codex:019a-b2@root@desk"), Some(session));
+        assert_eq!(target("codex:019a-b2@root@desk"), session);
         let run = Target::Run { id: "run_0a1b2c3d".to_owned(), machine: "desk".to_owned() };
-        assert_eq!(target("run_0a1b2c3d@desk"), Some(run));
-        for id in ["aider:1@desk", "claude:1"] {
-            assert_eq!(target(id), Some(Target::Agent(id.to_owned())));
+        assert_eq!(target("run_0a1b2c3d@desk"), run);
+        for id in ["aider:1@desk", "claude:1", "mcp-bot"] {
+            assert_eq!(target(id), Target::Agent(id.to_owned()));
         }
-        assert_eq!(target("claude"), None);
     }
 }

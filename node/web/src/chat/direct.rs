@@ -270,13 +270,15 @@ pub(super) async fn submit(visit: &Visit<'_>, form: &Form, id: &str) -> Result<S
     let text = form.get("text").to_owned();
     match form.get("do") {
         "send" | "" => {
-            let (to, expects_reply) = (id.to_owned(), form.is_checked("expects_reply"));
+            let to = id.to_owned();
+            // The box is checked by default, so it does not make the message a question.
+            let expects_reply = (!form.is_checked("expects_reply")).then_some(false);
             let input = SendInput { to, text, notify_when_idle: false, expects_reply, wake: true };
             visit.call::<mail::Send>(form.request_id("send"), &input).await?;
         }
         "reply" => {
             let message_id = form.get("message").to_owned();
-            let input = ReplyInput { message_id, text, expects_reply: false, wake: true };
+            let input = ReplyInput { message_id, text, expects_reply: Some(false), wake: true };
             visit.call::<Reply>(form.request_id("reply"), &input).await?;
         }
         "seen" => {

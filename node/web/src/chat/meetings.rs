@@ -264,8 +264,13 @@ pub(super) async fn submit(visit: &Visit<'_>, form: &Form, id: &str) -> Result<(
                  it in the web UI."
             );
             let to = form.get("who").trim().to_owned();
-            let input =
-                SendInput { to, text, notify_when_idle: false, expects_reply: false, wake: true };
+            let input = SendInput {
+                to,
+                text,
+                notify_when_idle: false,
+                expects_reply: Some(false),
+                wake: true,
+            };
             visit.call::<mail::Send>(request, &input).await.map(drop)
         }
         "leave" => visit.call::<LeaveMeeting>(request, &input).await.map(drop),

@@ -83,6 +83,7 @@ fn direct_message() -> BusAction {
         expects_reply: false,
         wake: true,
         notify_when_idle: false,
+        is_question: None,
     })
 }
 

@@ -7,7 +7,7 @@ use super::{
     CLUSTER, Cursor, Message, MessageView, RoomState, Scan, cursor, last_id, last_pruning,
     maintenance, pruned, room_key, room_state, visible_after,
 };
-use crate::command::{Category, ChatCommand, Client, Room};
+use crate::command::{Category, ChatCommand, Room};
 use crate::context::{CommandError, Context};
 use crate::conversations::{self, CallerRow};
 use crate::event::Event;
@@ -45,7 +45,7 @@ pub(crate) fn send(
     if let Some(held) = gates::check_message(context, room, next, text)? {
         return Ok(Err(held));
     }
-    let sender_name = (caller.client != Client::Instance).then(|| caller.name.clone());
+    let sender_name = caller.is_peer().then(|| caller.name.clone());
     let post = Post { from: &caller.id, sender_name, text, category, about: None };
     let id = append(context, room, post)?;
     if let Some(before) = cursor(context.state, room, &caller.id)? {

@@ -106,6 +106,32 @@ pub enum ConversationCommand {
         #[n(0)]
         changes: Vec<NodeChange>,
     },
+    /// Makes the calling instance a peer. State version 26.
+    #[n(6)]
+    Appear {
+        /// The name that it wants. The instance of an agent token gets the token's name.
+        #[n(0)]
+        name: String,
+    },
+    /// Reports that a session has replaced another in a terminal of the proposing node. State
+    /// version 26.
+    #[n(7)]
+    Replace {
+        /// The session that the person has left.
+        #[n(0)]
+        previous: String,
+        /// The session that the person sees now.
+        #[n(1)]
+        successor: String,
+    },
+    /// Records whether the proposing node has its own limit of automatic turns, which replaces loop
+    /// protection for its agents. State version 26.
+    #[n(8)]
+    SetTurnLimit {
+        /// True if its settings have `maxAutoTurns`.
+        #[n(0)]
+        is_set: bool,
+    },
 }
 
 /// A conversation's change of status.
@@ -126,8 +152,14 @@ impl ConversationCommand {
     /// Returns the kind of sender that may propose this command.
     pub(super) fn origin(&self) -> Origin {
         match self {
-            Self::Register { .. } | Self::SetProfile { .. } | Self::Listen { .. } => Origin::Caller,
-            Self::Transition { .. } | Self::Report { .. } => Origin::Member,
+            Self::Register { .. }
+            | Self::SetProfile { .. }
+            | Self::Listen { .. }
+            | Self::Appear { .. } => Origin::Caller,
+            Self::Transition { .. }
+            | Self::Report { .. }
+            | Self::Replace { .. }
+            | Self::SetTurnLimit { .. } => Origin::Member,
             Self::Nodes { .. } => Origin::Leader,
         }
     }
@@ -141,6 +173,9 @@ impl ConversationCommand {
             Self::Report { .. } => "report",
             Self::Listen { .. } => "listen",
             Self::Nodes { .. } => "nodes",
+            Self::Appear { .. } => "appear",
+            Self::Replace { .. } => "replace_session",
+            Self::SetTurnLimit { .. } => "set_turn_limit",
         }
     }
 }

@@ -1,6 +1,7 @@
 //! Commands of direct messages. The actor is the sender or reader, or else a node.
 
 use alloc::string::String;
+use alloc::vec::Vec;
 
 use minicbor::{Decode, Encode};
 
@@ -25,6 +26,9 @@ pub enum MailCommand {
         /// True if the sender wants to be notified once when the reader's turn ends.
         #[n(4)]
         notify_when_idle: bool,
+        /// True if the sender says that it asks, whatever the text is. State version 26.
+        #[n(5)]
+        is_question: Option<bool>,
     },
     /// Replies to a message that was sent to the caller.
     #[n(1)]
@@ -41,6 +45,9 @@ pub enum MailCommand {
         /// True if the message may wake the reader or hold its turn.
         #[n(3)]
         wake: bool,
+        /// As in [`Self::Send`].
+        #[n(4)]
+        is_question: Option<bool>,
     },
     /// Takes the next unread messages.
     #[n(2)]
@@ -86,6 +93,25 @@ pub enum MailCommand {
         #[n(2)]
         message: u64,
     },
+    /// Reports the messages that notices have shown in full to an agent of the proposing node.
+    /// State version 26.
+    #[n(53)]
+    MarkShown {
+        /// The agent.
+        #[n(0)]
+        reader: String,
+        /// The ids of the messages, at most 50.
+        #[n(1)]
+        messages: Vec<u64>,
+    },
+    /// Reports that a person has prompted an agent of the proposing node, which restarts the count
+    /// of loop protection. State version 26.
+    #[n(54)]
+    Prompted {
+        /// The agent.
+        #[n(0)]
+        agent: String,
+    },
 }
 
 impl MailCommand {
@@ -98,6 +124,8 @@ impl MailCommand {
             Self::Broadcast { .. } => "mail_broadcast",
             Self::MarkRead { .. } => "mail_mark_read",
             Self::Unanswered { .. } => "mail_unanswered",
+            Self::MarkShown { .. } => "mail_mark_shown",
+            Self::Prompted { .. } => "mail_prompted",
         }
     }
 }

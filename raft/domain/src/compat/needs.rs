@@ -3,9 +3,9 @@
 use super::versions::{
     FIRST_VERSION, VERSION_AGENTS, VERSION_CHANGES, VERSION_CONSENT, VERSION_CONTAINERS,
     VERSION_HISTORY, VERSION_IDLE_RUNS, VERSION_INVITATIONS, VERSION_LABELS, VERSION_NOTIFICATIONS,
-    VERSION_OUTCOMES, VERSION_OWNERS, VERSION_PERMISSIONS, VERSION_PLANS, VERSION_QUESTIONS,
-    VERSION_REPOSITORIES, VERSION_REVIEWS, VERSION_REVISIONS, VERSION_SIGNERS, VERSION_TEAMS,
-    VERSION_TEMPORARY_GRANTS, VERSION_VOTES,
+    VERSION_OUTCOMES, VERSION_OWNERS, VERSION_PEERS, VERSION_PERMISSIONS, VERSION_PLANS,
+    VERSION_QUESTIONS, VERSION_REPOSITORIES, VERSION_REVIEWS, VERSION_REVISIONS, VERSION_SIGNERS,
+    VERSION_TEAMS, VERSION_TEMPORARY_GRANTS, VERSION_VOTES,
 };
 use crate::command::agents::Grantee;
 use crate::command::board::{Observation, Placement};
@@ -23,6 +23,7 @@ impl Command {
     #[must_use]
     pub fn needs(&self) -> u32 {
         match self {
+            _ if self.needs_peers_version() => VERSION_PEERS,
             Self::Board(BoardCommand::EditComment { .. }) => VERSION_IDLE_RUNS,
             Self::Board(command) if command.needs_labels_version() => VERSION_LABELS,
             Self::Repo(RepoCommand::ReportProject { .. }) => VERSION_LABELS,
@@ -88,6 +89,22 @@ impl Command {
             | Self::Task(_)
             | Self::Mail(_) => FIRST_VERSION,
         }
+    }
+
+    /// Returns whether the command needs state version 26.
+    fn needs_peers_version(&self) -> bool {
+        use ConversationCommand::{Appear, Replace, SetTurnLimit};
+        use MailCommand::{MarkShown, Prompted, Reply, Send};
+        matches!(
+            self,
+            Self::Conversation(Appear { .. } | Replace { .. } | SetTurnLimit { .. })
+                | Self::Mail(
+                    MarkShown { .. }
+                        | Prompted { .. }
+                        | Send { is_question: Some(_), .. }
+                        | Reply { is_question: Some(_), .. }
+                )
+        )
     }
 
     /// Returns whether the command needs state version 21.
@@ -240,7 +257,10 @@ impl ConversationCommand {
             Self::Transition { .. }
             | Self::SetProfile { .. }
             | Self::Listen { .. }
-            | Self::Nodes { .. } => false,
+            | Self::Nodes { .. }
+            | Self::Appear { .. }
+            | Self::Replace { .. }
+            | Self::SetTurnLimit { .. } => false,
         }
     }
 }

@@ -4,8 +4,8 @@ use super::versions::{
     VERSION_ASSET_NAMES, VERSION_CALLER_INDEXES, VERSION_CHANGES, VERSION_CONSENT,
     VERSION_CONTAINERS, VERSION_HISTORY, VERSION_IDLE_RUNS, VERSION_INVITATIONS, VERSION_LABELS,
     VERSION_NOTIFICATIONS, VERSION_OFFER_FOLLOW_UPS, VERSION_OUTCOMES, VERSION_OWNERS,
-    VERSION_PLANS, VERSION_QUESTIONS, VERSION_REPOSITORIES, VERSION_REVIEWS, VERSION_REVISIONS,
-    VERSION_SIGNERS, VERSION_TEAMS, VERSION_TEMPORARY_GRANTS, VERSION_VOTES,
+    VERSION_PEERS, VERSION_PLANS, VERSION_QUESTIONS, VERSION_REPOSITORIES, VERSION_REVIEWS,
+    VERSION_REVISIONS, VERSION_SIGNERS, VERSION_TEAMS, VERSION_TEMPORARY_GRANTS, VERSION_VOTES,
 };
 use crate::store::{Fault, Read};
 use crate::system;
@@ -160,6 +160,19 @@ pub enum Rule {
     PeopleMoveTheVote,
     /// An invite can give its machine the inviter's owner, and a second name can be hidden.
     OwnMachinesShareOwner,
+    /// An instance can get a name, and with it an inbox and a say in meetings.
+    InstancesArePeers,
+    /// A session can take the name, the questions and the meetings of the one that it replaces.
+    SessionsHaveSuccessors,
+    /// A direct message asks only with a question mark or explicitly, and agents wake each other at
+    /// most twelve times in a row.
+    MessagesFollowRooms,
+    /// A message that was shown in full, or answered, is read.
+    ShownMessagesAreRead,
+    /// A task's agent may wait for an agent that has already replied, as with "Let me check".
+    TasksAwaitLateAnswers,
+    /// The texts of people's direct messages are kept for 30 days.
+    PeopleKeepTheirMessages,
 }
 
 impl Rule {
@@ -235,6 +248,12 @@ impl Rule {
             Self::VotersAreRemembered | Self::PeopleMoveTheVote | Self::OwnMachinesShareOwner => {
                 VERSION_VOTES
             }
+            Self::InstancesArePeers
+            | Self::SessionsHaveSuccessors
+            | Self::MessagesFollowRooms
+            | Self::ShownMessagesAreRead
+            | Self::TasksAwaitLateAnswers
+            | Self::PeopleKeepTheirMessages => VERSION_PEERS,
         }
     }
 

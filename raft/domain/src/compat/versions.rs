@@ -97,5 +97,9 @@ pub const VERSION_IDLE_RUNS: u32 = 24;
 /// a person's own machines have one owner from the start.
 pub const VERSION_VOTES: u32 = 25;
 
+/// The state version in which instances are peers, a session can replace another, and direct
+/// messages follow the rules of rooms for questions and loops.
+pub const VERSION_PEERS: u32 = 26;
+
 /// The newest state version that this binary supports.
-pub const SUPPORTED: u32 = VERSION_VOTES;
+pub const SUPPORTED: u32 = VERSION_PEERS;

@@ -1,7 +1,7 @@
 //! The index of callers by the tick of their last activity.
 //!
-//! From state version 12, instances have a table of their own, so that a list of peers does not
-//! pass over them. An older instance moves there when it is next active.
+//! From state version 12, instances that are no peers have a table of their own, so that a list of
+//! peers does not pass over them. An older instance moves there when it is next active.
 
 use alloc::string::String;
 use alloc::vec::Vec;
@@ -20,7 +20,7 @@ fn is_instance(id: &str) -> bool {
 
 /// Adds a caller to the index.
 pub(super) fn add(state: &mut dyn Store, row: &CallerRow) -> Result<(), Fault> {
-    let is_apart = is_instance(&row.id) && Rule::CallersAreIndexed.holds_in(state)?;
+    let is_apart = !row.is_peer() && Rule::CallersAreIndexed.holds_in(state)?;
     let table = if is_apart { INSTANCE_ACTIVITY } else { ACTIVITY };
     table.put(state, (row.last_active_tick, &row.id), &())
 }
@@ -82,19 +82,20 @@ pub(super) fn recent_conversations(
     let keys = ACTIVITY.keys(state, ACTIVITY.all(), Direction::Reverse);
     let mut found = Vec::new();
     let mut oldest = 0;
+    let lists_instances = Rule::InstancesArePeers.holds_in(state)?;
     for key in keys.take(limits::PEERS_SCAN_MAX) {
         let (tick, id) = key?;
         // Both clocks only rise, so the order by tick is also the order by time.
         if tick < oldest || found.len() >= limit {
             break;
         }
-        if is_instance(&id) {
+        if is_instance(&id) && !lists_instances {
             continue;
         }
         let row = tables::CALLERS.require(state, &id)?;
         if row.last_active_at < since {
             oldest = tick;
-        } else if wanted(&row) {
+        } else if row.is_peer() && wanted(&row) {
             found.push(row);
         }
     }

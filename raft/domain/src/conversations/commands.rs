@@ -6,7 +6,7 @@ use alloc::string::String;
 use alloc::vec::Vec;
 
 use super::presence::{bring_online, default_name, free_name, save, touch};
-use super::{CallerRow, caller_row, nodes, reports, turns};
+use super::{CallerRow, caller_row, instances, nodes, reports, successors, turns};
 use crate::clock::Clock;
 use crate::command::{Change, Client, ConversationCommand, Status};
 use crate::context::{CommandError, Context};
@@ -38,6 +38,11 @@ pub(crate) fn run(
         ConversationCommand::Report { reports } => reports::report(context, reports),
         ConversationCommand::Listen { on } => reports::listen(context, *on),
         ConversationCommand::Nodes { changes } => nodes::record_changes(context, changes),
+        ConversationCommand::Appear { name } => instances::appear(context, name),
+        ConversationCommand::Replace { previous, successor } => {
+            successors::replace(context, previous, successor)
+        }
+        ConversationCommand::SetTurnLimit { is_set } => nodes::set_turn_limit(context, *is_set),
     }
 }
 
@@ -276,7 +281,7 @@ fn check_name_is_free(state: &dyn Read, name: &str, id: &str) -> Result<(), Comm
 
 fn set_profile(context: &mut Context<'_>, wanted: &Profile<'_>) -> Result<Reply, CommandError> {
     let before = context.caller()?;
-    if before.client == Client::Instance {
+    if !before.is_peer() {
         let what = "caller: has no session, so it has no profile; that needs an agent with nexus \
             hooks installed";
         return Err(Rejection::forbidden(what).into());

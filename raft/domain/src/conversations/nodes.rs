@@ -41,6 +41,9 @@ pub(crate) struct NodeRow {
     /// The tick of its timer for unread mail, if one is set.
     #[n(3)]
     pub(crate) due: Option<u64>,
+    /// Set if its own limit of automatic turns replaces loop protection. State version 26.
+    #[n(4)]
+    pub(crate) has_turn_limit: Option<bool>,
 }
 
 impl NodeRow {
@@ -133,8 +136,33 @@ pub(crate) fn row(state: &dyn Read, node: NodeId) -> Result<NodeRow, Fault> {
 
 /// Writes a node's row, or deletes it if it only has default values.
 pub(crate) fn put(state: &mut dyn Store, node: NodeId, row: &NodeRow) -> Result<(), Fault> {
-    let nothing = row.state == NodeState::Up && row.away == 0 && row.due.is_none();
+    let nothing = row.state == NodeState::Up
+        && row.away == 0
+        && row.due.is_none()
+        && row.has_turn_limit.is_none();
     if nothing { tables::NODES.delete(state, node) } else { tables::NODES.put(state, node, row) }
+}
+
+/// Returns whether a node has reported its own limit of automatic turns.
+///
+/// # Errors
+/// A fault if the state cannot be read.
+pub fn has_turn_limit(state: &dyn Read, node: NodeId) -> Result<bool, Fault> {
+    Ok(row(state, node)?.has_turn_limit.is_some())
+}
+
+/// Records whether the proposing node has its own limit of automatic turns.
+pub(super) fn set_turn_limit(
+    context: &mut Context<'_>,
+    is_set: bool,
+) -> Result<Reply, CommandError> {
+    let before = row(context.state, context.node)?;
+    put(
+        context.state,
+        context.node,
+        &NodeRow { has_turn_limit: is_set.then_some(true), ..before },
+    )?;
+    Ok(Reply::Done)
 }
 
 pub(super) fn record_changes(

@@ -131,7 +131,7 @@ pub(super) fn bring_online(
     status: Status,
 ) -> Result<(), CommandError> {
     conversation.status = status;
-    if conversation.client != Client::Instance {
+    if conversation.is_peer() {
         conversation.name = free_name(state, &conversation.id, &conversation.name)?;
     }
     Ok(())

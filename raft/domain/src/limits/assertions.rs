@@ -99,6 +99,15 @@ const _: () = {
     let each = notification + question;
     assert!((team::MENTIONS_MAX + questions::OPEN_MAX) * each + 60 <= COMMAND_ROWS_MAX);
     assert!(questions::OPEN_MAX * each + 12 <= FIRE_ROWS_MAX);
+    // A session passes on its messages, the questions to it and its own, and its meetings.
+    let (copies, meeting) = (PASSED_MESSAGES_MAX as usize + questions::OPEN_MAX, 32);
+    assert!(
+        copies * notification
+            + 4 * questions::OPEN_MAX * question
+            + PASSED_MEETINGS_MAX * meeting
+            + 60
+            <= COMMAND_ROWS_MAX
+    );
 };
 // A task is deleted with all its steps.
 const _: () = assert!(team::STEPS_MAX + team::DEPENDENCIES_MAX as u64 + 12 <= FIRE_ROWS_MAX as u64);

@@ -6,10 +6,11 @@ use alloc::format;
 use super::expiry::sweep;
 use super::inbox::save;
 use super::{
-    Envelope, Inbox, Location, MailTotals, NextMessages, Subject, Text, broadcasts, numbers,
+    Envelope, Inbox, Location, MailTotals, NextMessages, Subject, Text, broadcasts, loops, numbers,
+    shown,
 };
+use crate::command::Status;
 use crate::command::mail::MailCommand;
-use crate::command::{Client, Status};
 use crate::context::{CommandError, Context};
 use crate::conversations::{self, CallerRow, nodes, turns};
 use crate::event::Event;
@@ -21,16 +22,18 @@ use crate::{CallerId as _, Rule, chat};
 use crate::{limits, people, questions, tables, tasks, texts};
 
 pub(crate) fn run(context: &mut Context<'_>, command: &MailCommand) -> Result<Reply, CommandError> {
-    if context.caller.is_some_and(|caller| caller.client == Client::Instance) {
+    if context.caller.is_some_and(|caller| !caller.is_peer()) {
         return Err(Rejection::forbidden(context.render(&Refusal::NoInbox)).into());
     }
     match command {
-        MailCommand::Send { to, text, expects_reply, wake, notify_when_idle } => {
-            let outgoing = Outgoing::new(text, *expects_reply, *wake);
+        MailCommand::Send { to, text, expects_reply, wake, notify_when_idle, is_question } => {
+            let is_question = *is_question == Some(true);
+            let outgoing = Outgoing { is_question, ..Outgoing::new(text, *expects_reply, *wake) };
             send(context, to, *notify_when_idle, &outgoing)
         }
-        MailCommand::Reply { message, text, expects_reply, wake } => {
-            let outgoing = Outgoing::new(text, *expects_reply, *wake);
+        MailCommand::Reply { message, text, expects_reply, wake, is_question } => {
+            let is_question = *is_question == Some(true);
+            let outgoing = Outgoing { is_question, ..Outgoing::new(text, *expects_reply, *wake) };
             reply(context, *message, &outgoing)
         }
         MailCommand::Take { limit } => take(context, *limit),
@@ -40,6 +43,8 @@ pub(crate) fn run(context: &mut Context<'_>, command: &MailCommand) -> Result<Re
         MailCommand::Unanswered { recipient, asker, message } => {
             questions::report_unanswered(context, recipient, asker, *message)
         }
+        MailCommand::MarkShown { reader, messages } => shown::report(context, reader, messages),
+        MailCommand::Prompted { agent } => loops::note_prompt(context, agent),
         MailCommand::Broadcast { text, folder, expects_reply } => {
             broadcast(context, folder, &Outgoing::new(text, *expects_reply, false))
         }
@@ -47,18 +52,28 @@ pub(crate) fn run(context: &mut Context<'_>, command: &MailCommand) -> Result<Re
 }
 
 /// A message to be sent.
-struct Outgoing<'a> {
-    text: &'a str,
-    expects_reply: bool,
-    wake: bool,
-    reply_to: Option<u64>,
-    subject: Option<&'a Subject>,
-    broadcast: Option<u64>,
+pub(super) struct Outgoing<'a> {
+    pub(super) text: &'a str,
+    pub(super) expects_reply: bool,
+    /// True if the sender says that it asks, whatever the text is.
+    pub(super) is_question: bool,
+    pub(super) wake: bool,
+    pub(super) reply_to: Option<u64>,
+    pub(super) subject: Option<&'a Subject>,
+    pub(super) broadcast: Option<u64>,
 }
 
 impl<'a> Outgoing<'a> {
-    fn new(text: &'a str, expects_reply: bool, wake: bool) -> Self {
-        Self { text, expects_reply, wake, reply_to: None, subject: None, broadcast: None }
+    pub(super) fn new(text: &'a str, expects_reply: bool, wake: bool) -> Self {
+        Self {
+            text,
+            expects_reply,
+            is_question: false,
+            wake,
+            reply_to: None,
+            subject: None,
+            broadcast: None,
+        }
     }
 
     fn bytes(&self) -> u64 {
@@ -91,36 +106,53 @@ fn send(
     }
     let capacity = capacity(context.state, &recipient, outgoing)?;
     let caller = conversations::mark_active(context)?;
-    let name = context.signature(&caller)?;
-    let id = deliver(context, (&caller.id, &name), &recipient, outgoing, capacity)?;
-    track_questions(context, &caller.id, &recipient.id, id, outgoing)?;
+    let id = converse(context, &caller, &recipient, outgoing, capacity)?;
     if notify_when_idle {
         turns::watch(context, &recipient.id, &caller.id)?;
     }
     Ok(Reply::Sent { id, to: recipient.id })
 }
 
-/// Closes the question that a message answers, and opens the one that it asks.
-///
-/// `expects_reply` is true unless the sender says otherwise. So an answer, or a person's
-/// instruction, asks only if it has a question mark.
-fn track_questions(
+/// Delivers the message of one peer to another, and returns its id. It closes the question that it
+/// answers, and opens the one that it asks.
+fn converse(
     context: &mut Context<'_>,
-    from: &str,
-    to: &str,
-    id: u64,
+    sender: &CallerRow,
+    recipient: &CallerRow,
     outgoing: &Outgoing<'_>,
-) -> Result<(), Fault> {
-    let answered = questions::between(context.state, to, from)?;
+    capacity: Capacity,
+) -> Result<u64, Fault> {
+    let answered = questions::between(context.state, &recipient.id, &sender.id)?;
+    let answers = answered.is_some();
+    let asks = asks(context, &sender.id, outgoing, answers);
+    let wake = loops::Wake { sender, recipient, asks, answers };
+    let verdict = outgoing.wake.then(|| loops::judge(context, &wake)).transpose()?;
+
+    let name = context.signature(sender)?;
+    let outgoing = Outgoing { wake: verdict.is_some_and(|it| it.wakes), ..*outgoing };
+    let id = deliver(context, (&sender.id, &name), recipient, &outgoing, capacity)?;
+
     if let Some(question) = &answered {
         questions::close(context, question)?;
     }
-    let begins = answered.is_none() && outgoing.reply_to.is_none() && !people::is_person(from);
-    let asks = begins || questions::has_question_mark(outgoing.text);
-    if asks && outgoing.expects_reply && outgoing.wake {
-        questions::open(context, from, to, None, id)?;
+    if let Some(verdict) = verdict {
+        if asks && verdict.may_ask {
+            questions::open(context, &sender.id, &recipient.id, None, id)?;
+        }
+        loops::record(context, &wake, verdict)?;
     }
-    Ok(())
+    Ok(id)
+}
+
+/// Returns whether a message is a question. `expects_reply` is true unless the sender says
+/// otherwise, so it is not enough.
+fn asks(context: &Context<'_>, sender: &str, outgoing: &Outgoing<'_>, answers: bool) -> bool {
+    let is_implied = if context.has(Rule::MessagesFollowRooms) {
+        outgoing.is_question
+    } else {
+        !answers && outgoing.reply_to.is_none() && !people::is_person(sender)
+    };
+    outgoing.expects_reply && (is_implied || questions::has_question_mark(outgoing.text))
 }
 
 /// Sends a notification from the cluster itself. A recipient that is gone, has no inbox or has a
@@ -158,7 +190,7 @@ fn send_from_cluster(
     wake: bool,
 ) -> Result<(), Fault> {
     let found = conversations::caller_row(context.state, to)?;
-    let Some(recipient) = found.filter(|row| row.client != Client::Instance) else { return Ok(()) };
+    let Some(recipient) = found.filter(CallerRow::is_peer) else { return Ok(()) };
     let recipient = people::follow_alias(context.state, recipient)?;
     let text = texts::truncate(text, limits::TEXT_CHARS_MAX.saturating_sub(1));
     let outgoing = Outgoing { subject, ..Outgoing::new(&text, false, wake) };
@@ -178,8 +210,8 @@ pub(crate) fn forward_unread(
 
     for message in super::load(context.state, &alias.id, IdRange { after, upto }, usize::MAX)? {
         let from = (message.envelope.from.as_str(), message.envelope.from_name.as_str());
-        if deliver_unless_full(context, from, person, &Outgoing::new(&message.text, false, false))?
-        {
+        let copy = Outgoing::new(&message.text, false, false);
+        if deliver_unless_full(context, from, person, &copy)?.is_some() {
             left = left.saturating_sub(1);
         }
     }
@@ -211,26 +243,26 @@ fn broadcast(
     for recipient in &all {
         let wake = recipient.status == Status::Listening;
         let copy = Outgoing { wake, broadcast: Some(id), ..*outgoing };
-        if deliver_unless_full(context, (&caller.id, &name), recipient, &copy)? {
+        if deliver_unless_full(context, (&caller.id, &name), recipient, &copy)?.is_some() {
             recipients = recipients.saturating_add(1);
         }
     }
     Ok(Reply::Broadcast { id, recipients })
 }
 
-/// Delivers one of an entry's many messages; returns whether the inbox had room.
-fn deliver_unless_full(
+/// Delivers one of an entry's many messages, and returns its id; `None` if the inbox has no room.
+pub(super) fn deliver_unless_full(
     context: &mut Context<'_>,
     from: (&str, &str),
     recipient: &CallerRow,
     outgoing: &Outgoing<'_>,
-) -> Result<bool, Fault> {
+) -> Result<Option<u64>, Fault> {
     match capacity(context.state, recipient, outgoing) {
         // One entry may reach many recipients, and has no room for sweeping their inboxes.
         Ok(capacity) if capacity.sweep_upto == capacity.before.unwrap_or_default().swept => {
-            deliver(context, from, recipient, outgoing, capacity).map(|_| true)
+            deliver(context, from, recipient, outgoing, capacity).map(Some)
         }
-        Ok(_) | Err(CommandError::Refused(_)) => Ok(false),
+        Ok(_) | Err(CommandError::Refused(_)) => Ok(None),
         Err(CommandError::Fault(fault)) => Err(fault),
     }
 }
@@ -246,11 +278,14 @@ fn find_recipient(state: &dyn Read, to: &str) -> Result<CallerRow, CommandError>
     if let Some(holder) = conversations::by_address(state, to)? {
         return Ok(people::follow_alias(state, holder)?);
     }
-    if conversations::caller_row(state, to)?.is_some() {
-        let rule = "has no session, so it cannot receive direct messages";
-        return Err(Rejection::invalid("to", rule).into());
+    match conversations::caller_row(state, to)? {
+        Some(instance) if instance.is_peer() => Ok(instance),
+        Some(_) => {
+            let rule = "has no session, so it cannot receive direct messages";
+            Err(Rejection::invalid("to", rule).into())
+        }
+        None => Err(Rejection::not_found(EntityKind::Conversation, to).into()),
     }
-    Err(Rejection::not_found(EntityKind::Conversation, to).into())
 }
 
 fn reply(
@@ -273,18 +308,21 @@ fn reply(
         let rule = "is a notice from nexus, which does not read replies; its text says what to do";
         return Err(Rejection::invalid("messageId", rule).into());
     }
-    let Some(recipient) = conversations::caller_row(context.state, &answered.from)? else {
+    let asker = answered.answer_to.as_ref().filter(|id| *id != own).unwrap_or(&answered.from);
+    let Some(recipient) = conversations::caller_row(context.state, asker)? else {
         return Err(Rejection::not_found(EntityKind::Sender, answered.from).into());
     };
     let capacity = capacity(context.state, &recipient, outgoing)?;
     let caller = conversations::mark_active(context)?;
-    let outgoing = Outgoing { reply_to: Some(message), ..*outgoing };
-    let name = context.signature(&caller)?;
-    let id = deliver(context, (&caller.id, &name), &recipient, &outgoing, capacity)?;
-    track_questions(context, &caller.id, &recipient.id, id, &outgoing)?;
+    let outgoing = Outgoing { reply_to: answered.copy_of.or(Some(message)), ..*outgoing };
+    let id = converse(context, &caller, &recipient, &outgoing, capacity)?;
     if answered.answered_by.is_none() {
         answered.answered_by = Some(id);
         tables::ENVELOPES.put(context.state, (&owner, number), &answered)?;
+    }
+    // The bus acknowledges its messages in order.
+    if context.has(Rule::ShownMessagesAreRead) && !caller.id.caller_kind().is_bus() {
+        shown::mark(context, &caller, number)?;
     }
     Ok(Reply::Sent { id, to: recipient.id })
 }
@@ -373,6 +411,9 @@ fn deliver(
         subject: outgoing.subject.cloned(),
         broadcast: outgoing.broadcast,
         local_read: None,
+        forwarded_as: None,
+        copy_of: None,
+        answer_to: None,
     };
     tables::ENVELOPES.put(context.state, (&recipient.id, number), &envelope)?;
     let text = Text { text: outgoing.text.to_owned() };
@@ -385,6 +426,13 @@ fn deliver(
     tables::MAIL_TOTALS.put(context.state, (), &totals)?;
     inbox.last = number;
     inbox.bytes = inbox.bytes.saturating_add(outgoing.bytes());
+    if context.has(Rule::PeopleKeepTheirMessages) {
+        if people::is_person(from) || people::is_person(&recipient.id) {
+            inbox.has_person = Some(true);
+        }
+        // The inbox may have outgrown the longer time.
+        inbox.sweep_at = inbox.sweep_at.min(tick.saturating_add(inbox.text_ticks()));
+    }
     save(context, recipient.into(), before.as_ref(), inbox)?;
     context.events.push(Event::Inbox { conversation: recipient.id.clone() });
     // The recipient may be the agent of a task that waits.

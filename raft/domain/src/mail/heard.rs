@@ -9,7 +9,7 @@ use crate::conversations::caller_row;
 use crate::limits::MAIL_READ_MAX;
 use crate::reply::IdRange;
 use crate::store::{Direction, Fault, Read};
-use crate::tables;
+use crate::{Rule, tables};
 
 /// Returns the first envelopes of a range, with their numbers.
 fn envelopes(
@@ -96,14 +96,15 @@ pub(crate) fn mark_announced(
     caller_row(context.state, reader)?.map_or(Ok(()), |row| report(context, &row, upto, 0))
 }
 
-/// Returns the recipient and the id of a sender's newest message, unless that has an answer.
+/// Returns the recipient and the id of a sender's newest message, if an answer may still come. A
+/// first reply may be only "Let me check", which just the asker can tell.
 pub(crate) fn newest_question(
     state: &dyn Read,
     sender: &str,
 ) -> Result<Option<(String, u64)>, Fault> {
     let Some(receipt) = sent(state, sender, None, 1)?.pop() else { return Ok(None) };
-    let has_answer =
-        receipt.answered_by.is_some() || followed_by(state, sender, &receipt)?.is_some();
+    let has_answer = !Rule::TasksAwaitLateAnswers.holds_in(state)?
+        && (receipt.answered_by.is_some() || followed_by(state, sender, &receipt)?.is_some());
     let Receipt { to, id, .. } = receipt;
     Ok((!has_answer).then_some((to, id)))
 }

@@ -8,6 +8,7 @@ use alloc::string::{String, ToString};
 
 use minicbor::{Decode, Encode};
 
+use super::loops::Streak;
 use super::{Envelope, ReceiptState};
 use crate::chat::Cursor;
 use crate::command::DueKind;
@@ -65,6 +66,12 @@ pub(crate) struct Inbox {
     /// The last message that the reader certainly has from an outbox.
     #[n(13)]
     pub(crate) last_seen_locally: Option<u64>,
+    /// The messages between agents that have led to its newest waking one. State version 26.
+    #[n(14)]
+    pub(crate) streak: Option<Streak>,
+    /// Set once it has had a message from or to a person. State version 26.
+    #[n(15)]
+    pub(crate) has_person: Option<bool>,
 }
 
 /// An entry in the index of unread mail.
@@ -123,7 +130,18 @@ impl Inbox {
     pub(super) fn plan_sweep(&mut self, tick: u64) {
         if self.sweep_to == self.swept && self.cursor.seen > self.swept {
             self.sweep_to = self.cursor.seen;
-            self.sweep_at = tick.saturating_add(limits::READ_TEXT_TICKS);
+            self.sweep_at = tick.saturating_add(self.text_ticks());
+        }
+    }
+
+    /// Returns the time for which a text is kept after it was seen. People look their messages up,
+    /// but a busy inbox must not fill the cluster's store.
+    pub(super) fn text_ticks(&self) -> u64 {
+        let is_small = self.last.saturating_sub(self.swept) <= limits::RECEIPTS_MAX;
+        if self.has_person.is_some() && is_small {
+            limits::MAIL_KEPT_TICKS
+        } else {
+            limits::READ_TEXT_TICKS
         }
     }
 

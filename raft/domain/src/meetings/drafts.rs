@@ -32,7 +32,7 @@ use super::{
 use super::{active_with_capacity, existing, hearing, seat};
 use crate::chat::{self, Message};
 use crate::command::meetings::{Approver, Opinion};
-use crate::command::{Category, Client, DueKind, Room};
+use crate::command::{Category, DueKind, Room};
 use crate::context::{CommandError, Context};
 use crate::conversations::{self, CallerRow};
 use crate::due::{self, Due};
@@ -80,7 +80,8 @@ pub(super) fn publish(
     let reminder_minutes = if before.agenda.is_some() { 0 } else { reminder_minutes };
     let caller = context.caller()?;
     let mut displaced = Vec::new();
-    if caller.client != Client::Instance {
+    let gets_news = members::takes_part(context.state, &id, caller)?;
+    if gets_news {
         displaced = members::plan_join(context.state, &id, &caller.id)?;
     }
     let number = match chat::send(context, &before.room(), text, Category::Proposal)? {
@@ -106,7 +107,7 @@ pub(super) fn publish(
     if let Some(old) = before.draft.filter(|old| old.author != caller.id) {
         members::release_non_member(context.state, &id, &old.author)?;
     }
-    if caller.client != Client::Instance {
+    if gets_news {
         members::add_to_news_index(context.state, &id, &caller.id)?;
     }
     record_activity(context, &meeting)?;
@@ -185,7 +186,7 @@ impl NewStance<'_> {
             id: caller.id.clone(),
             opinion: self.opinion,
             note: (!self.note.is_empty()).then(|| self.note.into()),
-            instance: caller.client == Client::Instance,
+            instance: !members::takes_part(context.state, &meeting.id, caller)?,
             taken: context.index,
             at: context.now.at,
             shown: hearing::shown_to(context, meeting, &caller.id)?,

@@ -9,9 +9,9 @@ use minicbor::{Decode, Encode};
 
 use super::{Agenda, Meeting, active_with_capacity, announce, drafts, existing};
 use super::{approvals, lifecycle, members, moderator, report, seat, short_id};
+use crate::command::Category;
 use crate::command::meetings::{Approver, Invitees, Mode};
 use crate::command::profiles::Host;
-use crate::command::{Category, Client};
 use crate::context::{CommandError, Context};
 use crate::limits::CWD_BYTES_MAX;
 use crate::limits::moderation as limits;
@@ -60,7 +60,7 @@ pub(super) fn convene(
     MEETINGS.put(context.state, id, &meeting)?;
     if !question.is_empty() {
         // The question is no position, and its mentions start nobody.
-        let sender_name = (caller.client != Client::Instance).then(|| caller.name.clone());
+        let sender_name = caller.is_peer().then(|| caller.name.clone());
         let (from, category) = (caller.id.as_str(), Category::MeetingStart);
         let post = chat::Post { from, sender_name, text: question, category, about: None };
         chat::append(context, &meeting.room(), post)?;
@@ -124,7 +124,7 @@ pub(super) fn invite(
 fn excuse_asker(context: &mut Context<'_>, meeting: &Meeting) -> Result<(), CommandError> {
     if let [asker] = approvals::members_of(context.state, &meeting.id)?.as_mut_slice()
         && asker.id == context.caller()?.id
-        && (is_person(&asker.id) || asker.instance)
+        && (is_person(&asker.id) || !asker.id.caller_kind().is_conversation())
     {
         asker.approver = Approver::Optional;
         members::add(context.state, meeting, asker)?;
@@ -184,7 +184,7 @@ fn check_invitee(context: &Context<'_>, id: &str, may_start: bool) -> Result<(),
     let state = &*context.state;
     let Some(name) = id.caller_kind().profile() else {
         let row = conversations::caller_row(state, id)?;
-        if row.is_some_and(|row| row.client != Client::Instance) && !BUS_AGENTS.has(state, id)? {
+        if row.is_some_and(|row| row.is_peer()) && !BUS_AGENTS.has(state, id)? {
             return Ok(());
         }
         let rule = format!("{id} cannot endorse drafts; invite an agent, a person or a profile");
@@ -220,6 +220,8 @@ fn add(
     let replaces = known.is_none() || is_person(&invitation.by);
     let mut member = known.unwrap_or_else(|| members::new(context, id, false, 0));
     (member.mode, member.approver) = (Mode::Active, Approver::Required);
+    // An instance may have become a peer since it joined.
+    member.instance = false;
     member.failure = None;
     member.host = host;
     if replaces {

@@ -7,7 +7,6 @@ use alloc::string::String;
 use super::approvals::members_of;
 use super::{Ending, Meeting, Phase, active, drafts, given_or_default, ids, joined, members};
 use super::{existing, retention, seat};
-use crate::command::Client;
 use crate::context::{CommandError, Context};
 use crate::event::Event;
 use crate::rejection::Rejection;
@@ -28,7 +27,7 @@ pub(super) fn start(context: &mut Context<'_>, topic: &str) -> Result<String, Co
     let caller = conversations::mark_active(context)?;
     members::drop_news(context.state, &caller.id, &displaced)?;
     let meeting = begin(context, &id, topic, oldest)?;
-    let member = members::new(context, &caller.id, caller.client == Client::Instance, 0);
+    let member = members::new(context, &caller.id, !caller.is_peer(), 0);
     members::add(context.state, &meeting, &member)?;
     Ok(id)
 }

@@ -13,7 +13,6 @@ use alloc::vec::Vec;
 use super::approvals::{is_required_approver, stances_on};
 use super::{Meeting, Member, Phase, active, check_reader, drafts, existing};
 use super::{joined, lifecycle, seat};
-use crate::command::Client;
 use crate::command::meetings::{Approver, DeliveredNews, Mode, Since};
 use crate::context::{CommandError, Context};
 use crate::conversations;
@@ -23,7 +22,7 @@ use crate::rejection::parts::MeetingConflict;
 use crate::reply::Reply;
 use crate::store::{Direction, Fault, Read, Store};
 use crate::wording::ApproverChange;
-use crate::{chat, limits, tables, tasks};
+use crate::{CallerId as _, chat, limits, tables, tasks};
 
 /// A conversation's requested participation settings.
 pub(super) struct Participation {
@@ -57,8 +56,10 @@ pub(super) fn join(
     drop_news(context.state, key.1, &displaced)?;
     let mut member = match &before {
         Some(before) => before.clone(),
-        None => new(context, &caller.id, caller.client == Client::Instance, last),
+        None => new(context, &caller.id, !caller.is_peer(), last),
     };
+    // An instance may have become a peer since it joined.
+    member.instance &= !caller.is_peer();
     (member.mode, member.approver) = (part.mode, part.approver);
     let start = match (part.since, &before) {
         (Since::Unspecified, Some(_)) => None,
@@ -102,6 +103,19 @@ pub(super) fn leave(context: &mut Context<'_>, id: &str) -> Result<Reply, Comman
         drafts::approvers_changed(context, &mut meeting, &caller, ApproverChange::Left)?;
     }
     Ok(Reply::Meeting { id: id.to_string() })
+}
+
+/// Returns whether a caller gets a meeting's news, and its stance counts. That needs a peer, which
+/// has not joined while it was none.
+pub(super) fn takes_part(
+    state: &dyn Read,
+    meeting: &str,
+    caller: &conversations::CallerRow,
+) -> Result<bool, Fault> {
+    if caller.id.caller_kind().is_conversation() || !caller.is_peer() {
+        return Ok(caller.is_peer());
+    }
+    Ok(tables::MEETING_MEMBERS.get(state, (meeting, &caller.id))?.is_none_or(|it| !it.instance))
 }
 
 /// Deletes a member with its index rows.

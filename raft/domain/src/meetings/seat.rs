@@ -15,8 +15,8 @@ use alloc::format;
 use super::approvals::{self, Approvals, SeatStance};
 use super::{Meeting, Phase, active_with_capacity, announce, drafts, lifecycle, members};
 use crate::chat::Message;
+use crate::command::Category;
 use crate::command::meetings::Opinion;
-use crate::command::{Category, Client};
 use crate::context::{CommandError, Context};
 use crate::event::Event;
 use crate::people::{self, is_person};
@@ -33,7 +33,7 @@ pub(super) fn take(context: &mut Context<'_>, id: &str) -> Result<(), CommandErr
         let rule = "is not available in a room, which has no drafts; start a meeting";
         return Err(Rejection::invalid("seat", rule).into());
     }
-    if caller.client == Client::Instance {
+    if !caller.is_peer() {
         let rule = "needs an agent with nexus hooks installed (nexus install), or a person";
         return Err(Rejection::invalid("seat", rule).into());
     }

@@ -6,7 +6,7 @@ use alloc::vec::Vec;
 use super::approvals::{self, Approvals, members_of};
 use super::{Meeting, Phase, Turn, turns};
 use crate::command::meetings::{Approver, Mode};
-use crate::command::{Category, Client, Status};
+use crate::command::{Category, Status};
 use crate::conversations;
 use crate::store::{Direction, Fault, KeyRange, Read};
 use crate::{CallerId as _, NodeId, agents, chat, limits, people, tables};
@@ -166,7 +166,7 @@ fn member_views(state: &dyn Read, id: &str) -> Result<Vec<MemberView>, Fault> {
     let mut found = Vec::new();
     for member in members_of(state, id)? {
         let row = conversations::caller_row(state, &member.id)?;
-        let seen = row.as_ref().filter(|row| row.client != Client::Instance);
+        let seen = row.as_ref().filter(|row| row.is_peer());
         let profile = member.id.caller_kind().profile();
         let home = match profile {
             Some(_) => turns::host_of(state, id, &member.id)?,

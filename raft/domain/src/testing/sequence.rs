@@ -6,6 +6,7 @@ mod consent;
 mod meetings;
 mod moderation;
 mod notifications;
+mod peers;
 mod plans;
 mod profiles;
 mod projects;
@@ -210,6 +211,9 @@ impl Sequence {
             return proposal;
         }
         if let Some(proposal) = self.token_proposal().or_else(|| self.moderation_proposal()) {
+            return proposal;
+        }
+        if let Some(proposal) = self.peer_proposal() {
             return proposal;
         }
         if let Some(proposal) = self.local_read_proposal().or_else(|| self.question_proposal()) {

@@ -113,15 +113,25 @@ fn refusal(
              another token"
         ))));
     }
-    let comes_online =
-        id.caller_kind().is_conversation() && row.is_none_or(|row| row.status == Status::Offline);
-    if comes_online && online_agents(context.state, token)?.len() >= limits::ONLINE_MAX {
-        return Ok(Some(Rejection::full(format!(
+    let comes_online = match row {
+        Some(row) => row.is_peer() && row.status == Status::Offline,
+        None => id.caller_kind().is_conversation(),
+    };
+    if comes_online { refuse_another_agent(context.state, token) } else { Ok(None) }
+}
+
+/// Returns the refusal for one more online agent of a token that has the most.
+pub(crate) fn refuse_another_agent(
+    state: &dyn Read,
+    token: &str,
+) -> Result<Option<Rejection>, Fault> {
+    let is_full = online_agents(state, token)?.len() >= limits::ONLINE_MAX;
+    Ok(is_full.then(|| {
+        Rejection::full(format!(
             "token {token}: has 100 agents online, which is the limit; end one, or use another \
              token"
-        ))));
-    }
-    Ok(None)
+        ))
+    }))
 }
 
 fn is_valid(context: &Context<'_>, name: &str) -> Result<bool, Fault> {

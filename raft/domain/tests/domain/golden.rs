@@ -66,6 +66,11 @@ fn number(command: &Command) -> usize {
         Command::Mail(MailCommand::Broadcast { .. }) => 2_102,
         Command::Mail(MailCommand::MarkRead { .. }) => 4_800,
         Command::Mail(MailCommand::Unanswered { .. }) => 5_100,
+        Command::Conversation(ConversationCommand::Appear { .. }) => 5_600,
+        Command::Conversation(ConversationCommand::Replace { .. }) => 5_601,
+        Command::Conversation(ConversationCommand::SetTurnLimit { .. }) => 5_602,
+        Command::Mail(MailCommand::MarkShown { .. }) => 5_603,
+        Command::Mail(MailCommand::Prompted { .. }) => 5_604,
         Command::Retention(RetentionCommand::Set(_)) => 2_103,
         Command::Retention(RetentionCommand::CleanUp) => 2_104,
         Command::Revise(_) => COMMANDS - 1,
@@ -184,7 +189,8 @@ fn every_command_keeps_its_bytes() {
             + logs::v22::COMMANDS
             + logs::v23::COMMANDS
             + logs::v24::COMMANDS
-            + logs::v25::COMMANDS,
+            + logs::v25::COMMANDS
+            + logs::v26::COMMANDS,
         "a command is missing in the logs: {covered:?}"
     );
 }

@@ -18,7 +18,7 @@ const CASES: u32 = 24;
 const SEEDS: std::ops::Range<u64> = 7..28;
 
 /// The commands that must be done in them.
-const DONE: [&str; 131] = [
+const DONE: [&str; 136] = [
     "consent_trust",
     "consent_answer",
     "consent_set_confined",
@@ -87,6 +87,11 @@ const DONE: [&str; 131] = [
     "mail_send",
     "mail_reply",
     "mail_take",
+    "mail_mark_shown",
+    "mail_prompted",
+    "appear",
+    "replace_session",
+    "set_turn_limit",
     "agents_allow",
     "agents_permit",
     "agents_allow_for",

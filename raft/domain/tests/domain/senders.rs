@@ -102,7 +102,7 @@ fn token_is_allowed_exactly_these_commands() {
     let [allowed, _] = walk(TOKEN, None);
     // `room_enter` is missing because no room is open.
     let expected = "Claim Renew Release Submit Promise Decline Cancel
-        register set_profile listen chat_send chat_take
+        register set_profile listen appear chat_send chat_take
         mail_send mail_reply mail_take mail_broadcast decision_vote
         meeting_join meeting_leave meeting_post meeting_draft meeting_stance
         task_create task_update task_cancel board_create";

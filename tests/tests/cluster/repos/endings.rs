@@ -107,6 +107,31 @@ async fn task_waits_for_its_peer_without_a_slot_and_resumes_after_a_failover() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
+async fn task_waits_again_after_let_me_check_and_gets_the_real_answer() {
+    let team = Team::with_project(&[], &["--check", "true"]).await;
+    let script = r#"case "$prompt" in
+        *'It is 200'*) echo 200 > fee.txt ;;
+        *) await asked; answer='I wait. Outcome: waiting' ;; esac"#;
+    let id = team.add_task("Add the fee", script, &["--on", "desk"]).await;
+    let session = team.agent.wait_for_turn(&id, 1).await.session;
+    let node = &team.machines[DESK].node;
+    let peer = Conversation::start(node, "billing").await;
+    start(node, &session).await;
+    let agent = bind_tool_use(node, &session).await;
+    let question = json!({"to": "billing", "text": "Which fee?"});
+    let sent = node.http().call_as(&agent, "send", question, None).await.unwrap();
+    team.agent.signal("asked");
+    team.wait_for_stage(&id, "waiting").await;
+
+    peer.call("reply", json!({"messageId": sent["messageId"], "text": "Let me check."})).await;
+    assert_has(&team.agent.wait_for_turn(&id, 2).await.prompt, "Let me check.");
+    team.wait_for_stage(&id, "waiting").await;
+    peer.send(&format!("claude:{session}"), "It is 200.", json!({})).await;
+    assert_eq!(situation(&team.wait_for_stage(&id, "review").await), "in_review");
+    assert_eq!(team.agent.turns(&id).len(), 3);
+}
+
+#[tokio::test(flavor = "multi_thread")]
 async fn unknown_provider_error_pauses_the_worker_and_uses_no_try() {
     let team = Team::with_project(&[], &["--check", "true"]).await;
     let id = team.add_task("Add a cart", "provider_error", &["--on", "desk"]).await;

@@ -104,8 +104,14 @@ impl Registry {
         let expects_reply = text(sent.envelope, "type") == "request";
         let text =
             if to.caller_kind().is_bus() { sent.stored_envelope()? } else { sent.display_text() };
-        let send =
-            MailCommand::Send { to, text, expects_reply, wake: true, notify_when_idle: false };
+        let send = MailCommand::Send {
+            to,
+            text,
+            expects_reply,
+            wake: true,
+            notify_when_idle: false,
+            is_question: None,
+        };
         self.submit(sent, BusAction::Mail(send)).await.map(drop)
     }
 
@@ -149,6 +155,7 @@ impl Registry {
                     text: sent.display_text(),
                     expects_reply: false,
                     wake,
+                    is_question: None,
                 })
             }
         };

@@ -5,6 +5,7 @@ use std::path::{Path, PathBuf};
 use std::time::Duration;
 
 use nexus_adapter::process;
+use nexus_contract::CallerId as _;
 use nexus_contract::agents::AgentKind;
 use nexus_contract::hook::Process;
 use nexus_domain::command::Status;
@@ -86,6 +87,21 @@ impl Delivery {
         last.is_some_and(|at| now.saturating_sub(at) < HOOK_GAP_MILLIS)
     }
 
+    /// Keeps an instance online for as long as its `nexus mcp` process runs.
+    pub(crate) fn watch_process(&self, id: &str, process: &str) {
+        self.with_state(id, |_| ());
+        if let Some(known) = self.lock().conversations.get_mut(id) {
+            known.client.process = process.parse().ok();
+        }
+    }
+
+    /// Returns the conversations whose client process is known, each with that process.
+    pub(super) fn client_processes(&self) -> Vec<(String, Process)> {
+        let inner = self.lock();
+        let all = inner.conversations.iter();
+        all.filter_map(|(id, it)| Some((id.clone(), it.client.process.clone()?))).collect()
+    }
+
     /// Watches the clients from before this node's restart. One that has exited meanwhile would
     /// otherwise stay listed, and keep its name from its successor.
     pub(super) fn restore_clients(&self) {
@@ -110,8 +126,15 @@ impl Delivery {
             all.map(|(id, it)| (id.clone(), it.state.is_working(), it.client.clone())).collect()
         };
         for (id, is_working, client) in clients {
-            if client.process.as_ref().and_then(process::is_running) == Some(false) {
+            let is_running = client.process.as_ref().and_then(process::is_running);
+            if is_running == Some(true) && !id.caller_kind().is_conversation() {
+                self.presence.keep_online(&id);
+            }
+            if is_running == Some(false) {
                 tracing::debug!(id, "a conversation's client has exited");
+                if self.presence.is_watched(&id) {
+                    self.note_exit(&id);
+                }
                 self.with_state(&id, |state| state.set_working(false));
                 self.lock().conversations.remove(&id);
                 self.presence.record_gone(&id);

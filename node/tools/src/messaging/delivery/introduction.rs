@@ -25,6 +25,8 @@ pub(super) struct NewConversation<'a> {
     pub(super) node: NodeId,
     /// Set if the model has seen an introduction before.
     pub(super) is_known: bool,
+    /// The session that it replaces, and whose name it is about to get.
+    pub(super) previous: Option<&'a CallerRow>,
 }
 
 /// Returns the introduction.
@@ -37,10 +39,15 @@ pub(super) fn text(
     unread: u64,
 ) -> Result<String, Fault> {
     let machines = Machines::load(view)?;
-    let all = conversations::peers(view, None, usize::MAX)?;
-    let name = match caller_row(view, own.id)? {
-        Some(row) => conversations::shown_address(view, &row)?,
-        None => {
+    let mut all = conversations::peers(view, None, usize::MAX)?;
+    all.retain(|row| own.previous.is_none_or(|previous| previous.id != row.id));
+    let name = match (caller_row(view, own.id)?, own.previous) {
+        (Some(row), Some(previous)) if conversations::takes_name(view, &row, previous)? => {
+            expected_address(&previous.name, own.node, &all, &machines)
+        }
+        (Some(row), _) => conversations::shown_address(view, &row)?,
+        (None, Some(previous)) => expected_address(&previous.name, own.node, &all, &machines),
+        (None, None) => {
             let name = conversations::next_name(view, own.client, own.id, own.cwd)?;
             expected_address(&name, own.node, &all, &machines)
         }

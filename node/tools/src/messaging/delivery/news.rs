@@ -4,10 +4,10 @@ use std::collections::BTreeMap;
 
 use nexus_domain::chat::Message;
 use nexus_domain::conversations::{caller_row, shown_address};
-use nexus_domain::mail::{self, Waiting};
+use nexus_domain::mail::{self, Envelope, Waiting};
 use nexus_domain::meetings::{self, News as MeetingNews};
 use nexus_domain::notices::{self, Fact, Pending};
-use nexus_domain::{Fault, NodeId};
+use nexus_domain::{Fault, NodeId, people, questions};
 use nexus_node_core::outbox::Outbox;
 use nexus_node_core::presence::Marks;
 use nexus_raft::View;
@@ -23,6 +23,8 @@ pub(super) const LISTED_MAX: usize = 5;
 pub(super) struct News {
     /// Its inbox.
     pub(super) mail: Waiting,
+    /// The agents and people that wait for its answer.
+    askers: Vec<String>,
     /// Notices about its sent messages, and about turn ends that it awaits.
     pub(super) notices: Pending,
     /// Updates from its meetings.
@@ -89,8 +91,10 @@ impl News {
             }
         }
         let repeats_unread = mail.announced > 0 && moved_at > announced.moved_at;
+        let asked = if mail.fresh > 0 { questions::asked_of(view, id)? } else { Vec::new() };
         Ok(Self {
             mail,
+            askers: asked.into_iter().map(|question| question.asker).collect(),
             notices,
             meetings,
             posts,
@@ -100,6 +104,14 @@ impl News {
             moved_at,
             queued,
         })
+    }
+
+    /// Returns whether a notice should say how to answer a message. Said after every message, that
+    /// makes agents thank each other forever. A queued message has opened no question yet.
+    pub(super) fn invites_reply(&self, message: &Envelope) -> bool {
+        let is_awaited = self.askers.contains(&message.from);
+        let is_special = message.id == 0 || message.broadcast.is_some();
+        message.expects_reply && (is_awaited || is_special || people::is_person(&message.from))
     }
 
     /// Keeps only the updates from meetings.

@@ -7,8 +7,7 @@ use nexus_adapter::hook::NOTICE;
 use nexus_domain::command::{MailCommand, Room};
 use nexus_domain::meetings::{self, Phase};
 use nexus_domain::questions::{self, Question};
-use nexus_domain::{Actor, Command, Fault, Read, chat, mail, people, rooms};
-use nexus_raft::Request;
+use nexus_domain::{Command, Fault, Read, chat, mail, people, rooms};
 
 use super::Delivery;
 use super::quoted::{plain, verbatim_within};
@@ -17,8 +16,6 @@ use crate::messaging::meetings::guidance;
 
 /// The bytes of a question that a reminder quotes.
 const QUESTION_BYTES_MAX: usize = 400;
-/// The number of reports that may wait for the log. The time limit of a question covers the rest.
-const REPORTS_MAX: usize = 256;
 
 impl Delivery {
     /// Returns the text that continues a turn, if its agent has forgotten something.
@@ -52,15 +49,12 @@ impl Delivery {
         let open = self.cluster.read_local(|view| reminders(view, id, marks.mail)).ok()?;
         // At the limit of automatic turns, the asker is told without a reminder.
         let may_remind = !self.is_at_limit(self.with_state(id, |state| state.turns()));
-        let mut inner = self.lock();
         let known = open.iter().map(|(question, _)| question.clone()).collect();
-        let before = std::mem::replace(&mut inner.conversations.get_mut(id)?.reminded, known);
+        let before = std::mem::replace(&mut self.lock().conversations.get_mut(id)?.reminded, known);
         let (ignored, new): (Vec<_>, Vec<_>) =
             open.into_iter().partition(|(question, _)| !may_remind || before.contains(question));
-        if new.is_empty() && !continues && !ignored.is_empty() && inner.ignored.len() < REPORTS_MAX
-        {
-            inner.ignored.extend(ignored.into_iter().map(|(question, _)| question));
-            self.question_ignored.notify_one();
+        if new.is_empty() && !continues {
+            self.report_unanswered(ignored);
         }
         Some(new.into_iter().map(|(_, line)| line).collect())
     }
@@ -77,25 +71,13 @@ impl Delivery {
         // A question that a monitor is still delivering gets a turn of its own.
         let shown = self.with_state(id, |state| state.confirmed_mail());
         let open = self.cluster.read_local(|view| reminders(view, id, shown)).unwrap_or_default();
-        let mut inner = self.lock();
-        if !open.is_empty() && inner.ignored.len() < REPORTS_MAX {
-            inner.ignored.extend(open.into_iter().map(|(question, _)| question));
-            self.question_ignored.notify_one();
-        }
+        self.report_unanswered(open);
     }
 
-    /// Tells askers of the turns that have ended without their answers. Never returns.
-    pub(super) async fn report_unanswered(&self) {
-        loop {
-            self.question_ignored.notified().await;
-            let ignored = std::mem::take(&mut self.lock().ignored);
-            for Question { recipient, asker, message, .. } in ignored {
-                let command = Command::Mail(MailCommand::Unanswered { recipient, asker, message });
-                let request = Request { actor: Actor::Node, id: None, command };
-                if let Err(error) = self.cluster.propose(request).await {
-                    tracing::debug!(%error, "an unanswered question is left to its time limit");
-                }
-            }
+    /// Has the askers told that a turn has ended without their answers.
+    fn report_unanswered(&self, questions: Vec<(Question, String)>) {
+        for (Question { recipient, asker, message, .. }, _reminder) in questions {
+            self.report(Command::Mail(MailCommand::Unanswered { recipient, asker, message }));
         }
     }
 }

@@ -3,7 +3,10 @@
 //! A conversation has one waiter, and a monitor takes priority: it lives as long as the client, and
 //! works after an interrupted turn, when no hook runs.
 
+use std::collections::BTreeMap;
+
 use nexus_contract::hook::WaitKind;
+use nexus_domain::limits::MAIL_SHOWN_MAX;
 use nexus_node_core::presence::Marks;
 
 /// The time for which unconfirmed news that a waiter received counts as announced.
@@ -56,6 +59,8 @@ struct Waiter {
 #[derive(Debug, Default)]
 pub(super) struct DeliveryState {
     announced: Marks,
+    /// The ids of the messages that notices have quoted whole, by their numbers in the inbox.
+    quoted: BTreeMap<u64, u64>,
     offer: Option<Offer>,
     waiter: Option<Waiter>,
     /// Waiters that must exit at their next request.
@@ -96,6 +101,20 @@ impl DeliveryState {
         self.announced.mail
     }
 
+    /// Records the messages that a notice quotes whole, each as its number and its id.
+    pub(super) fn note_quoted(&mut self, messages: Vec<(u64, u64)>) {
+        self.quoted.extend(messages);
+        while self.quoted.len() > MAIL_SHOWN_MAX {
+            self.quoted.pop_first();
+        }
+    }
+
+    /// Removes and returns the quoted messages that are known to have reached the model.
+    pub(super) fn take_quoted(&mut self) -> BTreeMap<u64, u64> {
+        let unconfirmed = self.quoted.split_off(&self.announced.mail.saturating_add(1));
+        std::mem::replace(&mut self.quoted, unconfirmed)
+    }
+
     /// Returns whether the next hook has to deliver the news behind a monitor's headline.
     pub(super) fn has_headline(&self) -> bool {
         self.offer.as_ref().is_some_and(|offer| offer.is_headline)
@@ -112,6 +131,8 @@ impl DeliveryState {
 
     fn cancel_offer(&mut self) {
         if let Some(offer) = self.offer.take() {
+            // A later notice may list these messages without their texts.
+            self.quoted.retain(|number, _| *number <= self.announced.mail);
             self.revision = self.revision.saturating_add(1);
             self.turns = self.turns.saturating_sub(u32::from(offer.counts));
         }

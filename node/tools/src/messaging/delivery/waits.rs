@@ -202,7 +202,7 @@ impl Delivery {
                 let text = if is_headline {
                     text::headline(&news, is_working)
                 } else {
-                    text::news(&news, options)
+                    self.format_news(id, &news, options)
                 };
                 return Some(WaitAnswer { text: Some(text), number: Some(number), ended: None });
             }
@@ -230,12 +230,13 @@ impl Delivery {
                     () = self.client_started.notified() => self.check_clients().await,
                     _ = sweep.tick() => {
                         self.sweep();
+                        self.report_turn_limit();
                         self.check_clients().await;
                     }
                 }
             }
         };
-        token.run_until_cancelled(async { tokio::join!(work, self.report_unanswered()) }).await;
+        token.run_until_cancelled(async { tokio::join!(work, self.write_reports()) }).await;
     }
 
     /// Wakes the waiters that these events may concern.
@@ -246,6 +247,7 @@ impl Delivery {
                 Event::Inbox { conversation } => self.wake(conversation),
                 // Each waiter checks for itself whether its session has moved.
                 Event::Agents { .. } => return self.wake_all(),
+                Event::Version => self.report_turn_limit(),
                 Event::Meeting { id } | Event::Posted { room: Room::Meeting(id), .. } => {
                     rooms.insert(id);
                 }
@@ -254,7 +256,6 @@ impl Delivery {
                 | Event::Members { .. }
                 | Event::Due
                 | Event::Timing
-                | Event::Version
                 | Event::Project { .. }
                 | Event::Document { .. }
                 | Event::Strategy

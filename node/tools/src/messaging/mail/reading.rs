@@ -14,7 +14,7 @@ use nexus_node_format::time;
 use nexus_raft::View;
 
 use super::{broadcast_id, message_id, message_to_caller, parse_message_id};
-use crate::messaging::conversations::require_conversation;
+use crate::messaging::conversations::require_peer;
 use crate::messaging::delivery::Delivery;
 use crate::messaging::local_mail::{self, LocalInbox};
 use crate::messaging::unread::{self, Attempt};
@@ -32,7 +32,7 @@ pub(crate) async fn read(
     call: &Call<'_>,
     input: ReadInput,
 ) -> ToolResult {
-    let caller = require_conversation(call)?;
+    let caller = require_peer(call)?;
     if let Some(id) = &input.message_id {
         return read_again(context, call, caller, id).await;
     }
@@ -269,6 +269,9 @@ mod tests {
                 subject: None,
                 broadcast: None,
                 local_read: None,
+                forwarded_as: None,
+                copy_of: None,
+                answer_to: None,
                 from: "codex:a".into(),
                 from_name: "codex@app".into(),
                 reply_to: Some(7),

@@ -4,7 +4,6 @@
 //! share an instance, which could endorse its own proposals.
 
 use nexus_domain::chat::Message;
-use nexus_domain::command::Client;
 use nexus_domain::command::meetings::{Approver, Opinion};
 use nexus_domain::meetings::Approvals;
 
@@ -14,12 +13,12 @@ const NAMED_MAX: usize = 5;
 /// The advice for a meeting that cannot reach a decision.
 const END_ADVICE: &str = "or end the meeting with the outcome as its summary (end_meeting)";
 
-/// Returns the reason, if any, why a caller's stance does not count.
-pub(crate) fn uncounted(client: Client) -> Option<String> {
-    (client == Client::Instance).then(|| {
+/// Returns the reason why a stance does not count, unless it does.
+pub(crate) fn uncounted(counts: bool) -> Option<String> {
+    (!counts).then(|| {
         format!(
-            "This client has no hooks that identify its session, so it cannot approve drafts. Set \
-             them up (nexus install) and join again from a new session, {END_ADVICE}."
+            "This client was no peer when it joined, so it cannot approve drafts. Give it a name \
+             (?instance=NAME, or instanceId), call read and join again, {END_ADVICE}."
         )
     })
 }
@@ -36,11 +35,11 @@ pub(crate) fn missed_message(message: &Message) -> String {
 }
 
 /// Returns the reason, if any, why a member's endorsement is not needed.
-pub(crate) fn not_required(client: Client, approver: Approver) -> Option<String> {
+pub(crate) fn not_required(is_peer: bool, approver: Approver) -> Option<String> {
     let optional = || {
         "Drafts do not wait for you: to approve them, join again with approver required.".to_owned()
     };
-    uncounted(client).or_else(|| (approver == Approver::Optional).then(optional))
+    uncounted(is_peer).or_else(|| (approver == Approver::Optional).then(optional))
 }
 
 /// Explains why a draft does not wait for a member who joined after it was posted.
@@ -155,13 +154,11 @@ mod tests {
         let agreed = Approvals { endorsed: ids(&["a", "b"]), ..two };
         assert_eq!(undecided(&agreed, true), None);
         assert!(undecided(&agreed, false).unwrap().contains("draft true"));
-        assert_eq!(uncounted(Client::Claude), None);
+        assert_eq!(uncounted(true), None);
         for approver in [Approver::Required, Approver::Optional] {
-            assert!(not_required(Client::Instance, approver).unwrap().contains("nexus install"));
+            assert!(not_required(false, approver).unwrap().contains("?instance=NAME"));
         }
-        assert_eq!(not_required(Client::Codex, Approver::Required), None);
-        assert!(
-            not_required(Client::Codex, Approver::Optional).unwrap().contains("approver required")
-        );
+        assert_eq!(not_required(true, Approver::Required), None);
+        assert!(not_required(true, Approver::Optional).unwrap().contains("approver required"));
     }
 }

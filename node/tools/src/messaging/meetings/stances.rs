@@ -81,7 +81,7 @@ pub(crate) async fn stance(context: &Context, call: &Call<'_>, input: StanceInpu
         stance,
         current_proposal_id: (draft != 0).then_some(draft),
         counted: counted && missed.is_none(),
-        uncounted: missed.or_else(|| reasons::uncounted(caller.client)),
+        uncounted: missed.or_else(|| reasons::uncounted(counted)),
         approvals: view::approvals(&found, undecided),
         // After a decision by the user's seat, the meeting continues without a draft.
         decided: decision != 0 && draft != 0,

@@ -51,7 +51,13 @@ impl Sequence {
 
 fn send(to: String, text: &str) -> Command {
     let text = text.into();
-    let send =
-        MailCommand::Send { to, text, expects_reply: true, wake: true, notify_when_idle: false };
+    let send = MailCommand::Send {
+        to,
+        text,
+        expects_reply: true,
+        wake: true,
+        notify_when_idle: false,
+        is_question: None,
+    };
     Command::Mail(send)
 }

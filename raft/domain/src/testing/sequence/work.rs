@@ -80,14 +80,21 @@ impl Sequence {
                     _ => id,
                 };
                 let notify_when_idle = self.random.chance(40);
-                MailCommand::Send { to, text, expects_reply, wake, notify_when_idle }
+                MailCommand::Send {
+                    to,
+                    text,
+                    expects_reply,
+                    wake,
+                    notify_when_idle,
+                    is_question: None,
+                }
             }
             50..=64 => {
                 let inbox = tables::INBOXES.get(&self.state, own).ok().flatten();
                 let number = inbox.unwrap_or_default().last.saturating_sub(self.random.below(8));
                 let envelope = tables::ENVELOPES.get(&self.state, (own, number)).ok().flatten();
                 let message = envelope.map_or_else(|| self.random.below(9), |envelope| envelope.id);
-                MailCommand::Reply { message, text, expects_reply, wake }
+                MailCommand::Reply { message, text, expects_reply, wake, is_question: None }
             }
             _ => {
                 let limit = u32::try_from(self.random.below(8)).unwrap_or_default();

@@ -158,6 +158,10 @@ fn conversation() -> BoxedStrategy<ConversationCommand> {
         (option(), option(), option()).prop_map(|(name, note, title)| {
             ConversationCommand::SetProfile { name, note, title }
         }),
+        text().prop_map(|name| ConversationCommand::Appear { name }),
+        (text(), text())
+            .prop_map(|(previous, successor)| ConversationCommand::Replace { previous, successor }),
+        any::<bool>().prop_map(|is_set| ConversationCommand::SetTurnLimit { is_set }),
         work::presence(),
     ]
     .boxed()

@@ -70,16 +70,26 @@ pub(super) fn mail() -> BoxedStrategy<MailCommand> {
     prop_oneof![
         (text(), text(), flags()).prop_map(
             |(to, text, (expects_reply, wake, notify_when_idle))| {
-                MailCommand::Send { to, text, expects_reply, wake, notify_when_idle }
+                MailCommand::Send {
+                    to,
+                    text,
+                    expects_reply,
+                    wake,
+                    notify_when_idle,
+                    is_question: None,
+                }
             }
         ),
         (number(), text(), flags()).prop_map(|(message, text, (expects_reply, wake, _))| {
-            MailCommand::Reply { message, text, expects_reply, wake }
+            MailCommand::Reply { message, text, expects_reply, wake, is_question: None }
         }),
         (text(), text(), any::<bool>()).prop_map(|(text, folder, expects_reply)| {
             MailCommand::Broadcast { text, folder, expects_reply }
         }),
         any::<u32>().prop_map(|limit| MailCommand::Take { limit }),
+        (text(), vec(number(), 0..60))
+            .prop_map(|(reader, messages)| MailCommand::MarkShown { reader, messages }),
+        text().prop_map(|agent| MailCommand::Prompted { agent }),
     ]
     .boxed()
 }

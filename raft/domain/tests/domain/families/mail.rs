@@ -43,6 +43,7 @@ impl Fixture {
             expects_reply: true,
             wake: true,
             notify_when_idle: false,
+            is_question: None,
         };
         let Reply::Sent { id, .. } = self.cluster.run("claude:a", Command::Mail(send)) else {
             panic!("not sent");

@@ -21,8 +21,14 @@ fn rows_read<T>(
 
 fn mail(cluster: &mut Cluster, from: &str, to: &str) {
     let (to, text) = (to.into(), "hello".into());
-    let send =
-        MailCommand::Send { to, text, expects_reply: false, wake: false, notify_when_idle: false };
+    let send = MailCommand::Send {
+        to,
+        text,
+        expects_reply: false,
+        wake: false,
+        notify_when_idle: false,
+        is_question: None,
+    };
     cluster.run(from, Command::Mail(send));
 }
 
@@ -93,13 +99,15 @@ fn mail_cost(count: u64) -> Vec<Cost> {
         expects_reply: true,
         wake: true,
         notify_when_idle: true,
+        is_question: None,
     };
     costs.push(cluster.cost("claude:a", Command::Mail(send)));
     for _ in 0..2 {
         costs.push(cluster.cost("claude:b", Command::Mail(MailCommand::Take { limit: 10 })));
     }
     let (text, message) = ("yes".into(), 5);
-    let reply = MailCommand::Reply { message, text, expects_reply: false, wake: false };
+    let reply =
+        MailCommand::Reply { message, text, expects_reply: false, wake: false, is_question: None };
     costs.push(cluster.cost("claude:b", Command::Mail(reply)));
     costs
 }

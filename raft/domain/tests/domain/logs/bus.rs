@@ -74,6 +74,7 @@ fn actions() -> [BusAction; 6] {
             expects_reply: true,
             wake: true,
             notify_when_idle: false,
+            is_question: None,
         }),
         BusAction::Move {
             task: TaskId(1),

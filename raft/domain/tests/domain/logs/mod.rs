@@ -32,6 +32,7 @@ pub(crate) mod v22;
 pub(crate) mod v23;
 pub(crate) mod v24;
 pub(crate) mod v25;
+pub(crate) mod v26;
 mod v3;
 pub(crate) mod v4;
 pub(crate) mod v5;
@@ -58,7 +59,7 @@ pub(crate) struct Log {
 }
 
 /// Returns all logs.
-pub(crate) fn all() -> [Log; 37] {
+pub(crate) fn all() -> [Log; 38] {
     let shared = base::SHARED;
     [
         Log { prefix: "v1/", entries: base::log(), shared: 0 },
@@ -98,5 +99,6 @@ pub(crate) fn all() -> [Log; 37] {
         Log { prefix: "v23/", entries: v23::log(), shared: 0 },
         Log { prefix: "v24/", entries: v24::log(), shared: 0 },
         Log { prefix: "v25/", entries: v25::log(), shared: 0 },
+        Log { prefix: "v26/", entries: v26::log(), shared: 0 },
     ]
 }

@@ -46,6 +46,7 @@ fn local_reads(owners: &mut Owners) {
             expects_reply: false,
             wake: false,
             notify_when_idle: false,
+            is_question: None,
         };
         let sent = owners.run(ANNA, Command::Mail(send));
         let Reply::Sent { id: message, .. } = sent else { panic!("{sent:?}") };
@@ -251,7 +252,7 @@ fn answer(owners: &mut Owners, task: TaskId) {
     owners.run(ALPHA, owners.report(task, Report::Submitted(Box::new(submission))));
 }
 
-pub(super) fn fire_timers(owners: &mut Owners) {
+pub(crate) fn fire_timers(owners: &mut Owners) {
     while let Some(due::Due { due, kind, id, generation }) = due::first(&owners.store).unwrap()
         && due <= clock::clock(&owners.store).unwrap().tick
     {

@@ -47,6 +47,7 @@ fn send(to: Sender, text: &str) -> Command {
         expects_reply: true,
         wake: true,
         notify_when_idle: false,
+        is_question: None,
     })
 }
 

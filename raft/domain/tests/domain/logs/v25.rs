@@ -78,5 +78,6 @@ pub(crate) fn send(to: &str, text: &str) -> Command {
         expects_reply: false,
         wake: false,
         notify_when_idle: false,
+        is_question: None,
     })
 }

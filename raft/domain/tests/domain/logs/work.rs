@@ -80,6 +80,7 @@ fn mail() -> Vec<Call> {
             expects_reply: true,
             wake: false,
             notify_when_idle,
+            is_question: None,
         })
     };
     let reply = MailCommand::Reply {
@@ -87,6 +88,7 @@ fn mail() -> Vec<Call> {
         text: "ja, schön".into(),
         expects_reply: false,
         wake: true,
+        is_question: None,
     };
     vec![
         ("claude:1", send("codex@shop", "ready?", true)),
