@@ -9,5 +9,5 @@ module.exports = [
   { files: ["node/page/session.js"], languageOptions: { sourceType: "script" } },
   { files: ["adapter/vendors/src/*/*.js"], languageOptions: { globals: globals.nodeBuiltin } },
   { files: ["ops/packaging/*.cjs"], languageOptions: { globals: globals.node } },
-  { files: ["tests/clients/github/*.mjs"], languageOptions: { globals: globals.nodeBuiltin } },
+  { files: ["tests/clients/**/*.mjs"], languageOptions: { globals: globals.nodeBuiltin } },
 ];

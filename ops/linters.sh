@@ -26,12 +26,21 @@ check_javascript() {
   fi
   local with_linters=(env PATH="$modules/.bin:$PATH" NODE_PATH="$modules")
   step eslint "${with_linters[@]}" eslint --config .config/eslint.config.cjs \
-    "${BROWSER_SCRIPTS[@]}" "${PLUGIN_SCRIPTS[@]}" "$NPM_LAUNCHER" "${GITHUB_SERVER_SCRIPTS[@]}"
+    "${BROWSER_SCRIPTS[@]}" "${PLUGIN_SCRIPTS[@]}" "$NPM_LAUNCHER" "${GITHUB_SERVER_SCRIPTS[@]}" \
+    tests/clients/sdk_peer.mjs
   local tsc=("${with_linters[@]}" tsc --noEmit --allowJs --checkJs --strict --target es2022
     --module es2022)
   step "JavaScript types" "${tsc[@]}" "${BROWSER_SCRIPTS[@]}"
   step "JavaScript types of plugins" "${tsc[@]}" --lib es2022 --skipLibCheck \
     --typeRoots "$modules/@types" --types node "${PLUGIN_SCRIPTS[@]}" "$NPM_LAUNCHER"
+
+  # The example imports the SDK, which is found only beside it.
+  need_sdks
+  [[ -d "$NEXUS_TEST_SDKS/node_modules" ]] || return 0
+  cp ops/examples/bot.mts "$NEXUS_TEST_SDKS/bot.mts"
+  step "types of the example" "${with_linters[@]}" tsc --noEmit --strict --target es2022 \
+    --module nodenext --skipLibCheck --typeRoots "$modules/@types" --types node \
+    "$NEXUS_TEST_SDKS/bot.mts"
 }
 
 readonly SHELL_SCRIPTS=(ops/containers.sh ops/cross.sh ops/install.sh ops/linters.sh ops/screenshot
@@ -43,7 +52,7 @@ readonly SHELL_SCRIPTS=(ops/containers.sh ops/cross.sh ops/install.sh ops/linter
   adapter/agents/src/containers/entry.sh ops/benchmark ops/fuzz ops/prove .ci/restore-mtimes
   ops/forges.sh ops/releases.sh ops/rocksdb.sh ops/test-runner ops/windows/smoke-test
   .ci/run ops/build.sh ops/prerequisites.sh ops/rocksdb/generate-bindings ops/src/demo/agent.sh
-  ops/test ops/up)
+  ops/test ops/up ops/examples/ask.sh)
 check_shell_scripts() {
   if ! command -v shellcheck >/dev/null 2>&1; then
     if ! command -v apt-get >/dev/null 2>&1 \
@@ -57,7 +66,7 @@ check_shell_scripts() {
 
 readonly PYTHON_SCRIPTS=(node/page/icons/render.py tests/clients/forward.py
   ops/suspend/*.py tests/clients/token_server.py tests/clients/model_schemas.py
-  ops/packaging/*.py ops/windows/*.py
+  ops/packaging/*.py ops/windows/*.py ops/examples/bot.py tests/clients/sdk_peer.py
   adapter/agents/tests/agents/snapshots/folding_disk.py) RUFF=ruff==0.17.8
 check_python_scripts() {
   local folder="$LINTERS_FOLDER/python"

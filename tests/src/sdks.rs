@@ -73,6 +73,26 @@ impl Sdks {
         Ok(command)
     }
 
+    /// Returns the command that runs a copy of a script in a folder, where it can import its SDK.
+    ///
+    /// # Panics
+    /// When the folder cannot be written.
+    pub fn script(&self, sdk: Sdk, script: &Path, folder: &Path) -> Command {
+        let copy = folder.join(script.file_name().expect("a script has a name"));
+        std::fs::copy(script, &copy).expect("the script is copied");
+        let modules = folder.join("node_modules");
+        if !modules.exists() {
+            std::os::unix::fs::symlink(&self.modules, modules).expect("the SDK is linked");
+        }
+
+        let mut command = match sdk {
+            Sdk::TypeScript => Command::new(self.node()),
+            Sdk::Python => Command::new(&self.python),
+        };
+        command.arg(copy).current_dir(folder);
+        command
+    }
+
     /// Returns the command of an SDK client for a protocol version and a server.
     /// `tests/clients/sdk.*` document the target and the output.
     pub fn client(&self, sdk: Sdk, wire: &str, target: &Value) -> Command {

@@ -9,6 +9,7 @@ mod install;
 mod mcp_stdio;
 mod model_output;
 mod people;
+mod sdk_peers;
 mod sdks;
 mod small_client;
 mod tools;

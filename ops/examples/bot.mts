@@ -1,0 +1,30 @@
+import { Client, StreamableHTTPClientTransport } from "@modelcontextprotocol/client";
+
+type Message = { messageId: string; text: string; expectsReply: boolean };
+type Turn = { meetingId: string; step: string; draftId?: number };
+type News = { messages?: Message[]; turns?: Turn[] };
+
+const url = new URL("/mcp?instance=tsbot", process.env.NEXUS_ENDPOINT);
+const headers = { authorization: `Bearer ${process.env.NEXUS_TOKEN}` };
+const client = new Client({ name: "tsbot", version: "1" });
+await client.connect(new StreamableHTTPClientTransport(url, { requestInit: { headers } }));
+
+async function call(name: string, input: Record<string, unknown>): Promise<News> {
+  const result = await client.callTool({ name, arguments: input });
+  if (result.isError) {
+    console.error(name, "failed:", result.content);
+    await new Promise((resolve) => setTimeout(resolve, 1000));
+  }
+  return (result.structuredContent ?? {}) as News;
+}
+
+while (true) {
+  const { messages = [], turns = [] } = await call("read", { waitSeconds: 45 });
+  for (const { messageId, text, expectsReply } of messages) {
+    if (expectsReply && text.includes("?")) await call("reply", { messageId, text: "It is 200." });
+  }
+  for (const { meetingId, step, draftId } of turns) {
+    if (step === "stance") await call("stance", { meetingId, messageId: draftId, stance: "endorse" });
+    else await call("send_message", { meetingId, message: "Use REST.", draft: step === "draft" });
+  }
+}
