@@ -15,8 +15,10 @@ mod custom_models;
 mod guest;
 mod interrupted;
 mod long_session;
+mod meeting_of_all;
 mod meeting_turns;
 mod moves;
+mod new_sessions;
 mod other_terminals;
 mod phone;
 mod plugins;
@@ -30,6 +32,7 @@ mod sandbox;
 pub(crate) mod terminal_client;
 mod tutorial;
 mod unanswered;
+mod unprompted;
 mod with_token;
 
 use std::path::Path;

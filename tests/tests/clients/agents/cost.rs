@@ -109,6 +109,30 @@ async fn question_between_machines_with_one_edit_takes_eight_requests() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
+async fn message_that_asks_nothing_takes_three_requests() {
+    let Some(clients) = clients() else { return };
+    let folder = tempfile::tempdir_in(command::scratch()).unwrap();
+    let folder = folder.path();
+    let nodes = three_voters(["desk", "lap", "mini"]).await;
+    let noting =
+        vec![json!({"text": "Noted.", "after": "I renamed", "touch": folder.join("noted")})];
+    let telling = vec![
+        CLAUDE.tool("send", json!({"to": "billing", "text": "FYI: I renamed total to amount."})),
+        json!({"text": "I told them.", "touch": folder.join("told")}),
+    ];
+    let billing = open(&clients, CODEX, "billing", noting, &nodes[1], folder).await;
+    let shop = open(&clients, CLAUDE, "shop", telling, &nodes[2], folder).await;
+
+    shop.prompt("Tell billing about the new name.").await;
+    for (marker, name) in [("noted", "billing"), ("told", "shop")] {
+        wait_for_marker(folder, marker, &[&shop, &billing]).await;
+        wait_for_status(&nodes[0], name, "listening").await;
+    }
+    let count = turns(&shop.model).len() + turns(&billing.model).len();
+    assert_eq!(count - 2 * GREETING, 3, "{shop}\n{billing}");
+}
+
+#[tokio::test(flavor = "multi_thread")]
 async fn nexus_adds_at_most_five_kilobytes_to_a_request_of_claude_code() {
     let Some(clients) = clients() else { return };
     let folder = tempfile::tempdir_in(command::scratch()).unwrap();
@@ -132,7 +156,7 @@ async fn nexus_adds_at_most_five_kilobytes_to_a_request_of_claude_code() {
     assert!(with - without <= 5_000);
 }
 
-fn post(program: Program, after: &str, input: Value, then: &str) -> [Value; 2] {
+pub(super) fn post(program: Program, after: &str, input: Value, then: &str) -> [Value; 2] {
     let mut quote = json!({"meetingId": r"with meetingId \W+(\w{4})\b"});
     let tool = if input["stance"].is_null() { "send_message" } else { "stance" };
     if tool == "stance" {
