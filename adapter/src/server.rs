@@ -5,6 +5,7 @@
 //! what a [`Backend`] does.
 
 use std::sync::Arc;
+use std::time::Duration;
 
 use nexus_contract::catalog::ToolSet;
 use nexus_contract::chat::ReadMessages;
@@ -23,9 +24,13 @@ use rmcp::model::{
 use rmcp::service::RequestContext;
 use rmcp::{RoleServer, ServerHandler};
 use serde_json::{Map, Value};
+use tokio::sync::watch;
 
-use crate::prompts;
 use crate::resources::{self, Page, ToolRequest};
+use crate::{prompts, waiting};
+
+/// The time that a waiting read gets after the end of the input, to return what is there already.
+const LAST_READ_TIMEOUT: Duration = Duration::from_millis(100);
 
 /// The server instructions for models. Clients show them from the start, but load tools only on
 /// demand, so they say what nexus is for and when to use it. Codex shows about the first 240
@@ -87,6 +92,8 @@ pub(crate) struct Server<B> {
     backend: Arc<B>,
     tool_set: ToolSet,
     tools: Arc<[Tool]>,
+    /// Closes when the client's input ends.
+    input: Option<watch::Receiver<()>>,
 }
 
 // A derived implementation would require `B: Clone`.
@@ -96,6 +103,7 @@ impl<B> Clone for Server<B> {
             backend: Arc::clone(&self.backend),
             tool_set: self.tool_set,
             tools: Arc::clone(&self.tools),
+            input: self.input.clone(),
         }
     }
 }
@@ -104,7 +112,25 @@ impl<B: Backend> Server<B> {
     /// Creates a server that offers a set of tools.
     pub(crate) fn new(backend: B, tool_set: ToolSet) -> Self {
         let tools = tool_set.tools().map(to_mcp_tool).collect();
-        Self { backend: Arc::new(backend), tool_set, tools }
+        Self { backend: Arc::new(backend), tool_set, tools, input: None }
+    }
+
+    /// Makes the server end its waiting reads when this channel closes.
+    pub(crate) fn with_input(self, input: watch::Receiver<()>) -> Self {
+        Self { input: Some(input), ..self }
+    }
+
+    /// Returns when the client no longer wants the result of a call. A process that kept waiting
+    /// for a client that has gone would keep that client's name from its successor.
+    async fn abandonment(&self, is_waiting: bool, context: &RequestContext<RoleServer>) {
+        let Some(mut input) = self.input.clone().filter(|_| is_waiting) else {
+            return context.ct.cancelled().await;
+        };
+        let input_ended = async {
+            input.changed().await.ok();
+            tokio::time::sleep(LAST_READ_TIMEOUT).await;
+        };
+        context.ct.run_until_cancelled(input_ended).await;
     }
 
     /// Calls a tool, until it answers or the client cancels the request.
@@ -126,9 +152,10 @@ impl<B: Backend> Server<B> {
             Err(error) => return Ok(Err(error)),
         };
         let reading = marks_as_read(tool).then(|| call.clone());
+        let is_waiting = !waiting::duration(&call).is_zero();
         tokio::select! {
             biased;
-            () = context.ct.cancelled() => {
+            () = self.abandonment(is_waiting, context) => {
                 if let Some(call) = reading {
                     self.backend.report_cancelled(call).await;
                 }

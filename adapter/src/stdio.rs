@@ -96,7 +96,8 @@ where
 {
     let tool_set = options.tool_set;
     let (transport, writer) = wire::open(input, output, tool_set);
-    let server = Server::new(StdioBackend::new(options), tool_set);
+    let server =
+        Server::new(StdioBackend::new(options), tool_set).with_input(transport.watch_end());
     let served = async {
         let running = match serve_server(server, transport).await {
             Ok(running) => running,

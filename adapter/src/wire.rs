@@ -22,7 +22,7 @@ use rmcp::model::{
 use rmcp::transport::Transport;
 use serde_json::{Value, json};
 use tokio::io::{AsyncBufReadExt as _, AsyncRead, AsyncWrite, AsyncWriteExt as _, BufReader};
-use tokio::sync::mpsc;
+use tokio::sync::{mpsc, watch};
 
 use envelope::Envelope;
 use jsonrpc::Parsed;
@@ -52,6 +52,7 @@ where
         line: Vec::new(),
         too_long: None,
         ended: false,
+        end: Some(watch::Sender::new(())),
         replies: VecDeque::new(),
         negotiated: false,
         tool_set,
@@ -71,6 +72,8 @@ pub(crate) struct LineTransport<R> {
     too_long: Option<Envelope>,
     /// True if the input has ended.
     ended: bool,
+    /// Dropped after the last message, which closes its receivers.
+    end: Option<watch::Sender<()>>,
     /// Replies of the transport itself that are not yet queued for writing.
     replies: VecDeque<Value>,
     /// True if the client has chosen a protocol version: by `initialize`, or by a stateless request
@@ -79,6 +82,13 @@ pub(crate) struct LineTransport<R> {
     /// The tools that error messages name.
     tool_set: ToolSet,
     output: Option<mpsc::Sender<Vec<u8>>>,
+}
+
+impl<R> LineTransport<R> {
+    /// Returns a channel that closes when the input has ended.
+    pub(crate) fn watch_end(&self) -> watch::Receiver<()> {
+        self.end.as_ref().map_or_else(|| watch::channel(()).1, watch::Sender::subscribe)
+    }
 }
 
 /// Writes the queued lines, until the transport is closed.
@@ -213,6 +223,7 @@ impl<R: AsyncRead + Unpin + Send> Transport<RoleServer> for LineTransport<R> {
     async fn receive(&mut self) -> Option<ClientJsonRpcMessage> {
         loop {
             if !self.send_replies().await || self.ended {
+                self.end = None;
                 return None;
             }
             match self.read_line().await {
