@@ -86,16 +86,21 @@ pub async fn run(mut args: ChatArgs, out: &mut Out) -> Result<Exit, Failure> {
     Ok(exit)
 }
 
-/// Returns the direct messages that the command asks for, if it does. An address alone does so if
-/// there are any, because nobody means to post it.
+/// Returns the direct messages that the command asks for, if it does. A name alone does so if there
+/// are any, because nobody means to post it.
 async fn exchange(args: &ChatArgs) -> Result<Option<Vec<EarlierMessage>>, Failure> {
     let is_bare = args.room.is_none() && args.literal.is_empty();
     let address = match (&args.with, args.words.as_slice()) {
         (Some(name), _) => name.trim_start_matches('@'),
-        (None, [word]) if is_bare && word.find('@').is_some_and(|at| at > 0) => word,
+        (None, [word]) if is_bare && !word.contains(char::is_whitespace) => word,
         (None, _) => return Ok(None),
     };
-    let mut messages = earlier_messages::load(None, &args.person, &args.local).await?;
+    let mut messages = match earlier_messages::load(None, &args.person, &args.local).await {
+        Ok(messages) => messages,
+        // An older node, or an agent token, can still post the word.
+        Err(_) if args.with.is_none() => return Ok(None),
+        Err(failure) => return Err(failure),
+    };
     messages.retain(|message| earlier_messages::is_with(message, address));
     Ok((args.with.is_some() || !messages.is_empty()).then_some(messages))
 }
@@ -108,7 +113,8 @@ fn show_exchange(messages: &[EarlierMessage], count: u32, out: &mut Out) {
     }
 
     if shown.is_empty() {
-        out.line("No direct messages in the last 30 days.");
+        out.line("No direct messages with that name in the last 30 days.");
+        out.hint("`nexus peers --all` lists the names");
     }
     for message in shown {
         earlier_messages::print(message, out);

@@ -62,7 +62,7 @@ async fn examples_of_the_guide_answer_and_decide_a_meeting() {
         let answer = desk.nexus(&["send", bot, "Which fee applies?", "--wait"]).await.success();
         assert_eq!(answer.stdout.trim(), "It is 200.", "{answer}");
     }
-    for earlier in [["chat", "--with=pybot"], ["search", "200"]] {
+    for earlier in [["chat", "--with=pybot"], ["chat", "pybot"], ["search", "200"]] {
         assert!(desk.nexus(&earlier).await.success().stdout.contains("From pybot"), "{earlier:?}");
     }
     let asked = command::run(with_endpoint(Command::new(example("ask.sh")), &desk)).await.success();
