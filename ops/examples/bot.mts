@@ -1,6 +1,6 @@
 import { Client, StreamableHTTPClientTransport } from "@modelcontextprotocol/client";
 
-type Message = { messageId: string; text: string; expectsReply: boolean };
+type Message = { messageId: string; text: string; isQuestion?: boolean };
 type Turn = { meetingId: string; step: string; draftId?: number };
 type News = { messages?: Message[]; turns?: Turn[] };
 
@@ -10,18 +10,21 @@ const client = new Client({ name: "tsbot", version: "1" });
 await client.connect(new StreamableHTTPClientTransport(url, { requestInit: { headers } }));
 
 async function call(name: string, input: Record<string, unknown>): Promise<News> {
-  const result = await client.callTool({ name, arguments: input });
-  if (result.isError) {
+  try {
+    const result = await client.callTool({ name, arguments: input });
+    if (!result.isError) return result.structuredContent as News;
     console.error(name, "failed:", result.content);
-    await new Promise((resolve) => setTimeout(resolve, 1000));
+  } catch (error) {
+    console.error("the node does not answer:", error);
   }
-  return (result.structuredContent ?? {}) as News;
+  await new Promise((resolve) => setTimeout(resolve, 1000));
+  return {};
 }
 
 while (true) {
   const { messages = [], turns = [] } = await call("read", { waitSeconds: 45 });
-  for (const { messageId, text, expectsReply } of messages) {
-    if (expectsReply && text.includes("?")) await call("reply", { messageId, text: "It is 200." });
+  for (const { messageId, isQuestion } of messages) {
+    if (isQuestion) await call("reply", { messageId, text: "It is 200." });
   }
   for (const { meetingId, step, draftId } of turns) {
     if (step === "stance") await call("stance", { meetingId, messageId: draftId, stance: "endorse" });

@@ -19,7 +19,7 @@ async def main() -> None:
         while True:
             news = await call("read", waitSeconds=45)
             for message in news.get("messages", []):
-                if message["expectsReply"] and "?" in message["text"]:
+                if message.get("isQuestion"):
                     await call("reply", messageId=message["messageId"], text="It is 200.")
             for turn in news.get("turns", []):
                 meeting, step = turn["meetingId"], turn["step"]

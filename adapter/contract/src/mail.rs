@@ -207,8 +207,11 @@ pub struct DirectMessage {
     pub text: String,
     /// The time of sending (RFC 3339, UTC, milliseconds).
     pub created_at: String,
-    /// True if the sender wants an answer.
+    /// False if the sender has said that it wants no answer.
     pub expects_reply: bool,
+    /// True if it asks something, so that its sender waits for an answer.
+    #[serde(default, skip_serializing_if = "is_false")]
+    pub is_question: bool,
     /// True if the reader was given the message before, but may not have seen it.
     #[serde(default, skip_serializing_if = "is_false")]
     pub again: bool,

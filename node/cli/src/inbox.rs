@@ -216,7 +216,7 @@ fn summary_lines(summary: &Summary, waiting: usize) -> Vec<String> {
 
 fn show(message: &DirectMessage, out: &mut Out) {
     let from = shown_name(&message.from.id, &message.from.name);
-    let wants = if message.expects_reply { ", expects a reply" } else { "" };
+    let wants = if message.is_question { ", expects a reply" } else { "" };
     let at = local_text(&message.created_at);
     out.line(&format!("{from}, {at} ({}{wants})", message.message_id));
     for line in message.text.lines() {

@@ -308,11 +308,11 @@ pub fn is_live(run: &Run) -> bool {
 }
 
 fn unknown(id: &str) -> Agent {
-    let kind = id.caller_kind().program().unwrap_or(id).to_owned();
+    let program = id.caller_kind().program();
     Agent {
         id: id.to_owned(),
-        name: kind.clone(),
-        kind,
+        name: program.unwrap_or(id).to_owned(),
+        kind: program.unwrap_or(Program::Other.as_str()).to_owned(),
         endpoint: None,
         locator: id.to_owned(),
         state: State::Ended,

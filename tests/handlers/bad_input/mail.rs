@@ -37,8 +37,7 @@ async fn mail_tools_reject_bad_input() {
         words,
     );
     let others = reply(&others);
-    let words =
-        &["messageId: message ", " does not exist; messages are deleted a day after they are read"];
+    let words = &["messageId: message ", " does not exist; only its recipient can read a message"];
     let read =
         Table::of("read").by_conversation().rows("messageId", UNKNOWN, &json!({}), NotFound, words);
     let [broadcast, listen] = ["broadcast", "listen"].map(|tool| Table::of(tool).by_conversation());

@@ -22,6 +22,8 @@ async fn message_that_asks_nothing_causes_no_reminder_and_invites_no_reply() {
         assert_eq!(sent["note"].is_string(), asks, "{sent}");
         let notice = reader.prompt().await;
         assert_eq!(notice.contains("The reply tool"), asks, "{notice}");
+        let read = reader.call("read", json!({})).await;
+        assert_eq!(read["messages"][0]["isQuestion"] == true, asks, "{read}");
         assert_eq!(reader.hook_text("Stop").await.contains("waits for an answer"), asks, "{words}");
     }
 }

@@ -335,6 +335,27 @@ async fn two_clients_with_one_name_keep_their_own_messages_and_one_returns() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
+async fn client_that_dies_in_a_wait_gets_its_name_and_its_mail_back() {
+    let node = Node::bootstrap("desk").await;
+    let mut first = Mcp::start(&node, true, &[]);
+    let own = first.call("peers", json!({})).await["structuredContent"]["self"].take();
+    let (id, name) = (own["id"].as_str().unwrap(), own["name"].as_str().unwrap());
+
+    let wait = first.send("tools/call", json!({"name": "read", "arguments": {"waitSeconds": 45}}));
+    wait_for_status(&node, id, "listening").await;
+    first.input = None;
+    let answer = first.answer(wait).await;
+    assert_eq!(answer["error"]["message"], "cancelled by the client", "{answer}");
+    wait_for_status(&node, id, "offline").await;
+
+    let sent = call(&node, &codex("writer"), "send", json!({"to": name, "text": "Later."})).await;
+    assert_eq!(sent["delivery"], "when its client returns");
+    let folder = std::mem::replace(&mut first.folder, tempfile::tempdir().unwrap());
+    let mut second = Mcp::start_in(folder, &node, true, &[]);
+    assert_eq!(texts(&second.call("read", json!({})).await["structuredContent"]), ["Later."]);
+}
+
+#[tokio::test(flavor = "multi_thread")]
 async fn hook_bound_tool_use_is_attributed_to_its_conversation() {
     for_both_protocols(async |stateless| {
         let node = Node::bootstrap("beside").await;

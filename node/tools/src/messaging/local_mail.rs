@@ -13,7 +13,7 @@ use nexus_contract::{ApiError, ErrorCode};
 use nexus_domain::mail::{self, Envelope, Heading, Waiting};
 use nexus_domain::people::{address_of, is_person};
 use nexus_domain::reply::IdRange;
-use nexus_domain::{Fault, NodeId, Read, limits};
+use nexus_domain::{Fault, NodeId, Read, limits, questions};
 use nexus_node_core::outbox::{Address, End, LocalDelivery, LocalRead, Outbox, QueuedMessage};
 use nexus_node_core::{Call, Context, ToolOutput, errors};
 use nexus_node_format::time;
@@ -86,6 +86,8 @@ impl Entry {
             text,
             created_at: time::text(queued.queued_at),
             expects_reply: queued.post.expects_reply,
+            is_question: queued.post.is_question
+                || (queued.post.expects_reply && questions::has_question_mark(&queued.post.text)),
             again: false,
             earlier: false,
             broadcast_id: None,

@@ -39,6 +39,8 @@ pub(crate) async fn send(context: &Context, call: &Call<'_>, input: SendInput) -
     let resolved = addresses::check_recipient(context, call, &to)?.or_else(|| {
         context.cluster.read_local(|view| resolve_ignoring_case(view, &to)).ok().flatten()
     });
+    let resolved = resolved
+        .or_else(|| context.cluster.read_local(|view| offline_client(view, &to)).ok().flatten());
     let to = resolved.unwrap_or(to);
     let address = Address::Conversation(to.clone());
     let post =
@@ -249,6 +251,7 @@ fn expected_delivery(reader: &CallerRow, status: Status, wakes: bool) -> &'stati
         Status::Listening | Status::Idle => "at its next prompt: it is idle, and nothing wakes it",
         Status::Working => "at its next step: it is working",
         Status::Asleep => "when its machine wakes",
+        Status::Offline if reader.client == command::Client::Instance => "when its client returns",
         Status::Offline => "when its session is resumed",
     }
 }
@@ -271,6 +274,16 @@ fn resolve_ignoring_case(view: &View<'_>, to: &str) -> Result<Option<String>, Fa
         .into_iter()
         .filter(|row| row.id.to_lowercase() == given || row.name.to_lowercase() == given);
     Ok(matching.next().filter(|_| matching.next().is_none()).map(|row| row.id))
+}
+
+/// Returns the client without sessions that last had a name which nobody has now. Unlike a session,
+/// it returns under the same id.
+fn offline_client(view: &View<'_>, name: &str) -> Result<Option<String>, Fault> {
+    if conversations::by_address(view, name)?.is_some() || caller_row(view, name)?.is_some() {
+        return Ok(None);
+    }
+    let last = offline_with_name(view, name)?.into_iter().next();
+    Ok(last.filter(|id| !id.caller_kind().is_conversation()))
 }
 
 fn recipient(view: &View<'_>, row: &CallerRow) -> Result<Recipient, Fault> {

@@ -215,6 +215,7 @@ fn mail(coverage: &mut Coverage) {
         text: "two\nlines".into(),
         created_at: TIME.into(),
         expects_reply: true,
+        is_question: true,
         again: false,
         earlier: false,
         broadcast_id: Some("bc-7".into()),

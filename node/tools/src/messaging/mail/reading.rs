@@ -7,7 +7,7 @@ use nexus_contract::mail::{DirectMessage, ReadInput, ReadOutput, Sender};
 use nexus_contract::{ApiError, ErrorCode, Hint, ReadMarks};
 use nexus_domain::command::mail::MailCommand;
 use nexus_domain::conversations::caller_row;
-use nexus_domain::{Command, Fault, Reply, limits, mail};
+use nexus_domain::{Command, Fault, Reply, limits, mail, questions};
 use nexus_node_core::caller::Caller;
 use nexus_node_core::{Call, Context, ToolOutput, ToolResult, errors};
 use nexus_node_format::time;
@@ -176,7 +176,8 @@ async fn read_again(
         .await?;
     let marks = context.marks(call, &fresh);
     let (message, remaining) = fresh.value.ok_or_else(|| {
-        let hint = Hint::text("messages are deleted a day after they are read");
+        let hint =
+            Hint::text("only its recipient can read a message, for a day after the first time");
         errors::not_found_as_of(&marks, "messageId", &message_to_caller(message_id), hint)
     })?;
     marks.stamp(&ReadOutput { messages: vec![message], remaining, turns: Vec::new() })
@@ -236,6 +237,14 @@ fn load_messages(
                 .extend(found.into_iter().map(|message| to_direct_message(message, now, again)));
         }
     }
+
+    // A question may lack a question mark.
+    for open in questions::asked_of(view, reader)?.iter().filter(|open| open.room.is_none()) {
+        let id = message_id(open.message);
+        if let Some(message) = messages.iter_mut().find(|message| message.message_id == id) {
+            message.is_question = true;
+        }
+    }
     Ok(ReadOutput { messages, remaining: mail::unread(view, reader)?, turns: Vec::new() })
 }
 
@@ -246,6 +255,7 @@ fn to_direct_message(message: mail::Message, now: u64, again: bool) -> DirectMes
         message_id: message_id(envelope.id),
         from: Sender { id: envelope.from, name: envelope.from_name },
         reply_to: envelope.reply_to.map(message_id),
+        is_question: envelope.expects_reply && questions::has_question_mark(&text),
         text,
         created_at: time::text(envelope.at),
         expects_reply: envelope.expects_reply,
