@@ -2,7 +2,7 @@
 //! identity, name and read cursor.
 
 use nexus_tests::command;
-use nexus_tests::process::{Node, text};
+use nexus_tests::process::{Node, Setup, text};
 use nexus_tests::scripted::{Home, Model};
 use serde_json::{Value, json};
 
@@ -67,7 +67,11 @@ async fn two_agents_in_one_folder_get_messages_once_and_in_order() {
     let Some(clients) = clients() else { return };
     let folder = tempfile::tempdir_in(command::scratch()).unwrap();
     let folder = folder.path();
-    let node = Node::bootstrap("desk").await;
+    // With loop protection, the last messages would not wake the agent that finishes first.
+    let mut setup = Setup::default();
+    setup.settings["maxAutoTurns"] = json!(0);
+    let mut node = Node::with("desk", setup);
+    node.start(&[]).await;
     let home = Home::new(folder, "home");
     let mut terminals = Vec::new();
     for (own, other) in [("left", "right"), ("right", "left")] {
