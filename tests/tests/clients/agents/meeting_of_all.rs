@@ -124,5 +124,6 @@ async fn all_kinds_of_clients_get_answers_and_decide_a_meeting_while_the_leader_
     }
     let decided = meeting.wait(CLIENT_TIMEOUT).await.success();
     assert_eq!(decided.stdout.trim(), "Use REST.", "{decided}");
-    assert!(decided.stderr.contains("all have endorsed"), "{decided}");
+    let (_, endorsers) = decided.stderr.split_once("Endorsed by").expect("the last lines");
+    assert!(with.split(',').all(|name| endorsers.contains(name)), "{decided}");
 }
