@@ -9,7 +9,7 @@ use std::process::Command;
 use nexus_rt::platform;
 use nexus_tests::call::Caller;
 use nexus_tests::command::{self, Output, Running};
-use nexus_tests::process::{Node, TIMEOUT};
+use nexus_tests::process::{Node, TIMEOUT, wait_upgraded};
 use nexus_tests::wait;
 use serde_json::{Value, json};
 
@@ -75,6 +75,7 @@ async fn wait_announced(node: &Node) {
 #[tokio::test(flavor = "multi_thread")]
 async fn hook_prints_the_clients_format_and_wakes_it() {
     let node = Node::bootstrap("desk").await;
+    wait_upgraded(&node).await;
     let client = client();
     let tell = async |name: &str| {
         let input = event(name, "c").to_string();
@@ -87,10 +88,10 @@ async fn hook_prints_the_clients_format_and_wakes_it() {
     assert_eq!(shown["hookEventName"], "SessionStart");
     assert!(shown["additionalContext"].as_str().unwrap().contains("claude@app"), "{shown}");
     assert_eq!(tell("UserPromptSubmit").await, "");
-    send(&node, "claude:c", "one").await;
+    send(&node, "claude:c", "one?").await;
     let held: Value = serde_json::from_str(&tell("Stop").await).unwrap();
     assert_eq!(held["decision"], "block");
-    assert!(held["reason"].as_str().unwrap().contains("\"one\""), "{held}");
+    assert!(held["reason"].as_str().unwrap().contains("\"one?\""), "{held}");
     assert!(tell("Stop").await.contains("waits for an answer"));
     assert_eq!(tell("Stop").await, "");
 
