@@ -123,8 +123,9 @@ impl<B: Backend> Server<B> {
     /// Returns when the client no longer wants the result of a call. A process that kept waiting
     /// for a client that has gone would keep that client's name from its successor.
     async fn abandonment(&self, is_waiting: bool, context: &RequestContext<RoleServer>) {
-        let Some(mut input) = self.input.clone().filter(|_| is_waiting) else {
-            return context.ct.cancelled().await;
+        let mut input = match &self.input {
+            Some(input) if is_waiting => input.clone(),
+            Some(_) | None => return context.ct.cancelled().await,
         };
         let input_ended = async {
             input.changed().await.ok();

@@ -76,7 +76,7 @@ impl Sdks {
     /// Returns the command that runs a copy of a script in a folder, where it can import its SDK.
     ///
     /// # Panics
-    /// When the folder cannot be written.
+    /// If the script cannot be copied into the folder.
     pub fn script(&self, sdk: Sdk, script: &Path, folder: &Path) -> Command {
         let copy = folder.join(script.file_name().expect("a script has a name"));
         std::fs::copy(script, &copy).expect("the script is copied");

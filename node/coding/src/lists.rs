@@ -48,8 +48,12 @@ impl CachedList {
         self.sessions.splice(..0, new.sessions.iter().cloned());
         self.sessions.truncate(CACHED_SESSIONS_MAX);
         // These depend on the caller and the time, so are not cached.
-        let (unprompted, may, requests) = (Vec::new(), Vec::new(), Vec::new());
-        let view = AgentsView { unprompted, may, requests, ..new.view.clone() };
+        let view = AgentsView {
+            unprompted: Vec::new(),
+            may: Vec::new(),
+            requests: Vec::new(),
+            ..new.view.clone()
+        };
         (self.fetched_at, self.view) = (new.fetched_at, view);
     }
 }

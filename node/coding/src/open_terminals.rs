@@ -12,7 +12,10 @@ use nexus_vendors::{ProcessPattern, VendorRef};
 pub fn folders(vendor: VendorRef, processes: &[Process]) -> Vec<Option<PathBuf>> {
     let pattern = &vendor.info().process;
     let folder = |(process, chooses_folder): (&Process, bool)| {
-        process_table::working_folder(process.id.cast_unsigned()).filter(|_| !chooses_folder)
+        if chooses_folder {
+            return None;
+        }
+        process_table::working_folder(process.id.cast_unsigned())
     };
     find(pattern, processes).into_iter().map(folder).collect()
 }

@@ -131,7 +131,8 @@ pub fn resolve(
             if expects_conversation && conversations.was_identified(&instance.id) {
                 CallerState::LostSession(instance)
             } else {
-                if let Some(process) = call.server_process.as_ref().filter(|_| call.from_mcp_client)
+                if call.from_mcp_client
+                    && let Some(process) = &call.server_process
                 {
                     instance.id = conversations.claim_instance(&instance.id, process);
                 }

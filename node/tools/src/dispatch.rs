@@ -129,7 +129,7 @@ impl Tools {
         }
         let admission = instances::admit(&self.context, &call, peer_name, request.from_mcp_client);
         call.is_from_instance_peer = Box::pin(admission).await?;
-        let peer = call.known_caller().filter(|_| call.is_from_instance_peer);
+        let peer = if call.is_from_instance_peer { call.known_caller() } else { None };
         if let Some((peer, process)) = peer.zip(request.server_process.as_deref()) {
             self.delivery.watch_process(&peer.id, process);
         }

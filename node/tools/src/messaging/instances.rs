@@ -79,7 +79,10 @@ pub(crate) async fn admit(
         return Ok(true);
     }
 
-    let Some(name) = name.filter(|_| is_needed || can_write()) else { return Ok(false) };
+    let Some(name) = name else { return Ok(false) };
+    if !is_needed && !can_write() {
+        return Ok(false);
+    }
     match appear(context, call, caller, name).await {
         Ok(()) => Ok(true),
         Err(error) if is_needed => Err(error),

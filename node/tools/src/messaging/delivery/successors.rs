@@ -36,7 +36,7 @@ impl Delivery {
     /// if its address is being passed on.
     pub(super) fn note_process(&self, event: &ParsedHook) -> Option<CallerRow> {
         let before = self.presence.note_process(event.process()?, &event.id);
-        let left = before.as_deref().filter(|_| event.replaces_previous_session());
+        let left = if event.replaces_previous_session() { before.as_deref() } else { None };
         let previous = self.predecessor(event, left);
         match (&previous, left) {
             (Some(previous), _) => self.replace(&previous.id, &event.id),
