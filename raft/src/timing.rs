@@ -65,7 +65,7 @@ pub(crate) const fn profile(timing: Timing) -> Profile {
 impl Profile {
     /// Returns the time between two heartbeats, as openraft counts on it. They go out on the next
     /// [tick](nexus_rt::next_aligned_tick), every 384 ms: they are most of what an idle leader
-    /// does, and no follower moves before two are missing.
+    /// does. One that a majority misses is repeated (`leader/ticks.rs`).
     pub(crate) fn heartbeat(&self) -> Duration {
         Duration::from_millis(self.heartbeat_millis)
     }

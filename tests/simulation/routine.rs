@@ -4,6 +4,7 @@
 //! the machines that are online must be able to write exactly if the manual says so.
 
 mod promise;
+mod short_outages;
 mod work;
 
 use std::collections::BTreeMap;
@@ -68,6 +69,7 @@ struct Routine<'a> {
 pub(crate) async fn check(director: &Director) -> Result<(), Violation> {
     let online: Vec<usize> = director.world().nodes().iter().map(|node| node.machine).collect();
     let promise = Promise::of(director);
+    short_outages::check(director).await?;
     work::start_tasks(director, &online).await?;
     if director.chance(0.3) {
         director.world().net.set_rule(LinkRule::delayed(SLOW_LINK_DELAY, SLOW_LINK_DELAY));

@@ -34,6 +34,7 @@ const KEPT_SEEDS: &[(&str, &[u64])] = &[
     ("a handover or its forecast ignores a change that has to wait", &[210, 501, 711, 840]),
     ("an election follows when a link becomes slow", &[432, 966]),
     ("a new leader's forecast counts on a machine that is offline", &[1536]),
+    ("each late heartbeat on a slow link causes an election", &[1185, 1899]),
 ];
 
 /// The number of seeds within which each known bug must be caught. Most need fewer than five.
@@ -45,7 +46,7 @@ const PROGRESS_SEEDS: u64 = 250;
 /// The number of seeds from which a search must have raised every required counter.
 const COVERAGE_SEEDS_MIN: u64 = 200;
 /// The events without which a search proves little.
-const REQUIRED_COUNTERS: [&str; 31] = [
+const REQUIRED_COUNTERS: [&str; 32] = [
     "writes",
     "reads",
     "stale reads",
@@ -59,6 +60,7 @@ const REQUIRED_COUNTERS: [&str; 31] = [
     "second copies",
     "writes beside sleepers",
     "writes after a cut handover",
+    "short outages",
     "steps of two",
     "steps of three",
     "forecasts of an outage",

@@ -3,20 +3,29 @@
 //! Heartbeats are aligned with the process's other timers, which openraft's own timer would not be,
 //! so that an idle laptop wakes less often. A follower whose leader has been silent for the longest
 //! election timeout checks whether that leader has crashed.
+//!
+//! # Rationale
+//!
+//! A leader's lease is shorter than two heartbeat intervals, and openraft stops sending when it
+//! ends. One lost or late heartbeat would thus cause an election. So a heartbeat is repeated until
+//! a majority has acknowledged it.
 
 use std::sync::Arc;
 use std::time::Duration;
 
 use nexus_rt::next_aligned_tick;
-use openraft::ServerState;
 use openraft::async_runtime::WatchReceiver as _;
-use tokio::time::{Instant, sleep_until};
+use openraft::{Instant as _, ServerState};
+use tokio::time::{Instant, sleep_until, timeout_at};
 
 use crate::core::Core;
 use crate::leader::crashes::replace_if_crashed;
 
 /// The interval between checks whether the leader is heard again.
 const POLL_INTERVAL: Duration = Duration::from_millis(250);
+/// The wait for a majority before a heartbeat is repeated. The shortest lease ends 116 ms after a
+/// heartbeat that is lost.
+const REPEAT_DELAY: Duration = Duration::from_millis(64);
 
 /// Runs until the node stops.
 pub(crate) async fn run(core: Arc<Core>) {
@@ -45,11 +54,44 @@ pub(crate) async fn run(core: Arc<Core>) {
         if leads && core.raft().trigger().heartbeat().await.is_err() {
             return;
         }
+
+        let until = until.unwrap_or_else(|| Instant::now() + POLL_INTERVAL);
+        let wait = async {
+            if leads {
+                // openraft's lease is as long as the longest election timeout.
+                keep_lease(&core, quiet, until).await;
+            }
+            sleep_until(until).await;
+        };
         tokio::select! {
-            () = sleep_until(until.unwrap_or_else(|| Instant::now() + POLL_INTERVAL)) => {}
+            () = wait => {}
             // Postpone the timer while the process is awake anyway, so that it never fires.
             () = core.reach.idle_append(), if !leads => {}
             changed = raft.changed() => if changed.is_err() { return },
+        }
+    }
+}
+
+/// Repeats the heartbeat until the leader's lease lasts beyond the next one.
+async fn keep_lease(core: &Core, lease: Duration, next_heartbeat: Instant) {
+    let mut metrics = core.raft().data_metrics();
+    let mut repeat_at = Instant::now() + REPEAT_DELAY;
+    while repeat_at < next_heartbeat {
+        let acknowledged = metrics.borrow_and_update().last_quorum_acked;
+        let Some(acknowledged) = acknowledged else { return };
+        let lease_end = Instant::now() + lease.saturating_sub(acknowledged.elapsed());
+        // openraft sends nothing after the lease, so that the others can elect another leader.
+        if lease_end > next_heartbeat || lease_end < repeat_at {
+            return;
+        }
+
+        match timeout_at(repeat_at, metrics.changed()).await {
+            Ok(Ok(())) => continue,
+            Ok(Err(_stopped)) => return,
+            Err(_elapsed) => repeat_at += REPEAT_DELAY,
+        }
+        if core.raft().trigger().heartbeat().await.is_err() {
+            return;
         }
     }
 }
