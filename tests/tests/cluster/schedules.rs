@@ -39,10 +39,13 @@ async fn cancel_occurrence(node: &Node, id: &str) -> i64 {
 
 /// Starts three voters whose clocks can be set, and adds an hourly schedule. Also returns its first
 /// time. `None` if the test is skipped.
-async fn start_with_schedule() -> Option<([Node; 3], i64)> {
+async fn start_with_schedule(timing: &str) -> Option<([Node; 3], i64)> {
     let binary = command::conformance_binary();
     let binary = Some(binary.map_err(|why| skip("a clock that can be set forward", why)).ok()?);
-    let node = |name: &str| Node::with(name, Setup { binary: binary.clone(), ..Setup::default() });
+    let node = |name: &str| {
+        let settings = json!({"timing": timing, "rateLimit": 0});
+        Node::with(name, Setup { binary: binary.clone(), settings, ..Setup::default() })
+    };
     let nodes = start_voters(["one", "two", "three"].map(node)).await;
     wait_upgraded(&nodes[1]).await;
     let add = ["task", "add", "Tidy", "--every", "1h", "--time-zone", "UTC"];
@@ -55,7 +58,7 @@ async fn start_with_schedule() -> Option<([Node; 3], i64)> {
 
 #[tokio::test(flavor = "multi_thread")]
 async fn schedule_fires_once_across_a_leader_change_and_a_night_off() {
-    let Some((mut nodes, first)) = start_with_schedule().await else { return };
+    let Some((mut nodes, first)) = start_with_schedule("wired").await else { return };
     let hours_later = |hours: i64| first + hours * 60 * MINUTE_MILLIS;
 
     set_clocks_ahead(&nodes, 61);
@@ -84,7 +87,8 @@ async fn schedule_fires_once_across_a_leader_change_and_a_night_off() {
 
 #[tokio::test(flavor = "multi_thread")]
 async fn corrected_clocks_cause_no_second_catch_up_and_a_missed_time_is_notified() {
-    let Some((nodes, first)) = start_with_schedule().await else { return };
+    // The third machine must not lead. To it, the twelve hours have really passed, in a sleep.
+    let Some((nodes, first)) = start_with_schedule("relaxed").await else { return };
     let hours_later = |hours: i64| first + hours * 60 * MINUTE_MILLIS;
     // A shift looks like a sleep, which the leader adds to the clocks that it last saw. So the
     // shift to the due time is small.
