@@ -26,6 +26,8 @@ const POLL_INTERVAL: Duration = Duration::from_millis(250);
 /// The wait for a majority before a heartbeat is repeated. The shortest lease ends 116 ms after a
 /// heartbeat that is lost.
 const REPEAT_DELAY: Duration = Duration::from_millis(64);
+/// The time by which the lease must outlast the next heartbeat, whose timer may fire late.
+const LEASE_MARGIN: Duration = Duration::from_millis(80);
 
 /// Runs until the node stops.
 pub(crate) async fn run(core: Arc<Core>) {
@@ -72,24 +74,27 @@ pub(crate) async fn run(core: Arc<Core>) {
     }
 }
 
-/// Repeats the heartbeat until the leader's lease lasts beyond the next one.
+/// Repeats the heartbeat until the leader's lease lasts beyond the next one, or that one is due.
 async fn keep_lease(core: &Core, lease: Duration, next_heartbeat: Instant) {
     let mut metrics = core.raft().data_metrics();
-    let mut repeat_at = Instant::now() + REPEAT_DELAY;
-    while repeat_at < next_heartbeat {
+    let mut sent_at = Instant::now();
+    loop {
         let acknowledged = metrics.borrow_and_update().last_quorum_acked;
-        let Some(acknowledged) = acknowledged else { return };
-        let lease_end = Instant::now() + lease.saturating_sub(acknowledged.elapsed());
-        // openraft sends nothing after the lease, so that the others can elect another leader.
-        if lease_end > next_heartbeat || lease_end < repeat_at {
+        let left = acknowledged.and_then(|time| lease.checked_sub(time.elapsed()));
+        let lease_end = left.map(|left| Instant::now() + left);
+        if lease_end.is_some_and(|end| end > next_heartbeat + LEASE_MARGIN) {
             return;
         }
 
-        match timeout_at(repeat_at, metrics.changed()).await {
+        // openraft sends nothing after the lease, but a late answer may still renew it.
+        let repeat_at = if lease_end.is_some() { sent_at + REPEAT_DELAY } else { next_heartbeat };
+        match timeout_at(repeat_at.min(next_heartbeat), metrics.changed()).await {
             Ok(Ok(())) => continue,
-            Ok(Err(_stopped)) => return,
-            Err(_elapsed) => repeat_at += REPEAT_DELAY,
+            Err(_elapsed) if repeat_at < next_heartbeat => {}
+            Ok(Err(_)) | Err(_) => return,
         }
+
+        sent_at = Instant::now();
         if core.raft().trigger().heartbeat().await.is_err() {
             return;
         }
