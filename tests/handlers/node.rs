@@ -99,7 +99,16 @@ impl Node {
 
     /// Issues the token of a run in a container, and returns its name and secret.
     pub(crate) async fn issue_run_token(&self, resumes: Option<&str>) -> (String, String) {
-        self.running.issue_run_token(resumes).await.unwrap()
+        self.issue_run_token_in("/src/test", resumes).await
+    }
+
+    /// Like [`Self::issue_run_token`], for a run in a given folder.
+    pub(crate) async fn issue_run_token_in(
+        &self,
+        folder: &str,
+        resumes: Option<&str>,
+    ) -> (String, String) {
+        self.running.issue_run_token(Path::new(folder), resumes).await.unwrap()
     }
 
     /// Returns the time of a person's last recorded visit to their Inbox.

@@ -14,7 +14,7 @@ mod claims;
 mod failover;
 mod local;
 
-use std::path::PathBuf;
+use std::path::{Path, PathBuf};
 use std::time::Duration;
 
 pub use bearer::{Bearer, Channel};
@@ -60,7 +60,7 @@ pub fn socket_folder(context: &Context) -> PathBuf {
     std::path::absolute(&folder).unwrap_or(folder)
 }
 
-/// Issues a token for a run on this node, and returns once the socket is open.
+/// Issues a token for a run in a folder of this node, and returns once the socket is open.
 ///
 /// The token works only on this node's socket. Its sessions keep their normal ids, so it may act
 /// only as `resumes`, and as a few sessions that the cluster does not know yet.
@@ -70,11 +70,12 @@ pub fn socket_folder(context: &Context) -> PathBuf {
 #[boxed]
 pub async fn issue_for_run(
     context: &Context,
-    label: &str,
+    folder: &Path,
     resumes: Option<&str>,
     valid_for: Duration,
 ) -> Result<RunToken, ApiError> {
-    let label: String = names::clean(label).chars().take(LABEL_CHARS_MAX).collect();
+    let label = folder.file_name().unwrap_or_default().to_string_lossy();
+    let label: String = names::clean(&label).chars().take(LABEL_CHARS_MAX).collect();
     // The names of other tokens have no dots.
     let name = format!("run.{label}.{}", HEXLOWER.encode(&nexus_rt::unique_bytes::<6>()));
     let (secret, created_at) = (new_secret(), context.clock.wall_millis());
@@ -84,6 +85,7 @@ pub async fn issue_for_run(
         created_at,
         expires_at: created_at.saturating_add(millis),
         sessions: resumes.map(str::to_owned).into_iter().collect(),
+        folder: folder.display().to_string(),
     };
     context.tokens.add(hash(&secret), grant)?;
     if let Err(error) = wait_until_open(context, Channel::Socket).await {

@@ -93,16 +93,17 @@ impl InMemoryNode {
         &self.running.node.cluster
     }
 
-    /// Issues a token as for a run in a container, and returns its name and secret.
+    /// Issues a token as for a sandboxed run in a folder, and returns its name and secret.
     ///
     /// # Errors
     /// If the socket cannot be opened.
     pub async fn issue_run_token(
         &self,
+        folder: &Path,
         resumes: Option<&str>,
     ) -> Result<(String, String), ApiError> {
         let (context, valid_for) = (&self.running.node.context, Duration::from_secs(3_600));
-        let token = agent_tokens::issue_for_run(context, "test", resumes, valid_for).await?;
+        let token = agent_tokens::issue_for_run(context, folder, resumes, valid_for).await?;
         Ok((token.name, token.secret))
     }
 

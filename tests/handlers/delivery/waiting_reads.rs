@@ -4,6 +4,7 @@ use std::time::Duration;
 
 use nexus_tests::api::delivery::{Conversation, QUIET_PERIOD, assert_no_news};
 use nexus_tests::api::mcp::{Client, PROTOCOLS, read};
+use nexus_tests::api::tokens::TokenClient;
 use nexus_tests::api::{call, codex, texts, wait_for_status};
 use nexus_tests::call::Caller;
 use nexus_tests::process::{TIMEOUT, text};
@@ -180,6 +181,23 @@ async fn only_an_agent_that_can_be_woken_is_told_to_end_its_turn() {
         let note = text(&call(&node, &asker, "send", question.clone()).await["note"]);
         assert_eq!(note.contains("the reply wakes you"), is_woken, "{agent} {session}: {note}");
         assert_eq!(note.contains(ADVICE), !is_woken, "{agent} {session}: {note}");
+    }
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn first_call_of_a_sandboxed_agent_gets_the_advice_for_its_folder() {
+    let node = Node::bootstrap("desk").await;
+    bot(&node, "billing").await;
+
+    for (session, folder, advice) in [
+        ("worker", "/data/task-worktrees/task-2-93f1/shop", "the reply resumes you"),
+        ("other", "/src/shop", ADVICE),
+    ] {
+        let (_, secret) = node.issue_run_token_in(folder, None).await;
+        let run = TokenClient::connect(node.data(), &secret).await;
+        let question = json!({"to": "billing", "text": "Which fee?"});
+        let note = text(&call(&run, &codex(session), "send", question).await["note"]);
+        assert!(note.contains(advice), "{session}: {note}");
     }
 }
 

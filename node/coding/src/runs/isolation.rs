@@ -111,12 +111,11 @@ impl RunIsolation {
                         not get it: start a new session";
             return Err(ApiError::because(Reason::NoSession, text));
         }
-        let label = container.folder.file_name().unwrap_or_default().to_string_lossy().into_owned();
+        let folder = container.folder.clone();
         let resumes = session.as_deref().filter(|_| request.fork_of.is_none());
         let token =
-            agent_tokens::issue_for_run(&self.context, &label, resumes, TOKEN_VALIDITY).await?;
+            agent_tokens::issue_for_run(&self.context, &folder, resumes, TOKEN_VALIDITY).await?;
         self.connect(&mut container.container, token.secret);
-        let folder = container.folder.clone();
         request.workspace = request.workspace.take().or(last);
         request.place = Place::Container(Box::new(container));
         let run = start(request);
@@ -149,10 +148,10 @@ impl RunIsolation {
             return start(request);
         }
         let mut sandbox = self.sandbox(&repo, root).boxed().await.map_err(ApiError::invalid)?;
-        let label = sandbox.folder.file_name().unwrap_or_default().to_string_lossy();
+        let folder = &sandbox.folder;
         let resumes = request.session_id.as_deref().map(|id| session_key(request.agent, id));
         let token =
-            agent_tokens::issue_for_run(&self.context, &label, resumes.as_deref(), TOKEN_VALIDITY)
+            agent_tokens::issue_for_run(&self.context, folder, resumes.as_deref(), TOKEN_VALIDITY)
                 .await?;
         let variables =
             [(ENV_URL, client_url(token.secret.clone())), (ENV_MCP_TOKEN, token.secret)];

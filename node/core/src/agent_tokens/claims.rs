@@ -4,7 +4,7 @@
 //!   ids instead, and are checked against the ones that it owns.
 //! - A tool use or process becomes a hash together with the token's name. It then matches only what
 //!   the same token has reported, and cannot be read as a process id.
-//! - Paths are dropped, except the working directory, which is only displayed.
+//! - Paths are dropped, except the working directory. A run that names none has that of its token.
 //!
 //! Each body is built anew from the fields that are known here, so a new field is dropped.
 
@@ -59,6 +59,8 @@ impl Bearer {
             None => None,
         };
         let conversation = call.conversation.map(|id| self.conversation(context, &id));
+        // Calls to `/mcp` name no folder, and only the folder identifies a task's new agent.
+        let cwd = call.cwd.or_else(|| Some(context.tokens.run(&self.hash)?.folder));
         Ok(ToolCall {
             tool: call.tool,
             args: call.args,
@@ -70,7 +72,7 @@ impl Bearer {
             request_id: call.request_id,
             request_id_is_optional: call.request_id_is_optional,
             process: call.process,
-            cwd: call.cwd,
+            cwd,
             client_process: self.known_process(context, call.client_process.as_deref())?,
             client_session,
             result_bytes_max: call.result_bytes_max,

@@ -45,6 +45,8 @@ pub struct RunGrant {
     pub expires_at: u64,
     /// The sessions as which it may act, as conversation ids.
     pub sessions: BTreeSet<String>,
+    /// The folder in which the run works.
+    pub folder: String,
 }
 
 /// This node's run tokens and listeners.
@@ -163,8 +165,13 @@ mod tests {
     use super::*;
 
     fn grant(name: &str, created_at: u64) -> RunGrant {
-        let (name, sessions) = (name.to_owned(), BTreeSet::new());
-        RunGrant { name, created_at, expires_at: created_at + 10, sessions }
+        RunGrant {
+            name: name.to_owned(),
+            created_at,
+            expires_at: created_at + 10,
+            sessions: BTreeSet::new(),
+            folder: String::new(),
+        }
     }
 
     #[test]
