@@ -289,6 +289,15 @@ impl Cluster {
         tokio::time::timeout(timeout, self.core.confirm()).await.unwrap_or(false)
     }
 
+    /// Waits a few seconds at most until this node has the newest state version, unless an older
+    /// member prevents it.
+    #[boxed]
+    pub async fn wait_for_upgrade(&self) {
+        if let Err(error) = self.core.wait_for_version(nexus_domain::SUPPORTED).await {
+            tracing::debug!(%error, "the state version is not the newest");
+        }
+    }
+
     /// Removes a member for good; its key is refused as soon as the removal is applied.
     ///
     /// # Errors

@@ -250,7 +250,7 @@ impl Core {
     /// Waits for a pending upgrade to the state version that a command needs: the leader raises the
     /// version shortly after a start or an upgrade. Otherwise refuses the command, because an entry
     /// ahead of its version would stop the members that do not support it (decision 103).
-    async fn wait_for_version(&self, needs: u32) -> Result<(), ProposeError> {
+    pub(crate) async fn wait_for_version(&self, needs: u32) -> Result<(), ProposeError> {
         if needs <= FIRST_VERSION.max(self.requests.state_version.load(Ordering::Relaxed)) {
             return Ok(());
         }
