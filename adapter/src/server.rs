@@ -115,6 +115,11 @@ impl<B: Backend> Server<B> {
         Self { backend: Arc::new(backend), tool_set, tools, input: None }
     }
 
+    /// Returns the backend, which then outlives the server.
+    pub(crate) fn backend(&self) -> Arc<B> {
+        Arc::clone(&self.backend)
+    }
+
     /// Makes the server end its waiting reads when this channel closes.
     pub(crate) fn with_input(self, input: watch::Receiver<()>) -> Self {
         Self { input: Some(input), ..self }

@@ -98,6 +98,7 @@ where
     let (transport, writer) = wire::open(input, output, tool_set);
     let server =
         Server::new(StdioBackend::new(options), tool_set).with_input(transport.watch_end());
+    let backend = server.backend();
     let served = async {
         let running = match serve_server(server, transport).await {
             Ok(running) => running,
@@ -115,5 +116,7 @@ where
         // The client has closed its end of the pipe.
         tracing::debug!(%error, "standard output is closed");
     }
+
+    backend.report_exit().await;
     served
 }

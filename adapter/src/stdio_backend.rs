@@ -1,9 +1,12 @@
 //! The backend of `nexus mcp`: calls the local node over HTTP, and retries while it is down.
 
+use std::sync::Mutex;
 use std::time::Duration;
 
 use nexus_contract::ApiError;
+use nexus_contract::conversations::Peers;
 use nexus_contract::http::ToolCall;
+use nexus_contract::tool::Tool as _;
 use nexus_vendors::driver::ENV_CONVERSATION_FILE;
 use nexus_vendors::hooks::IdentitySource;
 use rmcp::RoleServer;
@@ -14,6 +17,9 @@ use crate::caller::{self, Process};
 use crate::client::{ClientError, LocalNode};
 use crate::server::{Backend, Purpose};
 use crate::stdio::Options;
+
+/// The timeout for reporting the exit. Clients kill a server that needs two seconds to end.
+const EXIT_REPORT_TIMEOUT: Duration = Duration::from_secs(1);
 
 /// The backend of one client. It lives as long as the client's pipe.
 #[derive(Debug)]
@@ -29,6 +35,8 @@ pub(crate) struct StdioBackend {
     parent_process: Option<String>,
     /// This process, as the operating system knows it.
     server_process: Option<String>,
+    /// The call that reports the exit, once the client has called a tool as an instance.
+    exit_report: Mutex<Option<ToolCall>>,
 }
 
 impl StdioBackend {
@@ -47,7 +55,34 @@ impl StdioBackend {
             client_session: host.session,
             parent_process: parent.map(|parent| parent.to_string()),
             server_process: crate::process::find(std::process::id()).map(|own| own.to_string()),
+            exit_report: Mutex::default(),
         }
+    }
+
+    /// Tells the node that this process exits, if the node cannot see that by itself.
+    pub(crate) async fn report_exit(&self) {
+        let Some(call) = nexus_rt::lock(&self.exit_report).take() else { return };
+        let node = self.node.clone().with_timeout(EXIT_REPORT_TIMEOUT);
+        let reported = tokio::time::timeout(EXIT_REPORT_TIMEOUT, node.call(&call)).await;
+        if !reported.is_ok_and(|outcome| outcome.is_ok()) {
+            tracing::debug!("cannot tell the node that this process exits");
+        }
+    }
+
+    /// Keeps the identity of an instance that calls with an agent token, for [`Self::report_exit`].
+    fn prepare_exit_report(&self, call: &ToolCall) {
+        let is_session = call.caller.is_some() || call.conversation.is_some();
+        if is_session || self.options.endpoint.remote.is_none() {
+            return;
+        }
+        *nexus_rt::lock(&self.exit_report) = Some(ToolCall {
+            // An older node executes the tool.
+            tool: Peers::NAME.to_owned(),
+            instance_id: call.instance_id.clone(),
+            process: call.process.clone(),
+            exits: true,
+            ..ToolCall::default()
+        });
     }
 
     /// Adds the identity of an agent whose calls carry none. The MCP client's name decides, because
@@ -118,6 +153,7 @@ impl Backend for StdioBackend {
             Purpose::Model => self.options.retry_for,
             Purpose::List => Duration::ZERO,
         };
+        self.prepare_exit_report(&call);
         let mut outcome = self.node.call_with_retries(&call, retry_for).await;
         // No person chose the id, and the call matters more than its id. Without an id the call is
         // not repeated when it may have been executed, so it still has at most one effect.

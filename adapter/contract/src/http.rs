@@ -172,6 +172,10 @@ pub struct ToolCall {
     /// is executed then; the messages that the caller fetched last are delivered again.
     #[serde(default, skip_serializing_if = "is_false")]
     pub undelivered: bool,
+    /// True if the calling `nexus mcp` exits, and the node cannot see its process. Nothing is
+    /// executed then; its instance goes offline.
+    #[serde(default, skip_serializing_if = "is_false")]
+    pub exits: bool,
     /// True if a new task, a comment, a reply, or an approval with an `epoch` may wait on this
     /// machine while no majority is reachable. The result then has only `status`, `message` and
     /// `queuedAction`.

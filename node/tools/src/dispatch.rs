@@ -101,6 +101,10 @@ impl Tools {
             self.note_undelivered(&request);
             return Ok(Map::new());
         }
+        if request.exits {
+            instances::note_exit(&self.context, &request);
+            return Ok(Map::new());
+        }
         let invalid = |what| ApiError::invalid_arguments(spec.name, what);
         if let Some(id) = &request.request_id {
             ids::check_request("requestId", id).map_err(invalid)?;

@@ -77,6 +77,7 @@ impl Bearer {
             client_session,
             result_bytes_max: call.result_bytes_max,
             undelivered: call.undelivered,
+            exits: call.exits,
             from_mcp_client: call.from_mcp_client,
             ..ToolCall::default()
         })

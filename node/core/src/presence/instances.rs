@@ -41,6 +41,15 @@ impl Presence {
         self.save_now.notify_one();
         id
     }
+
+    /// Records that a process of an instance says that it exits. The instance stays online if
+    /// another process has made its latest call.
+    pub fn record_exit(&self, id: &str, incarnation: u64) {
+        let has_other_caller = self.lock().liveness.has_other_caller(id, incarnation);
+        if !has_other_caller {
+            self.record_gone(id);
+        }
+    }
 }
 
 fn is_running(text: &str) -> bool {

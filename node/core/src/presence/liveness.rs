@@ -145,6 +145,11 @@ impl Liveness {
         self.0.get(id).is_some_and(|entry| entry.caller == Some(incarnation))
     }
 
+    /// Returns whether another process than this one has made a conversation's latest call.
+    pub(super) fn has_other_caller(&self, id: &str, incarnation: u64) -> bool {
+        self.0.get(id).and_then(|entry| entry.caller).is_some_and(|caller| caller != incarnation)
+    }
+
     /// Stops watching a conversation.
     pub(super) fn forget(&mut self, id: &str) {
         self.0.remove(id);

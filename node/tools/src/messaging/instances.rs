@@ -90,6 +90,16 @@ pub(crate) async fn admit(
     }
 }
 
+/// Takes an instance offline whose process says that it exits. A session has hooks for that.
+pub(crate) fn note_exit(context: &Context, request: &ToolCall) {
+    let resolved = caller::resolve(request, context.cluster.node(), &*context.presence);
+    if let Ok(CallerState::Known(caller)) = resolved
+        && caller.client == Client::Instance
+    {
+        context.presence.record_exit(&caller.id, caller.incarnation.unwrap_or(0));
+    }
+}
+
 async fn appear(
     context: &Context,
     call: &Call<'_>,

@@ -150,11 +150,16 @@ impl Client {
 
     /// Calls a tool through a new `nexus-client mcp`, and returns the result as JSON text.
     pub(crate) async fn call(&self, tool_use: &str, tool: &str, arguments: Value) -> String {
-        let info = json!({"name": "claude-code", "version": "1"});
-        let hello =
-            json!({"protocolVersion": "2025-11-25", "capabilities": {}, "clientInfo": info});
         let meta = json!({"claudecode/toolUseId": tool_use});
         let call = json!({"name": tool, "arguments": arguments, "_meta": meta});
+        self.call_as_client("claude-code", call).await
+    }
+
+    /// Like [`Self::call`], for any MCP client and the parameters of its `tools/call`.
+    pub(crate) async fn call_as_client(&self, client: &str, call: Value) -> String {
+        let info = json!({"name": client, "version": "1"});
+        let hello =
+            json!({"protocolVersion": "2025-11-25", "capabilities": {}, "clientInfo": info});
         let file = self.home.path().join("mcp.jsonl");
         let mut server = self.command_of(&binary(), &["mcp"]);
         server.stdin(Stdio::piped()).stdout(std::fs::File::create(&file).unwrap());
@@ -167,7 +172,7 @@ impl Client {
         ] {
             writeln!(server.stdin.as_mut().unwrap(), "{line}").unwrap();
         }
-        let answer = wait::until(tool, TIMEOUT, async || {
+        let answer = wait::until("the tool's result", TIMEOUT, async || {
             let written = std::fs::read_to_string(&file).unwrap();
             let found = written
                 .lines()
