@@ -6,6 +6,7 @@
 mod find;
 mod identity;
 mod logins;
+pub mod open_terminals;
 pub(crate) mod processes;
 
 use std::ffi::OsString;

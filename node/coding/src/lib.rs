@@ -12,7 +12,7 @@
 //! `usage_reports`, watch, worker → lists, replies, search → router → overview, queries, transfer
 //! → runs → copies → archives → components → approvals, profiles, `remote_agents` → access, models,
 //! usage → sessions → peers → protocol, persisted, `log_entries` → authors, outages, purposes,
-//! schemas, unprompted → compat, `open_terminals`.
+//! schemas, unprompted → compat.
 
 mod access;
 mod agents;
@@ -32,7 +32,6 @@ mod meeting_turns;
 mod mentions;
 mod models;
 mod mover;
-pub mod open_terminals;
 mod outages;
 mod overview;
 mod peers;
@@ -60,6 +59,7 @@ pub use agents::Agents;
 pub use approver::Approver;
 pub use meeting_turns::MeetingTurns;
 pub use mentions::Mentions;
+pub use nexus_agents::programs::open_terminals;
 pub use nexus_node_search::TextKind;
 pub use profiles::Profiles;
 pub use protocol::{AgentRequest, LISTED_RUNS_MAX, PeerRequest, SessionFilter, TransferStep};

@@ -2,6 +2,7 @@
 
 use std::path::{Path, PathBuf};
 
+use nexus_agents::programs::open_terminals;
 use nexus_contract::CallerId as _;
 use nexus_contract::coding::UnpromptedAgent;
 use nexus_domain::conversations;
@@ -9,8 +10,6 @@ use nexus_raft::Cluster;
 use nexus_rt::process_table;
 use nexus_vendors::VendorRef;
 use nexus_vendors::install::is_connected;
-
-use crate::open_terminals;
 
 /// Returns the terminals of the user with this home that have no registered session.
 pub(crate) async fn find(cluster: &Cluster, home: &Path) -> Vec<UnpromptedAgent> {

@@ -23,8 +23,8 @@ pub(crate) struct Process {
     executable: String,
     /// The names of its executable and of its command, which differ for scripts and links.
     names: [String; 2],
-    /// The first arguments of its command line.
-    words: Vec<String>,
+    /// Its command line.
+    pub(super) arguments: Vec<String>,
 }
 
 impl From<process_table::Process> for Process {
@@ -32,20 +32,29 @@ impl From<process_table::Process> for Process {
         let process_table::Process { id, parent, group, started, .. } = process;
         let executable = process.executable.to_string_lossy().into_owned();
         let names = [base_name(&executable), process.name.to_lowercase()];
-        let words = process.arguments.into_iter().take(ARGUMENTS_MAX).collect();
-        Self { id, parent, group, started, executable, names, words }
+        Self { id, parent, group, started, executable, names, arguments: process.arguments }
     }
 }
 
 impl Process {
     /// Returns true if the process is the program of this agent.
     pub(crate) fn is(&self, homes: &Homes, kind: AgentKind) -> bool {
-        agent(homes, self) == Some(kind)
+        agent(&homes.vendors(), self) == Some(kind)
+    }
+
+    /// Returns whether the process is a JavaScript runtime.
+    pub(super) fn is_script(&self) -> bool {
+        self.names.iter().any(|name| INTERPRETERS.contains(&name.as_str()))
+    }
+
+    /// Returns the first arguments of its command line.
+    fn words(&self) -> impl Iterator<Item = &str> {
+        self.arguments.iter().take(ARGUMENTS_MAX).map(String::as_str)
     }
 
     /// Returns whether one of the first arguments contains the text.
     pub(crate) fn has_argument(&self, text: &str) -> bool {
-        self.words.iter().any(|word| word.contains(text))
+        self.words().any(|word| word.contains(text))
     }
 }
 
@@ -61,35 +70,47 @@ fn base_name(path: &str) -> String {
 /// Counts the processes of each agent, in the order of [`Homes::vendors`]. A descendant of a
 /// process of the same agent is not counted again.
 pub(super) fn count(homes: &Homes, processes: &[Process]) -> Vec<u32> {
-    let parents: BTreeMap<i32, i32> =
-        processes.iter().map(|process| (process.id, process.parent)).collect();
     let count = |vendor: VendorRef| {
-        let of_kind = processes.iter().filter(|process| process.is(homes, vendor.kind()));
-        let ids: BTreeSet<i32> = of_kind.clone().map(|process| process.id).collect();
-        let first = of_kind.filter(|process| {
-            let above = std::iter::successors(Some(process.parent), |id| parents.get(id).copied());
-            !above.take(GENERATIONS_MAX).any(|id| ids.contains(&id))
-        });
-        u32::try_from(first.count()).unwrap_or(u32::MAX)
+        let found = topmost(processes, |process| process.is(homes, vendor.kind()));
+        u32::try_from(found.len()).unwrap_or(u32::MAX)
     };
     homes.vendors().map(count).collect()
 }
 
-fn agent(homes: &Homes, process: &Process) -> Option<AgentKind> {
-    let patterns = || homes.vendors().map(|vendor| (vendor.kind(), &vendor.info().process));
+/// Returns the matching processes that are no descendants of another one that matches.
+pub(super) fn topmost(processes: &[Process], matches: impl Fn(&Process) -> bool) -> Vec<&Process> {
+    let parents: BTreeMap<i32, i32> =
+        processes.iter().map(|process| (process.id, process.parent)).collect();
+    let mut found: Vec<_> = processes.iter().filter(|process| matches(process)).collect();
+    let ids: BTreeSet<i32> = found.iter().map(|process| process.id).collect();
+
+    found.retain(|process| {
+        let above = std::iter::successors(Some(process.parent), |id| parents.get(id).copied());
+        !above.take(GENERATIONS_MAX).any(|id| ids.contains(&id))
+    });
+    found
+}
+
+/// Returns the agent, among these vendors, whose program a process is.
+pub(super) fn agent(
+    vendors: &(impl Iterator<Item = VendorRef> + Clone),
+    process: &Process,
+) -> Option<AgentKind> {
+    let patterns = || vendors.clone().map(|vendor| (vendor.kind(), &vendor.info().process));
     let by_name = |name: &str| {
         let name = name.strip_suffix(".exe").unwrap_or(name);
         patterns().find(|(_, pattern)| pattern.names.contains(&name))
     };
     let (kind, pattern) = process.names.iter().find_map(|name| by_name(name)).or_else(|| {
-        let is_script = process.names.iter().any(|name| INTERPRETERS.contains(&name.as_str()));
-        let mut arguments = process.words.iter().skip(1);
-        let script = arguments.find(|word| !word.starts_with('-')).filter(|_| is_script)?;
+        if !process.is_script() {
+            return None;
+        }
+        let script = process.words().skip(1).find(|word| !word.starts_with('-'))?;
         let packaged =
             patterns().find(|(_, it)| it.package.is_some_and(|path| process.has_argument(path)));
         packaged.or_else(|| by_name(&base_name(script)))
     })?;
-    let is_helper = process.words.iter().any(|word| pattern.helper_argument == Some(word));
+    let is_helper = process.words().any(|word| pattern.helper_argument == Some(word));
     let is_unrelated = pattern.unrelated_path.is_some_and(|path| process.executable.contains(path));
     (!is_helper && !is_unrelated).then_some(kind)
 }
@@ -197,7 +218,7 @@ mod tests {
             ("node /home/pi/copilot-language-server.js", None),
         ] {
             let process = process(7, 1, "", &line.split(' ').collect::<Vec<_>>());
-            assert_eq!(agent(&homes(), &process), expected, "{line}");
+            assert_eq!(agent(&homes().vendors(), &process), expected, "{line}");
         }
     }
 
@@ -206,7 +227,7 @@ mod tests {
         for command in ["claude", "codex-x86_64-un"] {
             let names = ["codex", command].map(str::to_owned);
             assert_eq!(
-                agent(&homes(), &Process { names, ..Process::default() }),
+                agent(&homes().vendors(), &Process { names, ..Process::default() }),
                 Some(AgentKind::Codex)
             );
         }
