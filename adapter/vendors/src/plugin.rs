@@ -31,6 +31,10 @@ impl Hooks for PluginHooks {
         self.0
     }
 
+    fn switches_session(&self, cause: &str) -> bool {
+        cause == "clear"
+    }
+
     fn details(&self, environment: &Environment, _transcript: Option<&Path>) -> Details {
         Details { process: environment.parent, ..Details::default() }
     }

@@ -84,19 +84,22 @@ function turnHooks(sessions, folder) {
   /** @param {string} id */
   const open = async (id) => {
     if ((await sessions.get({ path: { id } })).data?.parentID) return undefined;
-    // The user has left the other sessions.
+
+    // The user has left the other sessions. The new one takes the address of a single one.
+    const [left, ...more] = conversations.values();
+    const cause = left && !left.isWorking && more.length === 0 ? "clear" : undefined;
     for (const [other, conversation] of conversations) {
       if (conversation.isWorking) continue;
       conversations.delete(other);
       choices.delete(other);
-      conversation.end();
+      conversation.end(cause);
     }
     const conversation = new Conversation(id, folder, (text) => {
       const body = { ...choices.get(id), parts: [{ type: "text", text }] };
       return sessions.promptAsync({ path: { id }, body, throwOnError: true });
     });
     conversations.set(id, conversation);
-    return conversation.start("startup");
+    return conversation.start(cause ?? "startup");
   };
 
   return {

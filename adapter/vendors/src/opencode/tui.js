@@ -69,6 +69,7 @@ function setup({ client, data, ui }) {
    * @type {Map<string, Conversation>}
    */
   const conversations = new Map();
+  let hasClosedSession = false;
 
   /** @param {string} sessionID */
   const open = (sessionID) => {
@@ -77,9 +78,11 @@ function setup({ client, data, ui }) {
     const conversation = new Conversation(sessionID, folder, (text, resume) =>
       client.session.synthetic({ sessionID, text, resume, description: text.split("\n")[0] }),
     );
+    // A session in another tab is an agent of its own, and keeps its address.
+    const isSuccessor = hasClosedSession && conversations.size === 0;
     conversations.set(sessionID, conversation);
     // The introduction comes from `plugin.js`, which can put it before the prompt.
-    conversation.start("resume");
+    conversation.start(isSuccessor ? "clear" : "resume");
     const isRunning = data.session.status(sessionID) === "running";
     if (isRunning) report(conversation, { type: "session.execution.started" });
   };
@@ -87,12 +90,13 @@ function setup({ client, data, ui }) {
   const sync = () => {
     const shown = ui.router.current().sessionID;
     const current = shown && data.session.root(shown);
-    if (current && !conversations.has(current)) open(current);
     for (const [id, conversation] of conversations) {
       if (id === current || ui.tabs.list().some((tab) => tab.sessionID === id)) continue;
       conversations.delete(id);
       conversation.end();
+      hasClosedSession = true;
     }
+    if (current && !conversations.has(current)) open(current);
   };
 
   const timer = setInterval(sync, SYNC_INTERVAL_MILLIS);

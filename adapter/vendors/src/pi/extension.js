@@ -14,11 +14,14 @@ import { Conversation } from "../plugin/conversation.js";
  * @property {object} tool_call
  * @property {{parentToolCallId?: string}} tool_result
  * @property {{aborted?: boolean}} agent_settled
- * @property {object} session_shutdown
+ * @property {{reason: string}} session_shutdown
  * @typedef {<Name extends keyof Events>(
  *   name: Name, handler: (event: Events[Name], context: Context) => unknown) => void} Subscribe
  * @typedef {{on: Subscribe, sendMessage(message: Message, options: object): void}} Pi
  */
+
+/** The reasons with which pi leaves one session for another. */
+const SWITCH_REASONS = ["new", "resume", "fork"];
 
 /**
  * @param {string} content
@@ -46,8 +49,8 @@ export default function nexus(pi) {
   pi.on("session_start", async ({ reason }, { cwd, hasUI, sessionManager }) => {
     const id = sessionManager.getSessionId();
     conversation = new Conversation(id, cwd, hasUI ? deliver : undefined);
-    const isNew = reason === "startup" || reason === "new";
-    introduction = await conversation.start(isNew ? "startup" : "resume");
+    const source = reason === "startup" ? "startup" : "resume";
+    introduction = await conversation.start(SWITCH_REASONS.includes(reason) ? "clear" : source);
   });
 
   pi.on("before_agent_start", async ({ messageType }) => {
@@ -69,5 +72,7 @@ export default function nexus(pi) {
   });
 
   pi.on("agent_settled", ({ aborted }) => conversation?.endTurn(aborted === true));
-  pi.on("session_shutdown", () => conversation?.end());
+  pi.on("session_shutdown", ({ reason }) =>
+    conversation?.end(SWITCH_REASONS.includes(reason) ? "clear" : undefined),
+  );
 }

@@ -76,7 +76,8 @@ export class Conversation {
 
   /**
    * Reports the start, and returns the introduction.
-   * @param {"startup" | "resume"} source
+   * @param {"startup" | "resume" | "clear"} source With `clear`, the session takes the address of
+   *   the one that its terminal has left.
    */
   async start(source) {
     const introduction = await this.#noticeFor("SessionStart", { source });
@@ -129,10 +130,13 @@ export class Conversation {
     }
   }
 
-  /** Stops waiting, and reports the end of the session. */
-  async end() {
+  /**
+   * Stops waiting, and reports the end of the session.
+   * @param {"clear"} [reason] Given if another session is about to take its address.
+   */
+  async end(reason) {
     this.#ended.abort();
-    await this.#report("SessionEnd");
+    await this.#report("SessionEnd", { reason });
   }
 
   /**

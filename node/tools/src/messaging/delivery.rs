@@ -178,7 +178,9 @@ impl Delivery {
                 Reaction { answer, status: Some(self.idle_status(id)) }
             }
             Kind::End => {
-                if event.process().is_some() && self.presence.is_watched(id) {
+                // Copilot CLI names its process only in other events.
+                let has_process = event.process().is_some() || self.knows_process(id);
+                if has_process && self.presence.is_watched(id) {
                     self.note_exit(id);
                 }
                 self.mark_ended(id);

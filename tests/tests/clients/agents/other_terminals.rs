@@ -5,11 +5,12 @@
 use std::path::Path;
 use std::time::Duration;
 
+use nexus_tests::call::Caller;
 use nexus_tests::other_agents::{OtherAgent, OtherAgents};
 use nexus_tests::process::{Node, Setup, text};
 use nexus_tests::scripted::{Home, Model};
 use nexus_tests::terminal::Terminal;
-use nexus_tests::{command, skip, wait};
+use nexus_tests::{api, command, skip, wait};
 use serde_json::{Value, json};
 use tokio::time::Instant;
 
@@ -23,14 +24,14 @@ const FIRST_ANSWER: &str = "first answer";
 /// The delay after which keys without effect are pressed again.
 const KEY_RETRY_DELAY: Duration = Duration::from_secs(3);
 
-/// Returns the script of the agent that takes a name, learns of a message and replies.
+/// Returns the script of the agent that checks its name, learns of a message and replies.
 fn answers(of: OtherAgent, folder: &Path) -> Value {
     let file = |name: &str| json!(folder.join(name));
     let reply = json!({"text": "pong", "expectsReply": false});
     let mut steps = vec![
         json!({"text": FIRST_ANSWER}),
-        step(of.tool("set_profile", json!({"name": "answerer"})), json!({"after": "pick a name"})),
-        json!({"text": "named", "expect": "answerer"}),
+        step(of.tool("peers", json!({})), json!({"after": "check your name"})),
+        json!({"text": "named", "expect": "self"}),
     ];
     if of != OtherAgent::Qwen {
         let waits =
@@ -112,8 +113,8 @@ async fn wait_for_session(node: &Node, agent: OtherAgent, status: &str, ended: &
     .await
 }
 
-/// Has one turn, clears the session, and lets the next session take its name. Returns its id.
-async fn clear_and_name(client: &TerminalClient, agent: OtherAgent, node: &Node) -> String {
+/// Has one turn, names the session and clears it. Returns the id of the next, which has the name.
+async fn name_and_clear(client: &TerminalClient, agent: OtherAgent, node: &Node) -> String {
     let at_rest = if agent == OtherAgent::Qwen { "listening" } else { "idle" };
     // Copilot CLI reports a session only with its first prompt.
     let is_copilot = agent == OtherAgent::Copilot;
@@ -123,6 +124,8 @@ async fn clear_and_name(client: &TerminalClient, agent: OtherAgent, node: &Node)
     submit(client, "hello", || !client.model.steps().is_empty()).await;
     client.terminal.shows(FIRST_ANSWER).await;
     let first = wait_for_session(node, agent, at_rest, "").await;
+    api::call(node, &Caller::Other(first.clone()), "set_profile", json!({"name": "answerer"}))
+        .await;
     submit(client, "/clear", || !client.terminal.screen().contains(FIRST_ANSWER)).await;
     if is_copilot {
         // It starts the MCP server again, and its prompts do not wait for that.
@@ -130,7 +133,7 @@ async fn clear_and_name(client: &TerminalClient, agent: OtherAgent, node: &Node)
     } else {
         wait_for_session(node, agent, at_rest, &first).await;
     }
-    submit(client, "pick a name", || client.model.steps().len() > 1).await;
+    submit(client, "check your name", || client.model.steps().len() > 1).await;
     let second = wait_for_session(node, agent, at_rest, &first).await;
     assert_eq!(wait_for_status(node, "answerer", at_rest).await["id"], second);
     second
@@ -148,7 +151,7 @@ async fn converse(agent: OtherAgent) {
     node.start(&[]).await;
 
     let answering = launch((&agents, agent), &node, &home, folder).await;
-    let id = clear_and_name(&answering, agent, &node).await;
+    let id = name_and_clear(&answering, agent, &node).await;
     let script = ("asking", asks(Program::Claude, folder));
     let asking = TerminalClient::launch(&clients, Program::Claude, script, &node, folder).await;
     if agent != OtherAgent::Qwen {
@@ -167,7 +170,7 @@ async fn converse(agent: OtherAgent) {
     let (_, session) = id.split_once(':').unwrap();
     let read = node.nexus(&["sessions", session, "--json"]).await.success().json();
     let transcript = read["transcript"].to_string();
-    assert!(transcript.contains("pick a name") && !transcript.contains(FIRST_ANSWER), "{read}");
+    assert!(transcript.contains("check your name") && !transcript.contains(FIRST_ANSWER), "{read}");
     drop(answering);
     wait_for_status(&node, "answerer", "offline").await;
 }

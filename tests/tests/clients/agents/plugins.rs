@@ -30,14 +30,13 @@ fn answers(of: OtherAgent, folder: &Path) -> Value {
     ])
 }
 
-/// Connects an agent with a node, starts it in a terminal, and lets it take its name.
-async fn launch(
+/// Connects an agent with a node, starts it in a terminal, and types `hello`.
+pub(super) async fn open(
     (agents, agent): (&OtherAgents, OtherAgent),
     node: &Node,
     home: &Home,
-    folder: &Path,
+    model: Model,
 ) -> TerminalClient {
-    let model = Model::start(folder, agent.id(), &answers(agent, folder)).await;
     let mut program = agents.command(agent, home.path(), model.url());
     let mut install = node.command(&["install", agent.id()]);
     install.env("HOME", home.path());
@@ -56,8 +55,6 @@ async fn launch(
         // OpenCode does not wait for the tools of MCP servers.
         client.terminal.shows("Connected").await;
     }
-    client.prompt("pick a name").await;
-    wait_for_marker(folder, "named", &[&client]).await;
     client
 }
 
@@ -71,7 +68,11 @@ async fn converse(agent: OtherAgent, folder: &Path) -> Option<(Node, String)> {
     let mut node = Node::with("desk", Setup { variables, ..Setup::default() });
     node.start(&[]).await;
 
-    let answering = launch((&agents, agent), &node, &home, folder).await;
+    let model = Model::start(folder, agent.id(), &answers(agent, folder)).await;
+    let answering = open((&agents, agent), &node, &home, model).await;
+    answering.prompt("pick a name").await;
+    wait_for_marker(folder, "named", &[&answering]).await;
+
     let script = ("asking", asks(Program::Claude, folder));
     let asking = TerminalClient::launch(&clients, Program::Claude, script, &node, folder).await;
     let id = text(&wait_for_status(&node, "answerer", "listening").await["id"]);

@@ -95,6 +95,11 @@ impl Delivery {
         }
     }
 
+    /// Returns whether a conversation's client process is known.
+    pub(super) fn knows_process(&self, id: &str) -> bool {
+        self.lock().conversations.get(id).is_some_and(|known| known.client.process.is_some())
+    }
+
     /// Returns the conversations whose client process is known, each with that process.
     pub(super) fn client_processes(&self) -> Vec<(String, Process)> {
         let inner = self.lock();
