@@ -204,7 +204,9 @@ pub(crate) fn pass_on(
     for question in asked_of(context.state, previous)? {
         let Question { asker, room, message, .. } = &question;
         let moved = if room.is_some() { Some(message) } else { copies.get(message) };
-        if let Some(message) = moved.filter(|_| asker != successor) {
+        if let Some(message) = moved
+            && asker != successor
+        {
             close(context, &question)?;
             open(context, asker, successor, room.as_ref(), *message)?;
         }

@@ -100,7 +100,8 @@ const _: () = {
     assert!((team::MENTIONS_MAX + questions::OPEN_MAX) * each + 60 <= COMMAND_ROWS_MAX);
     assert!(questions::OPEN_MAX * each + 12 <= FIRE_ROWS_MAX);
     // A session passes on its messages, the questions to it and its own, and its meetings.
-    let (copies, meeting) = (PASSED_MESSAGES_MAX as usize + questions::OPEN_MAX, 32);
+    let copies = PASSED_MESSAGES_MAX as usize + questions::OPEN_MAX;
+    let meeting = 32;
     assert!(
         copies * notification
             + 4 * questions::OPEN_MAX * question
