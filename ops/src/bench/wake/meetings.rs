@@ -60,7 +60,11 @@ pub(super) async fn measure(
         start.args(agents.all.iter().map(|(_, session)| format!("--with=claude:{session}")));
         start.stdin(Stdio::null());
         invitation.add(agents.time_until_told(&mut start).await?);
+
+        // Its reminders would be counted as writes of the agents that are measured later.
+        first.caller.tool_as(Identity::Other("person:bench"), "end_meeting", &json!({})).await?;
     }
+
     let start = body(Identity::Codex("bench-sender"), "start_meeting", &json!({"topic": "posts"}));
     first.caller.send(&start).await?;
     let crowd = Agents::start(members, "crowd", WAITERS_PER_NODE).await?;
