@@ -309,7 +309,6 @@ async fn cancelled_or_killed_wait_consumes_nothing() {
 #[tokio::test(flavor = "multi_thread")]
 async fn two_clients_with_one_name_keep_their_own_messages_and_one_returns() {
     let node = Node::bootstrap("desk").await;
-    wait_upgraded(&node).await;
     let start = || Mcp::start(&node, true, &["--id", "twin"]);
     let write = async |to: &str| {
         call(&node, &codex("writer"), "send", json!({"to": to, "text": format!("For {to}.")})).await
@@ -338,7 +337,6 @@ async fn two_clients_with_one_name_keep_their_own_messages_and_one_returns() {
 #[tokio::test(flavor = "multi_thread")]
 async fn client_that_dies_in_a_wait_gets_its_name_and_its_mail_back() {
     let node = Node::bootstrap("desk").await;
-    wait_upgraded(&node).await;
     let mut first = Mcp::start(&node, true, &[]);
     let own = first.call("peers", json!({})).await["structuredContent"]["self"].take();
     let (id, name) = (own["id"].as_str().unwrap(), own["name"].as_str().unwrap());
@@ -416,7 +414,6 @@ async fn client_is_listed_from_its_first_call_and_opencode_by_its_session() {
 async fn refusals_are_results_and_never_retried() {
     for_both_protocols(async |stateless| {
         let node = Node::bootstrap("strict").await;
-        wait_upgraded(&node).await;
         let mut mcp = Mcp::ready(&node, stateless).await;
         let result = mcp.call("send_message", json!({"message": [7]})).await;
         assert_eq!(result["isError"], true);
