@@ -4,11 +4,12 @@
 //! `suspend` (abandoning old writes), `removal` (a write that may have to wait), `handover` and
 //! `leadership` (moving the vote and the lead away from a machine that leaves), `read`,
 //! `read_index` (the leader's part of a read), `reach` (finding and calling the leader), `outage`
-//! (explaining a lost quorum) and `status`.
+//! (explaining a lost quorum), `status` and `link_status`.
 
 pub(crate) mod forward;
 mod handover;
 mod leadership;
+mod link_status;
 pub(crate) mod outage;
 pub(crate) mod propose;
 pub(crate) mod questions;

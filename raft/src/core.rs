@@ -29,6 +29,7 @@ use crate::peers::conflicts::Conflicts;
 use crate::peers::directory::PeerDirectory;
 use crate::peers::freshness::Freshness;
 use crate::peers::links::Links;
+use crate::peers::pauses::Pauses;
 use crate::peers::portables::Portables;
 use crate::peers::reachability::Reachability;
 use crate::peers::reconnects::Reconnects;
@@ -90,6 +91,7 @@ pub(crate) struct Core {
     pub(crate) copies: Arc<SecondCopy>,
     pub(crate) portables: Arc<Portables>,
     pub(crate) reach: Reachability,
+    pub(crate) pauses: Pauses,
     /// The node's public key (SPKI DER).
     pub(crate) public_key: Vec<u8>,
     /// Each member's current state and its start time, as observed by this node as leader.

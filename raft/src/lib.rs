@@ -56,10 +56,11 @@ pub use core::CertificateStatus;
 pub use core::ask_handler::{AskError, AskHandler, StreamHandler};
 pub use identity::{InviteCode, InviteError, InviteRole};
 pub use messages::status::{
-    Conflict, Difference, MemberRole, MemberState, MemberStatus, Status, WritesWithout,
+    Conflict, Difference, LinkStatus, MemberRole, MemberState, MemberStatus, Status, WritesWithout,
 };
 pub use nexus_domain::command::{Role, Timing};
 pub use nexus_transport::{self as transport, identity};
+pub use peers::pauses::Pause;
 pub use progress::Hint;
 pub use recovery::backup::{Backup, BackupError, OpenBackup};
 pub use recovery::rebuild::{

@@ -5,6 +5,7 @@
 //! `portables` laptops, and `reconnects` reconnected members. `freshness` tracks how current the
 //! local state is, and `second_copy` waits for a second disk. `raft_view` exposes Raft's metrics.
 //! `history` refuses a peer whose log has forked or gone backwards, and `conflicts` records that.
+//! `pauses` remembers the times without a leader.
 
 pub(crate) mod clocks;
 pub(crate) mod conflicts;
@@ -12,6 +13,7 @@ pub(crate) mod directory;
 pub(crate) mod freshness;
 pub(crate) mod history;
 pub(crate) mod links;
+pub(crate) mod pauses;
 pub(crate) mod portables;
 pub(crate) mod raft_view;
 pub(crate) mod reachability;

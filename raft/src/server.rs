@@ -198,6 +198,7 @@ impl Core {
             self.peers.history.check_append(leader, &request, applied).map_err(|it| it.text)?;
         }
         self.reach.record_append(leader.node);
+        self.pauses.record_leader(request.vote.leader_id, tokio::time::Instant::now());
         if let Some(report) = report {
             self.freshness.take_report(report);
         }

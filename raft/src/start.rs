@@ -22,6 +22,7 @@ use crate::peers::clocks::Clocks;
 use crate::peers::directory::{PeerDirectory, ThisNode};
 use crate::peers::freshness::Freshness;
 use crate::peers::history::History;
+use crate::peers::pauses::Pauses;
 use crate::peers::portables::Portables;
 use crate::peers::raft_view::RaftView;
 use crate::peers::reachability::Reachability;
@@ -220,6 +221,7 @@ pub(crate) async fn build_core(
         copies,
         portables: network.portables,
         reach: Reachability::new(),
+        pauses: Pauses::new(config.clock.clone()),
         public_key: identity.key().public_key(),
         liveness: Mutex::default(),
         shutdown_notices: Mutex::default(),

@@ -17,8 +17,9 @@ use serde_json::{Map, Value};
 
 use crate::documents::Replaced;
 pub use crate::http::cluster::{
-    ClusterView, ConflictView, DifferenceView, DigestPoint, DigestView, IfOffline, MemberState,
-    MemberView, OfflineOutcome, OutageView, Role, TaskFate, TaskOutcome, TripRequest,
+    ClusterView, ConflictView, DifferenceView, DigestPoint, DigestView, IfOffline, LinkView,
+    MemberState, MemberView, OfflineOutcome, OutageView, PauseView, Role, TaskFate, TaskOutcome,
+    TripRequest,
 };
 pub use crate::http::invites::{
     InviteList, InviteRequest, InviteState, InviteView, NewInvite, ReusableView,

@@ -5,7 +5,7 @@ use nexus_domain::tasks::{Fate, Task};
 use nexus_domain::{Fault, Read};
 use nexus_node_tools::work::tasks::convert_wait;
 use nexus_raft::planner::forecast::{self, Outcome};
-use nexus_raft::{MemberStatus, Status};
+use nexus_raft::{MemberState, MemberStatus, Status};
 
 /// Returns the forecast for a member; `None` if it is offline, or the leader has made none.
 pub(crate) fn of(
@@ -19,6 +19,15 @@ pub(crate) fn of(
         sleeps: outcome(state, status, &forecast.tasks, forecast.sleeps)?,
         vanishes: outcome(state, status, &forecast.tasks, forecast.vanishes)?,
     }))
+}
+
+/// Returns whether a member's forecast assumes that another one is online which does not answer.
+pub(crate) fn counts_on_silent_member(status: &Status, member: &MemberStatus) -> bool {
+    status.members.iter().any(|other| {
+        other.id != member.id
+            && other.state == MemberState::Up
+            && other.link.is_some_and(|link| link.is_silent)
+    })
 }
 
 fn outcome(

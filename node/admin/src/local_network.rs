@@ -57,6 +57,7 @@ mod tests {
             temporary: false,
             owner: None,
             if_offline: None,
+            link: None,
         }
     }
 

@@ -1,8 +1,8 @@
 //! The cluster as `nexus status` shows it.
 
 use nexus_contract::http::{
-    ClusterView, ConflictView, DifferenceView, DigestPoint, DigestView, MemberState, MemberView,
-    Role,
+    ClusterView, ConflictView, DifferenceView, DigestPoint, DigestView, LinkView, MemberState,
+    MemberView, PauseView, Role,
 };
 use nexus_contract::{ApiError, CallerId as _};
 use nexus_domain::{NodeId, cluster};
@@ -34,6 +34,9 @@ pub async fn view(context: &Context) -> ClusterView {
         member.owner = row.and_then(|row| Some(row.owner.as_ref()?.caller_kind().person()?.into()));
     }
     for (member, shown) in status.members.iter().zip(&mut view.members) {
+        if forecasts::counts_on_silent_member(&status, member) {
+            continue;
+        }
         let forecast = handle.read_local(|view| forecasts::of(view, &status, member));
         shown.if_offline = forecast.ok().flatten();
     }
@@ -46,6 +49,7 @@ pub async fn view(context: &Context) -> ClusterView {
     let traveller = rows.iter().find(|row| row.trip.is_some());
     view.away = traveller.map(|row| row.name.clone());
     view.away_until = traveller.and_then(|row| row.trip_until).map(time::text);
+    view.pauses = handle.pauses().iter().map(|pause| pause_view(pause, &status)).collect();
     view.warnings = warnings(&status, &view);
     if !view.conflicts.is_empty() {
         view.newest_writes =
@@ -155,7 +159,16 @@ fn cluster_view(status: &Status, own: NodeId) -> ClusterView {
         }),
         problems: problems::describe(status),
         conflicts: status.conflicts.iter().map(conflict_view).collect(),
+        pauses: Vec::new(),
         warnings: Vec::new(),
+    }
+}
+
+fn pause_view(pause: &nexus_raft::Pause, status: &Status) -> PauseView {
+    PauseView {
+        ended_at: time::text(pause.ended_at),
+        millis: u64::try_from(pause.duration.as_millis()).unwrap_or(u64::MAX),
+        new_leader: pause.new_leader.map(|leader| status.name_of(leader)),
     }
 }
 
@@ -184,6 +197,11 @@ fn member_view(member: &MemberStatus) -> MemberView {
         temporary: false,
         owner: None,
         if_offline: None,
+        link: member.link.map(|link| LinkView {
+            round_trip_micros: link.round_trip_micros,
+            is_silent: link.is_silent,
+            offline_in_millis: link.down_in_millis,
+        }),
     }
 }
 
@@ -300,6 +318,7 @@ mod tests {
             since: 0,
             clock_ahead_millis: None,
             writes_without: None,
+            link: None,
         }
     }
 

@@ -276,6 +276,7 @@ mod tests {
             since: 0,
             clock_ahead_millis: None,
             writes_without: None,
+            link: None,
         }
     }
 

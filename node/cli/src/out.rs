@@ -79,6 +79,16 @@ impl Out {
         stdout.flush()
     }
 
+    /// Clears the screen, and returns whether standard output has one.
+    pub(crate) fn clear_screen(&mut self) -> bool {
+        let is_terminal = terminal_width(std::io::stdout()).is_some();
+        if is_terminal {
+            // A closed terminal is not an error.
+            write!(std::io::stdout(), "\x1b[H\x1b[J").ok();
+        }
+        is_terminal
+    }
+
     /// Writes a QR code, black on white regardless of the terminal's colours.
     pub(crate) fn qr_code(&mut self, lines: &str) {
         let style = AnsiColor::Black.on(AnsiColor::BrightWhite);

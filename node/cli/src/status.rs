@@ -1,5 +1,6 @@
 //! `nexus status`: shows the cluster's health and members, or why no node answers.
 
+mod follow;
 mod report;
 
 use std::time::Duration;
@@ -41,9 +42,12 @@ pub struct StatusArgs {
     #[arg(long, value_name = "INDEX")]
     #[arg(value_parser = value::whole_number, allow_negative_numbers = true)]
     wait: Option<u64>,
-    /// Also show Raft details: ids, roles, the leader, the term and the log index
+    /// Also show ids, roles, delays, the leader, the term, the log index and pauses of writes
     #[arg(long, short)]
     verbose: bool,
+    /// Show all details, and each change until Ctrl-C
+    #[arg(long, short, alias = "watch", conflicts_with_all = ["digest", "wait"])]
+    follow: bool,
     /// Print the result as JSON
     #[arg(long)]
     pub json: bool,
@@ -55,6 +59,10 @@ pub struct StatusArgs {
 /// If the node is unreachable or refuses the request.
 #[boxed]
 pub async fn run(args: StatusArgs, out: &mut Out) -> Result<Exit, Failure> {
+    if args.follow {
+        return follow::run(&args.local, out).await;
+    }
+
     let waiting = args.wait.map_or(Duration::ZERO, |_index| WAIT_TIMEOUT);
     let shown = tokio::time::timeout(waiting + REQUEST_TIMEOUT, show(&args, out)).await;
     let is_unreachable = match &shown {

@@ -269,6 +269,7 @@ mod tests {
             temporary: false,
             owner: None,
             if_offline: None,
+            link: None,
         };
         let voters = members.iter().filter(|(_, role, _)| *role == Role::Voter).count();
         ClusterView {
@@ -297,6 +298,7 @@ mod tests {
             away_until: None,
             always_on: None,
             newest_writes: Vec::new(),
+            pauses: Vec::new(),
             warnings: Vec::new(),
         }
     }

@@ -6,6 +6,7 @@ pub mod drafts;
 pub mod firewall;
 pub mod health;
 pub mod inbox;
+pub mod links;
 pub mod meetings;
 pub mod names;
 pub mod offline;

@@ -1,7 +1,9 @@
 //! Words the forecasts of what follows if a machine goes offline. No other code may promise that
 //! one can.
 
-use nexus_contract::http::{ClusterView, IfOffline, MemberView, OfflineOutcome, TaskFate};
+use nexus_contract::http::{
+    ClusterView, IfOffline, MemberState, MemberView, OfflineOutcome, TaskFate,
+};
 
 use crate::join_names;
 use crate::waiting::describe_wait;
@@ -54,8 +56,16 @@ fn forecasts(view: &ClusterView) -> impl Iterator<Item = (&str, &IfOffline)> {
     view.members.iter().filter_map(named)
 }
 
+/// Returns whether a machine that counts as online does not answer. Only it has a forecast then.
+pub fn is_unsettled(view: &ClusterView) -> bool {
+    view.members.iter().any(|member| member.state == MemberState::Up && member.is_silent())
+}
+
 /// Says in a sentence or two which machines can go offline.
 pub fn describe_tolerance(view: &ClusterView) -> Option<String> {
+    if is_unsettled(view) {
+        return None;
+    }
     let tolerance = Tolerance::of(view)?;
     if let Some(away) = view.away.as_deref().filter(|away| tolerance.needed == [*away]) {
         let until = view.away_until.as_deref().map(crate::time::local_text);

@@ -47,10 +47,11 @@ impl Core {
     /// Marks this node as up in the leader's status, since the leader may not have heard a node
     /// that has just started.
     fn mark_self_up(&self, mut status: Status) -> Status {
-        for member in &mut status.members {
-            if member.id == self.node && member.state == MemberState::Down {
+        for member in status.members.iter_mut().filter(|member| member.id == self.node) {
+            if member.state == MemberState::Down {
                 (member.state, member.since) = (MemberState::Up, 0);
             }
+            member.link = member.link.filter(|link| !link.is_silent);
         }
         status
     }
@@ -104,6 +105,13 @@ impl Core {
                 } else if is_gone && state == MemberState::Up {
                     state = MemberState::Down;
                 }
+
+                let is_away = state == MemberState::Joining
+                    || [NodeState::Down, NodeState::Asleep]
+                        .iter()
+                        .any(|it| is_recorded(row.id, *it));
+                let link =
+                    if is_away { None } else { self.link_status(row.id, metrics.current_leader) };
                 MemberStatus {
                     id: row.id,
                     name: row.name,
@@ -115,6 +123,7 @@ impl Core {
                     since,
                     clock_ahead_millis: leads.then(|| self.clock_ahead(row.id)).flatten(),
                     writes_without: None,
+                    link,
                 }
             })
             .collect();

@@ -1,6 +1,7 @@
 //! A check for a leader with a quorum, for callers that want to know before they send anything.
 
 use crate::cluster::Cluster;
+use crate::peers::pauses::Pause;
 
 impl Cluster {
     /// Returns why writes and fresh reads fail at present, and what to do about it; `None` if a
@@ -14,6 +15,12 @@ impl Cluster {
             return None;
         }
         Some(core.outage_reason())
+    }
+
+    /// Returns the latest times at which this node had no leader, newest first.
+    #[must_use]
+    pub fn pauses(&self) -> Vec<Pause> {
+        self.core.pauses.newest()
     }
 
     /// Checks in the background whether a leader answers again. Otherwise,

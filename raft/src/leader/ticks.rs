@@ -77,10 +77,16 @@ pub(crate) async fn run(core: Arc<Core>) {
 /// Repeats the heartbeat until the leader's lease lasts beyond the next one, or that one is due.
 async fn keep_lease(core: &Core, lease: Duration, next_heartbeat: Instant) {
     let mut metrics = core.raft().data_metrics();
+    let own_leader_id = core.raft().server_metrics().borrow_watched().vote.leader_id;
     let mut sent_at = Instant::now();
     loop {
         let acknowledged = metrics.borrow_and_update().last_quorum_acked;
-        let left = acknowledged.and_then(|time| lease.checked_sub(time.elapsed()));
+        let age = acknowledged.map(|time| time.elapsed());
+        let left = age.and_then(|age| lease.checked_sub(age));
+        if let Some(at) = age.and_then(|age| Instant::now().checked_sub(age)) {
+            core.pauses.record_leader(own_leader_id, at);
+        }
+
         let lease_end = left.map(|left| Instant::now() + left);
         if lease_end.is_some_and(|end| end > next_heartbeat + LEASE_MARGIN) {
             return;

@@ -97,6 +97,23 @@ pub struct MemberStatus {
     /// The leader's prediction for a member that is online. Older leaders send `None`.
     #[n(9)]
     pub writes_without: Option<WritesWithout>,
+    /// Its link with the leader, while the log has it as online. Older leaders send `None`.
+    #[n(10)]
+    pub link: Option<LinkStatus>,
+}
+
+/// The link between the leader and another member.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Encode, Decode)]
+pub struct LinkStatus {
+    /// The time that a heartbeat and its answer take.
+    #[n(0)]
+    pub round_trip_micros: Option<u64>,
+    /// True if the member has missed its latest heartbeats.
+    #[n(1)]
+    pub is_silent: bool,
+    /// The time after which a silent member is recorded as down.
+    #[n(2)]
+    pub down_in_millis: Option<u64>,
 }
 
 /// Whether the other members can write after one has gone offline.

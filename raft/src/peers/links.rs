@@ -12,6 +12,8 @@ const LATE_THRESHOLD: Duration = Duration::from_millis(100);
 /// The maximum number of consecutive unanswered heartbeats that count as late. More mean that the
 /// machine was offline.
 const UNANSWERED_MAX: u32 = 6;
+/// The latest heartbeat has one part in this many of a link's round trip.
+const SMOOTHING: u32 = 4;
 /// The minimum number of heartbeats for an evaluation.
 const HEARTBEATS_MIN: u32 = if cfg!(test) { 3 } else { 60 };
 
@@ -25,6 +27,8 @@ struct Link {
     late: u32,
     /// The number of unanswered heartbeats since the last answer.
     unanswered: u32,
+    /// The smoothed time that a heartbeat takes.
+    round_trip: Option<Duration>,
 }
 
 impl Link {
@@ -42,6 +46,9 @@ impl Links {
             link.unanswered = link.unanswered.saturating_add(1);
             return;
         };
+        let usual = link.round_trip.unwrap_or(took);
+        link.round_trip = Some((usual * (SMOOTHING - 1) + took) / SMOOTHING);
+
         let lost = std::mem::take(&mut link.unanswered);
         let lost = if lost <= UNANSWERED_MAX { lost } else { 0 };
         let late = u32::from(took > LATE_THRESHOLD).saturating_add(lost);
@@ -49,10 +56,25 @@ impl Links {
         link.late = link.late.saturating_add(late);
     }
 
+    /// Returns the time that a member needs to answer a heartbeat, if it has answered one.
+    pub(crate) fn round_trip(&self, node: NodeId) -> Option<Duration> {
+        lock(&self.0).get(&node)?.round_trip
+    }
+
     /// Returns the percentage of late heartbeats on the worst link of the best majority, and resets
     /// the counts. `None` if too few were sent, or if this node is a majority by itself.
     pub(crate) fn take(&self, followers: &[NodeId]) -> Option<u32> {
-        let links = std::mem::take(&mut *lock(&self.0));
+        let mut current = lock(&self.0);
+        let links = std::mem::take(&mut *current);
+        // A member that has answered keeps its round trip, and a removed one is forgotten.
+        let answered = links.iter().filter(|(_, link)| link.answered > 0);
+        current.extend(
+            answered.map(|(node, link)| {
+                (*node, Link { round_trip: link.round_trip, ..Link::default() })
+            }),
+        );
+        drop(current);
+
         let known = followers.iter().filter_map(|node| links.get(node));
         let judged = known.filter(|link| link.answered >= HEARTBEATS_MIN);
         let mut late: Vec<u32> = judged.map(|link| link.late_percent()).collect();

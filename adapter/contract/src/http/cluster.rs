@@ -69,6 +69,50 @@ pub struct MemberView {
     /// What follows if it goes offline now. Absent if it is offline, or no leader has confirmed it.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub if_offline: Option<IfOffline>,
+    /// Its link with the leader. Absent for the leader, and once it counts as offline.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub link: Option<LinkView>,
+}
+
+impl MemberView {
+    /// Returns whether it has stopped answering, but does not count as offline yet.
+    #[must_use]
+    pub fn is_silent(&self) -> bool {
+        self.link.is_some_and(|link| link.is_silent)
+    }
+
+    /// Returns the seconds until it counts as offline, if it has stopped answering.
+    #[must_use]
+    pub fn offline_in_seconds(&self) -> Option<u64> {
+        Some(self.link?.offline_in_millis?.div_ceil(1_000))
+    }
+}
+
+/// The link between the leader and another member.
+#[derive(Debug, Clone, Copy, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(rename_all = "camelCase")]
+pub struct LinkView {
+    /// The time that a heartbeat and its answer take, in microseconds.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub round_trip_micros: Option<u64>,
+    /// True if the member has stopped answering.
+    pub is_silent: bool,
+    /// The time until a silent member counts as offline, after which its tasks can move.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub offline_in_millis: Option<u64>,
+}
+
+/// A time in which the answering machine had no leader, and so could not write.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(rename_all = "camelCase")]
+pub struct PauseView {
+    /// Its end.
+    pub ended_at: String,
+    /// Its longest possible duration, in milliseconds.
+    pub millis: u64,
+    /// The name of the leader after it, unless that is the same as before.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub new_leader: Option<String>,
 }
 
 /// The cluster as the leader sees it. If no leader answers, it is this node's own view, marked as
@@ -145,6 +189,9 @@ pub struct ClusterView {
     /// The machines that refuse each other, because they do not have the same data.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub conflicts: Vec<ConflictView>,
+    /// The latest pauses of writes since the answering node has started, newest first.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub pauses: Vec<PauseView>,
     /// Warnings for the user, one sentence each.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub warnings: Vec<String>,

@@ -115,6 +115,7 @@ mod tests {
             temporary: false,
             owner: None,
             if_offline: None,
+            link: None,
         }
     }
 
@@ -137,6 +138,7 @@ mod tests {
             away_until: None,
             always_on: None,
             newest_writes: Vec::new(),
+            pauses: Vec::new(),
             stale: None,
             as_of: None,
             time_ahead_millis,

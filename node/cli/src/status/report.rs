@@ -4,11 +4,12 @@ use nexus_contract::http::{ClusterView, MemberState, MemberView, OutageView, Rol
 use nexus_contract::inbox::RepositoryAlert;
 use nexus_node_format::health::{self, HealthLevel};
 use nexus_node_format::time::{local_times, stale_notice};
-use nexus_node_format::{join_names, offline};
+use nexus_node_format::{join_names, links, offline};
 
 use crate::out::{Out, date_cell};
 
-const COLUMNS: [&str; 8] = ["ID", "NAME", "ROLE", "STATE", "SINCE", "LAG", "VERSION", "ADDRESSES"];
+const COLUMNS: [&str; 9] =
+    ["ID", "NAME", "ROLE", "STATE", "SINCE", "LAG", "DELAY", "VERSION", "ADDRESSES"];
 const THIRD_MACHINE_HINT: &str =
     "with three machines, any two can write: add one with `nexus invite --voter`";
 const NEW_MACHINES_HINT: &str =
@@ -26,6 +27,8 @@ pub(super) struct Report {
     rows: Vec<Vec<String>>,
     /// What follows if a machine goes offline, line by line.
     forecasts: Vec<String>,
+    /// The pauses of writes, under `--verbose`.
+    pauses: Vec<String>,
     /// The effects of blocked writes, line by line.
     outage: Vec<String>,
     warnings: Vec<String>,
@@ -35,14 +38,11 @@ pub(super) struct Report {
 impl Report {
     /// Describes a cluster.
     pub(super) fn new(view: &ClusterView, verbose: bool) -> Self {
-        let (level, summary) = health::summary(view);
-        let headline = match offline::describe_tolerance(view) {
-            Some(tolerance) => format!("{summary} {tolerance}"),
-            None => summary,
-        };
+        let (level, headline) = headline(view);
+        let pauses = if verbose { view.pauses.as_slice() } else { &[] };
         let has_lag = view.members.iter().any(|member| member.lag > Some(0));
         let is_shown = |column: &str| match column {
-            "ID" | "ROLE" => verbose,
+            "ID" | "ROLE" | "DELAY" => verbose,
             "LAG" => verbose || has_lag,
             _ => true,
         };
@@ -71,6 +71,7 @@ impl Report {
             header: COLUMNS.into_iter().filter(|column| is_shown(column)).collect(),
             rows: view.members.iter().map(row).collect(),
             forecasts: forecast_lines(view, verbose),
+            pauses: pauses.iter().map(links::describe_pause).collect(),
             outage: view.outage.as_ref().map(outage_lines).unwrap_or_default(),
             warnings: stale.into_iter().chain(others).collect(),
             hint: hint.filter(|_| level == HealthLevel::Good),
@@ -108,6 +109,10 @@ impl Report {
             let text = line.trim_start();
             out.paragraph(text, line.len() - text.len());
         }
+        if !self.pauses.is_empty() {
+            out.line("");
+        }
+        self.pauses.iter().for_each(|line| out.paragraph(line, 2));
         self.outage.iter().for_each(|line| out.line(line));
         for warning in &self.warnings {
             out.warning(warning);
@@ -118,8 +123,31 @@ impl Report {
     }
 }
 
+/// Returns the cluster's health. It is not called healthy while a machine does not answer.
+fn headline(view: &ClusterView) -> (HealthLevel, String) {
+    let (level, summary) = health::summary(view);
+    let silent = view.members.iter().filter(|member| member.is_silent());
+    let silent: Vec<_> = silent.map(|member| member.name.as_str()).collect();
+    if level == HealthLevel::Good && !silent.is_empty() {
+        let verb = if silent.len() == 1 { "is" } else { "are" };
+        let names = join_names(&silent, "and");
+        return (HealthLevel::Fair, format!("Needs attention: {names} {verb} not responding."));
+    }
+
+    match offline::describe_tolerance(view) {
+        Some(tolerance) => (level, format!("{summary} {tolerance}")),
+        None => (level, summary),
+    }
+}
+
 fn forecast_lines(view: &ClusterView, verbose: bool) -> Vec<String> {
-    let mut lines = offline::describe_machines(view, verbose);
+    let countdown = |member: &MemberView| {
+        let seconds = member.offline_in_seconds()?;
+        Some(format!("In {seconds} s, {} counts as offline, and its tasks can move.", member.name))
+    };
+    let counting = view.members.iter().filter(|member| member.state == MemberState::Up);
+    let mut lines: Vec<_> = counting.filter_map(countdown).collect();
+    lines.extend(offline::describe_machines(view, verbose));
     if view.away.is_some() || view.stale == Some(true) {
         return lines;
     }
@@ -152,12 +180,13 @@ fn details(view: &ClusterView) -> String {
 }
 
 /// Returns a machine's cell for each of the [`COLUMNS`].
-fn cells(member: &MemberView, view: &ClusterView) -> [String; 8] {
+fn cells(member: &MemberView, view: &ClusterView) -> [String; 9] {
     let role = match member.role {
         Role::Voter => "voter",
         Role::Learner => "learner",
     };
     let state = match member.state {
+        MemberState::Up if member.is_silent() => "not responding",
         MemberState::Up => "online",
         MemberState::Asleep => "asleep",
         MemberState::Down => "offline",
@@ -176,6 +205,7 @@ fn cells(member: &MemberView, view: &ClusterView) -> [String; 8] {
         state.to_owned(),
         member.since.as_deref().map_or("-".to_owned(), date_cell),
         member.lag.map_or("-".to_owned(), |lag| lag.to_string()),
+        links::round_trip(member).unwrap_or_else(|| "-".to_owned()),
         member.version.clone(),
         member.addresses.join(" "),
     ]
@@ -206,6 +236,7 @@ mod tests {
             temporary: false,
             owner: None,
             if_offline: None,
+            link: None,
         };
         let voters = || machines.iter().filter(|(_, role, _)| *role == Voter);
         let quorum = voters().count() / 2 + 1;
@@ -215,6 +246,7 @@ mod tests {
             away_until: None,
             always_on: (machines.len() == 2).then(|| "desk".to_owned()),
             newest_writes: Vec::new(),
+            pauses: Vec::new(),
             cluster: "c1".to_owned(),
             node: "desk".to_owned(),
             leader: Some("desk".to_owned()),
