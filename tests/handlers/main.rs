@@ -23,6 +23,7 @@ mod inbox_summary;
 mod interrupted_reads;
 mod log;
 mod lost_updates;
+mod machines_page;
 mod mail;
 mod maintenance;
 mod mcp_http;

@@ -26,6 +26,7 @@ const STYLES: &str = concat!(
     include_str!("../../page/styles/task_page.css"),
     include_str!("../../page/styles/chat.css"),
     include_str!("../../page/styles/search.css"),
+    include_str!("../../page/styles/machines.css"),
     include_str!("../../page/styles/more.css"),
 );
 

@@ -22,6 +22,7 @@ mod layout;
 mod live;
 mod logins;
 mod machine_list;
+mod machines;
 mod markdown;
 mod more;
 mod navigation;

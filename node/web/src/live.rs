@@ -20,7 +20,7 @@ use nexus_domain::{NodeId, mail};
 use nexus_node_coding::WatchTarget;
 use nexus_node_core::posting;
 use nexus_node_http::node::Node;
-use nexus_raft::{Hint, MemberState};
+use nexus_raft::{Hint, MemberState, MemberStatus};
 use serde_json::json;
 use tokio::sync::broadcast::Receiver;
 use tokio::sync::broadcast::error::RecvError;
@@ -34,6 +34,8 @@ use crate::{WebUi, demo, files, inbox, layout};
 
 /// The poll interval for changes that are not in the log, such as which members are reachable.
 const POLL_INTERVAL: Duration = Duration::from_secs(1);
+/// The interval between renders of a visible page that shows the links between machines.
+const LINKS_INTERVAL: Duration = Duration::from_millis(750);
 /// The interval between keep-alive messages on an idle connection.
 const KEEP_ALIVE_INTERVAL: Duration = Duration::from_secs(30);
 /// Limits rendering to about one part in this many of the time. A page with a running agent may use
@@ -81,6 +83,8 @@ struct Subscription {
     follows: Option<WatchTarget>,
     /// The delay before another render, if the last one lacked data. It doubles with each retry.
     retry_delay: Option<Duration>,
+    /// True if the page is visible, and shows the links between machines.
+    watches_links: bool,
     hints: Receiver<Hint>,
     /// The earliest time of the next render.
     next_render_at: Instant,
@@ -93,7 +97,8 @@ struct Subscription {
 struct LocalStatus {
     is_ready: bool,
     leader: Option<NodeId>,
-    members: Vec<(NodeId, MemberState)>,
+    /// Each member with its state, and whether it has stopped answering.
+    members: Vec<(NodeId, MemberState, bool)>,
     queued_messages: usize,
     /// The number of queued changes that wait, and of those that were refused.
     actions: (usize, usize),
@@ -165,6 +170,7 @@ fn respond(
             last_status: None,
             follows: None,
             retry_delay: None,
+            watches_links: false,
             hints: web.node.cluster.hints(),
             next_render_at: Instant::now(),
             is_signed_out: false,
@@ -245,6 +251,7 @@ impl Subscription {
         let view = crate::view(&visit).await.ok()?;
         let content = layout::content(&visit, &view).await;
         self.follows = visit.follows();
+        self.watches_links = visit.silent_machines().is_some() && *attention != Attention::Hidden;
         if visit.is_incomplete() {
             let delay = last_delay.map_or(POLL_INTERVAL, |delay| delay.saturating_mul(2));
             self.retry_delay = Some(delay.min(RETRY_DELAY_MAX));
@@ -278,6 +285,8 @@ impl Subscription {
         let (agents, person) = (&node.agents, &self.browser.person);
         let (follows, browser, browsers) = (&self.follows, &self.browser, &self.web.browsers);
         let hints = &mut self.hints;
+        let watches_links = self.watches_links;
+        let links_due = nexus_rt::next_aligned_tick(LINKS_INTERVAL);
         let agent_activity = async {
             match follows {
                 Some(follows) => agents.watcher.wait_for_change(person, follows).await,
@@ -295,6 +304,7 @@ impl Subscription {
                         Err(RecvError::Closed) => return None,
                     },
                     () = &mut agent_activity => return Some(()),
+                    () = tokio::time::sleep_until(links_due), if watches_links => return Some(()),
                     () = tokio::time::sleep_until(nexus_rt::next_aligned_tick(POLL_INTERVAL)) => {
                         let status = LocalStatus::of(&node, person);
                         let has_changed = last_status.as_ref() != Some(&status);
@@ -322,10 +332,13 @@ impl LocalStatus {
         let status = node.cluster.local_status();
         let next = node.cluster.read_local(|view| mail::next(view, person, 1));
         let local = node.context.outbox.addressed_to(person);
+        let observed = |member: &MemberStatus| {
+            (member.id, member.state, member.link.is_some_and(|link| link.is_silent))
+        };
         Self {
             is_ready: node.readiness_error().is_none(),
             leader: status.leader,
-            members: status.members.iter().map(|member| (member.id, member.state)).collect(),
+            members: status.members.iter().map(observed).collect(),
             queued_messages: posting::queued_count(&node.context),
             actions: node.context.actions.counts(),
             access_requests: node.agents.approver.access_requests().len(),

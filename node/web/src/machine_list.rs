@@ -1,4 +1,4 @@
-//! The machines with their state and their work, for the sidebar and the Machines page.
+//! The machines with their state and their work, for the sidebar.
 
 use maud::{Markup, html};
 use nexus_domain::command::presence::NodeState;
@@ -7,7 +7,7 @@ use nexus_raft::{MemberState, MemberStatus};
 
 use crate::address::link;
 use crate::reasons::stored_title;
-use crate::strings::{layout, more as strings};
+use crate::strings::{layout, machines as strings};
 use crate::ui::{self, Tone};
 use crate::visit::Visit;
 
@@ -15,14 +15,14 @@ use crate::visit::Visit;
 const SIDEBAR_MACHINES_MAX: usize = 8;
 
 /// A machine, and the tasks that it works on.
-pub(crate) struct Machine {
-    pub(crate) member: MemberStatus,
-    pub(crate) tasks: Vec<tasks::Task>,
+struct Machine {
+    member: MemberStatus,
+    tasks: Vec<tasks::Task>,
 }
 
 /// Loads the machines without asking the leader, because every page shows them. A read error leaves
 /// the list empty, since the page's own reads report the error.
-pub(crate) fn load(visit: &Visit<'_>) -> Vec<Machine> {
+fn load(visit: &Visit<'_>) -> Vec<Machine> {
     let cluster = &visit.node().cluster;
     let members = cluster.local_status().members;
     cluster.read_local(|view| with_work(view, &members)).unwrap_or_default()
@@ -50,11 +50,13 @@ fn with_work(state: &dyn Read, members: &[MemberStatus]) -> Result<Vec<Machine>,
 /// Renders the sidebar's list.
 pub(crate) fn sidebar(visit: &Visit<'_>) -> Markup {
     let machines = load(visit);
+    let silent = visit.silent_machines().unwrap_or_default();
     let unlisted = machines.len().saturating_sub(SIDEBAR_MACHINES_MAX);
     html! {
         nav.desktop-only #machine-list aria-label=(layout::machines()) {
-            a.machine-heading href="/machines" { (layout::machines()) }
-            @for machine in machines.iter().take(SIDEBAR_MACHINES_MAX) { (entry(machine)) }
+            @for machine in machines.iter().take(SIDEBAR_MACHINES_MAX) {
+                (entry(machine, silent.contains(&machine.member.id)))
+            }
             @if unlisted > 0 { a href="/machines" { (layout::more_machines(unlisted)) } }
             @if machines.len() == 1 && visit.check_may_grant().is_ok() {
                 a href="/machines#invite" { (strings::add_machine()) }
@@ -63,8 +65,11 @@ pub(crate) fn sidebar(visit: &Visit<'_>) -> Markup {
     }
 }
 
-fn entry(Machine { member, tasks }: &Machine) -> Markup {
+/// Renders a machine. With `is_silent`, the leader has told this page that it does not answer.
+fn entry(Machine { member, tasks }: &Machine, is_silent: bool) -> Markup {
+    let is_silent = is_silent || member.link.is_some_and(|link| link.is_silent);
     let (tone, state) = match member.state {
+        _ if is_silent => (Tone::Attention, strings::not_responding()),
         MemberState::Up => (Tone::Success, strings::online()),
         MemberState::Asleep => (Tone::Neutral, strings::asleep()),
         MemberState::Down => (Tone::Danger, strings::offline()),

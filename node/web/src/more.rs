@@ -1,19 +1,15 @@
 //! The pages under "More", and the overview that leads to them.
 
 mod activity;
-mod machines;
-mod offline;
 mod permissions;
-mod phone;
 mod projects;
 mod repositories;
-mod tokens;
 mod usage;
 
+pub(crate) use activity::Entry;
 use maud::{Markup, html};
 use nexus_contract::ApiError;
 use nexus_domain::{Fault, repos};
-use nexus_node_admin::status;
 pub(crate) use permissions::access_request_form;
 pub(crate) use usage::{duration, grouped, task_heading};
 
@@ -33,7 +29,6 @@ pub(crate) async fn view(visit: &Visit<'_>, parts: &[&str]) -> Result<View, ApiE
         ["activity"] => Box::pin(activity::view(visit)).await,
         ["projects"] => Box::pin(projects::list(visit)).await,
         ["repositories"] => Box::pin(repositories::view(visit)).await,
-        ["machines"] => Box::pin(machines::view(visit)).await,
         ["permissions"] => Box::pin(permissions::view(visit)).await,
         ["usage"] => Box::pin(usage::view(visit)).await,
         _ => Err(pages::not_found()),
@@ -49,7 +44,6 @@ pub(crate) async fn submit(
 ) -> Result<Outcome, ApiError> {
     match parts {
         ["repositories"] => Box::pin(repositories::submit(visit, form)).await,
-        ["machines"] => Box::pin(machines::submit(visit, form)).await,
         ["permissions"] => Box::pin(permissions::submit(visit, form)).await,
         _ => Err(pages::unknown_action(form.get("do"))),
     }
@@ -62,7 +56,6 @@ pub(crate) fn field_label(parts: &[&str], field: &str) -> Option<&'static str> {
         (["permissions"], "seconds") => strings::duration(),
         (["permissions"], "rights") => strings::custom_permissions(),
         (["permissions"], "folders") => strings::only_folders(),
-        (["machines"], "host") => strings::phone_host(),
         (["repositories"], "folder") => strings::folder(),
         (["repositories"], "name") => strings::name(),
         (["repositories"], "branch") => strings::branch(),
@@ -84,14 +77,12 @@ async fn overview(visit: &Visit<'_>) -> Result<View, ApiError> {
         let done = activity::Summary::load(state, since)?.done;
         Ok((done, projects::Listing::load(state, "")?.rows.len(), added))
     });
-    let (counts, cluster) = tokio::join!(counts, Box::pin(status::view(&node.context)));
-    let (done, projects, repositories) = counts?;
+    let (done, projects, repositories) = counts.await?;
     let grants = node.agents.grants.list()?;
     let state = |section: &str| match section {
         "activity" => strings::done_in_a_day(done),
         "projects" => strings::project_count(projects),
         "repositories" => strings::repository_count(repositories),
-        "machines" => machines::health(&cluster).1,
         "permissions" if grants.requests.is_empty() => strings::grant_count(grants.grants.len()),
         "permissions" => strings::request_count(grants.requests.len()),
         "usage" => strings::about_usage().to_owned(),
@@ -128,7 +119,13 @@ async fn read<T: Send>(
 }
 
 /// Renders a field for one line, which shows an example while it is empty.
-fn example_field(name: &str, label: &str, value: &str, example: &str, is_required: bool) -> Markup {
+pub(crate) fn example_field(
+    name: &str,
+    label: &str,
+    value: &str,
+    example: &str,
+    is_required: bool,
+) -> Markup {
     html! {
         label.field {
             span { (label) }
@@ -139,7 +136,7 @@ fn example_field(name: &str, label: &str, value: &str, example: &str, is_require
 }
 
 /// Joins names for a sentence.
-fn listed<'a>(names: impl IntoIterator<Item = &'a str>) -> String {
+pub(crate) fn listed<'a>(names: impl IntoIterator<Item = &'a str>) -> String {
     let names: Vec<String> = names.into_iter().map(ui::isolated).collect();
     names.join(strings::list_separator())
 }

@@ -3,7 +3,7 @@
 use icondata_core::Icon;
 use maud::{Markup, html};
 
-use crate::strings::{chat, inbox, layout as strings, more, ui as words};
+use crate::strings::{chat, inbox, layout as strings, machines, ui as words};
 use crate::ui::{self, lucide};
 use crate::visit::Visit;
 
@@ -30,9 +30,10 @@ impl Entry {
 }
 
 /// Returns the main sections, each with the key that opens it after `g`.
-fn sections() -> [(Entry, &'static str); 5] {
+fn sections() -> [(Entry, &'static str); 6] {
     [
         (Entry::new("", strings::inbox(), lucide::LuInbox), "i"),
+        (Entry::new("machines", strings::machines(), lucide::LuServer), "m"),
         (Entry::new("agents", strings::agents(), lucide::LuBot), "a"),
         (Entry::new("tasks", strings::tasks(), lucide::LuSquareKanban), "t"),
         (Entry::new("chat", strings::chat(), lucide::LuMessagesSquare), "c"),
@@ -41,12 +42,11 @@ fn sections() -> [(Entry, &'static str); 5] {
 }
 
 /// Returns the pages under "More".
-pub(crate) fn more() -> [Entry; 7] {
+pub(crate) fn more() -> [Entry; 6] {
     [
         Entry::new("activity", strings::activity(), lucide::LuActivity),
         Entry::new("projects", strings::projects(), lucide::LuFolder),
         Entry::new("repositories", strings::repositories(), lucide::LuFolderGit2),
-        Entry::new("machines", strings::machines(), lucide::LuServer),
         Entry::new("permissions", strings::permissions(), lucide::LuShieldCheck),
         Entry::new("usage", strings::usage(), lucide::LuChartColumn),
         Entry::new("notifications", strings::notifications(), lucide::LuBell),
@@ -110,7 +110,7 @@ pub(crate) fn palette() -> Markup {
         Entry::new("agents#start", words::start_agent(), lucide::LuPlus),
         Entry::new("repositories#add", words::add_repository(), lucide::LuPlus),
         Entry::new("chat#new-meeting", chat::start_meeting(), lucide::LuPlus),
-        Entry::new("machines#invite", more::add_machine(), lucide::LuPlus),
+        Entry::new("machines#invite", machines::add_machine(), lucide::LuPlus),
     ];
     let pages = sections().map(|(entry, _)| entry).into_iter().chain(more());
     let search = Entry::new("search", strings::search_everything(), lucide::LuSearch);

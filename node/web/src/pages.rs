@@ -8,7 +8,9 @@ use crate::address::{Address, Form, link};
 use crate::strings::errors as strings;
 use crate::view::View;
 use crate::visit::Visit;
-use crate::{agents, chat, demo, documents, inbox, more, notifications, review, search, tasks, ui};
+use crate::{
+    agents, chat, demo, documents, inbox, machines, more, notifications, review, search, tasks, ui,
+};
 
 /// The first path segments of all pages. Up to two more segments may follow.
 pub(crate) const SECTIONS: [&str; 17] = [
@@ -51,6 +53,7 @@ pub(crate) async fn view(visit: &Visit<'_>) -> Result<View, ApiError> {
         ["tasks", rest @ ..] => Box::pin(tasks::view(visit, rest)).await,
         ["chat", rest @ ..] => Box::pin(chat::view(visit, rest)).await,
         ["documents", rest @ ..] => Box::pin(documents::view(visit, rest)).await,
+        ["machines"] => Box::pin(machines::view(visit)).await,
         ["search"] => Box::pin(search::view(visit)).await,
         ["notifications"] => Box::pin(notifications::view(visit)).await,
         parts => Box::pin(more::view(visit, parts)).await,
@@ -67,6 +70,7 @@ pub(crate) async fn submit(visit: &Visit<'_>, form: &Form) -> Result<Outcome, Ap
         ["tasks", rest @ ..] => Box::pin(tasks::submit(visit, form, rest)).await,
         ["chat", rest @ ..] => Box::pin(chat::submit(visit, form, rest)).await,
         ["documents", rest @ ..] => Box::pin(documents::submit(visit, form, rest)).await,
+        ["machines"] => Box::pin(machines::submit(visit, form)).await,
         ["notifications"] => Box::pin(notifications::submit(visit, form)).await,
         parts => Box::pin(more::submit(visit, form, parts)).await,
     }
@@ -78,6 +82,7 @@ pub(crate) fn field_label(address: &Address, field: &str) -> Option<&'static str
         ["tasks", rest @ ..] => tasks::field_label(rest, field),
         ["chat", rest @ ..] => chat::field_label(rest, field),
         ["documents", ..] => documents::field_label(field),
+        ["machines"] if field == "host" => Some(crate::strings::machines::phone_host()),
         ["notifications"] => notifications::field_label(field),
         parts => more::field_label(parts, field),
     }

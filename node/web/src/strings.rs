@@ -65,6 +65,7 @@ pub(crate) mod demo;
 pub(crate) mod errors;
 pub(crate) mod inbox;
 pub(crate) mod layout;
+pub(crate) mod machines;
 
 pub(crate) mod more;
 

@@ -10,7 +10,7 @@ use nexus_contract::inbox::Item;
 use nexus_contract::outbox::QUEUED_FIELD;
 use nexus_contract::tasks::Task;
 use nexus_contract::{ApiError, CallerId as _, ErrorCode, Tool};
-use nexus_domain::Read;
+use nexus_domain::{NodeId, Read};
 use nexus_node_coding::WatchTarget;
 use nexus_node_core::caller::display_name;
 use nexus_node_core::errors::read_failed;
@@ -44,6 +44,8 @@ pub(crate) struct Visit<'a> {
     shown_items: Mutex<Vec<String>>,
     /// Set if the page lacks data that another machine did not send in time.
     is_incomplete: AtomicBool,
+    /// The machines that do not answer, if the page has asked the leader about that.
+    silent_machines: OnceLock<Vec<NodeId>>,
     /// The name of the form's field that an error is about, if the error names it otherwise.
     pub(crate) invalid_field: OnceLock<String>,
     /// Set if the form's change went to the outbox, which ends its handler with an error.
@@ -63,6 +65,7 @@ impl<'a> Visit<'a> {
             follows: Mutex::default(),
             shown_items: Mutex::default(),
             is_incomplete: AtomicBool::new(false),
+            silent_machines: OnceLock::new(),
             invalid_field: OnceLock::new(),
             is_queued: AtomicBool::new(false),
             inbox: OnceCell::new(),
@@ -158,6 +161,17 @@ impl<'a> Visit<'a> {
     /// Returns whether the page lacks data that a retry may fetch.
     pub(crate) fn is_incomplete(&self) -> bool {
         self.is_incomplete.load(Ordering::Relaxed)
+    }
+
+    /// Notes the machines that do not answer the leader. No event reports that, so the open page is
+    /// rendered again at short intervals.
+    pub(crate) fn watch_machines(&self, silent: Vec<NodeId>) {
+        self.silent_machines.get_or_init(|| silent);
+    }
+
+    /// Returns the machines that do not answer; `None` unless the page watches them.
+    pub(crate) fn silent_machines(&self) -> Option<&[NodeId]> {
+        self.silent_machines.get().map(Vec::as_slice)
     }
 
     /// Notes that something on the page is stale.

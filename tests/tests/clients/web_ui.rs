@@ -14,6 +14,7 @@ mod hostile;
 mod inspector;
 mod keys;
 mod line_comments;
+mod machines;
 mod message_box;
 mod plan;
 mod scenario;

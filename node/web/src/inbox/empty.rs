@@ -6,7 +6,7 @@ use nexus_domain::people::is_person;
 use nexus_domain::{Fault, Read, cluster, conversations, events, repos};
 use nexus_node_core::errors;
 
-use crate::strings::{chat, inbox as strings, more, ui as words};
+use crate::strings::{chat, inbox as strings, machines, ui as words};
 use crate::ui::{self, lucide};
 use crate::visit::Visit;
 
@@ -55,7 +55,7 @@ fn first_steps(state: &dyn Read) -> Result<[FirstStep; 5], Fault> {
         },
         FirstStep {
             text: strings::add_machine_text(),
-            action: more::add_machine(),
+            action: machines::add_machine(),
             path: "/machines#invite",
             is_done: cluster::members(state)?.len() > 1,
         },

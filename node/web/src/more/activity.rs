@@ -10,7 +10,8 @@ use nexus_domain::events::{self, EventRow};
 use nexus_domain::tasks::{self, Stage};
 use nexus_domain::{Fault, Read, TaskId};
 use nexus_node_format::time;
-use sentences::{Entry, Topic};
+pub(crate) use sentences::Entry;
+use sentences::Topic;
 
 use crate::address::{Address, query_link};
 use crate::strings::{layout, more as strings};

@@ -88,7 +88,7 @@ pub(super) async fn view(visit: &Visit<'_>) -> Result<View, ApiError> {
 fn no_grants(may_grant: bool, is_alone: bool) -> Markup {
     let next = html! {
         @if may_grant && is_alone {
-            a.button href="/machines#invite" { (strings::add_machine()) }
+            a.button href="/machines#invite" { (crate::strings::machines::add_machine()) }
         } @else if may_grant {
             button type="button" popovertarget="grant" { (strings::grant_access()) }
         }

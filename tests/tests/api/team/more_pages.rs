@@ -18,8 +18,8 @@ async fn overview_leads_to_every_page() {
     let node = desk().await;
     let session = sign_in(&node).await;
     let overview = session.get("/more").await.1;
-    assert_has(&overview, "1 machine online");
-    for page in ["activity", "projects", "repositories", "machines", "permissions", "usage"] {
+    assert_has(&session.get("/machines").await.1, "1 machine online");
+    for page in ["activity", "projects", "repositories", "permissions", "usage"] {
         assert_has(&overview, &format!("id=\"more-{page}\""));
         assert_eq!(session.get(&format!("/{page}")).await.0, 200, "{page}");
     }

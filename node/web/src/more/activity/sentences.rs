@@ -91,9 +91,9 @@ fn is_failed_run(event: &EventRow) -> bool {
 
 /// An event, with the current state of its target.
 #[derive(Debug)]
-pub(super) struct Entry {
+pub(crate) struct Entry {
     pub(super) number: u64,
-    pub(super) event: EventRow,
+    pub(crate) event: EventRow,
     /// The page of the target, unless that was deleted.
     link: Option<String>,
     /// The topic of a meeting.
@@ -106,7 +106,7 @@ pub(super) struct Entry {
 
 impl Entry {
     /// Looks up an event's target.
-    pub(super) fn load(state: &dyn Read, number: u64, event: EventRow) -> Result<Self, Fault> {
+    pub(crate) fn load(state: &dyn Read, number: u64, event: EventRow) -> Result<Self, Fault> {
         let event = events::for_display(state, event)?;
         let (id, mut title) = (event.target.as_deref().unwrap_or_default(), None);
         let link = match event.action.split('.').next().unwrap_or_default() {
@@ -140,7 +140,7 @@ impl Entry {
     }
 
     /// Renders its row.
-    pub(super) fn row(&self, visit: &Visit<'_>) -> Markup {
+    pub(crate) fn row(&self, visit: &Visit<'_>) -> Markup {
         let event = &self.event;
         let (tone, symbol) = symbol(event);
         let sentence = self.sentence();

@@ -4,9 +4,9 @@ use maud::{Markup, html};
 use nexus_contract::http::{ClusterView, IfOffline, OfflineOutcome, TaskFate, TaskOutcome};
 use nexus_node_format::offline::Tolerance;
 
-use super::listed;
 use crate::address::link;
-use crate::strings::more as strings;
+use crate::more::listed;
+use crate::strings::machines as strings;
 use crate::{reasons, ui};
 
 /// Says which machines a working cluster can do without.
@@ -37,27 +37,8 @@ pub(super) fn summary(cluster: &ClusterView) -> Markup {
     }
 }
 
-/// Renders the forecast of each machine that is online.
-pub(super) fn section(cluster: &ClusterView) -> Markup {
-    if Tolerance::of(cluster).is_none() {
-        return html! {};
-    }
-    html! {
-        section.section #if-offline {
-            h2 { (strings::if_offline()) }
-            dl.facts {
-                @for member in &cluster.members {
-                    @if let Some(forecast) = &member.if_offline {
-                        dt { (ui::text(&member.name)) }
-                        dd { (cases(forecast)) }
-                    }
-                }
-            }
-        }
-    }
-}
-
-fn cases(IfOffline { sleeps, vanishes }: &IfOffline) -> Markup {
+/// Renders the forecast of one machine.
+pub(super) fn cases(IfOffline { sleeps, vanishes }: &IfOffline) -> Markup {
     html! {
         @if sleeps == vanishes {
             (outcome("", sleeps))
@@ -72,7 +53,7 @@ fn outcome(case: &str, outcome: &OfflineOutcome) -> Markup {
     let writes =
         if outcome.writes_continue { strings::writes_continue() } else { strings::writes_stop() };
     html! {
-        p { (case) " " (writes) }
+        p { (case) " " span.writes-stop[!outcome.writes_continue] { (writes) } }
         @for task in &outcome.tasks { p { (fate(task)) } }
     }
 }

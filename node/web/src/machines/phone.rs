@@ -5,7 +5,7 @@ use nexus_contract::ApiError;
 use nexus_contract::browsers::{BrowserLink, PhoneHost, PhoneHostKind};
 use qrcode::{Color, QrCode};
 
-use crate::strings::more as strings;
+use crate::strings::machines as strings;
 use crate::visit::Visit;
 use crate::{phone_hosts, ui};
 
@@ -26,7 +26,7 @@ pub(super) fn form(visit: &Visit<'_>) -> Markup {
                 (ui::select_field("host", strings::phone_host(), "", &options))
             }
             @let example = strings::host_example();
-            (super::example_field("other_host", strings::other_host(), "", example, false))
+            (crate::more::example_field("other_host", strings::other_host(), "", example, false))
             div.actions.end { button.primary name="do" value="phone" { (strings::show_code()) } }
         }
     }

@@ -1,0 +1,114 @@
+//! The Machines page and `/api/cluster` show what was observed: links, silence, elections, and
+//! messages between machines.
+
+use std::time::Duration;
+
+use nexus_tests::api::{call, codex};
+use nexus_tests::process::TIMEOUT;
+use nexus_tests::wait;
+use nexus_tests::web::Session;
+use serde_json::{Value, json};
+
+use crate::node::{Node, three_voters};
+use crate::task_pages::sign_in;
+
+async fn wait_for_page(session: &Session, parts: &[&str]) -> String {
+    wait::until(&format!("{parts:?}"), TIMEOUT, async || {
+        // Names are isolated, so that they cannot reorder the text around them.
+        let page = session.get("/machines").await.1.replace(['\u{2068}', '\u{2069}'], "");
+        if parts.iter().all(|part| page.contains(part)) { Ok(page) } else { Err(page) }
+    })
+    .await
+}
+
+/// Waits until the link of a member is as `is_good` wants it, and returns the member.
+async fn wait_for_link(node: &Node, name: &str, is_good: impl Fn(&Value) -> bool) -> Value {
+    wait::until(&format!("the link of {name}"), TIMEOUT, async || {
+        let view = node.http().get("/api/cluster").await.unwrap();
+        let mut members = view["members"].as_array().unwrap().iter();
+        let member = members.find(|member| member["name"] == name).unwrap();
+        if is_good(&member["link"]) { Ok(member.clone()) } else { Err(view) }
+    })
+    .await
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn single_machine_has_no_link_and_no_election() {
+    let node = Node::bootstrap("desk").await;
+    let page = wait_for_page(&sign_in(&node, "ann").await, &["1 machine online", "Leader"]).await;
+    for absent in ["id=\"link-", "became the leader", "paused", "Not responding"] {
+        assert!(!page.contains(absent), "{absent}: {page}");
+    }
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn follower_shows_the_delay_of_each_link() {
+    let [_desk, lap, mini] = three_voters(["desk", "lap", "mini"]).await;
+    mini.delay_incoming(Duration::from_millis(60));
+    wait_for_link(&lap, "mini", |link| link["roundTripMicros"].as_u64() > Some(50_000)).await;
+    wait_for_link(&lap, "desk", Value::is_null).await;
+
+    let parts = ["3 machines online", "Delay ", "If this goes offline"];
+    let page = wait_for_page(&sign_in(&lap, "ann").await, &parts).await;
+    assert_eq!(page.matches("id=\"link-").count(), 2, "{page}");
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn silent_machine_is_shown_with_a_countdown_until_it_answers() {
+    let [_desk, lap, mini] = three_voters(["desk", "lap", "mini"]).await;
+    let session = sign_in(&lap, "ann").await;
+    wait_for_link(&lap, "mini", |link| link["isSilent"] == false).await;
+
+    mini.disconnect();
+    let member = wait_for_link(&lap, "mini", |link| link["isSilent"] == true).await;
+    assert!(member["link"]["offlineInMillis"].as_u64() <= Some(10_000), "{member}");
+    let page = wait_for_page(&session, &["Not responding: mini", "Counts as offline in"]).await;
+    assert!(!page.contains("3 machines online") && page.contains("broken"), "{page}");
+    // The others could no longer go offline without blocking writes.
+    assert_eq!(page.matches("If this goes offline").count(), 1, "{page}");
+
+    mini.reconnect_all();
+    let page = wait_for_page(&session, &["3 machines online"]).await;
+    assert!(!page.contains("Counts as offline"), "{page}");
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn history_has_the_election_its_pause_and_the_lost_leader() {
+    let [desk, lap, mini] = three_voters(["desk", "lap", "mini"]).await;
+    let sessions = [sign_in(&lap, "ann").await, sign_in(&mini, "ann").await];
+
+    desk.disconnect();
+    for session in &sessions {
+        let parts = ["became the leader", "paused for at most", "desk went offline"];
+        let page = wait_for_page(session, &parts).await;
+        assert!(!page.contains("desk became the leader"), "{page}");
+    }
+
+    // The machine that is cut off no longer claims to lead.
+    let page = wait_for_page(&sign_in(&desk, "ann").await, &["Changes cannot be saved"]).await;
+    assert!(!page.contains("id=\"link-") && !page.contains(">Leader<"), "{page}");
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn only_a_message_between_machines_travels_and_its_text_is_not_shown() {
+    let [desk, lap, _mini] = three_voters(["desk", "lap", "mini"]).await;
+    let session = sign_in(&desk, "ann").await;
+    call(&desk, &codex("near"), "set_profile", json!({"name": "near"})).await;
+    call(&lap, &codex("far"), "set_profile", json!({"name": "far"})).await;
+    let send = async |to: &str| {
+        let message = json!({"to": to, "text": "the fee", "expectsReply": false});
+        call(&desk, &codex("sender"), "send", message).await;
+    };
+
+    send("near").await;
+    assert!(!session.get("/machines").await.1.contains("id=\"message-"));
+
+    // A message is shown for only a few seconds.
+    let page = wait::until("a travelling message", TIMEOUT, async || {
+        send("far").await;
+        let page = session.get("/machines").await.1;
+        if page.contains("id=\"message-") { Ok(page) } else { Err(page) }
+    })
+    .await;
+    assert!(!page.contains("the fee"), "{page}");
+}
