@@ -31,4 +31,5 @@ pub mod transfer;
 pub mod worktrees;
 
 pub use executor::Executor;
+pub use nexus_git::foreground::user_pager;
 pub use nexus_git::{GitError, set_git_scratch_folder};

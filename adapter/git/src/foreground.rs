@@ -27,6 +27,17 @@ pub fn run(arguments: &[&OsStr]) -> Result<bool, GitError> {
     Ok(status.map_err(not_started)?.success())
 }
 
+/// Returns the command of the pager that the user has chosen for git; `None` if there is none.
+///
+/// No repository is read: the current folder may be a workspace, whose config an agent has written.
+pub fn user_pager() -> Option<String> {
+    let mut git = Command::new("git");
+    git.args(["var", "GIT_PAGER"]).env("GIT_DIR", "/dev/null").current_dir("/");
+    let output = git.stdin(Stdio::null()).output().ok().filter(|output| output.status.success())?;
+    let pager = String::from_utf8(output.stdout).ok()?;
+    Some(pager.trim().to_owned()).filter(|pager| !pager.is_empty() && pager != "cat")
+}
+
 fn not_started(error: io::Error) -> GitError {
     if error.kind() == ErrorKind::NotFound { GitError::Missing } else { GitError::Run(error) }
 }

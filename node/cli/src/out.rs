@@ -5,13 +5,14 @@
 //! Commands block until their output is written. Long-running processes (a node or an MCP server)
 //! never block: their output goes through the same queue as their log.
 
+mod pager;
 mod table;
 mod wrap;
 
 use std::io::Write as _;
 use std::os::fd::AsFd;
 
-use anstyle::AnsiColor;
+use anstyle::{AnsiColor, Style};
 use comfy_table::{ColumnConstraint, ContentArrangement};
 use nexus_node_format::health::HealthLevel;
 use nexus_node_format::{join_names, time};
@@ -117,6 +118,22 @@ impl Out {
         writeln!(anstream::stdout(), "{}", parts.iter().map(show).collect::<String>()).ok();
     }
 
+    /// Writes lines in their styles, if the terminal supports them. More lines than fit on the
+    /// screen go to the user's pager.
+    pub(crate) fn paged(&mut self, lines: &[(Style, &str)]) {
+        let choice = anstream::AutoStream::choice(&std::io::stdout());
+        let mut text = String::new();
+        for (style, line) in lines {
+            let style = if choice == anstream::ColorChoice::Never { Style::new() } else { *style };
+            text.push_str(&format!("{style}{}{style:#}\n", escaped(line)));
+        }
+
+        if !pager::is_needed(&text) || !pager::show(&text) {
+            // A closed pipe is not an error.
+            std::io::stdout().write_all(text.as_bytes()).ok();
+        }
+    }
+
     /// Writes a value as JSON, in one document.
     pub fn value(&mut self, value: &impl Serialize) {
         match serde_json::to_string_pretty(value) {
@@ -157,6 +174,11 @@ impl Out {
         // Flushes the log first, to keep the order.
         console::stderr().finish();
         writeln!(std::io::stderr().lock(), "{text}").ok();
+    }
+
+    /// Writes a remark in prose, wrapped on a terminal.
+    pub(crate) fn remark(&mut self, text: &str) {
+        self.wrapped_note(text);
     }
 
     /// Writes a hint.

@@ -1,9 +1,11 @@
 //! `nexus task`: creates, shows and changes tasks.
 
 mod add;
+mod agent_steps;
 pub(crate) mod answer;
 mod approve;
 mod attachments;
+mod changes;
 mod diff;
 mod offer;
 mod offered;
@@ -15,6 +17,7 @@ mod preview;
 pub(crate) mod project;
 mod schedules;
 pub(crate) mod set_aside;
+mod several;
 pub(crate) mod show;
 mod start;
 mod undo;
@@ -203,17 +206,11 @@ enum Verb {
     },
     /// Decline a requested due date
     Decline(TaskRef),
-    /// Pause a schedule
-    Pause {
-        /// The schedule's id
-        id: String,
-    },
-    /// Resume a schedule, without catching up
-    Resume {
-        /// The schedule's id
-        id: String,
-    },
-    /// Cancel a task, or remove a schedule
+    /// Pause one or more schedules
+    Pause(ScheduleRef),
+    /// Resume one or more schedules, without catching up
+    Resume(ScheduleRef),
+    /// Cancel one or more tasks, or remove schedules
     Cancel(TaskRef),
     /// Reopen a task that is done, or a cancelled to-do
     Reopen(TaskRef),
@@ -249,14 +246,37 @@ enum Verb {
 struct TaskRef {
     /// The task's id
     id: String,
-    /// A comment, such as the reason
+    /// A comment, such as the reason; or only the ids of further tasks
     text: Vec<String>,
+}
+
+#[derive(Debug, clap::Args)]
+struct ScheduleRef {
+    /// The schedule's id
+    id: String,
+    /// The ids of further schedules
+    #[arg(value_name = "ID", value_parser = value::whole_number)]
+    more: Vec<u64>,
+}
+
+impl From<ScheduleRef> for TaskRef {
+    fn from(ScheduleRef { id, more }: ScheduleRef) -> Self {
+        Self { id, text: more.iter().map(u64::to_string).collect() }
+    }
+}
+
+fn is_id(word: &str) -> bool {
+    !word.is_empty() && word.bytes().all(|byte| byte.is_ascii_digit())
 }
 
 impl TaskRef {
     fn comment_is_ids(&self) -> bool {
-        let is_id = |word: &String| !word.is_empty() && word.bytes().all(|it| it.is_ascii_digit());
-        !self.text.is_empty() && self.text.iter().all(is_id)
+        !self.text.is_empty() && self.text.iter().all(|word| is_id(word))
+    }
+
+    /// Returns the first word of the comment, if it may have been meant as another task.
+    fn number_before_comment(&self) -> Option<&String> {
+        self.text.first().filter(|word| is_id(word) && !self.comment_is_ids())
     }
 
     /// Returns one task, or several if the comment consists only of further ids.
@@ -370,6 +390,10 @@ async fn dispatch(caller: &CallerArgs, verb: Verb, out: &mut Out) -> Result<Exit
         text: Some(task.text.join(" ")),
         ..of(action, task.id)
     };
+    let each = async |action, task, out: &mut Out| {
+        let input = BoardInput { action, ..BoardInput::default() };
+        Box::pin(several::run(caller, input, task, out)).await
+    };
     let input = match verb {
         Verb::List { scheduled: true, .. } => return schedules::list(caller, out).await,
         Verb::List { all: false, .. } => {
@@ -410,22 +434,29 @@ async fn dispatch(caller: &CallerArgs, verb: Verb, out: &mut Out) -> Result<Exit
             BoardInput { file, line, ..with_comment(Action::Comment, TaskRef { id, text }) }
         }
         Verb::Confirm(tasks) => return plan::confirm(caller, tasks, out).await,
-        Verb::Claim(task) => with_comment(Action::Claim, task),
-        Verb::Release(task) => with_comment(Action::Release, task),
+        Verb::Claim(task) => return each(Action::Claim, task, out).await,
+        Verb::Release(task) => return each(Action::Release, task, out).await,
         Verb::RequestChanges { id, text, queue: _ } => {
             with_comment(Action::Return, TaskRef { id, text })
         }
-        Verb::Decline(task) => with_comment(Action::Decline, task),
-        Verb::Pause { id } => of(Action::Pause, id),
-        Verb::Resume { id } => of(Action::Resume, id),
-        Verb::Cancel(task) => return Box::pin(cancel(caller, task, out)).await,
+        Verb::Decline(task) => return each(Action::Decline, task, out).await,
+        Verb::Pause(schedules) => return each(Action::Pause, schedules.into(), out).await,
+        Verb::Resume(schedules) => return each(Action::Resume, schedules.into(), out).await,
+        Verb::Cancel(task) => return each(Action::Cancel, task, out).await,
+        Verb::Reopen(task) if task.comment_is_ids() => {
+            return each(Action::Reopen, task, out).await;
+        }
         Verb::Reopen(task) => return Box::pin(reopen(caller, task, out)).await,
-        Verb::Submit { task, files, output, diff } => BoardInput {
-            files,
-            output: text_or_stdin(output)?,
-            diff: text_or_stdin(diff)?,
-            ..with_comment(Action::HandIn, task)
-        },
+        Verb::Submit { task, files, output, diff } => {
+            let input = BoardInput {
+                action: Action::HandIn,
+                files,
+                output: text_or_stdin(output)?,
+                diff: text_or_stdin(diff)?,
+                ..BoardInput::default()
+            };
+            return Box::pin(several::run(caller, input, task, out)).await;
+        }
         Verb::Reassign { id, owner, comment, max_tokens } => {
             if comment.is_some() {
                 // First, because the assignment's brief quotes the comments.
@@ -438,17 +469,6 @@ async fn dispatch(caller: &CallerArgs, verb: Verb, out: &mut Out) -> Result<Exit
         Verb::Promise { id, at, ask } => BoardInput { at, owner: ask, ..of(Action::Promise, id) },
     };
     change(caller, &input, out).await
-}
-
-async fn cancel(caller: &CallerArgs, task: TaskRef, out: &mut Out) -> Result<Exit, Failure> {
-    let reason = task.text.join(" ");
-    if task.comment_is_ids() && !out.is_json() {
-        out.warning(&format!("{reason:?} is read as the reason: cancel each task separately"));
-    }
-    let action = Action::Cancel;
-    let task_id = Some(task.id);
-    let text = Some(reason);
-    change(caller, &BoardInput { action, task_id, text, ..BoardInput::default() }, out).await
 }
 
 async fn reopen(caller: &CallerArgs, task: TaskRef, out: &mut Out) -> Result<Exit, Failure> {
@@ -478,7 +498,7 @@ async fn reopen(caller: &CallerArgs, task: TaskRef, out: &mut Out) -> Result<Exi
 async fn change(caller: &CallerArgs, input: &BoardInput, out: &mut Out) -> Result<Exit, Failure> {
     caller
         .call::<Board>(input, out, |done, out| {
-            out.line(&show::summary(&done.message, done.task.as_ref()));
+            out.paragraph(&show::summary(&done.message, done.task.as_ref()), 0);
             let cancelled = done.task.as_ref().filter(|_| input.action == Action::Cancel);
             if let Some(branch) = cancelled.and_then(|task| task.code()?.saved_branch()) {
                 out.hint(&format!("to get its work, run `git fetch nexus {branch}`"));

@@ -4,6 +4,7 @@ pub mod approval;
 pub mod attachments;
 pub mod drafts;
 pub mod firewall;
+pub mod generated;
 pub mod health;
 pub mod inbox;
 pub mod links;

@@ -98,12 +98,25 @@ async fn first_guesses_work_or_get_a_hint() {
 async fn likely_mistakes_get_warnings_and_a_schedule_shows_its_last_task() {
     let session = "task add Update --every 1h --project shpo
         task start 1
-        task cancel 2 1
+        task cancel 2 1 is wrong
         task show 1";
     let text = transcript(session).await;
     assert!(text.contains("Its tasks cannot start yet. No machine has the project shpo"), "{text}");
-    assert!(text.contains("\"1\" is read as the reason"), "{text}");
+    assert!(text.contains("1 is read as the start of the comment"), "{text}");
     assert!(text.contains("Last task:\n  2\n"), "{text}");
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn commands_act_on_several_tasks() {
+    let session = "task add One
+        task add Two
+        task add Three
+        task add Four
+        task cancel 1 9 2
+        task reopen 1 2
+        task take 3 4
+        task done 3 4";
+    assert_snapshot!(transcript(session).await);
 }
 
 #[tokio::test(flavor = "multi_thread")]

@@ -9,6 +9,7 @@ use nexus_node_config::value;
 use nexus_node_format::plans::file;
 use nexus_node_format::tasks::is_out_of_tokens;
 
+use super::changes::Changes;
 use super::{change, diff, own_clone, plan, show};
 use crate::out::Out;
 use crate::person::CallerArgs;
@@ -152,31 +153,54 @@ fn ask_budget(out: &mut Out) -> Result<Option<u64>, Failure> {
     Ok(None)
 }
 
-/// Prints what the answer is about. The check and the warnings come last, beside the question.
+/// Prints what the answer is about. The check, the warnings and the files come last, beside the
+/// question.
 async fn present(
     caller: &CallerArgs,
     task: &Task,
     found: &BoardOutput,
     out: &mut Out,
 ) -> Result<(), Failure> {
-    out.line(&format!("\n{}", show::heading(task)));
-    let evidence = found.evidence.as_ref();
+    out.paragraph(&format!("\n{}", show::heading(task)), 0);
+    let mut files = String::new();
     if let Some(plan) = task.plan.as_ref().filter(|_| task.has_proposal()) {
         show::section("Plan", &file::render(&plan.proposed), out);
     } else if task.has_result_in_review() || task.next_step() == Some(NextStep::Requeue) {
-        if evidence.is_some_and(|it| it.diff_incomplete) {
-            diff::print(&caller.local, &task.id, false, out).await?;
-        } else {
-            show::section("Diff", evidence.map_or("", |it| it.diff.as_str()), out);
-        }
+        files = show_diff(caller, task, found, out).await?;
     } else if task.outcome().is_none() {
-        show::section("Description", task.text.as_deref().unwrap_or_default(), out);
+        show::prose("Description", task.text.as_deref().unwrap_or_default(), out);
         let criteria = task.settings().map(|work| work.criteria.join("\n"));
-        show::section("Acceptance criteria", &criteria.unwrap_or_default(), out);
+        show::prose("Acceptance criteria", &criteria.unwrap_or_default(), out);
     }
+
     show::outcome(task, found, out);
-    out.line(&format!("\n{}", show::summary(&found.message, Some(task))));
+    show::section("Files", &files, out);
+    out.paragraph(&format!("\n{}", show::summary(&found.message, Some(task))), 0);
     Ok(())
+}
+
+/// Shows the diff of a result, and returns the list of its files.
+async fn show_diff(
+    caller: &CallerArgs,
+    task: &Task,
+    found: &BoardOutput,
+    out: &mut Out,
+) -> Result<String, Failure> {
+    let Some(evidence) = &found.evidence else { return Ok(String::new()) };
+    let whole = if evidence.diff_incomplete {
+        diff::whole(&caller.local, &task.id).await
+    } else {
+        Some(evidence.diff.clone())
+    };
+    let Some(whole) = whole else {
+        // This also reports why a diff is unavailable.
+        diff::print(&caller.local, &task.id, false, out).await?;
+        return Ok(String::new());
+    };
+
+    let changes = Changes::parse(&whole);
+    changes.show_diff(&task.id, out);
+    Ok(changes.file_list())
 }
 
 /// Returns the answers that the person may give, each with its key and its label.

@@ -16,6 +16,7 @@ use nexus_node_format::tasks::{
 use nexus_node_format::time::local_times;
 use serde_json::Value;
 
+use super::several::is_about_task;
 use super::{TaskRef, own_clone, show, wait};
 use crate::out::Out;
 use crate::outbox::QueueArgs;
@@ -194,11 +195,6 @@ fn input(action: Action, id: &str) -> BoardInput {
     BoardInput { action, task_id: Some(id.to_owned()), ..BoardInput::default() }
 }
 
-/// Returns whether a refusal says nothing about the other tasks.
-fn is_about_task(code: ErrorCode) -> bool {
-    matches!(code, ErrorCode::Conflict | ErrorCode::NotFound)
-}
-
 /// Prints the warnings about a result, and in a terminal asks whether to approve it all the same.
 async fn passes_warnings(caller: &CallerArgs, id: &str, out: &mut Out) -> Result<bool, Failure> {
     // The approval reports a task that cannot be read.
@@ -309,7 +305,7 @@ pub(super) async fn approved(
     done: &BoardOutput,
     out: &mut Out,
 ) -> Option<String> {
-    out.line(&show::summary(&done.message, done.task.as_ref()));
+    out.paragraph(&show::summary(&done.message, done.task.as_ref()), 0);
     let task = done.task.as_ref()?;
     let id = &task.id;
     let code = task.code()?;

@@ -9,6 +9,8 @@ use crate::{Exit, Failure, LocalArgs, hint_restart_if_outdated, percent_encoded}
 
 /// The size above which a task's details leave out its resolution.
 const RESOLUTION_BYTES_MAX: usize = 64 * 1024;
+/// The size above which a review streams the diff, without colours and without a pager.
+const REVIEWED_BYTES_MAX: usize = 32 * 1024 * 1024;
 
 fn path(id: &str, is_resolution: bool) -> String {
     let kind = if is_resolution { "resolution" } else { "diff" };
@@ -17,11 +19,20 @@ fn path(id: &str, is_resolution: bool) -> String {
 
 /// Returns a task's resolution; `None` if it is large or unavailable.
 pub(super) async fn resolution(local: &LocalArgs, id: &str) -> Option<String> {
-    let mut download = local.node().ok()?.download(&path(id, true)).await.ok()?;
+    load(local, &path(id, true), RESOLUTION_BYTES_MAX).await
+}
+
+/// Returns a task's whole diff; `None` if it is very large or unavailable.
+pub(super) async fn whole(local: &LocalArgs, id: &str) -> Option<String> {
+    load(local, &path(id, false), REVIEWED_BYTES_MAX).await
+}
+
+async fn load(local: &LocalArgs, path: &str, bytes_max: usize) -> Option<String> {
+    let mut download = local.node().ok()?.download(path).await.ok()?;
     let mut bytes: Vec<u8> = Vec::new();
     while let Some(part) = download.next().await.ok()? {
         bytes.extend_from_slice(&part);
-        if bytes.len() > RESOLUTION_BYTES_MAX {
+        if bytes.len() > bytes_max {
             return None;
         }
     }

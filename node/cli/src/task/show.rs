@@ -178,8 +178,8 @@ fn details(
     let Some(task) = &found.task else { return };
     let work = task.settings().cloned().unwrap_or_default();
     let evidence = found.evidence.unwrap_or_default();
-    out.line(&task.display_title());
-    out.line(&summary(&found.message, Some(task)));
+    out.paragraph(&task.display_title(), 0);
+    out.paragraph(&summary(&found.message, Some(task)), 0);
     let steps = found.steps.iter().map(|step| {
         format!("{}  {}\n", local_text(&step.at), step_line(step).replace('\n', "\n  "))
     });
@@ -228,7 +228,13 @@ fn details(
         ("Reason", task.reason().unwrap_or_default().to_owned()),
         ("Actions", actions.join(", ")),
     ];
-    parts.iter().for_each(|(title, text)| section(title, text, out));
+
+    let prose_titles =
+        ["Description", "Acceptance criteria", "Warnings", "Reason", summary_heading(task, &work)];
+    for (title, text) in &parts {
+        let print = if prose_titles.contains(title) { prose } else { section };
+        print(title, text, out);
+    }
 }
 
 /// Prints a text below its title, unless it is empty.
@@ -236,6 +242,14 @@ pub(super) fn section(title: &str, text: &str, out: &mut Out) {
     if !text.is_empty() {
         out.line(&format!("\n{title}:"));
         text.lines().for_each(|line| out.line(&format!("  {line}")));
+    }
+}
+
+/// Like [`section`], for prose, which a terminal wraps at words.
+pub(super) fn prose(title: &str, text: &str, out: &mut Out) {
+    if !text.is_empty() {
+        out.line(&format!("\n{title}:"));
+        text.lines().for_each(|line| out.paragraph(&format!("  {line}"), 2));
     }
 }
 
@@ -248,9 +262,9 @@ pub(crate) fn heading(task: &Task) -> String {
 pub(super) fn outcome(task: &Task, found: &BoardOutput, out: &mut Out) {
     let Some(work) = task.board.as_ref().filter(|_| !task.has_proposal()) else { return };
     let output = found.evidence.as_ref().map_or("", |evidence| evidence.output.as_str());
-    section(summary_heading(task, work), output, out);
+    prose(summary_heading(task, work), output, out);
     section("Check (run by nexus)", &check_lines(work, task.situation()), out);
-    section("Warnings", &warning_lines(work), out);
+    prose("Warnings", &warning_lines(work), out);
     if work.stack && task.stage() == Stage::Review {
         section("Builds on the tasks", &work.depends_on.join(", "), out);
     }

@@ -15,6 +15,7 @@ use nexus_contract::{ApiError, ErrorCode, Hint, Reason};
 use nexus_node_format::time::local_times;
 use tokio::time::{Instant, sleep};
 
+use super::agent_steps::AgentSteps;
 use super::{answer, approve, own_clone, show};
 use crate::inbox::{next_commands, pass};
 use crate::out::Out;
@@ -108,6 +109,7 @@ struct Follower<'a> {
     person: String,
     is_interactive: bool,
     states: States,
+    agent_steps: AgentSteps,
     /// The time up to which steps were shown; `None` before the first look.
     last_step: Option<String>,
     /// The subtasks and requests that the person has left for later.
@@ -160,6 +162,7 @@ async fn follow_until(
         person: caller.person.name(&caller.local),
         is_interactive,
         states: States::default(),
+        agent_steps: AgentSteps::default(),
         last_step: None,
         postponed: BTreeSet::new(),
         timeout_code: ErrorCode::Conflict,
@@ -303,13 +306,16 @@ impl Follower<'_> {
         if shows_state {
             self.tell(&task.id, &state_line(task), out);
         }
+        if self.is_interactive {
+            self.agent_steps.show(self.caller, task, out).await;
+        }
         Ok(())
     }
 
     /// Prints a line about a task, unless it repeats that task's last one.
     fn tell(&mut self, id: &str, line: &str, out: &mut Out) {
         if self.states.record_line(id, line) {
-            out.note(line);
+            out.remark(line);
         }
     }
 
@@ -324,7 +330,7 @@ impl Follower<'_> {
         };
         if task.stage() != Stage::Done {
             if !self.is_interactive || task.stage() == Stage::Cancelled {
-                out.line(&show::summary(&found.message, Some(task)));
+                out.paragraph(&show::summary(&found.message, Some(task)), 0);
                 show::outcome(task, &found, out);
             }
             out.hint(&match task.next_step() {

@@ -200,3 +200,34 @@ async fn pass_answers_approvals_and_drafts() {
     assert_has(&ben(&["show", "release"]).await, "On Monday.\nEndorsed by anna.");
     assert!(!anna(&node, &["inbox"]).await.contains("Waiting for you"));
 }
+
+#[tokio::test(flavor = "multi_thread")]
+async fn review_pages_the_diff_folds_a_lock_file_and_lists_the_files_last() {
+    if let Some(why) = Terminal::missing() {
+        return skip("a review in a terminal", why);
+    }
+    let node = desk().await;
+    let one = Agent::start(&node, "one").await;
+    anna(&node, &["task", "add", "Set the VAT", "-c", "it is 19", "--assignee", "one"]).await;
+    let file = |name: &str, lines: String| {
+        format!("diff --git a/{name} b/{name}\n--- a/{name}\n+++ b/{name}\n@@ -1 +1 @@\n{lines}")
+    };
+    let source = file("vat.py", format!("-VAT = 0\n+VAT = 19\u{1b}[2J\n{}", " pass\n".repeat(60)));
+    let diff = source + &file("uv.lock", "+pinned\n".repeat(3_000));
+    one.call("board", json!({"action": "hand_in", "taskId": "1", "text": "ok", "diff": diff}))
+        .await;
+
+    let paged = node.data().join("paged");
+    let mut wait = node.command(&["task", "wait", "1", "--as", "anna"]);
+    wait.env("GIT_PAGER", format!("cat > {}", paged.display()));
+    let terminal = Terminal::start_and_stay(&wait);
+    terminal.shows("[y] approve").await;
+    assert_has(&terminal.screen(), "+1 -1     vat.py\n  +3000 -0  uv.lock (generated, not shown)");
+    let paged = std::fs::read_to_string(paged).unwrap();
+    assert_has(&paged, "\u{1b}[31m-VAT = 0\u{1b}[0m\n\u{1b}[32m+VAT = 19");
+    assert!(!paged.contains("pinned") && !paged.contains("\u{1b}[2J"), "{paged}");
+
+    // Nobody may be asked to approve a diff that a broken pager has swallowed.
+    wait.env("GIT_PAGER", "no-such-pager");
+    Terminal::start_and_stay(&wait).shows("(generated, and folded").await;
+}

@@ -194,6 +194,28 @@ async fn neither_enter_nor_ctrl_c_decides_and_a_newer_result_is_not_approved_uns
 }
 
 #[tokio::test(flavor = "multi_thread")]
+async fn terminal_shows_each_step_of_the_agent_once() {
+    if let Some(why) = Terminal::missing() {
+        return skip("--wait in a terminal", why);
+    }
+    let team = Team::with_project(&[], &[]).await;
+    let script = r#"step() {
+            use="{\"type\":\"tool_use\",\"name\":\"Bash\",\"input\":{\"command\":\"$1\"}}"
+            echo "{\"type\":\"assistant\",\"message\":{\"content\":[$use]}}"
+        }
+        step 'make cart'; await built; step 'make test'; await tested; echo cart > cart.txt"#;
+    let id = team.add_task("Cart", script, &[]).await;
+
+    let terminal = Terminal::start_and_stay(&team.machines[DESK].command(&["task", "wait", &id]));
+    terminal.shows("make cart").await;
+    team.agent.signal("built");
+    terminal.shows("make test").await;
+    team.agent.signal("tested");
+    terminal.shows("+1 -0  cart.txt").await;
+    assert_eq!(terminal.screen().matches("make cart").count(), 1, "{}", terminal.screen());
+}
+
+#[tokio::test(flavor = "multi_thread")]
 async fn early_approval_keeps_its_comment_and_a_stray_enter_pulls_nothing() {
     if let Some(why) = Terminal::missing() {
         return skip("--wait in a terminal", why);

@@ -1,0 +1,70 @@
+//! Applies one action to several tasks, as in `nexus task cancel 6 7 8`.
+
+use nexus_contract::ErrorCode;
+use nexus_contract::board::{Action, BoardInput, Stage};
+
+use super::{TaskRef, approve, change};
+use crate::out::Out;
+use crate::person::CallerArgs;
+use crate::{Exit, Failure};
+
+/// Applies `input` to the task, or to each of several. One task's refusal does not stop the others.
+pub(super) async fn run(
+    caller: &CallerArgs,
+    input: BoardInput,
+    task: TaskRef,
+    out: &mut Out,
+) -> Result<Exit, Failure> {
+    if let Some(number) = task.number_before_comment().filter(|_| !out.is_json()) {
+        out.warning(&format!(
+            "{number} is read as the start of the comment: for several tasks, give only their ids"
+        ));
+    }
+
+    let mut tasks = task.each();
+    let has_several = tasks.len() > 1;
+    if has_several && input.action == Action::Cancel {
+        tasks = running_last(caller, tasks).await;
+    }
+
+    let mut refusal = None;
+    for TaskRef { id, text } in tasks {
+        let text = Some(text.join(" ")).filter(|text| !text.is_empty());
+        let own = BoardInput { task_id: Some(id.clone()), text, ..input.clone() };
+        match change(caller, &own, out).await {
+            Ok(_) => {}
+            Err(Failure::Refused(error)) if has_several && is_about_task(error.code) => {
+                out.error(&format!("task {id} was not changed: {}", error.describe(|_| None)));
+                refusal = refusal.or(Some(error));
+            }
+            Err(failure) => return Err(failure),
+        }
+    }
+
+    match refusal {
+        Some(error) if out.is_json() => Err(Failure::Refused(error)),
+        Some(error) => Ok(Exit::of(error.code)),
+        None => Ok(Exit::Done),
+    }
+}
+
+/// Returns whether a refusal says nothing about the other tasks.
+pub(super) fn is_about_task(code: ErrorCode) -> bool {
+    matches!(code, ErrorCode::Conflict | ErrorCode::NotFound)
+}
+
+/// Puts the tasks in progress last. Their workers would otherwise start the tasks that wait.
+async fn running_last(caller: &CallerArgs, tasks: Vec<TaskRef>) -> Vec<TaskRef> {
+    let mut sorted = Vec::new();
+    let mut running = Vec::new();
+    for task in tasks {
+        let found = approve::get(caller, &task.id).await;
+        if found.is_ok_and(|found| found.stage() == Stage::InProgress) {
+            running.push(task);
+        } else {
+            sorted.push(task);
+        }
+    }
+    sorted.extend(running);
+    sorted
+}
