@@ -2,9 +2,11 @@
 
 use std::time::Duration;
 
-use nexus_contract::http::{Done, PATH_STOP};
+use nexus_adapter::LocalNode;
+use nexus_contract::http::{ClusterView, Done, PATH_CLUSTER, PATH_STOP};
 use nexus_contract::stop::StopAnswer;
 use nexus_contract::{ApiError, ErrorCode};
+use nexus_node_format::offline;
 use nexus_rt::boxed;
 use serde_json::json;
 use tokio::time::Instant;
@@ -16,6 +18,8 @@ use crate::{Exit, Failure, LocalArgs, kill_hint};
 const STOP_TIMEOUT: Duration = Duration::from_secs(30);
 /// The time to wait for a starting node to listen. A joining node listens only after the join.
 const START_TIMEOUT: Duration = Duration::from_secs(5);
+/// The timeout for the forecast, which must not hold up a stop during an outage.
+const FORECAST_TIMEOUT: Duration = Duration::from_millis(500);
 /// The poll interval for the data folder.
 const POLL_INTERVAL: Duration = Duration::from_millis(50);
 
@@ -37,6 +41,8 @@ pub struct DownArgs {
 pub async fn run(args: DownArgs, out: &mut Out) -> Result<Exit, Failure> {
     let folder = args.local.folder()?;
     let node = args.local.node()?;
+    let elsewhere = work_elsewhere(&node).await;
+
     let since = Instant::now();
     let response = loop {
         let response: Result<StopAnswer, _> = node.post(PATH_STOP, &json!({})).await;
@@ -73,8 +79,17 @@ pub async fn run(args: DownArgs, out: &mut Out) -> Result<Exit, Failure> {
     let exit = done(out, "Stopped the node.");
     if let Some(warning) = warning.filter(|_| !out.is_json()) {
         out.warning(&warning);
+    } else if let Some(text) = elsewhere.filter(|_| !out.is_json()) {
+        out.remark(&text);
     }
     Ok(exit)
+}
+
+/// Says what continues on the other machines once this one has stopped.
+async fn work_elsewhere(node: &LocalNode) -> Option<String> {
+    let view: ClusterView =
+        node.clone().with_timeout(FORECAST_TIMEOUT).get(PATH_CLUSTER).await.ok()?;
+    offline::describe_shutdown(&view)
 }
 
 fn done(out: &mut Out, message: &str) -> Exit {

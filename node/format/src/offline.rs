@@ -127,6 +127,27 @@ pub fn describe_machines(view: &ClusterView, all: bool) -> Vec<String> {
     lines
 }
 
+/// Says what continues elsewhere after the answering machine has shut down; `None` if nothing does.
+pub fn describe_shutdown(view: &ClusterView) -> Option<String> {
+    Tolerance::of(view)?;
+    let (_, own) = forecasts(view).find(|(name, _)| *name == view.node)?;
+    let others: Vec<_> = forecasts(view).filter(|(name, _)| *name != view.node).collect();
+    if !own.sleeps.writes_continue || others.is_empty() {
+        return None;
+    }
+
+    let names: Vec<_> = others.iter().map(|(name, _)| *name).collect();
+    let names = join_names(&names, "and");
+    let mut lines =
+        vec![format!("The cluster continues on {names}, with its meetings and schedules.")];
+    lines.extend(describe_tasks(&view.node, &own.sleeps));
+    for (name, other) in others {
+        let tasks = other.sleeps.tasks.iter();
+        lines.extend(tasks.map(|task| format!("  - task {} continues on {name}", task.id)));
+    }
+    Some(lines.join("\n"))
+}
+
 fn describe_tasks(machine: &str, outcome: &OfflineOutcome) -> Vec<String> {
     let describe = |id: &str, fate: &TaskFate| match fate {
         TaskFate::Resumes { on } => format!("resumes on {on}"),

@@ -36,6 +36,7 @@ mod self_test;
 mod service;
 mod sleep;
 mod soak;
+mod status_follow;
 mod unusual_networks;
 mod upgrade;
 mod votes;
