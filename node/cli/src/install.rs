@@ -102,6 +102,14 @@ pub fn run_uninstall(args: &UninstallArgs, out: &mut Out) -> Result<Exit, Failur
     Ok(exit)
 }
 
+/// The steps after an uninstall. The data folder may have the only copy of any task, merged or not.
+const REMOVAL_ADVICE: &str = "
+The data may be the only copy of your messages and tasks, including merged commits. To remove \
+nexus completely:
+  1. In each shared clone, run `git fetch nexus`, and merge or branch what you want to keep.
+  2. If there are other machines, run `nexus leave`. If not, run `nexus backup FILE`.
+  3. Run `nexus down`, and remove the parts above.";
+
 /// Lists the parts of nexus that an uninstall keeps, with the way to remove each.
 fn show_kept(folder: &Folder, out: &mut Out) {
     let binaries = nexus_rt::platform::own_command()
@@ -111,7 +119,7 @@ fn show_kept(folder: &Folder, out: &mut Out) {
     out.line("\nThese stay on this machine:");
     for (label, paths, advice) in [
         ("service", service::installed_files(), " (remove with `nexus service uninstall`)"),
-        ("data", vec![folder.path().to_owned()], " (includes backups and unmerged work)"),
+        ("data", vec![folder.path().to_owned()], " (includes backups and the work of tasks)"),
         ("data", folder.former_data(), " (from before a join, restore or recovery)"),
         ("script", vec![crate::sleep_script::PATH.into()], " (remove with `sudo rm`)"),
         ("log", logs, ""),
@@ -122,7 +130,7 @@ fn show_kept(folder: &Folder, out: &mut Out) {
         }
     }
     out.line("  remote   `nexus` in each shared clone (remove with `git remote remove nexus`)");
-    out.line("To remove nexus completely, stop the node, then delete the data, log and binaries.");
+    out.paragraph(REMOVAL_ADVICE, 0);
 }
 
 fn apply(
