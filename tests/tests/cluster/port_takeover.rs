@@ -53,8 +53,9 @@ async fn process_on_a_crashed_nodes_port_gets_no_secrets() {
     let ended = Running::with_stdin(hook, event.to_string().as_bytes()).wait(TIMEOUT).await;
     assert_eq!((ended.code(), ended.stdout.as_str()), (0, ""), "{ended}");
     let received = received.lock().unwrap().clone();
-    assert_eq!(received.matches("GET /api/proof?nonce=").count(), 4, "{received}");
-    assert_eq!(received.matches("HTTP/1.1").count(), 4, "{received}");
+    // `down` makes two calls, the first for the forecast.
+    assert_eq!(received.matches("GET /api/proof?nonce=").count(), 5, "{received}");
+    assert_eq!(received.matches("HTTP/1.1").count(), 5, "{received}");
     assert!(!received.contains(&token) && !received.contains("secret"), "{received}");
     // Once the node is back, on another port, everything works again.
     node.start(&[]).await;
