@@ -5,7 +5,7 @@
 
 use std::f64::consts::TAU;
 
-/// The most machines that stand in a ring. More stand in columns.
+/// The maximum number of machines in a ring layout. Larger clusters use columns.
 const RING_MACHINES_MAX: usize = 6;
 /// The horizontal radius of the ring, in percent.
 const RING_WIDTH: f64 = 33.0;
