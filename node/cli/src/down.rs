@@ -77,9 +77,13 @@ pub async fn run(args: DownArgs, out: &mut Out) -> Result<Exit, Failure> {
         tokio::time::sleep(POLL_INTERVAL).await;
     }
     let exit = done(out, "Stopped the node.");
-    if let Some(warning) = warning.filter(|_| !out.is_json()) {
+    if out.is_json() {
+        return Ok(exit);
+    }
+
+    if let Some(warning) = warning {
         out.warning(&warning);
-    } else if let Some(text) = elsewhere.filter(|_| !out.is_json()) {
+    } else if let Some(text) = elsewhere {
         out.remark(&text);
     }
     Ok(exit)

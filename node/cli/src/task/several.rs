@@ -15,7 +15,9 @@ pub(super) async fn run(
     task: TaskRef,
     out: &mut Out,
 ) -> Result<Exit, Failure> {
-    if let Some(number) = task.number_before_comment().filter(|_| !out.is_json()) {
+    if let Some(number) = task.number_before_comment()
+        && !out.is_json()
+    {
         out.warning(&format!(
             "{number} is read as the start of the comment: for several tasks, give only their ids"
         ));

@@ -171,8 +171,11 @@ fn moves(state: &dyn Read, cluster: &ClusterView, since: u64) -> Result<Vec<Trav
 
     let mut found: Vec<Travel> = Vec::new();
     for event in events::list(state, Some("task.move"), count)? {
+        if event.at < since {
+            continue;
+        }
         let task = event.target.and_then(|id| id.parse::<TaskId>().ok());
-        let Some(task) = task.filter(|_| event.at >= since) else { continue };
+        let Some(task) = task else { continue };
         let Some(failover) = tasks::failovers(state, task)?.pop() else { continue };
         let id = format!("move-{task}-{}", failover.at);
         if let Some((from, to)) = index(&failover.from).zip(index(&failover.to))

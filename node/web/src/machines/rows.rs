@@ -83,7 +83,7 @@ fn summary(machine: &Machine, cluster: &ClusterView) -> Vec<String> {
 /// Renders a machine's tasks and agents, and its forecast.
 fn work(machine: &Machine, has_forecasts: bool) -> Markup {
     let Machine { member, tasks, agents, .. } = machine;
-    let forecast = member.if_offline.as_ref().filter(|_| has_forecasts);
+    let forecast = if has_forecasts { member.if_offline.as_ref() } else { None };
     let unlisted = agents.len().saturating_sub(AGENTS_MAX);
     html! {
         @if let Some(seconds) = member.offline_in_seconds() {
