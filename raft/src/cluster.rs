@@ -8,6 +8,7 @@ pub(crate) mod invites;
 pub(crate) mod lag;
 mod leaving;
 mod readiness;
+mod removal;
 mod streams;
 mod trips;
 
@@ -17,7 +18,7 @@ use std::time::Duration;
 
 use bytes::Bytes;
 use nexus_domain::command::ClusterCommand;
-use nexus_domain::{Actor, Command, Fault, NodeId, Rule, digest};
+use nexus_domain::{Actor, Command, Fault, NodeId, digest};
 use nexus_rt::{boxed, lock};
 use openraft::async_runtime::WatchReceiver as _;
 use tokio::sync::{broadcast, watch};
@@ -296,31 +297,6 @@ impl Cluster {
         if let Err(error) = self.core.wait_for_version(nexus_domain::SUPPORTED).await {
             tracing::debug!(%error, "the state version is not the newest");
         }
-    }
-
-    /// Removes a member for good; its key is refused as soon as the removal is applied.
-    ///
-    /// # Errors
-    /// See [`ProposeError`].
-    #[boxed]
-    pub async fn remove(&self, node: NodeId) -> Result<(), ProposeError> {
-        self.act(ClusterCommand::Remove { node }).await
-    }
-
-    /// Removes a member that may not trust this one, if it is offline or most machines deny it.
-    ///
-    /// # Errors
-    /// See [`ProposeError`].
-    #[boxed]
-    pub async fn remove_lost(&self, node: NodeId) -> Result<(), ProposeError> {
-        let needs_trust = self.read_local(|view| {
-            Ok(Rule::ErasingNeedsTrust.holds_in(view)?
-                && !nexus_domain::consent::trusts(view, node, self.node())?)
-        });
-        if needs_trust.unwrap_or(false) {
-            return self.act(ClusterCommand::RemoveLost { node }).await;
-        }
-        self.remove(node).await
     }
 
     /// Publishes this node's name and addresses.

@@ -11,6 +11,7 @@
 //! no absence while two histories conflict.
 
 use std::collections::BTreeSet;
+use std::sync::Arc;
 use std::time::Duration;
 
 use nexus_domain::{NodeId, Rejection, senders};
@@ -28,6 +29,8 @@ const REMOVAL_TIMEOUT: Duration = Duration::from_secs(2);
 const LOST_SILENCE: Duration = Duration::from_millis(1_500);
 /// The interval between safety checks while a removal waits.
 const POLL_INTERVAL: Duration = Duration::from_millis(20);
+/// The interval between checks whether the other members refuse this one.
+const REFUSAL_POLL_INTERVAL: Duration = Duration::from_millis(250);
 
 /// A request to remove a member.
 #[derive(Clone, Copy, Debug)]
@@ -135,6 +138,16 @@ impl Core {
         }
     }
 
+    /// Waits until another member refuses this node, because it is no longer a member.
+    pub(crate) async fn refused_as_removed(self: &Arc<Self>) {
+        loop {
+            tokio::time::sleep(REFUSAL_POLL_INTERVAL).await;
+            if self.status().await.is_removed {
+                return;
+            }
+        }
+    }
+
     /// Returns whether a removal may change the voters before the state machine has judged it.
     fn may_take_vote(&self, Removal { node, by, is_lost }: Removal) -> bool {
         let timeout = self.profile().silence_timeout;
@@ -168,7 +181,7 @@ impl Core {
             Ok(name) => Rejection::Forbidden {
                 what: format!(
                     "{0} is online, so it is not lost; ask its owner to remove it. If it was \
-                     stolen, first run `nexus agents deny {0}` on more than half of the machines, \
+                     stolen, first run `nexus access deny {0}` on more than half of the machines, \
                      or leave it behind with `nexus recover`",
                     name?
                 ),
