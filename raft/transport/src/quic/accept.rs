@@ -277,7 +277,11 @@ impl Acceptor {
             let text = "this machine has founded a new cluster: join it with a new invite code";
             return Err(Refusal::new(code::MOVED_ON, text));
         }
-        let broken = |error: StreamError| Refusal::new(code::MALFORMED, error.to_string());
+        // A peer that dials several addresses abandons all connections but one, at any moment.
+        let broken = |error: StreamError| {
+            let is_abandoned = matches!(error, StreamError::Broken(_) | StreamError::Truncated);
+            Refusal::new(if is_abandoned { code::DONE } else { code::MALFORMED }, error.to_string())
+        };
         let (sender, receiver) = connection.accept_bi().await.map_err(|error| {
             refusal_of(&error).unwrap_or_else(|| Refusal::new(code::DONE, describe(&error)))
         })?;
