@@ -53,6 +53,8 @@ pub struct Provider {
     pub needed: Vec<String>,
     /// The shell command that prints an API key.
     pub key_command: Option<String>,
+    /// True if the provider takes requests without any credential, as a local server does.
+    pub needs_no_login: bool,
 }
 
 /// Reads a JSON file; `None` if it is missing or invalid.

@@ -44,6 +44,10 @@ fn lacks_login(homes: &Homes, vendor: VendorRef, environment: &[(OsString, OsStr
     let Some(login) = vendor.login() else { return false };
     let home = homes.of(vendor.kind());
     let provider = login.provider(home);
+    if provider.needs_no_login {
+        return false;
+    }
+
     let is_set = |wanted: &str| {
         provider.variables.contains_key(wanted)
             || environment.iter().any(|(name, value)| name == wanted && !value.is_empty())
@@ -91,6 +95,26 @@ mod tests {
             fs::write(folder.join(name), text).unwrap();
             assert_eq!(lacks(""), is_missing, "{text}");
             fs::remove_file(folder.join(name)).unwrap();
+        }
+    }
+
+    #[test]
+    fn provider_without_credentials_lacks_no_login() {
+        let home = tempfile::tempdir().unwrap();
+        let homes = Homes::find(home.path(), |_| None);
+        let folder = homes.of(AgentKind::Codex);
+        fs::create_dir_all(folder).unwrap();
+
+        let local = "model_provider = 'local'\n[model_providers.local]\nname = 'local'\n";
+        for (settings, is_missing) in [
+            (String::new(), true),
+            (local.to_owned(), false),
+            (format!("{local}env_key = 'LOCAL_KEY'"), true),
+            (format!("{local}requires_openai_auth = true"), true),
+        ] {
+            fs::write(folder.join("config.toml"), &settings).unwrap();
+            let lacks = lacks_login(&homes, homes.vendor(AgentKind::Codex), &[]);
+            assert_eq!(lacks, is_missing, "{settings}");
         }
     }
 

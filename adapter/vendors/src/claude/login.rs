@@ -47,6 +47,7 @@ impl Login for ClaudeLogin {
             variables,
             needed: Vec::new(),
             key_command,
+            needs_no_login: false,
         }
     }
 

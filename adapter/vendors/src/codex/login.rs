@@ -48,7 +48,8 @@ impl Login for CodexLogin {
         let url = text_at(&root, &[PROVIDERS, id, "base_url"]);
         let base_url = url.or_else(|| text_at(&root, &["openai_base_url"])).map(str::to_owned);
         let settings = (!lines.is_empty()).then(|| (SETTINGS, lines.join("\n") + "\n"));
-        Provider { base_url, settings, needed, ..Provider::default() }
+        let needs_no_login = needed.is_empty() && !needs_openai_login(&root);
+        Provider { base_url, settings, needed, needs_no_login, ..Provider::default() }
     }
 
     fn url_variable(&self) -> &'static str {
@@ -90,12 +91,15 @@ pub(super) fn with_api_key(home: &Path, environment: &[(OsString, OsString)]) ->
     })?;
     let text = read_settings(home);
     let root = parse(&text).ok()?;
-    let id = provider_id(&root);
-    let is_required = value(&root, &[PROVIDERS, id, "requires_openai_auth"]);
-    let needs_login = id == "openai" || is_required.and_then(DeValue::as_bool) == Some(true);
     let store = text_at(&root, &["cli_auth_credentials_store"]);
     let has_login = matches!(store, Some("keyring" | "auto")) || home.join("auth.json").exists();
-    (needs_login && !has_login).then(|| json!({"type": "apiKey", "apiKey": key}))
+    (needs_openai_login(&root) && !has_login).then(|| json!({"type": "apiKey", "apiKey": key}))
+}
+
+fn needs_openai_login(root: &DeTable<'_>) -> bool {
+    let id = provider_id(root);
+    let is_required = value(root, &[PROVIDERS, id, "requires_openai_auth"]);
+    id == "openai" || is_required.and_then(DeValue::as_bool) == Some(true)
 }
 
 fn read_settings(home: &Path) -> String {
