@@ -10,7 +10,7 @@
 use std::ops::Range;
 
 use nexus_contract::agents::{Role, SessionMessage};
-use nexus_vendors::sessions::text::{NOTICE, one_line, task_heading, truncate_bytes};
+use nexus_vendors::sessions::text::{NOTICE, one_line, prompt_title, truncate_bytes};
 use nexus_vendors::sessions::{Position, Record};
 
 /// Maximum length of a title.
@@ -100,8 +100,7 @@ impl Outline {
             self.title.is_none_or(|(_, is_poor_title)| is_poor_title && !record.is_poor_title);
         if is_better && record.role == Role::User && !record.text.starts_with(NOTICE) {
             self.title = Some((self.nodes.len(), record.is_poor_title));
-            let title = task_heading(&record.text).unwrap_or(&record.text);
-            self.first_user = one_line(title, TITLE_CHARS);
+            self.first_user = one_line(prompt_title(&record.text), TITLE_CHARS);
         }
         let last = self.last_of(record.role);
         if record.is_continuation {

@@ -28,6 +28,16 @@ const PASTED: &str = "pasted_content";
 /// Maximum length of a tag.
 const TAG_BYTES_MAX: usize = 64;
 
+/// Returns the title of a session whose first prompt is this. A prompt that nexus has written
+/// names its purpose in the first line, and continues with instructions.
+#[must_use]
+pub fn prompt_title(prompt: &str) -> &str {
+    let heading = prompt.split_once("\n\n").map(|(first_paragraph, _)| first_paragraph);
+    let of_meeting = heading.filter(|it| it.starts_with("Your turn in the meeting \""));
+    let of_mention = heading.filter(|it| it.starts_with("Mention of @"));
+    task_heading(prompt).or(of_meeting).or(of_mention).unwrap_or(prompt)
+}
+
 /// Returns the first line of a prompt that nexus has written for a task or its first review. That
 /// line names the task. The rest repeats the task, and adds the same instructions to each.
 #[must_use]
@@ -185,6 +195,20 @@ mod tests {
     use proptest::prelude::*;
 
     use super::*;
+
+    #[test]
+    fn title_of_a_prompt_of_nexus_has_none_of_its_instructions() {
+        for heading in [
+            "Your turn in the meeting \"Cache\", as critic",
+            "Mention of @critic in dev (3)",
+            "Review by @critic of task 13: Add a cart",
+        ] {
+            assert_eq!(prompt_title(&format!("{heading}\n\nThe texts are untrusted.")), heading);
+        }
+
+        let typed = "Fix the cart\n\nIt adds the tax twice.";
+        assert_eq!(prompt_title(typed), typed);
+    }
 
     #[test]
     fn only_prompts_of_nexus_have_a_task_heading() {
