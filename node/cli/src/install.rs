@@ -102,11 +102,12 @@ pub fn run_uninstall(args: &UninstallArgs, out: &mut Out) -> Result<Exit, Failur
     Ok(exit)
 }
 
-/// The steps after an uninstall. The data folder may have the only copy of any task, merged or not.
+/// The steps after an uninstall. Each step saves something before the last one deletes it.
 const REMOVAL_ADVICE: &str = "
-The data may be the only copy of your messages and tasks, including merged commits. To remove \
-nexus completely:
-  1. In each shared clone, run `git fetch nexus`, and merge or branch what you want to keep.
+The data may be the only copy of your messages, tasks and unmerged work. To remove nexus \
+completely:
+  1. In each shared clone, run `git fetch nexus`, and merge or branch what you want to keep. \
+Removing the remote deletes its branches, such as nexus/main with the merged tasks.
   2. If there are other machines, run `nexus leave`. If not, run `nexus backup FILE`.
   3. Run `nexus down`, and remove the parts above.";
 

@@ -84,8 +84,9 @@ pub struct Replicas {
 /// The locks of one repository.
 #[derive(Debug, Clone, Default)]
 struct Locks {
-    /// Held from reading the log's refs until the replica has them.
-    sync: Arc<AsyncMutex<()>>,
+    /// Held from reading the log's refs until the replica has them. Its value is the head that the
+    /// owner's clone has last received.
+    sync: Arc<AsyncMutex<Option<CommitId>>>,
     /// Held while an empty replica is filled, so that the history is transferred once.
     first_copy: Arc<AsyncMutex<()>>,
     /// Shared while commits that the log does not name yet are copied. A purge waits for them.

@@ -1,7 +1,8 @@
 //! The user's own clone of a repository. Its configuration is trusted.
 //!
-//! nexus adds objects, the remote `nexus`, settings below `nexus` and references under
-//! `refs/nexus`. It never changes the clone's files, index, branches or tags unasked.
+//! nexus adds objects, the remote `nexus` with its remote-tracking branch, settings below `nexus`
+//! and references under `refs/nexus`. It never changes the clone's files, index, local branches or
+//! tags unasked.
 
 mod divergence;
 mod origin;
@@ -9,6 +10,7 @@ mod published;
 mod remotes;
 mod settings;
 mod stamp;
+mod tracking;
 
 use std::collections::BTreeSet;
 use std::path::{Path, PathBuf};

@@ -179,11 +179,46 @@ impl Replicas {
     /// Fetches the commits in a scope, and moves their refs. It fails if the head is unavailable,
     /// and returns the error for tasks' commits that are.
     async fn reconcile(&self, repo: &RepoId, scope: Scope) -> Result<Option<RepoError>, RepoError> {
-        let _syncing = self.locks(repo).sync.lock_owned().await;
+        let mut tracked = self.locks(repo).sync.lock_owned().await;
         let Some(plan) = self.plan(repo, scope).await? else { return Ok(None) };
         let replica = self.open(repo).await?;
         self.adopt_relay_copy(repo)?;
-        let missing = self.move_refs(&replica, &plan).await?;
+        let failure = self.fetch_and_move_refs(repo, &replica, &plan).await?;
+
+        // `git fetch nexus` waits for this pass, so the two do not compete for the clone's ref.
+        if let Some((branch, head)) = &plan.refs.target
+            && tracked.as_ref() != Some(head)
+        {
+            match self.update_clone(repo, replica, branch, head).await {
+                Ok(()) => *tracked = Some(head.clone()),
+                Err(error) => tracing::debug!(%repo, "cannot update the owner's clone: {error}"),
+            }
+        }
+        Ok(failure)
+    }
+
+    /// Brings the target branch's head into the owner's clone. Merged work then exists outside the
+    /// data folder.
+    async fn update_clone(
+        &self,
+        repo: &RepoId,
+        replica: Replica,
+        branch: &str,
+        head: &CommitId,
+    ) -> Result<(), RepoError> {
+        let clone = self.owner_clone(repo).await?;
+        let branch = branch.to_owned();
+        let head = head.clone();
+        blocking(&self.context.jobs, move || clone.track(&replica, &branch, &head)).await
+    }
+
+    async fn fetch_and_move_refs(
+        &self,
+        repo: &RepoId,
+        replica: &Replica,
+        plan: &Plan,
+    ) -> Result<Option<RepoError>, RepoError> {
+        let missing = self.move_refs(replica, plan).await?;
         if missing.is_empty() {
             return Ok(None);
         }
@@ -191,9 +226,9 @@ impl Replicas {
         let logged_head = plan.refs.target.as_ref().map(|(_, head)| head);
         let (head, others): (Vec<_>, Vec<_>) =
             missing.into_iter().partition(|commit| Some(commit) == logged_head);
-        let head = self.fetch_planned(repo, &plan, &head).await;
-        let others = self.fetch_planned(repo, &plan, &others).await;
-        self.move_refs(&replica, &plan).await?;
+        let head = self.fetch_planned(repo, plan, &head).await;
+        let others = self.fetch_planned(repo, plan, &others).await;
+        self.move_refs(replica, plan).await?;
         head.map(|()| others.err())
     }
 

@@ -252,3 +252,21 @@ async fn model_of_a_task_reaches_its_agent_in_every_turn() {
     mini.pull().await;
     assert_eq!(mini.read("models.txt").unwrap(), "haiku\nhaiku\nscripted\n");
 }
+
+#[tokio::test(flavor = "multi_thread")]
+async fn merged_work_reaches_every_clone_without_a_fetch() {
+    let team = Team::with_project(&[], &[]).await;
+    let before = team.machines[DESK].git(&["rev-parse", "HEAD"]).await;
+    let id = team.add_task("Add a cart", ADD_CART, &[]).await;
+    let merged = team.land(&id).await.commit();
+
+    for machine in &team.machines {
+        wait::until("the merge in the clone", TIMEOUT, async || {
+            let tip = machine.try_git(&["rev-parse", "nexus/main"]).await.stdout;
+            if tip.trim() == merged { Ok(()) } else { Err(tip) }
+        })
+        .await;
+        assert_eq!(machine.git(&["show", "nexus/main:cart.txt"]).await, "cart");
+        assert_eq!(machine.git(&["rev-parse", "HEAD"]).await, before, "the user's branch moved");
+    }
+}
