@@ -99,16 +99,17 @@ pub enum EndpointError {
 }
 
 impl EndpointSource {
-    /// Returns the command that starts a node in the data folder.
+    /// Returns the command that starts a node in the data folder. It starts it in the background,
+    /// because an agent that runs the command must get its shell back.
     pub fn up_command(&self) -> String {
-        self.command("up")
+        self.command("up --detach")
     }
 
     /// Returns the command to suggest to a person whose node is stopped: `nexus setup` if the data
-    /// folder does not exist, or else `nexus up`.
+    /// folder does not exist, or else [`Self::up_command`].
     #[must_use]
     pub fn start_command(&self) -> String {
-        self.command(if self.data.exists() { "up" } else { "setup" })
+        if self.data.exists() { self.up_command() } else { self.command("setup") }
     }
 
     fn command(&self, verb: &str) -> String {

@@ -20,6 +20,6 @@ pub(super) fn answer(data: &Path, event: &HookInput) -> Option<HookAnswer> {
         return None;
     }
     let why = std::fs::read_to_string(file(data, &event.session_id)).ok()?;
-    let text = format!("{why} (start the node first: nexus up)");
+    let text = format!("{why} (start the node first: nexus up --detach)");
     Some(HookAnswer { output: Some(super::block(&text)), wait: None })
 }

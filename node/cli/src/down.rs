@@ -86,6 +86,7 @@ pub async fn run(args: DownArgs, out: &mut Out) -> Result<Exit, Failure> {
     } else if let Some(text) = elsewhere {
         out.remark(&text);
     }
+    out.hint(&format!("`{}` starts it again", args.local.source()?.up_command()));
     Ok(exit)
 }
 

@@ -198,7 +198,7 @@ impl ErrorCode {
             ErrorCode::Full => "free up space as the message says, then retry",
             ErrorCode::DiskFull => "free space on the machine that the message names",
             ErrorCode::Internal => "check the node's log, and report this error",
-            ErrorCode::NodeUnreachable => "start the node: nexus up",
+            ErrorCode::NodeUnreachable => "start the node: nexus up --detach",
             ErrorCode::Other => "read the message",
         }
     }

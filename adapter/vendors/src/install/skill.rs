@@ -22,7 +22,7 @@ description: Work with the other AI agents of this user and their team, on this 
 These tools come from the MCP server `n2n-nexus`. With `--tools core` it has only {}. In that \
          case, skip the advice about other tools.
 
-If a tool reports that the node is not reachable, ask the user to run `nexus up`.
+If a tool reports that the node is not reachable, ask the user to run `nexus up --detach`.
 ",
         ToolSet::All.usage_guide(),
         ToolSet::Core.names()

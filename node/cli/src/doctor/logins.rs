@@ -32,7 +32,8 @@ fn only_in_shell(
     (is_missed && shell_has(binary)).then(|| {
         Finding::warning(
             format!("this shell has `{binary}`, but the node does not find it, and cannot run it"),
-            "run `nexus down`, and then `nexus up` or `nexus service install` in this shell",
+            "run `nexus down`, and then `nexus up --detach` or `nexus service install` in this \
+             shell",
         )
     })
 }

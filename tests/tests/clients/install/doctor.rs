@@ -68,7 +68,7 @@ async fn doctor_suggests_a_fix_for_each_problem() {
     let data = node.data().to_str().unwrap().to_owned();
     let doctor = async || nexus(home, &["doctor", "--json", "--data", &data]).await;
     std::fs::create_dir_all(&data).unwrap();
-    let up = format!("nexus up --data '{data}'");
+    let up = format!("nexus up --detach --data '{data}'");
     assert_eq!(finding(&doctor().await, "nexus is not running"), says("wrong", &up));
 
     node.start(&[]).await;
