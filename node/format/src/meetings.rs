@@ -13,7 +13,9 @@ const DECISION: &str = "decision";
 pub fn task_for(meeting: &Meeting, decision: &str, project: Option<String>) -> CreateTaskInput {
     let question = meeting.agenda.as_ref().map(|agenda| agenda.question.as_str());
     let question = question.filter(|text| !text.is_empty()).unwrap_or(&meeting.topic);
-    let (id, summary) = (short_id(&meeting.id), meeting.summary.as_deref().unwrap_or_default());
+    let id = short_id(&meeting.id);
+    let decided = meeting.proposal.as_ref().map_or(0, |draft| draft.message_id);
+    let summary = without_draft_ids(meeting.summary.as_deref().unwrap_or_default(), decided);
     let text =
         format!("Meeting {id} discussed: {question}\n\nIts decision:\n\n{decision}\n\n{summary}");
     CreateTaskInput {
@@ -25,6 +27,22 @@ pub fn task_for(meeting: &Meeting, decision: &str, project: Option<String>) -> C
         metadata: Some(Map::from_iter([(DECISION.to_owned(), decision_id(meeting))])),
         ..CreateTaskInput::default()
     }
+}
+
+/// Describes the drafts in a summary, which names them by ids that people never see.
+fn without_draft_ids(summary: &str, decided: u64) -> String {
+    let mut pieces = summary.split(" draft #");
+    let mut text = pieces.next().unwrap_or_default().to_owned();
+    for piece in pieces {
+        let (id, rest) = piece.split_once(':').unwrap_or_default();
+        text.push(' ');
+        text += &match id.parse::<u64>() {
+            Ok(id) if id == decided => format!("this decision:{rest}"),
+            Ok(_) => format!("an earlier draft:{rest}"),
+            Err(_) => format!("draft #{piece}"),
+        };
+    }
+    text
 }
 
 /// Returns whether a task was created from the meeting's current decision.
@@ -48,4 +66,20 @@ pub fn deciding_meeting<'a>(key: &str, value: &'a str) -> Option<&'a str> {
 fn decision_id(meeting: &Meeting) -> Value {
     let draft = meeting.proposal.as_ref().map_or(0, |draft| draft.message_id);
     Value::String(format!("{}#{draft}", meeting.id))
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn task_text_names_no_draft_by_its_id() {
+        let summary =
+            "- a objected to draft #6: \"see draft #2\"\n- b has a note on draft #9: \"ok\"";
+        assert_eq!(
+            without_draft_ids(summary, 9),
+            "- a objected to an earlier draft: \"see draft #2\"\n\
+             - b has a note on this decision: \"ok\""
+        );
+    }
 }
