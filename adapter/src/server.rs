@@ -335,7 +335,7 @@ mod tests {
         Invalid arguments for create_task: criteria[1]: is empty;
           title: is missing
         busy: node: you may not steer the agents of desk;
-          `nexus agents allow laptop steer` on that machine grants the permission
+          `nexus access allow laptop steer` on that machine grants the permission
         unknown_outcome: no answer came in time;
           retry with request id r-1, so that it takes effect only once, or check whether it was done
         no_quorum: no majority of the machines is reachable (request id r-2);

@@ -21,13 +21,15 @@ use nexus_adapter::client::needs_own_node;
 use nexus_adapter::environment::has_agent_token;
 use nexus_adapter::hook::Invocation as HookInvocation;
 use nexus_node_cli::error::Invocation;
+use nexus_node_cli::machines::{self, away, lan};
 use nexus_node_cli::out::Out;
+use nexus_node_cli::person::CallerArgs;
 use nexus_node_cli::{
-    Exit, Failure, agents, attach, away, backup, call, chat, completions, consent, decide, doc,
-    doctor, down, hook, inbox, install, invite, lan, leave, mcp, meeting, move_session, node,
-    notify, open, peers, principles, profile, quota, receipts, remind, repo, report, restart,
-    retention, room, runs, search, secret, send, service, sessions, setup, status, task, token,
-    upgrade, usage, version,
+    Exit, Failure, access, agents, attach, backup, call, chat, completions, consent, decide, doc,
+    doctor, down, hook, inbox, install, invite, leave, mcp, meeting, move_session, notify, open,
+    peers, principles, profile, quota, receipts, remind, repo, report, restart, retention, room,
+    runs, search, secret, send, service, sessions, setup, status, task, token, upgrade, usage,
+    version, work_pause,
 };
 use nexus_rt::console;
 
@@ -48,7 +50,7 @@ struct Cli {
 enum Verb {
     /// Start nexus, connect your agents, and open the web UI
     Setup(setup::SetupArgs),
-    /// Watch a meeting and a failover, with scripted agents
+    /// Turn machines off while scripted agents talk and work
     Demo(demo::DemoArgs),
     /// Start nexus on this machine, or join a cluster
     Up(up::UpArgs),
@@ -64,12 +66,18 @@ enum Verb {
     Join(up::join::JoinArgs),
     /// Take this machine out of its cluster
     Leave(leave::LeaveArgs),
-    /// Keep working on this machine while it is away from the others
+    /// The old spelling of `nexus machine away`
+    #[command(hide = true)]
     Away(away::AwayArgs),
     /// Show the machines and the health of the cluster
     Status(status::StatusArgs),
-    /// Manage the machines of the cluster
-    Node(node::NodeArgs),
+    /// List, rename and remove machines, and change their settings
+    #[command(aliases = ["node", "machines", "nodes"])]
+    Machine(machines::MachinesArgs),
+    /// Pause all your tasks, meetings, schedules and wake-ups
+    Pause(work_pause::PauseArgs),
+    /// Resume your work after a pause
+    Resume(CallerArgs),
     /// Open the web UI
     Open(open::OpenArgs),
     /// List the agents and people on all machines
@@ -105,9 +113,12 @@ enum Verb {
     Remind(remind::RemindArgs),
     /// Manage the lessons that agents learn from tasks
     Principles(principles::PrinciplesArgs),
-    /// List installed clients, approve requests, and grant access
+    /// List and add installed clients, and answer their requests
     Agents(agents::AgentsArgs),
-    /// Decide what other machines may run here, or push from here
+    /// Decide what other machines may see, run and push here
+    Access(access::AccessArgs),
+    /// The old spelling of `nexus access consent`
+    #[command(hide = true)]
     Consent(consent::ConsentArgs),
     /// Name an agent with its model, instructions and image
     #[command(alias = "profiles")]
@@ -145,7 +156,8 @@ enum Verb {
     Token(token::TokenArgs),
     /// Store API keys and other variables on this machine
     Secret(secret::SecretArgs),
-    /// Manage listening on the local network
+    /// The old spelling of `nexus machine lan`
+    #[command(hide = true)]
     Lan(lan::LanArgs),
     /// Back up the cluster's data to a file
     Backup(backup::BackupArgs),
@@ -323,7 +335,10 @@ async fn dispatch(verb: Verb, out: &mut Out) -> Result<Exit, Failure> {
         Verb::Leave(args) => leave::run(args, out).await,
         Verb::Away(args) => away::run(args, out).await,
         Verb::Status(args) => status::run(args, out).await,
-        Verb::Node(args) => node::run(args, out).await,
+        Verb::Machine(args) => machines::run(args, out).await,
+        Verb::Pause(args) => work_pause::pause(&args.caller, out).await,
+        Verb::Resume(caller) => work_pause::resume(&caller, out).await,
+        Verb::Access(args) => access::run(args, out).await,
         Verb::Open(args) => open::run(args, out).await,
         Verb::Peers(args) => peers::run(args, out).await,
         Verb::Send(args) => send::run(args, out).await,
@@ -426,7 +441,10 @@ impl Verb {
             Self::Leave(args) => args.json,
             Self::Away(args) => args.json,
             Self::Status(args) => args.json,
-            Self::Node(args) => args.json(),
+            Self::Machine(args) => args.json,
+            Self::Pause(args) => args.caller.json,
+            Self::Resume(caller) => caller.json,
+            Self::Access(args) => args.json,
             Self::Open(args) => args.json,
             Self::Peers(args) => args.json,
             Self::Send(args) => args.json,

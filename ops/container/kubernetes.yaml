@@ -12,7 +12,7 @@
 #
 # A pod with an empty volume waits for /tmp/join, and that file ends with the pod. So no pod creates
 # a cluster unasked, not even nexus-0 after losing its volume. To bring such a pod back, run
-# `nexus node remove POD` in another one, and send it an invite as above.
+# `nexus machine remove POD` in another one, and send it an invite as above.
 #
 # For the web UI:
 #   kubectl port-forward nexus-0 5680 &

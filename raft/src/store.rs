@@ -81,7 +81,7 @@ pub enum StoreError {
     /// Acknowledged entries are missing or unreadable: this member must be replaced.
     #[error(
         "{}: acknowledged entries are damaged or missing ({text}); this member must be replaced: \
-         remove it from another node with `nexus node remove`, then join again with an empty \
+         remove it from another node with `nexus machine remove`, then join again with an empty \
          folder",
         path.display()
     )]

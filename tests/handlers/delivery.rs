@@ -3,6 +3,7 @@
 
 mod events;
 mod loops;
+mod pauses;
 mod questions;
 mod successors;
 mod turns;

@@ -36,7 +36,7 @@ async fn wait_for_link(node: &Node, name: &str, is_good: impl Fn(&Value) -> bool
 async fn single_machine_has_no_link_and_no_election() {
     let node = Node::bootstrap("desk").await;
     let page = wait_for_page(&sign_in(&node, "ann").await, &["1 machine online", "Leader"]).await;
-    for absent in ["id=\"link-", "became the leader", "paused", "Not responding"] {
+    for absent in ["id=\"link-", "became the leader", "paused for", "Not responding"] {
         assert!(!page.contains(absent), "{absent}: {page}");
     }
 }

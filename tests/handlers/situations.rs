@@ -91,7 +91,10 @@ fn check(name: &str, state: &MemoryStore) -> Vec<Situation> {
             Situation::UnclearEnding,
         ]
         .contains(&task.situation());
-        assert!(inferred == standing.situation || is_unknown, "{place}: {inferred:?}");
+        // No node that leaves out the situation can pause.
+        let waiting = task.board.as_ref().and_then(|work| work.waiting_for.as_deref());
+        let is_paused = matches!(waiting, Some(Wait::WorkPaused { .. }));
+        assert!(inferred == standing.situation || is_unknown || is_paused, "{place}: {inferred:?}");
         assert_eq!(board.blocked.contains(&task.id), standing.is_blocked(), "{place}");
         for (person, inbox) in PEOPLE.into_iter().zip(&inboxes) {
             let is_in_hand = task.situation() == Situation::InProgress && task.updated_by == person;

@@ -15,7 +15,7 @@ use crate::handover::write;
 use crate::machine::Freeze;
 use crate::workload::Violation;
 
-/// The time that `nexus away` waits for the vote.
+/// The time that `nexus machine away` waits for the vote.
 const VOTE_TIMEOUT: Duration = Duration::from_secs(15);
 /// The duration of a trip. The machines may meet before it is over.
 const TRIP: Duration = Duration::from_secs(50);

@@ -18,8 +18,8 @@ use serde_json::{Map, Value};
 use crate::documents::Replaced;
 pub use crate::http::cluster::{
     ClusterView, ConflictView, DifferenceView, DigestPoint, DigestView, IfOffline, LinkView,
-    MemberState, MemberView, OfflineOutcome, OutageView, PauseView, Role, TaskFate, TaskOutcome,
-    TripRequest,
+    MemberState, MemberView, OfflineOutcome, OutageView, PauseView, RenameRequest, Role, TaskFate,
+    TaskOutcome, TripRequest, WorkView,
 };
 pub use crate::http::invites::{
     InviteList, InviteRequest, InviteState, InviteView, NewInvite, ReusableView,
@@ -111,6 +111,8 @@ pub enum Caller {
 pub const PATH_AWAY: &str = "/api/away";
 /// `POST`: removes this machine from its cluster, after it has handed everything over.
 pub const PATH_LEAVE: &str = "/api/leave";
+/// `POST` a [`RenameRequest`] to rename the answering machine.
+pub const PATH_NAME: &str = "/api/name";
 
 /// A call of a tool.
 #[derive(Debug, Clone, Default, PartialEq, Serialize, Deserialize, JsonSchema)]

@@ -117,6 +117,9 @@ pub struct Pending {
     /// The requests for the consent of this machine's owner.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub consent_requests: Vec<ConsentRequest>,
+    /// The time since which all of the person's work is paused (RFC 3339).
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub paused_since: Option<String>,
     /// The work since the person last looked. State version 17.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub summary: Option<Summary>,

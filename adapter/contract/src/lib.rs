@@ -78,6 +78,7 @@ pub mod moving;
 pub mod newer_agents;
 pub mod notifications;
 pub mod outbox;
+pub mod pause;
 pub mod principles;
 pub mod profiles;
 pub mod projects;

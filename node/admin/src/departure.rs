@@ -27,7 +27,7 @@ pub async fn leave(handle: &Cluster) -> Result<Done, ApiError> {
     if problems::seems_removed(&status) {
         return Ok(Done::new(format!(
             "This machine seems to have been removed already. If `nexus status` on another machine \
-             still lists it, run `nexus node remove {} --lost` there.",
+             still lists it, run `nexus machine remove {} --lost` there.",
             status.name_of(own)
         )));
     }
@@ -49,9 +49,9 @@ pub async fn leave(handle: &Cluster) -> Result<Done, ApiError> {
     if status.stale || !has_other {
         let text = "this machine cannot leave while the others are offline, so nothing was done";
         let hint = format!(
-            "start or wake them. If they are gone for good, remove them with `nexus node remove \
-             NAME --lost`. Another machine can also remove this one later, with `nexus node remove \
-             {name} --lost`"
+            "start or wake them. If they are gone for good, remove them with `nexus machine remove \
+             NAME --lost`. Another machine can also remove this one later, with `nexus machine \
+             remove {name} --lost`"
         );
         return Err(ApiError::new(ErrorCode::NoQuorum, text).with_hint(Hint::text(hint)));
     }
@@ -120,7 +120,7 @@ pub async fn replace(
     let mut report = format!("Removed the old entry of {}. This machine is now {name}.", old.name);
     if old.is_always_on.is_some() && handle.set_always_on(handle.node()).await.is_err() {
         report.push_str(&format!(
-            " To give it the vote again, run `nexus node always-on {name}` on the other machine."
+            " To give it the vote again, run `nexus machine always-on {name}` on the other machine."
         ));
     }
     report.push_str(" Repeat `nexus repo add` in its clones.");

@@ -51,7 +51,7 @@ pub enum LanError {
     Given(SocketAddr),
     /// The cluster has other members.
     #[error(
-        "other machines belong to the cluster ({others}): remove them first with `nexus node \
+        "other machines belong to the cluster ({others}): remove them first with `nexus machine \
          remove NAME`"
     )]
     Shared {
@@ -277,6 +277,12 @@ impl Lan {
     pub(crate) async fn take_name(&self, wanted: String) -> String {
         *nexus_rt::lock(&self.wanted) = Some(wanted);
         self.rename(own_name(&self.cluster).ok().flatten().unwrap_or_default()).await
+    }
+
+    /// Requests a name once, in place of any that is still wanted.
+    pub(crate) async fn set_name(&self, name: String) -> Result<(), ProposeError> {
+        self.clear_wanted_name();
+        self.cluster.describe(Some(name), self.host.clone(), self.addresses()).await
     }
 
     /// Requests the wanted name from the cluster, and logs the outcome.

@@ -10,6 +10,7 @@ mod forecasts;
 pub mod invites;
 pub mod lan;
 mod local_network;
+pub mod machine_work;
 pub mod members;
 mod newest_writes;
 pub mod outbox;

@@ -58,6 +58,7 @@ mod tests {
             owner: None,
             if_offline: None,
             link: None,
+            work: None,
         }
     }
 

@@ -1,7 +1,5 @@
 //! Removes machines, and changes their owners.
 
-use std::time::Duration;
-
 use nexus_contract::browsers::PERSON;
 use nexus_contract::http::Done;
 use nexus_contract::{ApiError, CallerId as _, ErrorCode, Hint, Listing};
@@ -13,8 +11,7 @@ use nexus_node_core::{Context, errors, owner};
 use nexus_raft::{Cluster, ProposeError};
 use nexus_rt::boxed;
 
-/// The interval between checks whether the other machines refuse this one.
-const POLL_INTERVAL: Duration = Duration::from_millis(250);
+use crate::lan::Lan;
 
 /// A person's statements about a machine that is to be removed.
 #[derive(Debug, Clone, Copy, Default)]
@@ -46,6 +43,29 @@ pub async fn set_owner(context: &Context, name: &str, person: &str) -> Result<Do
         ));
     }
     Ok(Done::new(report))
+}
+
+/// Gives this machine another name.
+///
+/// # Errors
+/// If the name is invalid or taken, or no quorum answers.
+#[boxed]
+pub async fn rename(context: &Context, lan: &Lan, name: &str) -> Result<Done, ApiError> {
+    let name = value::member(name.trim())
+        .map_err(|fix| ApiError::of_field(ErrorCode::InvalidArguments, "name", &fix))?;
+    let own = context.cluster.node();
+    let members = context.read(|view| cluster::members(view)).await?.value;
+    if members.iter().any(|it| it.id != own && it.name.eq_ignore_ascii_case(&name)) {
+        let text = format!("another machine is named {name}: choose another name");
+        return Err(ApiError::new(ErrorCode::Conflict, text));
+    }
+
+    let how_to_check = Hint::CheckList { of: Listing::Machines };
+    let renamed = lan.set_name(name).await;
+    renamed.map_err(|error| errors::admin_write_failed("machine rename", error, how_to_check))?;
+    // Another machine may have taken the name meanwhile.
+    let name = context.cluster.local_status().name_of(own);
+    Ok(Done::new(format!("This machine is now named {name}.")))
 }
 
 /// Returns the member with this name or id.
@@ -90,23 +110,6 @@ fn vote_cannot_move(name: &str) -> ApiError {
     )
 }
 
-/// Removes this machine. The others close the connection on which the answer would arrive, so their
-/// refusal counts as one.
-async fn remove_self(handle: &Cluster) -> Result<(), ProposeError> {
-    let refused = async {
-        loop {
-            tokio::time::sleep(POLL_INTERVAL).await;
-            if handle.status().await.is_removed {
-                return;
-            }
-        }
-    };
-    tokio::select! {
-        removed = handle.remove(handle.node()) => removed,
-        () = refused => Ok(()),
-    }
-}
-
 /// Removes the member with this name or id. A temporary member can remove only itself.
 ///
 /// # Errors
@@ -141,9 +144,7 @@ pub async fn remove(handle: &Cluster, name: &str, options: Removal) -> Result<Do
     } else {
         Hint::CheckList { of: Listing::Machines }
     };
-    let removed = if member.id == handle.node() {
-        remove_self(handle).await
-    } else if options.is_lost {
+    let removed = if options.is_lost && member.id != handle.node() {
         handle.remove_lost(member.id).await
     } else {
         handle.remove(member.id).await

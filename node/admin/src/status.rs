@@ -2,7 +2,7 @@
 
 use nexus_contract::http::{
     ClusterView, ConflictView, DifferenceView, DigestPoint, DigestView, LinkView, MemberState,
-    MemberView, PauseView, Role,
+    MemberView, PauseView, Role, WorkView,
 };
 use nexus_contract::{ApiError, CallerId as _};
 use nexus_domain::{NodeId, cluster};
@@ -12,7 +12,7 @@ use nexus_node_format::{health, join_names, time, versions};
 use nexus_raft::{CertificateStatus, Cluster, DigestAt, MemberRole, MemberStatus, Status};
 use nexus_rt::boxed;
 
-use crate::{damaged_files, forecasts, local_network, newest_writes};
+use crate::{damaged_files, forecasts, local_network, machine_work, newest_writes};
 
 /// The remaining days at which a failed certificate renewal causes a warning: a quarter of the
 /// lifetime. Renewal starts at half.
@@ -93,6 +93,21 @@ pub async fn view(context: &Context) -> ClusterView {
     }));
     view.outage = health::outage(&view, outbox.is_on());
     view.warnings.extend(damaged_files::warnings(&context.data));
+    view
+}
+
+/// Like [`view`], with the agents and tasks of each machine.
+#[boxed]
+pub async fn view_with_work(context: &Context) -> ClusterView {
+    let mut view = view(context).await;
+    let mut all = context.cluster.read_local(|state| machine_work::load(state)).unwrap_or_default();
+    for member in &mut view.members {
+        member.work = all.remove(&NodeId(member.id)).map(|work| WorkView {
+            is_worker: work.is_worker,
+            tasks: work.tasks.iter().map(|task| task.id.to_string()).collect(),
+            agents: work.agents.into_iter().map(|agent| agent.name).collect(),
+        });
+    }
     view
 }
 
@@ -180,12 +195,7 @@ fn member_view(member: &MemberStatus) -> MemberView {
             MemberRole::Voter => Role::Voter,
             MemberRole::Learner => Role::Learner,
         },
-        state: match member.state {
-            nexus_raft::MemberState::Up => MemberState::Up,
-            nexus_raft::MemberState::Asleep => MemberState::Asleep,
-            nexus_raft::MemberState::Down => MemberState::Down,
-            nexus_raft::MemberState::Joining => MemberState::Joining,
-        },
+        state: member_state(member.state),
         addresses: member.addresses.clone(),
         version: member.version.clone(),
         // The leader may not know the position of an unreachable member.
@@ -197,6 +207,7 @@ fn member_view(member: &MemberStatus) -> MemberView {
         temporary: false,
         owner: None,
         if_offline: None,
+        work: None,
         link: member.link.map(|link| LinkView {
             round_trip_micros: link.round_trip_micros,
             is_silent: link.is_silent,
@@ -418,7 +429,7 @@ mod tests {
             &view,
             "the data of beta differs from that of the majority at log entry 128"
         ));
-        assert!(has_warning(&view, "nexus node remove beta"), "{:?}", view.warnings);
+        assert!(has_warning(&view, "nexus machine remove beta"), "{:?}", view.warnings);
         let split = Difference { index: 64, majority: false, members: vec![NodeId(1), NodeId(9)] };
         let view = view_of(&differing(Some(split)));
         assert!(

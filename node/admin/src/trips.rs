@@ -1,4 +1,4 @@
-//! `nexus away` and `nexus node always-on`: the commands by which a person moves the only vote.
+//! `nexus machine away` and `nexus machine always-on`, by which a person moves the only vote.
 
 use std::time::Duration;
 
@@ -38,7 +38,7 @@ pub async fn begin(handle: &Cluster, request: &TripRequest) -> Result<Done, ApiE
     if !has_vote.map_err(|error| errors::admin_write_failed("away", error, HOW_TO_CHECK))? {
         let text = "the vote has not reached this machine, and no machine may be able to write \
                     until they are connected. Nothing is lost";
-        let hint = Hint::text("stay on the cluster's network, and run `nexus away` again");
+        let hint = Hint::text("stay on the cluster's network, and run `nexus machine away` again");
         return Err(ApiError::new(ErrorCode::UnknownOutcome, text).with_hint(hint));
     }
 
@@ -62,7 +62,7 @@ fn default_seconds(handle: &Cluster, traveller: Option<&Member>) -> u64 {
 fn describe_trip(state: &dyn Read, own: NodeId) -> Result<String, Fault> {
     let end = match cluster::traveller(state)?.and_then(|member| member.trip_until) {
         Some(until) => format!(
-            "The trip ends when the machines meet after {}, or with `nexus away --cancel`.",
+            "The trip ends when the machines meet after {}, or with `nexus machine away --cancel`.",
             time::local_time(until)
         ),
         None => "The trip ends when the machines meet after any absence, even a sleep. Upgrade \

@@ -1,10 +1,10 @@
-//! `nexus agents`: lists the coding agents of all machines, and manages access to them.
+//! `nexus agents`: lists the coding agents of all machines, adds some, and answers their requests.
 
 mod acp;
-mod audit;
+pub(crate) mod audit;
 mod endpoints;
-mod overview;
-mod permissions;
+pub(crate) mod overview;
+pub(crate) mod permissions;
 
 use nexus_contract::agents::RunStatus;
 use nexus_contract::approvals::{
@@ -26,16 +26,11 @@ use crate::{Exit, Failure, LocalArgs};
 
 const AFTER_HELP: &str = "\
 Controlling an agent amounts to running commands on its machine. So a machine cannot see or control
-the agents of another one until someone on that machine grants a permission.
+the agents of another one until someone on that machine runs `nexus access allow`.
 
 Examples:
   nexus agents                          List agents, permissions and pending approvals
-  nexus agents allow laptop steer       Let the machine laptop control this machine's agents
-  nexus agents allow person:anna@laptop read
-  nexus agents allow ci read,send --folder /srv/shop --for 7d
-  nexus agents permissions              List all that each other machine may do here
-  nexus agents deny laptop              Withdraw all of that from laptop
-  nexus agents audit                    Show the audit log
+  nexus agents approvals web            Answer Codex's requests in the web UI while you are out
   nexus agents answer 3f2a yes          Approve a request that `nexus agents` lists
   nexus agents add local --url http://localhost:11434/v1 --model qwen3
   nexus agents add goose --acp \"goose acp\"
@@ -57,28 +52,45 @@ pub struct AgentsArgs {
 
 #[derive(Debug, clap::Subcommand)]
 enum AgentsVerb {
-    /// Grant permission to see or control this machine's agents
-    #[command(alias = "grant")]
+    /// The old spelling of `nexus access allow`
+    #[command(alias = "grant", hide = true)]
     Allow(permissions::AllowArgs),
-    /// Revoke the permissions of a machine or person, and your consent to a machine
-    #[command(alias = "revoke")]
+    /// The old spelling of `nexus access deny`
+    #[command(alias = "revoke", hide = true)]
     Deny(permissions::DenyArgs),
-    /// List all that each other machine may do here
+    /// The old spelling of `nexus access list`
+    #[command(hide = true)]
     Permissions(LocalArgs),
-    /// Show the audit log: the use of this machine's agents, approvals, and changes of settings
+    /// The old spelling of `nexus access audit`
+    #[command(hide = true)]
     Audit(audit::AuditArgs),
     /// Answer an agent's approval request or question, on any machine
     Answer(AnswerArgs),
     /// Search the sessions of all machines
     Search(SearchArgs),
-    /// Send Codex's approval requests to the web UI while you are away
+    /// Choose where Codex asks for approval first: in the web UI, or in its terminal
+    Approvals {
+        /// The place
+        place: ApprovalPlace,
+        #[command(flatten)]
+        local: LocalArgs,
+    },
+    /// The old spelling of `nexus agents approvals web`
+    #[command(hide = true)]
     Away(LocalArgs),
-    /// Undo `nexus agents away`, so that Codex asks for approval in its terminal
+    /// The old spelling of `nexus agents approvals terminal`
+    #[command(hide = true)]
     Back(LocalArgs),
     /// Add an ACP agent, or a model with an OpenAI-compatible API (it runs in Codex)
     Add(endpoints::AddArgs),
     /// Remove an added agent, or an added model and its API key
     Remove(endpoints::RemoveArgs),
+}
+
+#[derive(Debug, Clone, Copy, PartialEq, Eq, clap::ValueEnum)]
+enum ApprovalPlace {
+    Web,
+    Terminal,
 }
 
 #[derive(Debug, clap::Args)]
@@ -137,6 +149,9 @@ pub async fn run(args: AgentsArgs, out: &mut Out) -> Result<Exit, Failure> {
         Some(AgentsVerb::Search(search)) => search_sessions(&search, out).await,
         Some(AgentsVerb::Add(args)) => endpoints::add(args, out).await,
         Some(AgentsVerb::Remove(args)) => endpoints::remove(args, out).await,
+        Some(AgentsVerb::Approvals { place, local }) => {
+            away(&local, place == ApprovalPlace::Web, out).await
+        }
         Some(AgentsVerb::Away(local)) => away(&local, true, out).await,
         Some(AgentsVerb::Back(local)) => away(&local, false, out).await,
     }

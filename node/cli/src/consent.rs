@@ -1,4 +1,5 @@
-//! `nexus consent`: decides what other machines may run on this one, and push from it.
+//! The commands of `nexus access` that decide what other machines may run on this one, and push
+//! from it. `nexus consent` is their old spelling.
 
 use nexus_contract::consent::{
     Answer, ConsentAnswer, ConsentKind, ConsentList, ConsentRequest, PATH_CONSENT,
@@ -12,36 +13,22 @@ use crate::out::Out;
 use crate::person::CallerArgs;
 use crate::{Exit, Failure, hint_restart_if_outdated};
 
-const AFTER_HELP: &str = "\
-Code that another machine chose runs outside a sandbox, or with this machine's
-credentials, only with your consent. That covers tasks, a repository's settings,
-new commits on its target branch, and approvals that push to origin.
-
-A machine that has `steer` here needs no consent, and can answer for this one.
-Machines that joined with --mine have it.
-
-Examples:
-  nexus consent                     show the open requests with their changes
-  nexus consent give task-12-1      consent to one change
-  nexus consent always desk         never ask about desk again
-  nexus agents deny desk            withdraw your consent";
-
-/// The other machines that `give --always` and `agents deny` reach.
+/// The other machines that `access consent --always` and `access deny` reach.
 pub(crate) const STEERED_MACHINES: &str = "any machine where this one has `steer` (as with --mine)";
 
 /// Arguments of `nexus consent`.
 #[derive(Debug, clap::Args)]
-#[command(after_help = AFTER_HELP)]
 pub struct ConsentArgs {
     #[command(subcommand)]
-    verb: Option<Verb>,
+    request: Option<Request>,
     /// The acting person and the output format.
     #[command(flatten)]
     pub caller: CallerArgs,
 }
 
+/// A question or a decision about consent.
 #[derive(Debug, clap::Subcommand)]
-enum Verb {
+pub(crate) enum Request {
     /// List the open requests, and the machines that need no consent
     #[command(alias = "ls")]
     List,
@@ -59,14 +46,17 @@ enum Verb {
         id: String,
     },
     /// Consent to all changes from a machine, which can then run commands as you
-    Always {
-        /// The machine's name
-        #[arg(required_unless_present = "all")]
-        machine: Option<String>,
-        /// Consent to all permanent machines, including those that join later
-        #[arg(long, conflicts_with = "machine")]
-        all: bool,
-    },
+    Always(TrustArgs),
+}
+
+#[derive(Debug, clap::Args)]
+pub(crate) struct TrustArgs {
+    /// The machine's name
+    #[arg(required_unless_present = "all")]
+    machine: Option<String>,
+    /// Consent to all permanent machines, including those that join later
+    #[arg(long, conflicts_with = "machine")]
+    all: bool,
 }
 
 /// Runs the command.
@@ -75,19 +65,27 @@ enum Verb {
 /// If the node is unreachable or refuses the request.
 #[boxed]
 pub async fn run(args: ConsentArgs, out: &mut Out) -> Result<Exit, Failure> {
-    let ConsentArgs { verb, caller } = args;
+    send(args.request.unwrap_or(Request::List), &args.caller, out).await
+}
+
+/// Sends a request to the node, and shows its answer.
+pub(crate) async fn send(
+    request: Request,
+    caller: &CallerArgs,
+    out: &mut Out,
+) -> Result<Exit, Failure> {
     let node = caller.local.node()?;
-    let list: Result<ConsentList, _> = match verb.unwrap_or(Verb::List) {
-        Verb::List => node.get(PATH_CONSENT).await,
-        Verb::Always { machine, all } => {
+    let list: Result<ConsentList, _> = match request {
+        Request::List => node.get(PATH_CONSENT).await,
+        Request::Always(TrustArgs { machine, all }) => {
             let request = TrustRequest { machine, all, by: Some(caller.by()) };
             node.post(PATH_CONSENT_TRUST, &request).await
         }
-        Verb::Give { id, always } => {
+        Request::Give { id, always } => {
             let answer = if always { Answer::Always } else { Answer::Once };
-            return send_answer(id, answer, &caller, out).await;
+            return send_answer(id, answer, caller, out).await;
         }
-        Verb::Decline { id } => return send_answer(id, Answer::Decline, &caller, out).await,
+        Request::Decline { id } => return send_answer(id, Answer::Decline, caller, out).await,
     };
     let list = list.map_err(hint_restart_if_outdated)?;
     if out.is_json() {
@@ -130,7 +128,7 @@ pub(crate) async fn send_answer(
     out.line(&format!("{done} the request from {from} to {action}."));
     if answer == Answer::Always {
         out.line(&format!("You always consent to {from}, here and on {STEERED_MACHINES}."));
-        out.hint("to withdraw that on all of them, run `nexus agents deny MACHINE` here");
+        out.hint("to withdraw that on all of them, run `nexus access deny MACHINE` here");
     }
     Ok(Exit::Done)
 }
@@ -149,7 +147,7 @@ pub(crate) fn show_trusted(list: &ConsentList, out: &mut Out) {
 pub(crate) fn show_request(request: &ConsentRequest, out: &mut Out) {
     describe_request(request, out);
     let id = &request.id;
-    out.hint(&format!("nexus consent give {id}, or nexus consent decline {id}"));
+    out.hint(&format!("nexus access consent {id}, or nexus access decline {id}"));
 }
 
 /// Shows a request with its change.

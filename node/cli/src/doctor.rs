@@ -143,7 +143,7 @@ async fn cluster(node: &LocalNode, local: &LocalArgs) -> Vec<Finding> {
              after an upgrade",
             health.version
         );
-        found.push(Finding::warning(text, "nexus down, then nexus up"));
+        found.push(Finding::warning(text, "nexus down, then nexus up --detach"));
     }
     let view: ClusterView = match node.get(PATH_CLUSTER).await {
         Ok(view) => view,
@@ -200,15 +200,15 @@ fn availability(view: &ClusterView) -> Vec<Finding> {
     for member in down.filter(|member| !is_gone(&member.name)) {
         let text = format!("{} is offline", member.name);
         let fix = if is_blocked && !view.moved_on.is_empty() {
-            "run `nexus up` on that machine".to_owned()
+            "run `nexus up --detach` on that machine".to_owned()
         } else if is_blocked {
-            "run `nexus up` on that machine. If the majority is permanently lost, run `nexus down` \
-             and then `nexus recover` here"
+            "run `nexus up --detach` on that machine. If the majority is permanently lost, run \
+             `nexus down` and then `nexus recover` here"
                 .to_owned()
         } else {
             format!(
-                "run `nexus up` on that machine, or `nexus node remove {}` if it is permanently \
-                 lost",
+                "run `nexus up --detach` on that machine, or `nexus machine remove {}` if it is \
+                 permanently lost",
                 member.name
             )
         };
@@ -221,7 +221,8 @@ fn unreachable(error: ClientError, local: &LocalArgs) -> Finding {
     if let Some(holder) = local.unresponsive_holder(&error) {
         return Finding::bad(format!("{holder} does not answer"), kill_hint(&holder));
     }
-    let fix = local.source().map_or_else(|_| "nexus up".to_owned(), |it| it.start_command());
+    let fix =
+        local.source().map_or_else(|_| "nexus up --detach".to_owned(), |it| it.start_command());
     if matches!(error, ClientError::NotReachable { is_stopped: true, .. }) {
         return Finding::bad("nexus is not running", fix);
     }

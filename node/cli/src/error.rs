@@ -109,9 +109,9 @@ fn with_commands(hint: &Hint) -> String {
         Hint::ReadLater { .. } => "the change was made: do not run the command again".to_owned(),
         Hint::Resume { .. } => "run the command again".to_owned(),
         Hint::Upgrade { machine } => format!("run `nexus upgrade` on {machine}"),
-        Hint::GrantSteer { to } => format!("on that machine, run `nexus agents allow {to} steer`"),
+        Hint::GrantSteer { to } => format!("on that machine, run `nexus access allow {to} steer`"),
         Hint::ChangeGrant { to } => {
-            format!("on that machine, replace the grant with `nexus agents allow {to} PERMISSIONS`")
+            format!("on that machine, replace the grant with `nexus access allow {to} PERMISSIONS`")
         }
         Hint::MeetingActive => "`nexus meeting say ID TEXT` posts to it".to_owned(),
         Hint::MeetingArchived => "`nexus meeting show ID` shows its messages".to_owned(),

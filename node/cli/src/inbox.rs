@@ -93,6 +93,9 @@ pub async fn run(args: InboxArgs, out: &mut Out) -> Result<Exit, Failure> {
         }
         list::answered(pending, out);
         outbox::show_waiting(&args.local, out).await;
+        if let Some(since) = &pending.paused_since {
+            out.warning(&crate::work_pause::reminder(since));
+        }
         if pending.more_tasks {
             out.warning(
                 "there are too many open tasks for the Inbox, so more of them may need you: \

@@ -14,7 +14,7 @@ use crate::{Exit, Failure, LocalArgs, prompt};
 
 const AFTER_HELP: &str = "\
 The first invite opens this machine to the LAN: the node listens on UDP port 5689 and announces
-itself by multicast DNS. Until another machine has joined, `nexus lan off` undoes that.
+itself by multicast DNS. Until another machine has joined, `nexus machine lan off` undoes that.
 
 Without --mine, no machine gets access to the agents of another. On a terminal, nexus asks whether
 the new machine is yours.

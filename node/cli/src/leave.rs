@@ -20,7 +20,7 @@ const AFTER_HELP: &str = "\
 The other machines get this one's vote and its tasks, and keep all shared data. This machine then
 continues as a new cluster of its own. Its old data is kept next to its data folder.
 
-To remove another machine, use `nexus node remove`.";
+To remove another machine, use `nexus machine remove`.";
 
 /// Arguments of `nexus leave`.
 #[derive(Debug, clap::Args)]

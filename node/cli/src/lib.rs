@@ -8,11 +8,11 @@
 //! `Verb::json` in `node/src/cli.rs`, and to `GROUPS` in `node/src/cli/help.rs`. Then rewrite the
 //! help snapshot and the reference.
 
+pub mod access;
 mod access_request;
 mod address;
 pub mod agents;
 pub mod attach;
-pub mod away;
 pub mod backup;
 pub mod call;
 pub mod chat;
@@ -30,14 +30,13 @@ pub mod hook;
 pub mod inbox;
 pub mod install;
 pub mod invite;
-pub mod lan;
 pub mod leave;
 pub mod log_file;
 pub mod machine;
+pub mod machines;
 pub mod mcp;
 pub mod meeting;
 pub mod move_session;
-pub mod node;
 pub mod notify;
 pub mod open;
 pub mod out;
@@ -72,6 +71,7 @@ pub mod upgrade;
 pub mod usage;
 pub mod version;
 pub mod words;
+pub mod work_pause;
 
 use std::path::PathBuf;
 use std::process::ExitCode;

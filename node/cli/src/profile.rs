@@ -23,7 +23,7 @@ It is unrelated to the tool set_profile, with which a running agent names itself
 
 A profile never adds permissions. A machine starts one for a run or a mention
 only if it was written there, by a machine with `steer`, or by the sender, or
-after `nexus profile trust`.
+after `nexus access trust-profile`.
 
 Examples:
   nexus profile add critic --agent codex --read-only --instructions \"Find bugs\"
@@ -55,7 +55,8 @@ enum Verb {
     List,
     /// Show a profile, with its instructions and its authors
     Show(ProfileRef),
-    /// Let this machine run a profile that another machine wrote, until it is changed again
+    /// The old spelling of `nexus access trust-profile`
+    #[command(hide = true)]
     Trust(ProfileRef),
     /// Remove a profile that no task and no repository uses
     #[command(alias = "rm")]
@@ -63,7 +64,7 @@ enum Verb {
 }
 
 #[derive(Debug, clap::Args)]
-struct ProfileRef {
+pub(crate) struct ProfileRef {
     /// The profile's name
     // The global --as has the id `name`, and would receive the value of a field called that.
     #[arg(value_name = "NAME", value_parser = parse_name)]
@@ -147,14 +148,25 @@ pub async fn run(args: ProfileArgs, out: &mut Out) -> Result<Exit, Failure> {
         }
         Verb::Set(settings) => node.post(&settings.target.path(), &request(*settings, by)?).await,
         Verb::Show(target) => node.get(&target.path()).await,
-        Verb::Trust(target) => {
-            let path = target.path();
-            let known: ProfileView = node.get(&path).await.map_err(hint_restart_if_outdated)?;
-            let request = TrustRequest { by, revision: known.revision };
-            node.post(&format!("{path}/trust"), &request).await
-        }
+        Verb::Trust(target) => return trust(&caller, &target, out).await,
     };
     show(&answer.map_err(hint_restart_if_outdated)?, out);
+    Ok(Exit::Done)
+}
+
+/// Lets this machine run a profile as it is now.
+pub(crate) async fn trust(
+    caller: &CallerArgs,
+    target: &ProfileRef,
+    out: &mut Out,
+) -> Result<Exit, Failure> {
+    let node = caller.local.node()?;
+    let path = target.path();
+    let known: ProfileView = node.get(&path).await.map_err(hint_restart_if_outdated)?;
+
+    let request = TrustRequest { by: caller.by(), revision: known.revision };
+    let trusted = node.post(&format!("{path}/trust"), &request).await;
+    show(&trusted.map_err(hint_restart_if_outdated)?, out);
     Ok(Exit::Done)
 }
 
@@ -246,7 +258,7 @@ fn show(profile: &ProfileView, out: &mut Out) {
     if !profile.trusted {
         let name = &profile.name;
         out.warning("a machine without `steer` here wrote it, so this machine does not start it");
-        out.hint(&format!("if you agree with all of it, run `nexus profile trust {name}`"));
+        out.hint(&format!("if you agree with all of it, run `nexus access trust-profile {name}`"));
     }
 }
 

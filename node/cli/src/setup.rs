@@ -115,7 +115,9 @@ pub async fn run(args: &SetupArgs, out: &mut Out) -> Result<Exit, Failure> {
         return Ok(if has_node { Exit::Done } else { Exit::Failed });
     }
     let person = PersonArgs::default().name(&wizard.local);
-    wizard.say(&format!("You are {person} in nexus. To change that, run `nexus node owner NAME`."));
+    wizard.say(&format!(
+        "You are {person} in nexus. To change that, run `nexus machine owner NAME`."
+    ));
     agents::connect(&mut wizard, &setup)?;
     if sleep_script::is_missing() && wizard.local.given_endpoint().is_none() {
         wizard.offer_sleep_script()?;

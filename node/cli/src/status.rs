@@ -1,7 +1,7 @@
 //! `nexus status`: shows the cluster's health and members, or why no node answers.
 
 mod follow;
-mod report;
+pub(crate) mod report;
 
 use std::time::Duration;
 
@@ -42,7 +42,7 @@ pub struct StatusArgs {
     #[arg(long, value_name = "INDEX")]
     #[arg(value_parser = value::whole_number, allow_negative_numbers = true)]
     wait: Option<u64>,
-    /// Also show ids, roles, delays, the leader, the term, the log index and pauses of writes
+    /// Also show ids, roles, delays, agents, the term, the log index and pauses of writes
     #[arg(long, short)]
     verbose: bool,
     /// Show all details, and each change until Ctrl-C
@@ -119,7 +119,8 @@ async fn show(args: &StatusArgs, out: &mut Out) -> Result<Exit, Failure> {
     let mut report = Report::new(&view, args.verbose);
     let is_available = report.level != HealthLevel::Bad;
     let pending = if is_available { inbox(&args.local).await } else { None };
-    let Pending { paused_workers, repository_alerts: alerts, .. } = pending.unwrap_or_default();
+    let Pending { paused_workers, paused_since, repository_alerts: alerts, .. } =
+        pending.unwrap_or_default();
     if out.is_json() {
         // Scripts read the cluster's health from the JSON, not from the exit code.
         if !alerts.is_empty()
@@ -134,6 +135,9 @@ async fn show(args: &StatusArgs, out: &mut Out) -> Result<Exit, Failure> {
     }
     report.add_alerts(&alerts);
     report.print(out);
+    if let Some(since) = paused_since {
+        out.warning(&crate::work_pause::reminder(&since));
+    }
     for PausedWorker { machine, why } in paused_workers {
         out.warning(&format!("{machine} cannot start tasks: {why}"));
     }

@@ -7,7 +7,7 @@ mod approve;
 mod attachments;
 mod changes;
 mod diff;
-mod offer;
+pub(crate) mod offer;
 mod offered;
 mod open;
 pub(crate) mod own_clone;
@@ -222,14 +222,15 @@ enum Verb {
     Purge(undo::PurgeArgs),
     /// Make this machine a worker, which starts agents for tasks but does not merge their results
     Offer(offer::OfferArgs),
-    /// Set this machine's daily token budget for tasks
+    /// The old spelling of `nexus machine limit`
+    #[command(hide = true)]
     Limit {
         /// Get no new tasks after using this many tokens in 24 hours, such as 2M; 0 for no limit
         #[arg(value_parser = value::tokens)]
         tokens: u64,
     },
-    /// Set the labels of this worker, for tasks with --needs
-    #[command(alias = "label")]
+    /// The old spelling of `nexus machine labels`
+    #[command(alias = "label", hide = true)]
     Labels {
         /// All labels besides those of its system and processor; "" clears them
         #[arg(value_name = "LABEL", value_delimiter = ',')]
@@ -237,8 +238,8 @@ enum Verb {
     },
     /// List or delete the files that were in no commit when their workspace was removed
     SetAside(set_aside::SetAsideArgs),
-    /// List the workers: the machines that start agents for tasks
-    #[command(alias = "workers")]
+    /// The old spelling of `nexus machine workers`
+    #[command(alias = "workers", hide = true)]
     Machines,
 }
 

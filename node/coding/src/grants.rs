@@ -141,7 +141,7 @@ impl Grants {
         self.approve_locally(by, &request, request_id).await
     }
 
-    /// Approves an access request on this machine. Only `nexus agents allow --on` can send terms
+    /// Approves an access request on this machine. Only `nexus access allow --on` can send terms
     /// with limits, which replace the machine's grant as they do without `--on`.
     async fn approve_locally(
         &self,

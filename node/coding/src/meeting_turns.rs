@@ -22,6 +22,7 @@ use nexus_domain::command::{Room, Status};
 use nexus_domain::limits::moderation::DRAFTS_MAX;
 use nexus_domain::limits::profiles::FAILURE_CHARS_MAX;
 use nexus_domain::meetings::{self, Member, Turn};
+use nexus_domain::pauses::Work;
 use nexus_domain::{Command, Event, Fault, MeetingCommand, NodeId, Read, Rule};
 use nexus_domain::{conversations, people, questions, rooms, tasks};
 use nexus_node_core::{Context, errors};
@@ -46,6 +47,8 @@ const RETRY_TIME_MAX: Duration = Duration::from_secs(30 * 60);
 enum Failure {
     /// Its run has failed, or was stopped.
     Run(Box<Run>),
+    /// The meeting was paused, or has ended, during the run.
+    Withdrawn,
     Other(String),
 }
 
@@ -95,10 +98,10 @@ impl MeetingTurns {
                     changed.insert(key.0);
                 }
                 hint = hints.recv() => match hint {
-                    Ok(Hint::Applied { events, .. }) => {
+                    Ok(Hint::Applied { events, .. }) if !events.contains(&Event::Pause) => {
                         changed.extend(events.iter().filter_map(meeting_of).cloned());
                     }
-                    Ok(Hint::Reset) | Err(RecvError::Lagged(_)) => {
+                    Ok(Hint::Applied { .. } | Hint::Reset) | Err(RecvError::Lagged(_)) => {
                         changed = active().unwrap_or_default();
                     }
                     Err(RecvError::Closed) => return,
@@ -168,6 +171,7 @@ impl MeetingTurns {
                     }
                     result_of(&run).err().unwrap_or_default()
                 }
+                Err(Failure::Withdrawn) => continue,
                 Err(Failure::Other(why)) => why,
             };
             break (turn, TurnAnswer::Failed(why.chars().take(FAILURE_CHARS_MAX + 1).collect()));
@@ -239,6 +243,7 @@ impl MeetingTurns {
         let mut text = String::new();
         for addition in ["", prompt::FORMAT_REMINDER] {
             let run = self.ask(meeting, turn, addition, allowed).await.map_err(Failure::Other)?;
+            let run = run.ok_or(Failure::Withdrawn)?;
             let Ok(answer) = result_of(&run) else { return Err(Failure::Run(Box::new(run))) };
             text = answer;
             let leeway = self.leeway(meeting, &turn.member.id);
@@ -268,6 +273,14 @@ impl MeetingTurns {
         found.unwrap_or_default()
     }
 
+    fn is_paused(&self, id: &str) -> bool {
+        let found = self.context.cluster.read_local(|view| match meetings::meeting(view, id)? {
+            Some(meeting) => Work::Caller(&meeting.initiator).is_paused(view),
+            None => Ok(false),
+        });
+        found.unwrap_or(false)
+    }
+
     fn has_agenda(&self, id: &str) -> bool {
         let found = self.context.cluster.read_local(|view| meetings::meeting(view, id));
         found.ok().flatten().is_some_and(|meeting| meeting.agenda.is_some())
@@ -288,7 +301,7 @@ impl MeetingTurns {
         turn: &Turn,
         addition: &str,
         allowed: Option<&Terms>,
-    ) -> Result<Run, String> {
+    ) -> Result<Option<Run>, String> {
         let cluster = &self.context.cluster;
         let member = &turn.member;
         let last = self.replies.last_run_of(&member.id);
@@ -312,7 +325,7 @@ impl MeetingTurns {
             allowed,
             freedom: PermissionMode::ReadOnly,
             prompt: &prompt,
-            is_needed: &|| self.is_member(meeting, &member.id),
+            is_needed: &|| self.is_member(meeting, &member.id) && !self.is_paused(meeting),
         };
         let started = Box::pin(self.replies.start(&reply)).await.map_err(|it| it.to_string())?;
         let (run, ()) = tokio::join!(

@@ -16,6 +16,7 @@ use nexus_contract::agents::{PermissionMode, Purpose, RunStatus};
 use nexus_contract::rights::Terms;
 use nexus_domain::command::ProfileCommand;
 use nexus_domain::limits::profiles as limits;
+use nexus_domain::pauses::Work;
 use nexus_domain::profiles::{self, Mention};
 use nexus_domain::{Command, Event, NodeId, chat, people};
 use nexus_node_core::{Context, errors};
@@ -64,7 +65,8 @@ impl Mentions {
         let mut known = BTreeSet::new();
         let mut running = FuturesUnordered::new();
         loop {
-            let all = cluster.read_local(|view| profiles::unanswered(view)).unwrap_or_default();
+            let mut all = cluster.read_local(|view| profiles::unanswered(view)).unwrap_or_default();
+            all.retain(|mention| !self.is_paused(mention));
             for mention in due_here(all, cluster.node()) {
                 let key = (mention.id, mention.is_admitted);
                 if known.insert(key) {
@@ -85,7 +87,8 @@ impl Mentions {
     /// would take the step again.
     async fn handle(&self, known: &Mention) {
         let outcome = if known.is_admitted {
-            let answer = Box::pin(self.answer(known)).await;
+            // After a pause, the mention is answered from the start.
+            let Some(answer) = Box::pin(self.answer(known)).await.transpose() else { return };
             answer.map(|text| ProfileCommand::Answer { mention: known.id, text })
         } else {
             self.replies
@@ -111,8 +114,14 @@ impl Mentions {
         !now.is_ok_and(|now| now.is_none_or(|now| now.is_admitted != known.is_admitted))
     }
 
-    /// Runs the profile at most once, and returns its answer or the cause of its failure.
-    async fn answer(&self, mention: &Mention) -> Result<String, String> {
+    fn is_paused(&self, mention: &Mention) -> bool {
+        let sender = Work::Caller(&mention.by);
+        self.context.cluster.read_local(|view| sender.is_paused(view)).unwrap_or(false)
+    }
+
+    /// Runs the profile, and returns its answer or the cause of its failure. Returns `None` if the
+    /// answer is not needed now.
+    async fn answer(&self, mention: &Mention) -> Result<Option<String>, String> {
         let profile =
             self.context.cluster.read_local(|view| profiles::profile(view, &mention.profile));
         let may_edit = people::is_person(&mention.by)
@@ -126,11 +135,14 @@ impl Mentions {
         let claim = ProfileCommand::Claim { mention: mention.id, process: self.process };
         let claim = Command::Profile(claim);
         if !propose_while(&self.context.cluster, claim, || self.is_current(mention)).await {
+            if self.is_paused(mention) {
+                return Ok(None);
+            }
             // An earlier process has claimed it, and may have left an answer that it did not post.
             let mut runs = self.runs.list(usize::MAX).into_iter();
             let done =
                 runs.find(|run| run.status == RunStatus::Done && purposes::of(run) == purpose);
-            return done.map(|run| answer_of(&run)).ok_or_else(|| {
+            return done.map(|run| Some(answer_of(&run))).ok_or_else(|| {
                 format!("{} was restarted meanwhile; mention it again", self.peers.own_name())
             });
         }
@@ -150,10 +162,10 @@ impl Mentions {
             // A yes to a read-only run stays that, even if the profile is edited meanwhile.
             freedom: if may_edit { PermissionMode::Edit } else { PermissionMode::ReadOnly },
             prompt: &prompt,
-            is_needed: &|| self.is_current(mention),
+            is_needed: &|| self.is_current(mention) && !self.is_paused(mention),
         };
         let started = Box::pin(self.replies.start(&reply)).await.map_err(|it| it.to_string())?;
-        result_of(&self.replies.finish(&reply, &started).await?)
+        self.replies.finish(&reply, &started).await?.as_ref().map(result_of).transpose()
     }
 
     /// Returns the permission for a mention that no grant covers, once a person has given it.

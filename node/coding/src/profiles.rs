@@ -157,8 +157,8 @@ impl Profiles {
         let (name, here) = (&profile.name, self.peers.own_name());
         let text = format!(
             "the profile {name} was written on {}, which has no `steer` permission on {here}: on \
-             {here}, read it with `nexus profile show {name}`, and accept it with `nexus profile \
-             trust {name}`",
+             {here}, read it with `nexus profile show {name}`, and accept it with `nexus access \
+             trust-profile {name}`",
             self.peers.name_of(author.node)
         );
         Err(ApiError::because(Reason::NotAllowed, text))

@@ -273,26 +273,32 @@ impl Replies {
         Ok(())
     }
 
-    /// Waits for the end of a run. Stops it if nobody needs it any more.
+    /// Waits for the end of a run. Stops it, and returns `None`, if its answer is not needed now.
     pub(crate) async fn finish(
         &self,
         reply: &ReplyRequest<'_>,
         started: &Started,
-    ) -> Result<Run, String> {
+    ) -> Result<Option<Run>, String> {
+        let mut is_withdrawn = false;
         let run = loop {
             let run = self.runs.get(&started.run).ok_or("its run was lost")?;
             if run.ended_at.is_some() {
                 break run;
             }
             if !(reply.is_needed)() {
+                is_withdrawn = true;
                 self.runs.stop_with_reason(&run.id, Some("its answer is no longer needed"));
             }
             sleep(POLL_INTERVAL).await;
         };
+        if is_withdrawn && run.status != RunStatus::Done {
+            return Ok(None);
+        }
+
         if let Some(profile) = &started.profile {
             self.sessions.record(profile, reply.room, reply.message, &run);
         }
-        Ok(run)
+        Ok(Some(run))
     }
 
     /// Returns whether a name is that of an agent which this machine can start read-only.

@@ -303,7 +303,7 @@ fn agent_settings_are_validated() {
     assert_eq!((rules.confirms_runs, rights), (true, vec!["laptop: send in /not/yet".into()]));
     assert!(load_error(r#"{"runMinutes": 0}"#).contains("minutes from 1"));
     for (entry, remedy) in [
-        (r#""rights": ["steer"]"#, "nexus agents allow"),
+        (r#""rights": ["steer"]"#, "nexus access allow"),
         (r#""rights": ["full"]"#, "grant send"),
         (r#""rights": []"#, "give who and rights"),
         (r#""rights": ["read"], "seconds": 5"#, "and optionally"),

@@ -88,7 +88,7 @@ async fn claim(context: &Context) -> Result<(), ApiError> {
 async fn propose(context: &Context, command: ClusterCommand) -> Result<(), ApiError> {
     let request = Request { actor: Actor::Node, id: None, command: Command::Cluster(command) };
     let written = context.cluster.propose(request).await;
-    written.map(drop).map_err(|error| errors::write_failed("nexus node owner", error))
+    written.map(drop).map_err(|error| errors::write_failed("nexus machine owner", error))
 }
 
 /// Copies the recorded owner to the data folder.

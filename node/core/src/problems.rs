@@ -41,7 +41,7 @@ pub fn describe(status: &Status) -> Vec<String> {
 fn fork_warning(name: &str) -> String {
     format!(
         "{name} has started a separate cluster with `nexus recover`, so this one is a fork, and \
-         runs no schedules: {}. To continue without it instead, run `nexus node remove {name} \
+         runs no schedules: {}. To continue without it instead, run `nexus machine remove {name} \
          --lost`",
         nexus_raft::rejoin_instructions(name)
     )
@@ -56,7 +56,8 @@ fn difference_warning(status: &Status, found: &Difference) -> String {
     if found.majority {
         return format!(
             "the data of {all} differs from that of the majority at log entry {index}, so its node \
-             stops. Run `nexus node remove {first}`, then join it again with an empty data folder"
+             stops. Run `nexus machine remove {first}`, then join it again with an empty data \
+             folder"
         );
     }
     format!(

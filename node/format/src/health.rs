@@ -125,8 +125,8 @@ pub fn outage(view: &ClusterView, has_outbox: bool) -> Option<OutageView> {
         );
         if view.away.is_none() && !is_blocked_by_problem(view) {
             advice.push(
-                "if you are travelling, run `nexus away` before you leave next time. Against \
-                 crashes, a third machine would help: `nexus invite --voter`",
+                "if you are travelling, run `nexus machine away` before you leave next time. \
+                 Against crashes, a third machine would help: `nexus invite --voter`",
             );
         }
     } else {
@@ -270,6 +270,7 @@ mod tests {
             owner: None,
             if_offline: None,
             link: None,
+            work: None,
         };
         let voters = members.iter().filter(|(_, role, _)| *role == Role::Voter).count();
         ClusterView {

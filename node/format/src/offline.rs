@@ -72,7 +72,7 @@ pub fn describe_tolerance(view: &ClusterView) -> Option<String> {
         let until = until.map(|until| format!(", at least until {until}")).unwrap_or_default();
         return Some(format!(
             "{away} keeps the vote for a trip{until}, also while it sleeps. To end that, run \
-             `nexus away --cancel` on {away}."
+             `nexus machine away --cancel` on {away}."
         ));
     }
 
@@ -145,6 +145,7 @@ pub fn describe_shutdown(view: &ClusterView) -> Option<String> {
         let tasks = other.sleeps.tasks.iter();
         lines.extend(tasks.map(|task| format!("  - task {} continues on {name}", task.id)));
     }
+    lines.push("To pause all your work there too, run `nexus pause` on one of them.".to_owned());
     Some(lines.join("\n"))
 }
 
@@ -166,6 +167,6 @@ fn describe_tasks(machine: &str, outcome: &OfflineOutcome) -> Vec<String> {
 pub fn describe_always_on(name: &str) -> String {
     format!(
         "Keep {name} on: it has the vote whenever it is online. To choose another machine, run \
-         `nexus node always-on NAME`."
+         `nexus machine always-on NAME`."
     )
 }

@@ -13,6 +13,7 @@ pub fn describe_wait(id: &str, wait: &Wait) -> String {
         Wait::Confirmation => {
             format!("It waits for a person to run `nexus task approve-start {id}`.")
         }
+        Wait::WorkPaused { person } => format!("It is paused until {person} runs `nexus resume`."),
         Wait::Approval => "Its agent needs approval to continue: see `nexus inbox`.".to_owned(),
         Wait::Dependencies { tasks, stacked } => {
             let what = if *stacked { "a checked result of task" } else { "task" };
@@ -95,8 +96,8 @@ fn worker(id: &str, cause: &WorkerWait) -> String {
             agent_command(id, profile.as_deref(), suggestion.as_deref())
         ),
         WorkerWait::UnknownLabel { needs } => format!(
-            "No worker for it has the labels that it needs: {}. `nexus task machines` shows the \
-             labels, and `nexus task labels LABEL` sets those of a worker.",
+            "No worker for it has the labels that it needs: {}. `nexus machine workers` shows the \
+             labels, and `nexus machine labels LABEL` sets those of a worker.",
             needs.join(", ")
         ),
         WorkerWait::NoWorker { project, machine } => {
@@ -123,7 +124,7 @@ fn worker(id: &str, cause: &WorkerWait) -> String {
         }
         WorkerWait::DailyLimit { machines } => format!(
             "The daily token limit is reached on {}: it counts the last 24 hours, so wait, or \
-             raise it there with `nexus task limit`.",
+             raise it there with `nexus machine limit`.",
             joined(machines, "and")
         ),
         WorkerWait::AssigneeLimit => format!(

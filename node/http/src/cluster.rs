@@ -9,8 +9,7 @@ use axum::extract::rejection::BytesRejection;
 use axum::extract::{Path, State};
 use nexus_contract::ApiError;
 use nexus_contract::colleagues::OwnerRequest;
-use nexus_contract::http::TripRequest;
-use nexus_contract::http::{ClusterView, DigestView, Done};
+use nexus_contract::http::{ClusterView, DigestView, Done, RenameRequest, TripRequest};
 use nexus_node_admin::departure;
 use nexus_node_admin::members::{self, Removal};
 use nexus_node_admin::{status, trips};
@@ -26,7 +25,7 @@ const CHECKPOINT_TIMEOUT: Duration = Duration::from_secs(20);
 
 /// `GET /api/cluster`.
 pub(super) async fn view(State(shared): State<Arc<Shared>>) -> Json<ClusterView> {
-    Json(status::view(&shared.node.context).await)
+    Json(status::view_with_work(&shared.node.context).await)
 }
 
 /// The query of `GET /api/digest`.
@@ -98,6 +97,15 @@ pub(super) async fn set_owner(
     let name = crate::respond::path_segment(name, "machine name")?;
     let request: OwnerRequest = crate::respond::parse_body(body)?;
     Ok(Json(members::set_owner(&shared.node.context, &name, &request.owner).await?))
+}
+
+/// `POST /api/name`.
+pub(super) async fn rename(
+    State(shared): State<Arc<Shared>>,
+    body: Result<Bytes, BytesRejection>,
+) -> Result<Json<Done>, ErrorResponse> {
+    let request: RenameRequest = crate::respond::parse_body(body)?;
+    Ok(Json(members::rename(&shared.node.context, &shared.node.lan, &request.name).await?))
 }
 
 /// `POST /api/members/{name}/always-on`.

@@ -23,6 +23,7 @@ mod mcp;
 mod messages;
 pub mod node;
 mod outbox;
+mod pause;
 mod previews;
 mod profiles;
 pub mod query;
@@ -64,7 +65,7 @@ use nexus_contract::directory::PATH_DIRECTORY;
 use nexus_contract::documents::PATH_DOCUMENTS;
 use nexus_contract::http::{
     Body as _, PATH_AWAY, PATH_BACKUP, PATH_CALL, PATH_CLUSTER, PATH_DIGEST, PATH_HEALTH,
-    PATH_HOOK, PATH_INVITES, PATH_LAN, PATH_LEAVE, PATH_MCP, PATH_MEMBERS, PATH_METRICS,
+    PATH_HOOK, PATH_INVITES, PATH_LAN, PATH_LEAVE, PATH_MCP, PATH_MEMBERS, PATH_METRICS, PATH_NAME,
     PATH_PEERS, PATH_PROJECTS, PATH_QUOTA, PATH_READY, PATH_RECEIPTS, PATH_STOP, PATH_TOOLS,
     PATH_WAIT, ToolCall,
 };
@@ -72,6 +73,7 @@ use nexus_contract::inbox::{PATH_INBOX, PATH_MESSAGES};
 use nexus_contract::limits::CALL_BYTES_MAX;
 use nexus_contract::maintenance::PATH_RETENTION;
 use nexus_contract::outbox::PATH_OUTBOX;
+use nexus_contract::pause::PATH_PAUSE;
 use nexus_contract::repos::{PATH_REPO_PROGRESS, PATH_REPOS};
 use nexus_contract::search::PATH_SEARCH_ALL;
 use nexus_contract::tokens::PATH_TOKENS;
@@ -160,6 +162,8 @@ fn api_routes() -> Routes<Arc<Shared>> {
             search::get,
             "Search tasks, chat, documents, projects and sessions (`words`, `in`, `limit`)",
         )
+        .get(PATH_PAUSE, pause::view, "List a person's work, and whether it is paused (`by`)")
+        .post(PATH_PAUSE, pause::set, "Pause or resume all of a person's work (`by`, `paused`)")
         .get(PATH_OUTBOX, outbox::list, "List the changes that are queued on this machine")
         .delete(&format!("{PATH_OUTBOX}/{{id}}"), outbox::discard, "Discard a queued change")
         .merge(node_routes())
@@ -195,6 +199,7 @@ fn node_routes() -> Routes<Arc<Shared>> {
         .post(&format!("{PATH_MEMBERS}/{{name}}/owner"), cluster::set_owner, INTERNAL)
         .post(&format!("{PATH_MEMBERS}/{{name}}/always-on"), cluster::set_always_on, INTERNAL)
         .post(&format!("{PATH_MEMBERS}/{{name}}/replace"), cluster::replace, INTERNAL)
+        .post(PATH_NAME, cluster::rename, INTERNAL)
         .post(PATH_LEAVE, cluster::leave, INTERNAL)
         .post(PATH_AWAY, cluster::begin_trip, INTERNAL)
         .delete(PATH_AWAY, cluster::end_trip, INTERNAL)

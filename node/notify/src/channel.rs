@@ -117,6 +117,7 @@ impl<'a> Channel<'a> {
             Event::Conversation { .. }
             | Event::Posted { .. }
             | Event::Due
+            | Event::Pause
             | Event::Timing
             | Event::Version
             | Event::Project { .. }

@@ -32,7 +32,7 @@ pub(crate) fn require(
     };
     Err(RepoError::NeedsConsent {
         text: format!(
-            "the owner has not consented to {what} from {}: run `nexus consent` on {}",
+            "the owner has not consented to {what} from {}: run `nexus access consent` on {}",
             names.join(", "),
             machines.name(cluster.node())
         ),

@@ -11,7 +11,7 @@ use nexus_raft::MemberState;
 pub(super) async fn print(node: &Node, wanted: &str, out: &mut Out) {
     if let Some(name) = owner::wait_after_join(&node.context).await {
         out.note(&format!(
-            "You are {name} in this cluster. To change that, run `nexus node owner NAME`."
+            "You are {name} in this cluster. To change that, run `nexus machine owner NAME`."
         ));
     }
 
@@ -20,7 +20,7 @@ pub(super) async fn print(node: &Node, wanted: &str, out: &mut Out) {
     if namesake.is_some_and(|member| member.state != MemberState::Up) {
         out.note(&format!(
             "This machine is called {}, because an offline machine is called {wanted}. If that is \
-             its own old entry, run `nexus node replace {wanted}`.",
+             its own old entry, run `nexus machine replace {wanted}`.",
             status.name_of(status.node)
         ));
     }

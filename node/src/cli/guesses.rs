@@ -6,15 +6,27 @@ use clap::error::{ContextKind, ContextValue, ErrorKind};
 
 /// Commands that people guess or know from n2n-nexus, and the advice for them. `ID` stands for the
 /// number that was typed.
-const GUESSES: [(&[&str], &str); 31] = [
+const GUESSES: [(&[&str], &str); 36] = [
     (&["start", "serve"], "did you mean `nexus up`?"),
-    (&["stop"], "did you mean `nexus down`?"),
+    (
+        &["stop", "kill", "halt", "abort"],
+        "`nexus pause` stops all your work in the cluster, and `nexus down` stops this machine's \
+         node",
+    ),
+    (&["continue", "unpause"], "did you mean `nexus resume`?"),
     (&["autostart"], "did you mean `nexus service install`?"),
     (&["init", "login"], "did you mean `nexus setup`?"),
     (&["update"], "did you mean `nexus upgrade`?"),
     (&["ui", "web", "dashboard"], "did you mean `nexus open`?"),
     (&["ls", "list", "who", "ps"], "did you mean `nexus peers`?"),
-    (&["machines", "nodes"], "did you mean `nexus status`?"),
+    (&["cluster", "health", "machine status", "machine show"], "did you mean `nexus status`?"),
+    (
+        &["machine add", "machine invite", "machine join"],
+        "run `nexus invite` here, and the command that it prints on the new machine",
+    ),
+    (&["machine leave"], "did you mean `nexus leave`?"),
+    (&["rename"], "did you mean `nexus machine rename NAME`?"),
+    (&["cost", "costs"], "did you mean `nexus usage`?"),
     (&["find", "grep"], "did you mean `nexus search WORDS`?"),
     (&["vote", "votes"], "did you mean `nexus decide`?"),
     (&["task update", "task rename"], "did you mean `nexus task edit ID`?"),
@@ -64,14 +76,21 @@ const GUESSES: [(&[&str], &str); 31] = [
     ),
     (&["clone"], "did you mean `nexus repo clone NAME`?"),
     (
-        &["permissions", "access", "revoke", "deny", "untrust", "kick"],
-        "`nexus agents permissions` shows what each machine may do here, and how to withdraw that",
+        &["permissions", "revoke", "deny", "untrust", "kick"],
+        "`nexus access list` shows what each machine may do here, and how to withdraw that",
     ),
-    (&["grant", "allow"], "did you mean `nexus agents allow MACHINE read`?"),
-    (&["remove", "rm", "delete"], "see `nexus help task`, `nexus help repo` or `nexus help node`"),
+    (&["grant", "allow"], "did you mean `nexus access allow MACHINE read`?"),
+    (
+        &["remove", "rm", "delete"],
+        "see `nexus help task`, `nexus help repo` or `nexus help machine`",
+    ),
     (&["agents start", "agents run"], "did you mean `nexus runs start AGENT PROMPT`?"),
     (&["message", "msg", "tell", "ask"], "did you mean `nexus send NAME TEXT`?"),
 ];
+
+/// The advice for a command that is meant to stop all tasks.
+const CANCEL_ALL_ADVICE: &str =
+    "`nexus pause` stops all your work, and `nexus task cancel 6 7 8` cancels several tasks";
 
 /// Commands and flags that delete or undo something. A similar spelling is no reason to try them.
 const DESTRUCTIVE: [&str; 26] = [
@@ -141,10 +160,16 @@ pub(super) fn advise(error: &mut clap::Error, arguments: &[OsString]) -> Option<
         // The usage line has the suggested flag too.
         error.remove(ContextKind::Usage);
     }
+    if is_cancelling_all(arguments) {
+        return Some(CANCEL_ALL_ADVICE.to_owned());
+    }
     let word = unknown_command(error, arguments)?;
     let first = arguments.first()?.to_str()?;
-    let parent =
-        if matches!(first, "tasks" | "repos") { first.trim_end_matches('s') } else { first };
+    let parent = match first {
+        "tasks" | "repos" | "machines" => first.trim_end_matches('s'),
+        "node" | "nodes" => "machine",
+        other => other,
+    };
     let is_top_level = first == word.as_str() || first == "help";
     let typed = if is_top_level { word.clone() } else { format!("{parent} {word}") }.to_lowercase();
     let (_, advice) = GUESSES.into_iter().find(|(guesses, _)| guesses.contains(&typed.as_str()))?;
@@ -153,6 +178,11 @@ pub(super) fn advise(error: &mut clap::Error, arguments: &[OsString]) -> Option<
     Some(
         id.map_or_else(|| advice.to_owned(), |id| advice.replace("ID", id.trim_start_matches('#'))),
     )
+}
+
+fn is_cancelling_all(arguments: &[OsString]) -> bool {
+    let words: Vec<_> = arguments.iter().filter_map(|word| word.to_str()).collect();
+    matches!(words.as_slice(), ["task" | "tasks", "cancel" | "pause" | "stop", "--all" | "-a", ..])
 }
 
 /// Returns the word that was meant as a command. After a command that has no subcommands, the
@@ -213,6 +243,7 @@ mod tests {
                 assert!(!error.contains("similar"), "{error}");
             }
         }
+        assert_eq!(refused("task cancel --all").1.as_deref(), Some(CANCEL_ALL_ADVICE));
         assert!(refused("task merge 12").1.unwrap().contains("`nexus task approve 12`"));
     }
 

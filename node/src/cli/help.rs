@@ -4,6 +4,7 @@
 
 mod examples;
 pub(super) mod flags;
+mod task_commands;
 
 use std::ffi::OsString;
 
@@ -30,13 +31,13 @@ const GROUPS: [Group; 6] = [
     },
     Group {
         heading: "Control coding agents",
-        everyday: &["runs", "attach", "move"],
-        rare: &["agents", "consent", "sessions", "profile", "usage"],
+        everyday: &["pause", "resume", "runs", "attach"],
+        rare: &["move", "agents", "access", "sessions", "profile", "usage"],
     },
     Group {
         heading: "Manage machines",
-        everyday: &["up", "down", "invite", "join", "upgrade", "logs"],
-        rare: &["leave", "away", "restart", "service", "node", "lan", "token", "secret"],
+        everyday: &["up", "down", "invite", "join", "machine"],
+        rare: &["leave", "upgrade", "logs", "restart", "service", "token", "secret"],
     },
     Group {
         heading: "Manage data",

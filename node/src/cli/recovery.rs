@@ -357,7 +357,7 @@ pub(crate) async fn recover(args: RecoverArgs, out: &mut Out) -> Result<Exit, Fa
         let data = &locked.data_flag;
         return Err(Failure::Usage(format!(
             "there is nothing to recover, because this machine can write without the others. Start \
-             it with `nexus up{data}`, and remove lost machines with `nexus node remove NAME \
+             it with `nexus up{data}`, and remove lost machines with `nexus machine remove NAME \
              --lost{data}`"
         )));
     }

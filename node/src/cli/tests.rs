@@ -92,6 +92,13 @@ fn documented_command_lines_parse() {
         "nexus repo clone shop /src/shop --json",
         "nexus git-service /data upload-pack /data/repos/1a2b.git",
         "nexus lan off",
+        "nexus away --for 3d --json",
+        "nexus task limit 2M --json",
+        "nexus consent give task-1-1 --always",
+        "nexus machine lan off --json",
+        "nexus machine limit 2M --as ann --json",
+        "nexus access consent task-1-1 --always --json",
+        "nexus access trust --all",
         "nexus token --all",
         "nexus token create ci --for 90d --lan --json",
         "nexus token revoke ci --data /x",
@@ -240,7 +247,7 @@ fn errors_are_rendered_with_commands_and_flags() {
     hint: `nexus task` shows the tasks
     error: --criterion: is empty; title: is missing (invalid_arguments)
     error: permission denied: you may not steer the agents of desk
-    hint: on that machine, run `nexus agents allow laptop steer`
+    hint: on that machine, run `nexus access allow laptop steer`
     error: no answer came in time (unknown_outcome)
     hint: check whether it was done before you run the command again
     error: no majority of the machines is reachable (no_quorum)
@@ -261,7 +268,7 @@ fn errors_of_nexus_call_keep_argument_names_and_request_ids() {
     error: Invalid arguments for create_task: criteria[1]: is empty;
       title: is missing (invalid_arguments)
     error: permission denied: node: you may not steer the agents of desk
-    hint: `nexus agents allow laptop steer` on that machine grants the permission
+    hint: `nexus access allow laptop steer` on that machine grants the permission
     error: no answer came in time (unknown_outcome)
     hint: call again with --request-id r-1: it takes effect only once
     error: no majority of the machines is reachable (no_quorum)
@@ -278,6 +285,7 @@ fn old_spellings_of_operational_commands_mean_the_same() {
         ("nexus up --log json", "nexus up --log-format json"),
         ("nexus recover --yes --drop-tail", "nexus recover --yes --drop-unconfirmed"),
         ("nexus bench lids --kills 1", "nexus bench failover --kills 1"),
+        ("nexus node remove desk --json", "nexus machine remove desk --json"),
         ("nexus open shut 1f3a09c2", "nexus open revoke 1f3a09c2"),
     ] {
         assert_eq!(format!("{:?}", parse(old).unwrap()), format!("{:?}", parse(new).unwrap()));

@@ -15,7 +15,7 @@ use nexus_rt::boxed;
 use sha2::{Digest as _, Sha256};
 
 /// The name of the command in errors.
-const COMMAND: &str = "nexus consent";
+const COMMAND: &str = "nexus access consent";
 
 /// Returns the open requests and the standing answers.
 ///
@@ -48,7 +48,7 @@ pub async fn answer(
             "request {id:.80} is not open on this machine: it may have been answered or changed. \
              If another machine was asked, answer on that machine"
         );
-        let hint = Hint::text("the Inbox and `nexus consent` show the open requests");
+        let hint = Hint::text("the Inbox and `nexus access consent` show the open requests");
         return Err(ApiError::new(ErrorCode::NotFound, text).with_hint(hint));
     };
     let answer = match answer {
@@ -135,6 +135,6 @@ fn checked_person(by: &str) -> Result<String, ApiError> {
 async fn propose(context: &Context, command: ConsentCommand) -> Result<(), ApiError> {
     let request = Request { actor: Actor::Node, id: None, command: Command::Consent(command) };
     let committed = Box::pin(context.cluster.propose(request)).await;
-    let hint = Hint::text("check `nexus consent`, and answer again if needed");
+    let hint = Hint::text("check `nexus access consent`, and answer again if needed");
     committed.map(drop).map_err(|error| errors::admin_write_failed(COMMAND, error, hint))
 }

@@ -93,6 +93,11 @@ impl Inbox {
                 .cluster
                 .read_local(|view| repository_alerts(view, person))
                 .map_err(errors::read_failed)?,
+            paused_since: context
+                .cluster
+                .read_local(|view| nexus_domain::pauses::since(view, person))
+                .map_err(errors::read_failed)?
+                .map(time::text),
             plan_titles: context
                 .cluster
                 .read_local(|view| plan_titles(view, &work.tasks))

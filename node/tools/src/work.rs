@@ -1,6 +1,7 @@
 //! Tasks, schedules, votes, reminders and principles.
 
 pub mod decisions;
+pub mod pause;
 pub mod principles;
 pub mod reminders;
 pub mod schedules;

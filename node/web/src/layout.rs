@@ -145,10 +145,13 @@ fn header(visit: &Visit<'_>, view: &View) -> Markup {
     }
 }
 
-/// Renders warnings about a missing quorum or stale data.
+/// Renders warnings about a missing quorum, paused work or stale data.
 fn warnings(visit: &Visit<'_>) -> Markup {
+    // The Machines page explains an outage itself.
+    let is_machines_page = visit.address.parts() == ["machines"];
+    let outage = if is_machines_page { None } else { visit.node().readiness_error() };
     html! {
-        @if let Some(reason) = visit.node().readiness_error() {
+        @if let Some(reason) = outage {
             @let why = crate::reasons::plain(&reason.to_string());
             div role="alert" {
                 (ui::callout(Tone::Danger, &html! {
@@ -159,6 +162,7 @@ fn warnings(visit: &Visit<'_>) -> Markup {
                 }))
             }
         }
+        (crate::pause::notice(visit))
         (crate::outbox::waiting(visit))
         @if let Some(as_of) = visit.stale() {
             // An unknown time is given in words.

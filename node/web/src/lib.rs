@@ -29,6 +29,7 @@ mod navigation;
 mod notifications;
 mod outbox;
 mod pages;
+mod pause;
 mod phone_hosts;
 mod phone_server;
 mod reasons;

@@ -1,9 +1,11 @@
 //! The machines with their state and their work, for the sidebar.
 
 use maud::{Markup, html};
+use nexus_contract::http::MemberState;
 use nexus_domain::command::presence::NodeState;
 use nexus_domain::{Fault, Read, conversations, tasks};
-use nexus_raft::{MemberState, MemberStatus};
+use nexus_node_admin::{machine_work, status};
+use nexus_raft::MemberStatus;
 
 use crate::address::link;
 use crate::reasons::stored_title;
@@ -29,20 +31,15 @@ fn load(visit: &Visit<'_>) -> Vec<Machine> {
 }
 
 fn with_work(state: &dyn Read, members: &[MemberStatus]) -> Result<Vec<Machine>, Fault> {
+    let mut tasks = machine_work::tasks_by_machine(state)?;
     let mut machines = Vec::new();
     for mut member in members.iter().cloned() {
         // Only the leader watches the others. A follower learns of an outage from the log.
         if conversations::node_state(state, member.id)? == NodeState::Down {
-            member.state = MemberState::Down;
+            member.state = nexus_raft::MemberState::Down;
         }
-        machines.push(Machine { member, tasks: Vec::new() });
-    }
-    for task in tasks::on_workers(state) {
-        let task = task?;
-        let node = task.work.as_ref().and_then(|work| Some(work.started.as_ref()?.node));
-        if let Some(machine) = machines.iter_mut().find(|it| Some(it.member.id) == node) {
-            machine.tasks.push(task);
-        }
+        let tasks = tasks.remove(&member.id).unwrap_or_default();
+        machines.push(Machine { member, tasks });
     }
     Ok(machines)
 }
@@ -68,13 +65,7 @@ pub(crate) fn sidebar(visit: &Visit<'_>) -> Markup {
 /// Renders a machine. With `is_silent`, the leader has told this page that it does not answer.
 fn entry(Machine { member, tasks }: &Machine, is_silent: bool) -> Markup {
     let is_silent = is_silent || member.link.is_some_and(|link| link.is_silent);
-    let (tone, state) = match member.state {
-        _ if is_silent => (Tone::Attention, strings::not_responding()),
-        MemberState::Up => (Tone::Success, strings::online()),
-        MemberState::Asleep => (Tone::Neutral, strings::asleep()),
-        MemberState::Down => (Tone::Danger, strings::offline()),
-        MemberState::Joining => (Tone::Active, strings::joining()),
-    };
+    let (tone, state) = state(status::member_state(member.state), is_silent);
     html! {
         div id={ "sidebar-machine-" (member.name) } {
             a href="/machines" {
@@ -83,6 +74,17 @@ fn entry(Machine { member, tasks }: &Machine, is_silent: bool) -> Markup {
             }
             @for task in tasks { (task_link(task)) }
         }
+    }
+}
+
+/// Returns the colour and the name of a machine's state.
+pub(crate) fn state(state: MemberState, is_silent: bool) -> (Tone, &'static str) {
+    match state {
+        _ if is_silent => (Tone::Attention, strings::not_responding()),
+        MemberState::Up => (Tone::Success, strings::online()),
+        MemberState::Asleep => (Tone::Neutral, strings::asleep()),
+        MemberState::Down => (Tone::Danger, strings::offline()),
+        MemberState::Joining => (Tone::Active, strings::joining()),
     }
 }
 

@@ -62,6 +62,7 @@ pub(crate) async fn view(visit: &Visit<'_>) -> Result<View, ApiError> {
         }
     };
     let actions = html! {
+        (crate::pause::button(visit))
         @if may_grant {
             button.desktop-only type="button" popovertarget="phone" {
                 (ui::icon(lucide::LuSmartphone)) (strings::add_phone())

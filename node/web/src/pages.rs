@@ -9,7 +9,8 @@ use crate::strings::errors as strings;
 use crate::view::View;
 use crate::visit::Visit;
 use crate::{
-    agents, chat, demo, documents, inbox, machines, more, notifications, review, search, tasks, ui,
+    agents, chat, demo, documents, inbox, machines, more, notifications, pause, review, search,
+    tasks, ui,
 };
 
 /// The first path segments of all pages. Up to two more segments may follow.
@@ -64,6 +65,7 @@ pub(crate) async fn view(visit: &Visit<'_>) -> Result<View, ApiError> {
 pub(crate) async fn submit(visit: &Visit<'_>, form: &Form) -> Result<Outcome, ApiError> {
     match visit.address.parts().as_slice() {
         [] if form.get("do") == demo::ACTION => Box::pin(demo::submit(visit, form)).await,
+        [] if form.get("do") == pause::ACTION => Box::pin(pause::submit(visit, form)).await,
         [] => Box::pin(inbox::submit(visit, form)).await,
         ["agents", rest @ ..] => Box::pin(agents::submit(visit, form, rest)).await,
         ["tasks", id, "review"] => Box::pin(review::submit(visit, form, id)).await,

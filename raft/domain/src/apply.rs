@@ -33,9 +33,9 @@ use crate::reply::Reply;
 use crate::requests::{self, Lookup, Outcome, Record, Watermark};
 use crate::store::{Fault, Overlay, Store};
 use crate::{
-    NodeId, agents, audit, bus, chat, cluster, codec, consent, decisions, documents, limits, mail,
-    meetings, notifications, principles, profiles, projects, reminders, repos, retention,
-    revisions, rooms, senders, system, tasks, tokens,
+    NodeId, Rule, agents, audit, bus, chat, cluster, codec, consent, decisions, documents, limits,
+    mail, meetings, notifications, pauses, people, principles, profiles, projects, reminders,
+    repos, retention, revisions, rooms, senders, system, tasks, tokens,
 };
 
 /// Applies one entry to the state.
@@ -164,7 +164,13 @@ fn authorize(
             let registers =
                 matches!(command, Command::Conversation(ConversationCommand::Register { .. }));
             let home = caller.as_ref().map_or(NodeId(0), |caller| caller.home);
-            let here = registers || home == node;
+            // A person's machines all write their grants when another one joins. If each had to be
+            // the person's home first, they would keep taking that from each other.
+            let is_own_grant = command.is_grant()
+                && caller.is_some()
+                && people::is_person(id)
+                && Rule::GrantsNeedNoHome.holds_in(store)?;
+            let here = registers || home == node || is_own_grant;
             Ok(if here { Ok(caller) } else { Err(Rejection::NotHere { home }) })
         }
     }
@@ -224,6 +230,7 @@ fn run_command(
         Command::Consent(command) => consent::run(context, command),
         Command::Token(command) => tokens::run(context, command),
         Command::Profile(command) => profiles::run(context, command),
+        Command::Pause(command) => pauses::run(context, *command),
     };
     match done.and_then(|reply| meetings::moderate_changed(context).map(|()| reply)) {
         Ok(reply) => {

@@ -17,6 +17,7 @@ pub mod landing;
 pub mod mail;
 pub mod meetings;
 pub mod notifications;
+mod pauses;
 pub mod presence;
 pub mod principles;
 pub mod profiles;
@@ -49,6 +50,7 @@ pub use crate::command::documents::DocumentCommand;
 pub use crate::command::mail::MailCommand;
 pub use crate::command::meetings::MeetingCommand;
 pub use crate::command::notifications::NotificationCommand;
+pub use crate::command::pauses::PauseCommand;
 pub use crate::command::principles::PrincipleCommand;
 pub use crate::command::profiles::ProfileCommand;
 pub use crate::command::projects::ProjectCommand;
@@ -134,6 +136,9 @@ pub enum Command {
     /// Consent to the code that other machines chose.
     #[n(22)]
     Consent(#[n(0)] ConsentCommand),
+    /// The pause of all of a person's work.
+    #[n(23)]
+    Pause(#[n(0)] PauseCommand),
 }
 
 /// The kind of sender that may propose a command to the leader.
@@ -180,6 +185,7 @@ impl Command {
             | Self::Reminder(_)
             | Self::Principle(_)
             | Self::Retention(_)
+            | Self::Pause(_)
             | Self::Bus(_) => Origin::Caller,
         }
     }
@@ -224,6 +230,7 @@ impl Command {
             | Self::Token(_)
             | Self::Profile(_)
             | Self::Consent(_)
+            | Self::Pause(_)
             | Self::Notification(_) => Cow::Borrowed(self),
         }
     }
@@ -250,6 +257,12 @@ impl Command {
         }
         let is_push = it.origin_tip.is_none() && *it.from.as_ref()? != it.to.commit;
         is_push.then_some((&it.repo, Some(it.branch.as_str()), &it.to.commit))
+    }
+
+    /// Returns whether the command changes who may use the proposing machine's agents.
+    pub(crate) fn is_grant(&self) -> bool {
+        use AgentCommand::{Allow, AllowFor, Deny, Permit};
+        matches!(self, Self::Agents(Allow { .. } | AllowFor { .. } | Permit { .. } | Deny { .. }))
     }
 
     /// Returns the member that a person removes with this command.
@@ -290,6 +303,7 @@ impl Command {
             Self::Token(command) => command.kind(),
             Self::Consent(command) => command.kind(),
             Self::Profile(command) => command.kind(),
+            Self::Pause(command) => command.kind(),
         }
     }
 }

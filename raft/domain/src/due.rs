@@ -117,6 +117,7 @@ pub(crate) fn number(kind: DueKind) -> u8 {
         DueKind::Mention => 45,
         DueKind::Agenda => 51,
         DueKind::Question => 52,
+        DueKind::Pause => 53,
     }
 }
 
@@ -149,6 +150,7 @@ pub(crate) fn kind_of(number: u8) -> Option<DueKind> {
         45 => Some(DueKind::Mention),
         51 => Some(DueKind::Agenda),
         52 => Some(DueKind::Question),
+        53 => Some(DueKind::Pause),
         _ => None,
     }
 }

@@ -64,9 +64,11 @@ pub enum Event {
         /// The machine.
         node: NodeId,
     },
-    /// Gates, decisions, reminders, principles, webhooks, profiles, their mentions, or the settings
-    /// of workers changed.
+    /// Gates, decisions, reminders, principles, webhooks, profiles, their mentions, pauses, or the
+    /// settings of workers changed.
     Team,
+    /// A person has paused or resumed their work.
+    Pause,
     /// A repository's head, settings, merge queue or holders changed, or it was removed.
     Repo {
         /// The repository's id.

@@ -31,7 +31,7 @@
 //!    [`notifications`] the webhooks of people, [`tokens`] the agent tokens, and [`profiles`]
 //!    the named settings of agents. [`retention`] deletes finished work early, on request.
 //!    [`consent`] decides which machines run and push the code that others chose.
-//!    [`questions`] records who waits for whose answer.
+//!    [`questions`] records who waits for whose answer, and [`pauses`] whose work is paused.
 //!    [`visits`] counts the work since each person last looked at their Inbox.
 //! 6. [`codec`], [`digest`], [`limits`], `invariants`: encoding, comparison between nodes,
 //!    bounds, and what must always hold; `names`, [`labels`] and `texts`: shared formats;
@@ -109,6 +109,7 @@ pub mod meetings;
 pub mod names;
 pub mod notices;
 pub mod notifications;
+pub mod pauses;
 pub mod people;
 pub mod principles;
 pub mod problem;
@@ -149,9 +150,9 @@ pub use compat::versions::{
     FIRST_VERSION, SUPPORTED, VERSION_AGENTS, VERSION_ASSET_NAMES, VERSION_CALLER_INDEXES,
     VERSION_CHANGES, VERSION_CONSENT, VERSION_CONTAINERS, VERSION_HISTORY, VERSION_IDLE_RUNS,
     VERSION_INVITATIONS, VERSION_LABELS, VERSION_NOTIFICATIONS, VERSION_OFFER_FOLLOW_UPS,
-    VERSION_OUTCOMES, VERSION_OWNERS, VERSION_PEERS, VERSION_PERMISSIONS, VERSION_PLANS,
-    VERSION_QUESTIONS, VERSION_REPOSITORIES, VERSION_REVIEWS, VERSION_REVISIONS, VERSION_SIGNERS,
-    VERSION_TEAMS, VERSION_TEMPORARY_GRANTS, VERSION_VOTES,
+    VERSION_OUTCOMES, VERSION_OWNERS, VERSION_PAUSES, VERSION_PEERS, VERSION_PERMISSIONS,
+    VERSION_PLANS, VERSION_QUESTIONS, VERSION_REPOSITORIES, VERSION_REVIEWS, VERSION_REVISIONS,
+    VERSION_SIGNERS, VERSION_TEAMS, VERSION_TEMPORARY_GRANTS, VERSION_VOTES,
 };
 pub use entry::{Actor, Answered, Entry, Proposal, RequestId, Stamp};
 pub use event::Event;

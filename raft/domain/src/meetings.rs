@@ -27,6 +27,7 @@ mod lifecycle;
 mod members;
 mod moderator;
 mod news;
+mod pausing;
 mod report;
 mod retention;
 mod seat;
@@ -59,6 +60,7 @@ pub(crate) use crate::meetings::lifecycle::{activate, create, end};
 pub(crate) use crate::meetings::members::release;
 pub(crate) use crate::meetings::moderator::{check_time, moderate_changed};
 pub use crate::meetings::news::{News, listeners, news};
+pub(crate) use crate::meetings::pausing::{check_pauses, schedule_pause_check};
 pub(crate) use crate::meetings::retention::{expire, remove, sweep};
 pub(crate) use crate::meetings::successors::replace_member;
 pub use crate::meetings::turns::{

@@ -18,6 +18,7 @@ use crate::context::{CommandError, Context};
 use crate::conversations::{self, CallerRow};
 use crate::due::{self, Due};
 use crate::limits::questions as limits;
+use crate::pauses::Work;
 use crate::reply::Reply;
 use crate::store::{Direction, Fault, Read};
 use crate::tables::{ASKERS, BUS_AGENTS, QUESTIONS};
@@ -130,19 +131,23 @@ pub(crate) fn open(
     {
         return Ok(());
     }
-    let ticks = if room.is_some() { limits::ROOM_TICKS } else { limits::DIRECT_TICKS };
     let question = Question {
         asker: asker.into(),
         recipient: recipient.into(),
         room: room.cloned(),
         message,
-        until_tick: context.now.tick.saturating_add(ticks),
+        until_tick: context.now.tick.saturating_add(time_limit(room)),
     };
     context.arm(&question.timer())?;
     questions.push(question);
     askers.push(asker.into());
     QUESTIONS.put(context.state, asker, &questions)?;
     ASKERS.put(context.state, recipient, &askers)
+}
+
+/// Returns the ticks after which a question in a room, or a direct one, is given up.
+fn time_limit(room: Option<&Room>) -> u64 {
+    if room.is_some() { limits::ROOM_TICKS } else { limits::DIRECT_TICKS }
 }
 
 /// Closes a question, and lets a task or a meeting that waits for it continue.
@@ -305,8 +310,33 @@ pub(crate) fn fire(context: &mut Context<'_>, due: &Due) -> Result<Reply, Comman
     };
     let question = between(context.state, asker, recipient)?;
     let question = question.ok_or_else(|| due.misnamed("a question"))?;
-    give_up(context, &question, Silence::TimedOut)?;
+    if !extend_after_pause(context, &question)? {
+        give_up(context, &question, Silence::TimedOut)?;
+    }
     Ok(Reply::fired(1))
+}
+
+/// Restarts the time limit of a question whose asker or meeting was paused meanwhile. Returns
+/// `false` if neither was.
+fn extend_after_pause(context: &mut Context<'_>, question: &Question) -> Result<bool, Fault> {
+    let ticks = time_limit(question.room.as_ref());
+    let meeting = match &question.room {
+        Some(Room::Meeting(id)) => meetings::meeting(context.state, id)?,
+        Some(Room::Global) | None => None,
+    };
+    let moderated = meeting.filter(|meeting| meeting.agenda.is_some());
+    let caller = moderated.as_ref().map_or(&question.asker, |meeting| &meeting.initiator);
+    if !Work::Caller(caller).was_paused_within(context, ticks)? {
+        return Ok(false);
+    }
+
+    let mut questions = asked_by(context.state, &question.asker)?;
+    for open in questions.iter_mut().filter(|open| open.recipient == question.recipient) {
+        open.until_tick = context.now.tick.saturating_add(ticks);
+        context.arm(&open.timer())?;
+    }
+    QUESTIONS.put(context.state, &question.asker, &questions)?;
+    Ok(true)
 }
 
 /// Returns the questions that the first ended recipient cannot answer.

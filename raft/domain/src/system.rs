@@ -229,5 +229,6 @@ fn fire(context: &mut Context<'_>, due: &Due) -> Result<Reply, CommandError> {
         DueKind::Mention => profiles::expire(context, due),
         DueKind::Agenda => meetings::check_time(context, due),
         DueKind::Question => crate::questions::fire(context, due),
+        DueKind::Pause => meetings::check_pauses(context, due),
     }
 }

@@ -35,6 +35,7 @@ use crate::mail::{Envelope, Inbox, Location, MailTotals, Text};
 use crate::meetings::{Meeting, Member as MeetingMember, Stance, Totals as MeetingTotals};
 use crate::notices::{Notice, NoticeWindow};
 use crate::notifications::{Deliveries, Marks, Target};
+use crate::pauses::Pause;
 use crate::principles::Lesson;
 use crate::profiles::{Mention, Profile};
 use crate::projects::{Asset, Details, Head, Label, ProjectTotals, References};
@@ -318,6 +319,8 @@ pub(crate) const FORMER_NAMES: Table<(), Vec<(NodeId, String)>> = Table::new(0xa
 pub(crate) const QUESTIONS: Table<String, Vec<Question>> = Table::new(0xa3);
 /// The askers who wait for each recipient.
 pub(crate) const ASKERS: Table<String, Vec<String>> = Table::new(0xa4);
+/// Each person's latest pause of their work.
+pub(crate) const PAUSES: Table<String, Pause> = Table::new(0xa5);
 
 /// The task that was created under each key.
 pub(crate) const TASK_KEYS: Table<String, TaskId> = Table::new(0xb8);

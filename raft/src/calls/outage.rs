@@ -53,8 +53,8 @@ impl Core {
         }
         if let Some(away) = members.iter().find(|it| it.trip.is_some() && voters == [it.id]) {
             return format!(
-                "{} has taken the vote along with `nexus away`: wait for its return, or connect \
-                 the machines with a VPN",
+                "{} has taken the vote along with `nexus machine away`: wait for its return, or \
+                 connect the machines with a VPN",
                 away.name
             );
         }

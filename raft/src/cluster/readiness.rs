@@ -1,5 +1,7 @@
 //! A check for a leader with a quorum, for callers that want to know before they send anything.
 
+use std::time::Duration;
+
 use crate::cluster::Cluster;
 use crate::peers::pauses::Pause;
 
@@ -15,6 +17,15 @@ impl Cluster {
             return None;
         }
         Some(core.outage_reason())
+    }
+
+    /// Returns whether the local state has all writes that are older than `age`. It uses only local
+    /// knowledge, and is false in doubt.
+    #[must_use]
+    pub fn is_current_within(&self, age: Duration) -> bool {
+        let now = self.core.clock.wall_millis();
+        let is_recent = |as_of| Duration::from_millis(now.saturating_sub(as_of)) <= age;
+        self.core.freshness.as_of().is_some_and(is_recent)
     }
 
     /// Returns the latest times at which this node had no leader, newest first.

@@ -296,7 +296,7 @@ fn difference_text(index: u64, kept: Option<Digests>, majority: Digests) -> Opti
     };
     Some(format!(
         "the state of this node differs from that of most members at entry {index} ({what}); \
-         replace this member: remove it from another node with `nexus node remove`, then join \
+         replace this member: remove it from another node with `nexus machine remove`, then join \
          again with an empty folder, and keep the old one for a report"
     ))
 }

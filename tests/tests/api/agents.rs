@@ -96,7 +96,7 @@ async fn remote_access_follows_granted_permissions() {
     let list = sofa.nexus(&["sessions", "--json"]).await.json();
     let machine = list["machines"].as_array().unwrap().iter().find(|it| it["name"] == "desk");
     let refusal = "you need permission to see the agents of desk: on desk, run \
-                   `nexus agents allow sofa read`";
+                   `nexus access allow sofa read`";
     assert!(text(&machine.unwrap()["trouble"]).contains(refusal), "{list}");
     assert_eq!(list["sessions"], json!([]));
     // Listing all machines creates no access request. Naming one machine does.
@@ -105,7 +105,7 @@ async fn remote_access_follows_granted_permissions() {
         json!([])
     );
     let refused = sofa.nexus(&["sessions", "--on", "desk"]).await;
-    assert!(refused.stderr.contains("nexus agents allow sofa read"), "{refused:?}");
+    assert!(refused.stderr.contains("nexus access allow sofa read"), "{refused:?}");
     let asked = &desk.node.nexus(&["agents", "--json"]).await.json()["grants"]["requests"][0];
     assert_eq!((&asked["machine"], &asked["access"]), (&json!("sofa"), &json!("read")));
 

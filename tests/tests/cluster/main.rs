@@ -13,6 +13,7 @@ mod join;
 mod join_networks;
 mod kills;
 mod lan;
+mod machine_commands;
 mod membership;
 mod merge_queue;
 mod mixed_versions;

@@ -95,7 +95,7 @@ async fn colleagues_machine_is_removed_only_as_lost_and_owners_are_told() {
     assert!(mini.nexus(&plain).await.stderr.contains("lap does not trust this machine"));
     assert!(mini.nexus(&lost).await.stderr.contains("lap is online, so it is not lost"));
     lap.node.kill();
-    assert!(mini.nexus(&plain).await.stderr.contains("`nexus node remove lap --lost`"));
+    assert!(mini.nexus(&plain).await.stderr.contains("`nexus machine remove lap --lost`"));
     assert_eq!(desk.owners().await, ["ann", "ben", "eve"]);
 
     drop(mini.nexus(&lost).await.success());
@@ -112,7 +112,7 @@ async fn stolen_machine_is_removed_while_online_once_most_machines_deny_it() {
     let _stolen = Account::start("mini", "eve", Some((&desk, &["--learner"]))).await;
     for (machine, is_removed) in [(&desk, false), (&lap, true)] {
         let denied = machine.nexus(&["agents", "deny", "mini"]).await.success();
-        for said in ["cancel and approve tasks", "`nexus node remove mini --lost`"] {
+        for said in ["cancel and approve tasks", "`nexus machine remove mini --lost`"] {
             assert!(denied.stderr.contains(said), "{denied}");
         }
         let removal = machine.nexus(&["node", "remove", "mini", "--lost"]).await;

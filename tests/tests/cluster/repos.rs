@@ -26,6 +26,7 @@ mod merger;
 mod offers;
 mod ordinary_day;
 mod outcomes;
+mod pause;
 mod placement;
 mod plans;
 mod previews;

@@ -64,7 +64,7 @@ async fn vote_returns_to_the_chosen_machine_after_each_restart() {
     wait_for_voters(&lap, &["desk"]).await;
 
     let refused = lap.nexus(&["node", "always-on", "lap"]).await;
-    assert!(refused.stderr.contains("run `nexus node always-on lap` on desk"), "{refused}");
+    assert!(refused.stderr.contains("run `nexus machine always-on lap` on desk"), "{refused}");
     let chosen = desk.nexus(&["node", "always-on", "lap"]).await.success();
     assert!(chosen.stdout.starts_with("Keep lap on"), "{chosen}");
     wait_for_voters(&desk, &["lap"]).await;
@@ -136,7 +136,7 @@ async fn reinstalled_machine_replaces_its_old_entry() {
 
     let mut lap = Node::new("lap");
     lap.join_as_colleague(&desk, &[]).await;
-    assert!(lap.log().contains("nexus node replace lap"), "{}", lap.log());
+    assert!(lap.log().contains("nexus machine replace lap"), "{}", lap.log());
     let refused = lap.nexus(&["node", "replace", "desk"]).await;
     assert!(refused.stderr.contains("desk is online"), "{refused}");
     let refused = lap.nexus(&["node", "replace", "lap"]).await;

@@ -11,6 +11,8 @@ use super::Stage;
 pub enum Wait {
     /// A person has to approve the start.
     Confirmation,
+    /// This person has paused all their work.
+    WorkPaused { person: String },
     /// The agent has asked for an approval.
     Approval,
     /// These tasks are not done, or for a `stacked` task, have no checked result.

@@ -142,12 +142,12 @@ impl fmt::Display for Hint {
             Self::Resume { request_id } => write!(out, "use request id {request_id} again"),
             Self::Upgrade { machine } => write!(out, "run `nexus upgrade` on {machine}"),
             Self::GrantSteer { to } => {
-                write!(out, "`nexus agents allow {to} steer` on that machine grants the permission")
+                write!(out, "`nexus access allow {to} steer` on that machine grants the permission")
             }
             Self::ChangeGrant { to } => {
                 write!(
                     out,
-                    "`nexus agents allow {to} RIGHTS` on that machine changes the permissions"
+                    "`nexus access allow {to} RIGHTS` on that machine changes the permissions"
                 )
             }
             Self::MeetingActive => {

@@ -72,6 +72,21 @@ pub struct MemberView {
     /// Its link with the leader. Absent for the leader, and once it counts as offline.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub link: Option<LinkView>,
+    /// Its agents and tasks. Absent if it has none, and is no worker.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub work: Option<WorkView>,
+}
+
+/// The agents and tasks on a machine.
+#[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(rename_all = "camelCase")]
+pub struct WorkView {
+    /// True if it starts agents for tasks.
+    pub is_worker: bool,
+    /// The ids of the tasks for which it has started an agent.
+    pub tasks: Vec<String>,
+    /// The names of the agents that are online there.
+    pub agents: Vec<String>,
 }
 
 impl MemberView {
@@ -312,6 +327,22 @@ pub enum TaskFate {
     Stays,
     /// It cannot move, because writes are blocked.
     Blocked,
+}
+
+/// A request to rename the answering machine.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
+pub struct RenameRequest {
+    /// The new name.
+    pub name: String,
+}
+
+impl Body for RenameRequest {
+    const EXAMPLE: &'static str = "{\"name\": \"desk\"}";
+
+    fn schema() -> &'static Map<String, Value> {
+        static SCHEMA: LazyLock<Map<String, Value>> = LazyLock::new(schema::input::<RenameRequest>);
+        &SCHEMA
+    }
 }
 
 /// A request to begin a trip.

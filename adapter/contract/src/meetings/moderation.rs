@@ -17,6 +17,9 @@ pub struct Agenda {
     pub question: String,
     /// The time limit (RFC 3339, UTC, milliseconds). An outage of the cluster postpones it.
     pub deadline: String,
+    /// True while its initiator's work is paused. The time limit then stands still.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub paused: bool,
     /// The limit that ended the meeting. Its `endReason` is then `manual`.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub limit: Option<Limit>,

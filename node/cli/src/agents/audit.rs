@@ -1,4 +1,4 @@
-//! `nexus agents audit`: shows the use of this machine's agents, and changes of the cluster.
+//! `nexus access audit`: shows the use of this machine's agents, and changes of the cluster.
 
 use nexus_contract::audit::{ALL_MACHINES, Audit, AuditEntry, PATH_AUDIT};
 use nexus_node_config::value;
@@ -9,9 +9,9 @@ use crate::{Exit, Failure, LocalArgs};
 /// The maximum length of a message in a row.
 const TEXT_CHARS: usize = 40;
 
-/// Arguments of `nexus agents audit`.
+/// Arguments of `nexus access audit`.
 #[derive(Debug, clap::Args)]
-pub(super) struct AuditArgs {
+pub(crate) struct AuditArgs {
     /// Show at most this many entries
     #[arg(long, short = 'n', value_name = "COUNT", default_value = "30")]
     #[arg(value_parser = value::count)]
@@ -21,7 +21,7 @@ pub(super) struct AuditArgs {
 }
 
 /// Shows the latest entries, newest first.
-pub(super) async fn show(args: &AuditArgs, out: &mut Out) -> Result<Exit, Failure> {
+pub(crate) async fn show(args: &AuditArgs, out: &mut Out) -> Result<Exit, Failure> {
     let audit: Audit =
         args.local.node()?.get(&format!("{PATH_AUDIT}?limit={}", args.count)).await?;
     if out.is_json() {

@@ -1,4 +1,4 @@
-//! `nexus agents permissions`: lists all that each other machine may do here.
+//! `nexus access list`: lists all that each other machine may do here.
 
 use nexus_contract::colleagues::{MachinePermissions, PATH_PERMISSIONS, PermissionList};
 use nexus_contract::rights::Grant;
@@ -8,7 +8,7 @@ use super::permissions::describe_end;
 use crate::out::Out;
 use crate::{Exit, Failure, LocalArgs, hint_restart_if_outdated};
 
-pub(super) async fn show(local: &LocalArgs, out: &mut Out) -> Result<Exit, Failure> {
+pub(crate) async fn show(local: &LocalArgs, out: &mut Out) -> Result<Exit, Failure> {
     let list = local.node()?.get(PATH_PERMISSIONS).await;
     let list: PermissionList = list.map_err(hint_restart_if_outdated)?;
     if out.is_json() {
@@ -38,10 +38,10 @@ pub(super) async fn show(local: &LocalArgs, out: &mut Out) -> Result<Exit, Failu
         out.warning("only the first 1,000 unfinished tasks were searched for consents");
     }
     if list.machines.iter().any(MachinePermissions::has_any) {
-        out.hint("to withdraw all that a machine may do, run `nexus agents deny MACHINE`");
+        out.hint("to withdraw all that a machine may do, run `nexus access deny MACHINE`");
     }
     if is_shared {
-        out.hint("for any machine, run `nexus agents deny all` or `nexus agents deny person:NAME`");
+        out.hint("for any machine, run `nexus access deny all` or `nexus access deny person:NAME`");
     }
     Ok(Exit::Done)
 }

@@ -1,4 +1,4 @@
-//! `nexus agents allow` and `deny`: grant and revoke permissions for a machine's agents.
+//! `nexus access allow` and `deny`: grant and revoke permissions for a machine's agents.
 
 use std::path::{Path, PathBuf};
 
@@ -34,14 +34,14 @@ With --on, they are added instead, unless you limit them with --agent or --folde
 If a machine without permissions tries to use an agent here, the Inbox shows an access request.
 
 Examples:
-  nexus agents allow laptop steer
-  nexus agents allow ci read,send --agent codex --folder /srv/shop --for 7d
-  nexus agents allow laptop read --on server    Approve laptop's access request on server";
+  nexus access allow laptop steer
+  nexus access allow ci read,send --agent codex --folder /srv/shop --for 7d
+  nexus access allow laptop read --on server    Approve laptop's access request on server";
 
-/// Arguments of `nexus agents allow`.
+/// Arguments of `nexus access allow`.
 #[derive(Debug, clap::Args)]
 #[command(after_help = AFTER_HELP)]
-pub(super) struct AllowArgs {
+pub(crate) struct AllowArgs {
     /// A machine, person:NAME@MACHINE, or all. Avoid plain person:NAME, which any machine can claim
     who: String,
     /// The permissions, separated by commas. They replace those that WHO has, with their limits
@@ -60,9 +60,9 @@ pub(super) struct AllowArgs {
     machine: MachineArgs,
 }
 
-/// Arguments of `nexus agents deny`.
+/// Arguments of `nexus access deny`.
 #[derive(Debug, clap::Args)]
-pub(super) struct DenyArgs {
+pub(crate) struct DenyArgs {
     /// A machine, person:NAME@MACHINE, person:NAME, or all
     who: String,
     #[command(flatten)]
@@ -74,7 +74,7 @@ pub(super) struct DenyArgs {
 struct Permissions(Vec<Access>);
 
 /// Grants permissions.
-pub(super) async fn allow(args: AllowArgs, out: &mut Out) -> Result<Exit, Failure> {
+pub(crate) async fn allow(args: AllowArgs, out: &mut Out) -> Result<Exit, Failure> {
     let absolute =
         |folder: String| if args.machine.on.is_none() { absolute(folder) } else { folder };
     let request = RightsRequest {
@@ -89,7 +89,7 @@ pub(super) async fn allow(args: AllowArgs, out: &mut Out) -> Result<Exit, Failur
 }
 
 /// Revokes all permissions of a grantee, and withdraws the consent to a machine.
-pub(super) async fn deny(args: DenyArgs, out: &mut Out) -> Result<Exit, Failure> {
+pub(crate) async fn deny(args: DenyArgs, out: &mut Out) -> Result<Exit, Failure> {
     grant(&args.machine, RightsRequest { who: args.who, ..RightsRequest::default() }, out).await
 }
 
@@ -109,7 +109,7 @@ pub(super) fn show(list: &GrantList, location: &str, out: &mut Out) {
         let (by, machine, word) = (&question.by, &question.machine, question.access.as_str());
         out.hint(&format!(
             "{by} on {machine} requests `{word}` access to this machine's agents. To grant it: \
-             nexus agents allow {machine} {word}"
+             nexus access allow {machine} {word}"
         ));
     }
 }
@@ -152,7 +152,7 @@ pub(super) fn show_elsewhere(machines: &[AgentMachine], out: &mut Out) {
             let (by, machine, word) = (&question.by, &question.machine, question.access.as_str());
             out.hint(&format!(
                 "{by} on {machine} requests `{word}` access to the agents of {name}. To grant it: \
-                 nexus agents allow {machine} {word} --on {name}"
+                 nexus access allow {machine} {word} --on {name}"
             ));
         }
     }
@@ -201,7 +201,7 @@ async fn grant(
         if request.seconds.is_some() {
             out.warning(&format!(
                 "the denial does not return when the grant expires: to restore it, run `nexus \
-                 agents deny {who}`"
+                 access deny {who}`"
             ));
         }
     }
@@ -240,7 +240,7 @@ async fn grant(
     if is_listed(&standing.denied) {
         for Grant { who: shared, .. } in &before.unbound {
             out.warning(&format!(
-                "{who} can still use the grant to {shared}; to revoke it, run `nexus agents deny \
+                "{who} can still use the grant to {shared}; to revoke it, run `nexus access deny \
                  {shared}`"
             ));
         }
@@ -288,7 +288,7 @@ fn remaining_access(who: &str, is_temporary: bool) -> String {
 
 /// Returns the ways to remove a denied machine from a cluster with this many permanent machines.
 fn removal_hints(who: &str, is_temporary: bool, permanent: usize) -> [String; 2] {
-    let remove = format!("nexus node remove {who}");
+    let remove = format!("nexus machine remove {who}");
     let place = if is_temporary {
         "on the machine that invited it".to_owned()
     } else {
@@ -387,8 +387,8 @@ mod tests {
             [(false, 2, false), (false, 3, true), (true, 2, true)]
         {
             let [plain, lost] = removal_hints("lap", is_temporary, permanent);
-            assert!(plain.contains("`nexus node remove lap`"), "{plain}");
-            assert!(lost.contains("`nexus node remove lap --lost`"), "{lost}");
+            assert!(plain.contains("`nexus machine remove lap`"), "{plain}");
+            assert!(lost.contains("`nexus machine remove lap --lost`"), "{lost}");
             assert_eq!(lost.contains("more than half"), can_be_outvoted, "{lost}");
         }
     }

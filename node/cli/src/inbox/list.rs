@@ -76,7 +76,7 @@ pub(super) fn with_commands(entries: &[(Item, Subject<'_>)], tasks: &[Task], out
                 show_access_request(request, out);
                 let (machine, access) = (&request.machine, request.access.as_str());
                 out.hint(&format!(
-                    "grant it with `nexus agents allow {machine} {access} --for 1h`"
+                    "grant it with `nexus access allow {machine} {access} --for 1h`"
                 ));
             }
             Subject::Consent(request) => consent::show_request(request, out),

@@ -75,7 +75,8 @@ pub(super) async fn meeting(
         out.line(&format!("User's seat: {}", name_in(&meeting, holder)));
     }
     if let Some(agenda) = meeting.agenda.as_ref().filter(|_| meeting.end_time.is_none()) {
-        out.line(&format!("Time limit: {}", local_text(&agenda.deadline)));
+        let limit = if agenda.paused { "paused".to_owned() } else { local_text(&agenda.deadline) };
+        out.line(&format!("Time limit: {limit}"));
     }
     out.line("");
     show_messages(&meeting, &read.messages, &drafts, out);

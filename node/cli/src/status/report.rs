@@ -147,6 +147,9 @@ fn forecast_lines(view: &ClusterView, verbose: bool) -> Vec<String> {
     };
     let counting = view.members.iter().filter(|member| member.state == MemberState::Up);
     let mut lines: Vec<_> = counting.filter_map(countdown).collect();
+    if verbose {
+        lines.extend(agent_lines(view));
+    }
     lines.extend(offline::describe_machines(view, verbose));
     if view.away.is_some() || view.stale == Some(true) {
         return lines;
@@ -179,19 +182,38 @@ fn details(view: &ClusterView) -> String {
     format!("cluster {cluster}, node {own}, leader {leader}, term {term}, applied {applied}")
 }
 
-/// Returns a machine's cell for each of the [`COLUMNS`].
-fn cells(member: &MemberView, view: &ClusterView) -> [String; 9] {
-    let role = match member.role {
+/// Returns a line for each machine on which agents are online.
+fn agent_lines(view: &ClusterView) -> Vec<String> {
+    let mut lines = Vec::new();
+    for member in &view.members {
+        if let Some(work) = &member.work
+            && !work.agents.is_empty()
+        {
+            lines.push(format!("Agents on {}: {}", member.name, work.agents.join(", ")));
+        }
+    }
+    lines
+}
+
+pub(crate) fn role_cell(member: &MemberView) -> &'static str {
+    match member.role {
         Role::Voter => "voter",
         Role::Learner => "learner",
-    };
-    let state = match member.state {
+    }
+}
+
+pub(crate) fn state_cell(member: &MemberView) -> &'static str {
+    match member.state {
         MemberState::Up if member.is_silent() => "not responding",
         MemberState::Up => "online",
         MemberState::Asleep => "asleep",
         MemberState::Down => "offline",
         MemberState::Joining => "joining",
-    };
+    }
+}
+
+/// Returns a machine's cell for each of the [`COLUMNS`].
+fn cells(member: &MemberView, view: &ClusterView) -> [String; 9] {
     let mark = match (member.name == view.node, member.temporary) {
         (true, true) => " (this machine, temporary)",
         (true, false) => " (this machine)",
@@ -201,8 +223,8 @@ fn cells(member: &MemberView, view: &ClusterView) -> [String; 9] {
     [
         member.id.to_string(),
         format!("{}{mark}", member.name),
-        role.to_owned(),
-        state.to_owned(),
+        role_cell(member).to_owned(),
+        state_cell(member).to_owned(),
         member.since.as_deref().map_or("-".to_owned(), date_cell),
         member.lag.map_or("-".to_owned(), |lag| lag.to_string()),
         links::round_trip(member).unwrap_or_else(|| "-".to_owned()),
@@ -237,6 +259,7 @@ mod tests {
             owner: None,
             if_offline: None,
             link: None,
+            work: None,
         };
         let voters = || machines.iter().filter(|(_, role, _)| *role == Voter);
         let quorum = voters().count() / 2 + 1;

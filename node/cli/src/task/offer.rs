@@ -1,4 +1,4 @@
-//! `nexus task offer`, `limit`, `labels` and `machines`: the worker settings of machines.
+//! `nexus task offer`, and the other worker settings of machines.
 
 use std::path::PathBuf;
 
@@ -16,7 +16,7 @@ const WARNING: &str = "any person in the cluster can add a task to make an agent
 
 const AFTER_HELP: &str = "\
 A worker starts agents for tasks that people add on any machine. They have no
-sandbox, so a task from another machine needs your consent: see `nexus consent`.
+sandbox, so a task from another machine needs your consent: see `nexus access consent`.
 A task that an agent created waits for `nexus task approve-start`.";
 
 #[derive(Debug, clap::Args)]
@@ -48,7 +48,7 @@ pub(super) async fn run(
 }
 
 /// Applies the given settings, and shows those of all machines.
-pub(super) async fn change(
+pub(crate) async fn change(
     caller: &CallerArgs,
     request: WorkerRequest,
     out: &mut Out,

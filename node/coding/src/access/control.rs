@@ -185,7 +185,7 @@ impl AccessControl {
             Access::Send => " (with `--folder DIR`, its agents may also edit files there)",
             Access::Read | Access::Stop | Access::Full | Access::Steer | Access::Approve => "",
         };
-        let fix = format!("on {here}, run `nexus agents allow {there} {}`", missing.as_str());
+        let fix = format!("on {here}, run `nexus access allow {there} {}`", missing.as_str());
         let refusal = |text: String| ApiError::because(Reason::NotAllowed, text);
         Err(match self.requests.is_denied_or_raise(&request, requester.requests_access) {
             true => refusal(format!("{here} denied your request to {verb} its agents")),

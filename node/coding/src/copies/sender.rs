@@ -96,7 +96,7 @@ impl CopySender {
             let (here, there) = (self.peers.own_name(), &member.name);
             let text = format!(
                 "{there} needs permission to take over the session when {here} is offline: on \
-                 {here}, run `nexus agents allow {there} steer` first"
+                 {here}, run `nexus access allow {there} steer` first"
             );
             return Err(ApiError::because(Reason::NotAllowed, text));
         }

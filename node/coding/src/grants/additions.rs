@@ -37,15 +37,15 @@ impl Obstacle {
         let text = match self {
             Self::LimitedGrant => format!(
                 "{name} has a grant for specific agents or folders, which this answer would \
-                 replace: to change it, run `nexus agents allow` on {here}"
+                 replace: to change it, run `nexus access allow` on {here}"
             ),
             Self::TemporaryGrant => format!(
                 "{name} has a temporary grant, which this answer would cut short: to change it, \
-                 run `nexus agents allow` on {here}"
+                 run `nexus access allow` on {here}"
             ),
             Self::Denial => format!(
                 "{name} is denied, and a grant would also let its tasks run in a sandbox without \
-                 asking: to accept that, run `nexus agents allow` on {here}"
+                 asking: to accept that, run `nexus access allow` on {here}"
             ),
         };
         ApiError::new(ErrorCode::Conflict, text)

@@ -142,13 +142,13 @@ impl OwnMachines {
             self.trusted()?.into_iter().map(|node| self.peers.name_of(node)).collect();
         if names.is_empty() {
             let text = "--mine granted nothing: the code is not from `nexus invite --mine`, or the \
-                        permission was revoked; to grant one, run `nexus agents allow`";
+                        permission was revoked; to grant one, run `nexus access allow`";
             return Err(ApiError::because(Reason::NotAllowed, text));
         }
         let names: Vec<&str> = names.iter().map(String::as_str).collect();
         Ok(format!(
             "Granted steer to {}. That allows using this machine's agents, and running any command \
-             as you. Machines that you add with --mine get it too. To revoke it, run `nexus agents \
+             as you. Machines that you add with --mine get it too. To revoke it, run `nexus access \
              deny MACHINE`.",
             join_names(&names, "and")
         ))

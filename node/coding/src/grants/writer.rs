@@ -224,7 +224,7 @@ impl GrantWriter {
     ) -> Result<(), ApiError> {
         let caller = CallerState::Known(person_caller(by));
         let call =
-            Call { request_id, id_is_optional: true, ..Call::new("nexus agents allow", caller) };
+            Call { request_id, id_is_optional: true, ..Call::new("nexus access allow", caller) };
         let is_denial = matches!(command, AgentCommand::Deny { .. });
         self.context.propose(&call, Command::Agents(command)).await?;
         if is_denial {

@@ -160,7 +160,7 @@ impl AgentRuns {
         };
         let purpose = purposes::assignment(task.id, work.epoch, &comments, work.phase().is_some());
         let author = Author::of_task(&self.cluster, task.id, &task.created_by);
-        while self.assignments.is_current(&attempt.assignment) {
+        while self.assignments.may_continue(&attempt.assignment) {
             // This follows the reading of the brief, so that it covers all comments in it.
             attempt.require_consent(&self.gate)?;
             let start = self.router.start_for_task(&attempt.by, &purpose, &author, request.clone());
@@ -213,14 +213,14 @@ impl AgentRuns {
 
     /// Returns a run once it has succeeded, and renews the lease while it makes progress or waits
     /// for a person. A long wait ends the run with its request as a question. Stops the run if the
-    /// assignment ends first.
+    /// assignment ends first, or is paused.
     pub(crate) async fn follow(&self, attempt: &Attempt, id: &str) -> Result<Run, TaskError> {
         let assignment = &attempt.assignment;
         let mut owner = assignment.work.owner.clone();
         let mut reported = (0, Instant::now());
         let mut waiting_since = None;
         let mut changes = self.runs.changes();
-        while self.assignments.is_current(assignment) {
+        while self.assignments.may_continue(assignment) {
             let run = self.runs.get(id).ok_or(TaskError::Abandoned)?;
             if let Err(refusal) = self.require_consent_to_continue(attempt) {
                 Box::pin(self.stop(&attempt.by, id)).await;
@@ -268,7 +268,21 @@ impl AgentRuns {
             timeout(POLL_INTERVAL, changes.changed()).await.ok();
         }
         Box::pin(self.stop(&attempt.by, id)).await;
+        Box::pin(self.record_late_session(attempt, id, owner.as_deref())).await;
         Err(TaskError::Abandoned)
+    }
+
+    /// Records a session that began just before a pause, so that the task resumes in it.
+    async fn record_late_session(&self, attempt: &Attempt, id: &str, owner: Option<&str>) {
+        let Some(run) = self.runs.get(id) else { return };
+        let agent = agent_id(&run);
+        let is_new = !run.session_id.is_empty() && owner != Some(agent.as_str());
+        let is_own = run.resumed || !self.is_foreign(attempt, &agent);
+        if is_new && is_own && self.assignments.is_current(&attempt.assignment) {
+            let began = Observation::Began(agent);
+            // Without the record, the next run starts a new session on the same files.
+            self.assignments.report(&attempt.assignment, None, began).await.ok();
+        }
     }
 
     fn should_free_slot(&self, assignment: &Assignment, waited: Duration) -> bool {

@@ -8,6 +8,7 @@ use nexus_domain::command::BoardCommand;
 use nexus_domain::command::board::Observation;
 use nexus_domain::command::repos::{RepoCommand, Report};
 use nexus_domain::conversations::caller_row;
+use nexus_domain::pauses::Work;
 use nexus_domain::tasks::Shortfall;
 use nexus_domain::tasks::{self, Stage, StepKind, Task, Workflow};
 use nexus_domain::{Actor, Command, Event, Fault, Read, Rejection, Rule, people};
@@ -90,6 +91,20 @@ impl Assignments {
         self.context.cluster.read_local(|view| assignment.is_current(view)).unwrap_or(false)
     }
 
+    /// Returns the name of the person who has paused an assignment's task.
+    pub(crate) fn paused_by(&self, assignment: &Assignment) -> Option<String> {
+        let name = self.context.cluster.read_local(|view| {
+            let person = Work::Task(&assignment.work).paused_by(view)?;
+            person.map(|id| people::name_of(view, &id)).transpose()
+        });
+        name.ok().flatten()
+    }
+
+    /// Returns whether an assignment is current, and not paused. A paused one still takes reports.
+    pub(crate) fn may_continue(&self, assignment: &Assignment) -> bool {
+        self.is_current(assignment) && self.paused_by(assignment).is_none()
+    }
+
     /// Returns the latest snapshot of an assignment; `None` if it has ended.
     pub(crate) fn reload(&self, assignment: &Assignment) -> Option<Assignment> {
         let task = self.context.cluster.read_local(|view| tasks::task(view, assignment.task.id));
@@ -99,12 +114,13 @@ impl Assignments {
         is_same.then_some(Assignment { task, work })
     }
 
-    /// Waits until an assignment has ended.
+    /// Waits until an assignment has ended, or is paused.
     pub(crate) async fn ended(&self, assignment: &Assignment) {
         let mut hints = self.context.cluster.background_hints();
         let changed = Event::Task { id: assignment.task.id };
-        while self.is_current(assignment) {
-            nexus_node_repos::wait_for_event(&mut hints, |event| *event == changed).await;
+        let is_relevant = |event: &Event| *event == changed || *event == Event::Pause;
+        while self.may_continue(assignment) {
+            nexus_node_repos::wait_for_event(&mut hints, is_relevant).await;
         }
     }
 

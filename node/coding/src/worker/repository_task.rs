@@ -305,10 +305,12 @@ impl RepositoryTasks {
             }
         };
         // A retry would delay the report, and the files stay in the workspace in any case.
-        if matches!(result, Err(TaskError::Run(_) | TaskError::NeedsConsent(_)))
+        let is_paused = matches!(result, Err(TaskError::Abandoned))
+            && self.assignments.is_current(&attempt.assignment);
+        if (is_paused || matches!(result, Err(TaskError::Run(_) | TaskError::NeedsConsent(_))))
             && let Err(error) = Box::pin(self.save(attempt, repo)).await
         {
-            tracing::warn!(?error, run = %run.id, "cannot checkpoint a failed run");
+            tracing::warn!(?error, run = %run.id, "cannot checkpoint an unfinished run");
         }
         result
     }

@@ -89,6 +89,9 @@ impl TaskRunner {
             return sleep(RETRY_DELAY).await;
         }
         let Some(assignment) = self.assignments.reload(assignment) else { return };
+        if self.give_back_if_paused(&assignment).await {
+            return;
+        }
         let settings = self.settings.own();
         let offer = match assignment.work.repo() {
             Some(repo) => settings.offer_in(repo),
@@ -166,7 +169,9 @@ impl TaskRunner {
     async fn report_error(&self, attempt: &Attempt, error: TaskError) {
         let assignment = &attempt.assignment;
         match error {
-            TaskError::Abandoned => {}
+            TaskError::Abandoned => {
+                self.give_back_if_paused(assignment).await;
+            }
             // The task is run again.
             TaskError::Transient(_) if self.assignments.has_repositories() => {
                 sleep(RETRY_DELAY).await;
@@ -269,6 +274,13 @@ impl TaskRunner {
             trials.record_failure(repo, agent, run.error.clone());
             run.error.clone()
         })
+    }
+
+    /// Ends an assignment whose task is paused. Returns `false` if it is not paused.
+    async fn give_back_if_paused(&self, assignment: &Assignment) -> bool {
+        let Some(person) = self.assignments.paused_by(assignment) else { return false };
+        self.give_back(assignment, format!("{person} paused all their work"), None).await;
+        true
     }
 
     /// Ends an assignment without counting a failure.

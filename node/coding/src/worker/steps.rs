@@ -70,7 +70,7 @@ impl Steps {
         let current = self.assignments.reload(assignment).ok_or(TaskError::Abandoned)?;
         let mut shown = current.work.code.and_then(|code| code.blocked);
         let (mut failures, mut blocked_since) = (0, None);
-        while self.assignments.is_current(assignment) {
+        while self.assignments.may_continue(assignment) {
             let why = match Box::pin(step()).await {
                 // An older cluster has no way to show the reason for waiting.
                 Err(TaskError::Transient(why)) if self.assignments.has_repositories() => {

@@ -63,7 +63,7 @@ fn rights(entry: &Value) -> Result<(String, Terms), String> {
     }
     if terms.has(Access::Steer) {
         // Every node checks answers to approvals, and other nodes see only the log.
-        return Err("only `nexus agents allow` grants steer: give read, send, stop or full".into());
+        return Err("only `nexus access allow` grants steer: give read, send, stop or full".into());
     }
     for folder in &mut terms.folders {
         let path = Path::new(folder);

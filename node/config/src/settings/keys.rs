@@ -68,7 +68,7 @@ pub(super) const KEYS: &[&str] = &[
     // The token that 0xAgent clients send as `x-bus-token`. Required unless `bus` is on loopback.
     // Default: none.
     "busToken",
-    // Permissions for this machine's coding agents, in addition to those of `nexus agents allow`.
+    // Permissions for this machine's coding agents, in addition to those of `nexus access allow`.
     // Each entry has `who` and `rights`, and optionally `agents` and `folders`. Default: `[]`.
     "agentRights",
     // Further home folders, such as those of containers, whose sessions appear in lists, search and

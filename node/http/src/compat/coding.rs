@@ -539,8 +539,8 @@ async fn away(
     shared.node.agents.approvals.dialogs.set_away(away);
     Ok(Json(Done::new(match away {
         true => {
-            "Codex asks for approvals in the web UI first, until you run `nexus agents back`. \
-                 Press a key in its terminal to get the dialog there"
+            "Codex asks for approvals in the web UI first, until you run `nexus agents approvals \
+             terminal`. Press a key in its terminal to get the dialog there"
         }
         false => {
             "Codex asks for approvals in its terminal, unless no key was pressed there for \

@@ -125,7 +125,7 @@ impl Checks {
         needs.iter().find(|label| !has(label)).map_or(Ok(()), |label| {
             Err(RepoError::Unavailable(format!(
                 "this machine runs no task of this repository, because .nexus.toml needs the label \
-                 {label}: see `nexus task labels --help`"
+                 {label}: see `nexus machine labels --help`"
             )))
         })
     }

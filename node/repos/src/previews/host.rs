@@ -163,7 +163,7 @@ impl Host {
         let (own, other) = (self.machine_name(own)?, self.machine_name(from)?);
         Err(RepoError::Conflict(format!(
             "the sandbox may hold credentials, so only trusted machines can use it: run `nexus \
-             consent always {other}` on {own}"
+             access trust {other}` on {own}"
         )))
     }
 

@@ -9,9 +9,9 @@ const EXAMPLES_MAX: usize = 3;
 const FURTHER: &str = r#"
 nexus demo --no-open
 nexus join CODE --mine
-nexus away
-nexus node remove old-laptop
-nexus node replace lap
+nexus machine away
+nexus pause
+nexus machine replace lap
 nexus inbox
 nexus notify remove 1
 nexus task list --all
@@ -35,8 +35,8 @@ nexus task preview 1
 nexus task revert 1 --wait
 nexus task purge 1
 nexus task offer --agent codex
-nexus task limit 2M
-nexus task labels gpu
+nexus machine limit 2M
+nexus machine labels gpu
 nexus task add "Support coupons" --plan
 nexus task add "Update dependencies" --every daily
 nexus repo check shop
@@ -54,9 +54,10 @@ nexus doc delete 3f2a
 nexus principles pin 3
 nexus agents search coupon rounding
 nexus agents remove local
-nexus consent decline task-12-1
+nexus access decline task-12-1
+nexus access deny person:anna@laptop
 nexus profile show critic
-nexus profile trust critic
+nexus access trust-profile critic
 nexus profile remove critic
 nexus doctor claude
 nexus hook claude

@@ -2,7 +2,7 @@
 
 use clap::{Arg, Command};
 
-use super::examples;
+use super::{examples, task_commands};
 
 /// The flags that most commands have. `-h` shows only `--json`.
 const COMMON: [&str; 4] = ["as", "data", "endpoint", "json"];
@@ -115,7 +115,10 @@ fn arrange(command: Command, parent: &str, inherited: &str, is_short: bool) -> C
     } else {
         [notes.clone(), examples]
     };
-    let paragraphs: Vec<_> = paragraphs.into_iter().filter(|text| !text.is_empty()).collect();
+    let (command, rare) =
+        if path == "task" { task_commands::arranged(command, is_short) } else { (command, None) };
+    let paragraphs: Vec<_> =
+        rare.into_iter().chain(paragraphs).filter(|text| !text.is_empty()).collect();
     let command =
         if paragraphs.is_empty() { command } else { command.after_help(paragraphs.join("\n\n")) };
     command.mut_subcommands(|below| arrange(below, &path, &notes, is_short))

@@ -27,6 +27,7 @@ use nexus_contract::CallerId as _;
 use nexus_contract::hook::{ConversationHookStatus, HookAnswer, HookStatus, WaitKind};
 use nexus_domain::command::Status;
 use nexus_domain::conversations::{CallerRow, caller_row};
+use nexus_domain::pauses::Work;
 use nexus_domain::questions::Question;
 use nexus_domain::{Command, agents, mail, tasks};
 use nexus_node_core::hook::{self, Kind, ParsedHook};
@@ -252,6 +253,7 @@ impl Delivery {
             if has_monitor && has_news { None } else { self.reminder(id, is_task) }
         };
         if !event.is_unattended()
+            && (is_task || !self.is_paused())
             && let Some(text) = news().or_else(reminder)
         {
             let answer = HookAnswer { output: Some(client::block(&text)), wait: None };
@@ -272,6 +274,12 @@ impl Delivery {
             return ended(Status::Listening, Some(WaitKind::Listen));
         }
         ended(self.idle_status(id), must_spawn_waiter(event).then_some(WaitKind::Idle))
+    }
+
+    /// Returns whether this machine's owner has paused their work, so that no news starts a turn.
+    fn is_paused(&self) -> bool {
+        let machine = Work::Machine(self.cluster.node());
+        self.cluster.read_local(|view| machine.is_paused(view)).unwrap_or(false)
     }
 
     fn is_started_for_task(&self, id: &str) -> bool {
@@ -341,6 +349,7 @@ impl Delivery {
             let is_for_monitor = !has_headline
                 && !text::needs_hook(&news, options, true)
                 && news.wakes(self.is_at_limit(turns))
+                && !self.is_paused()
                 && self.with_state(id, |state| state.has_monitor(now));
             if is_for_monitor {
                 return None;

@@ -12,6 +12,7 @@ use nexus_contract::mail::{
 use nexus_contract::{ApiError, CallerId as _, ErrorCode, Hint, Listing, ReadMarks};
 use nexus_domain::command::mail::MailCommand;
 use nexus_domain::conversations::{self, CallerRow, caller_row};
+use nexus_domain::pauses::Work;
 use nexus_domain::rejection::EntityKind;
 use nexus_domain::{Command, Fault, Reply, Rule, command, mail};
 use nexus_node_core::machines::Machines;
@@ -193,10 +194,13 @@ async fn sent_output(
             (recipient(view, &reader)?, addresses::delayed_delivery(view, &reader)?);
         let is_stopped = wakes && mail::envelope(view, *message)?.is_some_and(|(_, it)| !it.wake);
         let receipt = mail::receipt(view, &sender.id, *message)?;
-        Ok(Some((reader, shown, delay, receipt, is_stopped)))
+        let is_paused = shown.status == Status::Listening
+            && clients::has_hooks(&reader.id)
+            && Work::Machine(reader.home).is_paused(view)?;
+        Ok(Some((reader, shown, delay, receipt, is_stopped, is_paused)))
     };
     let after = context.read_after_write(call, committed, query).await?;
-    let (reader, to, delay, receipt, is_in_loop) = after.value.ok_or_else(|| {
+    let (reader, to, delay, receipt, is_in_loop, is_paused) = after.value.ok_or_else(|| {
         let text = format!(
             "message {} to {to} was sent, so do not send it again; this machine is too far behind \
              to show the recipient's status",
@@ -215,6 +219,8 @@ async fn sent_output(
         "when its machine is back online"
     } else if is_in_loop {
         "at its next prompt: agents have woken each other 12 times, so loop protection lets it rest"
+    } else if is_paused && wakes {
+        "at its next prompt, or when its owner runs `nexus resume`: their work is paused"
     } else {
         expected_delivery(&reader, to.status, wakes)
     };

@@ -1,14 +1,13 @@
 //! Gathers what was observed of the cluster: its machines with their work, and what has just moved
 //! between them.
 
-use std::collections::BTreeMap;
-
 use nexus_contract::ApiError;
 use nexus_contract::http::{ClusterView, MemberState, MemberView, Role};
 use nexus_domain::conversations::{self, CallerRow};
 use nexus_domain::people::is_person;
 use nexus_domain::tasks::{self, Task};
 use nexus_domain::{Fault, NodeId, Read, TaskId, events, mail};
+use nexus_node_admin::machine_work::{self, MachineWork};
 use nexus_node_admin::status;
 use nexus_node_core::errors::read_failed;
 use nexus_node_format::time;
@@ -80,13 +79,7 @@ impl Picture {
 impl Machine {
     /// Returns its state, with the colour of that.
     pub(super) fn state(&self) -> (Tone, &'static str) {
-        match self.member.state {
-            _ if self.member.is_silent() => (Tone::Attention, strings::not_responding()),
-            MemberState::Up => (Tone::Success, strings::online()),
-            MemberState::Asleep => (Tone::Neutral, strings::asleep()),
-            MemberState::Down => (Tone::Danger, strings::offline()),
-            MemberState::Joining => (Tone::Active, strings::joining()),
-        }
+        crate::machine_list::state(self.member.state, self.member.is_silent())
     }
 
     /// Returns whether it answers.
@@ -110,34 +103,13 @@ impl Machine {
 }
 
 fn machines(state: &dyn Read, cluster: &ClusterView) -> Result<Vec<Machine>, Fault> {
-    let mut tasks: BTreeMap<NodeId, Vec<Task>> = BTreeMap::new();
-    for task in tasks::on_workers(state) {
-        let task = task?;
-        if let Some(started) = task.work.as_ref().and_then(|work| work.started.as_ref()) {
-            tasks.entry(started.node).or_default().push(task);
-        }
-    }
-
-    let mut peers = conversations::peers(state, None, usize::MAX)?;
-    peers.retain(|row| !is_person(&row.id));
-    peers.sort_by(|one, other| one.name.cmp(&other.name));
-    let mut agents: BTreeMap<NodeId, Vec<CallerRow>> = BTreeMap::new();
-    for row in peers {
-        agents.entry(row.home).or_default().push(row);
-    }
-
-    let workers = tasks::worker_configs(state)?;
+    let mut work = machine_work::load(state)?;
     let leader = if cluster.stale == Some(true) { None } else { cluster.leader.as_ref() };
     let machine = |member: &MemberView| {
-        let id = NodeId(member.id);
-        let is_online = member.state == MemberState::Up;
-        Machine {
-            member: member.clone(),
-            is_leader: leader == Some(&member.name),
-            is_worker: workers.get(&id).is_some_and(|config| !config.offers.is_empty()),
-            tasks: tasks.remove(&id).unwrap_or_default(),
-            agents: if is_online { agents.remove(&id).unwrap_or_default() } else { Vec::new() },
-        }
+        let MachineWork { is_worker, tasks, agents } =
+            work.remove(&NodeId(member.id)).unwrap_or_default();
+        let is_leader = leader == Some(&member.name);
+        Machine { member: member.clone(), is_leader, is_worker, tasks, agents }
     };
     Ok(cluster.members.iter().map(machine).collect())
 }

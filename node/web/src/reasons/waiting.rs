@@ -10,6 +10,7 @@ const UNKNOWN: &str = "任务正在等待，原因需要更新版本的 nexus �
 pub(super) fn chinese(id: &str, wait: &Wait) -> String {
     match wait {
         Wait::Confirmation => format!("等待有人运行 `nexus task approve-start {id}`。"),
+        Wait::WorkPaused { person } => format!("已暂停，直到 {person} 运行 `nexus resume`。"),
         Wait::Approval => "智能体需要批准才能继续：请查看 `nexus inbox`。".to_owned(),
         Wait::Dependencies { tasks, stacked } => {
             let what = if *stacked { " 的成果通过检查" } else { "" };
@@ -80,8 +81,8 @@ fn worker(id: &str, cause: &WorkerWait) -> String {
             agent_command(id, profile.as_deref(), suggestion.as_deref())
         ),
         WorkerWait::UnknownLabel { needs } => format!(
-            "没有工作机具备所需的标签：{}。`nexus task machines` 可列出标签，\
-             `nexus task labels LABEL` 可设置工作机的标签。",
+            "没有工作机具备所需的标签：{}。`nexus machine workers` 可列出标签，\
+             `nexus machine labels LABEL` 可设置工作机的标签。",
             needs.join("、")
         ),
         WorkerWait::NoWorker { project, machine } => {
@@ -106,7 +107,7 @@ fn worker(id: &str, cause: &WorkerWait) -> String {
         }
         WorkerWait::DailyLimit { machines } => format!(
             "{} 已达到每日 token 上限（按最近 24 小时计）：请等待，或在该机器上用 \
-             `nexus task limit` 提高上限。",
+             `nexus machine limit` 提高上限。",
             machines.join("、")
         ),
         WorkerWait::AssigneeLimit => format!(

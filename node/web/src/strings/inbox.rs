@@ -106,9 +106,9 @@ catalogue! {
     consent_once = "Consent once", "仅同意这一次";
     consent_always(from) = "Always for {from}", "始终同意 {from}";
     consent_always_text(from) = "“Always” lets {from} run commands and push as you, here and on \
-        any machine where this one has steer, until you run nexus agents deny.",
+        any machine where this one has steer, until you run nexus access deny.",
         "选择“始终同意”后，{from} 可以在本机以及本机拥有 steer 权限的机器上\
-        以你的身份运行命令和推送，直到你运行 nexus agents deny。";
+        以你的身份运行命令和推送，直到你运行 nexus access deny。";
     consent_decline = "Decline", "拒绝";
 
     tool = "Tool", "工具";

@@ -19,6 +19,12 @@ catalogue! {
     sections = "Sections", "导航";
     skip = "Skip to the content", "跳到正文";
     on_machine(machine) = "on {machine}", "位于 {machine}";
+    pause_work = "Pause all my work", "暂停我的全部工作";
+    work_is_paused = "All your work is paused.", "你的全部工作已暂停。";
+    about_paused_work = "Your tasks, meetings and schedules wait, and messages wake none of your \
+        agents.",
+        "你的任务、会议和定时任务都在等待，消息也不会唤醒你的智能体。";
+    resume_work = "Resume", "继续";
     read_only = "Changes cannot reach the cluster right now.", "更改目前无法提交到集群。";
     outage_details = "Details", "详情";
     outage_link = "See what still works, and what to do", "查看哪些功能仍可用，以及如何处理";

@@ -28,9 +28,9 @@ catalogue! {
     outage_vpn = "If they are on another network, connect them with a VPN such as Tailscale or \
         WireGuard.",
         "如果它们在其他网络中，请用 Tailscale 或 WireGuard 等 VPN 连接。";
-    outage_trip = "If you are travelling, run `nexus away` before you leave next time. Against \
-        crashes, a third machine would help.",
-        "如果您正在外出，下次请在离开前运行 `nexus away`。添加第三台机器有助于应对故障。";
+    outage_trip = "If you are travelling, run `nexus machine away` before you leave next time. \
+        Against crashes, a third machine would help.",
+        "如果您正在外出，下次请在离开前运行 `nexus machine away`。添加第三台机器有助于应对故障。";
     outage_last_machine = "Keep one machine awake. After all were off, the one that was on last \
         must start first.",
         "请保持一台机器不休眠。所有机器都关闭后，必须先启动最后在线的那一台。";

@@ -106,6 +106,7 @@ fn frame(
         (new_task::dialog(visit, choices, project))
     };
     let actions = html! {
+        (crate::pause::button(visit))
         button.primary type="button" popovertarget="new-task" {
             (ui::icon(lucide::LuPlus)) (words::new_task())
         }

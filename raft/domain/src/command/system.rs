@@ -139,6 +139,9 @@ pub enum DueKind {
     /// A question has had no answer in time, or its recipient has ended. State version 21.
     #[n(52)]
     Question,
+    /// Meetings may have to follow a pause, or its end. State version 27.
+    #[n(53)]
+    Pause,
 }
 
 impl SystemCommand {

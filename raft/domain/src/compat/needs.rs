@@ -3,9 +3,9 @@
 use super::versions::{
     FIRST_VERSION, VERSION_AGENTS, VERSION_CHANGES, VERSION_CONSENT, VERSION_CONTAINERS,
     VERSION_HISTORY, VERSION_IDLE_RUNS, VERSION_INVITATIONS, VERSION_LABELS, VERSION_NOTIFICATIONS,
-    VERSION_OUTCOMES, VERSION_OWNERS, VERSION_PEERS, VERSION_PERMISSIONS, VERSION_PLANS,
-    VERSION_QUESTIONS, VERSION_REPOSITORIES, VERSION_REVIEWS, VERSION_REVISIONS, VERSION_SIGNERS,
-    VERSION_TEAMS, VERSION_TEMPORARY_GRANTS, VERSION_VOTES,
+    VERSION_OUTCOMES, VERSION_OWNERS, VERSION_PAUSES, VERSION_PEERS, VERSION_PERMISSIONS,
+    VERSION_PLANS, VERSION_QUESTIONS, VERSION_REPOSITORIES, VERSION_REVIEWS, VERSION_REVISIONS,
+    VERSION_SIGNERS, VERSION_TEAMS, VERSION_TEMPORARY_GRANTS, VERSION_VOTES,
 };
 use crate::command::agents::Grantee;
 use crate::command::board::{Observation, Placement};
@@ -23,6 +23,9 @@ impl Command {
     #[must_use]
     pub fn needs(&self) -> u32 {
         match self {
+            Self::Pause(_) | Self::System(SystemCommand::Fire { kind: DueKind::Pause, .. }) => {
+                VERSION_PAUSES
+            }
             _ if self.needs_peers_version() => VERSION_PEERS,
             Self::Board(BoardCommand::EditComment { .. }) => VERSION_IDLE_RUNS,
             Self::Board(command) if command.needs_labels_version() => VERSION_LABELS,

@@ -4,8 +4,9 @@ use super::versions::{
     VERSION_ASSET_NAMES, VERSION_CALLER_INDEXES, VERSION_CHANGES, VERSION_CONSENT,
     VERSION_CONTAINERS, VERSION_HISTORY, VERSION_IDLE_RUNS, VERSION_INVITATIONS, VERSION_LABELS,
     VERSION_NOTIFICATIONS, VERSION_OFFER_FOLLOW_UPS, VERSION_OUTCOMES, VERSION_OWNERS,
-    VERSION_PEERS, VERSION_PLANS, VERSION_QUESTIONS, VERSION_REPOSITORIES, VERSION_REVIEWS,
-    VERSION_REVISIONS, VERSION_SIGNERS, VERSION_TEAMS, VERSION_TEMPORARY_GRANTS, VERSION_VOTES,
+    VERSION_PAUSES, VERSION_PEERS, VERSION_PLANS, VERSION_QUESTIONS, VERSION_REPOSITORIES,
+    VERSION_REVIEWS, VERSION_REVISIONS, VERSION_SIGNERS, VERSION_TEAMS, VERSION_TEMPORARY_GRANTS,
+    VERSION_VOTES,
 };
 use crate::store::{Fault, Read};
 use crate::system;
@@ -173,6 +174,10 @@ pub enum Rule {
     TasksAwaitLateAnswers,
     /// The texts of people's direct messages are kept for 30 days.
     PeopleKeepTheirMessages,
+    /// A task records the person who has started it, and that person can pause all their work.
+    PeoplePauseTheirWork,
+    /// A person changes a machine's grants without making that machine their home.
+    GrantsNeedNoHome,
 }
 
 impl Rule {
@@ -254,6 +259,7 @@ impl Rule {
             | Self::ShownMessagesAreRead
             | Self::TasksAwaitLateAnswers
             | Self::PeopleKeepTheirMessages => VERSION_PEERS,
+            Self::PeoplePauseTheirWork | Self::GrantsNeedNoHome => VERSION_PAUSES,
         }
     }
 

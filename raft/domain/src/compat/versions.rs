@@ -101,5 +101,8 @@ pub const VERSION_VOTES: u32 = 25;
 /// messages follow the rules of rooms for questions and loops.
 pub const VERSION_PEERS: u32 = 26;
 
+/// The state version in which a person can pause all their work.
+pub const VERSION_PAUSES: u32 = 27;
+
 /// The newest state version that this binary supports.
-pub const SUPPORTED: u32 = VERSION_PEERS;
+pub const SUPPORTED: u32 = VERSION_PAUSES;

@@ -43,6 +43,9 @@ pub struct Agenda {
     /// The limit that has ended the meeting.
     #[n(10)]
     pub limit: Limit,
+    /// The time that remains, while the meeting is paused. State version 27.
+    #[n(11)]
+    pub ticks_left: Option<u64>,
 }
 
 impl Agenda {

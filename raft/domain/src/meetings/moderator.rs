@@ -9,7 +9,7 @@ use alloc::vec::Vec;
 
 use super::approvals::members_of;
 use super::{
-    Agenda, Ending, Limit, Meeting, Phase, Step, Turn, announce, lifecycle, report, turns,
+    Agenda, Ending, Limit, Meeting, Phase, Step, Turn, announce, lifecycle, pausing, report, turns,
 };
 use crate::chat::{self, CLUSTER};
 use crate::command::{Category, Room, Status};
@@ -46,6 +46,7 @@ fn moderate(context: &mut Context<'_>, id: &str) -> Result<(), CommandError> {
         if agenda.timer == 0 {
             agenda = restarted(context, &meeting, agenda)?;
         }
+        pausing::follow_pause(context, &meeting, &mut agenda)?;
         advance(context, &meeting, &mut agenda)?;
         if agenda.limit != Limit::None {
             meeting.summary = None;
@@ -135,7 +136,7 @@ pub(super) fn ask(
 }
 
 /// Replaces a meeting's timer; 0 cancels it.
-fn set_timer(
+pub(super) fn set_timer(
     context: &mut Context<'_>,
     id: &str,
     agenda: &mut Agenda,

@@ -10,6 +10,7 @@ use crate::command::meetings::Approver;
 use crate::command::profiles::ProfileSettings;
 use crate::context::{CommandError, Context};
 use crate::event::Event;
+use crate::pauses::Work;
 use crate::people::is_person;
 use crate::profiles::Profile;
 use crate::store::{Direction, Fault, Read};
@@ -28,7 +29,7 @@ pub struct Turn {
     pub is_only_answer: bool,
 }
 
-/// Returns the turns that a meeting waits for.
+/// Returns the turns that a meeting waits for. A paused meeting has none.
 ///
 /// # Errors
 /// A fault if the state cannot be read.
@@ -40,6 +41,10 @@ pub fn turns(state: &dyn Read, meeting: &Meeting) -> Result<Vec<Turn>, Fault> {
         None if draft == 0 => return Ok(Vec::new()),
         None => (Step::Stances { draft }, draft),
     };
+    if Work::Caller(&meeting.initiator).is_paused(state)? {
+        return Ok(Vec::new());
+    }
+
     let stances = approvals::of_draft(state, meeting)?.unwrap_or_default();
     let mut found = Vec::new();
     for member in members_of(state, &meeting.id)? {

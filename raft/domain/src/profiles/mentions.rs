@@ -24,6 +24,7 @@ use crate::conversations::node_state;
 use crate::due::{self, Due};
 use crate::event::Event;
 use crate::limits::profiles as limits;
+use crate::pauses::Work;
 use crate::rejection::Rejection;
 use crate::reply::Reply;
 use crate::rooms::gates::{self, Gate};
@@ -216,6 +217,9 @@ pub(super) fn claim(context: &mut Context<'_>, id: u64, process: u64) -> Result<
     if mention.host != context.node || !mention.is_admitted {
         return Err(conflict(id, "is not ready for this machine"));
     }
+    if Work::Caller(&mention.by).is_paused(context.state)? {
+        return Err(conflict(id, "is paused"));
+    }
     if mention.claimed_by.is_some_and(|known| known != process) {
         return Err(conflict(id, "was claimed before this node restarted"));
     }
@@ -305,6 +309,14 @@ pub(super) fn cancel_all(
 pub(crate) fn expire(context: &mut Context<'_>, due: &Due) -> Result<Reply, CommandError> {
     let id = due.id.parse().ok().ok_or_else(|| due.misnamed("a mention"))?;
     let Some(mention) = MENTIONS.get(context.state, id)? else { return Ok(Reply::fired(0)) };
+    if Work::Caller(&mention.by).was_paused_within(context, limits::ANSWER_TICKS)? {
+        let until_tick = context.now.tick.saturating_add(limits::ANSWER_TICKS);
+        let extended = Mention { until_tick, ..mention };
+        context.arm(&extended.timer())?;
+        save(context, &extended)?;
+        return Ok(Reply::fired(1));
+    }
+
     let machine = cluster::display_name(context.state, mention.host)?;
     give_up(context, &mention, &format!("no answer came from {machine} within 30 minutes"))?;
     Ok(Reply::fired(1))

@@ -14,6 +14,7 @@ use crate::command::schedules::{Repeat, ScheduleAction};
 use crate::command::tasks::{Metadata, TaskStatus};
 use crate::context::{CommandError, Context};
 use crate::limits::team;
+use crate::pauses::Work;
 use crate::rejection::{EntityKind, Rejection};
 use crate::reply::Reply;
 use crate::store::{Fault, Overlay, Read};
@@ -85,6 +86,9 @@ pub(super) fn run(
         }
         ScheduleAction::Fire { due, next, latest_clock } => {
             check_due(&schedule, *due, now)?;
+            if Work::Caller(&task.created_by).is_paused(context.state)? {
+                return Err(Rejection::conflict("due: the schedule is paused").into());
+            }
             let skipped_until = schedule.skipped_until(now);
             creates_task = skipped_until.is_none();
             // After a clock step, a time that was computed before it would be a second catch-up.

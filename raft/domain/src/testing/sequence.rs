@@ -6,6 +6,7 @@ mod consent;
 mod meetings;
 mod moderation;
 mod notifications;
+mod pauses;
 mod peers;
 mod plans;
 mod profiles;
@@ -213,7 +214,7 @@ impl Sequence {
         if let Some(proposal) = self.token_proposal().or_else(|| self.moderation_proposal()) {
             return proposal;
         }
-        if let Some(proposal) = self.peer_proposal() {
+        if let Some(proposal) = self.peer_proposal().or_else(|| self.pause_proposal()) {
             return proposal;
         }
         if let Some(proposal) = self.local_read_proposal().or_else(|| self.question_proposal()) {

@@ -12,8 +12,8 @@ use nexus_domain::command::mail::MailCommand;
 use nexus_domain::command::meetings::{Approver, Mode};
 use nexus_domain::command::tasks::{TaskCommand, TaskStatus};
 use nexus_domain::command::{
-    ChatCommand, ClusterCommand, Command, ConversationCommand, DocumentCommand, ProjectCommand,
-    RetentionCommand, SystemCommand,
+    ChatCommand, ClusterCommand, Command, ConversationCommand, DocumentCommand, PauseCommand,
+    ProjectCommand, RetentionCommand, SystemCommand,
 };
 use nexus_domain::rejection::EntityKind;
 use nexus_domain::reply::IdRange;
@@ -71,6 +71,8 @@ fn number(command: &Command) -> usize {
         Command::Conversation(ConversationCommand::SetTurnLimit { .. }) => 5_602,
         Command::Mail(MailCommand::MarkShown { .. }) => 5_603,
         Command::Mail(MailCommand::Prompted { .. }) => 5_604,
+        Command::Pause(PauseCommand::Pause) => 5_700,
+        Command::Pause(PauseCommand::Resume) => 5_701,
         Command::Retention(RetentionCommand::Set(_)) => 2_103,
         Command::Retention(RetentionCommand::CleanUp) => 2_104,
         Command::Revise(_) => COMMANDS - 1,
@@ -190,7 +192,8 @@ fn every_command_keeps_its_bytes() {
             + logs::v23::COMMANDS
             + logs::v24::COMMANDS
             + logs::v25::COMMANDS
-            + logs::v26::COMMANDS,
+            + logs::v26::COMMANDS
+            + logs::v27::COMMANDS,
         "a command is missing in the logs: {covered:?}"
     );
 }
@@ -232,7 +235,8 @@ fn every_row_keeps_its_bytes() {
         .chain(0x70..0x80)
         .chain(0x80..0x85)
         .chain(0x90..0x93)
-        .chain([0x09, 0x5e, 0x98, 0x99, 0x9e, 0x9f, 0xa0, 0xa1, 0xa2, 0xa3, 0xa4, 0xb8, 0xb9])
+        .chain(0x9e..0xa6)
+        .chain([0x09, 0x5e, 0x98, 0x99, 0xb8, 0xb9])
         .collect();
     assert_eq!(tables, all, "every table is filled");
 }

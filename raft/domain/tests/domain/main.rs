@@ -13,6 +13,7 @@ mod offered;
 mod origins;
 mod overlay;
 mod ownership;
+mod pauses;
 mod peers;
 mod pending_comments;
 mod plan_consent;

@@ -18,7 +18,9 @@ const CASES: u32 = 24;
 const SEEDS: std::ops::Range<u64> = 7..28;
 
 /// The commands that must be done in them.
-const DONE: [&str; 136] = [
+const DONE: [&str; 138] = [
+    "pause_work",
+    "resume_work",
     "consent_trust",
     "consent_answer",
     "consent_set_confined",

@@ -31,7 +31,7 @@ async fn unattended_machine_uses_its_settings_and_remote_approvers() {
     assert!(unasked.stderr.contains("no pending access request from lap"), "{unasked}");
     assert!(!can_read(&lap).await && !can_read(&sofa).await);
     let shown = sofa.nexus(&["agents"]).await.success().to_string();
-    assert!(shown.contains("nexus agents allow lap read --on desk"), "{shown}");
+    assert!(shown.contains("nexus access allow lap read --on desk"), "{shown}");
     for (node, words, why) in [
         (&lap, ["allow", "lap", "read"], "needs the `approve` permission"),
         (&sofa, ["allow", "sofa", "read"], "no pending access request"),

@@ -158,7 +158,7 @@ async fn session_resumes_from_a_copy_after_a_crash() {
     let mut team = Team::start().await;
     let keep = ["move", "5f0c", "--keep-copy", "on", "sofa", "--json"];
     let useless = team.desk.nexus(&["move", "5f0c", "--keep-copy", "third"]).await;
-    assert!(useless.stderr.contains("nexus agents allow third steer"), "{useless}");
+    assert!(useless.stderr.contains("nexus access allow third steer"), "{useless}");
     let copies = team.desk.nexus(&keep).await.json();
     assert!(copies["copies"][0]["as_of"].is_string(), "{copies}");
     // Each turn updates the copy.
@@ -333,7 +333,7 @@ async fn a_move_without_the_steer_permission_is_a_permission_error() {
     let take = ["move", "5f0c", "--on", "desk", "--to", "sofa"];
     let refused = team.sofa.nexus(&take).await;
     let expected = "error: permission denied: you may not steer the agents of desk; ask a person \
-        on that machine for permission\nhint: on that machine, run `nexus agents allow sofa \
+        on that machine for permission\nhint: on that machine, run `nexus access allow sofa \
         steer`\n";
     assert!(refused.code() == 1 && refused.stderr.ends_with(expected), "{refused}");
     let refused = team.sofa.nexus(&[&take[..], &["--json"]].concat()).await;

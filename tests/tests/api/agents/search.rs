@@ -23,7 +23,7 @@ async fn search_follows_permissions_and_names_the_machines_that_it_left_out() {
     assert!(!desk.node.data().join("search").exists(), "nobody has searched");
     let refused = search(&sofa, "clock", &["refused"]).await;
     assert_eq!((&refused["hits"], &refused["gaps"][0]["machine"]), (&json!([]), &json!("desk")));
-    assert!(text(&refused["gaps"][0]["message"]).contains("nexus agents allow sofa read"));
+    assert!(text(&refused["gaps"][0]["message"]).contains("nexus access allow sofa read"));
 
     let shop = desk.home.path().join("shop");
     std::fs::create_dir(&shop).unwrap();

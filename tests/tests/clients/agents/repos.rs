@@ -15,6 +15,7 @@ mod managed_settings;
 mod meetings;
 mod model_written;
 mod night;
+mod pause;
 mod plans;
 mod restricted;
 mod sandbox;

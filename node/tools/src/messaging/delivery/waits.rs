@@ -22,6 +22,8 @@ use super::{Delivery, text};
 
 /// The interval between checks for waiters that are gone.
 const SWEEP_INTERVAL: Duration = Duration::from_secs(5);
+/// The greatest age of a write that the local state may lack when it wakes an agent.
+const LAG_MAX: Duration = Duration::from_secs(2);
 
 /// A guard for a held request, which ends the wait if the request is dropped unanswered.
 pub(super) struct WaitGuard<'a> {
@@ -100,6 +102,7 @@ impl Delivery {
                 ));
             }
             let held = WaitGuard::new(self, &id, &call.waiter);
+            self.catch_up_before_waking(&id).await;
             let answer = match self.offer(&id, call.kind) {
                 Some(answer) => Some(answer),
                 None => match tokio::time::timeout_at(until, arrival).await {
@@ -177,8 +180,20 @@ impl Delivery {
         Arc::clone(&self.lock().conversations.entry(id.to_owned()).or_default().news)
     }
 
+    /// Lets a machine that was offline apply the rest of the log before news wakes an agent,
+    /// because a pause may follow that news.
+    async fn catch_up_before_waking(&self, id: &str) {
+        if !self.cluster.is_current_within(LAG_MAX) && self.load_waking_news(id).is_some() {
+            // Without a quorum, the local state is all that this machine can know.
+            Box::pin(self.cluster.read(|_| Ok(()))).await.ok();
+        }
+    }
+
     /// Returns the news that a waiter may deliver now, if any.
     fn offer(&self, id: &str, kind: WaitKind) -> Option<WaitAnswer> {
+        if self.is_paused() {
+            return None;
+        }
         for _ in 0..super::ATTEMPTS_MAX {
             let is_working = self.with_state(id, |state| state.is_working());
             // During a turn, the conversation's hooks deliver the news.
@@ -245,8 +260,8 @@ impl Delivery {
         for event in events {
             match event {
                 Event::Inbox { conversation } => self.wake(conversation),
-                // Each waiter checks for itself whether its session has moved.
-                Event::Agents { .. } => return self.wake_all(),
+                // Each waiter checks for itself whether its session has moved, or may be woken.
+                Event::Agents { .. } | Event::Pause => return self.wake_all(),
                 Event::Version => self.report_turn_limit(),
                 Event::Meeting { id } | Event::Posted { room: Room::Meeting(id), .. } => {
                     rooms.insert(id);

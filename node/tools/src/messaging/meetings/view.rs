@@ -58,6 +58,7 @@ pub fn meeting(found: &View, machines: &Machines) -> Meeting {
         agenda: meeting.agenda.as_ref().map(|agenda| Agenda {
             question: agenda.question.clone(),
             deadline: time::text(agenda.until_at),
+            paused: agenda.ticks_left.is_some() && meeting.ended_at.is_none(),
             limit: match agenda.limit {
                 meetings::Limit::None => None,
                 meetings::Limit::Time => Some(Limit::Time),

@@ -72,7 +72,8 @@ async fn follow(context: &Context) {
     let mut hints = context.cluster.background_hints();
     let mut lags_since = None;
     loop {
-        let changed = wait_for_event(&mut hints, |event| matches!(event, Event::Task { .. }));
+        let is_relevant = |event: &Event| matches!(event, Event::Task { .. } | Event::Pause);
+        let changed = wait_for_event(&mut hints, is_relevant);
         let now = context.cluster.time_millis();
         match context.cluster.read_local(|view| tasks::next_schedule(view)) {
             Ok(Some((task, schedule))) if schedule.repeat.next <= now => {

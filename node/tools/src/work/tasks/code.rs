@@ -124,12 +124,12 @@ fn tasks_ahead(state: &dyn Read, queue: &[TaskId], task: TaskId) -> Result<Optio
     Ok(Some(ahead))
 }
 
-/// Converts a hold on the change. A wait for an answer is shown as the reason for waiting.
+/// Converts a hold on the change. An answer or a pause is shown as the reason for waiting.
 fn hold(row: &tasks::Hold) -> Option<Hold> {
     let (kind, commit, task) = match row {
         tasks::Hold::RedBase(commit) => (HoldKind::RedBase, Some(commit.0.clone()), None),
         tasks::Hold::Conflict(task) => (HoldKind::Conflict, None, Some(task.to_string())),
-        tasks::Hold::Answer => return None,
+        tasks::Hold::Answer | tasks::Hold::Pause => return None,
         tasks::Hold::Consent => (HoldKind::Consent, None, None),
         tasks::Hold::Dependency(task) => (HoldKind::Dependency, None, Some(task.to_string())),
     };

@@ -44,6 +44,9 @@ pub fn convert(state: &dyn Read, work: &Workflow, waiting: Waiting) -> Result<Wa
     let named = |node: Option<NodeId>| names(state, node.as_slice()).map(|mut all| all.pop());
     Ok(match waiting {
         Waiting::Confirmation => Wait::Confirmation,
+        Waiting::WorkPaused(id) => {
+            Wait::WorkPaused { person: nexus_domain::people::name_of(state, &id)? }
+        }
         Waiting::Dependencies(open) => {
             let stacked = work.change.as_ref().is_some_and(|change| change.is_stacked);
             Wait::Dependencies { tasks: ids(open), stacked }
@@ -124,7 +127,7 @@ fn held(state: &dyn Read, work: &Workflow) -> Result<Option<LandingWait>, Fault>
             let stage = super::view::stage(stage);
             Some(LandingWait::Dependency { task: other.to_string(), stage })
         }
-        Some(Hold::Consent | Hold::Answer) | None => {
+        Some(Hold::Consent | Hold::Answer | Hold::Pause) | None => {
             let dropped = work.code.as_ref().filter(|code| code.is_dropped());
             let commit = dropped.and_then(|code| code.landed.clone());
             commit.map(|commit| LandingWait::Dropped { commit: commit.0 })

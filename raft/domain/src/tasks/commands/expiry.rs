@@ -4,9 +4,11 @@ use crate::compat::Timer;
 use crate::context::{CommandError, Context};
 use crate::due::Due;
 use crate::limits::team;
+use crate::pauses::Work;
 use crate::reply::Reply;
+use crate::store::Fault;
 use crate::tasks::landing::{holds, queue};
-use crate::tasks::model::{self, Stage};
+use crate::tasks::model::{self, Stage, Workflow};
 use crate::tasks::plans::subtasks;
 use crate::tasks::queries::{lookup, plan_steps};
 use crate::tasks::review::{first_review, submissions};
@@ -56,11 +58,26 @@ pub(crate) fn fire_timer(context: &mut Context<'_>, due: &Due) -> Result<Reply, 
     }
 }
 
+/// Returns whether a task, or an open agent for which it waits, was paused during its lease.
+fn was_paused(context: &Context<'_>, work: &Workflow) -> Result<bool, Fault> {
+    let is_with_open_agent = work.stage == Stage::InProgress && work.started.is_none();
+    let open_agent = if is_with_open_agent { &work.owner } else { &work.reviewer }.as_deref();
+    for subject in open_agent.map(Work::Caller).into_iter().chain([Work::Task(work)]) {
+        if subject.was_paused_within(context, work.lease())? {
+            return Ok(true);
+        }
+    }
+    Ok(false)
+}
+
 /// Handles the timer of a task that is not finished.
 fn end_lease(context: &mut Context<'_>, id: TaskId, due: &Due) -> Result<Reply, CommandError> {
     let mut update = TaskUpdate::load(context, id)?;
     let tick = context.now.tick;
-    if tick.saturating_sub(due.due) > team::MINUTE_TICKS && !update.work.is_deadline_extended {
+    if was_paused(context, &update.work)? {
+        update.set_deadline(tick);
+    } else if tick.saturating_sub(due.due) > team::MINUTE_TICKS && !update.work.is_deadline_extended
+    {
         // The cluster was stalled, so no lease could have been renewed.
         update.set_deadline(tick);
         update.work.is_deadline_extended = true;

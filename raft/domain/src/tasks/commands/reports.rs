@@ -3,6 +3,7 @@
 
 use crate::command::repos::{Checkpoint, Report, Stored, Submission};
 use crate::context::{CommandError, Context};
+use crate::pauses::Work;
 use crate::problem::Cause;
 use crate::reply::Reply;
 use crate::tasks::landing::{batches, commits, holds, queue, result_checks};
@@ -96,8 +97,10 @@ fn from_worker(
         }
         Report::Interrupted { why } => {
             failover::interrupt(context, update, why.clone())?;
+            // A paused task prefers its machine, which also has its ignored files.
+            let is_paused = Work::Task(&update.work).is_paused(context.state)?;
             if let Some(code) = &mut update.work.code {
-                code.is_handed_over = true;
+                code.is_handed_over = !is_paused;
             }
         }
         Report::AwaitsAnswer { text } => peer_waits::begin(context, update, text)?,

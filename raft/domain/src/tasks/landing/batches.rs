@@ -13,6 +13,7 @@ use crate::command::repos::{Check, LandMode};
 use crate::consent::{self, Mover, Trust};
 use crate::context::{CommandError, Context};
 use crate::limits::repos::{BATCH_MAX, PUSHED_TASKS_MAX, PUSHES_MAX};
+use crate::pauses::Work;
 use crate::rejection::Rejection;
 use crate::reply::Reply;
 use crate::repos::{self, Target};
@@ -106,7 +107,7 @@ fn log_push(target: &mut Target, batch: &Batch) {
     }
 }
 
-/// Loads a task that is in a queue with this result, and has no hold.
+/// Loads a task that is in a queue with this result, and is neither held nor paused.
 fn queued(
     context: &Context<'_>,
     target: &Target,
@@ -115,7 +116,9 @@ fn queued(
 ) -> Result<TaskUpdate, CommandError> {
     let update = TaskUpdate::load(context, task)?;
     let has_result = update.work.code.as_ref().is_some_and(|code| code.has_result(result));
-    if !has_result || update.work.hold().is_some() || !target.queue.contains(&task) {
+    let is_held =
+        update.work.hold().is_some() || Work::Task(&update.work).is_paused(context.state)?;
+    if !has_result || is_held || !target.queue.contains(&task) {
         return Err(update.conflict("it has changed during the merge, so merge again").into());
     }
     Ok(update)

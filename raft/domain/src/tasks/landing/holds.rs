@@ -1,5 +1,5 @@
-//! Holds: a task waits for a failing branch, a conflict, a dependency, consent or an answer, and
-//! resumes by itself.
+//! Holds: a task waits for a failing branch, a conflict, a dependency, consent, an answer or the
+//! end of a pause, and resumes by itself.
 //!
 //! A hold needs no command to end. Any change of a repository or a task's stage sets a timer, whose
 //! entry compares the holds with the state, a few at a time. A second timer does the same for the
@@ -12,6 +12,7 @@ use crate::context::{CommandError, Context};
 use crate::due::Due;
 use crate::limits::repos::RELEASED_MAX;
 use crate::limits::team::SCAN_MAX;
+use crate::pauses::Work;
 use crate::reply::Reply;
 use crate::store::{Fault, Read};
 use crate::tasks::landing::queue;
@@ -97,7 +98,8 @@ pub(crate) fn release_of(state: &dyn Read, work: &Workflow) -> Result<Option<Rel
         Hold::Conflict(first) => return release_after(state, *first),
         Hold::Dependency(needed) => blocker.is_some_and(|(id, _)| id == *needed),
         Hold::Answer => peer_waits::lasts(state, work)?,
-        Hold::Consent => routing::needs_hold(state, work)?,
+        Hold::Consent => routing::lacks_consent_to_merge(state, work)?,
+        Hold::Pause => Work::Task(work).is_paused(state)?,
         Hold::RedBase(commit) => repos::repository(state, &code.repo)?.is_some_and(|repo| {
             repo.settings_revision == code.tracking.as_ref().and_then(|it| it.settings_revision)
                 && repo.target_for(work.branch()).is_some_and(|it| it.head.commit == *commit)
@@ -139,8 +141,8 @@ pub(crate) fn resume(
     Ok(scheduler::give_back(context, update)?)
 }
 
-/// Holds a queued task if another has to land first or consent is missing, and otherwise leaves it
-/// without a hold.
+/// Holds a queued task if another has to land first or no machine may merge it, and otherwise
+/// leaves it without a hold.
 pub(super) fn hold_for_dependency(
     context: &mut Context<'_>,
     update: &mut TaskUpdate,
@@ -149,7 +151,7 @@ pub(super) fn hold_for_dependency(
         Some((needed, Stage::Cancelled)) => escalate_orphan(context, update, needed)?,
         blocker => code_of(update)?.hold = blocker.map(|(needed, _)| Hold::Dependency(needed)),
     }
-    queue_order::hold_for_consent(context.state, update)
+    queue_order::hold_if_needed(context.state, update)
 }
 
 fn escalate_orphan(

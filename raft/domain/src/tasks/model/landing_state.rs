@@ -50,6 +50,9 @@ pub enum Hold {
     /// The task's agent has asked another agent or a person. State version 21.
     #[n(4)]
     Answer,
+    /// The task is queued, and its person has paused their work. State version 27.
+    #[n(5)]
+    Pause,
 }
 
 /// The state machine's own notes on a change.

@@ -141,6 +141,9 @@ pub struct Workflow {
     /// The waits of its started agent for answers, since the last submission. State version 21.
     #[n(40)]
     pub waits: Option<Box<PeerWaits>>,
+    /// The person who has started the task, directly or through an agent. State version 27.
+    #[n(41)]
+    pub person: Option<String>,
 }
 
 /// The waits of a task's agent for other agents or people.
@@ -173,6 +176,7 @@ impl Workflow {
             change: self.change.clone(),
             consent: self.consent.as_ref().map(|ledger| Box::new(ledger.inherited())),
             priority: self.priority,
+            person: self.person.clone(),
             breakdown: self.breakdown.as_ref().map(|_| Breakdown::default()),
             ..Self::default()
         }
@@ -231,6 +235,15 @@ impl Workflow {
     pub(crate) fn awaits_check(&self) -> bool {
         let is_pending = self.code.as_ref().is_some_and(|code| code.is_check_pending == Some(true));
         is_pending && self.stage == Stage::Review
+    }
+
+    /// Returns whether nexus takes the task's next step by itself: an assignment, a check, a first
+    /// review or a merge.
+    #[must_use]
+    pub fn waits_for_nexus(&self) -> bool {
+        matches!(self.stage, Stage::Ready | Stage::Merging)
+            || self.awaits_check()
+            || self.first_reviewer.is_some()
     }
 
     /// Returns whether the task has a checked result that waits for its review or its merge.

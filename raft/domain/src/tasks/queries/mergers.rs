@@ -6,6 +6,7 @@ use crate::command::presence::NodeState;
 use crate::consent::Trust;
 use crate::conversations::node_state;
 use crate::limits::repos::BATCH_MAX;
+use crate::pauses::Work;
 use crate::repos::{self, Repository, Target};
 use crate::store::{Fault, Read};
 use crate::tasks::model::{CodeChange, Task};
@@ -30,7 +31,7 @@ pub fn first_in_queue(state: &dyn Read, target: &Target) -> Result<Option<TaskId
 }
 
 /// Returns the next batch of a queue: its first 16 tasks without a hold, in order, except those
-/// for which its merger lacks consent or a label.
+/// that are paused, or for which its merger lacks consent or a label.
 pub fn mergeable(state: &dyn Read, target: &Target) -> Result<Vec<Task>, Fault> {
     let batch = unheld(state, &target.queue).take(BATCH_MAX);
     let trust = Trust::load(state)?;
@@ -46,7 +47,7 @@ pub fn mergeable(state: &dyn Read, target: &Target) -> Result<Vec<Task>, Fault> 
                     && fitness::has_labels(state, node, work.needed_labels())?,
             )
         };
-        if merger.map_or(Ok(true), may_merge)? {
+        if merger.map_or(Ok(true), may_merge)? && !Work::Task(work).is_paused(state)? {
             found.push(task);
         }
     }
@@ -54,7 +55,7 @@ pub fn mergeable(state: &dyn Read, target: &Target) -> Result<Vec<Task>, Fault> 
 }
 
 /// Returns the first task of each queue whose merger is absent, which lacks one needlessly, or
-/// which has to be held for consent.
+/// which has to be held.
 pub(crate) fn needing_merger(state: &dyn Read) -> Result<Vec<TaskId>, Fault> {
     let mut found = Vec::new();
     for repo in repos::all(state)? {
@@ -62,7 +63,7 @@ pub(crate) fn needing_merger(state: &dyn Read) -> Result<Vec<TaskId>, Fault> {
             let Some(first) = first_in_queue(state, target)? else { continue };
             let work = tables::TASKS.require(state, first)?.work.unwrap_or_default();
             if !is_fitting(merger_of(work.code.as_ref()), &routing::mergers(state, &repo, &work)?)
-                || routing::needs_hold(state, &work)?
+                || routing::needed_hold(state, &work)?.is_some()
             {
                 found.push(first);
             }

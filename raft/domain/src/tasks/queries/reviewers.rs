@@ -5,6 +5,7 @@ use alloc::vec::Vec;
 use crate::command::board::Placement;
 use crate::command::presence::NodeState;
 use crate::conversations::node_state;
+use crate::pauses::Work;
 use crate::repos::{self, Repository};
 use crate::store::{Fault, Read};
 use crate::tasks::model::Workflow;
@@ -20,6 +21,9 @@ use crate::{NodeId, profiles};
 pub fn checker(state: &dyn Read, work: &Workflow) -> Result<Option<NodeId>, Fault> {
     let Some(code) = work.code.as_ref().filter(|_| work.awaits_check()) else { return Ok(None) };
     let Some(repo) = repos::repository(state, &code.repo)? else { return Ok(None) };
+    if Work::Task(work).is_paused(state)? {
+        return Ok(None);
+    }
     let all = routing::judge(state, &repo, work, &checkers(state, &repo, work)?)?;
     Ok(all.into_iter().find(Candidate::consents).map(|candidate| candidate.node))
 }
@@ -72,6 +76,9 @@ fn result_runners(
 /// Returns the machine that has to make a task's first review now, if there is one: a worker that
 /// has the profile's agent, preferably the task's own.
 pub fn first_review_machine(state: &dyn Read, work: &Workflow) -> Result<Option<NodeId>, Fault> {
+    if Work::Task(work).is_paused(state)? {
+        return Ok(None);
+    }
     choose_machine(state, work, work)
 }
 

@@ -9,6 +9,7 @@ use crate::command::repos::LandMode;
 use crate::consent::{self, Block, Exposure, TaskSources, Trust};
 use crate::conversations::{self, CallerRow, node_state};
 use crate::limits::team::SCAN_MAX;
+use crate::pauses::Work;
 use crate::repos::{self, Repository};
 use crate::store::{Direction, Fault, Read};
 use crate::tables::{TASK_SOURCES, TASKS};
@@ -137,13 +138,24 @@ pub(crate) fn mergers(
     repo: &Repository,
     work: &Workflow,
 ) -> Result<Vec<NodeId>, Fault> {
+    if Work::Task(work).is_paused(state)? {
+        return Ok(Vec::new());
+    }
     let fitting = fitness::fitting(state, mergers::mergers(state, repo)?, work, repo)?;
     let all = judge(state, repo, work, &fitting)?;
     Ok(all.into_iter().filter(Candidate::consents).map(|it| it.node).collect())
 }
 
+/// Returns the hold for a queued task that would otherwise block the tasks behind it.
+pub(crate) fn needed_hold(state: &dyn Read, work: &Workflow) -> Result<Option<Hold>, Fault> {
+    if work.stage == Stage::Merging && Work::Task(work).is_paused(state)? {
+        return Ok(Some(Hold::Pause));
+    }
+    Ok(lacks_consent_to_merge(state, work)?.then_some(Hold::Consent))
+}
+
 /// Returns whether a task is queued, and machines could merge other tasks but not this one.
-pub(crate) fn needs_hold(state: &dyn Read, work: &Workflow) -> Result<bool, Fault> {
+pub(crate) fn lacks_consent_to_merge(state: &dyn Read, work: &Workflow) -> Result<bool, Fault> {
     let is_queued = work.consent.is_some() && work.stage == Stage::Merging;
     let Some(id) = work.repo().filter(|_| is_queued) else { return Ok(false) };
     let repo = repos::repository(state, id)?.unwrap_or_default();

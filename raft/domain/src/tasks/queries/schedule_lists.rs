@@ -3,6 +3,7 @@
 use alloc::vec::Vec;
 
 use crate::TaskId;
+use crate::pauses::Work;
 use crate::store::{Direction, Fault, Read};
 use crate::tables::{SCHEDULES, TASKS};
 use crate::tasks::model::{FAILED, IDLE, Schedule, Stage, Task};
@@ -47,7 +48,7 @@ pub fn is_stalled(state: &dyn Read, schedule: &Task, now: u64) -> Result<bool, F
     let Some(work) = lookup::work_of(state, id)? else { return Ok(false) };
     let subtasks = lookup::subtasks(state, &work)?;
     let has = |stage: Stage| work.stage == stage || subtasks.iter().any(|it| it.stage() == stage);
-    Ok(has(Stage::Ready) && !has(Stage::InProgress))
+    Ok(has(Stage::Ready) && !has(Stage::InProgress) && !Work::Task(&work).is_paused(state)?)
 }
 
 /// Returns the unfinished task of the same schedule that keeps an ended or failed task from
@@ -59,9 +60,18 @@ pub fn successor(state: &dyn Read, task: &Task) -> Result<Option<TaskId>, Fault>
     Ok(open.filter(|open| !open.contains(&task.id)).and_then(|open| open.first().copied()))
 }
 
-/// Returns the schedule that is due first, perhaps in the future.
+/// Returns the schedule that is due first, perhaps in the future. A schedule of a person who has
+/// paused their work keeps its time, and so catches up once afterwards.
 pub fn next_schedule(state: &dyn Read) -> Result<Option<(TaskId, Schedule)>, Fault> {
-    let first = SCHEDULES.keys(state, SCHEDULES.all(), Direction::Forward).next().transpose()?;
-    let Some((_, id)) = first.filter(|(time, _)| *time < FAILED) else { return Ok(None) };
-    Ok(TASKS.require(state, id)?.schedule.map(|schedule| (id, *schedule)))
+    for key in SCHEDULES.keys(state, SCHEDULES.all(), Direction::Forward) {
+        let (time, id) = key?;
+        if time >= FAILED {
+            break;
+        }
+        let task = TASKS.require(state, id)?;
+        if !Work::Caller(&task.created_by).is_paused(state)? {
+            return Ok(task.schedule.map(|schedule| (id, *schedule)));
+        }
+    }
+    Ok(None)
 }

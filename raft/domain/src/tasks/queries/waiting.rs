@@ -7,6 +7,7 @@ use alloc::vec::Vec;
 
 use crate::command::board::Offer;
 use crate::command::repos::Pause;
+use crate::pauses::Work;
 use crate::store::{Fault, Read};
 use crate::tasks::model::{Hold, Stage, Task, Workflow};
 use crate::tasks::queries::machines::{Machine, Machines, Obstacle};
@@ -21,6 +22,8 @@ use crate::{NodeId, TaskId, cluster, conversations, questions, repos};
 pub enum Waiting {
     /// A person has to confirm the task.
     Confirmation,
+    /// The person with this id has paused all their work.
+    WorkPaused(String),
     /// These dependencies are not done.
     Dependencies(Vec<TaskId>),
     /// The task's agent waits for an answer from one of these agents or people.
@@ -90,6 +93,11 @@ pub enum Waiting {
 /// review, escalated or finished.
 pub fn waiting_for(state: &dyn Read, task: &Task) -> Result<Option<Waiting>, Fault> {
     let Some(work) = &task.work else { return Ok(None) };
+    if work.waits_for_nexus()
+        && let Some(person) = Work::Task(work).paused_by(state)?
+    {
+        return Ok(Some(Waiting::WorkPaused(person)));
+    }
     if work.stage == Stage::Ready
         && let Some(parent) = plan_steps::stopped_by(state, work)?
     {
@@ -112,7 +120,7 @@ pub fn waiting_for(state: &dyn Read, task: &Task) -> Result<Option<Waiting>, Fau
                 Waiting::Answer(open.into_iter().map(|question| question.recipient).collect())
             }
             // The hold is about to end.
-            Hold::Consent => return Ok(None),
+            Hold::Consent | Hold::Pause => return Ok(None),
             Hold::RedBase(head) => {
                 Waiting::Blocked(format!("the check fails on its target branch at {head:.7}"))
             }

@@ -50,7 +50,7 @@ pub(crate) fn fail_over(context: &mut Context<'_>) -> Result<Reply, CommandError
             let why = context.render(&RepoText::Absent { machine: &machine, absence });
             interrupt(context, &mut update, why)?;
         }
-        queue_order::hold_for_consent(context.state, &mut update)?;
+        queue_order::hold_if_needed(context.state, &mut update)?;
         // Saving the first task of a queue corrects its merger.
         update.save(context)?;
     }

@@ -12,6 +12,7 @@ use crate::context::{CommandError, Context};
 use crate::conversations::{self, CallerRow, node_state};
 use crate::due::Due;
 use crate::limits::team;
+use crate::pauses::Work;
 use crate::reply::Reply;
 use crate::store::{Fault, Read};
 use crate::tasks::model::{self, History, Stage, Started, StepKind, Workflow};
@@ -26,13 +27,13 @@ use crate::wording::Reason;
 use crate::{Rule, cluster, tables, tally};
 
 /// Gives a task back to its previous owner. Returns `false` if that needs an agent for which no
-/// machine has capacity now, or another task of its schedule is in progress.
+/// machine has capacity now, or the task has to wait.
 fn resume(
     context: &mut Context<'_>,
     update: &mut TaskUpdate,
     machines: &Machines,
 ) -> Result<bool, Fault> {
-    if update.overlapping_task(context.state)?.is_some() {
+    if must_wait(context.state, update)? {
         return Ok(false);
     }
     if update.work.started.is_some() && update.work.repo().is_some() {
@@ -47,6 +48,11 @@ fn resume(
         Some(false) => return Ok(false),
     }
     Ok(true)
+}
+
+/// Returns whether a task is paused, or another task of its schedule is in progress.
+fn must_wait(state: &dyn Read, update: &TaskUpdate) -> Result<bool, Fault> {
+    Ok(Work::Task(&update.work).is_paused(state)? || update.overlapping_task(state)?.is_some())
 }
 
 /// Moves a task to the machine where its started agent is, and returns whether that machine has
@@ -109,7 +115,7 @@ pub(crate) fn assign_ready(context: &mut Context<'_>, due: &Due) -> Result<Reply
             if !resume(context, &mut update, &candidates.machines)? {
                 continue;
             }
-        } else if update.overlapping_task(context.state)?.is_some() {
+        } else if must_wait(context.state, &update)? {
             continue;
         } else if let Some(owner) = candidates.conversation_for(context.state, &update)? {
             update.assign_to(context, &owner)?;
@@ -138,7 +144,8 @@ impl Candidates {
         let machines = Machines::load(state)?;
         let is_open = |node| {
             let is_over_budget = machines.get(node).is_some_and(|it| it.config.is_over_budget);
-            Ok::<_, Fault>(!is_over_budget && node_state(state, node)? == NodeState::Up)
+            let is_up = node_state(state, node)? == NodeState::Up;
+            Ok::<_, Fault>(!is_over_budget && is_up && !Work::Machine(node).is_paused(state)?)
         };
         let mut scored = Vec::new();
         for row in conversations::peers(state, None, usize::MAX)? {

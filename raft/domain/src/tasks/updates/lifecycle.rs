@@ -7,6 +7,7 @@ use alloc::vec::Vec;
 use crate::command::board::Evidence;
 use crate::context::Context;
 use crate::limits::team;
+use crate::pauses::Work;
 use crate::store::{Fault, Read};
 use crate::tasks::model::{Outcome, Phase, Stage, Step, StepDetail, StepKind, Workflow};
 use crate::tasks::queries::{lookup, machines, routing, stacks};
@@ -53,9 +54,9 @@ impl TaskUpdate {
     }
 
     /// Begins an assignment, and notifies the owner unless it is the caller or a machine runs the
-    /// task. If an open agent's machine does not consent, the task waits instead.
+    /// task. If an open agent's machine does not consent, or the task is paused, it waits instead.
     pub(crate) fn begin(&mut self, context: &mut Context<'_>) -> Result<(), Fault> {
-        if self.work.started.is_none() && !routing::may_instruct(context.state, &self.work)? {
+        if self.work.started.is_none() && !may_give_to_owner(context.state, &self.work)? {
             return self.enqueue(context);
         }
         self.enter(Stage::InProgress, context.now.tick);
@@ -137,7 +138,7 @@ impl TaskUpdate {
         self.enqueue(context)?;
         let may_begin = self.work.stage == Stage::Ready
             && self.work.started.is_none()
-            && routing::may_instruct(context.state, &self.work)?
+            && may_give_to_owner(context.state, &self.work)?
             && self.overlapping_task(context.state)?.is_none();
         match self.work.owner.clone().filter(|_| may_begin) {
             Some(owner) if !machines::is_machine_over_budget(context.state, &owner)? => {
@@ -175,6 +176,13 @@ impl TaskUpdate {
         tally::count(context.state, "tasks_escalated")?;
         self.add_step(context, StepKind::Escalated, why, None)
     }
+}
+
+/// Returns whether a task's owner may begin. A pause stops agents, but not people.
+fn may_give_to_owner(state: &dyn Read, work: &Workflow) -> Result<bool, Fault> {
+    let is_for_person = work.owner.as_deref().is_some_and(people::is_person);
+    let is_paused = !is_for_person && Work::Task(work).is_paused(state)?;
+    Ok(!is_paused && routing::may_instruct(state, work)?)
 }
 
 /// Renews the lease, up to the maximum duration of an assignment.

@@ -6,6 +6,7 @@ use alloc::vec::Vec;
 
 use crate::command::tasks::Metadata;
 use crate::context::{CommandError, Context};
+use crate::pauses::Work;
 use crate::rejection::Rejection;
 use crate::reply::Reply;
 use crate::store::Fault;
@@ -121,6 +122,10 @@ impl TaskUpdate {
             settings::resolve_profile(context.state, placement)?;
         }
         settings::check_plan_settings(context.state, &mut self.work)?;
+        if context.has(Rule::PeoplePauseTheirWork) && self.work.person.is_none() {
+            let starter = context.caller.map_or(&self.task.created_by, |caller| &caller.id);
+            self.work.person = Work::Caller(starter).person(context.state)?;
+        }
         self.work.stage = Stage::Unconfirmed;
         if !self.work.is_risky {
             self.enqueue_and_begin(context)?;

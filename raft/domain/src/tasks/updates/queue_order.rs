@@ -5,7 +5,7 @@ use alloc::vec::Vec;
 use crate::context::{CommandError, Context};
 use crate::repos::{self, Target};
 use crate::store::{Fault, Read};
-use crate::tasks::model::{Hold, Stage, Task};
+use crate::tasks::model::{Stage, Task};
 use crate::tasks::queries::{mergers, routing};
 use crate::tasks::updates::task_update::{TaskUpdate, code_of};
 use crate::tasks::updates::timers;
@@ -40,7 +40,10 @@ pub(super) fn follow_task(
         } else {
             Vec::new()
         };
-        if can_merge && candidates.is_empty() && routing::needs_hold(context.state, &update.work)? {
+        if can_merge
+            && candidates.is_empty()
+            && routing::needed_hold(context.state, &update.work)?.is_some()
+        {
             // A timer holds the task, because every task behind it may need the same.
             timers::schedule_failover(context)?;
         }
@@ -100,12 +103,14 @@ pub(crate) fn choose_merger(update: &mut TaskUpdate, candidates: &[NodeId], tick
 }
 
 /// Holds a queued task that no machine may merge, so that it does not block the tasks behind it.
-pub(crate) fn hold_for_consent(
+pub(crate) fn hold_if_needed(
     state: &dyn Read,
     update: &mut TaskUpdate,
 ) -> Result<(), CommandError> {
-    if update.work.hold().is_none() && routing::needs_hold(state, &update.work)? {
-        code_of(update)?.hold = Some(Hold::Consent);
+    if update.work.hold().is_none()
+        && let Some(hold) = routing::needed_hold(state, &update.work)?
+    {
+        code_of(update)?.hold = Some(hold);
     }
     Ok(())
 }

@@ -11,6 +11,7 @@ pub(crate) mod team;
 mod tokens;
 mod work;
 
+use nexus_domain::command::PauseCommand;
 use nexus_domain::command::retention::{Periods, RetentionCommand};
 use nexus_domain::command::{
     Category, Change, ChatCommand, Client, ClusterCommand, Command, ConversationCommand, DueKind,
@@ -71,6 +72,7 @@ fn system() -> BoxedStrategy<SystemCommand> {
         Just(DueKind::Mention),
         Just(DueKind::Agenda),
         Just(DueKind::Question),
+        Just(DueKind::Pause),
     ];
     prop_oneof![
         (number(), number(), any::<u32>(), text()).prop_map(|(boot, nonce, supports, software)| {
@@ -198,6 +200,7 @@ pub(crate) fn command() -> BoxedStrategy<Command> {
         projects::revise().prop_map(Command::Revise),
         agents::agents().prop_map(Command::Agents),
         retention().prop_map(Command::Retention),
+        prop_oneof![Just(PauseCommand::Pause), Just(PauseCommand::Resume)].prop_map(Command::Pause),
         team::command(),
     ]
     .boxed()

@@ -33,6 +33,7 @@ pub(crate) mod v23;
 pub(crate) mod v24;
 pub(crate) mod v25;
 pub(crate) mod v26;
+pub(crate) mod v27;
 mod v3;
 pub(crate) mod v4;
 pub(crate) mod v5;
@@ -59,7 +60,7 @@ pub(crate) struct Log {
 }
 
 /// Returns all logs.
-pub(crate) fn all() -> [Log; 38] {
+pub(crate) fn all() -> [Log; 39] {
     let shared = base::SHARED;
     [
         Log { prefix: "v1/", entries: base::log(), shared: 0 },
@@ -100,5 +101,6 @@ pub(crate) fn all() -> [Log; 38] {
         Log { prefix: "v24/", entries: v24::log(), shared: 0 },
         Log { prefix: "v25/", entries: v25::log(), shared: 0 },
         Log { prefix: "v26/", entries: v26::log(), shared: 0 },
+        Log { prefix: "v27/", entries: v27::log(), shared: 0 },
     ]
 }

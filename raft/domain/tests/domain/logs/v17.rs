@@ -222,7 +222,7 @@ fn comment(task: TaskId) -> Command {
     Command::Board(BoardCommand::Comment { task, epoch: None, comment })
 }
 
-pub(super) fn act(task: TaskId, what: ScheduleAction) -> Command {
+pub(crate) fn act(task: TaskId, what: ScheduleAction) -> Command {
     Command::Board(BoardCommand::Schedule { task, what })
 }
 

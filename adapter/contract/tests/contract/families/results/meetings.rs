@@ -103,6 +103,7 @@ pub(super) fn lists(coverage: &mut Coverage) {
         agenda: Some(Agenda {
             question: "Which?".into(),
             deadline: TIME.into(),
+            paused: true,
             limit: Some(Limit::Time),
         }),
         waiting_for: waiting(),

@@ -1,13 +1,21 @@
-//! `nexus node`: removes and replaces machines, and changes their owners and the one that stays on.
+//! `nexus machine`: lists, renames and removes machines, and changes their settings.
+
+pub mod away;
+pub mod lan;
+mod list;
+mod rename;
 
 use nexus_contract::colleagues::OwnerRequest;
 use nexus_contract::http::{ClusterView, Done, PATH_CLUSTER, PATH_MEMBERS};
+use nexus_contract::workers::WorkerRequest;
 use nexus_node_config::value;
 use nexus_node_format::offline;
 use nexus_rt::boxed;
 use serde_json::json;
 
 use crate::out::Out;
+use crate::person::{CallerArgs, PersonArgs};
+use crate::task::offer;
 use crate::{Exit, Failure, LocalArgs, hint_restart_if_outdated, percent_encoded};
 
 const OWNER_HELP: &str = "\
@@ -15,32 +23,51 @@ Commands on a machine act as its owner, unless you pass --as. A machine that joi
 belongs to the owner of its inviter. Any other invite makes another person.
 
 Examples:
-  nexus node owner                  List the owners of all machines
-  nexus node owner ann              Make ann the owner of this machine
-  nexus node owner ann --on lap     Do that for lap, which has to trust this machine";
+  nexus machine owner                  List the owners of all machines
+  nexus machine owner ann              Make ann the owner of this machine
+  nexus machine owner ann --on lap     Do that for lap, which has to trust this machine";
 
 const ALWAYS_ON_HELP: &str = "\
 With two machines, one has the only vote. It passes the vote on before it sleeps or shuts down, and
 gets it back on return. If it crashes or loses its network, the other machine cannot write.
 
 Examples:
-  nexus node always-on         Show the machine that should stay on
-  nexus node always-on desk    Choose desk";
+  nexus machine always-on         Show the machine that should stay on
+  nexus machine always-on desk    Choose desk";
 
 const REPLACE_HELP: &str = "\
 Run this on a machine that was reinstalled, and has joined again under a name such as lap-2. It
 removes the old entry, which must be offline, and takes its name and its owner.";
 
-/// Arguments of `nexus node`.
+const AFTER_HELP: &str = "\
+`nexus invite` and `nexus join` add a machine, and `nexus leave` takes this one out.
+`nexus status` shows the cluster's health, and what follows if a machine goes offline.
+
+Examples:
+  nexus machine                     List the machines, with their tasks and agents
+  nexus machine rename desk         Rename this machine
+  nexus machine remove old-laptop";
+
+/// Arguments of `nexus machine`.
 #[derive(Debug, clap::Args)]
-#[command(after_help = "To list the machines, run `nexus status`.")]
-pub struct NodeArgs {
+#[command(after_help = AFTER_HELP, args_conflicts_with_subcommands = true)]
+pub struct MachinesArgs {
     #[command(subcommand)]
-    verb: NodeVerb,
+    verb: Option<Verb>,
+    #[command(flatten)]
+    local: LocalArgs,
+    /// Print the result as JSON
+    #[arg(long, global = true)]
+    pub json: bool,
 }
 
 #[derive(Debug, clap::Subcommand)]
-enum NodeVerb {
+enum Verb {
+    /// List the machines, with their owners, tasks and agents
+    #[command(alias = "ls")]
+    List(LocalArgs),
+    /// Rename this machine
+    Rename(rename::RenameArgs),
     /// Remove a machine from the cluster permanently
     Remove(RemoveArgs),
     /// Show or change the person who owns a machine
@@ -49,6 +76,37 @@ enum NodeVerb {
     AlwaysOn(AlwaysOnArgs),
     /// Take the place of this machine's entry from before a reinstall
     Replace(ReplaceArgs),
+    /// Keep working on this machine while it is away from the others
+    Away(away::AwayArgs),
+    /// Manage listening on the local network
+    Lan(lan::LanArgs),
+    /// List the workers: the machines that start agents for tasks
+    Workers(WorkerArgs),
+    /// Set this machine's daily token budget for tasks
+    Limit {
+        /// Get no new tasks after using this many tokens in 24 hours, such as 2M; 0 for no limit
+        #[arg(value_parser = value::tokens)]
+        tokens: u64,
+        #[command(flatten)]
+        worker: WorkerArgs,
+    },
+    /// Set the labels of this worker, for tasks with --needs
+    #[command(alias = "label")]
+    Labels {
+        /// All labels besides those of its system and processor; "" clears them
+        #[arg(value_name = "LABEL", value_delimiter = ',')]
+        labels: Option<Vec<String>>,
+        #[command(flatten)]
+        worker: WorkerArgs,
+    },
+}
+
+#[derive(Debug, clap::Args)]
+struct WorkerArgs {
+    #[command(flatten)]
+    person: PersonArgs,
+    #[command(flatten)]
+    local: LocalArgs,
 }
 
 #[derive(Debug, clap::Args)]
@@ -59,9 +117,6 @@ struct AlwaysOnArgs {
     name: Option<String>,
     #[command(flatten)]
     local: LocalArgs,
-    /// Print the result as JSON
-    #[arg(long)]
-    json: bool,
 }
 
 #[derive(Debug, clap::Args)]
@@ -75,9 +130,6 @@ struct ReplaceArgs {
     lost: bool,
     #[command(flatten)]
     local: LocalArgs,
-    /// Print the result as JSON
-    #[arg(long)]
-    json: bool,
 }
 
 #[derive(Debug, clap::Args)]
@@ -93,9 +145,6 @@ struct RemoveArgs {
     force: bool,
     #[command(flatten)]
     local: LocalArgs,
-    /// Print the result as JSON
-    #[arg(long)]
-    json: bool,
 }
 
 #[derive(Debug, clap::Args)]
@@ -109,21 +158,6 @@ struct OwnerArgs {
     on: Option<String>,
     #[command(flatten)]
     local: LocalArgs,
-    /// Print the result as JSON
-    #[arg(long)]
-    json: bool,
-}
-
-impl NodeArgs {
-    /// Returns whether the answer is JSON.
-    pub fn json(&self) -> bool {
-        match &self.verb {
-            NodeVerb::Remove(args) => args.json,
-            NodeVerb::Owner(args) => args.json,
-            NodeVerb::AlwaysOn(args) => args.json,
-            NodeVerb::Replace(args) => args.json,
-        }
-    }
 }
 
 /// Runs the command.
@@ -131,17 +165,38 @@ impl NodeArgs {
 /// # Errors
 /// If the node is unreachable or refuses the request.
 #[boxed]
-pub async fn run(args: NodeArgs, out: &mut Out) -> Result<Exit, Failure> {
-    match args.verb {
-        NodeVerb::Remove(args) => remove(&args, out).await?,
-        NodeVerb::Owner(args) => owner(args, out).await?,
-        NodeVerb::AlwaysOn(args) => always_on(args, out).await?,
-        NodeVerb::Replace(args) => {
+pub async fn run(args: MachinesArgs, out: &mut Out) -> Result<Exit, Failure> {
+    let unchanged = WorkerRequest::default();
+    match args.verb.unwrap_or(Verb::List(args.local)) {
+        Verb::List(local) => list::run(&local, out).await?,
+        Verb::Rename(args) => rename::run(args, out).await?,
+        Verb::Remove(args) => remove(&args, out).await?,
+        Verb::Owner(args) => owner(args, out).await?,
+        Verb::AlwaysOn(args) => always_on(args, out).await?,
+        Verb::Away(args) => return away::run(args, out).await,
+        Verb::Lan(args) => return lan::run(args, out).await,
+        Verb::Workers(worker) => return change_worker(worker, unchanged, out).await,
+        Verb::Limit { tokens, worker } => {
+            let request = WorkerRequest { tokens_a_day: Some(tokens), ..unchanged };
+            return change_worker(worker, request, out).await;
+        }
+        Verb::Labels { labels, worker } => {
+            return change_worker(worker, WorkerRequest { labels, ..unchanged }, out).await;
+        }
+        Verb::Replace(args) => {
             let action = if args.lost { "replace?lost=true" } else { "replace" };
             act_on(&args.local, &args.name, action, out).await?;
         }
     }
     Ok(Exit::Done)
+}
+
+async fn change_worker(
+    WorkerArgs { person, local }: WorkerArgs,
+    request: WorkerRequest,
+    out: &mut Out,
+) -> Result<Exit, Failure> {
+    offer::change(&CallerArgs { person, local, json: out.is_json() }, request, out).await
 }
 
 async fn remove(args: &RemoveArgs, out: &mut Out) -> Result<(), Failure> {

@@ -1,4 +1,4 @@
-//! `nexus lan off`: closes the LAN that an invite opened, if no other machine has joined.
+//! `nexus machine lan off`: closes the LAN that an invite opened, if no other machine has joined.
 
 use nexus_contract::http::{Done, PATH_LAN};
 use nexus_rt::boxed;
@@ -6,7 +6,7 @@ use nexus_rt::boxed;
 use crate::out::Out;
 use crate::{Exit, Failure, LocalArgs};
 
-/// Arguments of `nexus lan`.
+/// Arguments of `nexus machine lan`.
 #[derive(Debug, clap::Args)]
 pub struct LanArgs {
     #[command(subcommand)]

@@ -1,4 +1,4 @@
-//! `nexus away`: lets a machine work alone on a trip.
+//! `nexus machine away`: lets a machine work alone on a trip.
 
 use std::time::Duration;
 
@@ -18,11 +18,11 @@ the vote across sleeps and restarts, and gives it back when the machines meet af
 While it is away, the other machines can read, and queue your changes.
 
 Examples:
-  nexus away            Keep the vote for a day, or until you are back if that is later
-  nexus away --for 3d   The same for three days
-  nexus away --cancel   Give the vote back earlier";
+  nexus machine away            Keep the vote for a day, or until you are back if that is later
+  nexus machine away --for 3d   The same for three days
+  nexus machine away --cancel   Give the vote back earlier";
 
-/// Arguments of `nexus away`.
+/// Arguments of `nexus machine away`.
 #[derive(Debug, clap::Args)]
 #[command(after_help = AFTER_HELP)]
 pub struct AwayArgs {

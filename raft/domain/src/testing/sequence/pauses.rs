@@ -1,0 +1,19 @@
+//! Commands of state version 27 in a generated log: people pause and resume their work.
+
+use super::Sequence;
+use crate::command::{Command, PauseCommand};
+use crate::entry::Proposal;
+use crate::{NodeId, Rule};
+
+impl Sequence {
+    /// Sometimes returns one of these commands, but never before state version 27.
+    pub(super) fn pause_proposal(&mut self) -> Option<(NodeId, Proposal)> {
+        if Rule::PeoplePauseTheirWork.holds_in(&self.state) != Ok(true) || !self.random.chance(3) {
+            return None;
+        }
+        // Most of the time, work has to run for the other commands to reach their rules.
+        let pauses = self.random.chance(25);
+        let command = if pauses { PauseCommand::Pause } else { PauseCommand::Resume };
+        self.as_person(Command::Pause(command))
+    }
+}

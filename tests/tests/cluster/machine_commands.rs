@@ -1,0 +1,42 @@
+//! `nexus machine` and `nexus access`, and the older spellings of their commands.
+
+use nexus_tests::process::{Node, TIMEOUT, three_voters};
+use nexus_tests::wait;
+
+async fn printed(node: &Node, arguments: &[&str]) -> String {
+    node.nexus(arguments).await.success().stdout
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn renamed_machine_keeps_its_permissions() {
+    let [desk, lap, _mini] = three_voters(["desk", "lap", "mini"]).await;
+    printed(&desk, &["access", "allow", "lap", "read"]).await;
+
+    let taken = lap.nexus(&["machine", "rename", "DESK"]).await;
+    assert!(taken.code() != 0 && taken.stderr.to_lowercase().contains("desk"), "{taken}");
+    printed(&lap, &["machine", "rename", "travel"]).await;
+
+    let list = wait::until("the new name", TIMEOUT, async || {
+        let list = printed(&desk, &["machine", "list"]).await;
+        if list.contains("travel") { Ok(list) } else { Err(list) }
+    })
+    .await;
+    assert!(list.contains("desk (this machine)") && list.contains("leader"), "{list}");
+    assert!(!list.contains("lap "), "{list}");
+    let access = printed(&desk, &["access"]).await;
+    assert!(access.contains("travel") && access.contains("read"), "{access}");
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn older_spellings_print_the_same() {
+    let [desk, _lap, _mini] = three_voters(["desk", "lap", "mini"]).await;
+    printed(&desk, &["agents", "allow", "lap", "read"]).await;
+    for (older, current) in [
+        (["agents", "permissions"], ["access", "list"]),
+        (["agents", "audit"], ["access", "audit"]),
+        (["task", "machines"], ["machine", "workers"]),
+        (["node", "ls"], ["machine", "list"]),
+    ] {
+        assert_eq!(printed(&desk, &older).await, printed(&desk, &current).await, "{older:?}");
+    }
+}
