@@ -90,6 +90,19 @@ async fn history_has_the_election_its_pause_and_the_lost_leader() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
+async fn new_leader_claims_no_lag_of_a_machine_that_it_has_not_heard() {
+    let [desk, lap, _mini] = three_voters(["desk", "lap", "mini"]).await;
+    desk.disconnect();
+    let view = wait::until("a new leader", TIMEOUT, async || {
+        let view = lap.http().get("/api/cluster").await.unwrap();
+        let has_new_leader = view["leader"].is_string() && view["leader"] != "desk";
+        if has_new_leader && view["stale"].is_null() { Ok(view) } else { Err(view) }
+    })
+    .await;
+    assert_eq!(view["members"][0]["lag"], Value::Null, "{view}");
+}
+
+#[tokio::test(flavor = "multi_thread")]
 async fn only_a_message_between_machines_travels_and_its_text_is_not_shown() {
     let [desk, lap, _mini] = three_voters(["desk", "lap", "mini"]).await;
     let session = sign_in(&desk, "ann").await;

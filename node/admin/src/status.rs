@@ -152,7 +152,7 @@ fn cluster_view(status: &Status, own: NodeId) -> ClusterView {
         applied: status.applied,
         quorum: u32::try_from(status.quorum).unwrap_or(u32::MAX),
         tolerance: u32::try_from(status.tolerance).unwrap_or(u32::MAX),
-        members: status.members.iter().map(member_view).collect(),
+        members: status.members.iter().map(|member| member_view(member, status.applied)).collect(),
         founder: None,
         signers: Vec::new(),
         moved_on: moved_on(status).map(str::to_owned).collect(),
@@ -187,7 +187,27 @@ fn pause_view(pause: &nexus_raft::Pause, status: &Status) -> PauseView {
     }
 }
 
-fn member_view(member: &MemberStatus) -> MemberView {
+/// Converts a member's state for clients.
+pub fn member_state(state: nexus_raft::MemberState) -> MemberState {
+    match state {
+        nexus_raft::MemberState::Up => MemberState::Up,
+        nexus_raft::MemberState::Asleep => MemberState::Asleep,
+        nexus_raft::MemberState::Down => MemberState::Down,
+        nexus_raft::MemberState::Joining => MemberState::Joining,
+    }
+}
+
+/// Returns the number of entries that a member lacks, if the leader knows its position.
+fn known_lag(member: &MemberStatus, applied: u64) -> Option<u64> {
+    match member.state {
+        nexus_raft::MemberState::Joining => Some(member.lag),
+        // A new leader counts the whole log as missing until the member has answered.
+        nexus_raft::MemberState::Up => (member.lag < applied.max(1)).then_some(member.lag),
+        nexus_raft::MemberState::Asleep | nexus_raft::MemberState::Down => None,
+    }
+}
+
+fn member_view(member: &MemberStatus, applied: u64) -> MemberView {
     MemberView {
         id: member.id.0,
         name: member.name.clone(),
@@ -198,9 +218,7 @@ fn member_view(member: &MemberStatus) -> MemberView {
         state: member_state(member.state),
         addresses: member.addresses.clone(),
         version: member.version.clone(),
-        // The leader may not know the position of an unreachable member.
-        lag: matches!(member.state, nexus_raft::MemberState::Up | nexus_raft::MemberState::Joining)
-            .then_some(member.lag),
+        lag: known_lag(member, applied),
         since: (member.since > 0).then(|| time::text(member.since)),
         clock_ahead_millis: member.clock_ahead_millis,
         never_votes: false,
