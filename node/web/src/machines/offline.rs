@@ -22,7 +22,8 @@ pub(super) fn summary(cluster: &ClusterView) -> Markup {
     } else if !tolerance.needed.is_empty() {
         strings::must_stay_online(listed(tolerance.critical()))
     } else if !tolerance.must_announce.is_empty() {
-        strings::must_not_fail(listed(tolerance.must_announce))
+        let names = tolerance.must_announce.iter().map(|name| ui::isolated(name));
+        strings::must_not_fail(names.reduce(strings::either).unwrap_or_default())
     } else {
         strings::can_go_offline().to_owned()
     };

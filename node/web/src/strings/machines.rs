@@ -53,6 +53,7 @@ catalogue! {
     task_stops = "stops", "停止";
     task_stays = "waits for its agent", "等待其智能体";
     task_blocked = "cannot move", "无法转移";
+    either(one, other) = "{one} or {other}", "{one} 或 {other}";
     must_not_fail(name) = "Changes stop only if {name} goes offline unexpectedly.",
         "只有 {name} 意外离线时，才无法保存更改。";
     must_stay_online(names) = "Keep {names} online, or changes cannot be saved.",
