@@ -1,20 +1,21 @@
-//! `nexus demo`: tells the story of a meeting, a task and a failover, on three temporary nodes.
+//! `nexus demo`: agents talk and work on three temporary nodes, which the viewer turns off and on.
 
+mod story;
 mod viewer;
 
 use anyhow::{Context as _, anyhow};
 use nexus_node_cli::out::Out;
 use nexus_node_cli::{Exit, Failure};
-use nexus_node_web::demo::{Guide, Scene};
-use nexus_ops::demo::{Demo, Meeting, QUESTION, Task, TaskChanged, VIEWER};
+use nexus_ops::demo::{Demo, TaskChanged, VIEWER};
 use nexus_ops::self_test::{Home, Options};
 use serde_json::json;
+use story::Story;
 use tokio::signal::unix::{SignalKind, signal};
 use viewer::Viewer;
 
 const AFTER_HELP: &str = "\
-Three real nodes run in a temporary folder. Scripted agents hold a meeting, and its decision becomes
-a task. You turn that task's machine off, another machine finishes the work, and you merge it.
+Three real nodes run in a temporary folder. Scripted agents on two of them talk, while the third
+works on a task. You turn any machine off and on, and see that no message and no work is lost.
 
 The demo needs git, but no login, network or root. It does not touch your data, and removes its
 nodes and files when it ends.
@@ -69,70 +70,21 @@ async fn play(home: &Home, options: &Options, viewer: &mut Viewer<'_>) -> anyhow
     viewer.note("Starting three temporary nodes. Their agents are scripts, and call no model.");
     let demo = Demo::start(home, options).await?;
     viewer.step("Three machines formed a cluster: desk, laptop and server.");
-    let guide = Guide::of(&demo.data_folder());
-    guide.show(Scene::Ready, "/")?;
-    if viewer.is_present() {
-        viewer.open(&demo.login_link().await?);
-    }
+
     demo.add_repository().await.context("cannot add the repository")?;
-    let mut story = Story { demo, guide, viewer };
-    let meeting = story.hold_meeting().await.context("cannot hold the meeting")?;
-    let task = story.demo.start_task(&meeting).await.context("cannot start the task")?;
-    story.fail_over(&task).await.context("cannot continue the task on another machine")?;
-    story.merge(&task).await.context("cannot merge the task")?;
-    story.viewer.look_around().await;
-    Ok(())
-}
+    let task = demo.start_task().await.context("cannot start the task")?;
+    viewer.step(&format!("laptop works on task {}, and has written cart.sh.", task.id));
 
-/// The nodes, and the two places in which their story is told.
-struct Story<'a, 'o> {
-    demo: Demo<'a>,
-    guide: Guide,
-    viewer: &'a mut Viewer<'o>,
-}
-
-impl Story<'_, '_> {
-    async fn hold_meeting(&mut self) -> anyhow::Result<Meeting> {
-        self.viewer.ask("Start the meeting", self.guide.pressed(Scene::Ready)).await;
-        let mut meeting = self.demo.start_meeting().await?;
-        self.guide.show(Scene::Meeting, &format!("/chat/meetings/{}", meeting.id))?;
-        self.viewer.step(&format!("A meeting began: {QUESTION}"));
-        while let Some(turn) = self.demo.take_turn(&mut meeting).await? {
-            self.viewer.step(&format!("  {turn}"));
-            self.viewer.read().await;
-        }
-        Ok(meeting)
+    let conversation = demo.introduce_agents().await.context("cannot start the agents")?;
+    let front = demo.open_front().await.context("cannot serve the web UI")?;
+    if viewer.is_present() {
+        viewer.open(&front.link());
     }
 
-    async fn fail_over(&mut self, task: &Task) -> anyhow::Result<()> {
-        let id = &task.id;
-        self.viewer.step(&format!(
-            "The decision became task {id}. laptop has written cart.sh, and is still working."
-        ));
-        self.show(Scene::Working, task)?;
-        self.viewer.ask("Turn laptop off", self.guide.pressed(Scene::Working)).await;
-        self.demo.turn_laptop_off(task).await?;
-        self.show(Scene::Offline, task)?;
-        self.viewer.step("laptop was killed without warning. The others wait ten seconds for it.");
-        self.demo.wait_for_review(task).await?;
-        self.viewer.step(&format!("Task {id} continued on server, and its check passed."));
-        Ok(())
-    }
-
-    async fn merge(&mut self, task: &Task) -> anyhow::Result<()> {
-        self.show(Scene::Review, task)?;
-        match self.viewer.ask("Approve the task", self.demo.wait_for_approval(task)).await {
-            Some(approved) => approved?,
-            None => self.demo.approve(task).await?,
-        }
-        let commit = self.demo.wait_for_merge(task).await?;
-        self.viewer.step(&format!("The work of both machines is on main, as {commit:.7}."));
-        self.demo.turn_laptop_on().await?;
-        self.viewer.step("laptop is back, and has the merge.");
-        self.show(Scene::Merged, task)
-    }
-
-    fn show(&self, scene: Scene, task: &Task) -> anyhow::Result<()> {
-        Ok(self.guide.show(scene, &format!("/tasks/{}", task.id))?)
+    tokio::select! {
+        biased;
+        played = Box::pin(Story::new(demo, &conversation, task, viewer).play()) => played,
+        never = Box::pin(conversation.run()) => match never {},
+        never = Box::pin(front.serve()) => match never {},
     }
 }

@@ -1,142 +1,148 @@
-//! The guide that `nexus demo` shows above every page.
-//!
-//! The demo's process tells the story and owns the nodes. It exchanges two files with the node
-//! whose web UI is open: the current scene, and the scene whose button was pressed. So the web UI
-//! itself can neither start nor stop a machine.
+//! The parts of pages that `nexus demo` adds: a banner with the machines' buttons, and on the
+//! Machines page the agents' conversation and the final proof.
 
-use std::path::{Path, PathBuf};
+pub mod guide;
+
 use std::time::Duration;
-use std::{fs, io};
 
+use guide::{POLL_INTERVAL, Proof, Scene, Shown, Switch};
 use maud::{Markup, html};
 use nexus_contract::ApiError;
-use serde::{Deserialize, Serialize};
 use tokio::time::{Instant, sleep};
 
-use crate::address::Form;
+use crate::address::{Form, link};
 use crate::pages::{self, Outcome};
 use crate::strings::demo as strings;
-use crate::ui::{self, Tone};
+use crate::ui::{self, Tone, lucide};
 use crate::visit::Visit;
 
-/// The value of `do` in the guide's form.
+/// The value of `do` in the banner's form.
 pub(crate) const ACTION: &str = "demo";
-const SCENE_FILE: &str = "demo-scene.json";
-const PRESSED_FILE: &str = "demo-pressed";
-/// The longest wait for the next scene after a press. Afterwards, the page updates by itself.
-const SCENE_TIMEOUT: Duration = Duration::from_secs(15);
-const POLL_INTERVAL: Duration = Duration::from_millis(50);
+const MACHINES_PATH: &str = "/machines";
+/// The longest wait for the effect of a button. Afterwards, the page updates by itself.
+const SWITCH_TIMEOUT: Duration = Duration::from_secs(15);
 
-/// A part of the demo's story.
-#[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
-pub enum Scene {
-    /// The viewer can start the meeting.
-    Ready,
-    /// The agents hold it.
-    Meeting,
-    /// The laptop works on the task, and the viewer can turn it off.
-    Working,
-    /// The other machines have yet to finish the task.
-    Offline,
-    /// The viewer can merge it.
-    Review,
-    /// The laptop is back, and has the merge.
-    Merged,
+fn shown(visit: &Visit<'_>) -> Option<Shown> {
+    guide::shown(&visit.node().context.data)
 }
 
-impl Scene {
-    fn id(self) -> String {
-        format!("{self:?}")
-    }
-
-    /// Returns the text, and the label of the button.
-    fn words(self) -> (&'static str, Option<&'static str>) {
-        match self {
-            Self::Ready => (strings::ready(), Some(strings::start_meeting())),
-            Self::Meeting => (strings::meeting(), None),
-            Self::Working => (strings::working(), Some(strings::turn_off())),
-            Self::Offline => (strings::offline(), None),
-            Self::Review => (strings::review(), None),
-            Self::Merged => (strings::merged(), None),
-        }
-    }
+/// Returns whether this node belongs to a demo.
+pub(crate) fn is_running(visit: &Visit<'_>) -> bool {
+    shown(visit).is_some()
 }
 
-/// A scene, and the path of the page that shows it.
-#[derive(Debug, PartialEq, Eq, Serialize, Deserialize)]
-pub(crate) struct Shown {
-    scene: Scene,
-    page: String,
-}
-
-/// The guide's files in a node's data folder.
-#[derive(Debug)]
-pub struct Guide {
-    data: PathBuf,
-}
-
-impl Guide {
-    /// Returns the guide of a data folder. It is hidden until it has a scene.
-    pub fn of(data: &Path) -> Self {
-        Self { data: data.to_owned() }
-    }
-
-    /// Shows a scene.
-    ///
-    /// # Errors
-    /// If its file cannot be written.
-    pub fn show(&self, scene: Scene, page: &str) -> io::Result<()> {
-        let shown = serde_json::to_vec(&Shown { scene, page: page.to_owned() })?;
-        nexus_rt::write_atomic(&self.data.join(SCENE_FILE), &shown, 0o600)
-    }
-
-    /// Waits until the viewer has pressed a scene's button.
-    pub async fn pressed(&self, scene: Scene) {
-        while !fs::read_to_string(self.data.join(PRESSED_FILE)).is_ok_and(|id| id == scene.id()) {
-            sleep(POLL_INTERVAL).await;
-        }
-    }
-
-    pub(crate) fn shown(&self) -> Option<Shown> {
-        serde_json::from_slice(&fs::read(self.data.join(SCENE_FILE)).ok()?).ok()
-    }
-}
-
-/// Renders the guide, if this node belongs to a demo.
+/// Renders the banner, if this node belongs to a demo.
 pub(crate) fn render(visit: &Visit<'_>) -> Markup {
-    let guide = Guide::of(&visit.node().context.data);
-    let Some(Shown { scene, page }) = guide.shown() else { return html! {} };
-    let (text, button) = scene.words();
+    let Some(shown) = shown(visit) else { return html! {} };
+    let scene = shown.scene;
+    let path = visit.address.path();
+    let is_on_task_page = path.starts_with(&link(&["tasks", &shown.task]));
     html! {
-        form #demo.(Tone::Active.class()) method="post" action="/" data-scene=(scene.id()) {
-            p role="status" { b { (strings::title()) } " " (text) }
-            @if scene != Scene::Ready && page != visit.address.path() {
-                a.button href=(page) {
-                    @if scene == Scene::Meeting { (strings::open_meeting()) }
-                    @else { (strings::open_task()) }
+        form #demo.(Tone::Active.class()) method="post" action="/"
+            data-scene=(format!("{scene:?}")) {
+            (ui::hidden("do", ACTION))
+            p role="status" { b { (strings::title()) } " " (describe(scene)) }
+            div.actions {
+                @for switch in &shown.machines { (button(switch, &shown)) }
+                @if scene == Scene::Review && !is_on_task_page {
+                    a #demo-next.button.primary href=(link(&["tasks", &shown.task, "review"])) {
+                        (strings::review_task())
+                    }
+                } @else if scene == Scene::Proven && path != MACHINES_PATH {
+                    a #demo-next.button.primary href=(MACHINES_PATH) { (strings::see_proof()) }
                 }
             }
-            @if let Some(label) = button {
-                (ui::hidden("scene", &scene.id()))
-                button.primary name="do" value=(ACTION) { (label) }
+        }
+    }
+}
+
+fn describe(scene: Scene) -> &'static str {
+    match scene {
+        Scene::Working => strings::working(),
+        Scene::Offline => strings::offline(),
+        Scene::TakenOver => strings::taken_over(),
+        Scene::Blocked => strings::blocked(),
+        Scene::Review => strings::review(),
+        Scene::Merging => strings::merging(),
+        Scene::Merged => strings::merged(),
+        Scene::Verifying => strings::verifying(),
+        Scene::Proven => strings::proven(),
+    }
+}
+
+/// Renders the button that turns a machine off or on. The last one that is on serves this page.
+fn button(Switch { machine, is_on }: &Switch, shown: &Shown) -> Markup {
+    let is_suggested = shown.suggested.as_ref().is_some_and(|it| it.machine == *machine);
+    let is_last = *is_on && shown.scene == Scene::Blocked;
+    let (name, label) = if *is_on {
+        ("off", strings::turn_off(machine))
+    } else {
+        ("on", strings::turn_on(machine))
+    };
+    html! {
+        button.primary[is_suggested] id={ "switch-" (machine) } name=(name) value=(machine)
+            disabled[is_last] title=[is_last.then(strings::serves_page)] {
+            (ui::icon(lucide::LuPower)) (label)
+        }
+    }
+}
+
+/// Renders the agents' latest question and answer.
+pub(crate) fn conversation(visit: &Visit<'_>) -> Markup {
+    let Some(Shown { exchange, .. }) = shown(visit) else { return html! {} };
+    html! {
+        dl #demo-conversation {
+            @for (position, said) in exchange.iter().enumerate() {
+                dt {
+                    @if position == 0 { (strings::asks(&said.agent, &said.machine)) }
+                    @else { (strings::answers(&said.agent, &said.machine)) }
+                }
+                dd {
+                    (said.text)
+                    @if !said.has_arrived {
+                        " " span.toned.attention { (strings::not_delivered()) }
+                    }
+                }
             }
         }
     }
 }
 
-/// Records a press of the button, and leads to the page of the next scene.
-pub(crate) async fn submit(visit: &Visit<'_>, form: &Form) -> Result<Outcome, ApiError> {
-    let guide = Guide::of(&visit.node().context.data);
-    let current = || guide.shown().ok_or_else(|| pages::unknown_action(ACTION));
-    let scene = current()?.scene;
-    // An outdated tab must not press the button of a later scene.
-    if scene.id() == form.get("scene") {
-        fs::write(guide.data.join(PRESSED_FILE), scene.id())
-            .map_err(|error| ApiError::internal(error.to_string()))?;
-        let deadline = Instant::now() + SCENE_TIMEOUT;
-        while current()?.scene == scene && Instant::now() < deadline {
-            sleep(POLL_INTERVAL).await;
+/// Renders the result of comparing the machines, once there is one.
+pub(crate) fn proof(visit: &Visit<'_>) -> Markup {
+    let Some(Shown { proof: Some(Proof { messages, commit }), task, .. }) = shown(visit) else {
+        return html! {};
+    };
+    let body = html! {
+        p { b { (strings::nothing_lost()) } }
+        ul {
+            li { (strings::messages_once(messages)) }
+            li {
+                (ui::sentence(&strings::both_files(format!("{commit:.7}")))) " "
+                a href=(link(&["tasks", &task, "review"])) { u { (strings::see_change()) } }
+            }
         }
+    };
+    html! { div #demo-proof { (ui::callout(Tone::Success, &body)) } }
+}
+
+/// Passes the press of a button on, and leads to the Machines page once it has had its effect.
+pub(crate) async fn submit(visit: &Visit<'_>, form: &Form) -> Result<Outcome, ApiError> {
+    let switch = match (form.optional("on"), form.optional("off")) {
+        (Some(machine), None) => Switch { machine, is_on: true },
+        (None, Some(machine)) => Switch { machine, is_on: false },
+        (Some(_), Some(_)) | (None, None) => return Err(pages::unknown_action(ACTION)),
+    };
+    let current = || shown(visit).ok_or_else(|| pages::unknown_action(ACTION));
+    // A button of an outdated page may ask for the state that the machine has already.
+    if !current()?.machines.contains(&switch) {
+        let data = &visit.node().context.data;
+        guide::press(data, &switch).map_err(|error| ApiError::internal(error.to_string()))?;
     }
-    Ok(Outcome::Redirect(current()?.page))
+
+    let deadline = Instant::now() + SWITCH_TIMEOUT;
+    while !current()?.machines.contains(&switch) && Instant::now() < deadline {
+        sleep(POLL_INTERVAL).await;
+    }
+    Ok(Outcome::Redirect(MACHINES_PATH.to_owned()))
 }

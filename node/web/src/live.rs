@@ -107,7 +107,7 @@ struct LocalStatus {
     read_upto: Option<u64>,
     /// The number of messages that the person has read from the outbox.
     read_locally: usize,
-    demo: Option<demo::Shown>,
+    demo: Option<demo::guide::Shown>,
 }
 
 /// Streams the Inbox and the pages of a browser's tabs.
@@ -344,7 +344,7 @@ impl LocalStatus {
             access_requests: node.agents.approver.access_requests().len(),
             read_upto: next.ok().map(|next| next.again.after),
             read_locally: local.iter().filter(|message| message.was_read()).count(),
-            demo: demo::Guide::of(&node.context.data).shown(),
+            demo: demo::guide::shown(&node.context.data),
         }
     }
 }

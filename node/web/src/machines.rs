@@ -22,6 +22,7 @@ use nexus_node_core::agent_tokens;
 use picture::Picture;
 
 use crate::address::Form;
+use crate::demo;
 use crate::pages::{self, Outcome};
 use crate::strings::{layout, machines as strings};
 use crate::ui::{self, lucide};
@@ -43,10 +44,14 @@ pub(crate) async fn view(visit: &Visit<'_>) -> Result<View, ApiError> {
     let mut open_invites = invite_list?.invites;
     open_invites.retain(|invite| invite.state == InviteState::Open);
 
-    let may_grant = visit.check_may_grant().is_ok();
+    // An invite would open the temporary nodes of the demo to the network.
+    let is_demo = demo::is_running(visit);
+    let may_grant = !is_demo && visit.check_may_grant().is_ok();
     let body = html! {
+        (demo::proof(visit))
         (health::section(&picture.cluster))
         (diagram::render(&picture))
+        (demo::conversation(visit))
         @if picture.cluster.outage.is_some() {
             (health::outage(&picture.cluster, node.context.outbox.is_on()))
         }
@@ -57,7 +62,7 @@ pub(crate) async fn view(visit: &Visit<'_>) -> Result<View, ApiError> {
         @if may_grant {
             (ui::dialog("invite", strings::add_machine(), &invites::form()))
             (ui::dialog("phone", strings::add_phone(), &phone::form(visit)))
-        } @else {
+        } @else if !is_demo {
             p.muted.small { (strings::phone_cannot_invite()) }
         }
     };

@@ -114,7 +114,7 @@ impl FilledNode {
         let caller = members.first().context("no node")?.caller.clone();
         let say = |text: &str| (options.progress)(&format!("{name}: {text}"));
         let filled = fill::fill(&caller, amounts, &say).await.with_context(|| name.to_owned())?;
-        let session = caller.sign_in().await?;
+        let session = caller.sign_in_as("bench").await?;
         Ok(Self { members, caller, session, filled })
     }
 

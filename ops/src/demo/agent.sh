@@ -51,7 +51,7 @@ finish() {
 END
   did write "Write tests/cart.sh"
   # The viewer sees the task at its new machine.
-  sleep 5
+  sleep 3
   say "I am a script, and always do the same: I found cart.sh from laptop, and added its test."
   say " Outcome: done"
   respond 3 '{"stopReason":"end_turn"}'

@@ -1,15 +1,13 @@
 //! The demo's repository, and the task that `agent.sh` starts on one node and finishes on another.
 
-use std::time::Duration;
 use std::{fmt, fs};
 
 use anyhow::{Context as _, bail, ensure};
 use nexus_rt::boxed;
-use serde_json::{Value, json};
-use tokio::time::{sleep, timeout};
+use serde_json::json;
 
-use super::{DESK, Demo, LAPTOP, Meeting, SERVER, text};
-use crate::self_test::home::{TIMEOUT, output, text_at, wait_for};
+use super::{DESK, Demo, LAPTOP, MACHINES, SERVER, text};
+use crate::self_test::home::{output, text_at, wait_for};
 use crate::self_test::task::{git, wait_for_file};
 
 const GIT_CONFIG: &str = "[user]\nname = Viewer\nemail = viewer@example.invalid\n";
@@ -24,16 +22,37 @@ const FILES: [(&str, &str); 2] = [
 /// The file that each agent writes, with words that only this agent puts there.
 const LAPTOP_WORK: (&str, &str) = ("cart.sh", "Written on laptop");
 const SERVER_WORK: (&str, &str) = ("tests/cart.sh", "Written on server");
-const POLL_INTERVAL: Duration = Duration::from_millis(250);
+const TITLE: &str = "Add up the cart";
+const CRITERION: &str = "Prices are whole cents, and an empty cart costs 0";
 
-/// The task that came from the decision.
+/// How far the task is.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub enum Progress {
+    /// It is assigned to the laptop, whose agent never finishes.
+    OnLaptop,
+    /// It is assigned to no machine.
+    Waiting,
+    /// The server continues it.
+    OnServer,
+    /// The server has submitted it, and its check has passed.
+    InReview,
+    /// It is approved.
+    Merging,
+    /// It is on the target branch.
+    Merged {
+        /// The commit.
+        commit: String,
+    },
+}
+
+/// The task of the story.
 #[derive(Debug)]
 pub struct Task {
     /// Its id.
     pub id: String,
 }
 
-/// The error after the viewer has cancelled or moved the task. The nodes are not at fault.
+/// The error after the viewer has cancelled the task. The nodes are not at fault.
 #[derive(Debug)]
 pub struct TaskChanged(String);
 
@@ -61,60 +80,65 @@ impl Demo<'_> {
         output(&mut git(home, "-C clone-laptop add .")).await?;
         output(&mut git(home, "-C clone-laptop commit --message Start")).await?;
         for node in [LAPTOP, SERVER] {
-            wait_for(&mut cluster.nexus(node, "consent always --all"), "").await?;
-            // The viewer reads the transcripts from another machine.
-            output(&mut cluster.nexus(node, "agents allow desk steer")).await?;
+            // The task is added on a third machine, whose automatic grant may not have arrived.
+            wait_for(&mut cluster.nexus(node, "access trust --all"), "").await?;
             let agent = format!(r#"/bin/sh -c 'exec /bin/sh "$HOME/agent.sh" {node}'"#);
             output(cluster.nexus(node, "agents add scripted --acp").arg(agent)).await?;
         }
+
         let add = "repo add clone-laptop --name shop --agent scripted --full --check";
         output(cluster.nexus(LAPTOP, add).arg("sh check")).await?;
-        output(&mut cluster.nexus(SERVER, "repo clone shop clone-server")).await.map(drop)
+        output(&mut cluster.nexus(SERVER, "repo clone shop clone-server")).await?;
+        output(&mut cluster.nexus(DESK, "repo clone shop clone-desk")).await.map(drop)
     }
 
-    /// Turns the decision into a task, and waits until the server has the laptop's unfinished work.
+    /// Starts the task, and waits until the server has the laptop's unfinished work.
     ///
     /// # Errors
     /// If the agent does not start, or its work is not replicated.
     #[boxed]
-    pub async fn start_task(&self, meeting: &Meeting) -> anyhow::Result<Task> {
+    pub async fn start_task(&self) -> anyhow::Result<Task> {
         let cluster = &self.cluster;
-        let mut add = cluster.nexus(DESK, "meeting task --project shop --json");
-        let id = text_at(&output(add.arg(&meeting.id)).await?, "/task_id")?;
+        let mut add = cluster.nexus(DESK, "task add --project shop --json --criterion");
+        let id = text_at(&output(add.args([CRITERION, TITLE])).await?, "/task_id")?;
         let (file, words) = LAPTOP_WORK;
         wait_for_file(cluster.home, SERVER, &format!("task/{id}"), file, words).await?;
+
         // As an earlier worker, the server could have got the task first.
         output(&mut cluster.nexus(SERVER, "repo add clone-server --agent scripted --full")).await?;
         Ok(Task { id })
     }
 
-    /// Kills the laptop's node.
+    /// Returns how far the task is; `None` if no node has answered.
     ///
     /// # Errors
-    /// If the laptop no longer works on the task.
+    /// If the task has taken a course from which it cannot be merged.
     #[boxed]
-    pub async fn turn_laptop_off(&mut self, task: &Task) -> anyhow::Result<()> {
-        let work = self.work(task).await?;
-        let is_there =
-            text(&work, "/stage") == "in_progress" && text(&work, "/started_on") == LAPTOP;
-        ensure!(is_there, TaskChanged(format!("{LAPTOP} no longer works on task {}", task.id)));
-        self.cluster.kill(LAPTOP).await
-    }
+    pub async fn progress(&self, task: &Task) -> anyhow::Result<Option<Progress>> {
+        let show = json!({"action": "show", "task_id": task.id});
+        let Ok(found) = self.running.any()?.1.tool("demo", "board", &show).await else {
+            return Ok(None);
+        };
+        let work = found.pointer("/task/board").context("the task has not started")?;
+        let is_on_server = text(work, "/started_on") == SERVER;
 
-    /// Waits until the server has submitted the task, with a check that passed.
-    ///
-    /// # Errors
-    /// If the task takes another course.
-    #[boxed]
-    pub async fn wait_for_review(&self, task: &Task) -> anyhow::Result<()> {
-        let submitted = timeout(TIMEOUT, self.wait_for_stage(task, &["review", "merging", "done"]));
-        let work = submitted.await.context("no machine has submitted it")??;
-        ensure!(text(&work, "/started_on") == SERVER, "{SERVER} did not take it over");
-        ensure!(
-            work.pointer("/code/check/passed") == Some(&json!(true)),
-            "its check has not passed"
-        );
-        Ok(())
+        Ok(Some(match text(work, "/stage") {
+            "in_progress" if is_on_server => Progress::OnServer,
+            "review" => {
+                let has_passed = work.pointer("/code/check/passed") == Some(&json!(true));
+                ensure!(is_on_server, "{SERVER} did not take the task over");
+                ensure!(has_passed, "the task's check has not passed");
+                Progress::InReview
+            }
+            "merging" => Progress::Merging,
+            "done" => Progress::Merged { commit: text(work, "/code/landed").to_owned() },
+            "cancelled" => bail!(TaskChanged(format!("task {} was cancelled", task.id))),
+            "escalated" | "failed" => {
+                bail!("task {} has stopped: {}", task.id, text(work, "/trouble"))
+            }
+            "in_progress" => Progress::OnLaptop,
+            _ => Progress::Waiting,
+        }))
     }
 
     /// Approves the task in the viewer's name.
@@ -123,69 +147,21 @@ impl Demo<'_> {
     /// If the node refuses.
     #[boxed]
     pub async fn approve(&self, task: &Task) -> anyhow::Result<()> {
-        // The viewer may have requested changes, or approved it in the web UI meanwhile.
-        let work = self.wait_for_stage(task, &["review", "merging", "done"]).await?;
-        if text(&work, "/stage") == "review" {
-            output(self.cluster.nexus(DESK, "task approve").arg(&task.id)).await?;
-        }
-        Ok(())
+        let (machine, _) = self.running.any()?;
+        output(self.cluster.nexus(machine, "task approve").arg(&task.id)).await.map(drop)
     }
 
-    /// Waits for the viewer's approval, for as long as that takes.
+    /// Waits until `main` has the work of both agents on every machine, all of which must be on.
     ///
     /// # Errors
-    /// If the task takes another course.
+    /// If a machine does not catch up.
     #[boxed]
-    pub async fn wait_for_approval(&self, task: &Task) -> anyhow::Result<()> {
-        self.wait_for_stage(task, &["merging", "done"]).await.map(drop)
-    }
-
-    /// Waits until the server's `main` has the work of both agents, and returns the commit.
-    ///
-    /// # Errors
-    /// If the task is not merged.
-    #[boxed]
-    pub async fn wait_for_merge(&self, task: &Task) -> anyhow::Result<String> {
-        let done = timeout(TIMEOUT, self.wait_for_stage(task, &["done"]));
-        let work = done.await.context("no machine has merged it")??;
-        self.wait_for_both_files(SERVER).await?;
-        Ok(text(&work, "/code/landed").to_owned())
-    }
-
-    /// Starts the laptop's node again, and waits until it has the merge.
-    ///
-    /// # Errors
-    /// If it does not catch up.
-    #[boxed]
-    pub async fn turn_laptop_on(&mut self) -> anyhow::Result<()> {
-        self.cluster.restart(LAPTOP).await?;
-        self.wait_for_both_files(LAPTOP).await
-    }
-
-    async fn wait_for_both_files(&self, node: &str) -> anyhow::Result<()> {
-        for (file, words) in [LAPTOP_WORK, SERVER_WORK] {
-            wait_for_file(self.cluster.home, node, "main", file, words).await?;
-        }
-        Ok(())
-    }
-
-    async fn wait_for_stage(&self, task: &Task, stages: &[&str]) -> anyhow::Result<Value> {
-        loop {
-            let work = self.work(task).await?;
-            match text(&work, "/stage") {
-                stage if stages.contains(&stage) => return Ok(work),
-                "cancelled" => bail!(TaskChanged(format!("task {} was cancelled", task.id))),
-                "escalated" | "failed" => {
-                    bail!("task {} has stopped: {}", task.id, text(&work, "/trouble"));
-                }
-                _ => sleep(POLL_INTERVAL).await,
+    pub async fn verify_files(&self) -> anyhow::Result<()> {
+        for machine in MACHINES {
+            for (file, words) in [LAPTOP_WORK, SERVER_WORK] {
+                wait_for_file(self.cluster.home, machine, "main", file, words).await?;
             }
         }
-    }
-
-    async fn work(&self, task: &Task) -> anyhow::Result<Value> {
-        let show = json!({"action": "show", "task_id": task.id});
-        let mut found = self.cluster.caller(DESK)?.tool("demo", "board", &show).await?;
-        found.pointer_mut("/task/board").map(Value::take).context("the task has not started")
+        Ok(())
     }
 }

@@ -190,8 +190,10 @@ pub struct Caller {
 
 /// A session of the web UI.
 pub(crate) struct WebSession {
-    prefix: String,
+    pub(crate) prefix: String,
     cookie: String,
+    /// The values of the `Set-Cookie` headers that have begun it.
+    pub(crate) set_cookies: Vec<String>,
 }
 
 impl Caller {
@@ -229,14 +231,14 @@ impl Caller {
         self.http.request(method, format!("http://{}{path}", self.address)).bearer_auth(&self.token)
     }
 
-    /// Logs this caller in to the web UI, as `nexus open` does for a browser, and returns the
+    /// Signs a person in to the web UI, as `nexus open` does for a browser, and returns the
     /// session.
     ///
     /// # Errors
     /// If the login fails.
-    pub(crate) async fn sign_in(&self) -> anyhow::Result<WebSession> {
+    pub(crate) async fn sign_in_as(&self, name: &str) -> anyhow::Result<WebSession> {
         let asked = self.request(reqwest::Method::POST, "/api/browsers");
-        let link = asked.json(&json!({"person": "person:bench"})).send().await?;
+        let link = asked.json(&json!({"person": format!("person:{name}")})).send().await?;
         let link: Value = link.error_for_status()?.json().await?;
         let link = link.get("url").and_then(Value::as_str).context("a link")?;
         let policy = reqwest::redirect::Policy::none();
@@ -244,7 +246,9 @@ impl Caller {
         let entered = browser.get(link).send().await?;
         let cookie = entered.headers().get("set-cookie").context("a cookie")?.to_str()?;
         let home = entered.headers().get("location").context("a redirect")?.to_str()?;
+        let all = entered.headers().get_all("set-cookie").iter();
         Ok(WebSession {
+            set_cookies: all.filter_map(|it| it.to_str().ok()).map(str::to_owned).collect(),
             prefix: home.trim_end_matches('/').to_owned(),
             cookie: cookie.split(';').next().unwrap_or_default().to_owned(),
         })
@@ -255,7 +259,7 @@ impl Caller {
     /// # Errors
     /// If it is refused or not answered.
     pub(crate) async fn page(&self, path: &str, session: &WebSession) -> anyhow::Result<Bytes> {
-        let WebSession { prefix, cookie } = session;
+        let WebSession { prefix, cookie, .. } = session;
         let asked = self
             .http
             .get(format!("http://{}{prefix}{path}", self.address))
@@ -302,7 +306,28 @@ impl Caller {
         tool: &str,
         args: &Value,
     ) -> anyhow::Result<Value> {
-        let bytes = self.send(&body(identity, tool, args)).await?;
+        self.result_of(&body(identity, tool, args)).await
+    }
+
+    /// Calls a tool as a conversation. A repeated call with this request id has no effect.
+    pub(crate) async fn tool_once(
+        &self,
+        conversation: &str,
+        tool: &str,
+        args: &Value,
+        request_id: &str,
+    ) -> anyhow::Result<Value> {
+        let call = json!({
+            "tool": tool,
+            "args": args,
+            "conversation": conversation,
+            "requestId": request_id,
+        });
+        self.result_of(&Bytes::from(call.to_string())).await
+    }
+
+    async fn result_of(&self, body: &Bytes) -> anyhow::Result<Value> {
+        let bytes = self.send(body).await?;
         let mut answer: Value = serde_json::from_slice(&bytes)?;
         Ok(answer.get_mut("result").map(Value::take).unwrap_or_default())
     }

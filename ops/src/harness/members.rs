@@ -36,7 +36,7 @@ pub async fn start(up: &Program, root: &Path, count: usize) -> anyhow::Result<Ve
     let mut members = vec![member(up, root.join("one"), &port).await?];
     for number in 1..count {
         let Some(first) = members.first() else { break };
-        let mut arguments = join_arguments(&first.caller).await?;
+        let mut arguments = join_arguments(&first.caller, false).await?;
         arguments.extend(port.clone());
         members.push(member(up, root.join(format!("more-{number}")), &arguments).await?);
     }
@@ -47,15 +47,18 @@ pub async fn start(up: &Program, root: &Path, count: usize) -> anyhow::Result<Ve
 }
 
 /// Invites a voter, and returns the arguments with which `nexus up` joins.
-pub(crate) async fn join_arguments(inviter: &Caller) -> anyhow::Result<Vec<String>> {
-    let invite = json!({"role": "voter"}).to_string();
+pub(crate) async fn join_arguments(inviter: &Caller, is_own: bool) -> anyhow::Result<Vec<String>> {
+    let invite = json!({"role": "voter", "mine": is_own}).to_string();
     let request = inviter.request(Method::POST, "/api/invites");
     let request = request.header("content-type", "application/json").body(invite);
     let invite: Value = request.send().await?.error_for_status()?.json().await?;
     let text = |value: Option<&Value>| value.and_then(Value::as_str).map(str::to_owned);
     let code = text(invite.get("code")).context("invite: has no code")?;
     let seed = text(invite.pointer("/addresses/0")).context("invite: has no address")?;
-    Ok(vec!["--join".to_owned(), code, "--seed".to_owned(), seed])
+
+    let mut arguments = vec!["--join".to_owned(), code, "--seed".to_owned(), seed];
+    arguments.extend(is_own.then(|| "--mine".to_owned()));
+    Ok(arguments)
 }
 
 /// Returns the resident memory of the largest node.

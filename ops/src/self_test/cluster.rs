@@ -4,13 +4,15 @@ use std::collections::BTreeMap;
 use std::path::Path;
 
 use anyhow::{Context as _, ensure};
-use serde_json::json;
+use serde_json::{Value, json};
 use tokio::process::Command;
 
 use super::Options;
 use super::home::{Home, TIMEOUT, output, poll, text_at, wait_for};
 use crate::harness::full_node::{Caller, FullNode};
 use crate::harness::members::join_arguments;
+
+const ANY_PORT: &str = "127.0.0.1:0";
 
 /// The running nodes. Each has a data folder of its name in the home.
 #[derive(Debug)]
@@ -22,11 +24,31 @@ pub(crate) struct Cluster<'a> {
     nodes: BTreeMap<&'static str, FullNode>,
     /// The titles of the acknowledged writes, which a restarted node must have.
     writes: Vec<String>,
+    /// The address that each node had once the cluster was complete.
+    addresses: BTreeMap<String, String>,
+}
+
+/// The people to whom the machines belong.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub(crate) enum Owners {
+    One,
+    Different,
 }
 
 impl<'a> Cluster<'a> {
     /// Starts the nodes, and waits until all of them vote.
     pub(crate) async fn start(
+        home: &'a Home,
+        options: &'a Options,
+        names: [&'static str; 3],
+    ) -> anyhow::Result<Self> {
+        let mut cluster = Self::found(home, options, names).await?;
+        cluster.add_others(Owners::Different).await?;
+        Ok(cluster)
+    }
+
+    /// Creates all data folders, and starts the first node.
+    pub(crate) async fn found(
         home: &'a Home,
         options: &'a Options,
         names: [&'static str; 3],
@@ -37,15 +59,35 @@ impl<'a> Cluster<'a> {
             std::fs::create_dir(home.path(name))?;
             std::fs::write(home.path(name).join("settings.json"), &settings)?;
         }
-        let mut cluster = Self { home, options, names, nodes: BTreeMap::new(), writes: Vec::new() };
-        let [first, others @ ..] = names;
-        let founder = cluster.start_node(first, &[]).await?.caller(&home.path(first))?;
-        for name in others {
-            let arguments = join_arguments(&founder).await?;
-            cluster.start_node(name, &arguments).await?;
-        }
-        cluster.wait_for_voters().await?;
+
+        let mut cluster = Self {
+            home,
+            options,
+            names,
+            nodes: BTreeMap::new(),
+            writes: Vec::new(),
+            addresses: BTreeMap::new(),
+        };
+        cluster.start_node(names[0], ANY_PORT, &[]).await?;
         Ok(cluster)
+    }
+
+    /// Lets the other two nodes join, and waits until all three vote.
+    pub(crate) async fn add_others(&mut self, owners: Owners) -> anyhow::Result<()> {
+        let [first, others @ ..] = self.names;
+        let founder = self.caller(first)?;
+        for name in others {
+            let arguments = join_arguments(&founder, owners == Owners::One).await?;
+            self.start_node(name, ANY_PORT, &arguments).await?;
+        }
+        self.wait_for_voters().await?;
+
+        let status = founder.cluster().await?;
+        for member in status.get("members").and_then(Value::as_array).into_iter().flatten() {
+            let text = |pointer| Some(member.pointer(pointer)?.as_str()?.to_owned());
+            self.addresses.extend(text("/name").zip(text("/addresses/0")));
+        }
+        Ok(())
     }
 
     /// Returns a nexus command for a node. Spaces separate the arguments.
@@ -84,7 +126,12 @@ impl<'a> Cluster<'a> {
 
     /// Starts a killed node, and waits until it has every acknowledged write.
     pub(crate) async fn restart(&mut self, name: &'static str) -> anyhow::Result<()> {
-        self.start_node(name, &[]).await?;
+        // Without multicast DNS, two nodes that both have new ports could not find each other.
+        let earlier = self.addresses.get(name).map_or(ANY_PORT, String::as_str).to_owned();
+        if self.start_node(name, &earlier, &[]).await.is_err() {
+            self.start_node(name, ANY_PORT, &[]).await?;
+        }
+
         for title in &self.writes {
             wait_for(&mut self.nexus(name, "task list --json"), title).await?;
         }
@@ -115,13 +162,15 @@ impl<'a> Cluster<'a> {
     async fn start_node(
         &mut self,
         name: &'static str,
+        address: &str,
         arguments: &[String],
-    ) -> anyhow::Result<&FullNode> {
-        let up = ["up", "--name", name, "--cluster", "127.0.0.1:0"].map(str::to_owned);
+    ) -> anyhow::Result<()> {
+        let up = ["up", "--name", name, "--cluster", address].map(str::to_owned);
         let up = self.home.program(self.binary(name), up.into());
         let node = Box::pin(FullNode::start(&up, &self.home.path(name), arguments)).await;
         let node = node.with_context(|| format!("node {name} did not start"))?;
-        Ok(&*self.nodes.entry(name).or_insert(node))
+        self.nodes.insert(name, node);
+        Ok(())
     }
 
     async fn wait_for_voters(&self) -> anyhow::Result<()> {

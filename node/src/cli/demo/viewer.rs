@@ -1,13 +1,9 @@
 //! The terminal of the person who watches the demo. Without one, nothing waits.
 
 use std::io::IsTerminal as _;
-use std::time::Duration;
 
 use nexus_node_cli::out::Out;
 use tokio::sync::mpsc;
-
-/// The time that the viewer gets to read one message.
-const READING_TIME: Duration = Duration::from_millis(1_500);
 
 pub(super) struct Viewer<'a> {
     out: &'a mut Out,
@@ -16,13 +12,15 @@ pub(super) struct Viewer<'a> {
     enter: Option<mpsc::Receiver<()>>,
     /// The steps that have happened.
     steps: Vec<String>,
+    /// The action that Enter takes.
+    asked: Option<String>,
 }
 
 impl<'a> Viewer<'a> {
     pub(super) fn new(out: &'a mut Out, opens_browser: bool) -> Self {
         let has_terminal = std::io::stdin().is_terminal() && std::io::stdout().is_terminal();
         let enter = (has_terminal && !out.is_json()).then(read_lines);
-        Self { out, opens_browser, enter, steps: Vec::new() }
+        Self { out, opens_browser, enter, steps: Vec::new(), asked: None }
     }
 
     pub(super) fn is_present(&self) -> bool {
@@ -55,36 +53,37 @@ impl<'a> Viewer<'a> {
         self.note(link);
     }
 
-    /// Waits until the viewer takes an action. Returns the output of `in_web_ui` if it was taken
-    /// there, and `None` if the demo has to take it.
-    pub(super) async fn ask<T>(
-        &mut self,
-        action: &str,
-        in_web_ui: impl Future<Output = T>,
-    ) -> Option<T> {
-        let enter = self.enter.as_mut()?;
+    /// Names the viewer's next action, unless it is the same as before.
+    pub(super) fn ask(&mut self, action: Option<String>) {
+        let Some(enter) = &mut self.enter else { return };
+        if action == self.asked {
+            return;
+        }
+
         // A press from before the question is no answer.
         while enter.try_recv().is_ok() {}
-        self.out.line(&format!("\n{action} in the web UI, or press Enter."));
-        tokio::select! {
-            done = in_web_ui => Some(done),
-            Some(()) = enter.recv() => None,
+        if let Some(action) = &action {
+            self.out.line(&format!("\n{action} in the web UI, or press Enter."));
         }
+        self.asked = action;
     }
 
-    pub(super) async fn read(&self) {
-        if self.is_present() {
-            tokio::time::sleep(READING_TIME).await;
+    /// Waits until the viewer answers a question with Enter.
+    pub(super) async fn pressed_enter(&mut self) {
+        if self.asked.is_some()
+            && let Some(enter) = &mut self.enter
+            && enter.recv().await.is_some()
+        {
+            return;
         }
+        std::future::pending::<()>().await;
     }
 
-    /// Keeps the nodes running until the viewer ends the demo.
-    pub(super) async fn look_around(&mut self) {
+    pub(super) fn invite_to_look_around(&mut self) {
         if self.is_present() {
             self.note(
                 "\nThe nodes keep running, so that you can look around. Ctrl-C ends the demo.",
             );
-            std::future::pending::<()>().await;
         }
     }
 }

@@ -1,21 +1,43 @@
-//! Texts of the guide of `nexus demo`.
+//! Texts of `nexus demo`.
 
 catalogue! {
     title = "Demo: three real nodes, with scripted agents", "演示：三个真实节点，智能体由脚本扮演";
-    ready = "Let an agent on laptop and one on server decide how a cart adds up its prices.",
-        "让 laptop 和 server 上的两个智能体决定购物车如何计算总价。";
-    start_meeting = "Start the meeting", "开始会议";
-    meeting = "The agents discuss until both endorse a draft. That decision becomes a task.",
-        "智能体将持续讨论，直到双方都认可草案。该决定随后会成为任务。";
-    working = "The decision is now a task. laptop is halfway through, and has committed nothing.",
-        "决定已成为任务。laptop 完成了一半，尚未提交任何内容。";
-    turn_off = "Turn laptop off", "关闭 laptop";
-    offline = "laptop was killed without warning. The others wait ten seconds, and then take over.",
-        "laptop 已被强制关闭。其他机器将等待十秒，然后接手。";
-    review = "server finished the work of laptop, and the check passed. Approve it to merge it.",
-        "server 完成了 laptop 的工作，检查已通过。批准后即可合并。";
-    merged = "Merged. laptop is back, and has caught up. Ctrl-C in the terminal ends the demo.",
-        "已合并。laptop 已重新上线并完成同步。在终端按 Ctrl-C 结束演示。";
-    open_meeting = "Open the meeting", "打开会议";
-    open_task = "Open the task", "打开任务";
+    working = "Agents on desk and server are talking, while laptop works on a task. Turn any \
+        machine off: nothing is lost.",
+        "desk 和 server 上的智能体正在对话，laptop 正在执行任务。关闭任意一台机器，都不会丢失任何内容。";
+    offline = "The task's machine is off. The other two have every change, and move its task \
+        after ten seconds.",
+        "执行任务的机器已关闭。另外两台机器拥有全部更改，十秒后会转移它的任务。";
+    taken_over = "server continues the task, with the file that laptop had not committed.",
+        "server 正在继续该任务，laptop 尚未提交的文件也在其中。";
+    blocked = "Two of three machines are off. A change needs two, so messages and the task wait \
+        until you turn one on.",
+        "三台机器中有两台已关闭。保存更改需要两台机器，因此消息和任务会一直等到你再开启一台。";
+    review = "server has finished the work of laptop, and the check has passed. Approve the task \
+        to merge it.",
+        "server 完成了 laptop 的工作，检查已通过。批准任务即可合并。";
+    merging = "nexus is checking and merging the task.", "nexus 正在检查并合并该任务。";
+    merged = "Merged. Turn the missing machine on, and it catches up by itself.",
+        "已合并。开启离线的机器，它会自动完成同步。";
+    verifying = "All machines are on. The demo is comparing their data.",
+        "所有机器均已开启。演示正在比较它们的数据。";
+    proven = "With three machines, any one can vanish. Keep trying, or end the demo with Ctrl-C \
+        in the terminal.",
+        "有三台机器时，任意一台都可以消失。你可以继续尝试，或在终端按 Ctrl-C 结束演示。";
+    turn_off(machine) = "Turn {machine} off", "关闭 {machine}";
+    turn_on(machine) = "Turn {machine} on", "开启 {machine}";
+    serves_page = "The last machine serves this page", "最后一台机器正在提供此页面";
+    review_task = "Review the task", "评审任务";
+    see_proof = "See the result", "查看结果";
+    asks(agent, machine) = "{agent} on {machine} asks", "{machine} 上的 {agent} 提问";
+    answers(agent, machine) = "{agent} on {machine} answers", "{machine} 上的 {agent} 回答";
+    not_delivered = "Waiting to be delivered", "等待送达";
+    nothing_lost = "Nothing was lost", "没有丢失任何内容";
+    messages_once(count) = "All {count} messages are on desk, laptop and server, each exactly \
+        once.",
+        "全部 {count} 条消息都在 desk、laptop 和 server 上，每条恰好一份。";
+    both_files(commit) = "All three have commit `{commit}`, with `cart.sh` from laptop and \
+        `tests/cart.sh` from server.",
+        "三台机器都有提交 `{commit}`，其中 `cart.sh` 来自 laptop，`tests/cart.sh` 来自 server。";
+    see_change = "See the change", "查看改动";
 }

@@ -14,6 +14,7 @@ const PROCESSES: &[&str] = &["api::", "cluster::", "clients::"];
 /// Those of their tests that `ops/test` runs. They need only git and curl. None is of `clients`,
 /// for which root needs a mount namespace, as a container may deny.
 const DEFAULT_PROCESSES: &[&str] = &[
+    "api::restarts::meetings::meeting_reaches_consensus_when_the_leader_dies_at_any_step",
     "api::transcripts::",
     "cluster::install_script::",
     "cluster::join::running_node_joins_and_a_failed_try_changes_nothing",
@@ -23,7 +24,7 @@ const DEFAULT_PROCESSES: &[&str] = &[
     "cluster::quick_build::",
     "cluster::repos::failover::task_survives_a_clean_stop",
     "cluster::self_test::self_test_merges_a_task_through_a_failover_without_user_data",
-    "cluster::self_test::demo::nodes_join_hold_a_meeting_fail_over_and_land_a_task",
+    "cluster::self_test::demo::nodes_join_talk_fail_over_and_land_a_task",
 ];
 
 /// Real agents in terminals, browsers and packaging, which need the processor.

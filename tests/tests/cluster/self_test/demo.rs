@@ -15,15 +15,19 @@ fn start(user: &User, options: &[&str]) -> Running {
 }
 
 #[tokio::test]
-async fn nodes_join_hold_a_meeting_fail_over_and_land_a_task() {
+async fn nodes_join_talk_fail_over_and_land_a_task() {
     let user = User::new();
     let printed = start(&user, &[]).wait(TIMEOUT).await.success().stdout;
-    let commit = &printed.split_once("on main, as ").unwrap().1[..7];
+    let word_after = |text: &str| {
+        let (_, rest) = printed.split_once(text).unwrap();
+        format!("{text}{}", rest.split([' ', '.']).next().unwrap())
+    };
+    let normalized = printed
+        .replace(&word_after("into main, as "), "into main, as 5d1f0c2")
+        .replace(&word_after("machines have all "), "machines have all 12");
+
     let manual = std::fs::read_to_string("../ops/docs/start/install.md").unwrap();
-    assert!(
-        manual.contains(&format!("cat\n{}```", printed.replace(commit, "5d1f0c2"))),
-        "{printed}"
-    );
+    assert!(manual.contains(&format!("cat\n{normalized}```")), "{printed}");
     user.assert_clean().await;
 }
 
@@ -32,7 +36,7 @@ async fn interrupted_demo_fails_and_leaves_nothing_behind() {
     let user = User::new();
     let running = start(&user, &[]);
     wait::until("the task", TIMEOUT, async || {
-        if running.stdout().contains("became task") { Ok(()) } else { Err(running.stderr()) }
+        if running.stdout().contains("works on task") { Ok(()) } else { Err(running.stderr()) }
     })
     .await;
     kill_process(Pid::from_raw(running.pid().cast_signed()).unwrap(), Signal::INT).unwrap();
@@ -49,6 +53,6 @@ async fn failed_check_is_not_reported_as_a_finished_story() {
     let report = ended.json();
     assert!(ended.code() == 1 && report["ok"] == false, "{ended}");
     let last = report["steps"].as_array().unwrap().last().unwrap();
-    assert!(last.to_string().contains("laptop was killed"), "{report}");
+    assert!(last.to_string().contains("laptop is killed"), "{report}");
     user.assert_clean().await;
 }
