@@ -91,10 +91,7 @@ pub(crate) async fn view(visit: &Visit<'_>) -> Result<View, ApiError> {
         (recently_answered(visit)?)
         @if reviews.len() > 1 { (batch::dialog(&reviews)) }
     };
-    let actions = html! {
-        button.quiet.desktop-only type="button" data-enable-alerts data-alerts="default" hidden {
-            (ui::icon(lucide::LuBell)) (strings::enable_alerts())
-        }
+    let for_several = html! {
         @if reviews.len() > 1 { (batch::button()) }
         @if let [_, .., last] = inbox.messages.as_slice() {
             form method="post" action="/" {
@@ -105,7 +102,21 @@ pub(crate) async fn view(visit: &Visit<'_>) -> Result<View, ApiError> {
             }
         }
     };
-    Ok(View::new(strings::title(), body).actions(actions).full_width())
+    Ok(View::new(strings::title(), body).actions(actions(&for_several)).full_width())
+}
+
+/// Renders the page's actions. On a phone, those for several items are in a menu, because their
+/// labels would leave no room for the heading.
+fn actions(for_several: &Markup) -> Markup {
+    html! {
+        button.quiet.desktop-only type="button" data-enable-alerts data-alerts="default" hidden {
+            (ui::icon(lucide::LuBell)) (strings::enable_alerts())
+        }
+        @if !for_several.0.is_empty() {
+            div.actions.desktop-only { (for_several) }
+            div.phone-only { (ui::menu(for_several)) }
+        }
+    }
 }
 
 fn more_tasks() -> Markup {

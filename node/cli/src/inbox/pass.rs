@@ -56,11 +56,9 @@ async fn ask(
     subject: Subject<'_>,
     out: &mut Out,
 ) -> Result<(), Failure> {
+    // A task's own heading begins with an empty line, and states its risk.
     if !matches!(subject, Subject::Task(_)) {
-        out.line("");
-    }
-    if item.is_risky {
-        out.line("High risk:");
+        out.line(if item.is_risky { "\nHigh risk:" } else { "" });
     }
     match subject {
         Subject::Task(task) => {

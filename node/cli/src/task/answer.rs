@@ -3,9 +3,12 @@
 //! Each answer names the epoch and the revision that were shown, so none applies to a newer result.
 //! An edit changes neither, so a task is read again before its start.
 
-use nexus_contract::board::{Action, Board, BoardInput, BoardOutput, NextStep, Situation, Work};
+use nexus_contract::board::{
+    Action, Board, BoardInput, BoardOutput, NextStep, Risk, Situation, Work,
+};
 use nexus_contract::tasks::Task;
 use nexus_node_config::value;
+use nexus_node_format::names::shown_name;
 use nexus_node_format::plans::file;
 use nexus_node_format::tasks::is_out_of_tokens;
 
@@ -161,7 +164,13 @@ async fn present(
     found: &BoardOutput,
     out: &mut Out,
 ) -> Result<(), Failure> {
-    out.paragraph(&format!("\n{}", show::heading(task)), 0);
+    let is_risky = task.settings().is_some_and(|work| work.risk == Risk::High);
+    let risk = if is_risky { "High risk: " } else { "" };
+    out.paragraph(&format!("\n{risk}{}", show::heading(task)), 0);
+    if task.situation() == Situation::NeedsApproval {
+        out.line(&format!("Written by {}.", shown_name(&task.created_by, "")));
+    }
+
     let mut files = String::new();
     if let Some(plan) = task.plan.as_ref().filter(|_| task.has_proposal()) {
         show::section("Plan", &file::render(&plan.proposed), out);

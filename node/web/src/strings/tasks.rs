@@ -100,6 +100,7 @@ catalogue! {
     high_risk = "High risk", "高风险";
     progress = "Progress", "进度";
     waits_for(tasks) = "Waits for {tasks}", "等待 {tasks}";
+    written_by(author) = "Written by {author}.", "由 {author} 创建。";
     waits_for_approval = "Work on this task starts only after you approve it.",
         "此任务经你批准后才会开始。";
     queue_chip(position) = "No. {position} in the queue", "队列第 {position} 位";

@@ -8,6 +8,7 @@ use nexus_contract::board::{
 };
 use nexus_contract::tasks::{Task, TaskStatus};
 use nexus_domain::TaskId;
+use nexus_node_core::caller::display_name;
 use nexus_node_format::tasks::started_agent_name;
 use nexus_node_tools::work::tasks::overview;
 
@@ -311,7 +312,10 @@ pub(crate) fn inbox_actions(visit: &Visit<'_>, task: &Task) -> Markup {
         div.stack {
             @if let Some(why) = why(&task, ui::sentence) { p.small { (why) } }
             @else if task.situation() == Situation::NeedsApproval {
-                p.small { (strings::waits_for_approval()) }
+                @let author = display_name(&visit.node().context, &task.created_by);
+                p.small {
+                    (strings::written_by(ui::isolated(&author))) " " (strings::waits_for_approval())
+                }
             }
             @if let Some(id) = task.scheduled_by.as_ref().filter(|_| cannot_start) {
                 a.small.inbox-link href={ (path(id)) "#edit" } { (plans::edit_schedule_too(id)) }

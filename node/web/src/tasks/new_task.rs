@@ -137,7 +137,7 @@ pub(super) async fn create(visit: &Visit<'_>, form: &Form) -> Result<Outcome, Ap
 }
 
 fn settings(form: &Form) -> Result<CreateTaskInput, ApiError> {
-    let Request { title, text } = Request::of_title(form.get("title"), form.optional("text"));
+    let Request { title, text } = Request::of_prompt(form.get("title"), form.optional("text"));
     Ok(CreateTaskInput {
         title: Some(title),
         text,
