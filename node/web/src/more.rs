@@ -90,7 +90,7 @@ async fn overview(visit: &Visit<'_>) -> Result<View, ApiError> {
     };
     let body = html! {
         ul.rows.boxed.more-list {
-            @for entry in navigation::more() {
+            @for entry in navigation::listed_in_more(visit) {
                 li.row id={ "more-" (entry.section) } data-row {
                     (ui::icon(entry.icon))
                     a.row-title.more-title href=(entry.path()) { (entry.title) }

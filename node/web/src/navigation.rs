@@ -2,6 +2,7 @@
 
 use icondata_core::Icon;
 use maud::{Markup, html};
+use nexus_domain::projects;
 
 use crate::strings::{chat, inbox, layout as strings, machines, ui as words};
 use crate::ui::{self, lucide};
@@ -41,8 +42,17 @@ fn sections() -> [(Entry, &'static str); 6] {
     ]
 }
 
-/// Returns the pages under "More".
-pub(crate) fn more() -> [Entry; 6] {
+/// Returns the pages that "More" lists. Without any stored project, Projects would only repeat
+/// Repositories.
+pub(crate) fn listed_in_more(visit: &Visit<'_>) -> impl Iterator<Item = Entry> {
+    let stored = visit.node().cluster.read_local(|state| projects::search(state, "", 1));
+    let is_open = visit.address.parts().first() == Some(&"projects");
+    let lists_projects = is_open || stored.is_ok_and(|found| !found.is_empty());
+    more().into_iter().filter(move |entry| entry.section != "projects" || lists_projects)
+}
+
+/// Returns all pages under "More".
+fn more() -> [Entry; 6] {
     [
         Entry::new("activity", strings::activity(), lucide::LuActivity),
         Entry::new("projects", strings::projects(), lucide::LuFolder),
@@ -81,7 +91,7 @@ pub(crate) fn sidebar(visit: &Visit<'_>, inbox_count: usize) -> Markup {
                 }
                 @if is_in_more {
                     div.subsections {
-                        @for entry in more() {
+                        @for entry in listed_in_more(visit) {
                             a href=(entry.path()) aria-current=[current(entry.section == here)] {
                                 (ui::icon(entry.icon)) span { (entry.title) }
                             }

@@ -27,7 +27,7 @@ pub(crate) mod remarks;
 mod schedule;
 mod undo;
 
-pub(crate) use board::rows_in_project;
+pub(crate) use board::{WaitingCards, rows_in_project};
 pub(crate) use cards::{detail, inbox_actions, inbox_check, stage_badge};
 pub(crate) use moves::{approve_label, epoch};
 use nexus_contract::ApiError;

@@ -15,14 +15,13 @@ use sentences::Topic;
 
 use crate::address::{Address, query_link};
 use crate::strings::{layout, more as strings};
+use crate::tasks::WaitingCards;
 use crate::ui::{self, Tone, lucide};
 use crate::view::View;
 use crate::visit::Visit;
 
 /// The number of events on a page.
 const PAGE: usize = 100;
-/// The maximum number of tasks of one stage that a summary reads.
-const COUNTED_TASKS_MAX: usize = 1_000;
 const HOUR_MILLIS: u64 = 60 * 60 * 1_000;
 /// The actions with which a task becomes done. Only one of them is recorded.
 const DONE: [&str; 2] = ["task.land", "task.finish"];
@@ -85,11 +84,7 @@ impl Period {
 pub(super) struct Summary {
     /// The tasks that were merged or otherwise finished, and not reopened.
     pub(super) done: usize,
-    /// The tasks that changed in the period, and are still in review.
-    in_review: usize,
     failed_checks: usize,
-    /// The tasks that changed in the period, and still wait for a person's decision.
-    need_person: usize,
     machines_left: usize,
 }
 
@@ -113,19 +108,7 @@ impl Summary {
             let is_done = tasks::task(state, id)?.is_none_or(|task| task.stage() == Stage::Done);
             still_done += usize::from(is_done);
         }
-        let count = |stage| {
-            let mut tasks = tasks::in_stage(state, stage).take(COUNTED_TASKS_MAX);
-            tasks.try_fold(0, |sum: usize, task| {
-                task.map(|task| sum + usize::from(task.updated_at >= since))
-            })
-        };
-        Ok(Self {
-            done: still_done,
-            in_review: count(Stage::Review)?,
-            failed_checks,
-            need_person: count(Stage::Escalated)? + count(Stage::Unconfirmed)?,
-            machines_left: left.len(),
-        })
+        Ok(Self { done: still_done, failed_checks, machines_left: left.len() })
     }
 }
 
@@ -172,8 +155,9 @@ fn load_feed(state: &dyn Read, address: &Address, since: u64) -> Result<Vec<Entr
 pub(super) async fn view(visit: &Visit<'_>) -> Result<View, ApiError> {
     let (address, period) = (visit.address, Period::of(visit.address));
     let since = period.start(visit);
-    let (summary, mut entries) = super::read(visit, |state| {
-        Ok((Summary::load(state, since)?, load_feed(state, address, since)?))
+    let (summary, waiting, mut entries) = super::read(visit, |state| {
+        let waiting = WaitingCards::count(&visit.board(state))?;
+        Ok((Summary::load(state, since)?, waiting, load_feed(state, address, since)?))
     })
     .await?;
     let has_more = entries.len() > PAGE;
@@ -181,7 +165,7 @@ pub(super) async fn view(visit: &Visit<'_>) -> Result<View, ApiError> {
     let older = entries.last().filter(|_| has_more).map(|last| last.number.to_string());
     let dated: Vec<_> = entries.iter().map(|entry| (day(entry.event.at), entry)).collect();
     let body = html! {
-        (tiles(&summary, period))
+        (tiles(&summary, &waiting, period))
         @if entries.is_empty() { (nothing_happened(address, period)) }
         @for same_day in dated.chunk_by(|one, other| one.0 == other.0) {
             section.section {
@@ -219,7 +203,7 @@ fn filters(address: &Address, period: Period) -> Markup {
     }
 }
 
-fn tiles(summary: &Summary, period: Period) -> Markup {
+fn tiles(summary: &Summary, cards: &WaitingCards, period: Period) -> Markup {
     let only = |actions: &[&str]| {
         query_link(
             &["activity"],
@@ -229,13 +213,13 @@ fn tiles(summary: &Summary, period: Period) -> Markup {
     let noun = |count: usize, one: &'static str, many| if count == 1 { one } else { many };
     let done = noun(summary.done, strings::one_task_done(), strings::tasks_done());
     let failed = noun(summary.failed_checks, strings::one_failed_check(), strings::failed_checks());
-    let waiting = noun(summary.need_person, strings::one_needs_person(), strings::need_person());
+    let waiting = noun(cards.need_input, strings::one_needs_person(), strings::need_person());
     let left = noun(summary.machines_left, strings::one_machine_left(), strings::machines_left());
     let tiles = [
         (summary.done, done, Tone::Success, only(&DONE)),
-        (summary.in_review, strings::in_review(), Tone::Attention, "/tasks".to_owned()),
+        (cards.in_review, strings::in_review(), Tone::Attention, "/tasks".to_owned()),
         (summary.failed_checks, failed, Tone::Danger, only(&[CHECK_FAILED])),
-        (summary.need_person, waiting, Tone::Attention, "/".to_owned()),
+        (cards.need_input, waiting, Tone::Attention, "/".to_owned()),
         (summary.machines_left, left, Tone::Neutral, only(&LEFT)),
     ];
     html! {

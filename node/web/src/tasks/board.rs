@@ -7,12 +7,13 @@ use nexus_contract::board::Stage;
 use nexus_contract::tasks::Task;
 use nexus_contract::workers::{WorkerList, WorkerView};
 use nexus_contract::{ApiError, CallerId as _};
-use nexus_domain::TaskId;
+use nexus_domain::{Fault, TaskId};
 use nexus_node_core::errors::read_failed;
+use nexus_node_tools::work::tasks::BoardView;
 use nexus_node_tools::work::tasks::overview::{self, Board, Choices, Filter, Page};
 
 use super::cards::{self, Surroundings};
-use super::filters::{self, COLUMNS, Group, NEEDS_INPUT};
+use super::filters::{self, COLUMNS, Group, IN_REVIEW, NEEDS_INPUT};
 use super::{fresh_value, new_task, plan};
 use crate::address::query_link;
 use crate::strings::{tasks as strings, ui as words};
@@ -113,6 +114,25 @@ fn frame(
     };
     let toolbar = filters::toolbar(visit, choices, tasks);
     Ok(View::new(strings::tasks(), body).actions(actions).toolbar(toolbar).full_width())
+}
+
+/// The numbers of cards in the columns that wait for a person, for other pages that show them.
+#[derive(Debug)]
+pub(crate) struct WaitingCards {
+    pub(crate) in_review: usize,
+    pub(crate) need_input: usize,
+}
+
+impl WaitingCards {
+    /// Counts the cards of the unfiltered board.
+    pub(crate) fn count(state: &BoardView<'_>) -> Result<Self, Fault> {
+        let board = overview::board(state, &Filter::default())?;
+        let unblocked = board.tasks.iter().filter(|task| !board.blocked.contains(&task.id));
+        let in_review = unblocked
+            .filter(|task| has_card(task, &board))
+            .filter(|task| IN_REVIEW.stages.contains(&cards::shown_stage(task)));
+        Ok(Self { in_review: in_review.count(), need_input: board.blocked.len() })
+    }
 }
 
 fn columns(visit: &Visit<'_>, board: &Board) -> Markup {

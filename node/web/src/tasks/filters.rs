@@ -46,7 +46,17 @@ pub(super) const NEEDS_INPUT: Group = Group {
     kind: Some(Kind::Blocked),
 };
 
-/// The other columns of the board.
+/// The column of the results that await a review or their merge.
+pub(super) const IN_REVIEW: Group = Group {
+    name: "review",
+    title: strings::in_review,
+    usual: Situation::InReview,
+    stages: &[Stage::Review, Stage::Merging],
+    status: Some(TaskStatus::Running),
+    kind: None,
+};
+
+/// The columns of the board, except [`NEEDS_INPUT`].
 pub(super) const COLUMNS: [Group; 4] = [
     Group {
         name: "pending",
@@ -64,14 +74,7 @@ pub(super) const COLUMNS: [Group; 4] = [
         status: Some(TaskStatus::Running),
         kind: None,
     },
-    Group {
-        name: "review",
-        title: strings::in_review,
-        usual: Situation::InReview,
-        stages: &[Stage::Review, Stage::Merging],
-        status: Some(TaskStatus::Running),
-        kind: None,
-    },
+    IN_REVIEW,
     Group {
         name: "completed",
         title: strings::done,
