@@ -1,5 +1,4 @@
-//! The commands, prompts and output of the tutorial in `ops/docs/start`, and of the first example
-//! in `ops/docs/guides/messages.md`, with the real clients.
+//! The commands, prompts and output of the tutorial in `ops/docs/start`, with the real clients.
 #![expect(clippy::print_stderr, reason = "all of this module is a test")]
 
 use std::path::Path;
@@ -15,7 +14,8 @@ use crate::agents::terminal_client::{
     CLIENT_TIMEOUT, Program, TerminalClient, step, wait_for_marker,
 };
 
-const PAGES: [&str; 3] = ["first-task", "second-machine", "first-meeting"];
+const PAGES: [&str; 5] =
+    ["first-conversation", "second-machine", "first-meeting", "first-task", "first-failover"];
 const CLAUDE: &str = "claude@project";
 const CODEX: &str = "codex@project";
 
@@ -70,6 +70,13 @@ impl<'a> Shell<'a> {
             assert!(stable_words(&output).contains(&stable_words(part)), "{part:?} is missing");
         }
         output
+    }
+
+    /// Invites another machine with a console block, and pastes the printed command there.
+    async fn invite(&self, block: &str, other: &Shell<'_>) {
+        let printed = self.run(block).await;
+        let command = printed.lines().find(|line| line.contains("mktemp")).unwrap();
+        other.run(&format!("$ {command}")).await;
     }
 
     /// Waits until an agent is listed with one of these statuses.
@@ -137,6 +144,9 @@ fn codex_script(folder: &Path) -> Value {
         read("What are you working on"),
         reply("What are you working on", "Nothing yet."),
         {"text": "replied", "expect": "messageId"},
+        read("Which tests are failing"),
+        reply("Which tests are failing", "None of them."),
+        {"text": "replied", "expect": "messageId"},
     ])
 }
 
@@ -160,25 +170,26 @@ fn desk_scripts(folder: &Path) -> Value {
 }
 
 fn page(name: &str) -> String {
-    let path = command::clients().join(format!("../../ops/docs/{name}.md"));
+    let path = command::clients().join(format!("../../ops/docs/start/{name}.md"));
     std::fs::read_to_string(path).unwrap()
 }
 
 #[test]
 fn the_translation_has_the_same_commands_and_output() {
-    let original = PAGES.map(|name| page(&format!("start/{name}"))).concat();
-    let translated = page("start/tutorial.zh-CN");
-    assert_eq!(blocks::<15>(&translated, ""), blocks::<15>(&original, ""));
+    let original = PAGES.map(page).concat();
+    let translated = page("tutorial.zh-CN");
+    assert_eq!(blocks::<21>(&translated, ""), blocks::<21>(&original, ""));
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn the_tutorial_works_in_empty_homes() {
+async fn meeting_task_and_failover_work_in_empty_homes() {
     let Some(clients) = clients() else { return };
-    let [first, second, third] = PAGES.map(|name| page(&format!("start/{name}")));
-    let [setup, add_repo, add] = blocks(&first, "console");
-    let [test_file] = blocks(&first, "python");
-    let [invite, join, worker, start, down, follow, inbox] = blocks(&second, "console");
-    let [profile, meeting, search] = blocks(&third, "console");
+    let [conversation, machine, meeting, task, failover] = PAGES.map(page);
+    let [setup, _, _] = blocks(&conversation, "console");
+    let [invite, join, _] = blocks(&machine, "console");
+    let [add_repo, add] = blocks(&task, "console");
+    let [test_file] = blocks(&task, "python");
+    let [clone, worker, start, down, follow, inbox] = blocks(&failover, "console");
 
     let folder = tempfile::tempdir_in(command::scratch()).unwrap();
     let folder = folder.path();
@@ -188,15 +199,15 @@ async fn the_tutorial_works_in_empty_homes() {
     let _claude = Program::Claude.command(&clients, &home, &model);
     let desk = Shell::new("desk", &home, clients.variables(&home, &model));
     desk.run(setup).await;
+    for block in blocks::<3>(&meeting, "console") {
+        desk.run(block).await;
+    }
+
     std::fs::write(home.path().join("project/test_shop.py"), test_file).unwrap();
     desk.run(add_repo).await;
     // Only a terminal gets the diff and the questions, so these commands replace them.
     let review = "$ nexus task show 1\n$ nexus task approve 1 --wait\n$ git pull nexus main";
     desk.run(&format!("{add}\n{review}")).await;
-    // The meeting comes early, because this machine stops at the end.
-    for block in [profile, meeting, search] {
-        desk.run(block).await;
-    }
 
     let home = Home::new(folder, "second");
     let steps = json!([
@@ -206,9 +217,9 @@ async fn the_tutorial_works_in_empty_homes() {
     let second_model = Model::start(folder, "lap", &steps).await;
     let _claude = Program::Claude.command(&clients, &home, &second_model);
     let lap = Shell::new("lap", &home, clients.variables(&home, &second_model));
-    let invite = desk.run(invite).await;
-    lap.run(&format!("$ {}", invite.lines().find(|line| line.contains("mktemp")).unwrap())).await;
+    desk.invite(invite, &lap).await;
     lap.run(join).await;
+    lap.run(clone).await;
     // The second worker comes after the task, so that the task starts on the first.
     desk.run(start).await;
     wait::file(&folder.join("working"), CLIENT_TIMEOUT).await;
@@ -220,12 +231,12 @@ async fn the_tutorial_works_in_empty_homes() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn two_open_agents_talk_as_in_the_guide() {
+async fn first_conversation_needs_no_repository_and_crosses_machines() {
     let Some(clients) = clients() else { return };
-    let guide = page("guides/messages");
-    let section = guide.split("\n## ").nth(1).unwrap();
-    let [peers, send] = blocks(section, "console");
-    let [codex_prompt, claude_prompt] = blocks(section, "text");
+    let [conversation, machine, ..] = PAGES.map(page);
+    let [setup, peers, send] = blocks(&conversation, "console");
+    let [codex_prompt, claude_prompt] = blocks(&conversation, "text");
+    let [invite, join, send_across] = blocks(&machine, "console");
 
     let folder = tempfile::tempdir_in(command::scratch()).unwrap();
     let folder = folder.path();
@@ -236,7 +247,7 @@ async fn two_open_agents_talk_as_in_the_guide() {
     let claude = Program::Claude.command(&clients, &home, &claude_model);
     let codex = Program::Codex.command(&clients, &home, &codex_model);
     let desk = Shell::new("desk", &home, clients.variables(&home, &claude_model));
-    desk.run("$ nexus setup").await;
+    desk.run(setup).await;
 
     let codex = TerminalClient::start(Program::Codex, "codex", codex_model, &codex).await;
     codex.prompt(codex_prompt).await;
@@ -249,4 +260,12 @@ async fn two_open_agents_talk_as_in_the_guide() {
     wait_for_marker(folder, "greeted", &[&claude, &codex]).await;
     desk.wait_for_agent(CODEX, &["listening"]).await;
     desk.run(send).await;
+
+    let second_home = Home::new(folder, "second");
+    let idle_model = Model::start(folder, "lap", &json!([])).await;
+    let lap = Shell::new("lap", &second_home, clients.variables(&second_home, &idle_model));
+    desk.invite(invite, &lap).await;
+    lap.run(join).await;
+    lap.wait_for_agent(CODEX, &["listening"]).await;
+    lap.run(send_across).await;
 }
