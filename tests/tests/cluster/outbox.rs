@@ -295,10 +295,11 @@ async fn web_ui_explains_an_outage_and_shows_local_messages() {
     one.freeze();
     let message = |words: &str| json!({"to": "person:anna", "text": words});
     let sent = call(&two, &a, "send", message("sent-alone"), Some("s-1")).await;
-    let english = ["on this machine still arrive", "Still works", "Waits", "nexus recover --help"];
+    let english = ["people on this machine", "Still works", "Waits", "nexus recover --help"];
     wait_for_page("en", &english, true).await;
-    wait_for_page("zh", &["本机上的私信仍可送达", "仍可使用", "等待恢复"], true).await;
-    assert!(session.get("/").await.1.contains("sent-alone"));
+    wait_for_page("zh", &["仍可使用", "等待恢复"], true).await;
+    let inbox = session.get("/").await.1;
+    assert!(inbox.contains("sent-alone") && inbox.contains("on this machine still arrive"));
 
     one.thaw();
     wait_for_page("en", &english, false).await;

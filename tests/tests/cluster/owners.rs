@@ -95,7 +95,7 @@ async fn colleagues_machine_is_removed_only_as_lost_and_owners_are_told() {
     assert!(mini.nexus(&plain).await.stderr.contains("lap does not trust this machine"));
     assert!(mini.nexus(&lost).await.stderr.contains("lap is online, so it is not lost"));
     lap.node.kill();
-    assert!(mini.nexus(&plain).await.stderr.contains("`nexus machine remove lap --lost`"));
+    assert!(mini.nexus(&plain).await.stderr.contains("`nexus node remove lap --lost`"));
     assert_eq!(desk.owners().await, ["ann", "ben", "eve"]);
 
     drop(mini.nexus(&lost).await.success());

@@ -64,7 +64,7 @@ async fn vote_returns_to_the_chosen_machine_after_each_restart() {
     wait_for_voters(&lap, &["desk"]).await;
 
     let refused = lap.nexus(&["node", "always-on", "lap"]).await;
-    assert!(refused.stderr.contains("run `nexus machine always-on lap` on desk"), "{refused}");
+    assert!(refused.stderr.contains("run `nexus node always-on lap` on desk"), "{refused}");
     let chosen = desk.nexus(&["node", "always-on", "lap"]).await.success();
     assert!(chosen.stdout.starts_with("Keep lap on"), "{chosen}");
     wait_for_voters(&desk, &["lap"]).await;

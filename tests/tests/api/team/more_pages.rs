@@ -19,7 +19,10 @@ async fn overview_leads_to_every_page() {
     let session = sign_in(&node).await;
     let overview = session.get("/more").await.1;
     assert_has(&session.get("/machines").await.1, "1 machine online");
-    for page in ["activity", "projects", "repositories", "permissions", "usage"] {
+    // Without a manifest, Projects is not listed, but its address works.
+    assert!(!overview.contains("id=\"more-projects\""), "{overview}");
+    assert_eq!(session.get("/projects").await.0, 200);
+    for page in ["activity", "repositories", "permissions", "usage"] {
         assert_has(&overview, &format!("id=\"more-{page}\""));
         assert_eq!(session.get(&format!("/{page}")).await.0, 200, "{page}");
     }
@@ -70,6 +73,7 @@ async fn stored_project_and_its_tasks_share_a_page_under_any_name() {
     anna(&node, &["task", "add", "Add a cart", "-a", "it sums", "--project", "shop"]).await;
     anna(&node, &["task", "add", "Write a post", "-a", "it reads", "--project", "blog"]).await;
     let session = sign_in(&node).await;
+    assert_has(&session.get("/more").await.1, "id=\"more-projects\"");
     let list = session.get("/projects").await.1;
     assert_eq!(list.matches("id=\"project-").count(), 2, "{list}");
     for name in ["web_shop", "shop", "SHOP"] {
