@@ -106,8 +106,9 @@ pub fn run_uninstall(args: &UninstallArgs, out: &mut Out) -> Result<Exit, Failur
 const REMOVAL_ADVICE: &str = "
 The data may be the only copy of your messages, tasks and unmerged work. To remove nexus \
 completely:
-  1. In each shared clone, run `git fetch nexus`, and merge or branch what you want to keep. \
-Removing the remote deletes its branches, such as nexus/main with the merged tasks.
+  1. In each shared clone, merge or branch what you want to keep: removing the remote deletes its \
+branches, such as nexus/main with the merged tasks. Until you leave the cluster, `git fetch nexus` \
+also gets the unmerged ones.
   2. If there are other machines, run `nexus leave`. If not, run `nexus backup FILE`.
   3. Run `nexus down`, and remove the parts above.";
 
@@ -121,7 +122,7 @@ fn show_kept(folder: &Folder, out: &mut Out) {
     for (label, paths, advice) in [
         ("service", service::installed_files(), " (remove with `nexus service uninstall`)"),
         ("data", vec![folder.path().to_owned()], " (includes backups and the work of tasks)"),
-        ("data", folder.former_data(), " (from before a join, restore or recovery)"),
+        ("data", folder.former_data(), " (from before a join, leave, restore or recovery)"),
         ("script", vec![crate::sleep_script::PATH.into()], " (remove with `sudo rm`)"),
         ("log", logs, ""),
         ("binary", binaries.unwrap_or_default(), ""),

@@ -11,7 +11,7 @@ use serde_json::{Value, json};
 
 use crate::out::Out;
 use crate::pause::Pause;
-use crate::{Exit, Failure, LocalArgs, hint_restart_if_outdated};
+use crate::{Exit, Failure, LocalArgs, hint_restart_if_outdated, prompt};
 
 /// Longer than the node's own waits, so that its account of a failure arrives.
 const TIMEOUT: Duration = Duration::from_secs(90);
@@ -29,6 +29,9 @@ pub struct LeaveArgs {
     /// Data folder [default on Linux: ~/.local/share/n2n-nexus]
     #[arg(long, value_name = "DIR", env = "NEXUS_ROOT")]
     data: Option<PathBuf>,
+    /// Do not ask for confirmation in a terminal
+    #[arg(short, long)]
+    yes: bool,
     /// Print the result as JSON
     #[arg(long)]
     pub json: bool,
@@ -43,6 +46,16 @@ pub async fn run(args: LeaveArgs, out: &mut Out) -> Result<Exit, Failure> {
     let folder = Folder::find(args.data.as_deref())?;
     let node = LocalArgs::of(&folder).node()?.with_timeout(TIMEOUT);
     let cluster: ClusterView = node.get(PATH_CLUSTER).await?;
+    let has_others = cluster.members.len() > 1;
+    if has_others && !args.yes && prompt::is_interactive(out) {
+        let question =
+            format!("Take {} out of its cluster? Returning needs an invite.", cluster.node);
+        if !prompt::confirm(&question, false, out)? {
+            out.line("Nothing was changed.");
+            return Ok(Exit::Failed);
+        }
+    }
+
     let left: Done = node.post(PATH_LEAVE, &json!({})).await.map_err(hint_restart_if_outdated)?;
 
     let pause = Pause::begin(&folder).await?;

@@ -50,7 +50,7 @@ Try this first:
 To add another machine of yours, run `nexus invite --mine`.";
 
 const DEMO_HINT: &str = "
-To watch a meeting and a failover without an agent or a login, run `nexus demo`.";
+To watch a conversation and a failover without an agent or a login, run `nexus demo`.";
 
 /// Arguments of `nexus setup`.
 #[derive(Debug, clap::Args)]

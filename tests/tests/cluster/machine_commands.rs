@@ -1,7 +1,8 @@
 //! `nexus machine` and `nexus access`, and the older spellings of their commands.
 
 use nexus_tests::process::{Node, TIMEOUT, three_voters};
-use nexus_tests::wait;
+use nexus_tests::terminal::Terminal;
+use nexus_tests::{skip, wait};
 
 async fn printed(node: &Node, arguments: &[&str]) -> String {
     node.nexus(arguments).await.success().stdout
@@ -14,6 +15,8 @@ async fn renamed_machine_keeps_its_permissions() {
 
     let taken = lap.nexus(&["machine", "rename", "DESK"]).await;
     assert!(taken.code() != 0 && taken.stderr.to_lowercase().contains("desk"), "{taken}");
+    let other = desk.nexus(&["machine", "rename", "lap", "travel"]).await;
+    assert!(other.code() == 2 && other.stderr.contains("rename travel` on lap"), "{other}");
     printed(&lap, &["machine", "rename", "travel"]).await;
 
     let list = wait::until("the new name", TIMEOUT, async || {
@@ -25,6 +28,22 @@ async fn renamed_machine_keeps_its_permissions() {
     assert!(!list.contains("lap "), "{list}");
     let access = printed(&desk, &["access"]).await;
     assert!(access.contains("travel") && access.contains("read"), "{access}");
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn leave_asks_first_in_a_terminal() {
+    if let Some(why) = Terminal::missing() {
+        return skip("a question in a terminal", why);
+    }
+    let [desk, _lap, mini] = three_voters(["desk", "lap", "mini"]).await;
+    for (answer, outcome, is_member) in
+        [("", "Nothing was changed", true), ("y", "has left", false)]
+    {
+        let terminal = Terminal::start_and_stay(&mini.command(&["leave"]));
+        terminal.answer("[y/N]", answer).await;
+        terminal.shows(outcome).await;
+        assert_eq!(printed(&desk, &["machine", "list"]).await.contains("mini"), is_member);
+    }
 }
 
 #[tokio::test(flavor = "multi_thread")]

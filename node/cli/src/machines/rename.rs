@@ -1,6 +1,6 @@
 //! `nexus machine rename`: gives this machine another name.
 
-use nexus_contract::http::{Done, PATH_NAME, RenameRequest};
+use nexus_contract::http::{ClusterView, Done, PATH_CLUSTER, PATH_NAME, RenameRequest};
 use nexus_node_config::{Settings, value};
 use serde_json::Value;
 
@@ -17,12 +17,35 @@ pub(super) struct RenameArgs {
     /// The new name
     #[arg(value_parser = value::member)]
     name: String,
+    /// The new name, if the first argument is the old one
+    #[arg(hide = true, value_parser = value::member)]
+    second: Option<String>,
     #[command(flatten)]
     local: LocalArgs,
 }
 
+/// Refuses to rename another machine, whose settings may have its name.
+async fn require_this_machine(local: &LocalArgs, old: &str, new: &str) -> Result<(), Failure> {
+    let cluster: ClusterView = local.node()?.get(PATH_CLUSTER).await?;
+    if cluster.node.eq_ignore_ascii_case(old) {
+        return Ok(());
+    }
+    Err(Failure::Usage(format!(
+        "this machine is {}, and can rename only itself: run `nexus machine rename {new}` on {old}",
+        cluster.node
+    )))
+}
+
 pub(super) async fn run(args: RenameArgs, out: &mut Out) -> Result<(), Failure> {
-    let RenameArgs { name, local } = args;
+    let RenameArgs { name, second, local } = args;
+    let name = match second {
+        Some(new) => {
+            require_this_machine(&local, &name, &new).await?;
+            new
+        }
+        None => name,
+    };
+
     let request = RenameRequest { name: name.clone() };
     let renamed = local.node()?.post(PATH_NAME, &request).await;
     let done: Done = renamed.map_err(hint_restart_if_outdated)?;
