@@ -90,6 +90,13 @@ pub(crate) fn reminder(since: &str) -> String {
     format!("all your work is paused since {}: run `nexus resume`", local_text(since))
 }
 
+/// Warns that new work has to wait. It stays silent if the node cannot say, as an older one cannot.
+pub(crate) async fn remind_if_paused(caller: &CallerArgs, out: &mut Out) {
+    if let Ok(PersonWork { paused_since: Some(since), .. }) = fetch(caller).await {
+        out.warning(&reminder(&since));
+    }
+}
+
 async fn fetch(caller: &CallerArgs) -> Result<PersonWork, Failure> {
     let path = format!("{PATH_PAUSE}?by={}", percent_encoded(&caller.by()));
     caller.local.node()?.get(&path).await.map_err(hint_restart_if_outdated)

@@ -26,6 +26,7 @@ const UNREACHABLE_MAX: Duration = Duration::from_secs(120);
 /// The number of messages to read at once.
 const PAGE: u32 = 100;
 
+const PAUSED: &str = "Paused until the person who started the meeting runs `nexus resume`.";
 const NO_MAJORITY: &str = "Waiting for a majority of the machines: see `nexus status`.";
 const NO_NODE: &str = "Waiting for nexus on this machine, which does not answer.";
 
@@ -63,6 +64,9 @@ impl Progress {
                 "Waiting for members: `nexus meeting invite {} NAME`.",
                 short_id(id)
             ));
+        }
+        if meeting.agenda.as_ref().is_some_and(|agenda| agenda.paused) {
+            members = vec![PAUSED.to_owned()];
         }
         self.show_waits(if is_stale { vec![NO_MAJORITY.to_owned()] } else { members }, out);
         Ok(meeting)

@@ -272,6 +272,7 @@ pub(super) fn stance(done: &StanceOutput, drafts: &Drafts, out: &mut Out) {
 
 fn status(meeting: &Meeting) -> &'static str {
     match meeting.status {
+        MeetingStatus::Active if meeting.agenda.as_ref().is_some_and(|it| it.paused) => "paused",
         MeetingStatus::Active => "active",
         MeetingStatus::Closed if is_decided(meeting) => "decided",
         MeetingStatus::Closed => "ended",

@@ -11,7 +11,7 @@ use super::{Members, follow, show};
 use crate::out::Out;
 use crate::person::CallerArgs;
 use crate::task::text_or_stdin;
-use crate::{Exit, Failure, call};
+use crate::{Exit, Failure, call, work_pause};
 
 #[derive(Debug, clap::Args)]
 pub(super) struct StartArgs {
@@ -70,6 +70,7 @@ pub(super) async fn start(
         return Ok(Exit::Done);
     }
     out.line(&started);
+    work_pause::remind_if_paused(caller, out).await;
     out.hint(&if input.with.is_empty() {
         format!("bring in agents and people with `nexus meeting invite {id} NAME`")
     } else {

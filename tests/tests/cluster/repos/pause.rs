@@ -98,6 +98,8 @@ async fn paused_meeting_stops_its_speaker_and_asks_again() {
     wait_for_exit(speaker.pid).await;
     assert_has(&desk.nexus(&["meeting", "show", &meeting]).await, "nexus resume");
 
+    assert_has(&desk.nexus(&["meeting", "list"]).await, "paused");
+
     team.agent.signal("resumed");
     desk.nexus(&["resume"]).await;
     wait::until("the position", TIMEOUT, async || {
