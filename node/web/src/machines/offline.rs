@@ -22,20 +22,23 @@ pub(super) fn summary(cluster: &ClusterView) -> Markup {
     } else if !tolerance.needed.is_empty() {
         strings::must_stay_online(listed(tolerance.critical()))
     } else if !tolerance.must_announce.is_empty() {
-        let names = tolerance.must_announce.iter().map(|name| ui::isolated(name));
-        strings::must_not_fail(names.reduce(strings::either).unwrap_or_default())
+        strings::must_not_fail(any_of(&tolerance.must_announce))
     } else {
         strings::can_go_offline().to_owned()
     };
     html! {
         p { (writes) }
         @if !tolerance.with_waiting_tasks.is_empty() {
-            p { (strings::tasks_would_wait(listed(tolerance.with_waiting_tasks))) }
+            p { (strings::tasks_would_wait(any_of(&tolerance.with_waiting_tasks))) }
         }
         @if let (Some(name), None) = (&cluster.always_on, traveller) {
             p { (strings::keep_on(ui::isolated(name))) }
         }
     }
+}
+
+fn any_of(names: &[&str]) -> String {
+    names.iter().map(|name| ui::isolated(name)).reduce(strings::either).unwrap_or_default()
 }
 
 /// Renders the forecast of one machine.

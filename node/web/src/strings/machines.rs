@@ -40,8 +40,8 @@ catalogue! {
         "再添加两台机器，任意两台在线即可保存更改。";
     can_go_offline = "Changes are still saved if any one machine goes offline.",
         "任意一台机器离线后，仍可保存更改。";
-    tasks_would_wait(names) = "Tasks on {names} could not resume elsewhere.",
-        "{names} 上的任务无法在其他机器上继续。";
+    tasks_would_wait(names) = "If {names} goes offline, its tasks will have to wait.",
+        "如果 {names} 离线，它的任务将只能等待。";
     keep_on(name) = "Keep {name} on: it has the vote whenever it is online.",
         "请保持 {name} 开机：它在线时持有投票权。";
     if_offline = "If this goes offline", "如果它离线";
@@ -50,7 +50,7 @@ catalogue! {
     writes_continue = "Changes are still saved.", "仍可保存更改。";
     writes_stop = "Changes cannot be saved.", "无法保存更改。";
     task_resumes(machine) = "resumes on {machine}", "在 {machine} 上继续";
-    task_stops = "stops", "停止";
+    task_stops = "would wait", "将会等待";
     task_stays = "waits for its agent", "等待其智能体";
     task_blocked = "cannot move", "无法转移";
     either(one, other) = "{one} or {other}", "{one} 或 {other}";
