@@ -41,7 +41,7 @@ pub(crate) fn render(visit: &Visit<'_>) -> Markup {
         form #demo.(Tone::Active.class()) method="post" action="/"
             data-scene=(format!("{scene:?}")) {
             (ui::hidden("do", ACTION))
-            p role="status" { b { (strings::title()) } " " (describe(scene)) }
+            p role="status" { b { (strings::title()) } " " (describe(visit, &shown)) }
             div.actions {
                 @for switch in &shown.machines { (button(switch, &shown)) }
                 @if scene == Scene::Review && !is_on_task_page {
@@ -56,8 +56,15 @@ pub(crate) fn render(visit: &Visit<'_>) -> Markup {
     }
 }
 
-fn describe(scene: Scene) -> &'static str {
-    match scene {
+fn describe(visit: &Visit<'_>, shown: &Shown) -> &'static str {
+    let is_any_off = shown.machines.iter().any(|machine| !machine.is_on);
+    match shown.scene {
+        Scene::Working | Scene::Offline | Scene::TakenOver | Scene::Merging
+            if crate::pause::is_paused(visit) =>
+        {
+            strings::paused()
+        }
+        Scene::Working if is_any_off => strings::agent_offline(),
         Scene::Working => strings::working(),
         Scene::Offline => strings::offline(),
         Scene::TakenOver => strings::taken_over(),
@@ -87,14 +94,14 @@ fn button(Switch { machine, is_on }: &Switch, shown: &Shown) -> Markup {
     }
 }
 
-/// Renders the agents' latest question and answer.
+/// Renders the agents' latest messages.
 pub(crate) fn conversation(visit: &Visit<'_>) -> Markup {
     let Some(Shown { exchange, .. }) = shown(visit) else { return html! {} };
     html! {
         dl #demo-conversation {
-            @for (position, said) in exchange.iter().enumerate() {
+            @for said in &exchange {
                 dt {
-                    @if position == 0 { (strings::asks(&said.agent, &said.machine)) }
+                    @if said.is_question { (strings::asks(&said.agent, &said.machine)) }
                     @else { (strings::answers(&said.agent, &said.machine)) }
                 }
                 dd {

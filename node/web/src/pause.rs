@@ -62,7 +62,7 @@ fn fields(visit: &Visit<'_>, paused: bool) -> Markup {
 }
 
 /// A read error counts as no pause, since the page's own reads report the error.
-fn is_paused(visit: &Visit<'_>) -> bool {
+pub(crate) fn is_paused(visit: &Visit<'_>) -> bool {
     let since = visit.node().cluster.read_local(|state| pauses::since(state, visit.person));
     matches!(since, Ok(Some(_)))
 }

@@ -227,7 +227,7 @@ impl<'a, 'o> Story<'a, 'o> {
             task: self.task.id.clone(),
             machines: MACHINES.map(switch).into(),
             suggested: self.suggestion(),
-            exchange: lines.chunks(2).next_back().unwrap_or_default().iter().map(said).collect(),
+            exchange: latest(&lines),
             proof: self.proof.clone(),
         };
         if self.shown.as_ref().is_none_or(|before| before.scene != shown.scene) {
@@ -250,8 +250,15 @@ impl<'a, 'o> Story<'a, 'o> {
     }
 }
 
-fn said(line: &Line) -> Said {
+/// Returns the last two messages. Questions and answers alternate.
+fn latest(lines: &[Line]) -> Vec<Said> {
+    let numbered = lines.iter().enumerate().skip(lines.len().saturating_sub(2));
+    numbered.map(|(number, line)| said(line, number % 2 == 0)).collect()
+}
+
+fn said(line: &Line, is_question: bool) -> Said {
     Said {
+        is_question,
         agent: line.agent.to_owned(),
         machine: line.machine.to_owned(),
         text: line.text.to_owned(),

@@ -56,6 +56,8 @@ pub struct Said {
     pub machine: String,
     /// The text.
     pub text: String,
+    /// False for an answer.
+    pub is_question: bool,
     /// True once the other agent has read it.
     pub has_arrived: bool,
 }
@@ -80,7 +82,7 @@ pub struct Shown {
     pub machines: Vec<Switch>,
     /// The change that takes the story further.
     pub suggested: Option<Switch>,
-    /// The latest question, and its answer if it has one.
+    /// The latest messages, oldest first.
     pub exchange: Vec<Said>,
     /// The result, once there is one.
     pub proof: Option<Proof>,

@@ -5,6 +5,11 @@ catalogue! {
     working = "Agents on desk and server are talking, while laptop works on a task. Turn any \
         machine off: nothing is lost.",
         "desk 和 server 上的智能体正在对话，laptop 正在执行任务。关闭任意一台机器，都不会丢失任何内容。";
+    agent_offline = "One machine is off, so messages for its agent wait. The other two still save \
+        every change, and laptop keeps working.",
+        "一台机器已关闭，发给其智能体的消息正在等待。另外两台仍会保存每项更改，laptop 继续工作。";
+    paused = "You have paused your work, so the task waits. Resume it to continue the demo.",
+        "你已暂停工作，任务正在等待。恢复工作即可继续演示。";
     offline = "The task's machine is off. The other two have every change, and move its task \
         after ten seconds.",
         "执行任务的机器已关闭。另外两台机器拥有全部更改，十秒后会转移它的任务。";

@@ -82,8 +82,8 @@ catalogue! {
         "向多个智能体提出问题，得到一个决定。";
     new_task_text = "Describe a change, and review the result.", "描述一项改动，然后评审结果。";
     step_done = "Done", "已完成";
-    demo_text = "To watch a meeting and a failover with scripted agents, run:",
-        "要观看脚本智能体演示会议和故障转移，请运行：";
+    demo_text = "To watch a conversation and a failover with scripted agents, run:",
+        "要观看脚本智能体演示对话和故障转移，请运行：";
     recently_answered = "Recently answered", "最近处理的请求";
 
     consent(from) = "{from} asks for consent:", "{from} 请求你同意：";

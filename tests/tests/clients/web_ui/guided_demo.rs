@@ -112,6 +112,7 @@ async fn any_machine_can_be_turned_off_and_two_block_the_third() {
     let Some(mut viewer) = Viewer::start().await else { return };
     viewer.switch("desk", "off");
     viewer.sees("#sidebar-machine-desk", "Not responding");
+    viewer.sees("#demo", "messages for its agent wait");
 
     viewer.switch("laptop", "off");
     viewer.sees("#demo", "Two of three machines are off");
