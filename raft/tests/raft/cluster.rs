@@ -308,6 +308,8 @@ async fn a_voter_that_the_others_need_leaves_its_vote_with_the_last_machine() {
     let three = Node::join("three", &one, Role::Voter).await;
     let tolerance = || one.cluster.local_status().tolerance;
     wait_for("a tolerance of one", tolerance, |tolerance| *tolerance == 1).await;
+    // The command that removes a lost member depends on the state version.
+    wait_for_newest_version(&one).await;
     register(&two, "mcp-two").await.unwrap();
     let gone = three.cluster.node();
     let _three = three.crash().await;
@@ -320,11 +322,15 @@ async fn a_voter_that_the_others_need_leaves_its_vote_with_the_last_machine() {
     assert_eq!(post(&one, "mcp-one", "without both").await.unwrap(), 1);
 }
 
-/// Lets `other` remove `node`.
-async fn trust(node: &Node, other: &Node) {
+async fn wait_for_newest_version(node: &Node) {
     let version = || node.cluster.read_local(|view| nexus_domain::system::state_version(view));
     wait_for("the newest version", || version().unwrap(), |it| *it == nexus_domain::SUPPORTED)
         .await;
+}
+
+/// Lets `other` remove `node`.
+async fn trust(node: &Node, other: &Node) {
+    wait_for_newest_version(node).await;
     let machine = Some(other.cluster.node());
     let trust = nexus_domain::command::ConsentCommand::Trust { machine, by: "anna".into() };
     let (actor, command) = (nexus_domain::Actor::Node, nexus_domain::Command::Consent(trust));
