@@ -233,7 +233,8 @@ mod tests {
         let vscode =
             |id: &str| named(&json!({"vscode.conversationId": id, "vscode.requestId": "r"}));
         assert_eq!(vscode("3f1c-2b").as_deref(), Some("vscode:3f1c-2b"));
-        let (one, other) = (vscode("chat-session://remote/a"), vscode("chat-session://remote/b"));
+        let one = vscode("chat-session://remote/a");
+        let other = vscode("chat-session://remote/b");
         assert!(one != other && one.is_some_and(|id| id.len() == "vscode:".len() + 16));
         for nobody in [json!({"sessionID": ""}), json!({"sessionID": 7}), json!({})] {
             assert_eq!(named(&nobody), None, "{nobody}");
@@ -270,7 +271,8 @@ mod tests {
 
     #[test]
     fn request_ids_are_unique() {
-        let (one, other) = (Process::random(), Process::random());
+        let one = Process::random();
+        let other = Process::random();
         assert_ne!(one.id(), other.id());
         assert_ne!(one.next_request_id(), one.next_request_id());
     }

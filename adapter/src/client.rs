@@ -491,7 +491,8 @@ impl LocalNode {
         maybe_executed: bool,
     ) -> ClientError {
         let address_given = self.source.endpoint.is_some();
-        let (reason, up) = (reason.into(), self.source.up_command());
+        let reason = reason.into();
+        let up = self.source.up_command();
         let is_stopped = self.source.is_stopped();
         ClientError::NotReachable { place, reason, maybe_executed, address_given, is_stopped, up }
     }

@@ -77,7 +77,8 @@ pub fn client(client: VendorRef, folder: &Path, setup: &Setup) -> Vec<Finding> {
             return vec![Finding::bad(text, fix)];
         }
     };
-    let (mut found, problems) = (Vec::new(), client.installer().diagnose(folder, &setup.home));
+    let mut found = Vec::new();
+    let problems = client.installer().diagnose(folder, &setup.home);
     if plan.steps.is_empty() {
         found.push(Finding::good(format!("{title} is connected to nexus in {}", folder.display())));
         found.push(server(title, setup));
@@ -192,7 +193,8 @@ mod tests {
     #[test]
     fn installed_clients_are_checked() {
         let vendor = |agent| nexus_vendors::of(agent).unwrap();
-        let (claude, codex) = (vendor(AgentKind::Claude), vendor(AgentKind::Codex));
+        let claude = vendor(AgentKind::Claude);
+        let codex = vendor(AgentKind::Codex);
         let home = tempfile::tempdir().unwrap();
         let setup = Setup {
             home: home.path().into(),

@@ -92,7 +92,8 @@ impl Hook {
             // A write fails only if the client has exited.
             writeln!(output, "{text}").and_then(|()| output.flush()).ok();
         }
-        let (event, session) = (&call.input.hook_event_name, &call.input.session_id);
+        let event = &call.input.hook_event_name;
+        let session = &call.input.session_id;
         match answer.wait {
             Some(WaitKind::Listen) => self.listen(&call.input, output),
             Some(WaitKind::Idle)

@@ -294,7 +294,8 @@ async fn follow_seeds(
     let work = async {
         while intent.wait_for(|intent| intent.searches > 0).await.is_ok() {
             let answers = futures::future::join_all(seeds.iter().map(Seed::resolve)).await;
-            let (mut addresses, mut errors) = (Vec::new(), Vec::new());
+            let mut addresses = Vec::new();
+            let mut errors = Vec::new();
             for answer in answers {
                 match answer {
                     Ok(some) => addresses.extend(some),

@@ -85,7 +85,8 @@ async fn nothing_is_browsed_or_resolved_before_a_search() {
     assert!(tokio::time::timeout(QUIET_PERIOD, changes.changed()).await.is_err());
 
     let mut search = silent.search(inviter());
-    let (mut seed, mut node) = (None, None);
+    let mut seed = None;
+    let mut node = None;
     while seed.is_none() || node.is_none() {
         let found = search.next(TIMEOUT).await.expect("a seed and a node are there");
         let slot = if found.node.is_some() { &mut node } else { &mut seed };

@@ -160,7 +160,8 @@ impl Prepared {
         config.folder.create()?;
         let lock = config.folder.lock(started_at)?;
         let token = config.folder.token()?;
-        let (listener, bus) = (port::bind(config.http).await?, bind_bus(&config).await?);
+        let listener = port::bind(config.http).await?;
+        let bus = bind_bus(&config).await?;
         let url = format!("http://{}", port::address(&listener, config.http)?);
         Ok((Self { listener, bus, url, token, config, jobs, clock, started_at }, lock))
     }
@@ -422,7 +423,8 @@ pub(crate) struct Running {
 impl Running {
     /// Returns the one line that scripts wait for.
     pub(crate) fn ready_line(&self) -> String {
-        let (name, cluster) = (self.node.name(), self.node.cluster.cluster_id());
+        let name = self.node.name();
+        let cluster = self.node.cluster.cluster_id();
         format!("nexus ready http={} node={name} cluster={cluster}", self.url)
     }
 

@@ -219,7 +219,8 @@ pub fn main() -> ExitCode {
         Ok(parsed) => parsed,
         Err(mut error) => {
             if let Some(advice) = guesses::advise(&mut error, &arguments) {
-                let (mut out, text) = (Out::new(false), error.to_string());
+                let mut out = Out::new(false);
+                let text = error.to_string();
                 out.note(text.lines().next().unwrap_or_default());
                 out.hint(&advice);
                 return Exit::Usage.into();

@@ -97,7 +97,8 @@ async fn hand_over(node: &Node) {
     tracing::info!("this machine is going to sleep: handing over");
     let begun = Instant::now();
     let left = || PREPARE_TIMEOUT.saturating_sub(begun.elapsed());
-    let (step_timeout, reserve) = (PREPARE_TIMEOUT / 3, PREPARE_TIMEOUT / 8);
+    let step_timeout = PREPARE_TIMEOUT / 3;
+    let reserve = PREPARE_TIMEOUT / 8;
     node.cluster.hand_over_before_sleep(step_timeout).await;
     node.agents.worker.hand_over(left().saturating_sub(reserve)).await;
     node.cluster.announce_sleep(left().clamp(reserve, step_timeout)).await;

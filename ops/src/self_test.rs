@@ -137,14 +137,16 @@ async fn fail_over(
 }
 
 async fn run_hook(cluster: &Cluster<'_>) -> anyhow::Result<Step> {
-    let (home, program) = (cluster.home, cluster.options.program.with_file_name("nexus-hook"));
+    let home = cluster.home;
+    let program = cluster.options.program.with_file_name("nexus-hook");
     if !program.is_file() {
         return Ok(Step::Warning {
             text: "nexus-hook was not tested, because it is not in the folder of nexus",
             fix: "for faster hooks, copy nexus-hook from the release archive to that folder",
         });
     }
-    let (folder, input) = (home.path("tmp").display().to_string(), home.path("hook.json"));
+    let folder = home.path("tmp").display().to_string();
+    let input = home.path("hook.json");
     let event =
         json!({"hook_event_name": "SessionStart", "session_id": "self-test", "cwd": folder});
     std::fs::write(&input, event.to_string())?;

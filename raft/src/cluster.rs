@@ -542,7 +542,8 @@ fn until_stopped(
 /// with each write. When Raft stops, the server metrics close and the full metrics hold the reason.
 async fn watch_raft(core: Arc<Core>) {
     let mut metrics = core.raft().server_metrics();
-    let (mut leader, mut knew) = (None, false);
+    let mut leader = None;
+    let mut knew = false;
     loop {
         let now = metrics.borrow_and_update().current_leader;
         if let Some(leads) = now.filter(|leads| leader != Some(*leads)) {

@@ -75,7 +75,8 @@ pub fn sample_messages(entry: &[u8], manifest: &[u8]) -> Vec<Bytes> {
     let proposal = codec::decode_entry(1, entry).expect("the sample is an entry").proposal;
     let manifest: Manifest = decode(manifest).expect("the sample is a manifest");
     let meta = manifest.meta().expect("the sample has a membership");
-    let (vote, bytes) = (Vote::new_committed(1, NodeId(1)), Bytes::copy_from_slice(entry));
+    let vote = Vote::new_committed(1, NodeId(1));
+    let bytes = Bytes::copy_from_slice(entry);
     let entries = vec![
         LogEntry::new(log_id(1, NodeId(1), 2), Payload::Normal(LogData(bytes.clone()))),
         LogEntry::new(

@@ -281,7 +281,8 @@ impl RaftNetworkV2<TypeConfig> for Network {
         cancel: impl Future<Output = ReplicationClosed> + OptionalSend + 'static,
         _option: RPCOption,
     ) -> Result<SnapshotResponse<TypeConfig>, StreamingError<TypeConfig>> {
-        let (transport, kind) = (self.factory.transport.as_ref(), RPCTypes::InstallSnapshot);
+        let transport = self.factory.transport.as_ref();
+        let kind = RPCTypes::InstallSnapshot;
         let sending = snapshots::send(transport, self.target, vote, &snapshot.snapshot);
         tokio::select! {
             biased;

@@ -171,7 +171,8 @@ mod tests {
         let posted = || Event::Posted { room: Room::Global, id: 1 };
         let mail = Event::Inbox { conversation: "claude:a".to_owned() };
         let progress = Progress::new();
-        let (all, background) = (progress.hints(), progress.background_hints());
+        let all = progress.hints();
+        let background = progress.background_hints();
 
         progress.publish(applied(Vec::new()));
         progress.publish(applied(vec![posted(), mail, Event::Due]));

@@ -44,7 +44,9 @@ impl Handler for Server {
         lane: Lane,
         request: Bytes,
     ) -> BoxFuture<'static, Result<Bytes, Refusal>> {
-        let (core, sender, from) = (self.core.clone(), Sender::from(&from.hello), from.node);
+        let core = self.core.clone();
+        let sender = Sender::from(&from.hello);
+        let from = from.node;
         Box::pin(async move {
             core.peers.check_connection(sender)?;
             let call: Call = decode(&request).map_err(|text| malformed(&text))?;
@@ -61,7 +63,9 @@ impl Handler for Server {
     }
 
     fn stream(&self, from: &Peer, lane: Lane, kind: u8, duplex: Duplex) -> BoxFuture<'static, ()> {
-        let (core, sender, from) = (self.core.clone(), Sender::from(&from.hello), from.node);
+        let core = self.core.clone();
+        let sender = Sender::from(&from.hello);
+        let from = from.node;
         Box::pin(async move {
             if let Err(refusal) = core.peers.check_connection(sender) {
                 tracing::debug!(from = from.0, "stream: {refusal}");
@@ -256,7 +260,8 @@ impl Core {
     /// Checks everything before openraft sees the snapshot, because its install must not fail
     /// (decision 13).
     async fn install(self: &Arc<Self>, id: &str, vote: Vote) -> Answer {
-        let (core, id) = (self.clone(), id.to_owned());
+        let core = self.clone();
+        let id = id.to_owned();
         let finish = move || {
             let folder = core.receiver.finish(&id)?;
             let too_new = folder.verify()?;
@@ -384,7 +389,8 @@ impl Core {
                 "join request: does not prove that the sender holds its key".to_owned(),
             );
         }
-        let (invite, name) = (&request.invite, &request.name);
+        let invite = &request.invite;
+        let name = &request.name;
         tracing::info!(%from, invite, name, "a machine wants to join");
         self.join_machine(JoinRequest { proof: Vec::new(), ..request }).await
     }

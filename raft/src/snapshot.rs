@@ -261,7 +261,8 @@ fn remove_folder(path: &Path) -> io::Result<()> {
 /// Fills a folder with a snapshot's files: tables are immutable and get linked, the rest is copied.
 pub(crate) fn link_files(snapshot: &SnapshotFolder, target: &Path) -> io::Result<()> {
     for file in &snapshot.manifest().files {
-        let (from, to) = (snapshot.path().join(&file.name), target.join(&file.name));
+        let from = snapshot.path().join(&file.name);
+        let to = target.join(&file.name);
         let is_table = Path::new(&file.name).extension().is_some_and(|ending| ending == "sst");
         if !(is_table && fs::hard_link(&from, &to).is_ok()) {
             fs::copy(&from, &to)?;

@@ -84,7 +84,8 @@ pub(crate) async fn open_folder(config: &Config, member: &MemberFile) -> Result<
     let progress = Arc::new(Progress::new());
     let this_node = begin_start(config, member, &log).await.map_err(io)?;
     let clock = &config.clock;
-    let (boot, raft) = (this_node.boot, RaftView::default());
+    let boot = this_node.boot;
+    let raft = RaftView::default();
     let freshness =
         Freshness::new(member.node, boot, clock.clone(), progress.clone(), raft.clone());
     freshness.restore(&local);

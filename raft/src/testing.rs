@@ -80,7 +80,8 @@ pub(crate) async fn start_in_memory(
     identity: &NodeIdentity,
 ) -> Result<(Arc<Core>, Detours, MemoryTransport), OpenError> {
     let opened = open_folder(config, member).await?;
-    let (peers, key) = (opened.peers.clone(), identity.key().public_key());
+    let peers = opened.peers.clone();
+    let key = identity.key().public_key();
     let transport = net.attach_with_key(member.node, peers, config.jobs.clone(), key);
     let detours = build_detours(config, identity, &opened, Arc::new(transport.clone()))?;
     let core = build_core(config, identity, opened, Arc::new(detours.clone())).await?;

@@ -8,7 +8,8 @@ use crate::task_pages::sign_in;
 #[tokio::test(flavor = "multi_thread")]
 async fn activity_uses_the_words_of_a_tasks_history() {
     let node = Node::without_jobs("alpha").await;
-    let (pia, exhibits) = (sign_in(&node, "pia").await, exhibits());
+    let pia = sign_in(&node, "pia").await;
+    let exhibits = exhibits();
     for (name, expected) in [
         ("question", "the agent asked a question"),
         ("answer", "the agent answered"),

@@ -46,7 +46,8 @@ async fn agents_with_one_name_are_told_apart_by_machine() {
 
 #[tokio::test(flavor = "multi_thread")]
 async fn name_of_a_client_addresses_its_only_open_agent() {
-    let (node, sender) = (Node::bootstrap("desk").await, codex("sender"));
+    let node = Node::bootstrap("desk").await;
+    let sender = codex("sender");
     let message = |to: &str| json!({"to": to, "text": "hello"});
     let open = async |session: &str, cwd: &str, name: &str| {
         hook(&node, session, "SessionStart", json!({"source": "startup", "cwd": cwd})).await;
@@ -91,7 +92,8 @@ async fn namesakes_on_one_machine_are_listed_with_an_address_only_in_a_task() {
 
 #[tokio::test(flavor = "multi_thread")]
 async fn send_to_a_task_that_is_not_running_says_what_to_do() {
-    let (node, sender) = (Node::bootstrap("desk").await, codex("sender"));
+    let node = Node::bootstrap("desk").await;
+    let sender = codex("sender");
     let task = json!({"title": "Add a cart", "criteria": ["it sums"]});
     call(&node, &sender, "create_task", task).await;
     let message = json!({"to": "1", "text": "use cents"});

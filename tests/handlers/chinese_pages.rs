@@ -13,7 +13,8 @@ use crate::task_pages::sign_in;
 
 /// Returns the text of a page, without scripts, code and keys. Each tag becomes a `|`.
 fn visible_text(page: &str) -> String {
-    let (mut texts, mut code_tag) = (Vec::new(), None::<&str>);
+    let mut texts = Vec::new();
+    let mut code_tag = None::<&str>;
     for (tag, text) in page.split('<').filter_map(|piece| piece.split_once('>')) {
         let name = tag.split(' ').next().unwrap();
         if code_tag.is_none() && ["script", "style", "code", "pre", "kbd"].contains(&name) {
@@ -79,7 +80,8 @@ async fn task_pages_and_their_errors_have_no_english_sentence() {
 #[tokio::test(flavor = "multi_thread")]
 async fn search_excerpts_and_drafts_have_no_english_sentence() {
     let node = Node::bootstrap("desk").await;
-    let (anna, person) = (sign_in(&node, "anna").await, Caller::Other("person:anna".to_owned()));
+    let anna = sign_in(&node, "anna").await;
+    let person = Caller::Other("person:anna".to_owned());
     call(&node, &person, "create_task", json!({"title": "购物车", "criteria": ["能求和"]})).await;
     call(&node, &person, "board", json!({"action": "cancel", "taskId": "1"})).await;
     for view in ["results", "palette"] {
@@ -95,7 +97,8 @@ async fn search_excerpts_and_drafts_have_no_english_sentence() {
 
 /// Holds a meeting that ends without a decision, and returns its path.
 async fn hold_meeting(node: &Node, anna: &Caller) -> String {
-    let (writer, critic) = (codex("writer"), codex("critic"));
+    let writer = codex("writer");
+    let critic = codex("critic");
     for (agent, name) in [(&writer, "writer"), (&critic, "critic")] {
         call(node, agent, "set_profile", json!({"name": name})).await;
     }
@@ -117,7 +120,8 @@ async fn hold_meeting(node: &Node, anna: &Caller) -> String {
 #[tokio::test(flavor = "multi_thread")]
 async fn meetings_votes_and_activity_have_no_english_sentence() {
     let Shop { node, clone, .. } = &Shop::new().await;
-    let (anna, person) = (sign_in(node, "anna").await, Caller::Other("person:anna".to_owned()));
+    let anna = sign_in(node, "anna").await;
+    let person = Caller::Other("person:anna".to_owned());
     call(node, &person, "set_profile", json!({"note": "评审"})).await;
     let meeting = Box::pin(hold_meeting(node, &person)).await;
     for (path, form) in [

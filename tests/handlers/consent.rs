@@ -42,8 +42,10 @@ impl Colleagues {
 
     /// Adds the repository with these settings, and returns its description.
     async fn add(&self, node: &Node, mut body: Value) -> Result<Value, CallError> {
-        (body["by"], body["folder"]) = (json!("person:pat"), json!(self.clone_of(node)));
-        (body["maxAgents"], body["environment"]) = (json!(0), json!({"sandbox": false}));
+        body["by"] = json!("person:pat");
+        body["folder"] = json!(self.clone_of(node));
+        body["maxAgents"] = json!(0);
+        body["environment"] = json!({"sandbox": false});
         Ok(node.http().post("/api/repos", &body).await?["repository"].take())
     }
 
@@ -135,7 +137,8 @@ async fn trust_needs_a_person_and_either_another_machine_or_all() {
 
 #[tokio::test(flavor = "multi_thread")]
 async fn request_is_notified_without_its_command() {
-    let (team, webhook) = (Box::pin(Colleagues::new()).await, Webhook::start(&[]).await);
+    let team = Box::pin(Colleagues::new()).await;
+    let webhook = Webhook::start(&[]).await;
     let target = json!({"by": "person:lee", "url": webhook.url});
     team.lap.http().post("/api/notifications", &target).await.unwrap();
     team.add(&team.desk, json!({"setup": "true private"})).await.unwrap();

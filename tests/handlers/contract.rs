@@ -130,7 +130,8 @@ impl<'a> Scenario<'a> {
         // These lists include the other scenarios' entries.
         for list in ["peers", "docs"] {
             if let Some(rows) = result.get_mut(list).and_then(Value::as_array_mut) {
-                let (tag, before) = (self.tag, rows.len());
+                let tag = self.tag;
+                let before = rows.len();
                 rows.retain(|row| row.to_string().contains(tag));
                 if list == "docs" {
                     assert_eq!(result["count"], before);
@@ -225,7 +226,9 @@ async fn run_scenario(mut scenario: Scenario<'_>) -> Scenario<'_> {
 }
 
 async fn people_and_mail(scenario: &mut Scenario<'_>) {
-    let (a, b, tag) = (scenario.caller("a"), scenario.caller("b"), scenario.tag);
+    let a = scenario.caller("a");
+    let b = scenario.caller("b");
+    let tag = scenario.tag;
     for (by, name) in [(&a, "anna"), (&b, "bert")] {
         let args = json!({"name": format!("{name}-{tag}"), "note": "the ü", "title": "T"});
         scenario.call(by, "set_profile", args).await;
@@ -253,7 +256,8 @@ async fn people_and_mail(scenario: &mut Scenario<'_>) {
 }
 
 async fn chat(scenario: &mut Scenario<'_>) {
-    let (a, b) = (scenario.caller("a"), scenario.caller("b"));
+    let a = scenario.caller("a");
+    let b = scenario.caller("b");
     let tool = Caller::Instance(format!("tool-{}", scenario.tag));
     scenario.call(&tool, "send_message", json!({"message": "one", "category": "UPDATE"})).await;
     // A new reader starts at the newest message.
@@ -276,7 +280,8 @@ async fn chat(scenario: &mut Scenario<'_>) {
 }
 
 async fn meeting(scenario: &mut Scenario<'_>) {
-    let (a, b) = (scenario.caller("a"), scenario.caller("b"));
+    let a = scenario.caller("a");
+    let b = scenario.caller("b");
     let topic = format!("plan {}", scenario.tag);
     let id = scenario.make(&a, ("start_meeting", json!({"topic": topic})), "meetingId", "MEETING");
     let id = id.await;
@@ -305,7 +310,8 @@ async fn meeting(scenario: &mut Scenario<'_>) {
 }
 
 async fn tasks(scenario: &mut Scenario<'_>) {
-    let (a, b) = (scenario.caller("a"), scenario.caller("b"));
+    let a = scenario.caller("a");
+    let b = scenario.caller("b");
     let args = json!({"metadata": {"goal": "ü", "target": scenario.tag}, "ttl": 86_400_000});
     let id = scenario.make(&a, ("create_task", args), "task_id", "TASK").await;
     let claim = json!({"taskId": id, "status": "running", "expected_status": "pending"});
@@ -320,7 +326,8 @@ async fn tasks(scenario: &mut Scenario<'_>) {
 
 async fn project(scenario: &mut Scenario<'_>) {
     let by = Caller::Instance(format!("tool-{}", scenario.tag));
-    let (id, new) = (format!("web_{}", scenario.tag), format!("lib_{}", scenario.tag));
+    let id = format!("web_{}", scenario.tag);
+    let new = format!("lib_{}", scenario.tag);
     let mut whole = manifest();
     whole["id"] = json!(id);
     whole["relations"] = json!([{"targetId": id, "type": "related"}]);
@@ -359,7 +366,9 @@ async fn documents(scenario: &mut Scenario<'_>) {
 }
 
 async fn team(scenario: &mut Scenario<'_>) {
-    let (a, b, tag) = (scenario.caller("a"), scenario.caller("b"), scenario.tag);
+    let a = scenario.caller("a");
+    let b = scenario.caller("b");
+    let tag = scenario.tag;
     for by in [&a, &b] {
         scenario.call(by, "room", json!({"action": "join", "name": tag})).await;
     }

@@ -35,7 +35,8 @@ async fn is_used_up(node: &Node, tokens: u64) -> bool {
 
 #[tokio::test(flavor = "multi_thread")]
 async fn tokens_count_across_midnight_and_leave_the_budget_after_24_hours() {
-    let (node, mut lines) = (Node::bootstrap("desk").await, String::new());
+    let node = Node::bootstrap("desk").await;
+    let mut lines = String::new();
     spend(&node, &mut lines, DAY_MILLIS + MINUTE_MILLIS);
     // Except in the last five minutes of a day, this was before the last midnight.
     spend(&node, &mut lines, DAY_MILLIS - 5 * MINUTE_MILLIS);

@@ -80,7 +80,8 @@ async fn retry_without_a_majority_does_not_skip_the_taken_messages() {
         assert_eq!(source.read(three, 5, "first").await, ["lost"]);
         converge(&[one, two, three], TIMEOUT).await;
         three.disconnect();
-        let (caller, args) = (reader(), json!({"count": 5}));
+        let caller = reader();
+        let args = json!({"count": 5});
         let retry = three.http().call_as(&caller, source.tool(), args, Some("first")).await;
         assert_eq!(retry.unwrap_err().code(), "no_quorum");
         assert_recovered(source, &nodes).await;
@@ -95,7 +96,8 @@ async fn retry_on_a_node_that_missed_the_read_does_not_lose_its_messages() {
         three.disconnect();
         source.send(one, "lost").await;
         assert_eq!(source.read(two, 5, "first").await, ["lost"]);
-        let (caller, args) = (reader(), json!({"count": 5}));
+        let caller = reader();
+        let args = json!({"count": 5});
         for id in ["first", "second"] {
             let preview =
                 three.http().call_as(&caller, source.tool(), args.clone(), Some(id)).await;

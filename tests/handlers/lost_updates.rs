@@ -44,7 +44,8 @@ async fn file(
 #[tokio::test(flavor = "multi_thread")]
 async fn concurrent_overwrite_is_detected() {
     let node = Node::bootstrap("sole").await;
-    let (a, b) = (codex("a"), codex("b"));
+    let a = codex("a");
+    let b = codex("b");
     let document = |text: &str| json!({"docId": "plan", "title": "Plan", "content": text});
     let strategy = |text: &str| json!({"content": text});
     let notes = |text: &str| project("web_shop", text);
@@ -153,7 +154,8 @@ async fn file_name_collisions_fail_and_unicode_is_normalized() {
 #[tokio::test(flavor = "multi_thread")]
 async fn removed_unread_messages_are_reported_once() {
     let node = Node::bootstrap("sole").await;
-    let (a, b) = (codex("a"), codex("b"));
+    let a = codex("a");
+    let b = codex("b");
     call(&node, &b, "read_messages", json!({})).await;
     for _ in 0..3 {
         call(&node, &a, "send_message", json!({"message": "hello"})).await;
@@ -170,7 +172,8 @@ async fn removed_unread_messages_are_reported_once() {
 #[tokio::test(flavor = "multi_thread")]
 async fn active_meeting_is_the_default_only_for_its_members() {
     let node = Node::bootstrap("sole").await;
-    let (a, b) = (codex("a"), codex("b"));
+    let a = codex("a");
+    let b = codex("b");
     call(&node, &a, "read_messages", json!({})).await;
     let id = text(&call(&node, &a, "start_meeting", json!({"topic": "plan"})).await["meetingId"]);
     let sent = call(&node, &b, "send_message", json!({"message": "to all"})).await;
@@ -198,7 +201,8 @@ async fn active_meeting_is_the_default_only_for_its_members() {
 #[tokio::test(flavor = "multi_thread")]
 async fn uncounted_stance_explains_the_reason_and_the_fix() {
     let node = Node::bootstrap("sole").await;
-    let (a, b) = (instance("a"), instance("b"));
+    let a = instance("a");
+    let b = instance("b");
     let id = text(&call(&node, &a, "start_meeting", json!({"topic": "plan"})).await["meetingId"]);
     let joined = call(&node, &b, "join_meeting", json!({"meetingId": id})).await;
     assert!(text(&joined["uncounted"]).contains("was no peer"), "{joined}");

@@ -23,7 +23,8 @@ async fn every_tool_of_mail_works_from_every_role() {
 #[tokio::test(flavor = "multi_thread")]
 async fn message_read_during_an_outage_is_read_on_every_machine() {
     let [one, _two, three] = three_voters(["one", "two", "three"]).await;
-    let (sender, reader) = (codex("a"), codex("b"));
+    let sender = codex("a");
+    let reader = codex("b");
     register(&three, &sender, "a").await;
     register(&three, &reader, "b").await;
     three.disconnect();
@@ -50,13 +51,16 @@ async fn message_read_during_an_outage_is_read_on_every_machine() {
 #[tokio::test(flavor = "multi_thread")]
 async fn receipt_names_the_first_plain_message_back() {
     let node = Node::bootstrap("sole").await;
-    let (a, b, c) = (codex("a"), codex("b"), codex("c"));
+    let a = codex("a");
+    let b = codex("b");
+    let c = codex("c");
     register(&node, &a, "a").await;
     let send = async |by: &Caller, to: &str| {
         text(&call(&node, by, "send", json!({"to": to, "text": "hi"})).await["messageId"])
     };
     send(&b, "a").await;
-    let (other, question) = (send(&a, "codex:b").await, send(&a, "codex:b").await);
+    let other = send(&a, "codex:b").await;
+    let question = send(&a, "codex:b").await;
     send(&c, "a").await;
     call(&node, &b, "reply", json!({"messageId": other, "text": "hi"})).await;
     call(&node, &b, "broadcast", json!({"text": "hi"})).await;
@@ -69,9 +73,10 @@ async fn receipt_names_the_first_plain_message_back() {
 /// Two conversations on two nodes write to each other; returns what was seen, without what differs
 /// from one pair to the next.
 async fn exchange(here: &Node, there: &Node, all: &[Node]) -> Vec<Value> {
-    let (asks, answers) =
-        (codex(&format!("asks-{}", here.name())), codex(&format!("answers-{}", here.name())));
-    let (asker, answerer) = (format!("a.{}", here.name()), format!("b.{}", here.name()));
+    let asks = codex(&format!("asks-{}", here.name()));
+    let answers = codex(&format!("answers-{}", here.name()));
+    let asker = format!("a.{}", here.name());
+    let answerer = format!("b.{}", here.name());
     register(here, &asks, &asker).await;
     register(there, &answers, &answerer).await;
     let own = call(there, &answers, "peers", json!({})).await["self"].clone();
@@ -141,7 +146,9 @@ async fn exchange(here: &Node, there: &Node, all: &[Node]) -> Vec<Value> {
 #[tokio::test(flavor = "multi_thread")]
 async fn message_is_delivered_once_to_its_recipient_only() {
     let nodes = three_voters(["one", "two", "three"]).await;
-    let (a, b, c) = (codex("a"), codex("b"), codex("c"));
+    let a = codex("a");
+    let b = codex("b");
+    let c = codex("c");
     for (node, (by, name)) in nodes.iter().zip([(&a, "a"), (&b, "b"), (&c, "c")]) {
         register(node, by, name).await;
     }
@@ -180,7 +187,8 @@ async fn new_process_gets_unconfirmed_mail_marked_earlier() {
     let node = Node::bootstrap("sole").await;
     let writer = codex("w");
     let process = |name: &str| Caller::Process("r".to_owned(), name.to_owned());
-    let (old, new) = (process("p-1"), process("p-2"));
+    let old = process("p-1");
+    let new = process("p-2");
     register(&node, &old, "reader").await;
     let send = async |what: &str| {
         call(&node, &writer, "send", json!({"to": "codex:r", "text": what})).await
@@ -214,7 +222,8 @@ async fn an_answer_that_the_user_cancelled_is_not_read() {
     let node = Node::bootstrap("sole").await;
     let writer = codex("w");
     let process = |name: &str| Caller::Process("r".to_owned(), name.to_owned());
-    let (reader, renewed) = (process("p"), process("p.1"));
+    let reader = process("p");
+    let renewed = process("p.1");
     register(&node, &reader, "reader").await;
     let sent = call(&node, &writer, "send", json!({"to": "codex:r", "text": "unseen"})).await;
     assert_eq!(texts(&call(&node, &reader, "read", json!({})).await), ["unseen"]);
@@ -237,7 +246,8 @@ async fn an_answer_that_the_user_cancelled_is_not_read() {
 #[tokio::test(flavor = "multi_thread")]
 async fn without_a_majority_mail_is_shown_and_stays_unread() {
     let [one, two, three] = three_voters(["one", "two", "three"]).await;
-    let (a, b) = (codex("a"), codex("b"));
+    let a = codex("a");
+    let b = codex("b");
     register(&one, &a, "a").await;
     register(&one, &b, "b").await;
     call(&one, &b, "send", json!({"to": "a", "text": "kept"})).await;
@@ -264,7 +274,8 @@ async fn without_a_majority_mail_is_shown_and_stays_unread() {
 #[tokio::test(flavor = "multi_thread")]
 async fn receipts_route_validates_its_query() {
     let node = Node::bootstrap("sole").await;
-    let (a, b) = (codex("a"), codex("b"));
+    let a = codex("a");
+    let b = codex("b");
     register(&node, &a, "a").await;
     register(&node, &b, "b").await;
     for number in 0..3 {
@@ -298,7 +309,8 @@ const CALLS_PER_WRITER: usize = 12;
 
 /// Posts to the chat as an instance, and sends direct messages as a conversation.
 async fn send_many(node: &Node, writer_id: &str, said: &std::sync::Mutex<Vec<String>>) {
-    let (script, writer) = (Caller::Instance("script".to_owned()), codex("writer"));
+    let script = Caller::Instance("script".to_owned());
+    let writer = codex("writer");
     for at in 0..CALLS_PER_WRITER {
         let note = format!("{}-{writer_id}-{at}", node.name());
         let args = json!({"message": note});
@@ -354,7 +366,8 @@ async fn one_caller_can_use_several_nodes_concurrently() {
 #[tokio::test(flavor = "multi_thread")]
 async fn a_recipient_is_found_in_any_letter_case() {
     let node = Node::bootstrap("desk").await;
-    let (asks, builder) = (codex("asks"), codex("Ab-1"));
+    let asks = codex("asks");
+    let builder = codex("Ab-1");
     register(&node, &asks, "asker").await;
     register(&node, &builder, "Builder").await;
     for to in ["Builder", "builder", "BUILDER", "codex:Ab-1", "codex:ab-1", "Codex:AB-1"] {

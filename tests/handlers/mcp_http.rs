@@ -24,8 +24,10 @@ async fn tool_use_is_bound_only_on_the_node_of_its_hook() {
     let [one, two, three] = three_voters(["one", "two", "three"]).await;
     let meta = |tool_use: &str| json!({"claudecode/toolUseId": tool_use});
     for wire in PROTOCOLS {
-        let (here, elsewhere) = (Client::new(&one, wire), Client::new(&two, wire));
-        let (session, id) = (format!("s-{wire}"), format!("claude:s-{wire}"));
+        let here = Client::new(&one, wire);
+        let elsewhere = Client::new(&two, wire);
+        let session = format!("s-{wire}");
+        let id = format!("claude:s-{wire}");
         let uses: Vec<String> = (0..3).map(|number| format!("toolu_{wire}_{number}")).collect();
         for tool_use in &uses {
             let input = json!({

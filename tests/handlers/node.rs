@@ -84,7 +84,8 @@ impl Node {
     ) -> Self {
         log::capture();
         let folder = tempfile::tempdir_in(command::scratch()).unwrap();
-        let (data, home) = (folder.path().join("data"), folder.path().join("home"));
+        let data = folder.path().join("data");
+        let home = folder.path().join("home");
         std::fs::create_dir(&data).unwrap();
         std::fs::write(data.join("settings.json"), settings.to_string()).unwrap();
         let running = start(&data, &home).await;

@@ -18,7 +18,8 @@ const PAT: &str = "person:pat";
 
 /// Adds a webhook of pat, and returns the answer.
 async fn add(node: &Node, webhook: &Webhook, mut options: Value) -> Value {
-    (options["by"], options["url"]) = (PAT.into(), webhook.url.as_str().into());
+    options["by"] = PAT.into();
+    options["url"] = webhook.url.as_str().into();
     node.http().post(PATH, &options).await.unwrap()
 }
 
@@ -75,7 +76,8 @@ async fn item_that_was_seen_on_another_machine_is_not_sent() {
 
 #[tokio::test(flavor = "multi_thread")]
 async fn vote_has_a_time_that_tells_it_from_the_backlog() {
-    let (node, ada) = (Node::bootstrap("sole").await, codex("ada"));
+    let node = Node::bootstrap("sole").await;
+    let ada = codex("ada");
     let join = json!({"action": "join", "name": "team"});
     call(&node, &ada, "room", join.clone()).await;
     as_pat(&node, "room", join).await;
@@ -89,7 +91,8 @@ async fn vote_has_a_time_that_tells_it_from_the_backlog() {
 
 #[tokio::test(flavor = "multi_thread")]
 async fn own_action_is_not_sent() {
-    let (node, webhook) = (Node::bootstrap("sole").await, Webhook::start(&[]).await);
+    let node = Node::bootstrap("sole").await;
+    let webhook = Webhook::start(&[]).await;
     add(&node, &webhook, json!({})).await;
     let task = json!({"title": "Drop the table", "criteria": ["it is gone"], "risk": "high"});
     as_pat(&node, "create_task", task).await;
@@ -125,7 +128,8 @@ async fn redirect_is_neither_followed_nor_retried() {
 #[tokio::test(flavor = "multi_thread")]
 async fn webhook_that_hangs_times_out_and_delays_no_other() {
     let node = Node::bootstrap("sole").await;
-    let (slow, quick) = (Webhook::start(&[HANG]).await, Webhook::start(&[]).await);
+    let slow = Webhook::start(&[HANG]).await;
+    let quick = Webhook::start(&[]).await;
     add(&node, &slow, json!({})).await;
     add(&node, &quick, json!({})).await;
     tell_pat(&node, "one").await;
@@ -154,7 +158,8 @@ async fn flood_becomes_a_few_summaries() {
 #[tokio::test(flavor = "multi_thread")]
 async fn text_stays_text_in_every_format() {
     let node = Node::bootstrap("sole").await;
-    let (ntfy, slack) = (Webhook::start(&[]).await, Webhook::start(&[]).await);
+    let ntfy = Webhook::start(&[]).await;
+    let slack = Webhook::start(&[]).await;
     let bare = Webhook::start(&[]).await;
     add(&node, &ntfy, json!({"format": "ntfy"})).await;
     add(&node, &slack, json!({"format": "slack"})).await;
@@ -172,7 +177,8 @@ async fn text_stays_text_in_every_format() {
 
 #[tokio::test(flavor = "multi_thread")]
 async fn targets_belong_to_one_person_and_their_urls_are_hidden() {
-    let (node, webhook) = (Node::bootstrap("sole").await, Webhook::start(&[]).await);
+    let node = Node::bootstrap("sole").await;
+    let webhook = Webhook::start(&[]).await;
     let http = node.http();
     for request in [
         json!({"by": "codex:ada", "url": webhook.url}),
@@ -203,7 +209,8 @@ async fn targets_belong_to_one_person_and_their_urls_are_hidden() {
 
 #[tokio::test(flavor = "multi_thread")]
 async fn page_adds_tests_and_removes_webhooks_but_no_commands() {
-    let (node, webhook) = (Node::bootstrap("sole").await, Webhook::start(&[404]).await);
+    let node = Node::bootstrap("sole").await;
+    let webhook = Webhook::start(&[404]).await;
     let link = node.http().post("/api/browsers", &json!({"person": PAT})).await.unwrap();
     let session = Session::sign_in(&text(&link["url"])).await;
     let post = async |form: &str| {

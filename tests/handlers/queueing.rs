@@ -72,8 +72,8 @@ async fn message_with_a_queued_reply_has_no_reply_field() {
     assert!(inbox(&lap, "pat").await["queuedReplies"].is_null());
     lap.disconnect();
 
-    let (caller, reply) =
-        (Caller::Other("person:pat".to_owned()), json!({"messageId": ids[0], "text": "19"}));
+    let caller = Caller::Other("person:pat".to_owned());
+    let reply = json!({"messageId": ids[0], "text": "19"});
     lap.http().call_as(&caller, "reply", reply, Some("r-1")).await.unwrap();
     assert_eq!(inbox(&lap, "pat").await["queuedReplies"], json!([ids[0]]));
     let page = pat.get("/").await.1;

@@ -74,7 +74,8 @@ async fn every_kind_is_found_on_another_node_right_after_its_write() {
 
 #[tokio::test(flavor = "multi_thread")]
 async fn replaced_deleted_and_pruned_content_is_not_found() {
-    let (node, writer) = (Node::bootstrap("sole").await, instance("writer"));
+    let node = Node::bootstrap("sole").await;
+    let writer = instance("writer");
     write_document(&node, "Rules", "feed the walrus").await;
     assert_eq!(found(&node, "walrus").await, ["document rules"]);
     write_document(&node, "Rules", "feed the otter").await;
@@ -146,7 +147,8 @@ async fn search_falls_back_to_partial_matches_and_says_so() {
 
 #[tokio::test(flavor = "multi_thread")]
 async fn decisions_are_found_by_their_topic_and_votes_by_their_question() {
-    let (node, writer) = (Node::bootstrap("sole").await, instance("writer"));
+    let node = Node::bootstrap("sole").await;
+    let writer = instance("writer");
     let meeting = call(&node, &writer, "start_meeting", json!({"topic": "Cart API"})).await;
     let id = &meeting["meetingId"];
     for (message, category) in [("maybe REST", "CHAT"), ("use REST", "DECISION")] {
@@ -170,7 +172,8 @@ async fn decisions_are_found_by_their_topic_and_votes_by_their_question() {
 
 #[tokio::test(flavor = "multi_thread")]
 async fn agent_finds_decisions_tasks_and_documents_but_no_sessions() {
-    let (node, writer) = (Node::bootstrap("sole").await, instance("writer"));
+    let node = Node::bootstrap("sole").await;
+    let writer = instance("writer");
     let decision = json!({"message": "prices are rounded down", "category": "DECISION"});
     call(&node, &writer, "send_message", decision).await;
     person_call(&node, "create_task", json!({"title": "Round prices", "criteria": ["done"]})).await;

@@ -147,7 +147,8 @@ async fn done_tasks_are_sorted_by_their_finishing_time() {
     let listed = person_call(&node, "board", json!({"action": "list"})).await;
     assert_eq!([&listed["tasks"][0]["id"], &listed["tasks"][1]["id"]], ["1", "400"]);
 
-    let (mut ids, mut next) = (Vec::new(), Some(String::new()));
+    let mut ids = Vec::new();
+    let mut next = Some(String::new());
     while let Some(before) = next {
         let page = anna.get(&format!("/tasks?status=completed&before={before}")).await.1;
         let after = |marker: &str| -> Vec<u64> {

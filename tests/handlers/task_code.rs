@@ -64,7 +64,8 @@ impl Shop {
 
 /// Creates a task with these further arguments, as a person.
 pub(crate) async fn add(node: &Node, mut args: Value) -> Value {
-    (args["title"], args["criteria"]) = (json!("Add a cart"), json!(["it sums"]));
+    args["title"] = json!("Add a cart");
+    args["criteria"] = json!(["it sums"]);
     person_call(node, "create_task", args).await
 }
 
@@ -108,9 +109,11 @@ async fn task_says_why_it_waits_and_what_to_do() {
 
 #[tokio::test(flavor = "multi_thread")]
 async fn agent_that_starts_a_task_is_told_of_unshared_commits() {
-    let (shop, agent) = (Shop::new().await, codex("a"));
+    let shop = Shop::new().await;
+    let agent = codex("a");
     let create = async |mut args: Value| {
-        (args["title"], args["criteria"]) = (json!("Add a cart"), json!(["it sums"]));
+        args["title"] = json!("Add a cart");
+        args["criteria"] = json!(["it sums"]);
         call(&shop.node, &agent, "create_task", args).await["note"].take()
     };
     assert_eq!(create(json!({"project": "shop", "key": "first"})).await, Value::Null);

@@ -10,7 +10,8 @@ use crate::node::Node;
 
 /// Starts a node on which the person pat has assigned task 1 to the returned agent.
 async fn assigned_task() -> (Node, Caller) {
-    let (node, owner) = (Node::bootstrap("sole").await, codex("owner"));
+    let node = Node::bootstrap("sole").await;
+    let owner = codex("owner");
     call(&node, &owner, "set_profile", json!({"name": "ada"})).await;
     let task = json!({"title": "Add a cart", "criteria": ["it sums"], "owner": "ada"});
     person_call(&node, "create_task", task).await;
@@ -101,7 +102,8 @@ async fn comment_on_a_file_that_was_not_submitted_gets_a_warning() {
 
 #[tokio::test(flavor = "multi_thread")]
 async fn to_do_takes_edits_and_comments_without_starting() {
-    let (node, by) = (Node::bootstrap("sole").await, codex("one"));
+    let node = Node::bootstrap("sole").await;
+    let by = codex("one");
     call(&node, &by, "create_task", json!({"title": "Buy a domain"})).await;
     let edit = json!({"action": "edit", "taskId": "1", "title": "Renew it", "details": "By May"});
     call(&node, &by, "board", edit.clone()).await;
@@ -123,7 +125,8 @@ async fn to_do_takes_edits_and_comments_without_starting() {
 
 #[tokio::test(flavor = "multi_thread")]
 async fn started_to_do_reaches_its_assignee_with_its_comments() {
-    let (node, owner) = (Node::bootstrap("sole").await, codex("owner"));
+    let node = Node::bootstrap("sole").await;
+    let owner = codex("owner");
     call(&node, &owner, "set_profile", json!({"name": "ada"})).await;
     let to_do = json!({"title": "Add a cart", "project": "shop", "metadata": {"assignee": "ada"}});
     person_call(&node, "create_task", to_do).await;
@@ -146,7 +149,8 @@ async fn started_to_do_reaches_its_assignee_with_its_comments() {
 
 #[tokio::test(flavor = "multi_thread")]
 async fn to_do_with_an_invalid_setting_is_created_once_without_settings() {
-    let (node, by) = (Node::bootstrap("sole").await, codex("one"));
+    let node = Node::bootstrap("sole").await;
+    let by = codex("one");
     for (id, field, value) in [
         ("1", "owner", json!("nobody")),
         ("2", "lease", json!("soon")),

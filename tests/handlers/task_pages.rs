@@ -162,7 +162,8 @@ async fn only_one_of_two_reviewers_decides() {
 #[tokio::test(flavor = "multi_thread")]
 async fn commits_are_compared_with_the_last_review_and_merged() {
     let shop = Shop::new().await;
-    let (node, anna) = (&shop.node, sign_in(&shop.node, "anna").await);
+    let node = &shop.node;
+    let anna = sign_in(&shop.node, "anna").await;
     add(node, json!({"project": "shop"})).await;
     claim(node).await;
     shop.push("draft.txt", "first_item\n").await;
@@ -191,7 +192,8 @@ async fn commits_are_compared_with_the_last_review_and_merged() {
 #[tokio::test(flavor = "multi_thread")]
 async fn second_review_has_earlier_comments_and_expands_context() {
     let shop = Shop::new().await;
-    let (node, anna) = (&shop.node, sign_in(&shop.node, "anna").await);
+    let node = &shop.node;
+    let anna = sign_in(&shop.node, "anna").await;
     add(node, json!({"project": "shop"})).await;
     claim(node).await;
     let rows: String = (1..=100).map(|number| format!("row_{number:03}\n")).collect();
@@ -230,7 +232,8 @@ async fn second_review_has_earlier_comments_and_expands_context() {
 #[tokio::test(flavor = "multi_thread")]
 async fn large_diff_lists_all_files_and_loads_them_on_demand() {
     let shop = Shop::new().await;
-    let (node, anna) = (&shop.node, sign_in(&shop.node, "anna").await);
+    let node = &shop.node;
+    let anna = sign_in(&shop.node, "anna").await;
     add(node, json!({"project": "shop"})).await;
     claim(node).await;
     let write = |name: &str, bytes: &[u8]| std::fs::write(shop.clone.join(name), bytes).unwrap();
@@ -298,7 +301,8 @@ async fn tasks_are_added_from_one_line_and_filtered() {
 async fn edit_does_not_undo_that_of_another_person() {
     let node = Node::bootstrap("desk").await;
     add(&node, json!({"text": "It **sums**."})).await;
-    let (anna, bob) = (sign_in(&node, "anna").await, sign_in(&node, "bob").await);
+    let anna = sign_in(&node, "anna").await;
+    let bob = sign_in(&node, "bob").await;
     let page = page_with(&anna, "/tasks/1", &["<strong>sums</strong>"]).await;
     let (_, after) = page.split_once("name=\"revision\" value=\"").unwrap();
     let revision = after.split('"').next().unwrap();
@@ -340,12 +344,14 @@ async fn inbox_approves_the_selected_tasks_unless_they_have_changed() {
 #[tokio::test(flavor = "multi_thread")]
 async fn merged_task_is_reverted_from_its_page() {
     let shop = Shop::new().await;
-    let (node, anna) = (&shop.node, sign_in(&shop.node, "anna").await);
+    let node = &shop.node;
+    let anna = sign_in(&shop.node, "anna").await;
     add(node, json!({"project": "shop"})).await;
     claim(node).await;
     shop.push("cart.txt", "an item\n").await;
     submit(node, "").await;
-    let (button, revert) = ("popovertarget=\"revert\"", [("do", "revert")]);
+    let button = "popovertarget=\"revert\"";
+    let revert = [("do", "revert")];
     page_with(&anna, FIRST, &["Check passed"]).await;
     assert!(!anna.get("/tasks/1").await.1.contains(button));
     assert_refused(post(&anna, "/tasks/1", &revert).await, 409, "has not landed");
@@ -363,7 +369,8 @@ async fn merged_task_is_reverted_from_its_page() {
 #[tokio::test(flavor = "multi_thread")]
 async fn stop_is_offered_for_a_workers_agent_and_fails_if_nothing_stops() {
     let node = Node::without_jobs("alpha").await;
-    let (pia, exhibits) = (sign_in(&node, "pia").await, crate::gallery::exhibits());
+    let pia = sign_in(&node, "pia").await;
+    let exhibits = crate::gallery::exhibits();
     let show = |name: &str| node.show(&exhibits.iter().find(|it| it.name == name).unwrap().state);
     let button = "popovertarget=\"stop-agent\"";
     let stop = |epoch| [("do", "stop"), ("epoch", epoch)];

@@ -120,7 +120,8 @@ async fn concurrent_claims_have_one_winner_named_in_conflicts() {
         let [winner] = winners.as_slice() else { panic!("round {round}: {claims:?}") };
         won[*winner] += 1;
         let task = claims[*winner].as_ref().unwrap();
-        let (id, name) = (workers[*winner].id(), &names[*winner]);
+        let id = workers[*winner].id();
+        let name = &names[*winner];
         assert_eq!((&task["updated_by"], &task["updated_by_name"]), (&json!(id), &json!(name)));
         let told = format!(
             "expected_status: task {}: is running, set by {name} ({id}), updated_at {}; read it \
@@ -175,7 +176,9 @@ async fn lists_are_paginated_and_limited_in_bytes() {
     for _ in 0..80 {
         call(&node, &by, "create_task", json!({"metadata": metadata})).await;
     }
-    let (mut seen, mut answers, mut before) = (0, 0, None);
+    let mut seen = 0;
+    let mut answers = 0;
+    let mut before = None;
     loop {
         let mut args = json!({"status": "pending", "limit": 500});
         if let Some(before) = before {

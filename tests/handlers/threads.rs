@@ -47,7 +47,8 @@ async fn thread_needs_permission_to_read_one_of_its_agents() {
 #[tokio::test(flavor = "multi_thread")]
 async fn thread_is_live_paged_and_read_only() {
     let node = Node::bootstrap("desk").await;
-    let (a, b) = (codex("a"), codex("b"));
+    let a = codex("a");
+    let b = codex("b");
     register(&node, &b, "b").await;
     let first = send(&node, &a, "b", "zeppelin").await;
     let session = sign_in(&node, "anna").await;

@@ -40,7 +40,8 @@ async fn peers(client: &TokenClient) -> Result<Value, CallError> {
 async fn revoking_a_token_ends_its_open_wait_and_takes_its_agents_offline() {
     let node = Node::bootstrap("desk").await;
     assert!(!node.data().join("sockets").exists(), "there is no socket without a token");
-    let (ci, id) = (client(&node, "ci").await, "codex:s~token.ci");
+    let ci = client(&node, "ci").await;
+    let id = "codex:s~token.ci";
     let host = Conversation::start(&node, "host").await;
     let revoke = async {
         wait_for_status(&node, id, "listening").await;
@@ -171,7 +172,9 @@ async fn agent_known_by_its_process_fails_over_without_its_cleared_session() {
     let secret = tokens::create(&first, "ci").await;
     let before = TokenClient::connect(first.data(), &secret).await;
     let after = TokenClient::connect(second.data(), &secret).await;
-    let (process, old, new) = ("box/7/1", "qwen:old~token.ci", "qwen:new~token.ci");
+    let process = "box/7/1";
+    let old = "qwen:old~token.ci";
+    let new = "qwen:new~token.ci";
     for (name, id) in [("SessionStart", "old"), ("SessionEnd", "old"), ("SessionStart", "new")] {
         let event = json!({"hook_event_name": name, "session_id": id, "process": process});
         before.http().hook("qwen", &event).await.unwrap();

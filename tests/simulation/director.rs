@@ -37,7 +37,8 @@ impl Director {
         &self,
         main: impl Future<Output = Result<(), Violation>>,
     ) -> Result<(), Violation> {
-        let (mut main, mut context) = (pin!(main), Context::from_waker(Waker::noop()));
+        let mut main = pin!(main);
+        let mut context = Context::from_waker(Waker::noop());
         loop {
             if let Poll::Ready(result) = main.as_mut().poll(&mut context) {
                 return result;
@@ -99,7 +100,8 @@ impl Director {
         millis: u64,
         future: impl Future<Output = T>,
     ) -> Option<T> {
-        let (mut future, mut result) = (pin!(future), None);
+        let mut future = pin!(future);
+        let mut result = None;
         let has_ended = || {
             result = future.as_mut().now_or_never();
             result.is_some()

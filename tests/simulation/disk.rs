@@ -98,7 +98,8 @@ impl nexus_rt::simulation::Disk for Disk {
 fn copy_folder(from: &Path, to: &Path) {
     fs::create_dir_all(to).unwrap();
     for entry in fs::read_dir(from).unwrap().map(Result::unwrap) {
-        let (source, target) = (entry.path(), to.join(entry.file_name()));
+        let source = entry.path();
+        let target = to.join(entry.file_name());
         if entry.file_type().unwrap().is_dir() {
             copy_folder(&source, &target);
         } else if let Err(error) = fs::copy(&source, &target) {
@@ -128,7 +129,8 @@ fn cut(wal: &Path, synced_bytes: u64, random: &mut StdRng) -> bool {
 
 /// Returns the offset after each record of a write-ahead log.
 fn record_ends(bytes: &[u8]) -> Vec<u64> {
-    let (mut ends, mut offset) = (Vec::new(), 0);
+    let mut ends = Vec::new();
+    let mut offset = 0;
     while let Some(&[_, _, _, _, low, high, kind]) = bytes.get(offset..offset + HEADER_BYTES) {
         offset += HEADER_BYTES + usize::from(u16::from_le_bytes([low, high]));
         // Kinds 2 and 3 are the first and the middle fragments of a record.

@@ -38,7 +38,8 @@ pub(crate) fn applies(director: &Director) -> bool {
 /// Sends all machines but one to sleep, and wakes them again.
 pub(crate) async fn check(director: &Director) -> Result<(), Violation> {
     let mut awake: Vec<usize> = director.world().nodes().iter().map(|node| node.machine).collect();
-    let (mut asleep, mut next) = (Vec::new(), None);
+    let mut asleep = Vec::new();
+    let mut next = None;
     while awake.len() > 1 {
         let sleeper = next.take().or_else(|| director.choose(&awake)).unwrap();
         awake.retain(|machine| *machine != sleeper);

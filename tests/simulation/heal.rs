@@ -137,7 +137,8 @@ fn unsettled_voters(leader: &Node, nodes: &[Node], willing: usize) -> Option<Str
 
 pub(crate) fn describe(nodes: &[Node]) -> String {
     let describe = |Node { name, cluster, .. }: &Node| {
-        let (id, voters) = (cluster.node(), cluster.voter_sets());
+        let id = cluster.node();
+        let voters = cluster.voter_sets();
         format!("\n  {name} (node {id}): voters {voters:?}, {:?}", cluster.probe())
     };
     nodes.iter().map(describe).collect()

@@ -76,7 +76,8 @@ impl Process {
     /// Creates a process that runs nothing yet.
     pub(crate) fn new(name: &str, disk: Disk) -> Self {
         let runtime = Builder::new_current_thread().enable_time().start_paused(true).build();
-        let (runtime, disk) = (runtime.unwrap(), Arc::new(disk));
+        let runtime = runtime.unwrap();
+        let disk = Arc::new(disk);
         runtime.block_on(async { tokio::time::advance(CLOCK_PHASE).await });
         Self {
             host: Host::new(runtime.handle(), disk.clone()),

@@ -99,7 +99,9 @@ impl Scenario {
 
     /// Narrows the scenario to a laptop and a desktop.
     pub(crate) fn add_journeys(&mut self) {
-        (self.machines, self.keeps_votes, self.has_journeys) = (2, false, true);
+        self.machines = 2;
+        self.keeps_votes = false;
+        self.has_journeys = true;
         // Its checks would expect the queued to-dos to be finished.
         self.has_tasks = false;
     }
@@ -120,6 +122,7 @@ impl Scenario {
         self.client_pause_millis_max = 300;
         self.has_routine = bug == KnownBug::EarlyReduction;
         self.has_tasks = bug == KnownBug::RefBeforeObjects;
-        (self.has_receipts, self.has_outbox) = (false, false);
+        self.has_receipts = false;
+        self.has_outbox = false;
     }
 }

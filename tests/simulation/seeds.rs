@@ -141,12 +141,14 @@ fn search() {
         Run { seed, bug, prints: true }.start().unwrap_or_else(|failure| panic!("{failure}"));
         return;
     }
-    let (count, seconds) = (number("NEXUS_PROVE_SEEDS"), number("NEXUS_PROVE_SECONDS"));
+    let count = number("NEXUS_PROVE_SEEDS");
+    let seconds = number("NEXUS_PROVE_SECONDS");
     let limit = seconds.or(count.is_none().then_some(60)).map(Duration::from_secs);
     let first = number("NEXUS_PROVE_FIRST").unwrap_or(1);
     let step = number("NEXUS_PROVE_STEP").unwrap_or(1);
     let seeds = Mutex::new((0..count.unwrap_or(u64::MAX)).map(|number| first + number * step));
-    let (begun, totals) = (Instant::now(), Mutex::new(Totals::default()));
+    let begun = Instant::now();
+    let totals = Mutex::new(Totals::default());
     let next_seed = || {
         let failures_max = if bug.is_some() { 1 } else { FAILURES_MAX };
         let is_over = limit.is_some_and(|limit| begun.elapsed() >= limit)

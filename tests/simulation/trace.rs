@@ -39,7 +39,8 @@ impl Trace {
 
     /// Records an event. Its text must depend only on the seed, so it may not contain a path.
     pub(crate) fn event(&self, text: fmt::Arguments<'_>) {
-        let (now, text) = (self.time.now(), text.to_string());
+        let now = self.time.now();
+        let text = text.to_string();
         self.mix(&text);
         if self.prints {
             println!("{:>5}.{:03} {} {text}", now / 1000, now % 1000, self.source);

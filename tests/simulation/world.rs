@@ -212,7 +212,8 @@ impl World {
 
     /// Steps every machine once, and checks the invariants.
     pub(crate) fn round(&mut self) -> Result<(), Violation> {
-        let (millis, count) = (self.scenario.round_millis, self.machines.len());
+        let millis = self.scenario.round_millis;
+        let count = self.machines.len();
         let first = self.random.random_range(0..count.max(1));
         for machine in (first..count).chain(0..first) {
             let Machine { id, process: Some(process), .. } = &mut self.machines[machine] else {
@@ -272,7 +273,8 @@ impl World {
             observed.push((&*process, before));
         }
         for (process, before) in observed {
-            let (node, now) = (process.node.as_ref().unwrap(), process.probe);
+            let node = process.node.as_ref().unwrap();
+            let now = process.probe;
             process.enter(|| {
                 self.invariants.check(&Observation { node, before, now })?;
                 if now.applied != before.applied {

@@ -23,8 +23,10 @@ impl Dialog {
             "id": id, "agent": "claude", "sessionId": session, "cwd": "/shop", "tool": "Bash",
             "input": {"command": command},
         });
-        let (http, jobs) = (node.http().clone(), Jobs::new());
-        let (token, (sender, response)) = (jobs.token(), watch::channel(Value::Null));
+        let http = node.http().clone();
+        let jobs = Jobs::new();
+        let token = jobs.token();
+        let (sender, response) = watch::channel(Value::Null);
         let poll = async move {
             loop {
                 match http.post(PATH_ASK, &call).await {

@@ -299,7 +299,8 @@ impl Browser {
     /// # Panics
     /// On timeout, with the text of the page.
     pub fn wait_for_text(&mut self, selector: &str, words: &str) {
-        let (selector, words) = (json!(selector), json!(words));
+        let selector = json!(selector);
+        let words = json!(words);
         self.wait_for(&format!("document.querySelector({selector}).innerText.includes({words})"));
     }
 

@@ -122,7 +122,8 @@ impl Desktop {
 
     /// Returns whether a suspend is inhibited. As in GNOME, that ends with the caller's connection.
     pub async fn stays_awake(&self) -> bool {
-        let (bus, names) = (Some("org.freedesktop.DBus"), self.inhibitors.lock().unwrap().clone());
+        let bus = Some("org.freedesktop.DBus");
+        let names = self.inhibitors.lock().unwrap().clone();
         for name in names {
             let asked = self.connection.call_method(
                 bus,

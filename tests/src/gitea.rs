@@ -77,8 +77,10 @@ impl Gitea {
     /// Starts a Gitea with the three users; `None` if the test is skipped.
     pub async fn start() -> Option<Self> {
         // `nobody` can reach neither the scratch folder nor the binary in root's home.
-        let (binary, folder) = (installed("gitea")?, tempfile::tempdir_in("/tmp").unwrap());
-        let (home, own) = (folder.path(), folder.path().join("gitea"));
+        let binary = installed("gitea")?;
+        let folder = tempfile::tempdir_in("/tmp").unwrap();
+        let home = folder.path();
+        let own = folder.path().join("gitea");
         if std::fs::hard_link(&binary, &own).is_err() {
             std::fs::copy(&binary, &own).unwrap();
         }
@@ -100,8 +102,8 @@ impl Gitea {
             drop(command::run(gitea(home, &create)).await.success());
         }
         drop(reserved);
-        let (server, url) =
-            (Running::start(gitea(home, "web")), format!("http://127.0.0.1:{port}"));
+        let server = Running::start(gitea(home, "web"));
+        let url = format!("http://127.0.0.1:{port}");
         let client = nexus_rt::http::plain_client().timeout(TIMEOUT).build().unwrap();
         let gitea = Self { url, client, server, _folder: folder };
         wait::until("Gitea's start", TIMEOUT, async || {
@@ -166,7 +168,8 @@ impl Gitea {
         }
         let response = call.basic_auth(user, Some(PASSWORD)).send().await;
         let response = response.map_err(|error| error.to_string())?;
-        let (status, body) = (response.status(), response.text().await.unwrap_or_default());
+        let status = response.status();
+        let body = response.text().await.unwrap_or_default();
         if !status.is_success() {
             return Err(format!("{request}: {status} {body}"));
         }
@@ -234,7 +237,8 @@ impl Project<'_> {
 
     /// Returns the pull requests in a state: `open`, `closed` or `all`.
     pub async fn pulls(&self, state: &str) -> Vec<Value> {
-        let (mut all, mut page) = (Vec::new(), 1);
+        let mut all = Vec::new();
+        let mut page = 1;
         while let Value::Array(items) =
             self.get(&format!("pulls?state={state}&sort=oldest&limit=5&page={page}")).await
             && !items.is_empty()

@@ -38,7 +38,8 @@ impl GitHub {
     /// Starts a server after [`Team::create_project`]; `None` if the test is skipped.
     pub fn start(team: &Team) -> Option<Self> {
         // A socket's path has to be short.
-        let (binary, folder) = (installed("gh")?, tempfile::tempdir_in("/tmp").unwrap());
+        let binary = installed("gh")?;
+        let folder = tempfile::tempdir_in("/tmp").unwrap();
         let schemas = command::installed("NEXUS_TEST_FORGES", "forges").ok()?.join("schemas");
         if !schemas.exists() {
             skip(
@@ -52,7 +53,8 @@ impl GitHub {
         node.arg(tests.join("clients/github/server.mjs"));
         node.arg("--schemas").arg(schemas).arg("--socket").arg(folder.path().join("socket"));
         node.arg("--origin").arg(team.origin()).stdin(Stdio::piped()).stdout(Stdio::piped());
-        let (mut server, mut port) = (node.spawn().unwrap(), String::new());
+        let mut server = node.spawn().unwrap();
+        let mut port = String::new();
         BufReader::new(server.stdout.as_mut().unwrap()).read_line(&mut port).unwrap();
         let url = format!("http://127.0.0.1:{}", port.trim().parse::<u16>().unwrap());
         let client = nexus_rt::http::plain_client().timeout(TIMEOUT).build().unwrap();
@@ -62,8 +64,8 @@ impl GitHub {
     /// Installs `gh` on a machine, logs it in, and names the forge in the machine's clone. The
     /// shell command `after` runs after each call of `gh`.
     pub async fn install(&self, machine: &Machine, after: &str) {
-        let (config, socket) =
-            (machine.home().join(".config/gh"), self.folder.path().join("socket"));
+        let config = machine.home().join(".config/gh");
+        let socket = self.folder.path().join("socket");
         let settings = format!("version: \"1\"\nhttp_unix_socket: {}\n", socket.display());
         write_file(&config.join("config.yml"), &settings);
         let hosts = format!("forge.invalid:\n  user: {WORKER}\n  oauth_token: token-{WORKER}\n");
@@ -105,7 +107,8 @@ impl GitHub {
             call = call.json(&body);
         }
         let response = call.bearer_auth(format!("token-{user}")).send().await.unwrap();
-        let (status, body) = (response.status(), response.text().await.unwrap_or_default());
+        let status = response.status();
+        let body = response.text().await.unwrap_or_default();
         if !status.is_success() {
             return Err(format!("{request}: {status} {body}"));
         }

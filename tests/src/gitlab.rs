@@ -60,7 +60,8 @@ impl GitLab {
         let tcp = TcpListener::bind("127.0.0.1:0").await.unwrap();
         let port = tcp.local_addr().unwrap().port();
         let state = Arc::new(Mutex::new(State::default()));
-        let (jobs, shared) = (Jobs::new(), Arc::clone(&state));
+        let jobs = Jobs::new();
+        let shared = Arc::clone(&state);
         let token = jobs.token();
         jobs.spawn("forge", async move {
             loop {
@@ -169,7 +170,9 @@ impl State {
 
 /// Serves one request. `glab` sends a body from their standard input in chunks.
 async fn serve(stream: impl AsyncRead + AsyncWrite + Unpin, state: &Mutex<State>) -> Option<()> {
-    let (mut stream, mut head, mut body) = (BufReader::new(stream), String::new(), Vec::new());
+    let mut stream = BufReader::new(stream);
+    let mut head = String::new();
+    let mut body = Vec::new();
     while stream.read_line(&mut head).await.ok()? > "\r\n".len() {}
     let mut has_more = head.contains("chunked");
     while has_more {

@@ -57,7 +57,8 @@ impl Drop for SystemBus {
 
 /// Starts a private bus in a folder, and returns its address; `None` without `dbus-daemon`.
 pub(crate) async fn start_daemon(folder: &Path) -> Option<(Child, String)> {
-    let (socket, config) = (folder.join("bus"), folder.join("bus.conf"));
+    let socket = folder.join("bus");
+    let config = folder.join("bus.conf");
     let address = format!("unix:path={}", socket.display());
     let text = format!(
         "<busconfig><type>session</type><listen>{address}</listen><policy context=\"default\">\

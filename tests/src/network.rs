@@ -98,8 +98,10 @@ impl Network {
     pub fn client_link(&self, number: u8) -> Result<String, String> {
         let host = format!("{}h{number}", self.name);
         // One end is in the namespace that all tests share, so its subnet must be unique.
-        let (process, letter) = (std::process::id(), u32::from(self.letter));
-        let (high, low) = (process >> 16, process & 0xffff);
+        let process = std::process::id();
+        let letter = u32::from(self.letter);
+        let high = process >> 16;
+        let low = process & 0xffff;
         let subnet = format!("{CLIENT_PREFIX}:{high:x}:{low:x}:{letter:x}{number:02x}");
         ip(&format!("link add {host} type veth peer name client0 netns {host}"))?;
         ip(&format!("addr add {subnet}::1/64 dev {host} nodad"))?;

@@ -539,7 +539,8 @@ impl Node {
         let output = self.log();
         let skipped = output.lines().count().saturating_sub(LOG_LINES);
         let last: Vec<&str> = output.lines().skip(skipped).collect();
-        let (name, kept) = (&self.name, folder.keep());
+        let name = &self.name;
+        let kept = folder.keep();
         eprintln!("--- log of {name}, kept whole in {}\n{}", kept.display(), last.join("\n"));
     }
 }

@@ -202,7 +202,8 @@ impl Team {
     /// Creates origin and a clone on each machine. The branch `main` has two commits, which add a
     /// `README.md` and then these files.
     pub async fn create_project(&self, files: &[(&str, &str)]) {
-        let (first, origin) = (&self.machines[0], self.origin().display().to_string());
+        let first = &self.machines[0];
+        let origin = self.origin().display().to_string();
         first.git_in(first.home(), &["init", "--bare", &origin]).await;
         first.git_in(first.home(), &["init", PROJECT]).await;
         first.commit("Start the shop", &[("README.md", "# Shop\n")]).await;

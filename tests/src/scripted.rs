@@ -239,7 +239,8 @@ impl Clients {
     /// # Panics
     /// When its home cannot be written.
     pub fn codex_with_server(&self, home: &Home, model: &Model, asks: bool) -> Command {
-        let (project, url) = (home.path.join("project"), format!("{}/v1", model.url));
+        let project = home.path.join("project");
+        let url = format!("{}/v1", model.url);
         let (policy, sandbox) =
             if asks { ("on-request", "read-only") } else { ("never", "danger-full-access") };
         let settings = format!(
@@ -345,7 +346,8 @@ impl Home {
         let log = self.path.join("hooks.jsonl");
         let source = command::clients().join("hook.py");
         let quoted = |path: &Path| format!("'{}'", path.display());
-        let (source, data) = (quoted(&source), quoted(data));
+        let source = quoted(&source);
+        let data = quoted(data);
         let told = format!("python3 {source} {client} {data} {}", quoted(&log));
         let hook = json!([{"hooks": [{"type": "command", "command": told, "timeout": 30}]}]);
         let hooks: Map<String, Value> =

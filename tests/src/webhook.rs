@@ -61,7 +61,8 @@ impl Webhook {
         let url = format!("http://{}/{SECRET}", listener.local_addr().unwrap());
         let statuses = statuses.iter().copied().collect();
         let state = Arc::new(Mutex::new(State { requests: Vec::new(), statuses }));
-        let (jobs, shared) = (Jobs::new(), Arc::clone(&state));
+        let jobs = Jobs::new();
+        let shared = Arc::clone(&state);
         let token = jobs.token();
         jobs.spawn("webhook", async move {
             // Connections stay open, so that one without a response hangs.
@@ -91,7 +92,8 @@ impl Webhook {
 
 /// Serves one request, and returns its connection.
 async fn serve(mut stream: BufReader<TcpStream>, state: &Mutex<State>) -> Option<TcpStream> {
-    let (mut line, mut headers) = (String::new(), BTreeMap::new());
+    let mut line = String::new();
+    let mut headers = BTreeMap::new();
     while stream.read_line(&mut line).await.ok()? > "\r\n".len() {
         if let Some((name, value)) = line.split_once(": ") {
             headers.insert(name.to_ascii_lowercase(), value.trim_end().to_owned());

@@ -35,7 +35,9 @@ fn main() -> io::Result<()> {
         let mut rg = Command::new("rg");
         rg.args(["--no-config", "--no-ignore", "--count", "-iF", "-g", "*.jsonl", word]);
         rg.args(folders.iter().filter(|folder| folder.exists()));
-        let (mut ours, mut theirs, mut hits) = (Duration::MAX, Duration::MAX, 0);
+        let mut ours = Duration::MAX;
+        let mut theirs = Duration::MAX;
+        let mut hits = 0;
         for _ in 0..5 {
             let start = Instant::now();
             hits = Sessions::new(homes.clone()).search(word, None, 30, SystemTime::now()).len();

@@ -189,7 +189,8 @@ fn files(list: &[u8]) -> Vec<ChangedFile> {
         } else if let [added, removed, path] = *field.splitn(3, '\t').collect::<Vec<_>>()
             && let Some(file) = files.get_mut(path)
         {
-            (file.added, file.removed) = (added.parse().ok(), removed.parse().ok());
+            file.added = added.parse().ok();
+            file.removed = removed.parse().ok();
         }
     }
     files.into_values().collect()

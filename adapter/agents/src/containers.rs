@@ -274,7 +274,8 @@ mod tests {
     #[test]
     fn nexus_replaces_a_missing_client() {
         let folder = tempfile::tempdir().unwrap();
-        let (nexus, client) = (folder.path().join("nexus"), folder.path().join(CLIENT_BINARY));
+        let nexus = folder.path().join("nexus");
+        let client = folder.path().join(CLIENT_BINARY);
         assert_eq!(find_client(&nexus), None);
         std::fs::write(&nexus, "").unwrap();
         assert_eq!(find_client(&nexus).unwrap(), nexus);

@@ -228,7 +228,8 @@ mod tests {
     #[tokio::test]
     async fn process_counts_expire_before_the_installed_list() {
         let home = tempfile::tempdir().unwrap();
-        let (programs, sessions) = (programs(home.path()), home.path().join(".claude/projects"));
+        let programs = programs(home.path());
+        let sessions = home.path().join(".claude/projects");
         std::fs::create_dir_all(&sessions).unwrap();
         let agents = programs.agents(false).await;
         std::fs::remove_dir(sessions).unwrap();
@@ -236,7 +237,8 @@ mod tests {
             [(1, (true, true)), (2, (true, false)), (58, (true, false)), (60, (false, false))]
         {
             let at = Instant::now() - Duration::from_secs(age);
-            let (installed, running) = (Some((at, agents.clone())), Some((at, vec![u32::MAX; 3])));
+            let installed = Some((at, agents.clone()));
+            let running = Some((at, vec![u32::MAX; 3]));
             *programs.cache.lock().await = Cache { installed, running };
             let claude = programs.agents(false).await.remove(0);
             assert_eq!((claude.installed, claude.running == u32::MAX), believed, "{age}");

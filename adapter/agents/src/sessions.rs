@@ -240,7 +240,8 @@ impl Sessions {
         let mut files = self.files(filter.agent);
         files.retain(|file| file.id.starts_with(prefix));
         let mut files = files.as_slice();
-        let (mut sessions, mut unreadable) = (Vec::new(), Vec::new());
+        let mut sessions = Vec::new();
+        let mut unreadable = Vec::new();
         while sessions.len() < filter.limit && !files.is_empty() {
             let missing = filter.limit - sessions.len();
             let batch_size = if is_filtered { missing.max(BATCH_SIZE) } else { missing };
@@ -317,7 +318,8 @@ impl Sessions {
     /// Returns the titles of sessions, in the same order. A missing session has an empty title.
     #[must_use]
     pub fn titles(&self, sessions: &[(AgentKind, String)]) -> Vec<String> {
-        let (describer, files) = (Describer::new(&self.homes, &self.folders), self.files(None));
+        let describer = Describer::new(&self.homes, &self.folders);
+        let files = self.files(None);
         let title = |(agent, id): &(AgentKind, String)| {
             let file = files.iter().find(|file| file.agent() == *agent && file.id == *id)?;
             let scanned = self.cache.read(file, Depth::Summary)?;

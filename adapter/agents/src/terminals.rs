@@ -44,7 +44,8 @@ pub async fn close(sessions: &Sessions, agent: AgentKind, session: &str) -> bool
 async fn programs(sessions: &Sessions, agent: AgentKind, session: &str) -> BTreeMap<i32, u64> {
     let mut named = sessions.processes(session);
     if !named.is_empty() {
-        let (homes, all) = (sessions.homes(), processes::own().await);
+        let homes = sessions.homes();
+        let all = processes::own().await;
         named.retain(|id, _| all.iter().any(|it| it.id == *id && it.is(homes, agent)));
     }
     named
@@ -76,7 +77,8 @@ mod tests {
         let home = tempfile::tempdir().unwrap();
         let mut command = tokio::process::Command::new("sleep");
         let other = command.arg("600").kill_on_drop(true).spawn().unwrap();
-        let (id, folder) = (other.id().unwrap(), home.path().join(".claude/sessions"));
+        let id = other.id().unwrap();
+        let folder = home.path().join(".claude/sessions");
         std::fs::create_dir_all(&folder).unwrap();
         let stale = format!(r#"{{"pid": {id}, "sessionId": "s"}}"#);
         std::fs::write(folder.join("1.json"), stale).unwrap();

@@ -194,8 +194,8 @@ impl Worktree {
         let checkout = self.open()?;
         let mut notes = Vec::from_iter(self.commit(&checkout, message)?);
         let git = &checkout.git;
-        let (base, commit) =
-            (CommitId(self.update_base(git)?), CommitId(git.text(&["rev-parse", "HEAD"])?));
+        let base = CommitId(self.update_base(git)?);
+        let commit = CommitId(git.text(&["rev-parse", "HEAD"])?);
         git.run(&["update-ref", &self.collected(), &commit])?;
         notes.extend(listed(git.paths(&IGNORED)?).map(|names| {
             format!(
@@ -210,7 +210,8 @@ impl Worktree {
         let files: Vec<String> =
             String::from_utf8_lossy(&names).split_terminator('\0').map(Into::into).collect();
         notes.extend(self.limits(&checkout, &base, &files)?);
-        let (diff, nested) = (git.text_diff(&base, "HEAD", diff_bytes_max)?, self.nested(git)?);
+        let diff = git.text_diff(&base, "HEAD", diff_bytes_max)?;
+        let nested = self.nested(git)?;
         Ok(WorktreeChanges { base, commit, files, diff, nested, notes })
     }
 
@@ -309,7 +310,8 @@ impl Worktree {
 
     /// Empties the folder, and returns a sentence on the files that were set aside.
     fn clear(&self, checkout: &Checkout) -> Result<Option<String>, GitError> {
-        let (index, mut aside) = (checkout.index_file(), SetAside::new(&self.aside));
+        let index = checkout.index_file();
+        let mut aside = SetAside::new(&self.aside);
         if index.exists() {
             fs::remove_file(&index).map_err(at(&index))?;
         }
@@ -366,14 +368,16 @@ impl Worktree {
     /// Commits the folder to the task's branch, whatever the agent has checked out. Returns a
     /// sentence on staged content that the commit does not have.
     fn commit(&self, checkout: &Checkout, message: &str) -> Result<Option<String>, GitError> {
-        let (git, own) = (&checkout.git, format!("refs/heads/{}", self.branch));
+        let git = &checkout.git;
+        let own = format!("refs/heads/{}", self.branch);
         let left_branch = git.line(&["symbolic-ref", "--quiet", "HEAD"])?.as_ref() != Some(&own);
         if left_branch {
             git.run(&["update-ref", "--no-deref", "HEAD", "HEAD"])?;
         }
         self.remove_stale_lock(checkout);
         Flags::reveal_edits(checkout)?;
-        let (head, before) = (git.tree("HEAD")?, git.index()?);
+        let head = git.tree("HEAD")?;
+        let before = git.index()?;
         // With a private index, the agent cannot change the entries meanwhile.
         let private = git.with_index(Some(&checkout.index_file()))?.0;
         let staged = private.line(&["write-tree"])?;
@@ -432,7 +436,8 @@ mod tests {
     #[test]
     fn git_crypt_is_needed_only_for_unlocked_files() {
         let root = tempfile::tempdir().unwrap();
-        let (shop, git) = (root.path(), Git::unconfined(root.path()));
+        let shop = root.path();
+        let git = Git::unconfined(root.path());
         git.run(&["init"]).unwrap();
         fs::write(shop.join(".gitattributes"), "*.key filter=git-crypt\n").unwrap();
         fs::write(shop.join("api.key"), "secret").unwrap();
@@ -447,7 +452,8 @@ mod tests {
     #[test]
     fn a_task_builds_on_others_and_leaves_the_repository_alone() {
         let root = tempfile::tempdir().unwrap();
-        let (shop, git) = (root.path().join("shop"), Git::unconfined(root.path()));
+        let shop = root.path().join("shop");
+        let git = Git::unconfined(root.path());
         git.run(&["init", "shop"]).unwrap();
         assert_eq!(repository(&shop).unwrap(), None);
         Git::unconfined(&shop).run(&["commit", "--allow-empty", "-m", "first"]).unwrap();
@@ -470,8 +476,8 @@ mod tests {
         assert!(!first.folder.exists() && !shop.join("ü.txt").exists());
 
         let result = |revision, diff| DependencyResult { name: "first".into(), revision, diff };
-        let (near, far) =
-            (result(Some(first.branch.clone()), String::new()), result(None, left.diff.unwrap()));
+        let near = result(Some(first.branch.clone()), String::new());
+        let far = result(None, left.diff.unwrap());
         for (name, earlier) in
             [("2", vec![near.clone()]), ("3", vec![far.clone()]), ("4", vec![near, far])]
         {

@@ -217,7 +217,8 @@ impl ClientArgs {
                         reports.push(as_json(*client, folder, &steps, &plan.notes));
                     } else {
                         if steps.is_empty() {
-                            let (name, state) = (client.name(), operation.unchanged_message());
+                            let name = client.name();
+                            let state = operation.unchanged_message();
                             out.line(&format!("{name} ({}) {state}.", folder.display()));
                         }
                         changed.extend((!steps.is_empty()).then_some(client.name()));
@@ -235,7 +236,9 @@ impl ClientArgs {
             }
         }
         for (client, folder) in operation.remaining(&clients, home) {
-            let (title, word, folder) = (client.name(), client.id(), folder.display());
+            let title = client.name();
+            let word = client.id();
+            let folder = folder.display();
             out.hint(&format!(
                 "{title} is still connected in {folder}: run `{command} uninstall {word} \
                  --{word}-dir {folder}`"
@@ -283,7 +286,8 @@ impl ClientArgs {
             install::remember_folder(client, folder, home, false).ok();
         }
         if !is_recorded {
-            let (word, folder) = (client.id(), folder.display());
+            let word = client.id();
+            let folder = folder.display();
             plan.notes.push(format!(
                 "cannot record this folder in your home folder; to uninstall, run `{command} \
                  uninstall {word} --{word}-dir {folder}`"

@@ -49,7 +49,8 @@ pub(crate) fn clone(
 
 /// Fetches the task's branches into the clone in the working directory.
 pub(crate) fn fetch(remote: &Remote, task: u64, out: &mut dyn Output) -> Result<()> {
-    let (git, branches) = (current_clone(task)?, read_branches(remote, task)?);
+    let git = current_clone(task)?;
+    let branches = read_branches(remote, task)?;
     download(remote, &git, task, &branches)?;
     for (name, commit) in tips(task, &branches) {
         out.line(&format!("{name} is at {commit:.7}."));
@@ -59,7 +60,8 @@ pub(crate) fn fetch(remote: &Remote, task: u64, out: &mut dyn Output) -> Result<
 
 /// Makes the current commit the task's result.
 pub(crate) fn push(remote: &Remote, task: u64, out: &mut dyn Output) -> Result<()> {
-    let (git, branches) = (current_clone(task)?, read_branches(remote, task)?);
+    let git = current_clone(task)?;
+    let branches = read_branches(remote, task)?;
     download(remote, &git, task, &branches)?;
     let commit = git.text(&["rev-parse", "--verify", "HEAD"])?;
     let is_ancestor = |ancestor: &str, of: &str| {

@@ -241,7 +241,8 @@ impl ApiError {
     /// Returns an error of the same kind with a new message, which usually quotes this error.
     #[must_use]
     pub fn wrap(&self, message: impl fmt::Display) -> Self {
-        let (reason, message) = (self.reason(), message.to_string());
+        let reason = self.reason();
+        let message = message.to_string();
         let details = Box::new(Details { reason, message, ..Details::default() });
         Self { details, ..self.clone() }
     }

@@ -89,7 +89,8 @@ impl Excerpt {
     /// Splits the text into parts, each with whether it is a match. Invalid ranges are ignored.
     #[must_use]
     pub fn parts(&self) -> Vec<(&str, bool)> {
-        let (mut parts, mut end) = (Vec::new(), 0);
+        let mut parts = Vec::new();
+        let mut end = 0;
         for range in &self.matches {
             let texts = self.text.get(end..range.start).zip(self.text.get(range.clone()));
             if let Some((before, matched)) = texts {

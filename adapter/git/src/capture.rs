@@ -34,7 +34,9 @@ pub fn capture(
     bytes_max: u64,
     limit: Duration,
 ) -> io::Result<Option<GitOutput>> {
-    let (stdin, stdout, stderr) = (child.stdin.take(), child.stdout.take(), child.stderr.take());
+    let stdin = child.stdin.take();
+    let stdout = child.stdout.take();
+    let stderr = child.stderr.take();
     let id = i32::try_from(child.id()).ok().and_then(Pid::from_raw);
     // The child has its own process group, so this kills its descendants too.
     let kill = || id.map(|id| kill_process_group(id, Signal::KILL));

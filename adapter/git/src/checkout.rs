@@ -53,7 +53,10 @@ impl Checkout {
         }
         let real = |path: &Path| path.canonicalize().map_err(at(path));
         let [root, own, common] = located(&git, &top.output)?.map(|it| real(&folder.join(it)));
-        let (root, own, common, start) = (root?, own?, common?, real(folder)?);
+        let root = root?;
+        let own = own?;
+        let common = common?;
+        let start = real(folder)?;
         if start.starts_with(&own) || !start.starts_with(&root) || !root.join(".git").exists() {
             let why = "it is a bare repository, or its core.worktree is another folder: use a \
                        normal checkout";

@@ -542,7 +542,8 @@ fn entries(list: &[u8], id_field: usize) -> Entries {
     let entry = |record: &[u8]| {
         let mut parts = record.splitn(2, |byte| *byte == b'\t');
         let fields: Vec<_> = str::from_utf8(parts.next()?).ok()?.split(' ').collect();
-        let (mode, id) = ((*fields.first()?).to_owned(), (*fields.get(id_field)?).to_owned());
+        let mode = (*fields.first()?).to_owned();
+        let id = (*fields.get(id_field)?).to_owned();
         Some((OsStr::from_bytes(parts.next()?).into(), Entry { mode, id }))
     };
     records(list).filter_map(entry).collect()

@@ -98,8 +98,9 @@ pub fn clear(
 ) -> Result<(), GitError> {
     let entries = commit.map_or(Ok(Entries::new()), |commit| checkout.git.tree(commit))?;
     let parents: BTreeSet<_> = entries.keys().flat_map(|path| path.ancestors().skip(1)).collect();
-    let (mut folders, mut visited, mut differing) =
-        (vec![PathBuf::new()], Vec::new(), Entries::new());
+    let mut folders = vec![PathBuf::new()];
+    let mut visited = Vec::new();
+    let mut differing = Entries::new();
     while let Some(below) = folders.pop() {
         for name in children(folder, &below)?.into_iter().filter(|name| name != Path::new(".git")) {
             let path = folder.join(&name);

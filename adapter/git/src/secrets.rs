@@ -43,7 +43,8 @@ impl Git {
         base: &str,
         names: impl Iterator<Item = &'a PathBuf>,
     ) -> Result<BTreeSet<PathBuf>, GitError> {
-        let (redactor, mut found) = (Redactor::new(Vec::new()), BTreeSet::new());
+        let redactor = Redactor::new(Vec::new());
+        let mut found = BTreeSet::new();
         if redactor.patterns().is_empty() {
             return Ok(found);
         }
@@ -67,13 +68,15 @@ impl Git {
 
     /// Reads only the new objects, unless one of them has a secret.
     fn new_secrets(&self, base: &str, tip: &str) -> Result<Vec<String>, GitError> {
-        let (redactor, mut new) = (Redactor::new(Vec::new()), Vec::new());
+        let redactor = Redactor::new(Vec::new());
+        let mut new = Vec::new();
         if redactor.patterns().is_empty() {
             return Ok(new);
         }
         let files = format!("{base}^{{tree}}");
         let list = ["rev-list", "--objects", "--no-object-names", tip, "--not", base, &files, "--"];
-        let (ids, cancel) = (self.run(&list)?, CancellationToken::new());
+        let ids = self.run(&list)?;
+        let cancel = CancellationToken::new();
         let found = self.stream(&["cat-file", "--batch="], &cancel, ids.as_slice(), |objects| {
             search(objects, &redactor).map_err(GitError::Interrupted)
         })?;
@@ -100,7 +103,8 @@ impl Git {
 
 /// Returns the secrets that occur in a stream.
 fn search(mut input: impl Read, redactor: &Redactor) -> io::Result<BTreeSet<String>> {
-    let (mut window, mut found) = (Vec::new(), BTreeSet::new());
+    let mut window = Vec::new();
+    let mut found = BTreeSet::new();
     while input.by_ref().take(WINDOW_BYTES).read_to_end(&mut window)? > 0 {
         let text = String::from_utf8_lossy(&window).into_owned();
         found.extend(redactor.patterns().iter().filter(|it| text.contains(it.as_str())).cloned());

@@ -66,7 +66,8 @@ impl Differences {
     /// # Errors
     /// If git fails, or the disk is too full.
     pub fn stage(&self, git: &Git, pin_in: Option<&Path>) -> Result<(), GitError> {
-        let (mut present, mut bytes) = (Vec::new(), 0_u64);
+        let mut present = Vec::new();
+        let mut bytes = 0_u64;
         let mut gone: Vec<_> = self.renamed.iter().map(|(old, _)| old).collect();
         for name in
             self.modified.union(&self.untracked).chain(self.renamed.iter().map(|(_, new)| new))

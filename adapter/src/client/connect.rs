@@ -85,7 +85,8 @@ where
     }
 
     fn call(&mut self, request: R) -> Self::Future {
-        let (layer, connecting) = (self.layer.clone(), self.inner.call(request));
+        let layer = self.layer.clone();
+        let connecting = self.inner.call(request);
         Box::pin(async move {
             let connected = timeout(CONNECT_TIMEOUT, connecting).await;
             let connected =

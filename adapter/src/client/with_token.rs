@@ -37,7 +37,8 @@ pub(super) async fn call(
     let request_id = call.request_id.as_deref();
     let is_repeatable = !is_write || request_id.is_some();
     let body = serde_json::to_vec(call).map_err(ApiError::internal)?;
-    let (jobs, dropped) = (Jobs::new(), CancellationToken::new());
+    let jobs = Jobs::new();
+    let dropped = CancellationToken::new();
     let _cancel_on_drop = dropped.clone().drop_guard();
     let send = move || {
         let is_abandoned = &|| dropped.is_cancelled();

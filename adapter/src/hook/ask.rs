@@ -44,7 +44,8 @@ struct Event {
 impl Hook {
     /// Polls the node until the dialog is answered or closed.
     pub(super) fn ask(&self, input: impl Read, output: &mut impl Write) -> Outcome {
-        let (info, host) = (self.hooks.info(), self.hooks.host(&self.environment));
+        let info = self.hooks.info();
+        let host = self.hooks.host(&self.environment);
         // An unattended agent has no user to see the dialog, and would block on this hook.
         if host.is_unattended {
             return Outcome::Done;

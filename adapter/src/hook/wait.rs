@@ -109,7 +109,8 @@ impl<'a> Wait<'a> {
                 }
             };
             self.pause.reset();
-            (self.call.shown, self.call.failed) = (None, None);
+            self.call.shown = None;
+            self.call.failed = None;
             if let (Some(text), Some(number)) = (answer.text, answer.number) {
                 return Some((text, number));
             }
@@ -135,7 +136,8 @@ impl<'a> Wait<'a> {
 impl Hook {
     /// Blocks the end of a turn until there is a notification, and continues the turn with it.
     pub(super) fn listen(&self, event: &HookInput, output: &mut impl Write) -> Outcome {
-        let (session, process) = (&event.session_id, event.process.as_deref());
+        let session = &event.session_id;
+        let process = event.process.as_deref();
         let mut wait = Wait::new(self, WaitKind::Listen, session, process, LISTEN_TIMEOUT_MILLIS);
         if let Some((text, number)) = wait.next()
             && writeln!(output, "{}", output::block(&text)).and_then(|()| output.flush()).is_ok()
@@ -154,7 +156,8 @@ impl Hook {
         if event.unattended == Some(true) {
             return Outcome::Done;
         }
-        let (session, process) = (&event.session_id, event.process.as_deref());
+        let session = &event.session_id;
+        let process = event.process.as_deref();
         // A spawned waiter has no hook timeout. It needs no limit if it ends with the agent's
         // process, or with that process's next session.
         let ends_with_session = self.hooks.info().needs_waiter
@@ -229,7 +232,9 @@ mod tests {
     #[test]
     fn monitor_stays_within_the_client_rate_limit() {
         // Ten lines at once, and one more every two seconds.
-        let (mut limiter, mut now, mut room) = (RateLimiter::default(), 1_000_u64, 10_000_u64);
+        let mut limiter = RateLimiter::default();
+        let mut now = 1_000_u64;
+        let mut room = 10_000_u64;
         for _ in 0..100 {
             assert!(room >= 1_000, "at {now}");
             room -= 1_000;
@@ -249,7 +254,8 @@ mod tests {
         assert_eq!((LISTEN_TIMEOUT_MILLIS, IDLE_TIMEOUT_MILLIS), (590_000, 3_600_000));
         let folder = tempfile::tempdir().unwrap();
         let node = EndpointSource::folder(folder.path());
-        let (hooks, environment) = (nexus_vendors::all_hooks().next().unwrap(), Default::default());
+        let hooks = nexus_vendors::all_hooks().next().unwrap();
+        let environment = Default::default();
         let hook = Hook { hooks, node, environment };
         for kind in [WaitKind::Listen, WaitKind::Idle] {
             assert_eq!(Wait::new(&hook, kind, "s", None, 0).next(), None, "its time is over");

@@ -193,7 +193,8 @@ impl Exchange<'_> {
         {
             return Some(link);
         }
-        let (dialer, deadline) = (&self.remote.dialer, self.health_check_deadline());
+        let dialer = &self.remote.dialer;
+        let deadline = self.health_check_deadline();
         if health.as_mut().is_some_and(|open| dialer.get(open, PATH_HEALTH, deadline).is_ok()) {
             return None;
         }
@@ -215,7 +216,8 @@ impl Exchange<'_> {
 
     /// Connects by one route.
     fn dial(&self, route: Route, deadline: Deadline) -> Option<Link> {
-        let (dialer, routes) = (&self.remote.dialer, vec![route]);
+        let dialer = &self.remote.dialer;
+        let routes = vec![route];
         let race = Race { dialer, routes, excluded: Vec::new(), uses_mdns: false, deadline };
         (!deadline.has_passed()).then(|| race.run().ok()).flatten()
     }

@@ -45,7 +45,8 @@ impl Race<'_> {
         let first = (!later.is_empty()).then(|| later.remove(0));
         let mut pending = self.dial(first, &sender);
         let mut next_stage = Deadline::after(head_start);
-        let (mut failures, mut is_browsing) = (Vec::new(), false);
+        let mut failures = Vec::new();
+        let mut is_browsing = false;
         while !self.deadline.has_passed() {
             if pending.is_empty() || next_stage.has_passed() {
                 if later.is_empty() {
@@ -89,8 +90,10 @@ impl Race<'_> {
             }
             self.excluded.push(route.clone());
             started.push(route.clone());
-            let (dialer, deadline) = (Arc::clone(self.dialer), self.deadline);
-            let (target, results) = (route.clone(), sender.clone());
+            let dialer = Arc::clone(self.dialer);
+            let deadline = self.deadline;
+            let target = route.clone();
+            let results = sender.clone();
             // A send fails only after the race has ended.
             let work = move || results.send(Event::Dialled(dialer.dial(&target, deadline))).is_ok();
             if let Err(error) = std::thread::Builder::new().spawn(work) {
@@ -103,7 +106,8 @@ impl Race<'_> {
     /// Starts to search the LAN. Returns whether the search runs.
     fn browse(&self, sender: &Sender<Event>) -> bool {
         let Some(pin) = self.dialer.url.authority.clone() else { return false };
-        let (sender, deadline) = (sender.clone(), self.deadline);
+        let sender = sender.clone();
+        let deadline = self.deadline;
         let work = move || {
             mdns::browse(&pin, deadline, |found| sender.send(Event::Announced(found)).is_ok());
             sender.send(Event::BrowseEnded).ok();

@@ -35,7 +35,8 @@ fn post(remote: &Remote, is_repeatable: bool) -> Result<Answer, Unanswered> {
 
 #[test]
 fn token_is_sent_only_to_the_pinned_cluster() {
-    let (own, other) = (Authority::new(), Authority::new());
+    let own = Authority::new();
+    let other = Authority::new();
     let now = fake_node::now();
     let valid = now - DAY..now + DAY;
     for (what, signer, presented, validity, is_accepted) in [
@@ -64,7 +65,8 @@ fn token_is_sent_only_to_the_pinned_cluster() {
 fn socket_alone_takes_one_request_and_no_file() {
     let folder = tempfile::tempdir().unwrap();
     let node = FakeNode::on_socket(folder.path());
-    let (token, socket) = (TOKEN.to_owned(), node.socket.clone());
+    let token = TOKEN.to_owned();
+    let socket = node.socket.clone();
     let url = ClientUrl { token, addresses: Vec::new(), authority: None, socket };
     let cache = folder.path().join("cache");
     let remote =
@@ -75,8 +77,10 @@ fn socket_alone_takes_one_request_and_no_file() {
 
 #[test]
 fn held_request_moves_to_a_learned_node_when_its_node_freezes() {
-    let (authority, cache) = (Authority::new(), tempfile::tempdir().unwrap());
-    let (first, second) = (authority.node(), authority.node());
+    let authority = Authority::new();
+    let cache = tempfile::tempdir().unwrap();
+    let first = authority.node();
+    let second = authority.node();
     first.list(&[&first, &second]);
     second.set(Mode::Frozen);
     let connect = || client(&authority, &[&first], Some(cache.path()));
@@ -103,8 +107,10 @@ fn held_request_moves_to_a_learned_node_when_its_node_freezes() {
 
 #[test]
 fn request_without_an_id_is_never_sent_twice() {
-    let (authority, folder) = (Authority::new(), tempfile::tempdir().unwrap());
-    let (first, second) = (FakeNode::on_socket(folder.path()), authority.node());
+    let authority = Authority::new();
+    let folder = tempfile::tempdir().unwrap();
+    let first = FakeNode::on_socket(folder.path());
+    let second = authority.node();
     let remote = client(&authority, &[&first, &second], None);
     first.set(Mode::Crashing);
     assert!(post(&remote, false).unwrap_err().was_sent);
@@ -118,8 +124,10 @@ fn request_without_an_id_is_never_sent_twice() {
 
 #[test]
 fn node_without_a_quorum_is_left_only_for_one_that_answers() {
-    let (authority, folder) = (Authority::new(), tempfile::tempdir().unwrap());
-    let (first, second) = (FakeNode::on_socket(folder.path()), authority.node());
+    let authority = Authority::new();
+    let folder = tempfile::tempdir().unwrap();
+    let first = FakeNode::on_socket(folder.path());
+    let second = authority.node();
     let status = || {
         let remote = client(&authority, &[&first, &second], None);
         post(&remote, true).unwrap().response.status
@@ -134,8 +142,10 @@ fn node_without_a_quorum_is_left_only_for_one_that_answers() {
 
 #[test]
 fn silent_node_is_awaited_while_no_other_answers() {
-    let (authority, folder) = (Authority::new(), tempfile::tempdir().unwrap());
-    let (first, second) = (FakeNode::on_socket(folder.path()), authority.node());
+    let authority = Authority::new();
+    let folder = tempfile::tempdir().unwrap();
+    let first = FakeNode::on_socket(folder.path());
+    let second = authority.node();
     first.set(Mode::Frozen);
     second.set(Mode::Frozen);
     let remote = client(&authority, &[&first, &second], None);
@@ -150,8 +160,10 @@ fn silent_node_is_awaited_while_no_other_answers() {
 
 #[test]
 fn waiter_follows_the_hooks_and_a_new_session_returns_to_the_socket() {
-    let (authority, folder) = (Authority::new(), tempfile::tempdir().unwrap());
-    let (first, second) = (FakeNode::on_socket(folder.path()), authority.node());
+    let authority = Authority::new();
+    let folder = tempfile::tempdir().unwrap();
+    let first = FakeNode::on_socket(folder.path());
+    let second = authority.node();
     let connect = || client(&authority, &[&first, &second], Some(folder.path()));
     first.set(Mode::Holding);
     std::thread::scope(|scope| {
@@ -170,7 +182,8 @@ fn waiter_follows_the_hooks_and_a_new_session_returns_to_the_socket() {
 
 #[test]
 fn damaged_or_unwritable_cache_is_ignored() {
-    let (authority, folder) = (Authority::new(), tempfile::tempdir().unwrap());
+    let authority = Authority::new();
+    let folder = tempfile::tempdir().unwrap();
     let node = authority.node();
     let connect = |cache: &Path| client(&authority, &[&node], Some(cache));
     post(&connect(folder.path()), true).unwrap();

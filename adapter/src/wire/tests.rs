@@ -58,7 +58,8 @@ fn invalid_messages_get_an_error_under_their_id() {
 /// Some clients put the id first, others last, and the fault can be anywhere between.
 #[test]
 fn id_is_recovered_from_any_malformed_message() {
-    let (start, end) = (r#""jsonrpc":"2.0","id":7"#, r#""method":"tools/call","params":"#);
+    let start = r#""jsonrpc":"2.0","id":7"#;
+    let end = r#""method":"tools/call","params":"#;
     let params = r#"{"name":"send_message","arguments":{"message":"he said \"id\"","n":[1]}}"#;
     let mut count = 0;
     for at in 0..=params.len() {

@@ -212,7 +212,8 @@ mod tests {
     fn addresses_of_any_length_are_read_without_a_panic() {
         let mut v6 = [0; 28];
         v6[..2].copy_from_slice(&(libc::AF_INET6 as u16).to_ne_bytes());
-        (v6[3], v6[23]) = (80, 1);
+        v6[3] = 80;
+        v6[23] = 1;
         for length in 0..=v6.len() {
             let expected = (length >= 24).then(|| Call::Bind("[::1]:80".parse().unwrap()));
             assert_eq!(socket_call(&v6[..length], true), expected, "{length}");

@@ -69,7 +69,8 @@ async fn only_writes_have_an_unknown_outcome() {
     const JSON: &[u8] = b"HTTP/1.1 200 OK\r\nContent-Length: 9\r\n\r\n{\"a\": []}";
     const BARE: &[u8] = b"HTTP/1.1 404 Not Found\r\nContent-Length: 0\r\n\r\n";
     let jobs = Jobs::new();
-    let (unknown, unreachable) = (ErrorCode::UnknownOutcome, ErrorCode::NodeUnreachable);
+    let unknown = ErrorCode::UnknownOutcome;
+    let unreachable = ErrorCode::NodeUnreachable;
     for (response, words, write) in [
         // Like a node that dies during a call.
         (&b""[..], "", unknown),

@@ -32,8 +32,10 @@ impl Impostor {
     async fn start(at: &str, behaviour: Behaviour) -> Self {
         let listener = TcpListener::bind(at).await.unwrap();
         let address = listener.local_addr().unwrap().to_string();
-        let (received, jobs) = (Arc::<Mutex<Vec<u8>>>::default(), Jobs::new());
-        let (recorded, token) = (Arc::clone(&received), jobs.token());
+        let received = Arc::<Mutex<Vec<u8>>>::default();
+        let jobs = Jobs::new();
+        let recorded = Arc::clone(&received);
+        let token = jobs.token();
         jobs.spawn("stranger", async move {
             let serve = async {
                 loop {
@@ -58,7 +60,8 @@ async fn serve(client: &mut TcpStream, behaviour: &Behaviour, recorded: &Mutex<V
         Behaviour::Fixed(_) => None,
         Behaviour::Relay(node) => Some(TcpStream::connect(node).await.unwrap()),
     };
-    let (mut request, mut response) = (vec![0; 4096], vec![0; 4096]);
+    let mut request = vec![0; 4096];
+    let mut response = vec![0; 4096];
     loop {
         let count = client.read(&mut request).await.unwrap_or(0);
         if count == 0 {
@@ -107,7 +110,8 @@ async fn impostor_on_a_stale_port_gets_no_token_or_call() {
     let unauthorized = r#"{"ok":false,"code":"unauthorized","error":"token is missing"}"#;
     let wrong = proof::Answer { address: "http://x".into(), proof: "00".repeat(32) };
     let wrong = serde_json::to_string(&wrong).unwrap();
-    let (unreachable, refused) = (ErrorCode::NodeUnreachable, ErrorCode::Unauthorized);
+    let unreachable = ErrorCode::NodeUnreachable;
+    let refused = ErrorCode::Unauthorized;
     for (behaviour, code, words) in [
         (answer("200 OK", "<html>"), unreachable, "not a nexus node (HTTP 200 OK)"),
         (answer("404 Not Found", ""), unreachable, "not a nexus node (HTTP 404 Not Found)"),

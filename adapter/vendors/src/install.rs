@@ -194,7 +194,8 @@ impl Plan {
             self.steps.push(change.step(done, format!("remove {what} of nexus")));
         }
         if let Some(backup) = out.kept_backup {
-            let (path, backup) = (path.display(), backup.display());
+            let path = path.display();
+            let backup = backup.display();
             self.notes.push(format!(
                 "cannot restore the entries that nexus replaced in {path}: copy them from {backup} \
                  if you need them"

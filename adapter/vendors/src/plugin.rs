@@ -88,7 +88,8 @@ impl Plugin {
             Some(program) => (program, vec![self.agent.id()]),
             None => (setup.program.clone(), vec!["hook", self.agent.id()]),
         };
-        let (command, env) = (program.display().to_string(), &setup.environment);
+        let command = program.display().to_string();
+        let env = &setup.environment;
         // A damaged file is replaced, and so loses its tool set.
         let earlier = files::read_json(&path.join(SETTINGS)).ok().flatten().unwrap_or_default();
         let server = Server::new(setup).with_earlier_tools(&servers::in_json(&earlier));

@@ -150,7 +150,8 @@ pub struct Label {
 impl Label {
     /// Returns the label that the session's own lines give.
     pub fn from_metadata(metadata: &Metadata, untitled: &'static str) -> Self {
-        let (user_title, source) = (metadata.user_title.clone(), metadata.source.clone());
+        let user_title = metadata.user_title.clone();
+        let source = metadata.source.clone();
         Self { user_title, untitled, source, created_at: metadata.created_at, resumable: true }
     }
 }

@@ -156,10 +156,12 @@ pub(crate) fn common_bytes(old: &Path, new: &Path) -> io::Result<u64> {
 
 /// Returns the length of the common prefix, and whether that is all of `old`.
 fn compare(old: &Path, new: &Path) -> io::Result<(u64, bool)> {
-    let (mut old, mut new, mut common) =
-        (source::open_all(old, None)?, source::open_all(new, None)?, 0);
+    let mut old = source::open_all(old, None)?;
+    let mut new = source::open_all(new, None)?;
+    let mut common = 0;
     loop {
-        let (one, other) = (old.fill_buf()?, new.fill_buf()?);
+        let one = old.fill_buf()?;
+        let other = new.fill_buf()?;
         let both = one.len().min(other.len());
         if both == 0 || one.get(..both) != other.get(..both) {
             let same = one.iter().zip(other).take_while(|(one, other)| one == other).count();

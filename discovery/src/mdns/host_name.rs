@@ -67,7 +67,8 @@ async fn answer(
     let others = IfPredicate::new(move |own| !filter.names().contains(&own.name));
     daemon.disable_interface(IfKind::Predicate(others))?;
     let monitor = daemon.monitor()?;
-    let (instance, host) = (name.trim_end_matches(".local"), format!("{name}."));
+    let instance = name.trim_end_matches(".local");
+    let host = format!("{name}.");
     let addresses: &[IpAddr] = &[];
     let properties: &[(&str, &str)] = &[(property.0, property.1.as_str())];
     let mut service =

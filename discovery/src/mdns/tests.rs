@@ -43,14 +43,17 @@ async fn wait_until(discovery: &Discovery, what: &str, hint: &Hint, there: bool)
     let now = discovery.sink.now();
     let fits = changes.wait_for(|known| known.candidates(hint, now).is_empty() != there);
     let waited = tokio::time::timeout(TIMEOUT, fits).await.is_ok();
-    let (known, status) = (discovery.directory(), discovery.status());
+    let known = discovery.directory();
+    let status = discovery.status();
     assert!(waited, "{what}; last seen: {known:#?} {status:?}");
 }
 
 #[tokio::test]
 async fn two_daemons_find_each_other_follow_changes_and_say_goodbye() {
-    let (jobs, port) = (Jobs::new(), free_port());
-    let (node, joiner) = (start(port, &jobs), start(port, &jobs));
+    let jobs = Jobs::new();
+    let port = free_port();
+    let node = start(port, &jobs);
+    let joiner = start(port, &jobs);
     node.announce(announcement(1, 0xa1, "aaaa11"));
     let search = joiner.search(invite("aaaa11"));
     wait_until(&joiner, "the inviter is found", &invite("aaaa11"), true).await;
@@ -78,8 +81,11 @@ async fn two_daemons_find_each_other_follow_changes_and_say_goodbye() {
 
 #[tokio::test]
 async fn shutdown_says_goodbye() {
-    let (jobs, others, port) = (Jobs::new(), Jobs::new(), free_port());
-    let (node, watcher) = (start(port, &jobs), start(port, &others));
+    let jobs = Jobs::new();
+    let others = Jobs::new();
+    let port = free_port();
+    let node = start(port, &jobs);
+    let watcher = start(port, &others);
     node.announce(announcement(1, 0xa1, "aaaa11"));
     let search = watcher.search(invite("aaaa11"));
     wait_until(&watcher, "the node is found", &invite("aaaa11"), true).await;
@@ -91,7 +97,8 @@ async fn shutdown_says_goodbye() {
 
 #[tokio::test]
 async fn a_daemon_that_dies_is_replaced() {
-    let (jobs, port) = (Jobs::new(), free_port());
+    let jobs = Jobs::new();
+    let port = free_port();
     let discovery = start(port, &jobs);
     let intent = watch::Sender::new(Intent { searches: 1, ..Intent::default() });
     let options = Options { scope: Scope::Loopback, port };
@@ -114,7 +121,8 @@ async fn a_daemon_that_dies_is_replaced() {
 
 #[tokio::test]
 async fn no_daemon_starts_until_requested() {
-    let (jobs, port) = (Jobs::new(), free_port());
+    let jobs = Jobs::new();
+    let port = free_port();
     let discovery = start(port, &jobs);
     let mut status = discovery.status_changes();
     let silent = status.wait_for(|status| status.activity == Activity::Silent);

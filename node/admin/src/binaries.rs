@@ -200,7 +200,8 @@ fn end_of_segments(file: &[u8]) -> Option<usize> {
         let number = bytes.iter().rev().fold(0_u64, |sum, byte| (sum << 8) | u64::from(*byte));
         usize::try_from(number).ok()
     };
-    let (table, length) = (number(SEGMENTS_AT, 8)?, number(SEGMENT_BYTES_AT, 2)?);
+    let table = number(SEGMENTS_AT, 8)?;
+    let length = number(SEGMENT_BYTES_AT, 2)?;
     let mut end = 0;
     for index in 0..number(SEGMENT_COUNT_AT, 2)? {
         let segment = table.checked_add(index.checked_mul(length)?)?;
@@ -309,7 +310,8 @@ mod tests {
 
     /// Returns the uncompressed archive, after checking its hash.
     fn download(packed: &Packed) -> Vec<u8> {
-        let (compressed, mut tar) = (packed.compress().unwrap(), Vec::new());
+        let compressed = packed.compress().unwrap();
+        let mut tar = Vec::new();
         GzDecoder::new(compressed.as_slice()).read_to_end(&mut tar).unwrap();
         assert!(compressed.len() < tar.len());
         assert_eq!(HEXLOWER.encode(digest(&SHA256, &tar).as_ref()), packed.hash);
@@ -318,10 +320,12 @@ mod tests {
 
     #[test]
     fn stripped_binary_still_runs() {
-        let (own, folder) = (std::env::current_exe().unwrap(), tempfile::tempdir().unwrap());
+        let own = std::env::current_exe().unwrap();
+        let folder = tempfile::tempdir().unwrap();
         let packed = pack(&own).unwrap();
         tar::Archive::new(download(&packed).as_slice()).unpack(folder.path()).unwrap();
-        let (stripped, is_elf) = (folder.path().join("nexus"), cfg!(target_os = "linux"));
+        let stripped = folder.path().join("nexus");
+        let is_elf = cfg!(target_os = "linux");
         let sizes = [&stripped, &own].map(|file| file.metadata().unwrap().len());
         assert_eq!(sizes[0] < sizes[1], is_elf, "{sizes:?}");
         let listed = Command::new(stripped).arg("--list").output().unwrap();
@@ -365,7 +369,8 @@ mod tests {
         malformed.resize(200, 0xff);
         let long = vec![0xff; 100_000];
         for content in [&b""[..], b"#!/bin/sh\n", ELF_MAGIC, &malformed, &long] {
-            let (mut file, mut read) = (tempfile::tempfile().unwrap(), Vec::new());
+            let mut file = tempfile::tempfile().unwrap();
+            let mut read = Vec::new();
             file.write_all(content).unwrap();
             let (bytes, mut reader) = without_sections(&file).unwrap();
             reader.read_to_end(&mut read).unwrap();

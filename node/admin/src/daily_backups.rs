@@ -79,7 +79,8 @@ impl DailyBackups {
             return Ok(());
         }
         let (backup, warnings) = self.with_repositories(backup).await?;
-        let (path, keep) = (folder.join(backup_name(now, Some(applied))), self.keep);
+        let path = folder.join(backup_name(now, Some(applied)));
+        let keep = self.keep;
         let write = move || {
             save(&backup, &path)?;
             prune(&folder, keep, |path| attachment_names(path).unwrap_or_default())
@@ -175,7 +176,8 @@ fn prune(
     let saved = list(folder)?;
     let older = saved.iter().rev().skip(1).map(|saved| saved.bytes);
     let is_over_limit = older.fold(0, u64::saturating_add) > OLDER_BYTES_MAX;
-    let (mut count, mut older_bytes) = (0, 0_u64);
+    let mut count = 0;
+    let mut older_bytes = 0_u64;
     let mut in_newer = BTreeSet::new();
     for BackupFile { bytes, path, .. } in saved.into_iter().rev() {
         let repositories = repositories_in(&path);

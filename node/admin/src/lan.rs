@@ -302,7 +302,8 @@ impl Lan {
             Err(error) => return Err(error),
         }
         self.clear_wanted_name();
-        let (before, now) = (before.unwrap_or_default(), own_name(&self.cluster).ok().flatten());
+        let before = before.unwrap_or_default();
+        let now = own_name(&self.cluster).ok().flatten();
         match now {
             Some(now) if now == wanted => tracing::info!("renamed from {before} to {now}"),
             Some(now) => tracing::warn!(
@@ -421,7 +422,8 @@ impl Lan {
         }
         let local_ips = interfaces::list().unwrap_or_default();
         let local_ips: Vec<IpAddr> = local_ips.iter().map(|interface| interface.address).collect();
-        let (bound, published) = (self.cluster.address(), self.addresses());
+        let bound = self.cluster.address();
+        let published = self.addresses();
         addresses.retain(|address| !is_own(*address, bound, &published, &local_ips));
         if !addresses.is_empty() {
             self.cluster.add_addresses(None, &addresses);

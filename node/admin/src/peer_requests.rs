@@ -31,7 +31,8 @@ impl PeerRequestHandler {
 
 impl AskHandler for PeerRequestHandler {
     fn answer(&self, from: NodeId, body: Bytes) -> BoxFuture<'static, Result<Bytes, AskError>> {
-        let (binaries, agents) = (self.binaries.clone(), self.agents.upgrade());
+        let binaries = self.binaries.clone();
+        let agents = self.agents.upgrade();
         Box::pin(async move {
             if let Ok(request) = serde_json::from_slice(&body) {
                 let answer = match request {

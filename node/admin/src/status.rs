@@ -21,7 +21,8 @@ const CERTIFICATE_WARNING_DAYS: u64 = 90;
 /// Returns the cluster as its leader sees it, or as this node sees it if no leader answers.
 #[boxed]
 pub async fn view(context: &Context) -> ClusterView {
-    let (handle, outbox) = (&context.cluster, &context.outbox);
+    let handle = &context.cluster;
+    let outbox = &context.outbox;
     let status = handle.status().await;
     let mut view = cluster_view(&status, handle.node());
     view.as_of = status.stale.then(|| nexus_node_core::as_of(handle, status.as_of));
@@ -279,7 +280,8 @@ fn older_warning(status: &Status) -> Option<String> {
     let older = known().filter(|member| versions::is_newer(newest, &member.version));
     let older: Vec<&str> = older.map(|member| member.name.as_str()).collect();
     (!older.is_empty()).then(|| {
-        let (who, runs) = (join_names(&older, "and"), if older.len() > 1 { "run" } else { "runs" });
+        let who = join_names(&older, "and");
+        let runs = if older.len() > 1 { "run" } else { "runs" };
         format!(
             "{who} {runs} an older nexus than {newest}: run `nexus upgrade` there, or install \
              {newest} manually if its node does not start"

@@ -44,7 +44,8 @@ pub async fn create(context: &Context, request: &TokenRequest) -> Result<NewToke
     }
     let now = read_local(context, |view| agent_tokens::now(context, view))?;
     let expires_at = request.ttl_seconds.map(|seconds| now.saturating_add(seconds * 1_000));
-    let (name, secret) = (request.name.clone(), agent_tokens::new_secret());
+    let name = request.name.clone();
+    let secret = agent_tokens::new_secret();
     let hash = agent_tokens::hash(&secret);
     let mut repos: Option<Vec<RepoId>> = None;
     for repo in &request.repos {
@@ -147,7 +148,8 @@ pub fn needs_lan(context: &Context) -> bool {
 #[boxed]
 pub async fn list(context: &Context, all: bool) -> Result<TokenList, ApiError> {
     let query = |view: &View<'_>| {
-        let (machines, now) = (Machines::load(view)?, agent_tokens::now(context, view)?);
+        let machines = Machines::load(view)?;
+        let now = agent_tokens::now(context, view)?;
         let mut listed = Vec::new();
         for token in tokens::all(view)?.into_iter().filter(|token| all || token.is_valid(now)) {
             listed.push(token_view(view, token, &machines, now)?);
@@ -216,7 +218,8 @@ mod tests {
 
     #[test]
     fn socket_with_a_long_path_is_mounted_at_a_short_one() {
-        let (short, long) = (PathBuf::from("/data/sockets"), PathBuf::from("/x".repeat(50)));
+        let short = PathBuf::from("/data/sockets");
+        let long = PathBuf::from("/x".repeat(50));
         assert_eq!(mount(short.clone()).target, short);
         assert_eq!(mount(long).target, PathBuf::from(SHORT_MOUNT_TARGET));
     }

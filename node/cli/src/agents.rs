@@ -301,7 +301,8 @@ pub(super) fn warn_unanswered(machines: &[nexus_contract::coding::AgentMachine],
 }
 
 async fn search_sessions(search: &SearchArgs, out: &mut Out) -> Result<Exit, Failure> {
-    let (words, limit) = (search.words.join(" "), search.count.to_string());
+    let words = search.words.join(" ");
+    let limit = search.count.to_string();
     let path = search.machine.path(PATH_SEARCH, &[("words", &words), ("limit", &limit)]);
     let found: SearchResult = search.machine.local.node()?.get(&path).await?;
     if out.is_json() {

@@ -139,7 +139,8 @@ pub async fn fetch(
         let download = node.download(&format!("{PATH_BACKUP}{query}")).await?;
         let warnings = download.header(HEADER_WARNINGS).map(decode_warnings).unwrap_or_default();
         let header = |name| download.header(name).map(str::to_owned);
-        let (stale, as_of) = (header(HEADER_STALE).map(|_true| true), header(HEADER_AS_OF));
+        let stale = header(HEADER_STALE).map(|_true| true);
+        let as_of = header(HEADER_AS_OF);
         let bytes = if file == Path::new(STDOUT) {
             let failed = |error| anyhow::Error::new(error).context("cannot write the backup");
             copy_download(download, io::stdout().lock(), failed, &sender).await?
@@ -191,7 +192,8 @@ async fn save(
 
 /// Describes a failure to write to a path that the user chose, with the fix if one is known.
 pub fn write_error(path: &Path, error: &io::Error) -> anyhow::Error {
-    let (path, kind) = (path.display(), error.kind());
+    let path = path.display();
+    let kind = error.kind();
     if matches!(kind, ErrorKind::PermissionDenied | ErrorKind::ReadOnlyFilesystem) {
         anyhow::anyhow!("cannot write {path}: {kind}: choose a folder that you can write to")
     } else {

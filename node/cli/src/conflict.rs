@@ -108,7 +108,8 @@ pub async fn remove_other_side(folder: &Folder, plan: &Plan) -> Result<(), Failu
 /// If writes stay blocked.
 #[boxed]
 pub async fn invite(folder: &Folder, plan: &Plan) -> Result<Vec<Rejoin>, Failure> {
-    let (node, since) = (LocalArgs::of(folder).node()?, Instant::now());
+    let node = LocalArgs::of(folder).node()?;
+    let since = Instant::now();
     while !node.get::<ClusterView>(PATH_CLUSTER).await.is_ok_and(|view| view.stale.is_none()) {
         if since.elapsed() >= WRITES_TIMEOUT {
             let text = "writes are still blocked: see `nexus status`, and run this command again";

@@ -123,7 +123,8 @@ pub(crate) async fn send_answer(
         out.value(&request);
         return Ok(Exit::Done);
     }
-    let (from, action) = (request.from.join(", "), action(&request));
+    let from = request.from.join(", ");
+    let action = action(&request);
     let done = if answer == Answer::Decline { "Declined" } else { "Consented to" };
     out.line(&format!("{done} the request from {from} to {action}."));
     if answer == Answer::Always {
@@ -174,7 +175,8 @@ pub(crate) fn show_change(change: &str, out: &mut Out) {
 }
 
 fn action(ConsentRequest { kind, machines, task, title, .. }: &ConsentRequest) -> String {
-    let (machines, task) = (machines.join(", "), task.as_deref().unwrap_or_default());
+    let machines = machines.join(", ");
+    let task = task.as_deref().unwrap_or_default();
     match kind {
         ConsentKind::Task => format!("run task {task} {title:?} on {machines}"),
         ConsentKind::Push => format!("push task {task} {title:?} to origin from {machines}"),

@@ -138,7 +138,8 @@ pub async fn run(args: DecideArgs, out: &mut Out) -> Result<Exit, Failure> {
 
 /// Returns false if a vote is open, and the person is not among its voters.
 async fn may_vote(caller: &CallerArgs, id: Option<u64>, out: &mut Out) -> bool {
-    let (person, mut is_excluded) = (caller.by(), false);
+    let person = caller.by();
+    let mut is_excluded = false;
     let input = DecideInput { action: Action::List, id, ..DecideInput::default() };
     let inspect = |found: DecideOutput, _: &mut Out| {
         is_excluded = found.decisions.iter().any(|decision| {

@@ -121,7 +121,8 @@ async fn list(caller: &CallerArgs, out: &mut Out) -> Result<Exit, Failure> {
 
 /// Returns the documents of all pages, and the result for the last page.
 async fn all(caller: &CallerArgs) -> Result<(Vec<DocumentEntry>, Map<String, Value>), Failure> {
-    let (mut docs, mut input) = (Vec::new(), ListGlobalDocsInput::default());
+    let mut docs = Vec::new();
+    let mut input = ListGlobalDocsInput::default();
     loop {
         let (page, result) = caller.person.call::<ListGlobalDocs>(&caller.local, &input).await?;
         input.before = page.docs.last().filter(|_| page.more).map(|last| last.doc_id.clone());
@@ -189,7 +190,8 @@ async fn write(caller: &CallerArgs, args: WriteArgs, out: &mut Out) -> Result<Ex
         .call::<SyncGlobalDoc>(&input, out, |written, out| {
             out.line(&done);
             if let Some(old) = written.replaced {
-                let (by, at) = (shown_name(&old.updated_by, ""), local_text(&old.last_updated));
+                let by = shown_name(&old.updated_by, "");
+                let at = local_text(&old.last_updated);
                 out.warning(&format!("this replaced the text that {by} wrote at {at}"));
             }
         })

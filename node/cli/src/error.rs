@@ -41,7 +41,8 @@ impl Invocation {
         while let Some((name, inner_matches)) = matches.subcommand()
             && let Some(inner) = command.find_subcommand(name)
         {
-            (command, matches) = (inner, inner_matches);
+            command = inner;
+            matches = inner_matches;
         }
         let flags = command.get_arguments().filter_map(|arg| arg.get_long());
         Self { is_tool_call, flags: flags.map(str::to_owned).collect() }

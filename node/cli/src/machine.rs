@@ -146,7 +146,8 @@ impl MachineArgs {
                     true => "choose a machine with --on",
                     false => "use more of the id",
                 };
-                let (one, other) = (qualified_name(&one), qualified_name(&other));
+                let one = qualified_name(&one);
+                let other = qualified_name(&other);
                 Err(Failure::Usage(format!("{name:?} matches both {one} and {other}: {remedy}")))
             }
         }

@@ -275,7 +275,8 @@ async fn create_task(
     if let Some(task) = existing_task(caller, &meeting, project.as_deref()).await? {
         let message = format!("Task {} already exists for this decision.", task.id);
         if out.is_json() {
-            let (task_id, status) = (task.id.clone(), task.status);
+            let task_id = task.id.clone();
+            let status = task.status;
             out.value(&CreateTaskOutput { task_id, status, message, task, existing: false });
         } else {
             out.line(&message);

@@ -61,14 +61,17 @@ pub struct MoveArgs {
 /// If the node is unreachable or refuses the request.
 #[boxed]
 pub async fn run(args: MoveArgs, out: &mut Out) -> Result<Exit, Failure> {
-    let (machine, node) = (&args.machine, args.machine.local.node()?.with_timeout(MOVE_TIMEOUT));
+    let machine = &args.machine;
+    let node = args.machine.local.node()?.with_timeout(MOVE_TIMEOUT);
     let Some(name) = &args.session else {
         let device = machine.on.as_deref().unwrap_or_default();
         let copies: CopyList = node.get(&machine.path(PATH_COPIES, &[("device", device)])).await?;
         return Ok(show(&copies, out));
     };
     let session = machine.find(name).await?;
-    let (agent, session_id, device) = (session.agent, session.id, session.device);
+    let agent = session.agent;
+    let session_id = session.id;
+    let device = session.device;
     let by = Some(machine.by());
     let Some(to) = args.to else {
         // `--keep-copy on desk` reads well, too.
@@ -111,7 +114,8 @@ pub async fn run(args: MoveArgs, out: &mut Out) -> Result<Exit, Failure> {
 
 /// Waits for a transfer, printing progress notes.
 async fn with_progress<T>(work: impl Future<Output = T>, out: &mut Out) -> T {
-    let (mut work, since) = (pin!(work), Instant::now());
+    let mut work = pin!(work);
+    let since = Instant::now();
     loop {
         if let Ok(done) = timeout(PROGRESS_INTERVAL, &mut work).await {
             return done;
@@ -136,7 +140,9 @@ fn show(copies: &CopyList, out: &mut Out) -> Exit {
                 .clone()
                 .or_else(|| copy.as_of.as_deref().map(age_cell))
                 .unwrap_or_default();
-            let (from, on, title) = (copy.from.clone(), copy.on.clone(), copy.title.clone());
+            let from = copy.from.clone();
+            let on = copy.on.clone();
+            let title = copy.title.clone();
             let id = short_id(&copy.session_id, &ids).to_owned();
             vec![id, copy.agent.id().to_owned(), from, on, state, title]
         };

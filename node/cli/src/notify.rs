@@ -103,7 +103,8 @@ fn format_parser() -> impl TypedValueParser<Value = Format> {
 /// If the node is unreachable or refuses the request.
 #[boxed]
 pub async fn run(args: NotifyArgs, out: &mut Out) -> Result<Exit, Failure> {
-    let (node, by) = (args.caller.local.node()?, args.caller.by());
+    let node = args.caller.local.node()?;
+    let by = args.caller.by();
     let query = format!("?by={}", percent_encoded(&by));
     match args.verb.unwrap_or(Verb::List) {
         Verb::List => {
@@ -165,7 +166,8 @@ fn show_list(list: &TargetList, out: &mut Out) {
 }
 
 fn attempt_text(attempt: &AttemptView) -> String {
-    let (machine, at) = (&attempt.machine, age_cell(&attempt.at));
+    let machine = &attempt.machine;
+    let at = age_cell(&attempt.at);
     match &attempt.error {
         Some(error) => format!("failed on {machine} ({at}): {error}"),
         None => format!("sent by {machine} ({at})"),
@@ -222,7 +224,8 @@ fn show_report(report: &TestReport, out: &mut Out) {
         out.hint("add one with `nexus notify add URL`");
     }
     for result in &report.results {
-        let (id, address) = (&result.id, &result.address);
+        let id = &result.id;
+        let address = &result.address;
         let target = if id == address { id.clone() } else { format!("{id} ({address})") };
         match &result.error {
             Some(error) => out.line(&format!("Failed to send to {target}: {error}")),

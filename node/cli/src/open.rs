@@ -226,7 +226,8 @@ async fn list(local: &LocalArgs, out: &mut Out) -> Result<Exit, Failure> {
         return Ok(Exit::Done);
     }
     let rows = list.browsers.into_iter().map(|browser| {
-        let (since, seen) = (date_cell(&browser.since), age_cell(&browser.last_seen_at));
+        let since = date_cell(&browser.since);
+        let seen = age_cell(&browser.last_seen_at);
         vec![browser.id, browser.person, browser.device, since, seen]
     });
     out.table(&["ID", "PERSON", "BROWSER", "SINCE", "LAST SEEN"], rows.collect());

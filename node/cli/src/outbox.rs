@@ -48,7 +48,8 @@ pub(crate) async fn show_waiting(local: &LocalArgs, out: &mut Out) {
 
 /// Prints an action that was not applied, with all of its text.
 pub(crate) fn describe_refused(action: &QueuedAction, out: &mut Out) {
-    let (what, at) = (kind_text(&action.kind), local_text(&action.queued_at));
+    let what = kind_text(&action.kind);
+    let at = local_text(&action.queued_at);
     out.line(&format!("A queued change was not applied: {what} ({at})"));
     action.refusal.iter().for_each(|why| out.line(&format!("  Reason: {why}")));
     action.text.lines().for_each(|line| out.line(&format!("  > {line}")));

@@ -47,7 +47,8 @@ impl Pause {
         file.set_len(0).with_context(failed)?;
         let pause = Self { file, path, local: LocalArgs::of(folder) };
         let started_at = || folder.read_endpoint().map(|endpoint| endpoint.started_at);
-        let (before, since) = (started_at(), Instant::now());
+        let before = started_at();
+        let since = Instant::now();
         let _asked: Done = pause.local.node()?.post(PATH_RESTART, &json!({})).await?;
         while pause.file.metadata().is_ok_and(|written| written.len() == 0) {
             // An older binary does not wait.

@@ -74,7 +74,8 @@ impl PersonArgs {
             queue: self.may_queue,
             ..ToolCall::default()
         };
-        let (node, mut retries) = (local.node()?, 0..RATE_LIMIT_RETRIES);
+        let node = local.node()?;
+        let mut retries = 0..RATE_LIMIT_RETRIES;
         let result = loop {
             let seconds = match Box::pin(call::send(&node, call.clone())).await {
                 Err(error) if error.is_rate_limit() && retries.next().is_some() => {

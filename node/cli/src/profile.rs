@@ -117,7 +117,8 @@ struct SettingsArgs {
 #[boxed]
 pub async fn run(args: ProfileArgs, out: &mut Out) -> Result<Exit, Failure> {
     let ProfileArgs { verb, caller } = args;
-    let (node, by) = (caller.local.node()?, caller.by());
+    let node = caller.local.node()?;
+    let by = caller.by();
     let answer: Result<ProfileView, _> = match verb.unwrap_or(Verb::List) {
         Verb::List => {
             list(&node.get(PATH_PROFILES).await.map_err(hint_restart_if_outdated)?, out);
@@ -134,7 +135,8 @@ pub async fn run(args: ProfileArgs, out: &mut Out) -> Result<Exit, Failure> {
             return Ok(Exit::Done);
         }
         Verb::Add(settings) => {
-            let (path, request) = (settings.target.path(), request(*settings, by)?);
+            let path = settings.target.path();
+            let request = request(*settings, by)?;
             let has_folder = request.folder.as_ref().is_some_and(|folder| !folder.is_empty());
             if request.answers_agents == Some(true) && !has_folder {
                 let text = "--answer-agents needs a folder to answer in: add --folder DIR";
@@ -204,7 +206,8 @@ fn warn_of_missing_folder(request: &ProfileRequest, out: &mut Out) {
 
 /// Warns if no machine lists the profile's agent. An image brings its own built-in agent.
 async fn warn_of_missing_agent(profile: &ProfileView, caller: &CallerArgs, out: &mut Out) {
-    let (name, kind) = (&profile.agent, profile.agent.parse::<AgentKind>().ok());
+    let name = &profile.agent;
+    let kind = profile.agent.parse::<AgentKind>().ok();
     let has_it = |host: &AgentMachine| {
         let mut added = host.endpoints.iter().map(|model| &model.name).chain(&host.acp_agents);
         added.any(|added| added.eq_ignore_ascii_case(name))

@@ -43,7 +43,8 @@ pub async fn run(args: ReceiptsArgs, out: &mut Out) -> Result<Exit, Failure> {
         Some(id) if id.caller_kind().is_conversation() => id,
         Some(name) => sender(&node, name).await?,
     };
-    let (of, limit) = (percent_encoded(&of), args.limit);
+    let of = percent_encoded(&of);
+    let limit = args.limit;
     let result: Map<String, Value> =
         node.get(&format!("{PATH_RECEIPTS}?of={of}&limit={limit}")).await?;
     if out.is_json() {

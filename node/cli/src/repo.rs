@@ -133,8 +133,11 @@ async fn list(caller: &CallerArgs, out: &mut Out) -> Result<(), Failure> {
 /// Returns a row for each target branch. Another branch's `.nexus.toml` may name another check.
 fn rows(repository: &RepoView) -> Vec<Vec<String>> {
     let others = repository.branches.iter().cloned().map(|other| {
-        let (branch, head, queue) = (other.branch, other.head, other.queue);
-        let (check, commands_incomplete) = (other.check, other.commands_incomplete);
+        let branch = other.branch;
+        let head = other.head;
+        let queue = other.queue;
+        let check = other.check;
+        let commands_incomplete = other.commands_incomplete;
         row(&RepoView { branch, head, queue, check, commands_incomplete, ..repository.clone() })
     });
     std::iter::once(row(repository)).chain(others).collect()
@@ -160,7 +163,8 @@ fn row(repository: &RepoView) -> Vec<String> {
 /// Names each key of `.nexus.toml` that a flag overrides, and says how to use the file again.
 fn show_overrides(repository: &RepoView, out: &mut Out) {
     let Some(own) = repository.machines.iter().find(|machine| machine.is_local) else { return };
-    let (name, folder) = (&repository.name, quoted(&own.folder));
+    let name = &repository.name;
+    let folder = quoted(&own.folder);
     for key in &repository.overridden {
         let (flag, reset) = overrides::flag_and_reset(key);
         out.hint(&format!(
@@ -183,7 +187,8 @@ async fn show_overrides_of(name: &str, caller: &CallerArgs, out: &mut Out) {
 fn show_problems(repository: &RepoView, out: &mut Out) {
     show_overrides(repository, out);
     if let Some(PendingSettings { from, waiting_for, change }) = &repository.pending_settings {
-        let (name, machines) = (&repository.name, waiting_for.join(", "));
+        let name = &repository.name;
+        let machines = waiting_for.join(", ");
         let cause = if machines.is_empty() { "an empty merge queue" } else { "consent on " };
         out.line(&format!("New settings of {name} from {from} wait for {cause}{machines}:"));
         consent::show_change(change, out);

@@ -58,7 +58,8 @@ pub async fn run(args: RestartArgs, out: &mut Out) -> Result<Exit, Failure> {
 /// Restarts the node, waits until it is ready, and returns its health. Returns `None` without
 /// waiting if the node was given by address, because that address may change.
 pub(super) async fn restart(local: &LocalArgs) -> Result<Option<Health>, Failure> {
-    let (folder, up) = (local.folder()?, local.source()?.up_command());
+    let folder = local.folder()?;
+    let up = local.source()?.up_command();
     let before = folder.read_endpoint().map(|endpoint| endpoint.started_at);
     let response: Result<Done, _> = local.node()?.post(PATH_RESTART, &json!({})).await;
     if let Err(error) = response {
@@ -79,7 +80,8 @@ pub(super) async fn restart(local: &LocalArgs) -> Result<Option<Health>, Failure
 
 /// Waits until a node serves whose start time is not `before`, and returns its health.
 pub(super) async fn await_start(local: &LocalArgs, before: Option<u64>) -> Result<Health, Failure> {
-    let (folder, up) = (local.folder()?, local.source()?.up_command());
+    let folder = local.folder()?;
+    let up = local.source()?.up_command();
     let since = Instant::now();
     loop {
         let now = folder.read_endpoint().map(|endpoint| endpoint.started_at);

@@ -200,7 +200,8 @@ async fn start_run(args: StartArgs, out: &mut Out) -> Result<Exit, Failure> {
 async fn stop(args: StopArgs, out: &mut Out) -> Result<Exit, Failure> {
     let answer = if args.what.starts_with(RUN_ID_PREFIX) && !args.close {
         let (run, device) = args.machine.find_run(&args.what).await?;
-        let (device, by) = (Some(device), Some(args.machine.by()));
+        let device = Some(device);
+        let by = Some(args.machine.by());
         let request = StopRequest { run, device, by };
         args.machine.local.node()?.post::<_, Stopped>(PATH_STOP_RUN, &request).await?
     } else {
@@ -223,8 +224,10 @@ async fn stop(args: StopArgs, out: &mut Out) -> Result<Exit, Failure> {
 /// Returns the request for `AGENT:ID --on MACHINE`, which needs no permission to list sessions.
 fn request_by_full_id(args: &StopArgs) -> Option<InterruptRequest> {
     let (agent, id) = args.what.split_once(':')?;
-    let (device, by) = (Some(args.machine.on.clone()?), Some(args.machine.by()));
-    let (agent, session_id) = (agent.parse().ok()?, id.to_owned());
+    let device = Some(args.machine.on.clone()?);
+    let by = Some(args.machine.by());
+    let agent = agent.parse().ok()?;
+    let session_id = id.to_owned();
     Some(InterruptRequest { agent, session_id, close: args.close, device, by })
 }
 
@@ -234,7 +237,9 @@ pub(super) async fn interrupt(
     session: &Session,
     close: bool,
 ) -> Result<Stopped, Failure> {
-    let (agent, session_id, by) = (session.agent, session.id.clone(), Some(machine.by()));
+    let agent = session.agent;
+    let session_id = session.id.clone();
+    let by = Some(machine.by());
     let device = session.device.clone();
     let request = InterruptRequest { agent, session_id, close, device, by };
     Ok(machine.local.node()?.post(PATH_INTERRUPT, &request).await?)

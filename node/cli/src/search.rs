@@ -61,7 +61,8 @@ pub async fn run(args: SearchArgs, out: &mut Out) -> Result<Exit, Failure> {
         return Err(Failure::Usage("the search is empty: give at least one word".to_owned()));
     }
     let (messages, has_more_messages) = own_messages(&args, &words).await?;
-    let (words, by) = (percent_encoded(&words), percent_encoded(&args.person.id(&args.local)));
+    let words = percent_encoded(&words);
+    let by = percent_encoded(&args.person.id(&args.local));
     let kind = args.kind.map(|kind| format!("&in={}", kind.as_str())).unwrap_or_default();
     let path = format!("{PATH_SEARCH_ALL}?words={words}&limit={}&by={by}{kind}", args.limit);
     let mut results: Results =

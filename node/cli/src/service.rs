@@ -115,7 +115,8 @@ async fn install(args: Install, out: &mut Out) -> Result<Exit, Failure> {
     let (program, _) = program(&running, &nexus_node_config::search_path());
     let folder = Folder::find(args.data.as_deref())?;
     let is_default = folder == Folder::find(None)?;
-    let (user, log) = (nexus_node_config::account(), manager.log_file()?);
+    let user = nexus_node_config::account();
+    let log = manager.log_file()?;
     // Under sudo, the environment is root's and not that of the service's user.
     let is_sudo = std::env::var_os("SUDO_USER").is_some();
     let unit = Unit {
@@ -258,7 +259,8 @@ fn uninstall(scope: &ScopeArgs, out: &mut Out) -> Result<Exit, Failure> {
 
 fn status(scope: &ScopeArgs, out: &mut Out) -> Result<Exit, Failure> {
     let manager = scope.manager()?;
-    let (is_installed, is_running) = (manager.file().exists(), manager.is_running());
+    let is_installed = manager.file().exists();
+    let is_running = manager.is_running();
     let file = manager.file().display().to_string();
     if out.is_json() {
         let file = is_installed.then_some(file);

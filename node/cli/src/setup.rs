@@ -256,7 +256,9 @@ impl Wizard<'_> {
 
     /// Offers the sleep script. Only an answer on the terminal runs sudo, never `--yes`.
     fn offer_sleep_script(&mut self) -> Result<(), Failure> {
-        let (step, problem, path) = ("sleep-script", sleep_script::PROBLEM, sleep_script::PATH);
+        let step = "sleep-script";
+        let problem = sleep_script::PROBLEM;
+        let path = sleep_script::PATH;
         self.say(&format!("\n{problem}. The script {path} makes it wait for a few seconds."));
         let can_ask = !self.args.yes && !self.args.dry_run;
         if can_ask && self.ask("Install the script with sudo?", true)? {

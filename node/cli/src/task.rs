@@ -346,7 +346,8 @@ struct EditArgs {
 pub async fn run(args: TaskArgs, out: &mut Out) -> Result<Exit, Failure> {
     let TaskArgs { verb, mut caller } = args;
     let verb = verb.unwrap_or(Verb::List { all: false, scheduled: false });
-    let (queue, is_list) = (verb.queue(), matches!(verb, Verb::List { .. }));
+    let queue = verb.queue();
+    let is_list = matches!(verb, Verb::List { .. });
     caller.person.may_queue = queue.is_some_and(|queue| queue.is_on(out));
     let queue_hint = if matches!(&verb, Verb::Add(args) if args.wait) {
         Some("replace --wait with --start --queue to add it on return")
@@ -473,9 +474,12 @@ async fn dispatch(caller: &CallerArgs, verb: Verb, out: &mut Out) -> Result<Exit
 }
 
 async fn reopen(caller: &CallerArgs, task: TaskRef, out: &mut Out) -> Result<Exit, Failure> {
-    let (id, reason) = (task.id, task.text.join(" "));
+    let id = task.id;
+    let reason = task.text.join(" ");
     let lacks_reason = reason.is_empty();
-    let (action, task_id, text) = (Action::Reopen, Some(id.clone()), Some(reason));
+    let action = Action::Reopen;
+    let task_id = Some(id.clone());
+    let text = Some(reason);
     let input = BoardInput { action, task_id, text, ..BoardInput::default() };
     let error = match change(caller, &input, out).await {
         Err(Failure::Refused(error)) => error,

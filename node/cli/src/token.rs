@@ -182,7 +182,8 @@ fn volume(Mount { source, target }: &Mount) -> String {
 }
 
 async fn list(args: &ListArgs, out: &mut Out) -> Result<(), Failure> {
-    let (node, path) = (args.local.node()?, format!("{PATH_TOKENS}?all={}", args.all));
+    let node = args.local.node()?;
+    let path = format!("{PATH_TOKENS}?all={}", args.all);
     let list: TokenList = node.get(&path).await.map_err(hint_restart_if_outdated)?;
     if out.is_json() {
         out.value(&list);
@@ -222,8 +223,8 @@ fn row(token: &TokenView) -> Vec<String> {
 }
 
 async fn revoke(args: &RevokeArgs, out: &mut Out) -> Result<(), Failure> {
-    let (node, path) =
-        (args.local.node()?, format!("{PATH_TOKENS}/{}", percent_encoded(&args.name)));
+    let node = args.local.node()?;
+    let path = format!("{PATH_TOKENS}/{}", percent_encoded(&args.name));
     let done: Done = node.delete(&path).await.map_err(hint_restart_if_outdated)?;
     if out.is_json() {
         out.value(&done);

@@ -108,7 +108,8 @@ pub async fn run(args: UpgradeArgs, out: &mut Out) -> Result<Exit, Failure> {
     if let Some(hash) =
         args.sha256.as_ref().filter(|it| !it.trim().eq_ignore_ascii_case(&offer.hash))
     {
-        let (from, offered) = (&offer.from, &offer.hash);
+        let from = &offer.from;
+        let offered = &offer.hash;
         let text = format!("{from} offers the archive {offered}, not {hash}: nothing was changed");
         return Err(anyhow::anyhow!(text).into());
     }
@@ -234,7 +235,8 @@ async fn fetch(
 
 /// Waits for machines that have just stopped. Restarting one at a time keeps the quorum.
 async fn wait_for_restarting_voters(local: &LocalArgs, out: &mut Out) -> Result<(), Failure> {
-    let (since, node) = (Instant::now(), local.node()?);
+    let since = Instant::now();
+    let node = local.node()?;
     let mut was_announced = false;
     loop {
         let view: ClusterView = node.get(PATH_CLUSTER).await?;

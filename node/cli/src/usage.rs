@@ -48,7 +48,8 @@ pub struct UsageArgs {
 /// If the node is unreachable or refuses the request.
 #[boxed]
 pub async fn run(args: UsageArgs, out: &mut Out) -> Result<Exit, Failure> {
-    let (days, device) = (args.days.to_string(), args.machine.on.as_deref().unwrap_or_default());
+    let days = args.days.to_string();
+    let device = args.machine.on.as_deref().unwrap_or_default();
     let query = [("per", args.by.as_str()), ("days", &days), ("device", device)];
     let node = args.machine.local.node()?.with_timeout(REQUEST_TIMEOUT);
     let report: UsageReport = node.get(&args.machine.path(PATH_USAGE, &query)).await?;

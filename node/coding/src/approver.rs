@@ -122,7 +122,8 @@ impl Approver {
             let details = self.router.ask::<(String, Value)>(by, Some(&approval.device), request);
             if let Ok(Ok((workspace, input))) = tokio::time::timeout(DETAILS_TIMEOUT, details).await
             {
-                (approval.workspace, approval.input) = (workspace, input);
+                approval.workspace = workspace;
+                approval.input = input;
             }
             approval
         });

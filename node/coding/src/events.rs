@@ -50,7 +50,8 @@ impl RunEvents {
     /// Streams run events until the receiver is dropped.
     pub fn subscribe(self: &Arc<Self>) -> mpsc::Receiver<Value> {
         let (sender, receiver) = mpsc::channel(BUFFERED_MAX);
-        let (this, token) = (Arc::clone(self), self.jobs.token());
+        let this = Arc::clone(self);
+        let token = self.jobs.token();
         self.jobs.spawn("coding events", async move {
             token.run_until_cancelled(this.stream_all(sender)).await;
         });
@@ -58,7 +59,8 @@ impl RunEvents {
     }
 
     async fn stream_all(self: Arc<Self>, sender: mpsc::Sender<Value>) {
-        let (mut changes, mut remote) = (self.runs.changes(), self.remote_runs.records.subscribe());
+        let mut changes = self.runs.changes();
+        let mut remote = self.remote_runs.records.subscribe();
         let mut known = BTreeSet::new();
         // For runs that predate the reader, only later events are sent.
         let mut is_new = false;
@@ -68,7 +70,9 @@ impl RunEvents {
             runs.extend(remote.borrow_and_update().iter().take(FOLLOWED_RUNS_MAX).cloned());
             known.retain(|known| runs.iter().any(|run| run.run.id == *known));
             for run in runs.into_iter().filter(|run| known.insert(run.run.id.clone())) {
-                let (this, sender, token) = (Arc::clone(&self), sender.clone(), self.jobs.token());
+                let this = Arc::clone(&self);
+                let sender = sender.clone();
+                let token = self.jobs.token();
                 self.jobs.spawn("coding run", async move {
                     token.run_until_cancelled(this.stream_run(run, is_new, sender)).await;
                 });

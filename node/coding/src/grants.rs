@@ -69,12 +69,14 @@ impl Grants {
     /// # Errors
     /// If the local state cannot be read.
     pub fn list(&self) -> Result<GrantList, ApiError> {
-        let (control, peers) = (&self.control, &self.peers);
+        let control = &self.control;
+        let peers = &self.peers;
         let permanent = control.grants_at(u64::MAX).map_err(errors::read_failed)?;
         let named = |(who, (terms, deadline)): (Grantee, (Terms, Option<u64>))| {
             let afterwards = deadline.and(permanent.get(&who)).map(|(terms, _)| terms.clone());
             let afterwards = afterwards.filter(|terms| !terms.rights.is_empty());
-            let (is_unbound, until) = (matches!(who, Grantee::Person(_)), deadline.map(time::text));
+            let is_unbound = matches!(who, Grantee::Person(_));
+            let until = deadline.map(time::text);
             let who = match who {
                 Grantee::Everybody => EVERYBODY.to_owned(),
                 Grantee::Member(node) => peers.name_of(node),
@@ -173,7 +175,8 @@ impl Grants {
         request: &RightsRequest,
         request_id: Option<&str>,
     ) -> Result<GrantList, ApiError> {
-        let (who, terms) = (self.parse_grantee(&request.who)?, validated(request.terms())?);
+        let who = self.parse_grantee(&request.who)?;
+        let terms = validated(request.terms())?;
         if terms.rights.is_empty() && request.seconds.is_some() {
             let text = "a time limit needs at least one permission to grant";
             return Err(ApiError::invalid(text).with_field("seconds"));

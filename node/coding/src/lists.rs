@@ -54,7 +54,8 @@ impl CachedList {
             requests: Vec::new(),
             ..new.view.clone()
         };
-        (self.fetched_at, self.view) = (new.fetched_at, view);
+        self.fetched_at = new.fetched_at;
+        self.view = view;
     }
 }
 
@@ -237,7 +238,8 @@ impl ClusterLists {
             // Check the permission: another caller may have filled the cache, or it was revoked.
             Err(error) if error.is(Reason::DeviceOffline) && self.may_read(member.id, by) => {
                 let mut response = cache.get(&member.id).cloned().unwrap_or_default();
-                let (id, copies) = (filter.id.as_deref(), &self.copies);
+                let id = filter.id.as_deref();
+                let copies = &self.copies;
                 let mut copied = copies.sessions_from(&member.name, id);
                 // An agent's id also matches the earlier session that it has left.
                 let is_found =
@@ -282,8 +284,8 @@ impl ClusterLists {
 
     /// Returns whether the log permits a caller to read all agents of another machine.
     fn may_read(&self, machine: NodeId, by: &str) -> bool {
-        let (own, person) =
-            (self.context.cluster.node(), Some(by).filter(|by| by.caller_kind().is_person()));
+        let own = self.context.cluster.node();
+        let person = Some(by).filter(|by| by.caller_kind().is_person());
         let now = self.context.clock.wall_millis();
         let level = self
             .context

@@ -43,7 +43,8 @@ pub(crate) async fn propose_while(
 pub(crate) async fn record_run(cluster: Cluster, runs: Runs, run: Run) {
     let Run { id, agent, .. } = run;
     let agent = agent.id().to_owned();
-    let (session, by) = (run.asked_session_id, run.by);
+    let session = run.asked_session_id;
+    let by = run.by;
     propose(
         &cluster,
         AgentCommand::RunStarted { run: id.clone(), agent: agent.clone(), session, by },

@@ -66,7 +66,8 @@ impl Models {
     pub async fn add_endpoint(&self, request: EndpointRequest) -> Result<EndpointView, ApiError> {
         let host = nexus_vendors::endpoint_host();
         if self.programs.cli(host.kind()).is_none() {
-            let (name, install) = (host.name(), host.info().install_command);
+            let name = host.name();
+            let install = host.info().install_command;
             let text = format!(
                 "added models run in {name}, which is not installed on the agent's machine: run \
                  `{install}` there (no login is needed)"
@@ -124,7 +125,8 @@ impl Models {
     /// # Errors
     /// If there is none of this name.
     pub fn remove(&self, name: &str) -> Result<(), ApiError> {
-        let (name, known) = (name.to_lowercase(), self.added_names());
+        let name = name.to_lowercase();
+        let known = self.added_names();
         if !known.contains(&name) {
             let known: Vec<&str> = known.iter().map(String::as_str).collect();
             let text = unknown_name("added model", &name, &known);

@@ -77,7 +77,9 @@ impl Mover {
     /// If the move fails. Ownership then returns to the source, or the error says how to return it.
     #[boxed]
     pub async fn move_session(&self, by: &str, request: MoveRequest) -> Result<Moved, ApiError> {
-        let (mover, by, token) = (self.clone(), by.to_owned(), self.context.jobs.token());
+        let mover = self.clone();
+        let by = by.to_owned();
+        let token = self.context.jobs.token();
         let (answer, answered) = oneshot::channel();
         self.context.jobs.spawn("move of a session", async move {
             let work = Box::pin(mover.execute(&by, &request));
@@ -91,7 +93,8 @@ impl Mover {
     }
 
     async fn execute(&self, by: &str, request: &MoveRequest) -> Result<Moved, ApiError> {
-        let (agent, id) = (request.agent, request.session_id.as_str());
+        let agent = request.agent;
+        let id = request.session_id.as_str();
         let listed = self.machine(request.device.as_deref())?;
         let to = self.machine(Some(&request.to))?;
         self.peers.catch_up().await?;
@@ -127,7 +130,8 @@ impl Move<'_> {
     /// Runs the move. `owner` is the session's owner in the log, or else its original machine.
     async fn run(&self, owner: NodeId) -> Result<Moved, ApiError> {
         let (agent, id) = self.session();
-        let (from, to) = (&self.from, &self.to);
+        let from = &self.from;
+        let to = &self.to;
         if from.id == to.id && owner == to.id {
             let text = format!("the session is already on {}: choose another machine", to.name);
             return Err(ApiError::invalid(text));
@@ -181,7 +185,8 @@ impl Move<'_> {
     /// Checks that the target has the session's model, because API keys are not transferred.
     async fn check_endpoint(&self, endpoint: Option<String>) -> Result<(), ApiError> {
         let Some(name) = endpoint else { return Ok(()) };
-        let (to, request) = (&self.to.name, AgentRequest::Overview { fresh: false });
+        let to = &self.to.name;
+        let request = AgentRequest::Overview { fresh: false };
         let view: AgentsView = self.mover.router.ask(self.by, Some(to), request).await?;
         if view.endpoints.iter().any(|it| it.name == name) {
             Ok(())
@@ -221,7 +226,8 @@ impl Move<'_> {
 
     /// Finds the target's copy of a session whose machine is offline.
     async fn find_copy(&self, offline: &ApiError) -> Result<CopyView, ApiError> {
-        let (from, to) = (&self.from.name, &self.to.name);
+        let from = &self.from.name;
+        let to = &self.to.name;
         let list: CopyList = self.send_step(&self.to, TransferStep::ListCopies).await?;
         let matches = |copy: &CopyView| {
             (copy.agent, copy.session_id.clone()) == self.session() && copy.from == *from
@@ -237,7 +243,8 @@ impl Move<'_> {
     }
 
     async fn install_copy(&self, copy: CopyView) -> Result<Moved, ApiError> {
-        let ((agent, id), folder) = (self.session(), self.request.folder.clone());
+        let (agent, id) = self.session();
+        let folder = self.request.folder.clone();
         let moved = self.install(TransferStep::InstallCopy { agent, id, folder }).await?;
         Ok(Moved { as_of: copy.as_of, ..moved })
     }
@@ -260,7 +267,8 @@ impl Move<'_> {
         let archive: Box<SessionArchive> =
             self.send_step(&self.from, TransferStep::Pack { agent, id, known_commits }).await?;
         let left_out = archive.manifest.left_out.clone();
-        let (from, folder) = (self.from.name.clone(), self.request.folder.clone());
+        let from = self.from.name.clone();
+        let folder = self.request.folder.clone();
         Ok(Moved {
             left_out,
             ..self.install(TransferStep::Install { from, archive, folder }).await?
@@ -270,13 +278,15 @@ impl Move<'_> {
     async fn install(&self, step: TransferStep) -> Result<Moved, ApiError> {
         let placed: Placed = self.send_step(&self.to, step).await?;
         let set_aside = placed.set_aside.map(|folder| folder.display().to_string());
-        let (notes, left_out) = (placed.notes, placed.left_out);
+        let notes = placed.notes;
+        let left_out = placed.left_out;
         Ok(Moved { set_aside, notes, left_out, ..self.result(placed.folder.display().to_string()) })
     }
 
     /// Returns the session to its source, and adds its current location to the error.
     async fn undo(&self, error: &ApiError, work: InterruptedWork) -> ApiError {
-        let (from, id) = (&self.from.name, &self.request.session_id);
+        let from = &self.from.name;
+        let id = &self.request.session_id;
         let now = if self.return_ownership(self.to.id).await.is_err() {
             format!("The session is read-only until you run `nexus move {id} --to {from}`")
         } else if let (_, Some(dropped)) =
@@ -297,7 +307,8 @@ impl Move<'_> {
         resume_prompt: &str,
         work: InterruptedWork,
     ) -> (Option<Run>, Option<String>) {
-        let ((agent, id), Mover { peers, router, .. }) = (self.session(), self.mover);
+        let (agent, id) = self.session();
+        let Mover { peers, router, .. } = self.mover;
         let sender = |run: &Run| Sender {
             node: run.from_node.map_or(self.from.id, NodeId),
             by: run.by.clone(),
@@ -307,10 +318,12 @@ impl Move<'_> {
         let turn = work.turn_mode.map(|freedom| (remote_sender, resume_prompt.to_owned(), freedom));
         let queued = work.queued.into_iter().map(|run| (Some(sender(&run)), run.text, run.freedom));
         let trusted = [self.from.id, on.id, self.mover.context.cluster.node()];
-        let (mut first, mut dropped) = (None, Vec::new());
+        let mut first = None;
+        let mut dropped = Vec::new();
         for (sender, text, freedom) in turn.into_iter().chain(queued) {
             let start: String = text.chars().take(DROPPED_PROMPT_CHARS).collect();
-            let (agent, session_id) = (agent.id().to_owned(), Some(id.clone()));
+            let agent = agent.id().to_owned();
+            let session_id = Some(id.clone());
             let prompt = SendRequest { agent, text, session_id, freedom, ..SendRequest::default() };
             let (name, request) =
                 match sender.filter(|it| it.by != self.by || !trusted.contains(&it.node)) {

@@ -46,11 +46,13 @@ impl Overview {
         let runs = self.runs.list(usize::MAX).into_iter();
         let runs = runs.filter(|run| permissions.covers_run(requester, Access::Read, run));
         let runs = runs.take(LISTED_RUNS_MAX).map(with_short_output).collect();
-        let (agents, endpoints) = (self.programs.agents(fresh).await, self.models.endpoint_views());
+        let agents = self.programs.agents(fresh).await;
+        let endpoints = self.models.endpoint_views();
         let mut unprompted = unprompted::find(&self.cluster, self.programs.user_home()).await;
         unprompted.retain(|open| permissions.covers(Access::Read, open.agent, &open.folder));
         let requests = self.remote_approval.decidable_requests(requester);
-        let (acp_agents, may) = (self.models.acp_names(), permissions.0);
+        let acp_agents = self.models.acp_names();
+        let may = permissions.0;
         AgentsView { agents, endpoints, acp_agents, runs, unprompted, may, requests, device: None }
     }
 }

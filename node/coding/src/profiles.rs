@@ -43,7 +43,9 @@ impl Profiles {
         peers: &Arc<Peers>,
         control: &Arc<AccessControl>,
     ) -> Arc<Self> {
-        let (context, peers, control) = (context.clone(), Arc::clone(peers), Arc::clone(control));
+        let context = context.clone();
+        let peers = Arc::clone(peers);
+        let control = Arc::clone(control);
         Arc::new(Self { context, peers, control })
     }
 
@@ -154,7 +156,8 @@ impl Profiles {
         let Some(author) = self.untrusted_authors(profile).find(|it| !is_own_prompt(it)) else {
             return Ok(());
         };
-        let (name, here) = (&profile.name, self.peers.own_name());
+        let name = &profile.name;
+        let here = self.peers.own_name();
         let text = format!(
             "the profile {name} was written on {}, which has no `steer` permission on {here}: on \
              {here}, read it with `nexus profile show {name}`, and accept it with `nexus access \
@@ -291,7 +294,8 @@ mod tests {
     use super::*;
 
     fn critic(is_read_only: bool) -> Profile {
-        let (agent, instructions) = ("codex".to_owned(), "Be brief.".to_owned());
+        let agent = "codex".to_owned();
+        let instructions = "Be brief.".to_owned();
         let settings =
             ProfileSettings { agent, instructions, is_read_only, ..ProfileSettings::default() };
         Profile { name: "critic".to_owned(), settings, ..Profile::default() }

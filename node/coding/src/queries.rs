@@ -66,7 +66,8 @@ impl SessionQueries {
         permissions: Permissions,
         filter: SessionFilter,
     ) -> Result<PageResponse<Session>, ApiError> {
-        let (id, skip) = (filter.id.map(|id| self.store.resolve_agent_id(id)), filter.skip);
+        let id = filter.id.map(|id| self.store.resolve_agent_id(id));
+        let skip = filter.skip;
         let wanted = sessions::ListFilter {
             agent: filter.agent,
             workspace: filter.workspace.map(PathBuf::from),
@@ -116,7 +117,8 @@ impl SessionQueries {
             granted.covers(Access::Read, agent, folder)
         });
         let scope = (!permissions.has_unscoped(Access::Read)).then_some(covers);
-        let (limit, now) = (limit.min(PAGE_MAX), self.clock.wall_millis());
+        let limit = limit.min(PAGE_MAX);
+        let now = self.clock.wall_millis();
         let matches = self.index.search(words, limit, scope, now, index_wait(is_quick)).await?;
         // Check again: the permission may have been revoked or narrowed during the wait.
         if self.control.check(requester, &[Access::Read])?.0 != permissions.0 {

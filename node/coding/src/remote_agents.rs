@@ -29,7 +29,8 @@ impl RemoteAgents {
         member: &MemberStatus,
         envelope: RequestEnvelope,
     ) -> Result<Value, ApiError> {
-        let (entry, by) = (audit::request_entry(&envelope.request), envelope.by.clone());
+        let entry = audit::request_entry(&envelope.request);
+        let by = envelope.by.clone();
         let answer = self.peers.send(member, envelope).await;
         if let Some(entry) = entry {
             let entry = AuditEntry { by, ..audit::with_outcome(entry, &answer) };

@@ -122,7 +122,8 @@ impl ClusterSearch {
         let limit = request.limit.min(HITS_MAX);
         let request = SearchRequest { limit: limit + 1, ..*request };
         let (matches, as_of) = self.search_state(request, hidden, untranslated).await;
-        let (mut matches, mut gaps) = (matches?, Vec::new());
+        let mut matches = matches?;
+        let mut gaps = Vec::new();
         let partial = fall_back_to_partial(vec![&mut matches]);
         let mut hits = take_hits(&self.peers.own_name(), Ok(matches), &mut gaps);
         let more = hits.len() > limit;

@@ -131,14 +131,16 @@ impl Usage {
         per: Grouping,
         days: u32,
     ) -> Result<Vec<UsageRow>, ApiError> {
-        let (zone, here) = (TimeZone::system(), self.peers.own_name());
+        let zone = TimeZone::system();
+        let here = self.peers.own_name();
         let from = period_start(self.context.clock.wall_millis(), days, &zone).unwrap_or(0);
-        let (remote_periods, presence) =
-            (self.arrivals.remote_periods(), Arc::clone(&self.context.presence));
+        let remote_periods = self.arrivals.remote_periods();
+        let presence = Arc::clone(&self.context.presence);
         self.store
             .read(move |all, _| {
                 let spent = all.answers_since(from, &remote_periods);
-                let (here, zone) = (&here, &zone);
+                let here = &here;
+                let zone = &zone;
                 let rows = spent.iter().flat_map(|((agent, id), answers)| {
                     let agent_ids = presence.session_history(&session_key(*agent, id));
                     answers.iter().map(move |answer| {
@@ -239,8 +241,8 @@ pub(crate) fn task_costs(state: &dyn Read, from: u64) -> Result<Vec<UsageRow>, F
         let Some(work) = work.filter(|work| work.epoch > Epoch(0) && updated_at >= from) else {
             continue;
         };
-        let (sum, duration_ms) =
-            (work.tokens(), Some(work.worked_ticks).filter(|ticks| *ticks > 0));
+        let sum = work.tokens();
+        let duration_ms = Some(work.worked_ticks).filter(|ticks| *ticks > 0);
         let cost = Cost { usage: None, sum, duration_ms, incomplete: sum.is_none() };
         rows.push(UsageRow { name: id.to_string(), title: title.unwrap_or_default(), cost });
     }

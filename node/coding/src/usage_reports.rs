@@ -60,7 +60,8 @@ impl UsageReports {
             )
         });
         let answers = join_all(requests).await;
-        let (mut rows, mut machines) = (Vec::new(), Vec::new());
+        let mut rows = Vec::new();
+        let mut machines = Vec::new();
         for (name, answer) in names.into_iter().zip(answers) {
             let mut status =
                 AgentMachine { is_this: name == self.peers.own_name(), name, ..Default::default() };

@@ -104,7 +104,8 @@ impl Watcher {
         (agent, id): (AgentKind, &str),
         since: f64,
     ) -> Result<(), ApiError> {
-        let (id, since) = (id.to_owned(), Some(since));
+        let id = id.to_owned();
+        let since = Some(since);
         let request = AgentRequest::Session { agent, id, before: None, since, limit: Some(0) };
         Box::pin(self.router.ask::<Transcript>(by, Some(machine), request)).await.map(drop)
     }

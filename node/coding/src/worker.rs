@@ -176,7 +176,8 @@ impl Worker {
     }
 
     async fn follow_assignments(&self) {
-        let (mut known, mut followed) = (BTreeSet::new(), FuturesUnordered::new());
+        let mut known = BTreeSet::new();
+        let mut followed = FuturesUnordered::new();
         let mut hints = self.context.cluster.background_hints();
         loop {
             let here = self.context.cluster.read_local(|view| {

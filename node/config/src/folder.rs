@@ -312,7 +312,8 @@ impl Folder {
         // There may be no secrets. They are moved, so that `secret remove` leaves no copy.
         std::fs::rename(aside.join(secrets::FOLDER), self.0.join(secrets::FOLDER)).ok();
         for file in ["settings.json", TOKEN_FILE, crate::owner::FILE] {
-            let (from, to) = (aside.join(file), self.0.join(file));
+            let from = aside.join(file);
+            let to = self.0.join(file);
             match std::fs::copy(&from, &to) {
                 Err(error) if error.kind() != ErrorKind::NotFound => {
                     return Err(file_error(&to, "written")(error));

@@ -78,7 +78,8 @@ mod tests {
     #[test]
     fn the_old_default_folder_is_named_at_the_first_start_only() {
         let home = tempfile::tempdir().unwrap();
-        let (data, old) = (home.path().join("data"), home.path().join(OLD_FOLDER));
+        let data = home.path().join("data");
+        let old = home.path().join(OLD_FOLDER);
         for folder in [&data, &old] {
             std::fs::create_dir(folder).unwrap();
         }

@@ -366,7 +366,8 @@ impl Keys<'_> {
             ignored.extend([HOST, PORT].into_iter().filter(|key| self.get(key).is_some()));
         }
         (!ignored.is_empty()).then(|| {
-            let (path, ignored) = (self.path.display(), ignored.join(", "));
+            let path = self.path.display();
+            let ignored = ignored.join(", ");
             let advice = predecessor::retention_advice(|key| self.get(key).and_then(whole_number));
             format!(
                 "settings {path}: {ignored} of n2n-nexus has no effect here and can be \

@@ -78,7 +78,8 @@ pub async fn issue_for_run(
     let label: String = names::clean(&label).chars().take(LABEL_CHARS_MAX).collect();
     // The names of other tokens have no dots.
     let name = format!("run.{label}.{}", HEXLOWER.encode(&nexus_rt::unique_bytes::<6>()));
-    let (secret, created_at) = (new_secret(), context.clock.wall_millis());
+    let secret = new_secret();
+    let created_at = context.clock.wall_millis();
     let millis = u64::try_from(valid_for.as_millis()).unwrap_or(u64::MAX);
     let grant = RunGrant {
         name: name.clone(),

@@ -77,7 +77,8 @@ impl CallerState {
 pub fn assign_instance_id(call: &mut ToolCall, from: IpAddr) {
     if call.instance_id.is_none() {
         let id = nexus_adapter::caller::http_instance_id(from, call.client_name.as_deref());
-        (call.instance_id, call.instance_given) = (Some(id), false);
+        call.instance_id = Some(id);
+        call.instance_given = false;
     }
 }
 
@@ -429,7 +430,8 @@ mod tests {
     fn without_hooks_the_client_names_its_conversation_itself() {
         let named = |session: &str, process: &str| {
             let call = call(Some("mcp-a"), false, claude("toolu_2"));
-            let (process, session) = (Some(process.to_owned()), Some(session.to_owned()));
+            let process = Some(process.to_owned());
+            let session = Some(session.to_owned());
             known(&ToolCall { client_process: process, client_session: session, ..call }).0
         };
         assert_eq!(named("c-2", "p/2/1"), "claude:c-2");

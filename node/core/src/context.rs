@@ -235,7 +235,8 @@ impl Context {
         // The caller's home moved to another node after the check, so nothing was written: move it
         // back and retry. A caller that uses several nodes at once moves with each call, so the
         // nodes back off, and the command is proposed directly after the registration.
-        let (since, mut pause) = (Instant::now(), Backoff::new(REHOME_DELAY, REHOME_DELAY_MAX));
+        let since = Instant::now();
+        let mut pause = Backoff::new(REHOME_DELAY, REHOME_DELAY_MAX);
         for _ in 0..REHOME_ATTEMPTS_MAX {
             if !is_homed_elsewhere(&outcome) || since.elapsed() >= REHOME_TIMEOUT {
                 break;

@@ -362,7 +362,8 @@ mod tests {
 
     #[test]
     fn events_map_to_activities() {
-        let (idle, working) = (Activity::Status(Status::Idle), Activity::Status(Status::Working));
+        let idle = Activity::Status(Status::Idle);
+        let working = Activity::Status(Status::Working);
         for (name, source, activity, starts) in [
             (SESSION_START, None, Some(idle), true),
             (SESSION_START, Some("startup"), Some(idle), true),
@@ -394,7 +395,8 @@ mod tests {
             let name = name.map(str::to_owned);
             read(client, event, |input| input.tool_name.clone_from(&name))
         };
-        let (claude, codex) = (AgentKind::Claude, AgentKind::Codex);
+        let claude = AgentKind::Claude;
+        let codex = AgentKind::Codex;
         for (client, event, name, binds) in [
             (claude, PRE_TOOL_USE, None, true),
             (claude, PRE_TOOL_USE, Some("mcp__n2n-nexus__send"), true),

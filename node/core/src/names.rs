@@ -25,7 +25,8 @@ mod tests {
 
     #[test]
     fn decomposed_name_matches_composed_name() {
-        let (keyboard, mac) = ("Übergröße é.txt", "U\u{308}bergro\u{308}ße e\u{301}.txt");
+        let keyboard = "Übergröße é.txt";
+        let mac = "U\u{308}bergro\u{308}ße e\u{301}.txt";
         assert_eq!(composed(mac), keyboard);
         assert_eq!(composed(keyboard), keyboard);
         assert!(forms(keyboard).contains(&mac.to_owned()));

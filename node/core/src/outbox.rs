@@ -236,7 +236,8 @@ impl Outbox {
             }
         }
         for message in &unnotified {
-            let (shared, number) = (Arc::clone(&self.shared), message.number);
+            let shared = Arc::clone(&self.shared);
+            let number = message.number;
             // The write is not awaited. If it fails, the sender is notified again after a restart.
             drop(self.jobs.blocking("told of queued message", move || {
                 shared.change(number, |message| message.was_notified = true)
@@ -340,7 +341,8 @@ pub fn read_messages(data: &Path) -> Vec<QueuedMessage> {
 /// # Errors
 /// If a file cannot be copied.
 pub fn copy(from: &Path, to: &Path) -> std::io::Result<()> {
-    let (from, to) = (folder(from), folder(to));
+    let from = folder(from);
+    let to = folder(to);
     let files = match std::fs::read_dir(&from) {
         Ok(files) => files,
         Err(error) if error.kind() == std::io::ErrorKind::NotFound => return Ok(()),

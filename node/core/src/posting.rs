@@ -125,7 +125,8 @@ pub async fn queue_reply(
     post: Post,
     question: u64,
 ) -> Result<QueuedMessage, ApiError> {
-    let (attempt, now) = (FirstAttempt::Answering(question), context.clock.boot_millis());
+    let attempt = FirstAttempt::Answering(question);
+    let now = context.clock.boot_millis();
     let queued = queue(context, call, call.require_caller()?, &post, attempt, now).await?;
     queued.ok_or_else(|| {
         let text = "cannot queue the reply on this machine: send it again once a majority of the \
@@ -318,7 +319,8 @@ async fn flush_queue(context: &Context) -> bool {
         }
         match send_one(context, &message).await {
             Some(end) => {
-                let (number, now) = (message.number, context.clock.wall_millis());
+                let number = message.number;
+                let now = context.clock.wall_millis();
                 let was_sent = matches!(end, End::Sent { .. });
                 tracing::debug!(number, was_sent, "queued message");
                 ended = ended.saturating_add(1);
@@ -347,7 +349,8 @@ async fn prepare(context: &Context, message: &QueuedMessage) -> Option<QueuedMes
         context.outbox.set_address(message.number, Address::Answer(id)).await.ok()?;
     }
     if context.cluster.read_local(|view| caller_row(view, &local.reader)).ok()?.is_none() {
-        let (id, client) = (local.reader.clone(), clients::client_of(&local.reader));
+        let id = local.reader.clone();
+        let client = clients::client_of(&local.reader);
         let reader = Caller { id, client, incarnation: None, cwd: String::new() };
         let call = Call::new("send", CallerState::Anonymous);
         // After a refusal, the log refuses the message too, which notifies its sender.
@@ -406,7 +409,8 @@ async fn send_as_given(
     // Uses the original address, unless it now resolves to another recipient.
     let resolve = |view: &View<'_>| recipient(view, &message.from.id, &message.post.to);
     let resolved = context.cluster.read_local(resolve).ok().flatten();
-    let (given, exact) = (&message.post.to, &message.to);
+    let given = &message.post.to;
+    let exact = &message.to;
     let addresses = if resolved.as_ref() == Some(exact) { [given, exact] } else { [exact, given] };
     let outcome = propose_post(context, call, &message.post, addresses).await?;
     match outcome {

@@ -52,7 +52,8 @@ fn difference_warning(status: &Status, found: &Difference) -> String {
     let names: Vec<String> = found.members.iter().map(|id| status.name_of(*id)).collect();
     let names: Vec<&str> = names.iter().map(String::as_str).collect();
     let first = names.first().copied().unwrap_or("NAME");
-    let (all, index) = (join_names(&names, "and"), found.index);
+    let all = join_names(&names, "and");
+    let index = found.index;
     if found.majority {
         return format!(
             "the data of {all} differs from that of the majority at log entry {index}, so its node \

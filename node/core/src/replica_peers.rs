@@ -48,7 +48,8 @@ impl Peers {
     ) -> Result<Self, Fault> {
         let row = repos::repository(state, repo)?.unwrap_or_default();
         let workers = repos::workers(state, repo)?;
-        let (mut seen, mut list) = (BTreeSet::from([own]), Vec::new());
+        let mut seen = BTreeSet::from([own]);
+        let mut list = Vec::new();
         for node in first.iter().copied().chain(row.holders.iter().map(|holder| holder.node)) {
             if seen.insert(node)
                 && let Some(member) = cluster::member(state, node)?
@@ -91,7 +92,8 @@ impl Peers {
         own: NodeId,
         send: impl Fn(Peer) -> F,
     ) -> Result<Vec<NodeId>, Vec<(Peer, E)>> {
-        let (mut copies, mut failures) = (vec![own], Vec::new());
+        let mut copies = vec![own];
+        let mut failures = Vec::new();
         for peer in self.receivers() {
             if !self.needs_copy(&peer, &copies) {
                 continue;
@@ -155,8 +157,8 @@ mod tests {
             temporary: temporary.into_iter().map(NodeId).collect(),
             needs_second_copy: true,
         };
-        let (permanent, worker) =
-            (peer(NodeId(1), true, false, false), peer(NodeId(9), true, true, false));
+        let permanent = peer(NodeId(1), true, false, false);
+        let worker = peer(NodeId(9), true, true, false);
         assert!(
             peers.needs_copy(&worker, &[NodeId(7)]) && peers.needs_copy(&permanent, &[NodeId(2)])
         );

@@ -308,11 +308,17 @@ mod tests {
     fn summary_names_machines_that_can_go_offline() {
         use MemberState::{Asleep, Down, Up};
         use Role::{Learner, Voter};
-        let (desk, lap, bx) = (("desk", Voter, Up), ("lap", Voter, Up), ("box", Voter, Up));
-        let (far, copy) = (("lap", Learner, Up), ("copy", Learner, Up));
-        let (two, three) = ("Healthy: 2 machines online.", "Healthy: 3 machines online.");
+        let desk = ("desk", Voter, Up);
+        let lap = ("lap", Voter, Up);
+        let bx = ("box", Voter, Up);
+        let far = ("lap", Learner, Up);
+        let copy = ("copy", Learner, Up);
+        let two = "Healthy: 2 machines online.";
+        let three = "Healthy: 3 machines online.";
         let good = HealthLevel::Good;
-        let (free, may_sleep, needed) = ((true, true), (true, false), (false, false));
+        let free = (true, true);
+        let may_sleep = (true, false);
+        let needed = (false, false);
         for (members, forecasts, level, text, can_go) in [
             (vec![desk], vec![needed], good, "Healthy: 1 machine online.", ""),
             (
@@ -374,7 +380,9 @@ mod tests {
     fn blocked_cluster_names_machines_to_wake() {
         use MemberState::{Asleep, Down, Up};
         use Role::Voter;
-        let (desk, lap, bx) = (("desk", Voter, Up), ("lap", Voter, Up), ("box", Voter, Up));
+        let desk = ("desk", Voter, Up);
+        let lap = ("lap", Voter, Up);
+        let bx = ("box", Voter, Up);
         let gone = |name| (name, Voter, Down);
         let blocked = |needed: &str| {
             format!(

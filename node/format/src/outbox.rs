@@ -82,7 +82,8 @@ mod tests {
         let approve = |task: &str, commit: &str| {
             action(ActionKind::Approve { task: task.into(), commit: commit.into() })
         };
-        let (in_review, reply) = (task("review"), action(ActionKind::Reply { task: "1".into() }));
+        let in_review = task("review");
+        let reply = action(ActionKind::Reply { task: "1".into() });
         assert!(answers(&approve("1", "abc"), &in_review) && answers(&reply, &in_review));
         assert!(!answers(&reply, &task("pending_approval")));
         let comment = action(ActionKind::Comment { task: "1".into() });

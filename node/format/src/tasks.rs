@@ -128,7 +128,8 @@ pub fn check_text(check: &Check) -> String {
         let noun = if ran == 1 { "test" } else { "tests" };
         format!(" ({least}{ran} {noun} ran, {skipped} skipped)")
     });
-    let (commit, tests) = (short_commit(&check.commit), tests.unwrap_or_default());
+    let commit = short_commit(&check.commit);
+    let tests = tests.unwrap_or_default();
     format!("{outcome} on commit {commit} in {seconds}.{tenths} s{tests}{remark}")
 }
 
@@ -281,7 +282,8 @@ mod tests {
     use super::*;
 
     fn check(commit: &str, exit_code: Option<i32>) -> Check {
-        let (commit, passed) = (commit.to_owned(), exit_code == Some(0));
+        let commit = commit.to_owned();
+        let passed = exit_code == Some(0);
         Check { commit, passed, exit_code, duration_ms: 2_550, ..Check::default() }
     }
 
@@ -340,7 +342,8 @@ mod tests {
     #[test]
     fn warning_says_why_no_check_ran() {
         let warning = |started_on| {
-            let (commit, target) = (Some("bb".to_owned()), Some("main".to_owned()));
+            let commit = Some("bb".to_owned());
+            let target = Some("main".to_owned());
             let code = Some(Code { commit, target, ..Code::default() });
             unchecked_warning(
                 &Work { stage: Stage::Review, code, started_on, ..Work::default() },

@@ -170,7 +170,8 @@ pub fn count(output: &str) -> Option<Counts> {
             kinds.push(kind);
         }
     }
-    let (mut total, mut has_uncounted) = (None, false);
+    let mut total = None;
+    let mut has_uncounted = false;
     for (runner, (tally, kinds)) in runners {
         let has = |kind| kinds.contains(&kind);
         if has(Summary) || (has(Context) && has(Detail)) {
@@ -215,9 +216,11 @@ fn matches(pattern: &[&str], words: &[&str], tally: Tally) -> Option<Tally> {
         return (0..=words.len()).find_map(|start| matches(pattern, words.get(start..)?, tally));
     }
     if first == "{list}" {
-        let (mut words, mut tally) = (words, tally);
+        let mut words = words;
+        let mut tally = tally;
         while let Some((name, number, rest)) = list_item(words) {
-            (words, tally) = (rest, tally.plus(name, number));
+            words = rest;
+            tally = tally.plus(name, number);
         }
         // A linter's "0 errors in 2s" is no summary.
         return matches(pattern, words, tally).filter(|it| it.ran > 0 || it.skipped > 0);

@@ -48,7 +48,8 @@ pub fn moment(given: &str, now: u64, zone: TimeZone) -> Option<TimeSpec> {
 /// Returns the next occurrence of a time of day, which a day may precede or follow. A future day
 /// alone means [`DEFAULT_CLOCK`].
 fn next(text: &str, now: DateTime) -> Option<DateTime> {
-    let (first, last) = (text.split_once(' '), text.rsplit_once(' '));
+    let first = text.split_once(' ');
+    let last = text.rsplit_once(' ');
     let day_alone = (!["", "today"].contains(&text)).then_some((text, DEFAULT_CLOCK));
     let readings = [Some(("", text)), first, last.map(|(clock, day)| (day, clock)), day_alone];
     readings.into_iter().flatten().find_map(|(day, clock)| {

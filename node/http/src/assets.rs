@@ -138,7 +138,8 @@ pub async fn get(
 ) -> Result<Response, ErrorResponse> {
     let path = asset_path(path, GET)?;
     let FoundAsset { asset, marks } = assets::asset(&shared.node.context, &path).await?;
-    let (size, tag) = (asset.body.size, format!("\"{}\"", hex(&asset.sha256)));
+    let size = asset.body.size;
+    let tag = format!("\"{}\"", hex(&asset.sha256));
     let (range, is_partial) = match ranges::select(&request, size, &tag) {
         Selection::Whole => (0..size, false),
         Selection::Part(range) => (range, true),

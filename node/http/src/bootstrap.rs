@@ -126,7 +126,8 @@ impl BootstrapServer {
     /// Returns the running server, starting it if needed. Picks up new archives.
     async fn open(&self) -> io::Result<Arc<ServerState>> {
         let mut slot = self.open.lock().await;
-        let (folder, known) = (self.binaries.clone(), slot.as_ref().map(|open| open.catalog()));
+        let folder = self.binaries.clone();
+        let known = slot.as_ref().map(|open| open.catalog());
         let packing = self.jobs.blocking("pack program", move || Catalog::load(&folder, known));
         let catalog = packing.await.map_err(io::Error::other)??;
         if let Some(open) = &*slot {
@@ -161,7 +162,9 @@ impl BootstrapServer {
             .route("/{name}", get(send_script))
             .with_state(open);
         let ends = CancellationToken::new();
-        let (slot, cluster, ended) = (Arc::clone(&self.open), self.cluster.clone(), ends.clone());
+        let slot = Arc::clone(&self.open);
+        let cluster = self.cluster.clone();
+        let ended = ends.clone();
         let token = self.jobs.token();
         self.jobs.spawn("bootstrap server", async move {
             let closes = async move { ended.cancelled().await };
@@ -254,7 +257,8 @@ mod tests {
 
     #[test]
     fn script_has_no_unfilled_placeholders() {
-        let (mut catalog, binary) = (Catalog::default(), packed(b"\x7fELF GLIBC_2.28"));
+        let mut catalog = Catalog::default();
+        let binary = packed(b"\x7fELF GLIBC_2.28");
         let case = format!("\"Linux riscv64\") hash=\"{}\" glibc=\"2.28\"", binary.hash);
         catalog.add("Linux riscv64".to_owned(), binary);
         catalog.damaged.insert("Darwin arm64".to_owned(), String::new());
@@ -268,7 +272,8 @@ mod tests {
     #[tokio::test]
     async fn download_holds_its_slot_until_complete() {
         let content: Vec<u8> = (0..200_000_u32).flat_map(u32::to_le_bytes).collect();
-        let (mut catalog, hash) = (Catalog::default(), packed(&content).hash);
+        let mut catalog = Catalog::default();
+        let hash = packed(&content).hash;
         catalog.add("Linux riscv64".to_owned(), packed(&content));
         let open = Arc::new(ServerState {
             port: 0,

@@ -343,7 +343,8 @@ mod tests {
 
     #[test]
     fn name_in_a_phone_link_is_accepted_only_from_phones() {
-        let (guard, names) = (guard(LocalTrust::Token), ["desk.tail1.ts.net".to_owned()]);
+        let guard = guard(LocalTrust::Token);
+        let names = ["desk.tail1.ts.net".to_owned()];
         let with = |host: &str, phone_hosts: Option<&[String]>| {
             guard.check_page(&headers(&[("host", host)]), phone_hosts).err().map(|it| it.code)
         };

@@ -50,7 +50,8 @@ async fn add(
     name: Name,
     body: Result<Bytes, BytesRejection>,
 ) -> Result<Json<ProfileView>, ErrorResponse> {
-    let (name, request) = (parse_name(name)?, parse_body(body)?);
+    let name = parse_name(name)?;
+    let request = parse_body(body)?;
     Ok(Json(Box::pin(shared.node.agents.profiles.add(&name, request)).await?))
 }
 
@@ -59,7 +60,8 @@ async fn set(
     name: Name,
     body: Result<Bytes, BytesRejection>,
 ) -> Result<Json<ProfileView>, ErrorResponse> {
-    let (name, request) = (parse_name(name)?, parse_body(body)?);
+    let name = parse_name(name)?;
+    let request = parse_body(body)?;
     Ok(Json(Box::pin(shared.node.agents.profiles.set(&name, request)).await?))
 }
 
@@ -68,7 +70,8 @@ async fn trust(
     name: Name,
     body: Result<Bytes, BytesRejection>,
 ) -> Result<Json<ProfileView>, ErrorResponse> {
-    let (name, request) = (parse_name(name)?, parse_body(body)?);
+    let name = parse_name(name)?;
+    let request = parse_body(body)?;
     Ok(Json(Box::pin(shared.node.agents.profiles.trust(&name, request)).await?))
 }
 

@@ -64,7 +64,8 @@ pub(super) async fn check(
     name: Name,
     body: Result<Bytes, BytesRejection>,
 ) -> Result<Json<Baseline>, ErrorResponse> {
-    let (name, TryRequest { reuse }) = (parse_name(name)?, parse_body(body)?);
+    let name = parse_name(name)?;
+    let TryRequest { reuse } = parse_body(body)?;
     let agents = &shared.node.agents;
     let (repo, found) = agents.repos.registry.try_commands(&name, reuse).await?;
     Ok(Json(Baseline { agent: agents.worker.try_agent(&repo).await, ..found }))
@@ -76,7 +77,8 @@ pub(super) async fn push(
     name: Name,
     body: Result<Bytes, BytesRejection>,
 ) -> Result<Json<Done>, ErrorResponse> {
-    let (name, request) = (parse_name(name)?, parse_body(body)?);
+    let name = parse_name(name)?;
+    let request = parse_body(body)?;
     Box::pin(shared.node.agents.repos.registry.push(&name, request)).await?;
     Ok(Json(Done::new("The branch has moved.")))
 }

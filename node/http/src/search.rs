@@ -54,7 +54,8 @@ pub(super) async fn get(
     if words.trim().is_empty() {
         return Err(bad_query("words are missing: give words=TEXT").into());
     }
-    let (by, limit) = (caller_or_owner(&shared, by), limit.unwrap_or(HITS_DEFAULT));
+    let by = caller_or_owner(&shared, by);
+    let limit = limit.unwrap_or(HITS_DEFAULT);
     let request = SearchRequest { words: &words, kind, limit, is_quick: false };
     Ok(Json(Box::pin(shared.node.agents.search.search(&by, request)).await))
 }

@@ -133,7 +133,8 @@ impl<S> Connection<S> {
 
     /// Returns the connection info for handlers.
     pub fn client(&self, address: SocketAddr, is_phone: bool) -> ClientConnection {
-        let (unwritten, active) = (self.unwritten.clone(), self.active.clone());
+        let unwritten = self.unwritten.clone();
+        let active = self.active.clone();
         ClientConnection { address, unwritten, active, admission: self.slot.admission(), is_phone }
     }
 

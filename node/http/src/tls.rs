@@ -48,7 +48,8 @@ impl TlsListener {
         let accept = async move {
             loop {
                 let (connection, from) = connections.accept().await;
-                let (local, load) = (connection.stream().local_addr(), load_config.clone());
+                let local = connection.stream().local_addr();
+                let load = load_config.clone();
                 let config = jobs.blocking("read certificate", move || local.and_then(load));
                 let handshake = async move {
                     let config = config.await.map_err(io::Error::other)??;

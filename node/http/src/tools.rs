@@ -145,7 +145,8 @@ pub(super) async fn directory(
     State(shared): State<Arc<Shared>>,
     Query(ByPerson { by }): Query<ByPerson>,
 ) -> Result<Json<AgentList>, ErrorResponse> {
-    let (node, by) = (&shared.node, caller_or_owner(&shared, Some(by)));
+    let node = &shared.node;
+    let by = caller_or_owner(&shared, Some(by));
     let filter = SessionFilter { limit: SESSIONS_DEFAULT, ..SessionFilter::default() };
     let found = node.agents.lists.list_all(&by, &filter).await;
     let agents = Directory::load(&node.context)?.list(&found, &node.name())?;

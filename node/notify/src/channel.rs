@@ -84,7 +84,8 @@ impl<'a> Channel<'a> {
         let notifier = self.notifier;
         let mut requests = notifier.agents.approver.access_request_changes();
         loop {
-            let (mut hints, loaded_at) = (notifier.context.cluster.hints(), Instant::now());
+            let mut hints = notifier.context.cluster.hints();
+            let loaded_at = Instant::now();
             let deadline = Box::pin(self.step()).await.unwrap_or_else(|error| {
                 tracing::debug!(target_id = %self.id, "cannot check for notifications: {error}");
                 Some(Instant::now() + POLL_INTERVAL)
@@ -155,7 +156,9 @@ impl<'a> Channel<'a> {
         self.backlog_end = None;
         let has_requests = items.iter().any(is_request);
         items.retain(|item| self.schedule.is_waiting(&item.key) && facts.sends(item));
-        let (node, tick, count) = (context.cluster.node(), context.cluster.tick(), items.len());
+        let node = context.cluster.node();
+        let tick = context.cluster.tick();
+        let count = items.len();
         items.retain(|item| !facts.deliveries.is_claimed_by_other(&item.key, node, tick));
         let poll = (has_requests || items.len() < count).then_some(now + POLL_INTERVAL);
         Ok(match self.schedule.next(items, now) {
@@ -250,7 +253,8 @@ impl<'a> Channel<'a> {
     fn style<'t>(&'t self, target: &'t Target, items: &[Item]) -> Style<'t> {
         let style = self.notifier.style(target);
         let Target::Webhook(webhook) = target else { return style };
-        let (cluster, node) = (&self.notifier.context.cluster, webhook.node);
+        let cluster = &self.notifier.context.cluster;
+        let node = webhook.node;
         let level = cluster.read_local(|view| agents::level(view, cluster.node(), node, None));
         let has_steer = matches!(level, Ok(Some(Level::Steer)));
         let is_local = |it: &Item| is_request(it) || (it.kind == ItemKind::Consent && !has_steer);

@@ -97,8 +97,11 @@ impl Service {
         // The title is never markup.
         let title = notice.title.as_str();
         let body = if self.has_markup { escape_markup(&notice.text) } else { notice.text.clone() };
-        let (actions, hints) = (vec![CLICK, "Open"], BTreeMap::<&str, Variant<'_>>::new());
-        let (replaces, icon, expiry) = (0_u32, "", -1_i32);
+        let actions = vec![CLICK, "Open"];
+        let hints = BTreeMap::<&str, Variant<'_>>::new();
+        let replaces = 0_u32;
+        let icon = "";
+        let expiry = -1_i32;
         let arguments = ("nexus", replaces, icon, title, body, actions, hints, expiry);
         let id: u32 = self.proxy.call("Notify", &arguments).await?;
         let mut links = nexus_rt::lock(&self.links);
@@ -137,9 +140,11 @@ async fn show_on_macos(notice: &Notice) -> Result<(), Failure> {
 /// Returns the programs that show a notification, with their arguments. Only the first one can open
 /// a link.
 fn macos_programs(notice: &Notice) -> [(&'static str, Vec<String>); 2] {
-    let (title, body) = (notice.title.as_str(), notice.body());
+    let title = notice.title.as_str();
+    let body = notice.body();
     // terminal-notifier removes this backslash, and then takes no value as an option or a list.
-    let (quoted_title, quoted_body) = (format!("\\{title}"), format!("\\{body}"));
+    let quoted_title = format!("\\{title}");
+    let quoted_body = format!("\\{body}");
     let link = notice.link.as_str();
     let notifier = ["-title", &quoted_title, "-message", &quoted_body, "-open", link];
     [

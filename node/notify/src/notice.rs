@@ -79,7 +79,8 @@ impl Notice {
 
     /// Creates the notification of `nexus notify test`.
     pub(crate) fn test(style: Style<'_>) -> Self {
-        let (title, text) = ("Test from nexus".to_owned(), "Notifications work.".to_owned());
+        let title = "Test from nexus".to_owned();
+        let text = "Notifications work.".to_owned();
         Self { kind: "test", title, text, ..Self::of(&[], style) }
     }
 

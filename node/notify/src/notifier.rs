@@ -95,7 +95,8 @@ impl Notifier {
     pub fn start(&self, url: &str) {
         self.local.url.get_or_init(|| url.to_owned());
         self.close_backlog();
-        let (notifier, token) = (self.clone(), self.context.jobs.token());
+        let notifier = self.clone();
+        let token = self.context.jobs.token();
         self.context.jobs.spawn("notifications", async move {
             let replicate = notifier.local.seen.replicate(&notifier.context.cluster);
             let visits = notifier.local.visits.replicate(&notifier.context.cluster);
@@ -175,7 +176,8 @@ impl Notifier {
         }
         let Context { cluster, clock, .. } = &self.context;
         let machines = cluster.read_local(|view| Machines::load(view)).unwrap_or_default();
-        let (at, machine) = (time::text(clock.wall_millis()), machines.name(cluster.node()));
+        let at = time::text(clock.wall_millis());
+        let machine = machines.name(cluster.node());
         nexus_rt::lock(&self.local.attempts).insert(id, AttemptView { at, machine, error });
         Ok(())
     }
@@ -208,7 +210,9 @@ impl Notifier {
     /// Starts the channel of a target, and returns the token that stops it.
     fn spawn(&self, id: TargetId, person: &str) -> CancellationToken {
         let stop = self.context.jobs.token().child_token();
-        let (notifier, person, token) = (self.clone(), person.to_owned(), stop.clone());
+        let notifier = self.clone();
+        let person = person.to_owned();
+        let token = stop.clone();
         self.context.jobs.spawn("notification channel", async move {
             let work = async {
                 match id {

@@ -148,7 +148,8 @@ mod tests {
 
     /// Makes attempts with this result until nothing waits. Returns the size of each, and the end.
     fn drain(inbox: &[Item], failure: Option<&Failure>, mut now: Instant) -> (Vec<usize>, Instant) {
-        let (mut schedule, mut sizes) = (Schedule::new(now), Vec::new());
+        let mut schedule = Schedule::new(now);
+        let mut sizes = Vec::new();
         loop {
             schedule.update(inbox, now);
             match schedule.next(inbox.to_vec(), now) {
@@ -180,7 +181,8 @@ mod tests {
 
     #[test]
     fn retry_waits_as_long_as_the_receiver_asks_within_a_limit() {
-        let (now, minutes) = (Instant::now(), Duration::from_secs(120));
+        let now = Instant::now();
+        let minutes = Duration::from_secs(120);
         for (retry_after, pause) in [(minutes, minutes), (Duration::MAX, RETRY_AFTER_MAX)] {
             let failure = Failure { retry_after, ..Failure::timed_out() };
             assert_eq!(drain(&items(1), Some(&failure), now).1, now + GRACE + pause * 11);
@@ -189,7 +191,8 @@ mod tests {
 
     #[test]
     fn dismissed_and_settled_items_are_not_sent() {
-        let (now, inbox) = (Instant::now(), items(2));
+        let now = Instant::now();
+        let inbox = items(2);
         let mut schedule = Schedule::new(now);
         schedule.update(&inbox, now);
         schedule.dismiss("item-0");
@@ -200,11 +203,13 @@ mod tests {
 
     #[test]
     fn steady_stream_is_limited_and_loses_no_item() {
-        let (start, inbox) = (Instant::now(), items(120));
-        let (mut schedule, mut sizes) = (Schedule::new(start), Vec::new());
+        let start = Instant::now();
+        let inbox = items(120);
+        let mut schedule = Schedule::new(start);
+        let mut sizes = Vec::new();
         for (step, count) in (0..140).zip(1_usize..) {
-            let (now, inbox) =
-                (start + Duration::from_millis(500) * step, &inbox[..count.min(120)]);
+            let now = start + Duration::from_millis(500) * step;
+            let inbox = &inbox[..count.min(120)];
             schedule.update(inbox, now);
             while let Next::Send(sent) = schedule.next(inbox.to_vec(), now) {
                 sizes.push(sent.len());

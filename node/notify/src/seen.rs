@@ -34,7 +34,8 @@ struct Marks {
 impl SeenItems {
     /// Records that a person sees items.
     pub(crate) fn mark(&self, person: &str, keys: Vec<String>) {
-        let (mut marks, now) = (nexus_rt::lock(&self.marks), Instant::now());
+        let mut marks = nexus_rt::lock(&self.marks);
+        let now = Instant::now();
         if marks.shown_at.len() > MARKS_MAX {
             let mut times: Vec<Instant> = marks.shown_at.values().copied().collect();
             let (_, median, _) = times.select_nth_unstable(MARKS_MAX / 2);
@@ -74,7 +75,8 @@ impl SeenItems {
             for (person, keys) in new {
                 let keys = cluster.read_local(|view| needed_in_log(view, &person, keys));
                 for keys in keys.unwrap_or_default().chunks(KEYS_MAX) {
-                    let (person, keys) = (person.clone(), keys.to_vec());
+                    let person = person.clone();
+                    let keys = keys.to_vec();
                     let command = Command::Notification(NotificationCommand::Seen { person, keys });
                     let request = Request { actor: Actor::Node, id: None, command };
                     if let Err(error) = cluster.propose(request).await {
@@ -131,7 +133,8 @@ mod tests {
 
     #[tokio::test(start_paused = true)]
     async fn repeated_access_request_is_new_again() {
-        let (machine, by) = ("sofa".to_owned(), "person:bob".to_owned());
+        let machine = "sofa".to_owned();
+        let by = "person:bob".to_owned();
         let access_requests = vec![AccessRequestView { machine, by, access: Access::Read }];
         let pending = Pending { access_requests, ..Pending::default() };
         let key = entries(&pending, "person:ann").remove(0).0.key;

@@ -78,7 +78,8 @@ impl SettingsStore {
         let locked = self.file.lock().await;
         let mut settings = self.get();
         let result = change(&mut settings)?;
-        let (file, saved) = (JsonFile::clone(&locked), settings.clone());
+        let file = JsonFile::clone(&locked);
+        let saved = settings.clone();
         let saving = jobs.blocking("save notifications", move || file.save(&saved)).await;
         let saving = saving.map_err(ApiError::internal)?;
         saving.map_err(|error| ApiError::internal(format!("cannot save {FILE}: {error}")))?;

@@ -278,7 +278,8 @@ impl Notifier {
             Target::Command(_) | Target::Desktop { .. } => (None, self.last_attempt(target.id())),
         };
         let Style { link, omits_text: no_text } = self.style(target);
-        let (id, address) = (target.id().to_string(), target.address());
+        let id = target.id().to_string();
+        let address = target.address();
         let machine = self.machine_name(match target {
             Target::Webhook(it) => it.node,
             Target::Command(_) | Target::Desktop { .. } => self.context.cluster.node(),
@@ -345,7 +346,8 @@ fn add_command(settings: &mut Settings, mut new: CommandTarget) -> Result<Comman
     }
     let is_same = |it: &&mut CommandTarget| it.person == new.person && it.command == new.command;
     if let Some(known) = settings.commands.iter_mut().find(is_same) {
-        (known.link, known.no_text) = (new.link, new.no_text);
+        known.link = new.link;
+        known.no_text = new.no_text;
         return Ok(known.clone());
     }
     let own = settings.commands.iter().filter(|known| known.person == new.person).count();

@@ -116,7 +116,8 @@ async fn archive(
     }
     let fetched = replicas.fetch(&repo.id, commits, &[]).await;
     let replica = replicas.open(&repo.id).await?.until(context.jobs.token());
-    let (data, commits) = (Arc::clone(&context.data), commits.clone());
+    let data = Arc::clone(&context.data);
+    let commits = commits.clone();
     let write = move || {
         let mut file = tempfile::tempfile_in(&data)
             .map_err(|source| GitError::File { path: data.to_path_buf(), source })?;
@@ -212,7 +213,8 @@ mod tests {
     #[test]
     fn restore_refuses_a_repository_id_that_is_a_path() {
         let root = tempfile::tempdir().unwrap();
-        let (data, outside) = (root.path().join("data"), root.path().join("notes"));
+        let data = root.path().join("data");
+        let outside = root.path().join("notes");
         fs::write(&outside, "mine").unwrap();
         let repo =
             Repository { id: RepoId(outside.display().to_string()), ..Repository::default() };

@@ -87,7 +87,8 @@ impl Checks {
         gate: &Arc<ConsentGate>,
         folders: &WorkspaceFolders,
     ) -> Arc<Self> {
-        let (context, replicas) = (context.clone(), Arc::clone(replicas));
+        let context = context.clone();
+        let replicas = Arc::clone(replicas);
         Arc::new(Self {
             context,
             replicas,
@@ -139,7 +140,8 @@ impl Checks {
         if repository(&self.context.cluster, repo)?.target.is_none() {
             return Ok(None);
         }
-        let ([base, commit], fence) = (commits, Some(fence));
+        let [base, commit] = commits;
+        let fence = Some(fence);
         let slot = self.pool(repo).for_task().await.with_tasks(vec![task]);
         let target = target_of(&self.context.cluster, repo, branch)?;
         match self.once(repo, &target, &slot, commit, fence).boxed().await? {
@@ -283,7 +285,8 @@ impl Checks {
     #[boxed]
     pub async fn commands_at(&self, repo: &RepoId, target: &Target) -> Result<Commands, RepoError> {
         self.replicas.fetch_stored(repo, &target.head).await?;
-        let (replica, own) = (self.replicas.open(repo).await?, target.clone());
+        let replica = self.replicas.open(repo).await?;
+        let own = target.clone();
         let read = move || Commands::read(&replica, &own);
         let mut commands = blocking(&self.context.jobs, read).await?.map_err(RepoError::Invalid)?;
         if repository(&self.context.cluster, repo)?.container.is_some_and(|it| it.image.is_none()) {
@@ -301,7 +304,8 @@ impl Checks {
         of: &CommitId,
     ) -> Result<bool, RepoError> {
         let replica = self.replicas.open(repo).await?;
-        let (ancestor, of) = (ancestor.to_owned(), of.to_owned());
+        let ancestor = ancestor.to_owned();
+        let of = of.to_owned();
         blocking(&self.context.jobs, move || replica.is_ancestor(&ancestor, &of)).await
     }
 
@@ -312,7 +316,8 @@ impl Checks {
         slot: &Slot,
         fence: Option<&'a Fence>,
     ) -> Result<Runner<'a>, RepoError> {
-        let (admission, tasks) = (self.gate.admit(repo, target)?, slot.tasks.clone());
+        let admission = self.gate.admit(repo, target)?;
+        let tasks = slot.tasks.clone();
         let commands = self.commands_at(repo, target).boxed().await?;
         let workspace = self.workspace(repo, slot.clone()).await?;
         Ok(Runner { checks: self, repo, target, admission, tasks, commands, workspace, fence })
@@ -321,8 +326,10 @@ impl Checks {
     /// Waits until commands may run. The commands of a project that installs its artifacts among
     /// the downloads run alone, and find none of an earlier commit.
     async fn turn(&self, repo: &RepoId, is_alone: bool) -> Result<OwnedSemaphorePermit, RepoError> {
-        let (pool, downloads) = (self.pool(repo), self.environments.downloads(repo).of_checks());
-        let (jobs, own) = (&self.context.jobs, downloads.clone());
+        let pool = self.pool(repo);
+        let downloads = self.environments.downloads(repo).of_checks();
+        let jobs = &self.context.jobs;
+        let own = downloads.clone();
         let has_installed = blocking(jobs, move || Ok(!own.find_installed().is_empty())).await?;
         if !pool.installs_artifacts(has_installed) {
             return Ok(pool.turn(is_alone).await);
@@ -374,7 +381,8 @@ impl Checks {
     pub(crate) async fn maintain(&self) {
         let cluster = &self.context.cluster;
         let mut hints = cluster.background_hints();
-        let (mut kept, mut warm) = (None, BTreeSet::<RepoId>::new());
+        let mut kept = None;
+        let mut warm = BTreeSet::<RepoId>::new();
         loop {
             if let Ok(held) = cluster.read_local(|view| held(view, cluster.node())) {
                 let ids: BTreeSet<_> = held.keys().cloned().collect();
@@ -416,7 +424,8 @@ impl Checks {
         unused.retain(|repo| !kept.contains(repo));
         for repo in unused {
             self.forget_results(&repo);
-            let (slots, folder) = (self.pool(&repo).all().await, self.folder.join(repo.as_str()));
+            let slots = self.pool(&repo).all().await;
+            let folder = self.folder.join(repo.as_str());
             let downloads = self.environments.downloads(&repo);
             let delete = move || {
                 let _slots = slots;

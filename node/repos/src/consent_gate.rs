@@ -133,7 +133,8 @@ impl ConsentGate {
     }
 
     fn confines_all(&self, repo: &RepoId) -> Result<bool, RepoError> {
-        let (row, node) = (repository(&self.cluster, repo)?, self.cluster.node());
+        let row = repository(&self.cluster, repo)?;
+        let node = self.cluster.node();
         if row.holder(node).is_none_or(|it| Path::new(&it.folder).join(INCLUDE_FILE).exists()) {
             return Ok(false);
         }
@@ -145,7 +146,8 @@ impl ConsentGate {
         }
         // Any task may name a profile, whose image replaces the sandbox.
         for profile in self.cluster.read_local(|view| profiles::all(view))? {
-            let (image, agent) = (profile.settings.image.as_deref(), &*profile.settings.agent);
+            let image = profile.settings.image.as_deref();
+            let agent = &*profile.settings.agent;
             if image.is_some() && !self.confines(repo, image, &[agent])? {
                 return Ok(false);
             }

@@ -99,7 +99,8 @@ impl ConsentReports<'_> {
 
     /// Accepts a head or asks the owner, and returns once the head has consent or has moved.
     async fn follow_head(&self, head: Head) {
-        let (mut backoff, mut has_asked) = (Backoff::new(RETRY_DELAY, RETRY_DELAY_MAX), false);
+        let mut backoff = Backoff::new(RETRY_DELAY, RETRY_DELAY_MAX);
+        let mut has_asked = false;
         let is_needed = || self.is_needed(&head).unwrap_or(false);
         // A confined worker accepts origin's commits too, before it lands tasks on top of them.
         let mut is_open = self.wait(&head, || self.gets_work(&head) || is_needed()).await;
@@ -126,7 +127,8 @@ impl ConsentReports<'_> {
     /// Compares a head with origin once. Returns true if only the owner's answer can help now.
     async fn settle(&self, head: &Head, has_asked: &mut bool) -> Result<bool, RepoError> {
         let change = self.compare(head).boxed().await?;
-        let (repo, branch) = (head.repo.clone(), head.branch.clone());
+        let repo = head.repo.clone();
+        let branch = head.branch.clone();
         let commit = head.tip.commit.clone();
         if change.is_on_origin && !change.affects_commands {
             self.propose(ConsentCommand::AcceptHead { repo, branch, commit }).await?;
@@ -139,14 +141,16 @@ impl ConsentReports<'_> {
     }
 
     async fn compare(&self, head: &Head) -> Result<HeadChange, RepoError> {
-        let (cluster, repo) = (&self.context.cluster, &head.repo);
+        let cluster = &self.context.cluster;
+        let repo = &head.repo;
         self.replicas.fetch_stored(repo, &head.tip).await?;
         let fetched = timeout(FETCH_TIMEOUT, self.origins.fetch_branch(repo, &head.name)).await;
         let origin = fetched.ok().and_then(Result::ok).flatten();
         let accepted = cluster.read_local(|view| {
             consent::accepted_head(view, cluster.node(), repo, head.branch.as_deref())
         })?;
-        let (replica, new) = (self.replicas.open(repo).await?, head.tip.commit.clone());
+        let replica = self.replicas.open(repo).await?;
+        let new = head.tip.commit.clone();
         let has_devcontainer = self.has_devcontainer(repo)?;
         let read = move || {
             HeadChange::read(&replica, accepted.as_ref(), &new, origin.as_ref(), has_devcontainer)
@@ -156,7 +160,8 @@ impl ConsentReports<'_> {
 
     /// Returns whether some work of this machine depends on the owner's answer.
     fn is_needed(&self, head: &Head) -> Result<bool, RepoError> {
-        let (cluster, repo) = (&self.context.cluster, &head.repo);
+        let cluster = &self.context.cluster;
+        let repo = &head.repo;
         if is_head_declined(cluster, repo, &head.name)? {
             return Ok(false);
         }
@@ -250,7 +255,8 @@ fn heads(state: &dyn Read, node: NodeId) -> Result<Vec<Head>, Fault> {
     let mut found = Vec::new();
     for row in added(state, node)? {
         for (position, target) in row.targets().into_iter().enumerate() {
-            let (repo, branch) = (row.id.clone(), (position > 0).then(|| target.branch.clone()));
+            let repo = row.id.clone();
+            let branch = (position > 0).then(|| target.branch.clone());
             let subject = Subject::Head(repo.clone(), branch.clone());
             if !consent::missing(state, node, &subject, false)?.is_empty() {
                 found.push(Head { repo, name: target.branch, branch, tip: target.head });

@@ -316,7 +316,8 @@ impl Containers {
             Err(error) => return Err(self.with_engine_advice(plan, error).await),
         };
         let Prepared { container, name, .. } = &mut prepared;
-        let (agents, path) = (Tool::agents(&self.programs), container.variables.0.get("PATH"));
+        let agents = Tool::agents(&self.programs);
+        let path = container.variables.0.get("PATH");
         let key = format!("{} {:?} {path:?} {agents:?}", container.image(), container.user);
         let mut known = self.contents.lock().await;
         let contents = match known.get(&key).filter(|it| it.is_usable()).cloned() {

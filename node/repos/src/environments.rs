@@ -353,8 +353,10 @@ impl Environments {
         repo: &RepoId,
         change: impl FnOnce(Result<Local, RepoError>) -> Result<Local, RepoError>,
     ) -> Result<(), RepoError> {
-        let (_writing, folder) = (lock(&self.writing), self.folder(repo));
-        let (new, file) = (change(self.read(repo))?, folder.join("settings.json"));
+        let _writing = lock(&self.writing);
+        let folder = self.folder(repo);
+        let new = change(self.read(repo))?;
+        let file = folder.join("settings.json");
         fs::create_dir_all(&folder)
             .and_then(|()| nexus_rt::write_atomic(&file, &serde_json::to_vec_pretty(&new)?, 0o600))
             .map_err(file_error(&file))?;
@@ -455,7 +457,8 @@ impl Environments {
     pub(crate) fn image_problem(&self, repo: &RepoId) -> Option<RepoError> {
         let local = self.read(repo).ok().filter(|local| local.container.is_some())?;
         let (_, Baseline { missing_tool, result, .. }) = local.baseline?;
-        let (tool, command) = (missing_tool?, result?.command);
+        let tool = missing_tool?;
+        let command = result?.command;
         Some(RepoError::Unavailable(format!(
             "`{command:.200}` needs {tool}, which the container lacks: add it to the image, or \
              have setup install it into the workspace or $HOME, because other changes do not \

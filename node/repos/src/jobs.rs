@@ -17,7 +17,8 @@ pub(crate) async fn run_due<K: Ord + Clone, F: Future<Output = ()>>(
     is_relevant: fn(&Event) -> bool,
     due: impl Fn() -> Vec<(K, F)>,
 ) {
-    let (mut known, mut running) = (BTreeSet::new(), FuturesUnordered::new());
+    let mut known = BTreeSet::new();
+    let mut running = FuturesUnordered::new();
     loop {
         for (key, job) in due() {
             if known.insert(key.clone()) {

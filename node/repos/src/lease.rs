@@ -68,7 +68,8 @@ pub async fn hold_lease(
     is_current: impl Fn(&View<'_>) -> Result<bool, Fault> + Send + Sync,
     allow_until: impl Fn(Option<u64>) + Send,
 ) {
-    let (node, mut lease) = (context.cluster.node(), Lease::default());
+    let node = context.cluster.node();
+    let mut lease = Lease::default();
     loop {
         let asked_at = context.clock.boot_millis();
         let read = context.cluster.read(|view| {

@@ -97,7 +97,8 @@ struct Branch {
 impl Branch {
     /// Lists a transfer for as long as the returned value lives.
     fn begin(&self, command: &'static str) -> Arc<(Instant, &'static str)> {
-        let (transfer, mut all) = (Arc::new((Instant::now(), command)), lock(&self.transfers));
+        let transfer = Arc::new((Instant::now(), command));
+        let mut all = lock(&self.transfers);
         all.retain(|it| it.strong_count() > 0);
         all.push(Arc::downgrade(&transfer));
         transfer
@@ -170,7 +171,8 @@ impl Origins {
         target: &Target,
         commit: CommitId,
     ) -> Result<bool, RepoError> {
-        let (replica, head) = (self.replicas.open(repo).await?, target.head.commit.clone());
+        let replica = self.replicas.open(repo).await?;
+        let head = target.head.commit.clone();
         let search = move || {
             Ok(is_object_id(&commit)
                 && replica.has(&commit)?
@@ -228,7 +230,8 @@ impl Origins {
         commit: &CommitId,
         expected: Option<&CommitId>,
     ) -> Result<PushOutcome, RepoError> {
-        let (clock, end) = (Arc::clone(&self.context.clock), began.saturating_add(PUSH_MILLIS_MAX));
+        let clock = Arc::clone(&self.context.clock);
+        let end = began.saturating_add(PUSH_MILLIS_MAX);
         let left = move || Duration::from_millis(end.saturating_sub(clock.boot_millis()));
         if let Some(why) = self.compare_address(repo).await? {
             return Err(RepoError::Unavailable(why));
@@ -239,7 +242,8 @@ impl Origins {
         let replica = self.replicas.open(repo).await?;
         let (owner, branch, name) = self.remote_of(repo, name).await?;
         let _transfer = branch.begin("push");
-        let (commit, expected) = (commit.clone(), expected.cloned());
+        let commit = commit.clone();
+        let expected = expected.cloned();
         let push = move || {
             let once = || owner.push_origin(&replica, &commit, &name, expected.as_ref(), &left);
             let first = once()?;
@@ -285,7 +289,8 @@ impl Origins {
             let outcomes = if is_accepted { &mut follow.accepted } else { &mut follow.lost };
             outcomes.push(tip.commit.clone());
             if is_accepted && batch.onto == now.head.commit {
-                (follow.to, follow.origin_tip) = (tip.clone(), Some(tip.commit.clone()));
+                follow.to = tip.clone();
+                follow.origin_tip = Some(tip.commit.clone());
             }
             match self.record_move(follow).await {
                 Err(RepoError::Conflict(_)) if attempts < ATTEMPTS_MAX => attempts += 1,
@@ -314,7 +319,8 @@ impl Origins {
         let mut start = origin_tip.clone();
         if start.is_none() && !origin_decides(target_of(cluster, repo, None)?.settings.land) {
             let replica = self.replicas.open(repo).await?;
-            let (owner, name) = (self.replicas.owner_clone(repo).await?, name.to_owned());
+            let owner = self.replicas.owner_clone(repo).await?;
+            let name = name.to_owned();
             let import = move || {
                 let Some(tip) = owner.tip(&name)? else { return Ok(None) };
                 replica.import(owner.root(), &tip).map(|()| Some(tip))
@@ -374,7 +380,8 @@ impl Origins {
         name: &str,
         timeout: Duration,
     ) -> Result<Option<String>, RepoError> {
-        let (branch, mut attempts) = (self.branch(repo, name), 1);
+        let branch = self.branch(repo, name);
+        let mut attempts = 1;
         loop {
             let fetched = self.fetch(repo, BranchName::OfOrigin(name), timeout).await?;
             let mut failed_replay = branch.failed_replay.lock().await;
@@ -409,7 +416,8 @@ impl Origins {
         }
         let replica = self.replicas.open(repo).await?.until(self.context.jobs.token());
         let (owner, branch, name) = self.remote_of(repo, name).await?;
-        let (cluster, repo) = (self.context.cluster.clone(), repo.clone());
+        let cluster = self.context.cluster.clone();
+        let repo = repo.clone();
         let began = self.context.clock.boot_millis();
         let fetch = move || {
             if !owner.has_origin()? {

@@ -71,7 +71,8 @@ impl Previews {
     ) -> Arc<Self> {
         let host = Arc::new(Host::new(context, replicas, checks));
         replicas.previews.get_or_init(|| Arc::downgrade(&host) as Weak<dyn PreviewHandler>);
-        let (opened, starting) = (Mutex::default(), AsyncMutex::default());
+        let opened = Mutex::default();
+        let starting = AsyncMutex::default();
         Arc::new(Self { context: context.clone(), host, opened, starting })
     }
 
@@ -119,7 +120,8 @@ impl Previews {
             activity: Activity::new(),
             close: self.context.jobs.token().child_token(),
         });
-        let (view, previews) = (opened.view(), Arc::clone(self));
+        let view = opened.view();
+        let previews = Arc::clone(self);
         let earlier = lock(&self.opened).insert(task, Arc::clone(&opened));
         earlier.iter().for_each(|earlier| earlier.close.cancel());
         self.context.jobs.spawn("preview", async move {
@@ -172,7 +174,8 @@ fn unable_workers(
     repo: &RepoId,
     work: &tasks::Workflow,
 ) -> Result<Vec<(String, String)>, Fault> {
-    let (machines, row) = (Machines::load(state)?, repos::repository(state, repo)?);
+    let machines = Machines::load(state)?;
+    let row = repos::repository(state, repo)?;
     let needs = [work.needed_labels(), row.unwrap_or_default().needed_labels()].concat();
     let describe = |node| {
         let why = if !tasks::has_labels(state, node, &needs)? {

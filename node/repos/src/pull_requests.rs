@@ -97,7 +97,8 @@ impl PullRequests {
         let body =
             cluster.read_local(|view| texts::description(view, task, message, check, template))?;
         let is_draft = self.rules(repo, task).await?.is_draft;
-        let (branch, base) = (branch.to_owned(), base.to_owned());
+        let branch = branch.to_owned();
+        let base = base.to_owned();
         let proposal = Arc::new(Proposal {
             branch,
             base,
@@ -108,7 +109,8 @@ impl PullRequests {
         });
         let mut retries = 0..NEW_BRANCH_RETRIES;
         let result = loop {
-            let (proposal, known) = (Arc::clone(&proposal), pull_of(task).cloned());
+            let proposal = Arc::clone(&proposal);
+            let known = pull_of(task).cloned();
             let work = move |it: &Connection| find_or_open(it, &proposal, known);
             match self.forges.call(repo, work).await {
                 // Gitea processes a push in the background.
@@ -138,7 +140,8 @@ impl PullRequests {
         repo: &RepoId,
         task: &Task,
     ) -> Result<PullRequestRules, RepoError> {
-        let (replica, head) = (self.replicas.open(repo).await?, self.head(repo, task).await?);
+        let replica = self.replicas.open(repo).await?;
+        let head = self.head(repo, task).await?;
         let file = blocking(&self.context.jobs, move || read_project_file(&replica, &head)).await?;
         Ok(file.map(|file| file.pull_requests).unwrap_or_default())
     }
@@ -153,7 +156,8 @@ impl PullRequests {
         repo: &RepoId,
         task: &Task,
     ) -> Result<Option<(String, String)>, RepoError> {
-        let (replica, head) = (self.replicas.open(repo).await?, self.head(repo, task).await?);
+        let replica = self.replicas.open(repo).await?;
+        let head = self.head(repo, task).await?;
         let read = move || {
             let paths =
                 TEMPLATE_FOLDERS.map(|folder| TEMPLATE_NAMES.map(|it| format!("{folder}{it}")));
@@ -226,8 +230,8 @@ fn find_or_open(
     proposal: &Proposal,
     known: Option<PullRequest>,
 ) -> ForgeResult<Published> {
-    let (forge, proposal) =
-        (&connection.forge, &Proposal { fork: connection.fork.clone(), ..proposal.clone() });
+    let forge = &connection.forge;
+    let proposal = &Proposal { fork: connection.fork.clone(), ..proposal.clone() };
     if let Some(known) = known.filter(|known| known.branch == proposal.branch) {
         match read_pull(connection, &known)? {
             Some(pull) if pull.state == PullRequestState::Open => return Ok(Published::Open(pull)),

@@ -198,7 +198,8 @@ impl Registry {
             all.into_iter().filter_map(|it| Some((it.name, self.checks.trial_step(&it.id)?)));
         let trials = steps.collect();
         let Some(transfer) = transfer else { return Progress { trials, ..Progress::default() } };
-        let (repository, replica) = (Some(transfer.name.clone()), transfer.replica.clone());
+        let repository = Some(transfer.name.clone());
+        let replica = transfer.replica.clone();
         let bytes = blocking(&self.context.jobs, move || Ok(replica.disk_bytes())).await;
         let is_preparing_image = self.containers.is_preparing_image();
         Progress { repository, bytes: bytes.unwrap_or_default(), is_preparing_image, trials }
@@ -223,7 +224,8 @@ impl Registry {
         &self,
         write: impl FnOnce(&Path, &Path) -> Result<T, GitError> + Send + 'static,
     ) -> Result<T, RepoError> {
-        let (program, data) = (self.program.clone(), Arc::clone(&self.context.data));
+        let program = self.program.clone();
+        let data = Arc::clone(&self.context.data);
         let installation = Arc::clone(&self.installation);
         blocking(&self.context.jobs, move || {
             let _installation = nexus_rt::lock(&installation);

@@ -135,7 +135,8 @@ impl Replicas {
     /// If the id is invalid, or the replica cannot be created.
     #[boxed]
     pub async fn open(&self, repo: &RepoId) -> Result<Replica, RepoError> {
-        let (folder, repo) = (self.folder(repo)?, repo.to_owned());
+        let folder = self.folder(repo)?;
+        let repo = repo.to_owned();
         blocking(&self.context.jobs, move || Replica::open(&folder, &repo)).await
     }
 
@@ -152,7 +153,8 @@ impl Replicas {
         let holder = holder.ok_or_else(|| {
             RepoError::Invalid(format!("this machine does not have {}: {fix}", row.name))
         })?;
-        let (folder, root) = (holder.folder.clone(), repo.to_owned());
+        let folder = holder.folder.clone();
+        let root = repo.to_owned();
         let known = lock(&self.clones).get(repo).cloned();
         let open = move || {
             if known.as_ref().is_some_and(|it| it.root() == Path::new(&folder) && it.is_unchanged())
@@ -163,7 +165,8 @@ impl Replicas {
             Ok(clone.has_commit(&CommitId(root.0))?.then_some(clone))
         };
         let clone = blocking(&self.context.jobs, open).await?.ok_or_else(|| {
-            let (folder, name) = (&holder.folder, &row.name);
+            let folder = &holder.folder;
+            let name = &row.name;
             RepoError::Invalid(format!("{folder} has another history than {name}: {fix}"))
         })?;
         lock(&self.clones).insert(repo.clone(), clone.clone());
@@ -256,14 +259,16 @@ impl Replicas {
         let _publishing = self.locks(repo).publishing.read_owned().await;
         let files = vec![commit.to_owned()];
         let both = [files.clone(), Vec::from_iter(session.cloned())].concat();
-        let (own, commits) = (replica.clone(), both.clone());
+        let own = replica.clone();
+        let commits = both.clone();
         if let Some(missing) = blocking(&self.context.jobs, move || own.keep(&commits)).await?.pop()
         {
             return Err(RepoError::Invalid(format!("commit {missing} is not on this machine")));
         }
         let send = |peer: Peer| {
             let commits = if peer.is_worker { both.clone() } else { files.clone() };
-            let (request, replica) = (Request::Copy { repo: repo.to_owned(), commits }, &replica);
+            let request = Request::Copy { repo: repo.to_owned(), commits };
+            let replica = &replica;
             async move {
                 if let Some(task) = task {
                     self.check_not_purged(task).await?;
@@ -282,7 +287,8 @@ impl Replicas {
     }
 
     pub(crate) fn peers(&self, repo: &RepoId, first: &[NodeId]) -> Result<Peers, RepoError> {
-        let (cluster, unresponsive) = (&self.context.cluster, lock(&self.unresponsive).clone());
+        let cluster = &self.context.cluster;
+        let unresponsive = lock(&self.unresponsive).clone();
         let own = cluster.node();
         Ok(cluster.read_local(|view| Peers::read(view, repo, own, first, &unresponsive))?)
     }
@@ -301,7 +307,8 @@ impl Replicas {
     ) -> Result<(Wanted, Option<OwnedMutexGuard<()>>), RepoError> {
         let mut guard = None;
         loop {
-            let (replica, commits) = (replica.clone(), commits.to_vec());
+            let replica = replica.clone();
+            let commits = commits.to_vec();
             let wanted = blocking(&self.context.jobs, move || replica.wanted(&commits)).await?;
             if wanted.commits.is_empty() || !wanted.haves.is_empty() {
                 return Ok((wanted, None));

@@ -61,7 +61,9 @@ impl Job {
         if tasks::checker(state, &work)? != Some(node) {
             return Ok(None);
         }
-        let (task, epoch, branch) = (task.id, work.epoch, work.branch().map(str::to_owned));
+        let task = task.id;
+        let epoch = work.epoch;
+        let branch = work.branch().map(str::to_owned);
         Ok(work.code.and_then(|it| {
             Some(Self { repo: it.repo, task, epoch, branch, base: it.base, result: it.result? })
         }))
@@ -73,7 +75,8 @@ impl Job {
     }
 
     async fn report(&self, cluster: &Cluster, report: Report) -> Result<(), RepoError> {
-        let (task, epoch) = (self.task, self.epoch);
+        let task = self.task;
+        let epoch = self.epoch;
         propose(cluster, RepoCommand::Report { task, epoch, tokens: None, report }).await
     }
 }
@@ -104,7 +107,8 @@ impl ReviewChecks<'_> {
     /// Works until the log has the outcome, or the check is not needed from this machine. The work
     /// is then dropped, which kills a running command.
     async fn run_job(&self, job: &Job) {
-        let (node, fence) = (self.context.cluster.node(), Fence::new(&self.context.clock));
+        let node = self.context.cluster.node();
+        let fence = Fence::new(&self.context.clock);
         let lease = hold_lease(
             self.context,
             &job.repo,

@@ -21,7 +21,8 @@ impl WorkspaceFolders {
     /// to `~/.nexus`, except while tasks still have their workspaces in the old place.
     pub(crate) fn prepare(data: &Path, home: &Path) -> Self {
         let data = std::path::absolute(data).unwrap_or_else(|_| data.to_owned());
-        let (tasks, checks) = (data.join(WORKTREES), data.join("repos/checks"));
+        let tasks = data.join(WORKTREES);
+        let checks = data.join("repos/checks");
         let has_space = |path: &Path| path.to_string_lossy().contains(char::is_whitespace);
         if !has_space(&data) || has_space(home) {
             return Self { tasks, checks };

@@ -77,14 +77,14 @@ impl Ranking {
         let weight = self.index_query(searcher, query)?.weight(scoring)?;
         let mut candidates: Vec<Candidate> = Vec::new();
         for (segment, number) in searcher.segment_readers().iter().zip(0..) {
-            let (groups, times) =
-                (segment.fast_fields().u64(GROUP)?, segment.fast_fields().u64(AT)?);
+            let groups = segment.fast_fields().u64(GROUP)?;
+            let times = segment.fast_fields().u64(AT)?;
             weight.for_each(segment, &mut |entry, score| {
                 if segment.is_deleted(entry) {
                     return;
                 }
-                let (group, at) =
-                    (groups.first(entry).unwrap_or(0), times.first(entry).unwrap_or(0));
+                let group = groups.first(entry).unwrap_or(0);
+                let at = times.first(entry).unwrap_or(0);
                 let age = self.now.saturating_sub(at) as f32 / RECENCY_MILLIS;
                 let score = score * (1.0 + RECENCY_BOOST / (1.0 + age));
                 let new = Candidate { score, at, group, address: DocAddress::new(number, entry) };

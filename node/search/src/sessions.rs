@@ -85,8 +85,10 @@ impl SessionFiles {
         scope: Option<&Scope>,
         now: u64,
     ) -> Result<Matches, Error> {
-        let (is_complete, snapshot) = (index.listing.is_some(), index.snapshot);
-        let (files, labels) = (index.listing.unwrap_or_else(|| self.list()), self.0.labels());
+        let is_complete = index.listing.is_some();
+        let snapshot = index.snapshot;
+        let files = index.listing.unwrap_or_else(|| self.list());
+        let labels = self.0.labels();
         let ranking = Ranking { kind: None, now, uses_rarity: scope.is_none() };
         let mut matches = Matches::find(query, |query| {
             let mut hits = Vec::new();
@@ -176,7 +178,8 @@ impl Content for SessionFiles {
         if unread.is_hidden() {
             return Ok(Some(unread.bookmark));
         }
-        let (open_keys, closed_keys) = ([key, open_key.as_str()], [key]);
+        let open_keys = [key, open_key.as_str()];
+        let closed_keys = [key];
         let at = file.modified_millis();
         let empty = Entry { kind: Kind::Session, id: key, place: None, titles: &[], text: "", at };
         let mut added =

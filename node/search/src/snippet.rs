@@ -17,7 +17,8 @@ type Match = (usize, Range<usize>);
 
 /// Returns the part of a text that has the most clauses, or else its beginning.
 pub(crate) fn snippet(query: &Query, text: &str) -> Excerpt {
-    let (mut offset, mut matches) = (0, Vec::new());
+    let mut offset = 0;
+    let mut matches = Vec::new();
     for chunk in chunks(text) {
         matches = find(query, chunk, offset);
         if !matches.is_empty() {
@@ -39,7 +40,8 @@ pub(crate) fn heading(query: &Query, title: &str) -> Excerpt {
 
 /// Returns the matches in a text that starts at `offset`, ordered by their start.
 fn find(query: &Query, text: &str, offset: usize) -> Vec<Match> {
-    let (words, mut matches) = (words(text), Vec::new());
+    let words = words(text);
+    let mut matches = Vec::new();
     for (index, first) in words.iter().enumerate() {
         let rest = words.get(index..).unwrap_or_default();
         for (number, clause) in query.clauses.iter().enumerate().filter(|(_, it)| it.starts(rest)) {
@@ -59,13 +61,15 @@ fn find(query: &Query, text: &str, offset: usize) -> Vec<Match> {
 
 /// Returns the start of the first match after which an excerpt has the most different clauses.
 fn densest(matches: &[Match]) -> usize {
-    let (mut best, mut start) = (0, 0);
+    let mut best = 0;
+    let mut start = 0;
     for (index, (_, first)) in matches.iter().enumerate() {
         let end = first.start + EXCERPT_BYTES - BEFORE_BYTES;
         let near = matches.iter().skip(index).take_while(|(_, range)| range.start < end);
         let count = near.fold(0_u32, |bits, (clause, _)| bits | (1_u32 << *clause)).count_ones();
         if count > best {
-            (best, start) = (count, first.start);
+            best = count;
+            start = first.start;
         }
     }
     start
@@ -78,7 +82,9 @@ fn cut(text: &str, start: usize, matches: &[Match]) -> Excerpt {
     if start > 0 {
         excerpt.text.push('…');
     }
-    let (mut has_text, mut has_gap, mut was_matched) = (false, false, false);
+    let mut has_text = false;
+    let mut has_gap = false;
+    let mut was_matched = false;
     let near: Vec<_> = matches.iter().filter(|(_, it)| it.start < end && it.end > start).collect();
     for (at, letter) in text.get(start..end).unwrap_or_default().char_indices() {
         let is_matched = near.iter().any(|(_, range)| range.contains(&(start + at)));
@@ -98,7 +104,8 @@ fn cut(text: &str, start: usize, matches: &[Match]) -> Excerpt {
             _ if is_matched => excerpt.matches.push(from..to),
             _ => {}
         }
-        (has_text, was_matched) = (true, is_matched);
+        has_text = true;
+        was_matched = is_matched;
     }
     if end < text.len() {
         excerpt.text.push('…');

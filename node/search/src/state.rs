@@ -162,7 +162,8 @@ impl State {
         block: u64,
         batch: &mut Batch,
     ) -> Result<(), Error> {
-        let (room, end) = (items::room(id), (block + 1) * BLOCK_MESSAGES);
+        let room = items::room(id);
+        let end = (block + 1) * BLOCK_MESSAGES;
         let meeting = self.read(|view| items::load(view, Kind::Chat, id, None, untranslated))?;
         let agenda = self.read(|view| meetings::meeting(view, id))?.and_then(|it| it.agenda);
         let question = agenda.map(|agenda| agenda.question).unwrap_or_default();
@@ -173,10 +174,13 @@ impl State {
             let page = self.read(|view| chat::after(view, &room, after, count))?;
             after = page.last().map_or(end, |message| message.id);
             for message in page.iter().filter(|message| message.id <= end) {
-                let (place, text, at) = (Some(message.id), message.text.as_str(), message.at);
+                let place = Some(message.id);
+                let text = message.text.as_str();
+                let at = message.at;
                 let mut entry = Entry { kind: Kind::Chat, id, place, titles: &[], text, at };
                 if message.category == Category::Decision {
-                    (entry.kind, entry.titles) = (Kind::Decision, topic.as_slice());
+                    entry.kind = Kind::Decision;
+                    entry.titles = topic.as_slice();
                 }
                 batch.add(&[key], entry)?;
             }

@@ -132,7 +132,9 @@ async fn prompt_of_a_task_is_found_only_by_its_title() {
 
 #[tokio::test]
 async fn stored_secrets_are_neither_indexed_nor_shown() {
-    let (machine, value, later) = (Machine::new(), "zqxjkvbw", "wbvkjxqz");
+    let machine = Machine::new();
+    let value = "zqxjkvbw";
+    let later = "wbvkjxqz";
     let store = || Store::of(machine.home.path());
     store().set("NPM_TOKEN", value).unwrap();
     store().activate();

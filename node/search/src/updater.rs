@@ -155,7 +155,8 @@ impl<C: Content> Updater<C> {
     async fn update(self: &Arc<Self>) -> Result<Searchable<C>, Error> {
         let mut trusted = Arc::clone(&self.trusted_files).lock_owned().await;
         self.close_later();
-        let (this, (sender, receiver)) = (Arc::clone(self), oneshot::channel());
+        let this = Arc::clone(self);
+        let (sender, receiver) = oneshot::channel();
         // The work starts at once, and answers before it waits for merges.
         drop(self.jobs.blocking("update search index", move || {
             let before = trusted.take();
@@ -224,7 +225,8 @@ impl<C: Content> Updater<C> {
         let mut batch = Batch::new(last.searcher.index());
         let mut cursors = if changes.is_empty() { Cursors::new() } else { last.cursors.clone() };
         let total: u64 = changes.iter().map(|(_, work)| work).sum();
-        let (mut done, mut committed_at) = (0_u64, Instant::now());
+        let mut done = 0_u64;
+        let mut committed_at = Instant::now();
         for (key, work) in changes {
             if self.jobs.token().is_cancelled() {
                 return Err(stopping());
@@ -263,7 +265,8 @@ impl<C: Content> Updater<C> {
         if self.will_close.swap(true, Ordering::Relaxed) {
             return;
         }
-        let (this, stop) = (Arc::clone(self), self.jobs.token());
+        let this = Arc::clone(self);
+        let stop = self.jobs.token();
         self.jobs.spawn("close search index", async move {
             let close = async {
                 sleep(OPEN_TIME).await;

@@ -64,7 +64,8 @@ pub(crate) fn words(text: &str) -> Vec<Word> {
             word.parts = camel_case_parts(text.get(word.range.clone()).unwrap_or_default());
         } else if let Some(next) = next {
             word.text.push_str(&next.text);
-            (word.range.end, word.shape) = (next.range.end, Shape::Pair);
+            word.range.end = next.range.end;
+            word.shape = Shape::Pair;
         }
         rest = later;
     }
@@ -137,7 +138,8 @@ impl Splitter {
                 word.text.push(folded);
             }
         } else if !is_mark {
-            let (range, text) = (range.clone(), String::from(folded));
+            let range = range.clone();
+            let text = String::from(folded);
             self.words.push(Word { range, text, parts: Vec::new(), shape });
             self.is_open = true;
         }
@@ -192,7 +194,8 @@ impl Tokenizer for WordTokenizer {
 impl TokenStream for Tokens<'_> {
     fn advance(&mut self) -> bool {
         let Some((position, text)) = self.rest.next() else { return false };
-        (self.token.position, self.token.text) = (position, text);
+        self.token.position = position;
+        self.token.text = text;
         true
     }
 

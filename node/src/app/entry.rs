@@ -209,7 +209,8 @@ impl Parts<'_> {
     }
 
     async fn open(&self, start: Start) -> Result<Cluster, EntryError> {
-        let (path, address) = (self.config.folder.path(), self.config.cluster_bind.bind());
+        let path = self.config.folder.path();
+        let address = self.config.cluster_bind.bind();
         Cluster::open(self.raft(), start).await.map_err(|source| open_error(path, address, source))
     }
 
@@ -273,7 +274,8 @@ impl Parts<'_> {
         out.note("Searching for the cluster ...");
         let mut search = target.ok().map(|target| self.discovery.search(target));
         let since = Instant::now();
-        let (mut throttle, mut refreshed) = (NoteThrottle::default(), since);
+        let mut throttle = NoteThrottle::default();
+        let mut refreshed = since;
         loop {
             let found = match &mut search {
                 Some(search) => {
@@ -309,8 +311,8 @@ impl Parts<'_> {
                         last_error.send_replace(why);
                     }
                     Err(source @ OpenError::Transport(_)) => {
-                        let (path, address) =
-                            (self.config.folder.path(), self.config.cluster_bind.bind());
+                        let path = self.config.folder.path();
+                        let address = self.config.cluster_bind.bind();
                         return Err(open_error(path, address, source));
                     }
                     Err(source) => {
@@ -483,7 +485,8 @@ impl Parts<'_> {
         check_discovery(self.config)?;
         // The new databases have the same paths, and a job may still hold the old ones.
         if !nexus_raft::wait_until_closed(folder.path(), CLOSE_TIMEOUT).await {
-            let (path, text) = (folder.path().to_owned(), "is still in use: try again".to_owned());
+            let path = folder.path().to_owned();
+            let text = "is still in use: try again".to_owned();
             return Err(open_error(
                 folder.path(),
                 self.config.cluster_bind.bind(),

@@ -17,7 +17,9 @@ const EXPORT_FOLDER: &str = "export";
 pub(super) async fn export(cluster: &Cluster, aside: &Path, jobs: &Jobs, out: &mut Out) {
     cluster.ready(READY_TIMEOUT).await;
     let folder = aside.join(EXPORT_FOLDER);
-    let (cluster, data, target) = (cluster.clone(), aside.to_owned(), folder.clone());
+    let cluster = cluster.clone();
+    let data = aside.to_owned();
+    let target = folder.clone();
     let work = jobs.blocking("export former data", move || {
         let written =
             cluster.compare_with_folder(&data, |old, kept| difference::write(old, kept, &target));

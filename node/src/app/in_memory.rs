@@ -102,7 +102,8 @@ impl InMemoryNode {
         folder: &Path,
         resumes: Option<&str>,
     ) -> Result<(String, String), ApiError> {
-        let (context, valid_for) = (&self.running.node.context, Duration::from_secs(3_600));
+        let context = &self.running.node.context;
+        let valid_for = Duration::from_secs(3_600);
         let token = agent_tokens::issue_for_run(context, folder, resumes, valid_for).await?;
         Ok((token.name, token.secret))
     }

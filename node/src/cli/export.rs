@@ -99,7 +99,8 @@ pub(crate) async fn run(args: ExportArgs, out: &mut Out) -> Result<Exit, Failure
         }
     };
     let (sender, seen) = watch::channel((0, 0));
-    let (unpacked, target) = (scratch.path().join("state"), staged.clone());
+    let unpacked = scratch.path().join("state");
+    let target = staged.clone();
     let jobs = Jobs::new();
     let work = jobs.blocking("export", move || {
         let on_progress = |done, total| {

@@ -93,7 +93,8 @@ pub(super) fn grouped(mut command: Command, all: bool) -> Command {
         command = command.mut_subcommand(parent, |it| it.mut_subcommand(name, |it| it.hide(true)));
     }
     let styles = command.get_styles();
-    let (header, literal) = (styles.get_header(), styles.get_literal());
+    let header = styles.get_header();
+    let literal = styles.get_literal();
     let about = |command: &Command| command.get_about().map(ToString::to_string);
     let mut text = format!(
         "{}\n\n{header}Usage:{header:#} {literal}nexus{literal:#} <COMMAND>\n",

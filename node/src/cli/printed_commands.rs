@@ -11,7 +11,8 @@ const FOLDERS: [&str; 4] = ["adapter", "node", "ops/docs", "raft"];
 
 /// Returns the problem of the words after `nexus`, if they have one.
 fn problem(nexus: &Command, line: &str) -> Option<String> {
-    let (mut command, mut has_value) = (nexus, false);
+    let mut command = nexus;
+    let mut has_value = false;
     let is_name = |word: &str| word.bytes().all(|it| it.is_ascii_lowercase() || it == b'-');
     // Quotes and placeholders may hold any words, and the rest belongs to another program.
     let line = line.split(['"', '\'', '|', ';', '>', '&', '#']).next().unwrap_or_default();
@@ -79,7 +80,8 @@ fn built() -> Command {
 #[test]
 fn every_named_command_and_flag_exists() {
     let root = Path::new(&std::env::var_os("CARGO_MANIFEST_DIR").unwrap()).join("..");
-    let (nexus, mut problems) = (built(), Vec::new());
+    let nexus = built();
+    let mut problems = Vec::new();
     for folder in FOLDERS {
         check_folder(&nexus, &root.join(folder), &mut problems);
     }

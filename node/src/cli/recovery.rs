@@ -299,7 +299,8 @@ pub(crate) async fn restore(args: RestoreArgs, out: &mut Out) -> Result<Exit, Fa
     };
     let work = async {
         let restored = Box::pin(nexus_raft::restore(&staging, &args.file, on_progress)).await?;
-        let (data, repositories) = (staging.data.clone(), restored.cluster.repositories.clone());
+        let data = staging.data.clone();
+        let repositories = restored.cluster.repositories.clone();
         let unpack = move || restore_replicas(&data.join(ATTACHMENTS_FOLDER), &data, &repositories);
         staging.jobs.blocking("restore repositories", unpack).await??;
         if !args.skip_damaged {
@@ -376,7 +377,8 @@ pub(crate) async fn recover(args: RecoverArgs, out: &mut Out) -> Result<Exit, Fa
         return Ok(Exit::Done);
     }
     let (recovered, aside) = rebuild(&mut locked, &survey, args.drop_tail, out).await?;
-    let (made, data) = (&recovered.cluster, locked.folder.path());
+    let made = &recovered.cluster;
+    let data = locked.folder.path();
     if out.is_json() {
         out.value(&NewCluster::recovered(&recovered, aside, data));
         return Ok(Exit::Done);

@@ -166,7 +166,8 @@ async fn start(
     match built {
         Ok(app) => Ok(Ok(app.spawn().map_err(anyhow::Error::new)?)),
         Err(error) => {
-            let (hint, is_usage) = (error.hint(), error.is_usage());
+            let hint = error.hint();
+            let is_usage = error.is_usage();
             out.error(&nexus_rt::error_chain(&error));
             if let Some(hint) = hint {
                 out.hint(&hint);

@@ -40,7 +40,8 @@ pub async fn answer(
     id: &str,
     answer: Answer,
 ) -> Result<ConsentRequest, ApiError> {
-    let (by, node) = (checked_person(by)?, context.cluster.node());
+    let by = checked_person(by)?;
+    let node = context.cluster.node();
     let read = context.read(|view| Ok((consent::requests(view, node)?, Machines::load(view)?)));
     let (open, machines) = read.await?.value;
     let Some(request) = open.into_iter().find(|request| id_of(request) == id) else {
@@ -56,7 +57,8 @@ pub async fn answer(
         Answer::Always => logged::Answer::Always,
         Answer::Decline => logged::Answer::Decline,
     };
-    let (subject, revision) = (request.subject.clone(), request.revision);
+    let subject = request.subject.clone();
+    let revision = request.revision;
     propose(context, ConsentCommand::Answer { subject, revision, answer, by }).await?;
     Ok(describe(request, &machines))
 }
@@ -78,12 +80,14 @@ pub async fn trust(context: &Context, by: &str, name: Option<&str>) -> Result<()
 
 /// Returns the requests that a person on a machine can answer.
 pub(crate) fn requests(state: &dyn Read, node: NodeId) -> Result<Vec<ConsentRequest>, Fault> {
-    let (open, machines) = (consent::requests(state, node)?, Machines::load(state)?);
+    let open = consent::requests(state, node)?;
+    let machines = Machines::load(state)?;
     Ok(open.into_iter().map(|request| describe(request, &machines)).collect())
 }
 
 fn load(state: &dyn Read, node: NodeId) -> Result<ConsentList, Fault> {
-    let (standing, machines) = (consent::standing(state, node)?, Machines::load(state)?);
+    let standing = consent::standing(state, node)?;
+    let machines = Machines::load(state)?;
     Ok(ConsentList {
         requests: requests(state, node)?,
         trusted: machines.names(&standing.trusted),

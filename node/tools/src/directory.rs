@@ -133,7 +133,8 @@ impl<'a> Directory<'a> {
                     let Some(work) = task.work else { continue };
                     let has_branch = work.repo().is_some();
                     let Some(owner) = work.owner else { continue };
-                    let (title, project) = (task.title.unwrap_or_default(), work.project);
+                    let title = task.title.unwrap_or_default();
+                    let project = work.project;
                     owned.entry(owner).or_insert(OwnTask {
                         id: task.id,
                         title,
@@ -332,7 +333,8 @@ fn add_profile(agent: &mut Agent, profile: &Profile) {
     agent.is_registered = true;
     agent.state = agent.state.min(State::from(profile.status));
     if agent.machine.is_empty() {
-        (agent.machine, agent.folder) = (profile.node.clone(), profile.cwd.clone());
+        agent.machine = profile.node.clone();
+        agent.folder = profile.cwd.clone();
         agent.active_at = time::millis(&profile.last_active_at).unwrap_or_default();
     }
     if let Some(title) = [&profile.note, &profile.title].into_iter().find(|it| !it.is_empty()) {

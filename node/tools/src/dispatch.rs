@@ -109,7 +109,8 @@ impl Tools {
         if let Some(id) = &request.request_id {
             ids::check_request("requestId", id).map_err(invalid)?;
         }
-        let (node, presence) = (self.context.cluster.node(), &*self.context.presence);
+        let node = self.context.cluster.node();
+        let presence = &*self.context.presence;
         let caller = caller::resolve(&request, node, presence).map_err(invalid)?;
         let caller =
             if catalog::depends_on_caller(spec.name) { caller } else { caller.or_instance() };

@@ -59,7 +59,8 @@ impl Inbox {
             people::pending_items(context, person, detail),
             people::direct_messages(context, person)
         );
-        let (work, (mut messages, _marks)) = (work?, messages?);
+        let work = work?;
+        let (mut messages, _marks) = messages?;
         messages.retain(|message| message.is_unread() && !message.has_card());
         let mut refused_actions = context.actions.list();
         // An agent's refused change is for any person on its machine.
@@ -233,7 +234,8 @@ fn load_times(
             }
             Subject::Draft(meeting) => {
                 let Some(draft) = &meeting.proposal else { continue };
-                let (room, id) = (Room::Meeting(meeting.id.clone()), draft.message_id);
+                let room = Room::Meeting(meeting.id.clone());
+                let id = draft.message_id;
                 let found = chat::after(state, &room, id.saturating_sub(1), 1)?;
                 found.first().filter(|message| message.id == id).map(|message| message.at)
             }

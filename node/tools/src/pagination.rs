@@ -151,7 +151,8 @@ impl Part {
     /// Takes an item if it fits. The first item may exceed the limit, and an item that no part
     /// could hold is split.
     fn cut_item(&mut self, item: &mut Value) -> bool {
-        let (start, size) = (self.position, json_bytes(item));
+        let start = self.position;
+        let size = json_bytes(item);
         let after = start.saturating_add(size);
         self.position = after;
         if self.end.is_some() || after <= self.offset {

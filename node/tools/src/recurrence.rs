@@ -114,7 +114,8 @@ fn weekly_pattern(text: &str) -> Option<String> {
     let mut numbers = Vec::new();
     for range in days.split(',') {
         let (first, last) = range.split_once('-').unwrap_or((range, range));
-        let (first, last) = (number(first.trim())?, number(last.trim())?);
+        let first = number(first.trim())?;
+        let last = number(last.trim())?;
         // A range such as `fri-mon` continues into the next week.
         let last = if last < first { last + 7 } else { last };
         numbers.extend((first..=last).map(|day| (day % 7).to_string()));

@@ -42,7 +42,8 @@ pub(crate) async fn check(
     if let Some(caller) = call.known_caller().filter(|it| !bearer.owns(context, &it.id)) {
         return Err(bearer.not_own(&caller.id));
     }
-    let (rules, args) = (Rules { context, bearer }, args.clone());
+    let rules = Rules { context, bearer };
+    let args = args.clone();
     match call.tool {
         SetProfile::NAME => {
             let name = validate::input::<SetProfile>(args)?.input.name;
@@ -125,7 +126,8 @@ impl Rules<'_> {
     async fn check_board(&self, args: Value) -> Result<(), ApiError> {
         use board::Action::{Cancel, Claim, Decline, HandIn, List, Promise, Release, Renew, Show};
         let input = validate::input::<Board>(args)?.input;
-        let (action, id) = (input.action, input.task_id.unwrap_or_default());
+        let action = input.action;
+        let id = input.task_id.unwrap_or_default();
         if action == Cancel {
             return self.check_cancel(&self.task(&id).await?);
         }

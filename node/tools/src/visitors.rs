@@ -20,7 +20,8 @@ pub struct OpenPage {
 
 impl Drop for OpenPage {
     fn drop(&mut self) {
-        let (visitors, person) = (self.visitors.clone(), self.person.clone());
+        let visitors = self.visitors.clone();
+        let person = self.person.clone();
         let token = self.visitors.context.jobs.token();
         self.visitors.context.jobs.spawn("closed page", async move {
             token.run_until_cancelled(tokio::time::sleep(LINGER_TIMEOUT)).await;
@@ -52,7 +53,8 @@ impl Visitors {
             *count
         };
         if count == 1 {
-            let (visitors, person) = (self.clone(), person.to_owned());
+            let visitors = self.clone();
+            let person = person.to_owned();
             let token = self.context.jobs.token();
             self.context.jobs.spawn("opened page", async move {
                 token.run_until_cancelled(visitors.mark_online(&person)).await;
@@ -63,7 +65,8 @@ impl Visitors {
 
     /// Registers a person in the background, so that they can receive messages.
     pub fn register_in_background(&self, person: &str) {
-        let (visitors, person) = (self.clone(), person.to_owned());
+        let visitors = self.clone();
+        let person = person.to_owned();
         let token = self.context.jobs.token();
         self.context.jobs.spawn("new person", async move {
             token.run_until_cancelled(visitors.register(&person)).await;

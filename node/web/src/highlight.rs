@@ -334,7 +334,8 @@ mod tests {
 
     #[test]
     fn input_over_the_limits_is_plain() {
-        let (long, huge) = ("1 ".repeat(LINE_BYTES_MAX), "1 ".repeat(512 * 1024));
+        let long = "1 ".repeat(LINE_BYTES_MAX);
+        let huge = "1 ".repeat(512 * 1024);
         assert_eq!(lines("json", &[&long]), [plain(&long)]);
         assert_eq!(lines("json", &["1", &huge]), [plain("1"), plain(&huge)]);
         assert!(block("json", &vec!["1"; LINES_MAX + 1]).iter().all(|it| *it == plain("1")));

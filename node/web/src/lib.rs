@@ -102,7 +102,8 @@ impl WebUi {
         let Context { data, clock, jobs, .. } = node.context.clone();
         let browsers = SessionStore::open(&data, token, clock, jobs.clone());
         let phones = PhoneServer::new(&data, port, jobs.clone());
-        let (diffs, threads) = (DiffCache::default(), Threads::default());
+        let diffs = DiffCache::default();
+        let threads = Threads::default();
         Arc::new(Self { api, node, jobs, browsers, phones, diffs, threads })
     }
 
@@ -208,7 +209,8 @@ async fn submit(
     let Some(browser) = web.browsers.find(&headers) else {
         return no_session(&web, &headers, &uri);
     };
-    let (address, form) = (pages::current(Address::of(&uri)), Form::parse(&body));
+    let address = pages::current(Address::of(&uri));
+    let form = Form::parse(&body);
     let visit = Visit::new(&web, &browser, &address);
     let shown_to = form.optional("as").filter(|person| *person != browser.person);
     let outcome = match web.api.limiter.take(&browser.person, visit.client()) {

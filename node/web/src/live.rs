@@ -137,7 +137,8 @@ pub(crate) fn page_stream(
 /// Parses a tab of a shared stream into its page and the version that it has.
 fn parse_tab(text: &str) -> Option<(Target, String)> {
     let mut fields = text.splitn(4, ',');
-    let (tab, version) = (fields.next()?, fields.next()?);
+    let tab = fields.next()?;
+    let version = fields.next()?;
     let attention = match fields.next()? {
         "hidden" => Attention::Hidden,
         "visible" => Attention::Visible,
@@ -197,10 +198,12 @@ fn respond(
 /// Returns the keys of the Inbox's items, and the items that the person has not seen, as JSON.
 async fn inbox_state(visit: &Visit<'_>) -> String {
     let loaded = visit.inbox().await;
-    let (items, titles) = (loaded.items(), inbox::titles(loaded));
+    let items = loaded.items();
+    let titles = inbox::titles(loaded);
     let unseen = items.iter().filter(|it| !visit.node().notifier.is_seen(visit.person, &it.key));
     let alert = |item: &Item| {
-        let (title, body) = (inbox::headline(item), titles.get(&item.key).unwrap_or(&item.title));
+        let title = inbox::headline(item);
+        let body = titles.get(&item.key).unwrap_or(&item.title);
         json!({"key": item.key, "title": title, "body": body, "link": item.link})
     };
     let keys: Vec<_> = items.iter().map(|item| &item.key).collect();
@@ -218,7 +221,8 @@ impl Subscription {
                 let was_notified = std::mem::replace(&mut self.is_signed_out, true);
                 return (!was_notified).then(|| Event::default().event("signed-out").data("now"));
             }
-            let (since, is_first) = (Instant::now(), self.last_status.is_none());
+            let since = Instant::now();
+            let is_first = self.last_status.is_none();
             self.last_status = Some(LocalStatus::of(&self.web.node, &self.browser.person));
             let content = self.render(is_first).await;
             self.next_render_at = Instant::now() + self.delay_after(since.elapsed());
@@ -282,8 +286,11 @@ impl Subscription {
         let next_render_at = self.next_render_at;
         let retry_at = self.retry_delay.map(|delay| Instant::now() + delay);
         let last_status = &self.last_status;
-        let (agents, person) = (&node.agents, &self.browser.person);
-        let (follows, browser, browsers) = (&self.follows, &self.browser, &self.web.browsers);
+        let agents = &node.agents;
+        let person = &self.browser.person;
+        let follows = &self.follows;
+        let browser = &self.browser;
+        let browsers = &self.web.browsers;
         let hints = &mut self.hints;
         let watches_links = self.watches_links;
         let links_due = nexus_rt::next_aligned_tick(LINKS_INTERVAL);

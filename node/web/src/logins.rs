@@ -105,7 +105,8 @@ impl WebUi {
     /// Withdraws the open invites of revoked sessions, and returns a sentence for each that was
     /// open or used.
     async fn withdraw_revoked_invites(&self) -> Result<Vec<String>, ApiError> {
-        let (cluster, mut report) = (&self.node.cluster, Vec::new());
+        let cluster = &self.node.cluster;
+        let mut report = Vec::new();
         for id in self.browsers.revoked_invites() {
             match invites::withdraw(cluster, &id).await {
                 Ok(done) => report.push(done.message),
@@ -127,7 +128,8 @@ impl WebUi {
     /// Retries the withdrawal in the background, since it needs a quorum, until it succeeds or the
     /// node stops.
     pub(crate) fn withdraw_revoked_invites_later(self: &Arc<Self>) {
-        let (web, token) = (Arc::clone(self), self.jobs.token());
+        let web = Arc::clone(self);
+        let token = self.jobs.token();
         let retry = async move {
             while web.withdraw_revoked_invites().await.is_err() {
                 tokio::time::sleep(RETRY_INTERVAL).await;

@@ -44,7 +44,8 @@ pub(crate) async fn view(visit: &Visit<'_>) -> Result<View, ApiError> {
 
 /// Handles the page's forms. None adds a command, since that could run anything on the machine.
 pub(crate) async fn submit(visit: &Visit<'_>, form: &Form) -> Result<Outcome, ApiError> {
-    let (notifier, person) = (&visit.node().notifier, visit.person);
+    let notifier = &visit.node().notifier;
+    let person = visit.person;
     match form.get("do") {
         "add" => {
             visit.check_may_grant()?;

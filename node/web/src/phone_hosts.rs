@@ -171,7 +171,8 @@ mod tests {
             ["100.64.0.1", "::ffff:100.64.0.1", "192.168.1.5", "127.0.0.1"]
                 .map(|local| is_served(local.parse().unwrap(), routes, own))
         };
-        let (own, only_vpn) = (own_interfaces(), [true, true, false, false]);
+        let own = own_interfaces();
+        let only_vpn = [true, true, false, false];
         assert_eq!(served(&[route("100.64.0.1", true)], &own), only_vpn);
         // The VPN is down, or the link is from before it came up.
         assert_eq!(served(&[route("100.64.0.1", true)], &own[1..]), only_vpn);

@@ -91,7 +91,8 @@ impl PhoneServer {
         if !*has_name && let Some(name) = web.node.lan.host_name().filter(is_used) {
             *has_name = true;
             let clock = Arc::clone(&web.node.context.clock);
-            let (kind, property) = ("_https._tcp.local.", ("path", "/".to_owned()));
+            let kind = "_https._tcp.local.";
+            let property = ("path", "/".to_owned());
             let service = mdns::HostService { kind, host: name, port, property };
             let answer = mdns::announce(service, clock, shutdown.clone());
             self.jobs.spawn("name for phones", answer);
@@ -162,8 +163,10 @@ impl PhoneServer {
         let local = listener.local_addr()?;
         let port = local.port();
         tracing::info!(address = %local.ip(), port, "serving the web UI to phones");
-        let (jobs, data) = (&self.jobs, self.data.clone());
-        let (shutdown, closed) = (listening.shutdown.child_token(), CancellationToken::new());
+        let jobs = &self.jobs;
+        let data = self.data.clone();
+        let shutdown = listening.shutdown.child_token();
+        let closed = CancellationToken::new();
         let served = Arc::clone(web);
         let config = move |local: SocketAddr| {
             check_served(&served, local)?;
@@ -171,14 +174,16 @@ impl PhoneServer {
         };
         let connections = HttpListener::with_limit(listener, CONNECTIONS_MAX);
         let (listener, accept) = TlsListener::new(connections, port, jobs.clone(), config);
-        let (ends, is_open) = (shutdown.clone(), closed.clone().drop_guard());
+        let ends = shutdown.clone();
+        let is_open = closed.clone().drop_guard();
         jobs.spawn("greet phones", async move {
             ends.run_until_cancelled(accept).await;
             drop(is_open);
         });
         let router = crate::server::router(Arc::clone(web));
         let service = router.into_make_service_with_connect_info::<ClientConnection>();
-        let (stopping, ends) = (web.node.stopping.clone(), shutdown.clone());
+        let stopping = web.node.stopping.clone();
+        let ends = shutdown.clone();
         let served = axum::serve(listener, service);
         jobs.spawn("phones", async move {
             let ends = async move {

@@ -140,7 +140,8 @@ async fn render<T: Send + 'static>(
     renderer: fn(&Page, &Selection) -> T,
 ) -> Result<Option<T>, ApiError> {
     let Some(selection) = page.selection(visit, patience).await? else { return Ok(None) };
-    let (page, language) = (Arc::clone(page), Language::current());
+    let page = Arc::clone(page);
+    let language = Language::current();
     let work = move || language.sync_scope(|| renderer(&page, &selection));
     visit.web.jobs.blocking("render diff", work).await.map(Some).map_err(ApiError::internal)
 }

@@ -131,7 +131,8 @@ async fn check_request(web: Arc<WebUi>, routes: Router, mut request: Request) ->
         let error = ApiError::internal("the listener gave no connection info");
         return ErrorResponse(error).into_response();
     };
-    let (_active, peer) = (client.active.begin(), client.address);
+    let _active = client.active.begin();
+    let peer = client.address;
     request.extensions_mut().insert(ConnectInfo(peer));
     request.extensions_mut().insert(crate::IsPhone(client.is_phone));
     let known = known_path(request.uri());

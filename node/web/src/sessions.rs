@@ -106,7 +106,8 @@ struct Inner {
 impl Inner {
     /// Revokes a session and everything that it created, transitively. Returns the sessions' ids.
     fn revoke(&mut self, id: &str) -> Vec<String> {
-        let (mut revoked, mut next) = (Vec::new(), vec![id.to_owned()]);
+        let mut revoked = Vec::new();
+        let mut next = vec![id.to_owned()];
         while let Some(id) = next.pop() {
             self.links.retain(|link| link.created_by.as_ref() != Some(&id));
             for browser in &mut self.browsers {
@@ -147,7 +148,8 @@ impl SessionStore {
 
     /// Locks the sessions and drops expired entries. Also returns the current time.
     fn lock(&self) -> (MutexGuard<'_, Inner>, u64) {
-        let (mut inner, now) = (nexus_rt::lock(&self.inner), self.clock.wall_millis());
+        let mut inner = nexus_rt::lock(&self.inner);
+        let now = self.clock.wall_millis();
         inner.links.retain(|link| link.expires_at > now);
         inner.browsers.retain(|browser| {
             browser.is_active(now) || (browser.key.is_empty() && !browser.invites.is_empty())
@@ -204,8 +206,10 @@ impl SessionStore {
         if inner.links.len() >= LINKS_MAX {
             inner.links.remove(0);
         }
-        let (key, expires_at) = (new_key::<KEY_BYTES>(), now.saturating_add(LINK_MILLIS));
-        let (person, created_by) = (person.to_owned(), created_by.map(str::to_owned));
+        let key = new_key::<KEY_BYTES>();
+        let expires_at = now.saturating_add(LINK_MILLIS);
+        let person = person.to_owned();
+        let created_by = created_by.map(str::to_owned);
         let host = phone_host.map(str::to_owned);
         let link = LoginLink {
             key: hash(&key),
@@ -226,7 +230,8 @@ impl SessionStore {
         over_tls: bool,
         headers: &HeaderMap,
     ) -> Option<(Browser, [String; 2])> {
-        let (given, secret) = (hash(key), new_key::<KEY_BYTES>());
+        let given = hash(key);
+        let secret = new_key::<KEY_BYTES>();
         let browser = {
             let (mut inner, now) = self.lock();
             let at = inner.links.iter().position(|link| link.key == given)?;
@@ -268,7 +273,8 @@ impl SessionStore {
         if let Err(error) = self.save().await {
             tracing::warn!("{error}; the new session ends when the node stops");
         }
-        let (name, seconds) = (&self.cookie, SESSION_MILLIS / 1_000);
+        let name = &self.cookie;
+        let seconds = SESSION_MILLIS / 1_000;
         let secure = if over_tls { "; Secure" } else { "" };
         let rest = format!("HttpOnly; SameSite=Lax; Max-Age={seconds}{secure}");
         let cookies = [

@@ -149,14 +149,16 @@ pub(crate) async fn choose_etcd_connections(
             continue;
         }
         cluster.find_leader().await?;
-        let (mut best, mut rates) = (0.0, Vec::new());
+        let mut best = 0.0;
+        let mut rates = Vec::new();
         for etcd_connections in candidates {
             let trial = Load { etcd_connections, ..*load };
             let round = load::run(&cluster, trial, duration(flags, trial) / 3).await?;
             report.record_failures(&format!("etcd, trial: {load}"), &round.failures);
             rates.push(format!("{:.0}/s with {etcd_connections}", round.per_second));
             if round.per_second > best {
-                (best, *load) = (round.per_second, trial);
+                best = round.per_second;
+                *load = trial;
             }
         }
         progress(&format!("etcd's connections: {load}: {}", rates.join(", ")));
@@ -177,7 +179,8 @@ async fn rounds(
             for Comparison { load, nexus, etcd } in &mut *all {
                 let round = load::run(&cluster, *load, duration(flags, *load)).await?;
                 let name = format!("round {index} of {}: {system:<5} {load}", flags.rounds);
-                let (rate, p99) = (round.per_second, number(round.p99_millis));
+                let rate = round.per_second;
+                let p99 = number(round.p99_millis);
                 let failed = round.failures.failed;
                 progress(&format!("{name}: {rate:.0}/s, p99 {p99} ms, {failed} failed"));
                 match system {

@@ -26,7 +26,8 @@ pub(crate) fn start(
     let members = members.collect::<Vec<_>>().join(",");
     let mut nodes = Vec::new();
     for ((name, address), peer) in NODE_NAMES.into_iter().zip(clients).zip(peers) {
-        let (client, peer) = (format!("http://{address}"), format!("http://{peer}"));
+        let client = format!("http://{address}");
+        let peer = format!("http://{peer}");
         let child = workspace
             .command(program)
             .arg("--data-dir")

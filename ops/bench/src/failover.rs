@@ -73,7 +73,8 @@ pub(crate) async fn measure(
 /// Writes to both followers in turn, and returns the time until the first success.
 async fn next_write(cluster: &Cluster, refusals: &mut Failures) -> Duration {
     let start = Instant::now();
-    let (mut ticks, mut pending) = (interval(ATTEMPT_INTERVAL), FuturesUnordered::new());
+    let mut ticks = interval(ATTEMPT_INTERVAL);
+    let mut pending = FuturesUnordered::new();
     let write = |node| async move { cluster.client(node).await?.write().await };
     let mut attempts = 0;
     loop {

@@ -61,7 +61,8 @@ pub(crate) async fn wake(
     workspace: &Workspace,
     report: &mut Report,
 ) -> anyhow::Result<()> {
-    let (mut medians, mut p99s) = (Vec::new(), Vec::new());
+    let mut medians = Vec::new();
+    let mut p99s = Vec::new();
     for round in 1..=flags.rounds {
         progress(&format!("wake-ups, round {round} of {}", flags.rounds));
         let result = bench(flags, workspace, &format!("wake --rounds {WAKES} --idle 0")).await?;

@@ -111,8 +111,10 @@ impl Report {
         let Machine { nexus_version, system, cores, fsync_millis, .. } = &self.machine;
         let etcd = self.machine.etcd_version.as_ref().map(|it| format!(" and etcd {it}"));
         let load = |load: Option<f64>| load.map_or("unknown".to_owned(), number);
-        let (before, after) = (load(self.machine.load_before), load(self.machine.load_after));
-        let (rounds, seconds) = (self.rounds, self.seconds);
+        let before = load(self.machine.load_before);
+        let after = load(self.machine.load_after);
+        let rounds = self.rounds;
+        let seconds = self.seconds;
         vec![
             format!(
                 "nexus {nexus_version}{} on {system}, {cores} cores.",

@@ -18,8 +18,10 @@ impl Summary {
         let samples: Vec<f64> = samples.into_iter().collect();
         let mut sorted = samples.clone();
         sorted.sort_by(f64::total_cmp);
-        let (min, max) = (*sorted.first()?, *sorted.last()?);
-        let (lower, upper) = (sorted.get((sorted.len() - 1) / 2)?, sorted.get(sorted.len() / 2)?);
+        let min = *sorted.first()?;
+        let max = *sorted.last()?;
+        let lower = sorted.get((sorted.len() - 1) / 2)?;
+        let upper = sorted.get(sorted.len() / 2)?;
         Some(Self { median: lower.midpoint(*upper), min, max, samples })
     }
 

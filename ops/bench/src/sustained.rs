@@ -69,7 +69,8 @@ async fn rates(
     workspace: &Workspace,
 ) -> anyhow::Result<Rates> {
     let cluster = Cluster::start(system, flags, workspace).await?;
-    let (mut bursts, mut failures) = (Vec::new(), Failures::default());
+    let mut bursts = Vec::new();
+    let mut failures = Failures::default();
     for _ in 0..BURSTS {
         let round = load::run(&cluster, load, flags.seconds).await?;
         failures.merge(&round.failures);
@@ -81,6 +82,7 @@ async fn rates(
     failures.merge(&round.failures);
     cluster.stop().await?;
     let single = |value: f64| Summary::of([value]).context("no write succeeded");
-    let (sustained, share) = (single(round.per_second)?, single(round.per_second / burst)?);
+    let sustained = single(round.per_second)?;
+    let share = single(round.per_second / burst)?;
     Ok(Rates { sustained, share, failures })
 }

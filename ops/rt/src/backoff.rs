@@ -43,7 +43,8 @@ mod tests {
 
     #[test]
     fn delay_doubles_up_to_the_maximum_and_resets() {
-        let (min, max) = (Duration::from_millis(100), Duration::from_millis(450));
+        let min = Duration::from_millis(100);
+        let max = Duration::from_millis(450);
         let mut backoff = Backoff::new(min, max);
         for span in [100, 200, 400, 450, 450] {
             let delay = backoff.next();

@@ -52,7 +52,8 @@ impl Space {
         if self.free >= needed {
             return Ok(());
         }
-        let (free, needed) = (self.free >> 20, needed.div_ceil(1 << 20));
+        let free = self.free >> 20;
+        let needed = needed.div_ceil(1 << 20);
         let why =
             format!("the disk is full ({free} MiB free, {needed} MiB needed): free some space");
         Err(io::Error::new(ErrorKind::StorageFull, why))

@@ -115,7 +115,8 @@ impl Jobs {
         name: &'static str,
         work: Box<dyn FnOnce() -> AnyResult + Send>,
     ) -> BoxFuture<'static, Result<AnyResult, JobError>> {
-        let (guard, span) = (self.running.enter(name), tracing::Span::current());
+        let guard = self.running.enter(name);
+        let span = tracing::Span::current();
         let handle = self.start_blocking(Box::new(move || {
             let _guard = guard;
             span.in_scope(work)

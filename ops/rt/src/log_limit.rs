@@ -20,7 +20,8 @@ pub(crate) fn shorten(path: &Path) -> io::Result<()> {
         return Ok(());
     }
     file.seek(SeekFrom::Start(length - KEPT_BYTES))?;
-    let (mut reader, mut kept) = (BufReader::new(&file), Vec::from(FIRST_LINE));
+    let mut reader = BufReader::new(&file);
+    let mut kept = Vec::from(FIRST_LINE);
     reader.skip_until(b'\n')?;
     reader.read_to_end(&mut kept)?;
     file.set_len(0)?;

@@ -75,7 +75,8 @@ pub(crate) fn inspect<T>(
     details: ProcessRefreshKind,
     read: impl FnOnce(&sysinfo::Process) -> T,
 ) -> Option<T> {
-    let (mut system, id) = (System::new().ok()?, Pid::from_u32(id));
+    let mut system = System::new().ok()?;
+    let id = Pid::from_u32(id);
     system.refresh_processes_specifics(
         ProcessesToUpdate::Some(&[id]),
         true,

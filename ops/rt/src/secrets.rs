@@ -212,7 +212,8 @@ pub fn redact(text: &str) -> String {
 
 /// Replaces the secrets in all strings of a JSON value.
 pub fn redact_json(value: &mut Value) {
-    let (mut redactor, mut pending) = (Redactor::new(Vec::new()), vec![value]);
+    let mut redactor = Redactor::new(Vec::new());
+    let mut pending = vec![value];
     while let Some(value) = pending.pop().filter(|_| !redactor.patterns.is_empty()) {
         match value {
             Value::String(text) => *text = redactor.text(text),
@@ -292,7 +293,8 @@ impl Redactor {
         if self.patterns.is_empty() {
             return input;
         }
-        let (mut rest, mut output) = (input.as_slice(), Vec::new());
+        let mut rest = input.as_slice();
+        let mut output = Vec::new();
         while let Some((first, others)) = rest.split_first() {
             let mut patterns = self.patterns.iter().map(String::as_bytes);
             if !is_last && patterns.clone().any(|pattern| pattern.starts_with(rest)) {
@@ -318,7 +320,8 @@ mod tests {
     #[test]
     fn secret_is_redacted_as_soon_as_another_process_sets_it() {
         let data = tempfile::tempdir().unwrap();
-        let (node, command) = (Store::of(data.path()), Store::of(data.path()));
+        let node = Store::of(data.path());
+        let command = Store::of(data.path());
         command.set("FIRST", "first-value").unwrap();
         fs::File::open(&node.folder).unwrap().set_modified(SystemTime::UNIX_EPOCH).unwrap();
         assert_eq!(node.redacted_values(), ["first-value"]);
@@ -345,7 +348,8 @@ mod tests {
 
     #[test]
     fn masked_transcript_stays_valid_json() {
-        let (secret, pin) = ("pa\"ss\\", 987_654);
+        let secret = "pa\"ss\\";
+        let pin = 987_654;
         let line = serde_json::json!([secret, Value::from(secret).to_string(), pin]);
         let mut line = line.to_string().into_bytes();
         Redactor::new(vec![secret.to_owned(), pin.to_string()]).mask(&mut line);

@@ -140,7 +140,8 @@ pub async fn run_failover(options: &FailoverOptions) -> anyhow::Result<FailoverR
         (options.progress)(&format!("kill {number} of {}", options.kills));
         killed.add(nodes.kill(number).await?);
     }
-    (report.kills, report.killed) = (options.kills, Percentiles::of(&killed));
+    report.kills = options.kills;
+    report.killed = Percentiles::of(&killed);
     let mut stopped = Latency::default();
     for number in 1..=options.stops {
         (options.progress)(&format!("stop {number} of {}", options.stops));
@@ -148,7 +149,8 @@ pub async fn run_failover(options: &FailoverOptions) -> anyhow::Result<FailoverR
         stopped.add(longest);
         report.failed = report.failed.saturating_add(failed);
     }
-    (report.stops, report.stopped) = (options.stops, Percentiles::of(&stopped));
+    report.stops = options.stops;
+    report.stopped = Percentiles::of(&stopped);
     let mut woken = Latency::default();
     for number in 1..=options.sleeps {
         (options.progress)(&format!("sleep {number} of {}", options.sleeps));
@@ -156,7 +158,8 @@ pub async fn run_failover(options: &FailoverOptions) -> anyhow::Result<FailoverR
         woken.add(took);
         report.elections = report.elections.saturating_add(usize::from(!is_same));
     }
-    (report.sleeps, report.woken) = (options.sleeps, Percentiles::of(&woken));
+    report.sleeps = options.sleeps;
+    report.woken = Percentiles::of(&woken);
     for mut member in nodes.members {
         member.node.kill().await?;
     }
@@ -195,7 +198,8 @@ impl Cluster<'_> {
         write(&other).await?;
         let request = leader.caller.request(Method::POST, "/api/node/stop");
         request.json(&json!({})).send().await?.error_for_status()?;
-        let (mut longest, mut failed) = (0, 0_usize);
+        let mut longest = 0;
+        let mut failed = 0_usize;
         while leader.node.is_running()? {
             let begun = Instant::now();
             if write(&other).await.is_err() {
@@ -262,9 +266,11 @@ impl Cluster<'_> {
             let nodes = self.members.iter().map(|member| cpu_millis(member.node.id()?));
             nodes.collect::<anyhow::Result<Vec<u64>>>()
         };
-        let (before, packets) = (used()?, loopback_packets()?);
+        let before = used()?;
+        let packets = loopback_packets()?;
         tokio::time::sleep(length).await;
-        let (after, packets) = (used()?, loopback_packets()?.saturating_sub(packets));
+        let after = used()?;
+        let packets = loopback_packets()?.saturating_sub(packets);
         let seconds = length.as_secs().max(1);
         let busiest =
             after.iter().zip(&before).map(|(after, before)| after.saturating_sub(*before));
@@ -317,7 +323,8 @@ impl fmt::Display for FailoverReport {
         let woken = format!("from waking to a write there ({} times)", self.sleeps);
         for (name, spread) in [(killed, self.killed), (stopped, self.stopped), (woken, self.woken)]
         {
-            let (median, most) = (millis(spread.p50_micros), millis(spread.p99_micros));
+            let median = millis(spread.p50_micros);
+            let most = millis(spread.p99_micros);
             writeln!(f, "{name:<46} {median:>9} {most:>9}")?;
         }
         writeln!(f, "writes that failed during a stop: {}", self.failed)?;

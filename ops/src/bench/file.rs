@@ -254,7 +254,8 @@ impl Chat<'_> {
 impl fmt::Display for FileReport {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         let load = |load: Option<f64>| load.map_or("?".to_owned(), |load| format!("{load:.1}"));
-        let (before, after) = (load(self.load_before), load(self.load_after));
+        let before = load(self.load_before);
+        let after = load(self.load_after);
         let mebibytes = self.bytes >> 20;
         writeln!(f, "load average {before} before, {after} after")?;
         writeln!(

@@ -23,7 +23,8 @@ pub(super) fn data(parent: &Path) -> PathBuf {
 /// If the folder cannot be removed.
 #[boxed]
 pub async fn remove_data(parent: &Path) -> anyhow::Result<()> {
-    let (folder, start) = (data(parent), Instant::now());
+    let folder = data(parent);
+    let start = Instant::now();
     loop {
         let Err(error) = std::fs::remove_dir_all(&folder) else { return Ok(()) };
         if error.kind() == ErrorKind::NotFound {

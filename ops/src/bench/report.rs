@@ -131,7 +131,8 @@ fn millis(micros: u64) -> String {
 impl fmt::Display for Report {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         let load = |load: Option<f64>| load.map_or("?".to_owned(), |load| format!("{load:.1}"));
-        let (before, after) = (load(self.load_before), load(self.load_after));
+        let before = load(self.load_before);
+        let after = load(self.load_after);
         writeln!(f, "{} processors, load average {before} before, {after} after", self.processors)?;
         if !self.writes.is_empty() {
             writeln!(f, "\nWrites: three nodes on loopback, flushed to disk, median (min to max)")?;
@@ -142,7 +143,8 @@ impl fmt::Display for Report {
             writeln!(f, "\nTool calls: POST /api/tools/call\nclients  calls/s  p50 / p99")?;
         }
         for tool in &self.tools {
-            let (p50, p99) = (millis(tool.p50_micros), millis(tool.p99_micros));
+            let p50 = millis(tool.p50_micros);
+            let p99 = millis(tool.p99_micros);
             write!(f, "{:>7} {:>8.0}  {p50} / {p99}", tool.clients, tool.per_second)?;
             if let Some(failure) = &tool.failure {
                 write!(f, "  FAILED {}: {failure}", tool.failed)?;

@@ -225,7 +225,8 @@ impl Bench<'_> {
         event: &Path,
         rounds: usize,
     ) -> anyhow::Result<(Percentiles, Percentiles)> {
-        let (mut empty, mut hook) = (Latency::default(), Latency::default());
+        let mut empty = Latency::default();
+        let mut hook = Latency::default();
         // macOS has only the second path.
         let program = if Path::new("/bin/true").exists() { "/bin/true" } else { "/usr/bin/true" };
         for _ in 0..rounds {
@@ -251,9 +252,11 @@ impl Bench<'_> {
             while count() == 0 {
                 tokio::time::sleep(Duration::from_millis(1)).await;
             }
-            let (before, begun) = (count(), Instant::now());
+            let before = count();
+            let begun = Instant::now();
             let measured = self.hooks(event, rounds).await?;
-            let (written, passed) = (count().saturating_sub(before), begun.elapsed());
+            let written = count().saturating_sub(before);
+            let passed = begun.elapsed();
             Ok((measured, f64::from(written) / passed.as_secs_f64().max(f64::EPSILON)))
         };
         tokio::select! {
@@ -336,7 +339,8 @@ impl Bench<'_> {
             (error, ..) = select_all(waits) => return Err(error),
             entries = counted => entries?,
         };
-        let (seconds, told) = (duration.as_secs(), told.load(Ordering::Relaxed));
+        let seconds = duration.as_secs();
+        let told = told.load(Ordering::Relaxed);
         Ok(IdleReport { conversations: IDLE_CONVERSATIONS, seconds, told, entries })
     }
 
@@ -398,7 +402,8 @@ async fn get(caller: &Caller, path: &str) -> anyhow::Result<Value> {
 impl fmt::Display for WakeReport {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         let load = |load: Option<f64>| load.map_or("?".to_owned(), |load| format!("{load:.1}"));
-        let (before, after) = (load(self.load_before), load(self.load_after));
+        let before = load(self.load_before);
+        let after = load(self.load_after);
         writeln!(f, "load average {before} before, {after} after")?;
         writeln!(f, "{:<28} {:>9} {:>9}", "", "p50", "p99")?;
         for (name, spread) in [
@@ -415,7 +420,8 @@ impl fmt::Display for WakeReport {
             ("post while 1,000 reads wait", self.reads.post_crowded),
         ] {
             let millis = |micros: u64| format!("{}.{:02} ms", micros / 1_000, micros % 1_000 / 10);
-            let (median, most) = (millis(spread.p50_micros), millis(spread.p99_micros));
+            let median = millis(spread.p50_micros);
+            let most = millis(spread.p99_micros);
             writeln!(f, "{name:<28} {median:>9} {most:>9}")?;
         }
         writeln!(f, "concurrent writes per second: {:.0}", self.writes)?;

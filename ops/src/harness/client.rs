@@ -66,7 +66,8 @@ impl Client {
     /// Posts a message to the global chat.
     pub async fn write(&mut self, value: &str) -> anyhow::Result<()> {
         if self.writes == Some(WRITES_PER_CALLER) {
-            (self.caller, self.writes) = (next_caller(), Some(0));
+            self.caller = next_caller();
+            self.writes = Some(0);
         }
         self.writes = self.writes.map(|count| count + 1);
         let id = self.writes.map(|id| format!("\"requestId\":\"r-{id}\",")).unwrap_or_default();

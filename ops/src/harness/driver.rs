@@ -169,7 +169,8 @@ mod tests {
 
     #[tokio::test(start_paused = true)]
     async fn operation_pending_at_the_end_counts_for_latency_only() {
-        let (start, second) = (Instant::now(), Duration::from_secs(1));
+        let start = Instant::now();
+        let second = Duration::from_secs(1);
         let tally = drive(Slowing(second), start + 3 * second..start + 7 * second).await;
         assert_eq!((tally.completed, tally.latency.0), (1, vec![4_000_000, 8_000_000]));
     }

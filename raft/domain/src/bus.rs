@@ -193,7 +193,8 @@ fn unregister(context: &mut Context<'_>, is_evicted: bool) -> Result<Reply, Comm
     for meeting in rooms_of(context.state, id)? {
         // Leaving changes the caller's row.
         let row = tables::CALLERS.require(context.state, id)?;
-        let (state, events) = (&mut *context.state, &mut *context.events);
+        let state = &mut *context.state;
+        let events = &mut *context.events;
         let context = &mut Context { state, events, caller: Some(&row), ..*context };
         meetings::run(context, &MeetingCommand::Leave { meeting })?;
     }
@@ -221,7 +222,8 @@ fn open(context: &mut Context<'_>, room: &str, channel: &str) -> Result<Reply, C
             Rejection::full("channel: an agent can join at most 64; leave one first").into()
         );
     }
-    let (name, topic) = (room.into(), channel.into());
+    let name = room.into();
+    let topic = channel.into();
     rooms::run(context, &RoomCommand::Enter { name, topic, mode: Mode::Active })
 }
 
@@ -244,7 +246,8 @@ fn send(
     hash: u64,
     action: &BusAction,
 ) -> Result<Reply, CommandError> {
-    let (mut agent, caller) = (own_agent(context)?, &context.caller()?.id);
+    let mut agent = own_agent(context)?;
+    let caller = &context.caller()?.id;
     texts::check_length("id", id, LINE_CHARS_MAX)?;
     if let Some((.., reply)) = agent.sent.iter().find(|it| it.0 == id && it.1 == hash) {
         return Ok(reply.clone());
@@ -293,7 +296,8 @@ fn post(
         if let Some((at, id, room)) = BROADCAST_ORDER.get(context.state, slot)? {
             BROADCASTS.delete(context.state, (at, id, &room))?;
         }
-        let (at, room) = (context.now.at, rooms::id_of(room));
+        let at = context.now.at;
+        let room = rooms::id_of(room);
         BROADCAST_ORDER.put(context.state, slot, &(at, id, room.into()))?;
         BROADCASTS.put(context.state, (at, id, room), &envelope.into())?;
     }
@@ -311,7 +315,8 @@ fn move_task(
     let reply = tasks::run_board(context, &command)?;
     if let (Move::Submit(_), Reply::Moved { stage: Stage::InProgress, epoch }) = (what, &reply) {
         // An agent does not read the reply to its response, and works only on request.
-        let (to, text) = (&context.caller()?.id, format!("Task {task} needs evidence."));
+        let to = &context.caller()?.id;
+        let text = format!("Task {task} needs evidence.");
         mail::notify(context, to, &Subject::Work(task, *epoch), &text, true)?;
     }
     Ok(reply)

@@ -31,7 +31,8 @@ pub(crate) fn text(at_millis: u64) -> String {
 
 fn moment(at_millis: u64) -> Moment {
     let seconds = (at_millis / 1_000).min(SECONDS_MAX);
-    let (days, rest) = (seconds / 86_400, seconds % 86_400);
+    let days = seconds / 86_400;
+    let rest = seconds % 86_400;
     Moment { date: civil(days), hour: rest / 3_600, minute: rest / 60 % 60, second: rest % 60 }
 }
 
@@ -40,7 +41,8 @@ fn moment(at_millis: u64) -> Moment {
 fn civil(days: u64) -> (u64, u64, u64) {
     // Counted from 1 March of the year 0; 400 years have 146,097 days.
     let days = days.saturating_add(719_468);
-    let (era, of_era) = (days / 146_097, days % 146_097);
+    let era = days / 146_097;
+    let of_era = days % 146_097;
     // Every fourth year has an extra day, every hundredth has not, every four-hundredth has.
     let even = of_era
         .saturating_add(of_era / 36_524)

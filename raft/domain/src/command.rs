@@ -195,7 +195,8 @@ impl Command {
     pub(crate) fn as_given(&self) -> Cow<'_, Self> {
         match self {
             Self::Meeting(MeetingCommand::Draft { meeting, text, reminder_minutes: 1.. }) => {
-                let (meeting, text) = (meeting.clone(), text.clone());
+                let meeting = meeting.clone();
+                let text = text.clone();
                 let draft = MeetingCommand::Draft { meeting, text, reminder_minutes: 0 };
                 Cow::Owned(Self::Meeting(draft))
             }

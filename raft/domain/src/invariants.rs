@@ -98,7 +98,8 @@ fn digests(state: &dyn Read, found: &mut Vec<String>) -> Result<(), Fault> {
 }
 
 fn conversations(state: &dyn Read, found: &mut Vec<String>) -> Result<(), Fault> {
-    let (mut all, mut named): (u64, u64) = (0, 0);
+    let mut all: u64 = 0;
+    let mut named: u64 = 0;
     for row in rows!(tables::CALLERS, state) {
         let (id, conversation) = row?;
         all = all.saturating_add(1);
@@ -138,8 +139,8 @@ fn chat(state: &dyn Read, found: &mut Vec<String>) -> Result<(), Fault> {
     let mut next: BTreeMap<_, u64> = BTreeMap::new();
     for row in rows!(tables::ROOMS, state) {
         let (room, counter) = row?;
-        let (pruned, swept) =
-            (counter.pruned.unwrap_or_default(), counter.swept.unwrap_or_default());
+        let pruned = counter.pruned.unwrap_or_default();
+        let swept = counter.swept.unwrap_or_default();
         if ![swept, pruned, counter.last].is_sorted() {
             found.push(format!("room {room:?}: {counter:?} is out of order"));
         }
@@ -383,7 +384,8 @@ fn events(state: &dyn Read, found: &mut Vec<String>) -> Result<(), Fault> {
             found.push(format!("event {id}: is not in the index of actions"));
         }
     }
-    let (kept, indexed) = (count(state, &tables::EVENTS)?, count(state, &tables::EVENT_ACTIONS)?);
+    let kept = count(state, &tables::EVENTS)?;
+    let indexed = count(state, &tables::EVENT_ACTIONS)?;
     if kept != indexed {
         found.push(format!("events: {kept} are kept, {indexed} in the index of actions"));
     }

@@ -312,7 +312,9 @@ fn add(context: &mut Context<'_>, webhook: &Webhook) -> Result<Reply, CommandErr
             (id, None)
         }
     };
-    let (person, node, webhook) = (person.into(), context.node, webhook.clone());
+    let person = person.into();
+    let node = context.node;
+    let webhook = webhook.clone();
     let target = Target { id, person, node, webhook, last_attempt };
     NOTIFICATION_TARGETS.put(context.state, id, &target)?;
     context.events.push(Event::Team);
@@ -368,7 +370,8 @@ fn claim(context: &mut Context<'_>, id: u64, keys: &[String]) -> Result<(), Comm
     check_keys(keys)?;
     let seen = seen(context.state, &require(context.state, id)?.person)?;
     let mut row = deliveries(context.state, id)?;
-    let (node, tick) = (context.node, context.now.tick);
+    let node = context.node;
+    let tick = context.now.tick;
     for key in keys {
         let why = if seen.includes(key, None) {
             "was seen"
@@ -399,7 +402,8 @@ fn record(
         texts::check_line("error", error, limits::ERROR_CHARS_MAX)?;
     }
     let mut target = require(context.state, id)?;
-    let (node, at) = (context.node, context.now.at);
+    let node = context.node;
+    let at = context.now.at;
     let mut row = deliveries(context.state, id)?;
     row.claims.retain(|claim| claim.node != node || claim.keys != keys);
     if !will_retry {

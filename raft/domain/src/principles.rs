@@ -135,7 +135,8 @@ fn learn(
             };
             LESSONS.delete(context.state, oldest.ok_or_else(full)?.id)?;
         }
-        let (id, tasks) = (tally::count(context.state, "lessons_learnt")?, Vec::from([task]));
+        let id = tally::count(context.state, "lessons_learnt")?;
+        let tasks = Vec::from([task]);
         return Ok(Lesson {
             id,
             project: work.project,

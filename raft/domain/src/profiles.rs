@@ -189,8 +189,10 @@ fn add(
     }
     // A reopened task may name an earlier profile of this name.
     tasks::follow_profile(context, name, &settings.agent)?;
-    let (added, revision) = (context.index, context.index);
-    let (authors, trusted_on) = (Vec::from([author]), Vec::from([context.node]));
+    let added = context.index;
+    let revision = context.index;
+    let authors = Vec::from([author]);
+    let trusted_on = Vec::from([context.node]);
     let profile = Profile { name: name.into(), settings, added, revision, authors, trusted_on };
     Ok(save(context, &profile, "profile.add")?)
 }
@@ -224,7 +226,8 @@ fn set(
     if settings.host != profile.settings.host {
         mentions::cancel_all(context, &profile.name, "its machine or folder was changed")?;
     }
-    (profile.settings, profile.revision) = (settings, context.index);
+    profile.settings = settings;
+    profile.revision = context.index;
     Ok(save(context, &profile, "profile.set")?)
 }
 

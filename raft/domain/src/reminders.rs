@@ -70,7 +70,8 @@ fn set(
     text: &str,
     when: TimeSpec,
 ) -> Result<u64, CommandError> {
-    let (by, text) = (context.caller()?.id.clone(), text.trim_matches(texts::is_blank));
+    let by = context.caller()?.id.clone();
+    let text = text.trim_matches(texts::is_blank);
     if text.is_empty() {
         return Err(Rejection::invalid("text", "is blank; give the text of the reminder").into());
     }

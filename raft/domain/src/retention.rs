@@ -161,7 +161,8 @@ fn set(context: &mut Context<'_>, periods: Periods) -> Result<Reply, CommandErro
         let due = context.now.tick.saturating_add(limits::DAY_TICKS);
         save(context, &Schedule { periods, due, position: START })?;
         let shown = |days: u32| if days == 0 { "off".into() } else { format!("{days}d") };
-        let (days, meeting_days) = (shown(periods.days), shown(periods.meeting_days));
+        let days = shown(periods.days);
+        let meeting_days = shown(periods.meeting_days);
         let detail = format!("tasks and events: {days}, meetings: {meeting_days}");
         events::record(context, "maintenance.retention", None, Some(detail))?;
     }
@@ -215,7 +216,8 @@ pub(crate) fn step(context: &mut Context<'_>) -> Result<Reply, CommandError> {
 type Progress = (usize, Option<Position>);
 
 fn remove_task(context: &mut Context<'_>, from: TaskId, cutoff: u64) -> Result<Progress, Fault> {
-    let (mut found, mut next) = (None, Position::Meetings(0));
+    let mut found = None;
+    let mut next = Position::Meetings(0);
     let state = &*context.state;
     let range = KeyRange { start: tables::TASKS.key(from), ..tables::TASKS.all() };
     let rows = tables::TASKS.rows(state, range, Direction::Forward);
@@ -237,8 +239,10 @@ fn remove_meeting(
     from: u64,
     days: u32,
 ) -> Result<Progress, CommandError> {
-    let (mut found, mut next) = (None, Position::Events);
-    let (state, started) = (&*context.state, &tables::MEETINGS_STARTED);
+    let mut found = None;
+    let mut next = Position::Events;
+    let state = &*context.state;
+    let started = &tables::MEETINGS_STARTED;
     let range = KeyRange { start: started.key(from), ..started.all() };
     let most = if days == 0 { 0 } else { limits::CLEANUP_SCAN_ROWS_MAX };
     for row in started.rows(state, range, Direction::Forward).take(most) {

@@ -85,7 +85,8 @@ fn enter(
     mode: Mode,
 ) -> Result<Reply, CommandError> {
     open(context, name, topic)?;
-    let (approver, since) = (Approver::Optional, Since::Unspecified);
+    let approver = Approver::Optional;
+    let since = Since::Unspecified;
     meetings::run(context, &MeetingCommand::Join { meeting: name.into(), mode, approver, since })
 }
 

@@ -146,7 +146,9 @@ fn meeting_reader_count_is_limited() {
     let send = ChatCommand::Send { room: room.clone(), text, category: Category::None };
     run(&mut state, 6, "claude:a", Command::Chat(send)).unwrap();
     let take = Command::Chat(ChatCommand::Take { room, limit: 5 });
-    let (mode, approver, since) = (Mode::Active, Approver::Required, Since::Unspecified);
+    let mode = Mode::Active;
+    let approver = Approver::Required;
+    let since = Since::Unspecified;
     let join =
         Command::Meeting(MeetingCommand::Join { meeting: id.clone(), mode, approver, since });
     tables::MEETING_READERS.put(&mut state, &id, &limits::MEETING_READERS_MAX).unwrap();
@@ -266,7 +268,8 @@ fn all_storage_limits_give_the_same_refusal() {
 fn client_ids_are_limited_and_never_dropped() {
     let mut state = cluster();
     let post = |state: &mut MemoryStore, index: u64, id: &str| {
-        let (room, category) = (Room::Global, Category::None);
+        let room = Room::Global;
+        let category = Category::None;
         let proposal = Proposal {
             version: 1,
             request: RequestId::Client(id.into()),

@@ -201,7 +201,9 @@ fn create(context: &mut Context<'_>, spec: &TokenSpec) -> Result<(), CommandErro
         None => {}
     }
     make_room(context.state)?;
-    let (number, node, created_at) = (context.index, context.node, context.now.at);
+    let number = context.index;
+    let node = context.node;
+    let created_at = context.now.at;
     let token = Token { number, spec: spec.clone(), node, created_at, revoked_at: None };
     TOKENS.put(context.state, &spec.hash, &token)?;
     TOKEN_NAMES.put(context.state, &spec.name, &spec.hash)?;

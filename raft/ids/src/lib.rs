@@ -143,7 +143,8 @@ mod tests {
 
     #[test]
     fn ids_are_encoded_and_printed_as_their_content() {
-        let (ids, plain) = ((TaskId(300), CommitId::from("abcdef")), (300, "abcdef"));
+        let ids = (TaskId(300), CommitId::from("abcdef"));
+        let plain = (300, "abcdef");
         assert_eq!(minicbor::to_vec(&ids).unwrap(), minicbor::to_vec(plain).unwrap());
         assert_eq!(serde_json::to_string(&ids).unwrap(), r#"[300,"abcdef"]"#);
         assert_eq!(format!("{ids:?} {:>4} {:.3}", ids.0, ids.1), r#"(300, "abcdef")  300 abc"#);

@@ -110,7 +110,8 @@ impl Status {
                     self.name_of(kept)
                 );
             }
-            let (member, other) = (self.name_of(conflict.member), self.name_of(conflict.other));
+            let member = self.name_of(conflict.member);
+            let other = self.name_of(conflict.other);
             let is_member = |id| self.members.iter().any(|member| member.id == id);
             let sides = [(&member, &other, conflict.other), (&other, &member, conflict.member)];
             let unknown = sides.into_iter().find(|(_, _, id)| !is_member(*id));

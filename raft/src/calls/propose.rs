@@ -453,7 +453,8 @@ impl Core {
             let counted = anchor.tick.saturating_add(now.saturating_sub(anchor.boot_millis));
             // In a new term, or when others have moved the clock further: count from the state.
             if anchor.term != term || counted < applied.clock.tick {
-                let (tick, boot_millis) = (applied.clock.tick, applied.boot_millis);
+                let tick = applied.clock.tick;
+                let boot_millis = applied.boot_millis;
                 *anchor = TickAnchor { term, tick, boot_millis };
             }
             anchor.tick.saturating_add(now.saturating_sub(anchor.boot_millis))

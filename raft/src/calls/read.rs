@@ -136,7 +136,8 @@ impl Core {
 
     /// Saves the state's freshness, for stale reads after the next start.
     pub(crate) async fn save_freshness(&self) {
-        let (freshness, peers) = (self.freshness.clone(), self.peers.clone());
+        let freshness = self.freshness.clone();
+        let peers = self.peers.clone();
         let kept = self.jobs.blocking("keep freshness", move || freshness.save(peers.local()));
         if let Err(error) = kept.await {
             tracing::warn!("freshness: {error}");

@@ -161,7 +161,8 @@ impl Core {
     /// Asks Raft's task for its state. Its metrics would not do: they can lag behind a commit that
     /// a follower has already applied.
     async fn settled(&self) -> Option<Settled> {
-        let (node, (done, settled)) = (self.node, oneshot::channel());
+        let node = self.node;
+        let (done, settled) = oneshot::channel();
         let request = move |state: &RaftState<TypeConfig>| {
             // The round may have timed out.
             let _gone = done.send(Settled::new(node, state));
@@ -200,7 +201,8 @@ impl Core {
 
     /// Asks a voter for its durable vote, and returns the voter if that vote is for this leader.
     async fn confirming_voter(&self, voter: NodeId, settled: &Settled) -> Option<NodeId> {
-        let (request, timeout) = (encode(&Call::DurableVote), self.profile().heartbeat());
+        let request = encode(&Call::DurableVote);
+        let timeout = self.profile().heartbeat();
         // A leader keeps this lane open anyway.
         let answer = self.transport.call(voter, Lane::Heartbeat, request, timeout).await.ok()?;
         let Answer::DurableVote(vote) = decode::<Answer>(&answer).ok()? else { return None };

@@ -112,7 +112,8 @@ impl Core {
             self.give_up_vote().await;
         }
 
-        let (begun, deadline) = (TokioInstant::now(), Instant::now() + REMOVAL_TIMEOUT);
+        let begun = TokioInstant::now();
+        let deadline = Instant::now() + REMOVAL_TIMEOUT;
         if let Err(error) = self.raft().trigger().heartbeat().await {
             tracing::debug!("removal: {error}");
         }

@@ -85,7 +85,9 @@ pub(crate) fn format_request_id(id: &RequestId) -> String {
 /// Parses what [`format_request_id`] returned for an id that a node made.
 pub(crate) fn parse_request_id(text: &str) -> Option<RequestId> {
     let mut parts = text.strip_prefix('n')?.splitn(3, '.').map(str::parse::<u64>);
-    let (node, boot, counter) = (parts.next()?.ok()?, parts.next()?.ok()?, parts.next()?.ok()?);
+    let node = parts.next()?.ok()?;
+    let boot = parts.next()?.ok()?;
+    let counter = parts.next()?.ok()?;
     Some(RequestId::Node { node: NodeId(node), boot, counter })
 }
 
@@ -109,7 +111,8 @@ mod tests {
 
     #[test]
     fn only_a_stalled_write_is_abandoned_while_it_runs() {
-        let (late, far) = (2 * STALLED_AGE, DISTANCE_MAX + 1);
+        let late = 2 * STALLED_AGE;
+        let far = DISTANCE_MAX + 1;
         assert!(is_abandoned(false, late, far));
         assert!(!is_abandoned(false, Duration::from_secs(10), far), "it is only slow");
         assert!(!is_abandoned(false, 2 * PARKED_MAX, 1), "it is in nobody's way");

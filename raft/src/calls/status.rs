@@ -49,7 +49,8 @@ impl Core {
     fn mark_self_up(&self, mut status: Status) -> Status {
         for member in status.members.iter_mut().filter(|member| member.id == self.node) {
             if member.state == MemberState::Down {
-                (member.state, member.since) = (MemberState::Up, 0);
+                member.state = MemberState::Up;
+                member.since = 0;
             }
             member.link = member.link.filter(|link| !link.is_silent);
         }
@@ -168,7 +169,8 @@ impl Core {
     fn holder_of_lost_entries(&self) -> Option<NodeId> {
         let ahead = self.peers.history.members_ahead();
         let holder = *ahead.first()?;
-        let (voters, mut needed) = (self.voters(), self.peers.others());
+        let voters = self.voters();
+        let mut needed = self.peers.others();
         // Otherwise the vote may have moved to a member that is offline.
         if voters.contains(&self.node) && !ahead.iter().any(|node| voters.contains(node)) {
             needed.retain(|node| voters.contains(node));

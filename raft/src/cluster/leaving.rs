@@ -36,7 +36,8 @@ impl Cluster {
     /// no writes until it wakes, since their answers might not get out.
     #[boxed]
     pub async fn announce_sleep(&self, timeout: Duration) {
-        let (core, begun) = (&self.core, Instant::now());
+        let core = &self.core;
+        let begun = Instant::now();
         let left = || timeout.saturating_sub(begun.elapsed());
         core.begin_leaving(LeaveStage::Sleeping);
         let ready = async {
@@ -107,7 +108,8 @@ impl Cluster {
 
     /// Leaves the other machines able to write, whichever role this node has.
     pub(super) async fn hand_over_duties(&self, timeout: Duration) {
-        let (core, begun) = (&self.core, Instant::now());
+        let core = &self.core;
+        let begun = Instant::now();
         if !core.leads() && core.voters().contains(&core.node) {
             let asked = tokio::time::timeout(timeout, core.ask_leader(&Call::HandOver, timeout));
             if let Ok(Err(error)) = asked.await {

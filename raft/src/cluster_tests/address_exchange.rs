@@ -84,13 +84,15 @@ async fn members_with_new_addresses_reconnect_through_a_third() {
     // Without a leader, nothing is written: nobody learns the new addresses from the log.
     drop(voter.stop().await);
     let before = [one.cluster.address(), two.cluster.address()];
-    let (one, two) = (one.stop().await, two.stop().await);
+    let one = one.stop().await;
+    let two = two.stop().await;
     let one = open(one, "one", Start::Resume).await;
     let two = open(two, "two", Start::Resume).await;
     assert_ne!([one.cluster.address(), two.cluster.address()], before);
 
     for (place, other) in [(&one, &two), (&two, &one)] {
-        let (core, node) = (&place.cluster.core, other.cluster.node());
+        let core = &place.cluster.core;
+        let node = other.cluster.node();
         let known = || core.peers.addresses(node);
         wait_for("the other's new address", known, |it| it.contains(&other.cluster.address()))
             .await;

@@ -43,7 +43,8 @@ async fn write(node: &Node) {
 
 /// Lets a machine join, waits until it holds the authority's key, and removes it.
 async fn host_visitor(desk: &Node) {
-    let (folder, before) = (tempfile::tempdir().unwrap(), generation(desk));
+    let folder = tempfile::tempdir().unwrap();
+    let before = generation(desk);
     let visitor = Node::join(&folder, "vm", desk, Role::Voter).await;
     let id = visitor.cluster.node();
     let holders = || desk.cluster.read_local(|view| cluster::signers(view)).unwrap().holders;

@@ -17,7 +17,8 @@ const HALF_AN_HOUR_MILLIS: u64 = 1_800_000;
 #[tokio::test(flavor = "multi_thread")]
 async fn wrong_leader_clock_does_not_step_cluster_time() {
     let folders = [(); 3].map(|()| tempfile::tempdir().unwrap());
-    let (own, others) = (Arc::new(ShiftedClock::default()), Arc::new(ShiftedClock::default()));
+    let own = Arc::new(ShiftedClock::default());
+    let others = Arc::new(ShiftedClock::default());
     let one = Node::found(&folders[0], own.clone()).await;
     let mut joined = Vec::new();
     for (folder, name) in folders.iter().skip(1).zip(["two", "three"]) {

@@ -127,7 +127,8 @@ async fn false_divergence_claim_stops_no_node() {
     let same = kept(&one, index).unwrap();
     assert_eq!(kept(&two, index), Some(same));
     let other = nexus_domain::digest::Digests { content: [9; 32], bookkeeping: [9; 32] };
-    let (one_id, core) = (one.cluster.node(), &two.cluster.core);
+    let one_id = one.cluster.node();
+    let core = &two.cluster.core;
     for (from, index, claim) in [
         (one_id, index, same),
         // No digests are kept for that index.

@@ -18,7 +18,8 @@ async fn copied_folder_is_always_refused_and_never_campaigns() {
     copy_all(&config.data, folders[2].path());
     // The original runs once more, and the cluster records that.
     let two = Node::start(config).await.unwrap();
-    let (id, boot) = (two.cluster.node(), two.cluster.boot());
+    let id = two.cluster.node();
+    let boot = two.cluster.boot();
     let recorded = || {
         let row = one.cluster.read_local(|view| nexus_domain::cluster::member(view, id)).unwrap();
         row.map(|row| row.boot)

@@ -45,7 +45,8 @@ async fn write_with_a_client_id_is_not_retried_after_a_long_suspend() {
     world.wait_until_applied(&two).await;
     two.register("mcp-two").await.unwrap();
     world.cut(&world.one, &two);
-    let (actor, id) = (Actor::Caller("mcp-two".to_owned()), Some("mine".to_owned()));
+    let actor = Actor::Caller("mcp-two".to_owned());
+    let id = Some("mine".to_owned());
     let mut write = Box::pin(two.core.propose(Request { actor, id, command: posting("late") }));
     assert!(write.as_mut().now_or_never().is_none());
 

@@ -242,7 +242,8 @@ async fn damaged_backup_is_reported() {
 async fn attachments_are_verified_and_can_be_removed() {
     let folders = [(); 2].map(|()| tempfile::tempdir().unwrap());
     let node = Node::found(&folders[0], Arc::new(SystemClock)).await;
-    let (file, objects) = (folders[1].path().join("backup.tar"), folders[1].path().join("objects"));
+    let file = folders[1].path().join("backup.tar");
+    let objects = folders[1].path().join("objects");
     fs::write(&objects, [7; 10_000]).unwrap();
     let mut backup = node.cluster.backup().await.unwrap().value;
     let plain_bytes = backup.bytes();

@@ -21,7 +21,8 @@ fn certified_by(node: &Node) -> CertificateDer<'static> {
 
 /// Starts a node that was never admitted, with a certificate from a stolen authority key.
 async fn unadmitted_node(folder: &TempDir, stolen: &Authority, member: &Node) -> Node {
-    let (node, cluster) = (1_000_000, member.cluster.cluster_id());
+    let node = 1_000_000;
+    let cluster = member.cluster.cluster_id();
     let key = NodeKey::generate().unwrap();
     let now = SystemClock.wall_millis();
     let certificate = stolen.issue(NodeId(node), &cluster, &key.public_key(), now).unwrap();

@@ -52,7 +52,8 @@ async fn writes_work_after_the_handover_and_the_vote_returns_only_on_waking() {
 
     desk.cluster.hand_over_before_sleep(TIMEOUT).await;
     desk.register("mcp-a").await;
-    let (core, sleeper) = (&laptop.cluster.core, desk.cluster.node());
+    let core = &laptop.cluster.core;
+    let sleeper = desk.cluster.node();
     // The leader records the voters just before it plans.
     let recorded = || core.state.view(|view| nexus_domain::cluster::voters(view)).unwrap();
     wait_for("the recorded vote", recorded, |voters| *voters == [core.node]).await;

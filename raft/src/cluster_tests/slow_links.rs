@@ -78,7 +78,8 @@ async fn post_bulk(world: &World) {
 #[tokio::test(flavor = "multi_thread")]
 async fn a_member_catches_up_from_the_log_at_a_low_rate() {
     let world = World::found().await;
-    let (one, two) = (&world.one, world.join("two", Role::Learner).await);
+    let one = &world.one;
+    let two = world.join("two", Role::Learner).await;
     world.wait_until_applied(&two).await;
     world.cut(one, &two);
     post_bulk(&world).await;
@@ -97,7 +98,8 @@ async fn a_member_catches_up_from_the_log_at_a_low_rate() {
 #[tokio::test(flavor = "multi_thread")]
 async fn a_snapshot_arrives_at_a_low_rate() {
     let world = World::found().await;
-    let (one, two) = (&world.one, world.join("two", Role::Learner).await);
+    let one = &world.one;
+    let two = world.join("two", Role::Learner).await;
     post_bulk(&world).await;
     world.wait_until_applied(&two).await;
     one.core.raft().trigger().snapshot().await.unwrap();

@@ -42,7 +42,8 @@ impl Transport for Lossy {
         limit: Duration,
     ) -> BoxFuture<'static, Result<Bytes, CallError>> {
         let is_install = matches!(decode(&request), Ok(Call::Install { .. }));
-        let (call, lost) = (self.inner.call(to, lane, request, limit), self.lost);
+        let call = self.inner.call(to, lane, request, limit);
+        let lost = self.lost;
         if !(is_install && self.is_first.swap(false, Ordering::SeqCst)) {
             return call;
         }
@@ -89,7 +90,8 @@ impl Transport for Lossy {
 
 async fn transfer_ends_despite(lost: Lost) {
     let world = World::found().await;
-    let (one, two) = (&world.one, world.join("two", Role::Learner).await);
+    let one = &world.one;
+    let two = world.join("two", Role::Learner).await;
     world.wait_until_applied(&two).await;
     one.core.raft().trigger().snapshot().await.unwrap();
     let newest = || one.core.snapshots.newest_folder();

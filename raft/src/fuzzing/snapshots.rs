@@ -28,9 +28,11 @@ pub fn check_receiver(root: &Path, manifest: &[u8], script: &[u8], contents: &[&
         return false;
     }
     assert_eq!(stored.as_ref(), Some(&manifest));
-    let (id, mut held) = (manifest.id(), None);
+    let id = manifest.id();
+    let mut held = None;
     for &[step, file, number] in script.as_chunks().0.iter().take(STEPS_MAX) {
-        let (file, offset) = (file % 8, number % 32);
+        let file = file % 8;
+        let offset = number % 32;
         let content = contents.get(usize::from(file)).copied().unwrap_or_default();
         let rest = content.get(usize::from(offset)..).unwrap_or_default();
         let chunk = |bytes: &[u8]| drop(receiver.chunk(&id, file.into(), offset.into(), bytes));
@@ -42,7 +44,10 @@ pub fn check_receiver(root: &Path, manifest: &[u8], script: &[u8], contents: &[&
             4 => held = receiver.finish(&id).ok().or(held),
             5 => drop(receiver.begin(manifest.clone(), held.as_ref())),
             6 => drop(receiver.begin(later(&manifest), held.as_ref())),
-            _ => (held, receiver) = (None, Receiver::new(root)),
+            _ => {
+                held = None;
+                receiver = Receiver::new(root);
+            }
         }
     }
     if contents.len() < manifest.files.len() {

@@ -39,7 +39,8 @@ pub(crate) async fn run(core: Arc<Core>) {
     let mut changes = conflicts.changes();
     loop {
         changes.mark_unchanged();
-        let (members, unchecked) = (core.peers.others(), conflicts.unchecked());
+        let members = core.peers.others();
+        let unchecked = conflicts.unchecked();
         core.peers.history.retain_conflicts(&members);
         let has_conflict = !conflicts.is_empty();
         let mut due = unchecked.clone();
@@ -84,13 +85,15 @@ async fn compare(core: &Core, node: NodeId, is_awaited: bool) {
 pub(crate) async fn publish(core: Arc<Core>) {
     let conflicts = core.conflicts();
     let mut changes = conflicts.changes();
-    let (mut on_disk, mut announced) = (saved(core.peers.local()), Vec::new());
+    let mut on_disk = saved(core.peers.local());
+    let mut announced = Vec::new();
     loop {
         let lasting = conflicts.lasting();
         if lasting != on_disk {
             // The Inbox shows them.
             core.progress.publish(Hint::Reset);
-            let (local, value) = (core.peers.local().clone(), lasting.clone());
+            let local = core.peers.local().clone();
+            let value = lasting.clone();
             let write = move || local.write(CONFLICTS_FILE, &value);
             match core.jobs.blocking("save conflicts", write).await {
                 Ok(Ok(())) => on_disk = lasting,

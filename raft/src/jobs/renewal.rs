@@ -118,7 +118,8 @@ fn renewed_identity(
     let is_same = is_issued_by(old, &authority);
     let renewed = NodeIdentity::new(key, vec![certificate, authority]);
     let renewed = renewed.map_err(|error| error_chain(&error))?;
-    let (before, after) = (old.subject(), renewed.subject());
+    let before = old.subject();
+    let after = renewed.subject();
     if (&before.cluster, before.node) != (&after.cluster, after.node) {
         return Err(format!("the signer named node {} of {}", after.node, after.cluster));
     }

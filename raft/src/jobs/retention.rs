@@ -64,7 +64,8 @@ pub(crate) fn last_older<E>(
     limit: u64,
     tick_at: impl Fn(u64) -> Result<Option<u64>, E>,
 ) -> Result<u64, E> {
-    let (mut old, mut young) = (after, upto.saturating_add(1));
+    let mut old = after;
+    let mut young = upto.saturating_add(1);
     while young.saturating_sub(old) > 1 {
         let middle = old.midpoint(young);
         if tick_at(middle)?.is_some_and(|tick| tick < limit) {
@@ -161,7 +162,8 @@ mod tests {
 
     #[test]
     fn a_snapshot_is_due_by_bytes_and_not_more_often_than_the_pause() {
-        let (enough, little) = (SNAPSHOT_LOG_BYTES, SNAPSHOT_LOG_BYTES - 1);
+        let enough = SNAPSHOT_LOG_BYTES;
+        let little = SNAPSHOT_LOG_BYTES - 1;
         let soon = SNAPSHOT_INTERVAL_MIN.checked_sub(Duration::from_millis(1));
         for (what, bytes, quiet, expected) in [
             ("right after a start", enough, None, true),

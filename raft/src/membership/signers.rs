@@ -250,7 +250,8 @@ impl Core {
             }
         };
         let link = present.certify_successor(&next, now).map_err(text)?;
-        let (authority, link) = (next.certificate().to_vec(), link.to_vec());
+        let authority = next.certificate().to_vec();
+        let link = link.to_vec();
         let replace = ClusterCommand::ReplaceAuthority { generation, authority, link };
         self.propose_for_signers(replace).await?;
         tracing::info!("signers: a signer was removed, so the authority was replaced");
@@ -322,7 +323,8 @@ mod tests {
             let view = View { leader: NodeId(1), members, ..View::default() };
             next_signer(&view, &Signers { appointed: appointed.to_vec(), ..Signers::default() })
         };
-        let (voter, learner) = (Role::Voter, Role::Learner);
+        let voter = Role::Voter;
+        let learner = Role::Learner;
         let laptops = || vec![member(NodeId(1), voter, false), member(NodeId(2), voter, true)];
         assert_eq!(next(&[NodeId(1)], laptops()), Some(NodeId(2)));
         assert_eq!(

@@ -181,7 +181,8 @@ mod tests {
 
     #[test]
     fn only_a_notice_after_acknowledged_entries_needs_no_answer() {
-        let (earlier, last) = (Some(log_id(2, NodeId(2), 8)), Some(log_id(2, NodeId(2), 9)));
+        let earlier = Some(log_id(2, NodeId(2), 8));
+        let last = Some(log_id(2, NodeId(2), 9));
         let mut request = Request {
             vote: Vote::new_committed(2, NodeId(2)),
             prev_log_id: last,

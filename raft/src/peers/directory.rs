@@ -325,7 +325,8 @@ fn parse(addresses: &[String]) -> Vec<SocketAddr> {
 
 /// Checks a peer's boot number, nonce and last log id against what was seen of it before.
 fn check_record(seen: &PeerRecord, peer: &Hello) -> Result<(), String> {
-    let (boot, before) = (peer.boot, seen.boot);
+    let boot = peer.boot;
+    let before = seen.boot;
     if boot < before {
         return Err(format!("its boot number is {boot}, but it reported {before} earlier"));
     }
@@ -418,7 +419,8 @@ impl Directory for PeerDirectory {
         let mut tables = lock(&self.tables);
         let seen = tables.records.nodes.entry(peer.node).or_default();
         if seen.boot < peer.boot {
-            (seen.boot, seen.nonce) = (peer.boot, peer.nonce);
+            seen.boot = peer.boot;
+            seen.nonce = peer.nonce;
             tables.dirty = true;
         }
         drop(tables);

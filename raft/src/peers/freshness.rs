@@ -239,7 +239,8 @@ impl Freshness {
     /// Records that a round failed; `lasting` is as for [`Self::failing_for`].
     pub(crate) fn round_failed(&self, lasting: Duration) {
         let _forgets_old_ones = self.failing_for(lasting);
-        let (now, last_millis) = (Instant::now(), self.clock.boot_millis());
+        let now = Instant::now();
+        let last_millis = self.clock.boot_millis();
         let mut failures = lock(&self.failures);
         let first = failures.map_or(now, |failures| failures.first);
         *failures = Some(Failures { first, last: now, last_millis });

@@ -219,8 +219,10 @@ mod tests {
             is_near,
             needs_snapshot,
         };
-        let (well, far) = (progress(true, true, false), progress(true, false, false));
-        let (silent, lost) = (progress(false, true, false), progress(true, false, true));
+        let well = progress(true, true, false);
+        let far = progress(true, false, false);
+        let silent = progress(false, true, false);
+        let lost = progress(true, false, true);
         let hangs = MemberProgress { stored: 6, ..well };
         let mut copy_status = CopyStatus::New;
         let mut step = |at: Duration, progress| {

@@ -171,7 +171,8 @@ pub async fn summarize_folder(data: &Path) -> Result<FolderSummary, RebuildError
 
 fn summarize(data: &Path) -> Result<FolderSummary, RebuildError> {
     let member = member_at(data)?;
-    let (log, state) = (LogStore::open(data, &cache())?, StateStore::open(data, &cache())?);
+    let log = LogStore::open(data, &cache())?;
+    let state = StateStore::open(data, &cache())?;
     let generation = state.current();
     let unusable = |source| RebuildError::from(StoreError::io(data)(source));
     let fault = |fault| RebuildError::from(StoreError::fault(generation.path(), &fault));
@@ -243,7 +244,8 @@ pub async fn restore(
     backup: &Path,
     progress: impl Fn(u64, u64) + Send + 'static,
 ) -> Result<Restored, RebuildError> {
-    let (path, to) = (backup.to_owned(), first_generation(&destination.data));
+    let path = backup.to_owned();
+    let to = first_generation(&destination.data);
     let attachments = destination.data.join(ATTACHMENTS_FOLDER);
     let work = move || unpack(&path, &to, Some(&attachments), &progress);
     let unpacked = destination.jobs.blocking("unpack backup", work);
@@ -387,7 +389,9 @@ async fn rebuild(
     };
     save_member(data, &member)?;
     let members = members.into_iter().map(|member| member.name).collect();
-    let (cluster, before, index) = (founding.cluster, before.cluster, applied.index);
+    let cluster = founding.cluster;
+    let before = before.cluster;
+    let index = applied.index;
     Ok(Rebuilt { cluster, before, members, index, at_millis, repositories })
 }
 

@@ -97,7 +97,8 @@ pub(crate) fn unpack(
     fs::create_dir_all(to).map_err(unusable(to))?;
     let file = File::open(path).map_err(unusable(path))?;
     let total = file.metadata().map_err(unusable(path))?.len();
-    let (file, at_end) = (BufReader::with_capacity(READ_BYTES, file), &Cell::new(false));
+    let file = BufReader::with_capacity(READ_BYTES, file);
+    let at_end = &Cell::new(false);
     let mut archive = Archive::new(Source { file, at_end });
     let entries = archive.entries().map_err(unusable(path))?;
     let mut unpacking = Unpacking { path, entries, at_end, read: 0, total, progress };

@@ -75,9 +75,11 @@ impl Transport for Refusing {
 /// # Errors
 /// Fails if the network reports it as granted.
 pub(crate) async fn pre_vote_can_be_refused() -> Result<(), String> {
-    let (clock, progress) = (Arc::new(SystemClock), Arc::new(Progress::new()));
+    let clock = Arc::new(SystemClock);
+    let progress = Arc::new(Progress::new());
     let freshness = Freshness::new(NodeId(1), 1, clock, progress, RaftView::default());
-    let (transport, freshness) = (Arc::new(Refusing), Arc::new(freshness));
+    let transport = Arc::new(Refusing);
+    let freshness = Arc::new(freshness);
     let notices = Arc::default();
     let clocks = Arc::new(Clocks::new(Arc::new(SystemClock)));
     let mut factory = Factory {

@@ -135,7 +135,8 @@ impl Flusher {
         };
         let threads = groups.start().map_err(StoreError::io(mark))?;
         let order = Order { jobs: Some(jobs), number: 0, unflushed: VecDeque::new() };
-        let (writing, order) = (Mutex::default(), Mutex::new(order));
+        let writing = Mutex::default();
+        let order = Mutex::new(order);
         Ok(Self { writing, order, flushed, mark: mark_file, disk, threads })
     }
 

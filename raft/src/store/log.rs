@@ -73,7 +73,8 @@ impl LogStore {
     /// # Errors
     /// Fails if the database cannot be opened, or acknowledged entries are damaged or missing.
     pub(crate) fn open(data: &Path, cache: &Cache) -> Result<Self, StoreError> {
-        let (path, mark) = (data.join("log"), data.join("log.mark"));
+        let path = data.join("log");
+        let mark = data.join("log.mark");
         let guard = Arc::new(DatabaseGuard::acquire(&path)?);
         let db = Arc::new(super::log_recovery::open(&path, Mark::read(&mark)?, cache)?);
         let memory = Memory::read(&db).map_err(|text| StoreError::Damaged { path, text })?;

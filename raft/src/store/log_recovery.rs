@@ -23,7 +23,8 @@ use super::rocks::log_options;
 /// # Errors
 /// [`StoreError::Damaged`] when something at or below the mark is missing or unreadable.
 pub(super) fn open(path: &Path, mark: Mark, cache: &Cache) -> Result<DB, StoreError> {
-    let (copy, torn) = (sibling_path(path, "recovered"), sibling_path(path, "torn"));
+    let copy = sibling_path(path, "recovered");
+    let torn = sibling_path(path, "torn");
     finish_swap(path, &copy, &torn).map_err(StoreError::io(path))?;
     let refused = match open_with(path, DBRecoveryMode::TolerateCorruptedTailRecords, cache) {
         Ok(db) => return check_mark(&db, path, mark).map(|_reaches| db),

@@ -120,7 +120,8 @@ impl Generation {
         options.create_if_missing(create);
         let db = DB::open(&options, &path).map_err(|error| {
             let damaged = error.kind() == ErrorKind::Corruption;
-            let (path, text) = (path.clone(), error.into_string());
+            let path = path.clone();
+            let text = error.into_string();
             if damaged {
                 StoreError::Damaged { path, text }
             } else {
@@ -366,7 +367,8 @@ impl StateStore {
 /// diverge.
 fn named_generation(root: &Path, file: &Path) -> Result<Option<u64>, StoreError> {
     let damaged = |text: &str| {
-        let (path, text) = (file.to_owned(), text.to_owned());
+        let path = file.to_owned();
+        let text = text.to_owned();
         Err(StoreError::Damaged { path, text })
     };
     match fs::read_to_string(file) {

@@ -85,7 +85,9 @@ struct Task {
 
 impl Task {
     fn to_text(&self) -> String {
-        let (data, donor, acks) = (self.data.display(), self.donor.display(), self.acks.display());
+        let data = self.data.display();
+        let donor = self.donor.display();
+        let acks = self.acks.display();
         let Self { point, count, older, truncation, .. } = self;
         format!("{data};{donor};{acks};{point};{count};{older};{truncation}")
     }
@@ -131,7 +133,8 @@ impl Workload {
     async fn write(&mut self, count: u64) {
         let until = self.next + count;
         let entries = self.script.range(self.term, self.next..until);
-        let (term, last) = (self.term, until - 1);
+        let term = self.term;
+        let last = until - 1;
         self.terms.resize(usize::try_from(until).unwrap(), term);
         let flushed = self.stores.append_soon(entries.clone()).await;
         let committed = Some(log_id(term, NODE, last));
@@ -291,7 +294,8 @@ impl Expectations {
         let mut expected = Self::default();
         for line in fs::read_to_string(path).unwrap_or_default().lines() {
             let words: Vec<&str> = line.split(' ').collect();
-            let (index, term): (u64, u64) = (words[1].parse().unwrap(), words[2].parse().unwrap());
+            let index: u64 = words[1].parse().unwrap();
+            let term: u64 = words[2].parse().unwrap();
             match words[0] {
                 "log" => expected.entries.push((index, term, true)),
                 "tail" => expected.entries.push((index, term, false)),

@@ -58,7 +58,8 @@ async fn batch_boundaries_snapshots_and_restarts_do_not_affect_digests() {
         for batch in testing::batches(&script.entries, seed ^ 5) {
             testing::apply_batch(&mut memory, batch).unwrap();
         }
-        let (first, second) = (tempfile::tempdir().unwrap(), tempfile::tempdir().unwrap());
+        let first = tempfile::tempdir().unwrap();
+        let second = tempfile::tempdir().unwrap();
         let mut one = Stores::open(first.path()).unwrap();
         let middle = end / 2 + random.below(60);
         feed(&mut one, &script, &mut random, 0, middle).await;

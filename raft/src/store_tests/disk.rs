@@ -71,7 +71,8 @@ async fn many_snapshots_leave_at_most_two_folders() {
 
 #[tokio::test(flavor = "multi_thread")]
 async fn failed_snapshot_is_postponed() {
-    let (data, script) = (tempfile::tempdir().unwrap(), Script::new(5, 200));
+    let data = tempfile::tempdir().unwrap();
+    let script = Script::new(5, 200);
     let mut stores = Stores::open(data.path()).unwrap();
     let root = stores.state.root().to_owned();
     for (range, earlier) in [(0..50, 0), (50..100, 49)] {
@@ -93,7 +94,8 @@ fn refuse_links(root: &Path, index: u64) {
 
 #[tokio::test(flavor = "multi_thread")]
 async fn snapshot_is_copied_without_hard_links() {
-    let (data, script) = (tempfile::tempdir().unwrap(), Script::new(6, 900));
+    let data = tempfile::tempdir().unwrap();
+    let script = Script::new(6, 900);
     let mut stores = Stores::open(data.path()).unwrap();
     write(&mut stores, &script, 0..800).await;
     refuse_links(stores.state.root(), 799);
@@ -115,7 +117,8 @@ async fn snapshot_is_copied_without_hard_links() {
 #[tokio::test(flavor = "multi_thread")]
 async fn an_abandoned_transfer_stops_no_snapshot() {
     let donor = Donor::new().await;
-    let (data, script) = (tempfile::tempdir().unwrap(), Script::new(7, 200));
+    let data = tempfile::tempdir().unwrap();
+    let script = Script::new(7, 200);
     let mut stores = Stores::open(data.path()).unwrap();
     write(&mut stores, &script, 0..50).await;
     stores.build().await;
@@ -139,7 +142,8 @@ struct Donor {
 
 impl Donor {
     async fn new() -> Self {
-        let (data, script) = (tempfile::tempdir().unwrap(), Script::new(21, 900));
+        let data = tempfile::tempdir().unwrap();
+        let script = Script::new(21, 900);
         let mut stores = Stores::open(data.path()).unwrap();
         // So few tables that RocksDB does not merge them in the meantime.
         write(&mut stores, &script, 0..200).await;
@@ -234,7 +238,8 @@ async fn transfer_resumes_with_only_the_missing_parts() {
     // Received completely but not installed: a start makes it half-received again, and nothing is
     // lost.
     let folder = receiver.finish(&next.id()).unwrap();
-    let (place, spare) = (folder.path().to_owned(), data.path().join("spare"));
+    let place = folder.path().to_owned();
+    let spare = data.path().join("spare");
     fs::rename(&place, &spare).unwrap();
     fs::create_dir(&place).unwrap();
     drop((folder, stores));
@@ -407,7 +412,8 @@ async fn a_purged_log_shrinks_on_disk() {
 
 #[tokio::test(flavor = "multi_thread")]
 async fn snapshot_of_a_newer_binary_is_detected_before_install() {
-    let (data, script) = (tempfile::tempdir().unwrap(), Script::new(21, 200));
+    let data = tempfile::tempdir().unwrap();
+    let script = Script::new(21, 200);
     let mut stores = Stores::open(data.path()).unwrap();
     write(&mut stores, &script, 0..100).await;
     // The state version, one row.

@@ -48,7 +48,8 @@ struct Trial {
 
 impl Trial {
     fn new(seed: u64) -> Self {
-        let (data, cache) = (tempfile::tempdir().unwrap(), rocks::cache());
+        let data = tempfile::tempdir().unwrap();
+        let cache = rocks::cache();
         let log = LogStore::open(data.path(), &cache).unwrap();
         Self { data, cache, log, model: Model::default(), random: Random::new(seed) }
     }

@@ -34,7 +34,8 @@ async fn closed_loop(data: &std::path::Path, writers: usize) -> (f64, u128, u128
     let mut log = LogStore::open(data, &rocks::cache()).unwrap();
     let begun = Instant::now();
     let mut waiting = std::collections::VecDeque::new();
-    let (mut index, mut times) = (0_u64, Vec::new());
+    let mut index = 0_u64;
+    let mut times = Vec::new();
     while begun.elapsed() < LONG {
         while waiting.len() < writers {
             let (done, wait) = TypeConfig::oneshot();

@@ -142,7 +142,8 @@ async fn without_a_quorum_writes_fail_certainly_and_reads_are_stale() {
     wait_for("a tolerance of one", voters, |tolerance| *tolerance == 1).await;
     register(&one, "mcp-a").await.unwrap();
     assert_eq!(post(&one, "mcp-a", "kept").await.unwrap(), 1);
-    let (two, three) = (two.crash().await, three.crash().await);
+    let two = two.crash().await;
+    let three = three.crash().await;
     // If it was accepted just before the others were missed, a write may be unknown; soon it is a
     // plain no.
     let deadline = tokio::time::Instant::now() + TIMEOUT;
@@ -162,7 +163,8 @@ async fn without_a_quorum_writes_fail_certainly_and_reads_are_stale() {
     assert_eq!(read.value, 1);
     assert!(read.stale.is_some());
     // They come back, and everything goes on.
-    let (_two, _three) = (two.start().await, three.start().await);
+    let _two = two.start().await;
+    let _three = three.start().await;
     let number = post(&one, "mcp-a", "again").await.unwrap();
     assert!(number >= 2, "{number}");
     let read = one.cluster.read(|view| nexus_domain::chat::last_id(view, &room)).await.unwrap();
@@ -251,12 +253,14 @@ async fn ticks_keep_up_with_the_clock_under_load() {
     register(&node, "mcp-a").await.unwrap();
     let now = || node.config.clock.boot_millis();
     let tick = || node.cluster.read_local(|view| nexus_domain::clock::clock(view)).unwrap().tick;
-    let (tick_before, before) = (tick(), now());
+    let tick_before = tick();
+    let before = now();
     // Hundreds of entries, each stamped in the middle of a millisecond: no fraction may be lost.
     for number in 0..400 {
         post(&node, "mcp-a", &format!("message {number}")).await.unwrap();
     }
-    let (ticks, passed) = (tick() - tick_before, now() - before);
+    let ticks = tick() - tick_before;
+    let passed = now() - before;
     // The first stamp may be earlier than the first look by what an entry takes, but not by
     // hundreds of fractions.
     assert!(ticks + 50 >= passed, "{passed} ms passed, {ticks} ticks");
@@ -333,6 +337,7 @@ async fn trust(node: &Node, other: &Node) {
     wait_for_newest_version(node).await;
     let machine = Some(other.cluster.node());
     let trust = nexus_domain::command::ConsentCommand::Trust { machine, by: "anna".into() };
-    let (actor, command) = (nexus_domain::Actor::Node, nexus_domain::Command::Consent(trust));
+    let actor = nexus_domain::Actor::Node;
+    let command = nexus_domain::Command::Consent(trust);
     node.cluster.propose(nexus_raft::Request { actor, id: None, command }).await.unwrap();
 }

@@ -473,7 +473,8 @@ impl Transport for Detours {
 
     fn close(&self, code: u32, reason: &str) -> BoxFuture<'static, ()> {
         let tunnel = self.shared.tunnel.close(code, reason);
-        let (direct, reason) = (Arc::clone(&self.shared.direct), reason.to_owned());
+        let direct = Arc::clone(&self.shared.direct);
+        let reason = reason.to_owned();
         async move {
             // Close the tunnel first, because its closing packets travel over the direct transport.
             tunnel.await;
@@ -500,7 +501,8 @@ impl Handler for CircuitHandler {
     }
 
     fn stream(&self, from: &Peer, lane: Lane, kind: u8, duplex: Duplex) -> BoxFuture<'static, ()> {
-        let (shared, node) = (Arc::clone(&self.shared), from.node);
+        let shared = Arc::clone(&self.shared);
+        let node = from.node;
         match (lane, kind) {
             (Lane::Relay, KIND_RELAY) => {
                 async move { relay::relay(&shared, node, duplex).await }.boxed()

@@ -16,7 +16,8 @@ pub fn read_frames(
     piece_bytes: usize,
     limit: usize,
 ) -> (Vec<Bytes>, Option<StreamError>) {
-    let (mut decoder, mut frames) = (Decoder::new(limit), Vec::new());
+    let mut decoder = Decoder::new(limit);
+    let mut frames = Vec::new();
     for piece in stream.chunks(piece_bytes) {
         decoder.push(Bytes::copy_from_slice(piece));
         loop {

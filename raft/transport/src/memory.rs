@@ -314,7 +314,8 @@ impl MemoryTransport {
         ours: &Node,
         theirs: &Node,
     ) -> Result<Arc<Connection>, Refusal> {
-        let (hello, answer): (Hello, Hello) = (ours.directory.hello(), theirs.directory.hello());
+        let hello: Hello = ours.directory.hello();
+        let answer: Hello = theirs.directory.hello();
         ours.directory.admit(to, &theirs.key, lane)?;
         hello::check(&answer, &hello, self.node)?;
         let report = |refusal: &Refusal| ours.directory.refused_by(to, refusal);
@@ -418,7 +419,8 @@ impl MemoryTransport {
         };
         let (ours, far) = stream::pair(&self.net, self.node, to, lane, &connection.over);
         let delay = self.net.draw(self.node, to).delay;
-        let (stop, peer) = (theirs.stop.clone(), connection.dialler.clone());
+        let stop = theirs.stop.clone();
+        let peer = connection.dialler.clone();
         theirs.jobs.spawn("memory stream", async move {
             let serving = async {
                 sleep(delay).await;

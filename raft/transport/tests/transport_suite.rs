@@ -126,7 +126,8 @@ async fn a_long_stream_keeps_ten_thousand_frames_in_order(world: World) {
     let one = world.start(NodeId(1)).await;
     let _two = world.start(NodeId(2)).await;
     let stream = one.transport.open(NodeId(2), Lane::Log, ECHO_STREAM, TIMEOUT).await.unwrap();
-    let (mut sender, mut receiver) = (stream.sender, stream.receiver);
+    let mut sender = stream.sender;
+    let mut receiver = stream.receiver;
     let sending = async {
         for number in 0..10_000_u32 {
             // A large frame now and then, so that both ways of laying frames out are tested.

@@ -18,7 +18,8 @@ static TARGET: LazyLock<Target> = LazyLock::new(|| {
 /// Writes the seeds and the findings into the folder `NEXUS_FUZZ_CORPUS`, if that is set.
 fn write_seeds() {
     let Some(corpus) = std::env::var_os("NEXUS_FUZZ_CORPUS") else { return };
-    let (seeds, findings) = (TARGET.seeds(Path::new(".")), TARGET.findings(Path::new(".")));
+    let seeds = TARGET.seeds(Path::new("."));
+    let findings = TARGET.findings(Path::new("."));
     for (number, seed) in seeds.iter().chain(&findings).enumerate() {
         let path = Path::new(&corpus).join(format!("seed-{number}"));
         std::fs::write(path, seed).expect("the corpus folder is writable");

@@ -32,7 +32,8 @@ pub(crate) fn missing(table: &Table) -> Vec<String> {
 }
 
 fn missing_at(table: &Table, place: &Place) -> Vec<String> {
-    let (tool, path) = (table.spec.name, place.path());
+    let tool = table.spec.name;
+    let path = place.path();
     let tried: Vec<(Value, &Row)> = table
         .rows
         .iter()

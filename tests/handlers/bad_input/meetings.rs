@@ -58,11 +58,9 @@ async fn meeting_tools_reject_bad_input() {
     let mut fixture = Fixture::new().await;
     fixture.call_at(0, &codex("guest"), "set_profile", json!({"name": "guest"})).await;
     let [active, closed, archived] = in_every_state(&fixture).await;
-    let (active, closed, archived) = (
-        json!({"meetingId": active}),
-        json!({"meetingId": closed}),
-        json!({"meetingId": archived}),
-    );
+    let active = json!({"meetingId": active});
+    let closed = json!({"meetingId": closed});
+    let archived = json!({"meetingId": archived});
     let before = &["before: meeting ", "does not exist; list_meetings shows the existing meetings"];
     let own = [
         unknown("list_meetings").rows("before", UNKNOWN, &json!({}), NotFound, before),

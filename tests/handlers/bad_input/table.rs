@@ -176,7 +176,8 @@ impl Fixture {
         let fixture = Self { nodes, content: String::new() };
         fixture.nodes.iter().for_each(Node::ignore_activity);
         for place in 0..fixture.nodes.len() {
-            let (message, note) = (json!({"message": "here"}), json!({"note": "here"}));
+            let message = json!({"message": "here"});
+            let note = json!({"note": "here"});
             fixture.call_at(place, &node_caller(place, false), "send_message", message).await;
             fixture.call_at(place, &node_caller(place, true), "set_profile", note).await;
         }

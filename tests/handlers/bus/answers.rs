@@ -32,7 +32,8 @@ async fn long_empty_and_coloured_answers_reach_the_asker_as_text() {
 #[tokio::test(flavor = "multi_thread")]
 async fn a_long_response_to_another_agent_is_cut() {
     let (_node, bus) = single_node().await;
-    let (ann, bob) = (bus.connect("ann", "team").await, bus.connect("bob", "team").await);
+    let ann = bus.connect("ann", "team").await;
+    let bob = bus.connect("bob", "team").await;
     ok_body(bus.send(&ann.envelope("request", "bob", json!({"text": "well?"}))).await);
     let long = json!({"text": "a line\n".repeat(6_000)});
     ok_body(bob.reply(&bob.next().await, long).await);

@@ -37,7 +37,8 @@ async fn agents_get_one_message_each_and_six_after_a_person() {
 #[tokio::test(flavor = "multi_thread")]
 async fn repeats_floods_and_stale_broadcasts_are_held() {
     let (node, bus) = single_node().await;
-    let (ann, bob) = (bus.connect("ann", "team").await, bus.connect("bob", "team").await);
+    let ann = bus.connect("ann", "team").await;
+    let bob = bus.connect("bob", "team").await;
     ok_body(ann.say("first").await);
     assert_eq!(ann.say(" first ").await, held(409, "verbatim"));
     for attempt in 3..=32 {
@@ -46,7 +47,8 @@ async fn repeats_floods_and_stale_broadcasts_are_held() {
     }
     let mut line = bob.line("second");
     let (status, body) = bus.send(&line).await;
-    let (unseen, token) = (json!([{"seq": 1, "from": "ann", "text": "first"}]), &body["token"]);
+    let unseen = json!([{"seq": 1, "from": "ann", "text": "first"}]);
+    let token = &body["token"];
     let expected = json!({"held": true, "reason": "freshness", "unseen": unseen, "token": token});
     assert_eq!((status, &body, token.is_string()), (409, &expected, true));
     line["holdToken"] = token.clone();

@@ -11,7 +11,8 @@ async fn bus_agents_are_peers_and_heartbeats_write_nothing() {
     let (node, bus) = single_node().await;
     let ann = bus.connect("ann", "team").await;
     let agents = ok_body(bus.get("/agents").await);
-    let (url, seen) = ("http://127.0.0.1:0", agents["agents"][0]["lastSeen"].as_u64().unwrap());
+    let url = "http://127.0.0.1:0";
+    let seen = agents["agents"][0]["lastSeen"].as_u64().unwrap();
     let listed = json!({"agentId": "ann", "url": url, "lastSeen": seen, "card": {"os": "linux"}});
     assert_eq!(agents, json!({"agents": [listed]}));
     assert_eq!(ok_body(bus.get("/resolve?agentId=ann").await), json!({"url": url}));
@@ -40,7 +41,8 @@ async fn bus_agents_are_peers_and_heartbeats_write_nothing() {
 #[tokio::test(flavor = "multi_thread")]
 async fn channels_of_any_name_are_rooms() {
     let (node, bus) = single_node().await;
-    let (ok, default) = (json!({"ok": true}), json!({"name": "default", "members": 0}));
+    let ok = json!({"ok": true});
+    let default = json!({"name": "default", "members": 0});
     for name in ["team", "Team", "global", "7", "研发 小组"] {
         let act = async |verb: &str, agent: Option<&str>| {
             bus.post(&format!("/channels/{verb}"), json!({"channel": name, "agentId": agent})).await
@@ -73,7 +75,8 @@ async fn channels_of_any_name_are_rooms() {
 #[tokio::test(flavor = "multi_thread")]
 async fn envelopes_arrive_unchanged_once_and_within_their_channel() {
     let (_node, bus) = single_node().await;
-    let (ann, bob) = (bus.connect("ann", "team").await, bus.connect("bob", "team").await);
+    let ann = bus.connect("ann", "team").await;
+    let bob = bus.connect("bob", "team").await;
     let eve = bus.connect("eve", "other").await;
     let request = ann.envelope("request", "bob", json!({"sum": [1, 2.5]}));
     let mut line = ann.envelope("event", "broadcast", json!([null, "any JSON"]));

@@ -82,7 +82,8 @@ impl News {
 #[tokio::test(flavor = "multi_thread")]
 async fn hooks_announce_mail_notices_and_meetings_once() {
     let node = Node::bootstrap("desk").await;
-    let (a, b) = (Conversation::start(&node, "a").await, Conversation::start(&node, "b").await);
+    let a = Conversation::start(&node, "a").await;
+    let b = Conversation::start(&node, "b").await;
     let meeting = a.call("start_meeting", json!({"topic": "Release"})).await["meetingId"].clone();
     b.call("join_meeting", json!({"meetingId": meeting})).await;
     for event in ["UserPromptSubmit", "PostToolUse", "Stop"] {
@@ -106,7 +107,8 @@ async fn hooks_announce_mail_notices_and_meetings_once() {
 #[tokio::test(flavor = "multi_thread")]
 async fn async_member_is_not_woken_by_a_meeting() {
     let node = Node::bootstrap("desk").await;
-    let (a, b) = (Conversation::start(&node, "a").await, Conversation::start(&node, "b").await);
+    let a = Conversation::start(&node, "a").await;
+    let b = Conversation::start(&node, "b").await;
     let meeting = a.call("start_meeting", json!({"topic": "Release"})).await["meetingId"].clone();
     b.call("join_meeting", json!({"meetingId": meeting, "mode": "async"})).await;
     for (tool, args, words) in [
@@ -125,7 +127,8 @@ async fn async_member_is_not_woken_by_a_meeting() {
 #[tokio::test(flavor = "multi_thread")]
 async fn non_waking_message_waits_for_the_next_prompt() {
     let node = Node::bootstrap("desk").await;
-    let (a, b) = (Conversation::start(&node, "a").await, Conversation::start(&node, "b").await);
+    let a = Conversation::start(&node, "a").await;
+    let b = Conversation::start(&node, "b").await;
     b.hook_text("Stop").await;
     a.send("b", "thanks", json!({"wake": false, "expectsReply": false})).await;
     assert_no_news(b.wait("idle", "w", json!({}))).await;
@@ -137,7 +140,8 @@ async fn non_waking_message_waits_for_the_next_prompt() {
 #[tokio::test(flavor = "multi_thread")]
 async fn woken_turn_starts_with_newer_messages_only() {
     let node = Node::bootstrap("desk").await;
-    let (a, b) = (Conversation::start(&node, "a").await, Conversation::start(&node, "b").await);
+    let a = Conversation::start(&node, "a").await;
+    let b = Conversation::start(&node, "b").await;
     b.hook_text("Stop").await;
     a.send("b", "first", json!({})).await;
     let news = b.wait("idle", "w", json!({})).await;
@@ -153,7 +157,8 @@ async fn woken_turn_starts_with_newer_messages_only() {
 #[tokio::test(flavor = "multi_thread")]
 async fn mail_waits_for_a_conversation_that_has_ended() {
     let node = Node::bootstrap("desk").await;
-    let (a, b) = (Conversation::start(&node, "a").await, Conversation::start(&node, "b").await);
+    let a = Conversation::start(&node, "a").await;
+    let b = Conversation::start(&node, "b").await;
     b.event("SessionEnd", json!({"reason": "other"})).await;
     b.wait_for_status("offline").await;
     let sent = a.send("codex:b", "for tomorrow", json!({})).await;

@@ -170,7 +170,8 @@ async fn model_written_meetings_decide_on_their_last_draft() {
         let id = as_person(&node, "start_meeting", start).await["meetingId"].clone();
         let mut results: Vec<Value> = Vec::new();
         for call in meeting["calls"].as_array().unwrap() {
-            let (tool, mut input) = (text(&call["tool"]), call["input"].clone());
+            let tool = text(&call["tool"]);
+            let mut input = call["input"].clone();
             input["meetingId"] = id.clone();
             if call["by"] == "person" {
                 as_person(&node, &tool, input).await;

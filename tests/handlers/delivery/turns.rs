@@ -16,7 +16,8 @@ async fn limited(turns: u32) -> Node {
 #[tokio::test(flavor = "multi_thread")]
 async fn every_kind_of_automatic_turn_counts_toward_the_limit() {
     let node = limited(3).await;
-    let (a, b) = (Conversation::start(&node, "a").await, Conversation::start(&node, "b").await);
+    let a = Conversation::start(&node, "a").await;
+    let b = Conversation::start(&node, "b").await;
     b.prompt().await;
     a.send("b", "one", json!({"expectsReply": false})).await;
     let held = b.hook_text("Stop").await;
@@ -51,7 +52,8 @@ async fn every_kind_of_automatic_turn_counts_toward_the_limit() {
 #[tokio::test(flavor = "multi_thread")]
 async fn at_the_users_limit_only_meetings_wake() {
     let node = limited(1).await;
-    let (a, b) = (Conversation::start(&node, "a").await, Conversation::start(&node, "b").await);
+    let a = Conversation::start(&node, "a").await;
+    let b = Conversation::start(&node, "b").await;
     b.prompt().await;
     a.send("b", "one", json!({})).await;
     assert!(b.hook_text("Stop").await.ends_with("Automatic turn 1 of 1."));
@@ -78,7 +80,8 @@ async fn at_the_users_limit_only_meetings_wake() {
 #[tokio::test(flavor = "multi_thread")]
 async fn notify_when_idle_fires_after_a_short_turn() {
     let node = Node::bootstrap("desk").await;
-    let (a, b) = (Conversation::start(&node, "a").await, Conversation::start(&node, "b").await);
+    let a = Conversation::start(&node, "a").await;
+    let b = Conversation::start(&node, "b").await;
     a.wait_for_status("idle").await;
     for round in 0..3 {
         b.prompt().await;

@@ -22,7 +22,9 @@ struct Fixture {
 impl Fixture {
     async fn new() -> Self {
         let node = Node::bootstrap("sole").await;
-        let (a, b, c) = (codex("a"), codex("b"), codex("c"));
+        let a = codex("a");
+        let b = codex("b");
+        let c = codex("c");
         let meeting = start(&node, &a, "plan").await;
         for by in [&b, &c] {
             join(&node, by, &meeting).await;
@@ -204,7 +206,8 @@ async fn instances_object_and_never_approve() {
 #[tokio::test(flavor = "multi_thread")]
 async fn consensus_needs_two_required_approvers() {
     let node = Node::bootstrap("sole").await;
-    let (a, tool) = (codex("a"), instance("tool"));
+    let a = codex("a");
+    let tool = instance("tool");
     let meeting = start(&node, &a, "plan").await;
     join(&node, &tool, &meeting).await;
     let number = draft(&node, &a, &meeting, "one").await;

@@ -42,7 +42,8 @@ async fn inbox(node: &Node) -> Vec<Value> {
 #[tokio::test(flavor = "multi_thread")]
 async fn invitees_on_other_machines_are_told_each_turn_and_the_decision_reaches_the_inbox() {
     let [desk, lap, mini] = three_voters(["desk", "lap", "mini"]).await;
-    let (a, b) = (Conversation::start(&lap, "a").await, Conversation::start(&mini, "b").await);
+    let a = Conversation::start(&lap, "a").await;
+    let b = Conversation::start(&mini, "b").await;
     let (told, (id, short)) =
         tokio::join!(b.wait("idle", "w", json!({})), convene(&desk, "@A, b", "5m"));
     for part in ["anna has invited", "The question: \"REST or RPC?\"", "agent's position", &short] {

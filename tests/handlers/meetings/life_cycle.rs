@@ -11,7 +11,8 @@ use crate::node::Node;
 #[tokio::test(flavor = "multi_thread")]
 async fn a_meeting_is_active_then_closed_then_archived_and_can_be_reopened() {
     let node = Node::bootstrap("sole").await;
-    let (a, other) = (codex("a"), instance("other"));
+    let a = codex("a");
+    let other = instance("other");
     let args = json!({"topic": "Überblick: 計画 2"});
     let started = call(&node, &a, "start_meeting", args).await;
     let id = text(&started["meetingId"]);
@@ -75,7 +76,8 @@ async fn a_meeting_is_active_then_closed_then_archived_and_can_be_reopened() {
 #[tokio::test(flavor = "multi_thread")]
 async fn ended_meeting_is_read_only() {
     let node = Node::bootstrap("sole").await;
-    let (a, b) = (codex("a"), instance("b"));
+    let a = codex("a");
+    let b = instance("b");
     let id = start(&node, &a, "plan").await;
     say(&node, &a, &id, "kept").await;
     call(&node, &a, "end_meeting", json!({"meetingId": id})).await;

@@ -62,7 +62,9 @@ async fn lists_are_paginated_and_limited_in_bytes() {
         start(&node, &a, &format!("long {number}")).await;
         call(&node, &a, "end_meeting", json!({"summary": summary})).await;
     }
-    let (mut seen, mut answers, mut before) = (0, 0, None);
+    let mut seen = 0;
+    let mut answers = 0;
+    let mut before = None;
     loop {
         let mut args = json!({"status": "closed", "limit": 200});
         if let Some(before) = before {
@@ -83,7 +85,8 @@ async fn lists_are_paginated_and_limited_in_bytes() {
 #[tokio::test(flavor = "multi_thread")]
 async fn message_reads_are_limited_in_bytes() {
     let node = Node::bootstrap("sole").await;
-    let (a, b) = (codex("a"), instance("b"));
+    let a = codex("a");
+    let b = instance("b");
     let id = start(&node, &a, "plan").await;
     let long = "👍".repeat(32_000);
     for _ in 0..20 {
@@ -120,7 +123,9 @@ async fn message_reads_are_limited_in_bytes() {
 #[tokio::test(flavor = "multi_thread")]
 async fn without_quorum_meetings_are_stale_and_read_only() {
     let [one, two, three] = three_voters(["one", "two", "three"]).await;
-    let (a, b, c) = (codex("a"), codex("b"), codex("c"));
+    let a = codex("a");
+    let b = codex("b");
+    let c = codex("c");
     let id = start(&one, &a, "plan").await;
     join(&one, &b, &id).await;
     say(&one, &a, &id, "first").await;

@@ -10,7 +10,10 @@ use crate::node::Node;
 #[tokio::test(flavor = "multi_thread")]
 async fn members_are_joiners_and_participants_are_speakers() {
     let node = Node::bootstrap("sole").await;
-    let (a, b, guest, tool) = (codex("a"), codex("b"), codex("guest"), instance("tool"));
+    let a = codex("a");
+    let b = codex("b");
+    let guest = codex("guest");
+    let tool = instance("tool");
     let profile = json!({"name": "anna", "title": "the plan"});
     call(&node, &a, "set_profile", profile).await;
     let id = start(&node, &a, "plan").await;
@@ -52,7 +55,8 @@ async fn members_are_joiners_and_participants_are_speakers() {
 #[tokio::test(flavor = "multi_thread")]
 async fn join_reports_the_delivery_mode() {
     let node = Node::bootstrap("sole").await;
-    let (without_hooks, tool) = (codex("c"), instance("tool"));
+    let without_hooks = codex("c");
+    let tool = instance("tool");
     let b = nexus_tests::call::Caller::Other("opencode:b".to_owned());
     let started = json!({"hook_event_name": "SessionStart", "session_id": "b"});
     node.http().hook("opencode", &started).await.unwrap();
@@ -140,7 +144,8 @@ async fn join_sets_the_read_cursor_from_since() {
 #[tokio::test(flavor = "multi_thread")]
 async fn rejoin_keeps_the_cursor_unless_the_member_left() {
     let node = Node::bootstrap("sole").await;
-    let (a, b) = (codex("a"), codex("b"));
+    let a = codex("a");
+    let b = codex("b");
     let id = start(&node, &a, "plan").await;
     say(&node, &a, &id, "before").await;
     join(&node, &b, &id).await;

@@ -10,7 +10,9 @@ use crate::task_pages::sign_in;
 #[tokio::test(flavor = "multi_thread")]
 async fn drafts_are_numbered_and_only_decided_meetings_stay_in_the_list() {
     let node = Node::bootstrap("desk").await;
-    let (anna, writer, critic) = (sign_in(&node, "anna").await, codex("writer"), codex("critic"));
+    let anna = sign_in(&node, "anna").await;
+    let writer = codex("writer");
+    let critic = codex("critic");
     let dropped = start(&node, &writer, "Shipping").await;
     call(&node, &writer, "end_meeting", json!({"meetingId": dropped})).await;
     let id = start(&node, &writer, "Refunds").await;

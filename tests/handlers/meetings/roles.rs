@@ -35,7 +35,9 @@ async fn every_tool_of_meetings_works_from_every_role() {
 /// Takes a meeting through its whole life cycle on one node, and returns the normalized results.
 async fn scenario(node: &Node, all: &[Node]) -> Vec<Value> {
     let own = |name: &str| format!("{name}-{}", node.name());
-    let (a, b, tool) = (codex(&own("a")), codex(&own("b")), instance(&own("tool")));
+    let a = codex(&own("a"));
+    let b = codex(&own("b"));
+    let tool = instance(&own("tool"));
     for (by, name) in [(&a, "anna"), (&b, "bert")] {
         call(node, by, "set_profile", json!({"name": own(name)})).await;
     }

@@ -14,7 +14,8 @@ use crate::node::{Node, three_voters};
 async fn upload_with_one_request_id_is_stored_once() {
     let [one, two, three] = three_voters(["one", "two", "three"]).await;
     create_project(&one, &manifest("web_shop")).await;
-    let (file, other) = (bytes(500_000, 8), bytes(500_000, 9));
+    let file = bytes(500_000, 8);
+    let other = bytes(500_000, 9);
     let send = async |node: &Node, name: &str, file: &[u8]| {
         let name = format!("{name}?instanceId=sender&requestId=r-1");
         let request = request(node, Method::PUT, "web_shop", &name);
@@ -22,7 +23,8 @@ async fn upload_with_one_request_id_is_stored_once() {
     };
     // The same upload through two nodes at once is stored once.
     let (first, second) = tokio::join!(send(&one, "a", &file), send(&two, "a", &file));
-    let (first, second) = (first.unwrap(), second.unwrap());
+    let first = first.unwrap();
+    let second = second.unwrap();
     assert_eq!(first, second);
     put(&three, ("web_shop", "a"), other.clone(), None).await.unwrap();
     for node in [&one, &two, &three] {

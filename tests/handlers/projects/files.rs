@@ -16,7 +16,8 @@ async fn a_file_comes_back_byte_for_byte_from_every_node() {
     create_project(&nodes[0], &manifest("web_shop")).await;
     let lengths = [0, 1, 65_536, 65_537, 3_000_017];
     for (at, length) in lengths.into_iter().enumerate() {
-        let (node, name) = (&nodes[at % nodes.len()], format!("{length}.png"));
+        let node = &nodes[at % nodes.len()];
+        let name = format!("{length}.png");
         let file = bytes(length, 3);
         let stored = put(node, ("web_shop", &name), file.clone(), None).await.unwrap();
         let expected = json!({
@@ -44,7 +45,8 @@ async fn a_file_comes_back_byte_for_byte_from_every_node() {
 async fn a_file_follows_its_project_and_is_replaced_and_deleted() {
     let [one, two, three] = three_voters(["one", "two", "three"]).await;
     create_project(&one, &manifest("web_shop")).await;
-    let (old, new) = (bytes(300_000, 1), bytes(200_000, 2));
+    let old = bytes(300_000, 1);
+    let new = bytes(200_000, 2);
     // Names are cleaned, and found as they were given.
     let stored = put(&two, ("web_shop", "dir%2Fa%20%C3%BC.txt"), old, None).await.unwrap();
     assert_eq!(stored["fileName"], "dir_a ü.txt");
@@ -55,7 +57,8 @@ async fn a_file_follows_its_project_and_is_replaced_and_deleted() {
     let (headers, back) = fetch(&two, "api_shop", "dir%2Fa%20%C3%BC.txt").await;
     assert!(back == new && headers["content-type"] == "text/plain; charset=utf-8");
     let listed = get(&one, "api_shop").await["assets"].clone();
-    let (size, by) = (&listed[0]["size"], &listed[0]["updatedBy"]);
+    let size = &listed[0]["size"];
+    let by = &listed[0]["updatedBy"];
     assert_eq!((size, by, listed.get(1)), (&json!(200_000), &json!("worker-three"), None));
 
     let delete = |name: &str| {
@@ -80,7 +83,9 @@ async fn a_file_follows_its_project_and_is_replaced_and_deleted() {
 type Case = (Method, &'static str, &'static str, u16, &'static str, &'static str);
 
 fn cases() -> Vec<Case> {
-    let (put, get, delete) = (Method::PUT, Method::GET, Method::DELETE);
+    let put = Method::PUT;
+    let get = Method::GET;
+    let delete = Method::DELETE;
     let as_me = "a?instanceId=me";
     vec![
         (put.clone(), "web_none", as_me, 404, "not_found", "projectId: project web_none does not"),

@@ -28,11 +28,13 @@ async fn every_tool_of_projects_works_from_every_role() {
 /// Takes a project through its whole life cycle on one node, and returns the normalized results.
 async fn scenario(node: &Node, all: &[Node]) -> Vec<Value> {
     let mut seen = Vec::new();
-    let (id, renamed) = (format!("web_{}", node.name()), format!("api_{}", node.name()));
+    let id = format!("web_{}", node.name());
+    let renamed = format!("api_{}", node.name());
     let made = create_project(node, &manifest(&id)).await;
     assert_eq!(made, json!({"ok": true, "projectId": id}));
     let project = get(node, &id).await;
-    let (by, at) = (&project["updatedBy"], &project["lastUpdated"]);
+    let by = &project["updatedBy"];
+    let at = &project["lastUpdated"];
     assert!(by.is_string() && at.is_string(), "{project}");
     let written = json!({"updatedBy": by, "lastUpdated": at});
     let expected = json!({"manifest": manifest(&id), "internalDocs": "# Notes", "assets": []});

@@ -58,7 +58,8 @@ async fn assert_host_agents_are_untouched(node: &Node) {
 async fn agent_token_cannot_claim_another_conversation() {
     let node = Node::bootstrap("desk").await;
     start_host_agents(&node).await;
-    let (ci, lab) = (client(&node, "ci").await, client(&node, "lab").await);
+    let ci = client(&node, "ci").await;
+    let lab = client(&node, "lab").await;
     call(&lab, &codex("s"), "peers", json!({})).await;
     call(&node, &codex("other"), "send", json!({"to": "lab", "text": PRIVATE})).await;
 

@@ -141,7 +141,8 @@ async fn agent_token_is_refused_every_tool_that_is_not_listed() {
 #[tokio::test(flavor = "multi_thread")]
 async fn agent_token_works_on_tasks_but_cannot_start_steer_or_review_them() {
     let node = Node::bootstrap("desk").await;
-    let (ci, agent) = (client(&node, "ci").await, codex("s"));
+    let ci = client(&node, "ci").await;
+    let agent = codex("s");
     let host = Conversation::start(&node, "host").await;
     let refused = async |tool: &str, args: Value| {
         assert_refused(ci.http().call_as(&agent, tool, args, None).await, "conflict", CANNOT);

@@ -14,7 +14,8 @@ const EMPTY_PACK: &[u8] = b"PACK\0\0\0\x02\0\0\0\0\
 
 #[tokio::test(flavor = "multi_thread")]
 async fn token_needs_the_repository_and_reaches_only_its_own_task() {
-    let (shop, agent) = (Shop::new().await, codex("a"));
+    let shop = Shop::new().await;
+    let agent = codex("a");
     let node = &shop.node;
     let head = git(&shop.clone, &["rev-parse", "HEAD"]).await;
     add(node, json!({"project": "shop"})).await;

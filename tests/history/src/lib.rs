@@ -203,6 +203,7 @@ impl Pending {
         let mut record = self.history.lock();
         let end = record.next_event();
         let entry = record.entries.get_mut(self.index).expect("entries are never removed");
-        (entry.end, entry.outcome) = (end, outcome);
+        entry.end = end;
+        entry.outcome = outcome;
     }
 }

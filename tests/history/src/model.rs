@@ -54,7 +54,8 @@ impl State {
     }
 
     fn set(&mut self, value: u64) {
-        (self.value, self.is_replaced) = (Some(value), false);
+        self.value = Some(value);
+        self.is_replaced = false;
     }
 
     /// Extends the list to a length that a client saw, with at most `available` spares.
@@ -208,7 +209,8 @@ pub(crate) fn operations(entries: &[Entry]) -> Vec<Operation<Object>> {
             Outcome::Unknown => mentions.unknown(entry)?,
         };
         // Doubled times give a spare an interval that contains no other event.
-        let (call_time, return_time) = (entry.start * 2, end.saturating_mul(2).saturating_add(1));
+        let call_time = entry.start * 2;
+        let return_time = end.saturating_mul(2).saturating_add(1);
         Some(Operation { client_id: None, call_time, return_time, op, metadata: None })
     };
     entries.iter().filter_map(translate).collect()

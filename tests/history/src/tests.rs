@@ -167,7 +167,8 @@ impl Rng {
 
 /// Executes an operation on the values that were written so far.
 fn execute(values: &mut Vec<u64>, op: &Op) -> Value {
-    let (length, last) = (u64::try_from(values.len()).unwrap(), values.last().copied());
+    let length = u64::try_from(values.len()).unwrap();
+    let last = values.last().copied();
     let result = match *op {
         Op::CompareAndSet { expected, .. } if expected != last => return Value::Swapped(false),
         Op::CompareAndSet { .. } => Value::Swapped(true),
@@ -184,8 +185,10 @@ fn execute(values: &mut Vec<u64>, op: &Op) -> Value {
 /// later or never. If `is_faulty`, the server sometimes loses or repeats a write, and clients
 /// expect values that they have not read.
 fn random_history(seed: u64, steps: u64, timeout_odds: u64, is_faulty: bool) -> History {
-    let (history, mut rng) = (History::default(), Rng(seed));
-    let (mut values, mut delayed) = (Vec::new(), Vec::new());
+    let history = History::default();
+    let mut rng = Rng(seed);
+    let mut values = Vec::new();
+    let mut delayed = Vec::new();
     let mut last_read = None;
     let mut clients: [Option<(Pending, Op, Option<Value>)>; 4] = Default::default();
     for value in 1..=steps {

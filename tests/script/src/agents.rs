@@ -146,7 +146,8 @@ pub(super) fn query(
         }
         // The grants in force on a machine whose own clock shows `wall`.
         "grants" => {
-            let (machine, wall) = (position(args, "machine")?, key(args, "wall")?.unwrap_or(0));
+            let machine = position(args, "machine")?;
+            let wall = key(args, "wall")?.unwrap_or(0);
             for (who, grant) in agents::grants(state, machine, wall)? {
                 writeln!(out, "{who:?}: {:?} until {:?}", grant.terms.rights, grant.deadline)?;
             }

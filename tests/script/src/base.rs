@@ -114,8 +114,10 @@ fn system(
             },
             None => {
                 let first = due::first(state)?.ok_or("nothing is due")?;
-                let (due, kind, id, generation) =
-                    (first.due, first.kind, first.id, first.generation);
+                let due = first.due;
+                let kind = first.kind;
+                let id = first.id;
+                let generation = first.generation;
                 SystemCommand::Fire { due, kind, id, generation }
             }
         },

@@ -162,7 +162,8 @@ fn verdict(args: &mut ArgumentConsumer<'_>) -> Result<Verdict> {
         "failed" => Verdict::Failed(check(args, &commit("f"))?.ok_or("exit= must be given")?),
         "refused" => Verdict::Refused(words(args).into()),
         "proposed" => {
-            let (url, branch) = ("https://example.org/pull/7".into(), "nexus/task".into());
+            let url = "https://example.org/pull/7".into();
+            let branch = "nexus/task".into();
             Verdict::Proposed { url, number: 7, branch, tip: stored(args)?, check: None }
         }
         word => return Err(format!("{word} is no verdict").into()),
@@ -186,7 +187,8 @@ pub(super) fn query(
                 let batch: Vec<_> =
                     tasks::mergeable(state, &target)?.iter().map(|it| it.id).collect();
                 let Target { branch, head, queue, pushes, .. } = target;
-                let (head, pushes) = (head.commit, pushes.unwrap_or_default().len());
+                let head = head.commit;
+                let pushes = pushes.unwrap_or_default().len();
                 lines.push(format!("{branch}={head:.1} {queue:?} batch={batch:?} pushes={pushes}"));
             }
         }

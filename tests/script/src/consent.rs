@@ -18,7 +18,8 @@ pub(super) fn command(
     name: &str,
     args: &mut ArgumentConsumer<'_>,
 ) -> Result<Option<ConsentCommand>> {
-    let (by, branch) = (String::from("person:pia"), None);
+    let by = String::from("person:pia");
+    let branch = None;
     Ok(Some(match name {
         "always" => ConsentCommand::Trust { machine: words(args).parse().ok(), by },
         "consent" => {
@@ -33,7 +34,8 @@ pub(super) fn command(
         }
         "confined" => ConsentCommand::SetConfined { repo: repo(args), is_confined: true },
         "ask-head" => {
-            let (commit, text) = (commit(&words(args)), words(args));
+            let commit = commit(&words(args));
+            let text = words(args);
             ConsentCommand::AskHead { repo: repo(args), branch, commit, text }
         }
         "accept-head" => {

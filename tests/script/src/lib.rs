@@ -246,7 +246,10 @@ impl Runner {
     fn fire_due(&mut self) -> Result<String> {
         let mut output = String::new();
         while let Some(first) = due::first(&self.store)?.filter(|first| first.due <= self.tick) {
-            let (due, kind, id, generation) = (first.due, first.kind, first.id, first.generation);
+            let due = first.due;
+            let kind = first.kind;
+            let id = first.id;
+            let generation = first.generation;
             write!(output, "{kind:?} {id}: ")?;
             let fire = SystemCommand::Fire { due, kind, id, generation };
             let entry = self.propose(Command::System(fire))?;

@@ -344,7 +344,8 @@ fn show_news(out: &mut String, state: &MemoryStore, conversation: String) -> Res
         )?;
         if news.ended {
             let meeting = &news.meeting;
-            let (draft, decision) = (meeting.draft_number(), news.decision());
+            let draft = meeting.draft_number();
+            let decision = news.decision();
             writeln!(
                 out,
                 "  ended {:?} draft={draft} decision={decision:?} by {:?}: {:?}",

@@ -37,7 +37,9 @@ pub(super) fn run(
         "topology" => {
             let all = projects::topology(state)?;
             let ids: Vec<_> = all.projects.iter().map(|project| project.id.as_str()).collect();
-            let (count, relations, dangling) = (ids.len(), all.relations, all.dangling);
+            let count = ids.len();
+            let relations = all.relations;
+            let dangling = all.dangling;
             writeln!(out, "{count} projects, {relations} relations, {dangling} dangling: {ids:?}")?;
         }
         "surroundings" => {
@@ -84,15 +86,19 @@ fn stored(
                 return Ok(Some("none\n".into()));
             };
             for asset in found {
-                let (name, body, by) = (asset.name, asset.body, asset.updated_by);
+                let name = asset.name;
+                let body = asset.body;
+                let by = asset.updated_by;
                 let hash = u32::from_be_bytes(asset.sha256[..4].try_into()?);
-                let (number, size, at) = (body.number, body.size, asset.updated_at);
+                let number = body.number;
+                let size = body.size;
+                let at = asset.updated_at;
                 writeln!(out, "{name} body={number} size={size} {hash:08x} at={at} by={by}")?;
             }
         }
         "asset-bytes" => {
-            let (project, name): (String, String) =
-                (position(args, "project")?, position(args, "name")?);
+            let project: String = position(args, "project")?;
+            let name: String = position(args, "name")?;
             let asset = projects::asset(state, &project, &name)?;
             let Some(asset) = asset else { return Ok(Some("none\n".into())) };
             let offset = key(args, "offset")?.unwrap_or(0);
@@ -110,8 +116,11 @@ fn stored(
         "storage" => writeln!(out, "{:?}", bodies::storage(state)?)?,
         "uploads" => {
             for (number, upload) in bodies::uploads(state)? {
-                let (target, owner, next) = (&upload.target, &upload.owner, upload.next());
-                let (received, size) = (upload.received, upload.size);
+                let target = &upload.target;
+                let owner = &upload.owner;
+                let next = upload.next();
+                let received = upload.received;
+                let size = upload.size;
                 writeln!(out, "{number} {target:?} of {owner} {received}/{size} next={next}")?;
             }
         }
@@ -139,8 +148,12 @@ fn document(
         "docs" => {
             let limit = key(args, "limit")?.unwrap_or(20);
             for row in documents::list(state, key(args, "before")?, limit)? {
-                let (id, title, by) = (row.id, row.title, row.updated_by);
-                let (at, order, created) = (row.updated_at, row.order, row.created_at);
+                let id = row.id;
+                let title = row.title;
+                let by = row.updated_by;
+                let at = row.updated_at;
+                let order = row.order;
+                let created = row.created_at;
                 writeln!(out, "{id} {title:?} at={at} by={by} order={order} created={created}")?;
             }
             writeln!(out, "of {}", documents::count(state)?)?;

@@ -137,9 +137,12 @@ fn manifest(id: String, args: &mut ArgumentConsumer<'_>) -> Result<Manifest> {
 
 fn patch(args: &mut ArgumentConsumer<'_>) -> Result<Patch> {
     let mut word = |name: &str| args.take_key(name).map(text);
-    let (name, description) = (word("name"), word("desc"));
-    let (repository_url, local_path) = (word("repo"), word("path"));
-    let (last_updated, gateway_compatibility) = (word("updated"), word("gateway"));
+    let name = word("name");
+    let description = word("desc");
+    let repository_url = word("repo");
+    let local_path = word("path");
+    let last_updated = word("updated");
+    let gateway_compatibility = word("gateway");
     // Short forms for lists.
     let mut word = |name: &str| args.take_key(name).map(str::to_owned);
     let tech_stack = word("tech").map(|words| list(&words).map(text).collect());

@@ -116,9 +116,14 @@ fn state_query(
         "events" => {
             let action = args.take_key("action");
             for event in events::list(state, action, key(args, "limit")?.unwrap_or(20))? {
-                let (target, detail) = (event.target.as_deref(), event.detail.as_deref());
-                let (target, detail) = (target.unwrap_or("-"), detail.unwrap_or("-"));
-                let (at, actor, action, node) = (event.at, event.actor, event.action, event.node);
+                let target = event.target.as_deref();
+                let detail = event.detail.as_deref();
+                let target = target.unwrap_or("-");
+                let detail = detail.unwrap_or("-");
+                let at = event.at;
+                let actor = event.actor;
+                let action = event.action;
+                let node = event.node;
                 writeln!(out, "{at} {actor} {action} {target} {detail} node={node}")?;
             }
         }

@@ -37,7 +37,8 @@ impl Runner {
 
     /// Lets the machine of a started task submit a commit that passes its check, and pia accept it.
     pub(super) fn deliver(&mut self, args: &mut ArgumentConsumer<'_>) -> Result<String> {
-        let (task, commit) = (position(args, "task")?, words(args));
+        let task = position(args, "task")?;
+        let commit = words(args);
         let node = work(&self.store, task)?.1.started.ok_or("no agent is started")?.node;
         let answer =
             self.line(&format!("task-report {task} submitted {commit} exit=0 node={node}"))?;
@@ -83,7 +84,8 @@ pub(super) fn command(
         "task-report" => {
             let task = position(args, "task")?;
             let current = work(state, task).map_or(0, |(_, work)| work.epoch.0);
-            let (epoch, tokens) = (key(args, "epoch")?.unwrap_or(current), key(args, "tokens")?);
+            let epoch = key(args, "epoch")?.unwrap_or(current);
+            let tokens = key(args, "tokens")?;
             RepoCommand::Report { task, epoch: Epoch(epoch), tokens, report: report(args)? }
         }
         "rescued" => RepoCommand::Rescued {
@@ -97,7 +99,8 @@ pub(super) fn command(
             why: "usage limit".into(),
         }),
         "worker-problem" => {
-            let (repo, agent) = (repo(args), args.take_key("agent").map(text));
+            let repo = repo(args);
+            let agent = args.take_key("agent").map(text);
             let problem = args.next_pos().map(|why| WorkerProblem { why: text(why), agent });
             RepoCommand::SetProblem { repo, problem }
         }
@@ -194,7 +197,8 @@ fn report(args: &mut ArgumentConsumer<'_>) -> Result<Report> {
         "interrupted" => Report::Interrupted { why: words(args) },
         "needs-person" => Report::NeedsPerson { why: words(args) },
         "landed" => {
-            let (from, to) = (commit(&words(args)), stored(args)?);
+            let from = commit(&words(args));
+            let to = stored(args)?;
             Report::Landed { check: check(args, &to.commit)?, landing: Landing::Head { from, to } }
         }
         "pull-request" => {
@@ -233,8 +237,10 @@ pub(super) fn check(args: &mut ArgumentConsumer<'_>, checked: &CommitId) -> Resu
     let Some(exit) = args.take_key("exit") else { return Ok(None) };
     let timed_out = exit == "timeout";
     let exit_code = if timed_out || exit == "killed" { None } else { Some(exit.parse()?) };
-    let (command, output) = ("make test".into(), given(args, "log", ""));
-    let (flake, red_base) = (args.take_key("flake").map(text), args.take_key("red").map(commit));
+    let command = "make test".into();
+    let output = given(args, "log", "");
+    let flake = args.take_key("flake").map(text);
+    let red_base = args.take_key("red").map(commit);
     Ok(Some(Check {
         command,
         commit: checked.clone(),

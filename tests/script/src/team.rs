@@ -28,7 +28,8 @@ impl Runner {
             self.line(&format!("register {client} cwd='/shop' as='{program}:{name}'"))?;
             self.line(&format!("profile name={name} as='{program}:{name}'"))?;
         }
-        (self.is_team, self.shows_hints) = (true, false);
+        self.is_team = true;
+        self.shows_hints = false;
         Ok(String::new())
     }
 
@@ -185,7 +186,8 @@ fn board(name: &str, args: &mut ArgumentConsumer<'_>) -> Result<Option<BoardComm
         "rest" => BoardCommand::SetOverBudget(words(args) == "on"),
         _ => {
             let Some(what) = step(name, args)? else { return Ok(None) };
-            let (task, epoch) = (position(args, "task")?, key(args, "epoch")?);
+            let task = position(args, "task")?;
+            let epoch = key(args, "epoch")?;
             BoardCommand::Move { task, epoch, text: words(args), what }
         }
     }))
@@ -207,9 +209,11 @@ fn schedule_action(args: &mut ArgumentConsumer<'_>) -> Result<ScheduleAction> {
 }
 
 fn edit_or_comment(name: &str, args: &mut ArgumentConsumer<'_>) -> Result<BoardCommand> {
-    let (task, epoch) = (position(args, "task")?, key(args, "epoch")?);
+    let task = position(args, "task")?;
+    let epoch = key(args, "epoch")?;
     if name == "comment" {
-        let (file, line) = (args.take_key("file").map(text), key(args, "line")?);
+        let file = args.take_key("file").map(text);
+        let line = key(args, "line")?;
         let comment = Comment { text: words(args), file, line };
         return Ok(BoardCommand::Comment { task, epoch, comment });
     }
@@ -275,7 +279,8 @@ fn placement(args: &mut ArgumentConsumer<'_>) -> Option<Placement> {
 }
 
 pub(super) fn evidence(args: &mut ArgumentConsumer<'_>) -> Evidence {
-    let (diff, output) = (given(args, "diff", ""), given(args, "output", ""));
+    let diff = given(args, "diff", "");
+    let output = given(args, "output", "");
     Evidence { files: list(args, "files", ""), diff, output }
 }
 

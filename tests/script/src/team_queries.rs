@@ -82,7 +82,8 @@ pub(super) fn run(
         }
         "reminders" => lines.extend(reminders::list(state)?.iter().map(|it| format!("{it:?}"))),
         "lessons" => {
-            let (all, id) = (principles::list(state)?, key::<u64>(args, "id")?);
+            let all = principles::list(state)?;
+            let id = key::<u64>(args, "id")?;
             let wanted = all.iter().filter(|it| id.is_none_or(|id| id == it.id));
             lines.extend(wanted.map(|it| format!("{it:?}")));
         }

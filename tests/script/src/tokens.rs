@@ -40,7 +40,8 @@ pub(super) fn query(
             for token in tokens::all(state)? {
                 let online = tokens::online_agents(state, &token.spec.name)?;
                 let online: Vec<_> = online.into_iter().map(|agent| agent.name).collect();
-                let (name, revoked_at) = (&token.spec.name, token.revoked_at);
+                let name = &token.spec.name;
+                let revoked_at = token.revoked_at;
                 let is_valid = token.is_valid(now);
                 output.push_str(&format!(
                     "{name}: valid={is_valid} revoked={revoked_at:?} online={online:?}\n"
@@ -55,7 +56,8 @@ pub(super) fn query(
             }
         }
         "token-runs" => {
-            let (token, process) = (words(args), words(args));
+            let token = words(args);
+            let process = words(args);
             output = format!("{:?}\n", tokens::conversation_of_process(state, &token, &process)?);
         }
         _ => return Ok(None),

@@ -123,10 +123,12 @@ fn presence(name: &str, args: &mut ArgumentConsumer<'_>) -> Result<Option<Conver
     Ok(Some(match name {
         // `id,status,title`, as many as needed, and `fill` numbered ones; all have the same marks.
         "report" => {
-            let (announced, noticed) = (key(args, "announced")?, key(args, "noticed")?);
+            let announced = key(args, "announced")?;
+            let noticed = key(args, "noticed")?;
             let arrived = key(args, "arrived")?;
             let is_resumed: Option<bool> = key(args, "anew")?;
-            let (ended, silent_since) = (key(args, "ended")?, key(args, "since")?);
+            let ended = key(args, "ended")?;
+            let silent_since = key(args, "since")?;
             let one = |id: &str, word: &str, title: &str| Report {
                 id: id.into(),
                 status: status(word),
@@ -182,7 +184,8 @@ pub(super) fn query(
     match name {
         "tasks" => {
             let status = given(args.take_key("status")).status();
-            let (before, limit) = (key(args, "before")?, key(args, "limit")?.unwrap_or(50));
+            let before = key(args, "before")?;
+            let limit = key(args, "limit")?.unwrap_or(50);
             let page = tasks::list(state, status, before, limit)?;
             if key(args, "count")?.unwrap_or(false) {
                 writeln!(out, "{} tasks, more={}", page.tasks.len(), page.more)?;
@@ -191,7 +194,8 @@ pub(super) fn query(
             for task in page.tasks {
                 let metadata = task.metadata.as_deref().unwrap_or("-").chars().take(20);
                 let metadata: String = metadata.collect();
-                let (by, name) = (task.updated_by, task.updated_by_name);
+                let by = task.updated_by;
+                let name = task.updated_by_name;
                 writeln!(
                     out,
                     "{} {:?} {}/1000000 {metadata} at={} by={by} ({name})",
@@ -214,7 +218,8 @@ pub(super) fn query(
             let reader = args.next_pos().unwrap_or_default();
             let range = IdRange { after: position(args, "after")?, upto: position(args, "up to")? };
             for message in mail::load(state, reader, range, key(args, "limit")?.unwrap_or(50))? {
-                let (number, text) = (message.number, &message.text);
+                let number = message.number;
+                let text = &message.text;
                 let text: String = text.chars().take(20).collect();
                 let envelope = message.envelope;
                 writeln!(
@@ -238,9 +243,12 @@ pub(super) fn query(
         }
         "sent" => {
             let sender = args.next_pos().unwrap_or_default();
-            let (before, limit) = (key(args, "before")?, key(args, "limit")?.unwrap_or(20));
+            let before = key(args, "before")?;
+            let limit = key(args, "limit")?.unwrap_or(20);
             for receipt in mail::sent(state, sender, before, limit)? {
-                let (id, to, state) = (receipt.id, receipt.to, receipt.state);
+                let id = receipt.id;
+                let to = receipt.to;
+                let state = receipt.state;
                 writeln!(out, "{id} to {to} {state:?} unread={}", receipt.unread)?;
             }
         }
@@ -265,8 +273,8 @@ fn conversation_query(
         "inbox" => {
             let reader = args.next_pos().unwrap_or_default();
             let waiting = mail::waiting(state, reader, 0, key(args, "limit")?.unwrap_or(5))?;
-            let (unread, open) =
-                (mail::unread(state, reader)?, mail::has_unconfirmed(state, reader)?);
+            let unread = mail::unread(state, reader)?;
+            let open = mail::has_unconfirmed(state, reader)?;
             let handed = mail::unconfirmed(state, reader)?.map(|handed| handed.upto);
             assert_eq!(handed, open.then_some(waiting.taken));
             writeln!(

@@ -56,7 +56,8 @@ impl Run {
             .stdout(Stdio::piped())
             .spawn()
             .unwrap();
-        let (mut report, mut failure) = (Report::default(), String::new());
+        let mut report = Report::default();
+        let mut failure = String::new();
         for line in BufReader::new(child.stdout.take().unwrap()).lines().map(Result::unwrap) {
             if self.prints {
                 println!("{line}");

@@ -111,7 +111,8 @@ impl QueuedActions {
             };
             host.node.trace.event(format_args!("{text}: {answer:?}"));
             self.record_queue(&host, |person| {
-                (person.answers[number], person.is_calling) = (answer, false);
+                person.answers[number] = answer;
+                person.is_calling = false;
             });
         }
     }

@@ -42,7 +42,8 @@ impl Host {
 
     /// Starts a job that ends when the node stops.
     pub(super) fn spawn(&self, name: &'static str, job: impl Future<Output = ()> + Send + 'static) {
-        let (token, job) = (self.node.jobs.token(), Box::pin(job));
+        let token = self.node.jobs.token();
+        let job = Box::pin(job);
         self.node.jobs.spawn_core(name, async move {
             token.run_until_cancelled(job).await;
         });

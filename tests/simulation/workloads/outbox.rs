@@ -205,7 +205,8 @@ impl QueuedMessages {
                     };
                     host.node.trace.event(format_args!("{}: {outcome}", message.text));
                     host.node.trace.count(outcome);
-                    (message.end, message.was_tried) = (Some(end), queued.was_tried);
+                    message.end = Some(end);
+                    message.was_tried = queued.was_tried;
                 }
             });
         }
@@ -242,7 +243,8 @@ async fn send(host: &Host, meeting: &str, text: &str) -> Option<Answer> {
 /// Returns the numbers under which each text is in a meeting.
 fn numbers_by_text(state: &dyn Read, meeting: &str) -> Result<BTreeMap<String, Vec<u64>>, Fault> {
     let room = Room::Meeting(meeting.to_owned());
-    let (mut numbers, mut last) = (BTreeMap::<String, Vec<u64>>::new(), 0);
+    let mut numbers = BTreeMap::<String, Vec<u64>>::new();
+    let mut last = 0;
     loop {
         let page = chat::after(state, &room, last, usize::MAX)?;
         if page.is_empty() {

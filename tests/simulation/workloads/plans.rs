@@ -139,7 +139,8 @@ impl Plans {
     }
 
     async fn create(&self, host: &Host, number: usize) -> Result<(), Violation> {
-        let (key, kind) = (format!("key-{number}"), number % 3);
+        let key = format!("key-{number}");
+        let kind = number % 3;
         let next = host.node.cluster.time_millis() + INTERVAL_MILLIS;
         let repeat = Repeat { every: "3s".to_owned(), time_zone: "UTC".to_owned(), next };
         let plan = Plan {
@@ -171,7 +172,8 @@ impl Plans {
         };
         let is_planning = work.phase() == Some(Phase::Planning) && work.stage == Stage::InProgress;
         if let Some(plan) = work.breakdown.as_ref().filter(|_| work.has_proposal()) {
-            let (revision, subtasks) = (plan.revision, host.chance(50).then(proposal));
+            let revision = plan.revision;
+            let subtasks = host.chance(50).then(proposal);
             let confirm = BoardCommand::ConfirmPlan { task, revision, subtasks, note: None };
             if as_person(host, Command::Board(confirm)).await.is_some() {
                 host.node.trace.count("plan confirmed");
@@ -182,7 +184,8 @@ impl Plans {
             let observe = BoardCommand::Observe { task, epoch: work.epoch, tokens: None, what };
             as_node(host, Command::Board(observe)).await;
         } else if host.chance(if work.breakdown.is_some() { 10 } else { 60 }) {
-            let (text, what) = ("It is not needed.".to_owned(), Move::Cancel);
+            let text = "It is not needed.".to_owned();
+            let what = Move::Cancel;
             let cancel = BoardCommand::Move { task, epoch: None, text, what };
             as_person(host, Command::Board(cancel)).await;
         }

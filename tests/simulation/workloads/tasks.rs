@@ -93,7 +93,8 @@ fn is_unfinished(work: &Workflow) -> bool {
 /// Checks each new state of a node, and starts the work that the log gives to the node.
 async fn follow_board(machine: Machine) {
     let mut hints = machine.host.node.cluster.hints();
-    let (mut started, mut previous_head) = (BTreeSet::new(), None);
+    let mut started = BTreeSet::new();
+    let mut previous_head = None;
     while let Some(board) = machine.board() {
         check_board(&machine, &board, &mut previous_head);
         for (id, work) in &board.tasks {

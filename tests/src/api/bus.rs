@@ -87,7 +87,8 @@ impl Bus {
 
     /// Starts an agent: its first heartbeat, and its greeting.
     pub async fn connect(&self, id: &str, channel: &str) -> Agent {
-        let (id, channel) = (id.to_owned(), channel.to_owned());
+        let id = id.to_owned();
+        let channel = channel.to_owned();
         let agent = Agent { bus: self.clone(), id, channel, count: Cell::new(0) };
         agent.heartbeat().await;
         let greeting = json!({"online": true, "agent": agent.id, "host": "h"});

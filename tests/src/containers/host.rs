@@ -39,7 +39,8 @@ impl Host {
     pub fn new(shared: &Engine) -> Self {
         let folder = tempfile::tempdir_in(command::scratch()).expect("a folder can be made");
         let engine = Engine { folder: folder.path().to_owned() };
-        let (from, to) = (shared.folder.display().to_string(), engine.folder.display().to_string());
+        let from = shared.folder.display().to_string();
+        let to = engine.folder.display().to_string();
         let images = format!("[storage.options]\nadditionalimagestores = [\"{from}/storage\"]\n");
         for (file, more) in [("containers.conf", ""), ("storage.conf", images.as_str())] {
             let text = command::read(&shared.folder.join(file)).replace(&from, &to) + more;

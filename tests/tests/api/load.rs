@@ -43,7 +43,8 @@ async fn chat(http: Http, stop: Arc<AtomicBool>, done: watch::Sender<Vec<Duratio
 
 /// Does some work while messages are posted on a node. Returns its result, and their latencies.
 pub(crate) async fn beside_a_chat<T>(node: &Node, work: impl Future<Output = T>) -> (T, Latencies) {
-    let (jobs, stop) = (Jobs::new(), Arc::new(AtomicBool::new(false)));
+    let jobs = Jobs::new();
+    let stop = Arc::new(AtomicBool::new(false));
     let (done, times) = watch::channel(Vec::new());
     jobs.spawn("chat", chat(node.http().clone(), Arc::clone(&stop), done));
     let value = work.await;

@@ -51,7 +51,8 @@ async fn another_machines_webhook_needs_trust_and_ends_with_deny_or_removal() {
     let desk = Node::bootstrap("desk").await;
     wait_upgraded(&desk).await;
     let lap = Node::join("lap", &desk, &["--learner"]).await;
-    let (own, foreign) = (Webhook::start(&[]).await, Webhook::start(&[]).await);
+    let own = Webhook::start(&[]).await;
+    let foreign = Webhook::start(&[]).await;
     let _added = notify(&desk, &["add", &own.url]).await.success();
     for arguments in [["add", foreign.url.as_str()], ["remove", "1"]] {
         let refused = notify(&lap, &arguments).await;
@@ -114,7 +115,8 @@ async fn desktop_shows_new_items_and_a_click_opens_them() {
     let Some(desktop) = Desktop::start(folder.path()).await else {
         return nexus_tests::skip("desktop notifications", "there is no dbus-daemon");
     };
-    let (opener, opened) = (folder.path().join("xdg-open"), folder.path().join("opened"));
+    let opener = folder.path().join("xdg-open");
+    let opened = folder.path().join("opened");
     std::fs::write(&opener, format!("#!/bin/sh\necho \"$1\" > '{}'\n", opened.display())).unwrap();
     std::fs::set_permissions(&opener, std::fs::Permissions::from_mode(0o755)).unwrap();
     let mut variables = desktop.variables();

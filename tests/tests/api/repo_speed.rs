@@ -140,7 +140,8 @@ async fn changed(machine: &Machine, id: &str, field: &str, old: &Value) -> Value
 async fn measure_a_new_workspace() {
     let team = Box::pin(start_with_two_copies()).await;
     let [desk, ..] = machines(&team);
-    let (mut plain, mut nexus) = (Samples::default(), Samples::default());
+    let mut plain = Samples::default();
+    let mut nexus = Samples::default();
     for _ in 0..ROUNDS {
         plain.measure(desk.git(&["worktree", "add", "--detach", "../worktree"])).await;
         desk.git(&["worktree", "remove", "--force", "../worktree"]).await;
@@ -188,7 +189,8 @@ impl<'a> Editor<'a> {
     /// Has the agent make a change, and runs `beside` from the start of its checkpoint. Returns the
     /// time from that start until the log has the checkpoint.
     async fn change(&mut self, beside: impl Future<Output = ()>) -> Duration {
-        let (agent, desk) = (&self.team.agent, &self.team.machines[0]);
+        let agent = &self.team.agent;
+        let desk = &self.team.machines[0];
         self.changes += 1;
         rustix::fs::sync();
         agent.signal(&format!("change-{}", self.changes));
@@ -216,7 +218,8 @@ async fn measure_a_checkpoint() {
     desk.git(&["status"]).await;
     desk.git_in(&workspace, &["status"]).await;
 
-    let (mut plain, mut nexus) = (Samples::default(), Samples::default());
+    let mut plain = Samples::default();
+    let mut nexus = Samples::default();
     for round in 0..CHECKPOINT_ROUNDS {
         write_file(&desk.clone_folder().join(history::source_path(0, 0)), &round.to_string());
         plain.measure(desk.git(&["status"])).await;
@@ -233,7 +236,8 @@ async fn measure_a_checkpoint() {
         desk.git_in(&workspace, &["add", "--update"]).await;
         since.elapsed()
     };
-    let (mut alone, mut beside) = (Samples::default(), Samples::default());
+    let mut alone = Samples::default();
+    let mut beside = Samples::default();
     for round in 0..ROUNDS {
         write_file(&workspace.join(history::source_path(0, 1)), &round.to_string());
         alone.0.push(add().await);
@@ -258,7 +262,8 @@ async fn measure_an_approval() {
         team.wait_for_stage(&id, "review").await;
         tasks.push((desk.fetch(&format!("task/{id}")).await, id));
     }
-    let (mut plain, mut nexus) = (Samples::default(), Samples::default());
+    let mut plain = Samples::default();
+    let mut nexus = Samples::default();
     for (commit, id) in &tasks {
         let approve = async {
             desk.nexus(&["task", "approve", id]).await;
@@ -288,7 +293,8 @@ async fn measure_a_clone() {
     let team = Box::pin(start_team()).await;
     let [desk, _, mini] = machines(&team);
     add_on_desk(desk).await;
-    let (source, folder) = (file_url(&desk.clone_folder()), team.folder().join("clone"));
+    let source = file_url(&desk.clone_folder());
+    let folder = team.folder().join("clone");
     let url = desk.git(&["config", "remote.nexus.url"]).await;
     let program = desk.git(&["config", "remote.nexus.uploadpack"]).await;
     let target = folder.to_str().unwrap();
@@ -332,7 +338,8 @@ async fn measure_a_transfer_of_one_gigabyte() {
     eprintln!("no transfer: {quiet}\n  {}", memories(nodes));
     for (name, command) in [("git fetch over file://", fetch), ("nexus repo add", add_copy(lap))] {
         rustix::fs::sync();
-        let (before, since) = (term().await, Instant::now());
+        let before = term().await;
+        let since = Instant::now();
         let (_, loaded) = beside_a_chat(&mini.node, run(command)).await;
         eprintln!("{name}, in {:.1?}: {loaded}\n  {}", since.elapsed(), memories(nodes));
         let ratio = loaded.percentile(99).div_duration_f64(quiet.percentile(99));

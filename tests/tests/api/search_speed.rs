@@ -128,7 +128,8 @@ async fn first_and_repeated_search_of_a_gigabyte() {
         eprintln!("repeated search, {name}: {:.2?} (target: 100 ms)", median(samples));
     }
 
-    let (mut appended, mut greps) = (Vec::new(), Vec::new());
+    let mut appended = Vec::new();
+    let mut greps = Vec::new();
     for round in 0..ROUNDS {
         let word = format!("otter{round}");
         let mut file = File::options().append(true).open(folder.join("7.jsonl")).unwrap();

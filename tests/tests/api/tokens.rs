@@ -40,7 +40,8 @@ async fn get_over_tls(address: &str, token: &str, path: &str) -> Result<Value, c
 
 #[tokio::test(flavor = "multi_thread")]
 async fn nodes_listen_on_the_lan_only_while_a_token_for_it_is_valid() {
-    let (mut desk, mut lap) = (on_any_port("desk"), on_any_port("lap"));
+    let mut desk = on_any_port("desk");
+    let mut lap = on_any_port("lap");
     desk.start(&[]).await;
     wait_upgraded(&desk).await;
     lap.join_via(&desk, &["--learner"]).await;

@@ -11,7 +11,8 @@ const TIMES: [&str; 4] = ["0000-00-00T00:00:00.000Z", "0000-00-00", "00:00:00", 
 
 /// Runs each line as a command on a new node: as anna, unless it names someone else.
 async fn transcript(session: &str) -> String {
-    let (node, mut all) = (Node::bootstrap("desk").await, String::new());
+    let node = Node::bootstrap("desk").await;
+    let mut all = String::new();
     wait_upgraded(&node).await;
     for line in session.lines().map(str::trim) {
         let person = if line.contains("--as") { "" } else { "--as anna" };

@@ -85,11 +85,14 @@ fn usable_time(browser: &mut Browser, path: &str, (selector, words): (&str, &str
 /// Measures the time until an approval on the desk is on the sofa's screen, and at a webhook.
 async fn approval_times(desk: &Node, sofa: &Node, person: &str) -> [Samples; 2] {
     // An item that anna has seen is not sent to her, so the webhook is another person's.
-    let (webhook, mut browser) = (Webhook::start(&[]).await, open_browser(sofa).await);
+    let webhook = Webhook::start(&[]).await;
+    let mut browser = open_browser(sofa).await;
     let _added = desk.nexus(&["notify", "add", &webhook.url, "--as", person]).await.success();
-    let (mut on_screen, mut at_webhook) = (Samples::default(), Samples::default());
+    let mut on_screen = Samples::default();
+    let mut at_webhook = Samples::default();
     for round in 0..2 * APPROVAL_ROUNDS {
-        let (id, since) = (format!("{person}{round}"), Instant::now());
+        let id = format!("{person}{round}");
+        let since = Instant::now();
         let dialog = Dialog::open(desk, &id, person, &format!("make {id}"));
         // Waiting for one of them would delay the look at the other, so they take turns.
         let times_screen = round.is_multiple_of(2);

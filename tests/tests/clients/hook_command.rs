@@ -250,7 +250,8 @@ async fn failed_codex_queue_command_is_retried() {
         wait::file(&file, TIMEOUT).await;
         std::fs::read_to_string(file).unwrap()
     };
-    let (first, second) = (said(1).await, said(2).await);
+    let first = said(1).await;
+    let second = said(2).await;
     let text =
         first.strip_prefix("queue --thread x --message ").unwrap_or_else(|| panic!("{first}"));
     assert!(text.starts_with("[nexus] 1 new direct message") && text.contains("\"one\""), "{text}");

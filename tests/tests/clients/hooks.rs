@@ -97,7 +97,8 @@ async fn wait_for_marker(path: &Path, client: &mut Running, model: &Model, hooks
         }
         let steps = json!(model.steps());
         assert!(model.mismatch().is_none(), "{:?}\n{steps:#}\n{}", model.mismatch(), told());
-        let (said, complained) = (client.stdout(), client.stderr());
+        let said = client.stdout();
+        let complained = client.stderr();
         assert!(client.is_running(), "it has ended: {said}\n{complained}\n{steps:#}\n{}", told());
         Err(format!("{steps:#}\n{}", told()))
     })

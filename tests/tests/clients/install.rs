@@ -210,7 +210,8 @@ async fn one_failing_client_does_not_block_the_others() {
 #[tokio::test]
 async fn install_accepts_the_flags_of_n2n_nexus() {
     let folder = tempfile::tempdir().unwrap();
-    let (one, other) = (folder.path().join("work"), folder.path().join("own"));
+    let one = folder.path().join("work");
+    let other = folder.path().join("own");
     let endpoint = "http://127.0.0.1:5688";
     let old = ["install", "claude", "--endpoint", endpoint, "--node", "/usr/bin/node"];
     let folders = ["--claude-dir", one.to_str().unwrap(), "--claude-dir", other.to_str().unwrap()];
@@ -340,7 +341,8 @@ fn assert_keeps_lines(what: &str, before: &str, after: &str) {
 #[tokio::test]
 async fn uninstall_restores_ten_sample_homes_byte_for_byte() {
     for sample in homes::HOMES {
-        let (name, folder) = (sample.name, tempfile::tempdir().unwrap());
+        let name = sample.name;
+        let folder = tempfile::tempdir().unwrap();
         let home = folder.path();
         sample.make(home);
         let before = written(all(home));

@@ -292,7 +292,8 @@ async fn cancelled_or_killed_wait_consumes_nothing() {
         if is_killed {
             mcp = Mcp::ready(&node, false).await;
         } else {
-            let (method, params) = ("notifications/cancelled", json!({"requestId": id}));
+            let method = "notifications/cancelled";
+            let params = json!({"requestId": id});
             mcp.line(&json!({"jsonrpc": "2.0", "method": method, "params": params}).to_string());
         }
         wait_for_status(&node, "vscode:bot", "idle").await;
@@ -339,7 +340,8 @@ async fn client_that_dies_in_a_wait_gets_its_name_and_its_mail_back() {
     let node = Node::bootstrap("desk").await;
     let mut first = Mcp::start(&node, true, &[]);
     let own = first.call("peers", json!({})).await["structuredContent"]["self"].take();
-    let (id, name) = (own["id"].as_str().unwrap(), own["name"].as_str().unwrap());
+    let id = own["id"].as_str().unwrap();
+    let name = own["name"].as_str().unwrap();
 
     let wait = first.send("tools/call", json!({"name": "read", "arguments": {"waitSeconds": 45}}));
     wait_for_status(&node, id, "listening").await;
@@ -457,7 +459,8 @@ async fn refusals_are_results_and_never_retried() {
 #[tokio::test(flavor = "multi_thread")]
 async fn agents_in_task_worktrees_get_the_core_tools_by_default() {
     let node = Node::bootstrap("desk").await;
-    let (worktrees, other) = (node.data().join("task-worktrees"), node.data().join("other"));
+    let worktrees = node.data().join("task-worktrees");
+    let other = node.data().join("other");
     for (parent, arguments, has_all) in [
         (&worktrees, vec![], false),
         (&worktrees, vec!["--tools", "all"], true),

@@ -24,7 +24,8 @@ fn script(folder: &Path) -> Value {
         step.as_object_mut().unwrap().extend(more.as_object().unwrap().clone());
         step
     };
-    let (joined, started) = (folder.join("joined"), folder.join("started"));
+    let joined = folder.join("joined");
+    let started = folder.join("started");
     let ids = json!({
         "meetingId": "(?<=\"meetingId\":\")[^\"]+", "messageId": "(?<=\"messageId\":)[0-9]+",
     });

@@ -32,7 +32,8 @@ fn example(name: &str) -> PathBuf {
 /// Starts the Python example, whose `nexus` uses a node.
 pub(crate) async fn start_pybot(sdks: &Sdks, node: &Node, folder: &Path) -> Running {
     // The SDK passes hardly any variable on to its server.
-    let (binary, data) = (command::binary(), node.data());
+    let binary = command::binary();
+    let data = node.data();
     let nexus = format!("#!/bin/sh\nNEXUS_ROOT={data:?} exec {binary:?} \"$@\"\n");
     write_script(&folder.join("bin/nexus"), &nexus);
 

@@ -74,7 +74,8 @@ async fn wrong_certificate_proxy_or_url_gives_a_clear_error() {
     let refused = foreign.call("use-1", "peers", json!({})).await;
     assert!(refused.contains(expected) && !refused.contains(&url.token), "{refused}");
 
-    let (open, closed) = (Proxy::start(&url.addresses), Proxy::start(&[]));
+    let open = Proxy::start(&url.addresses);
+    let closed = Proxy::start(&[]);
     for (name, value, expected) in [
         ("HTTPS_PROXY", open.url("ann:hunter2"), "rejected the user name and password (HTTP 407)"),
         ("https_proxy", format!("127.0.0.1:{}", open.port), "needs a user name and password"),
@@ -124,7 +125,8 @@ async fn clients_of_second(url: &ClientUrl, has_socket: bool) -> (Client, Client
         true => ClientUrl { addresses: Vec::new(), ..url.clone() },
         false => ClientUrl { addresses: url.addresses[..1].to_vec(), socket: None, ..url.clone() },
     };
-    let (first, mut second) = (Client::new(url.clone()), Client::new(url));
+    let first = Client::new(url.clone());
+    let mut second = Client::new(url);
     second.variables = vec![("CLAUDE_CODE_SESSION_ID", "d".into()), ("CLAUDE_PID", String::new())];
     for client in [&first, &second] {
         client.learn_routes(3 + usize::from(has_socket)).await;
@@ -176,7 +178,8 @@ async fn client_finds_a_node_by_mdns_when_its_addresses_fail() {
         Err(why) => return skip("a client that uses mDNS", why),
     };
     let setup = |host| Setup { namespace: Some(host), arguments: Vec::new(), ..Setup::default() };
-    let (mut node, guest) = (Node::with("desk", setup(first)), Node::with("guest", setup(second)));
+    let mut node = Node::with("desk", setup(first));
+    let guest = Node::with("guest", setup(second));
     node.start(&[]).await;
     wait_upgraded(&node).await;
     let addresses = vec!["10.78.0.1:1".to_owned()];

@@ -145,7 +145,8 @@ fn commands(
     nodes: [&Node; 2],
 ) -> [Command; 2] {
     let homes = ["claude", "codex"].map(|name| Home::new(folder, name));
-    let ([claude, codex], [model_a, model_b]) = (&homes, models);
+    let [claude, codex] = &homes;
+    let [model_a, model_b] = models;
     let [beside_claude, beside_codex] = nodes;
     if transport == Transport::Stdio {
         return [

@@ -129,7 +129,8 @@ async fn form_input_survives_live_updates() {
     let meeting = call(&node, &other, "start_meeting", json!({"topic": "Rounding"})).await;
     let meeting = text(&meeting["meetingId"]);
     // The first entry of each page, and one more on the agent's own page.
-    let (composer, topic) = ("#composer textarea", "#new-meeting [name=topic]");
+    let composer = "#composer textarea";
+    let topic = "#new-meeting [name=topic]";
     let post = json!({"message": "news 0", "meetingId": "global"});
     let changes = [
         ("/chat", composer, "send_message", post),

@@ -51,7 +51,8 @@ async fn scale_compares_responses_of_equal_size() {
     for call in calls {
         let side = |side: &str, field: &str| call[side][field].as_u64().unwrap();
         assert!(side("full", "p50_micros") > 0 && side("near_empty", "p50_micros") > 0, "{call}");
-        let (near, full) = (side("near_empty", "bytes"), side("full", "bytes"));
+        let near = side("near_empty", "bytes");
+        let full = side("full", "bytes");
         // The full topology, the event list and the pages with their counts grow with the data.
         let name = call["name"].as_str().unwrap();
         let is_all = ["get_global_topology of all", "list_events 500"].contains(&name);

@@ -50,7 +50,8 @@ async fn inject_faults(
     mut rng: Rng,
     duration: Duration,
 ) -> BTreeMap<String, usize> {
-    let (since, mut counts) = (Instant::now(), BTreeMap::<String, usize>::new());
+    let since = Instant::now();
+    let mut counts = BTreeMap::<String, usize>::new();
     let mut count = |event: String| *counts.entry(event).or_default() += 1;
     let mut unused = Vec::new();
     let mut number = 0_usize;

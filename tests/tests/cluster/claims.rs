@@ -77,7 +77,8 @@ async fn call_with_retry(
 async fn claimers(nodes: &[Node; 3], generation: u64) -> Vec<Claimer> {
     let mut all = Vec::new();
     for at in 0..nodes.len() * CALLERS {
-        let (node, name) = (at % nodes.len(), format!("worker-{at}-{generation}"));
+        let node = at % nodes.len();
+        let name = format!("worker-{at}-{generation}");
         let caller = Caller::Codex(name.clone());
         let args = json!({"name": name});
         let named = call_with_retry(&nodes[node], &caller, ("set_profile", &args), &name).await;
@@ -96,7 +97,8 @@ async fn round(
     cut: Option<(Partition, Duration, Duration)>,
 ) -> usize {
     let maker = &claimers[usize::try_from(number).unwrap() % claimers.len()];
-    let (make, request) = (json!({}), format!("make-{number}"));
+    let make = json!({});
+    let request = format!("make-{number}");
     let make = ("create_task", &make);
     let made = call_with_retry(&nodes[maker.node], &maker.caller, make, &request).await;
     let task = text(&made.unwrap()["task_id"]);
@@ -167,7 +169,9 @@ async fn one_claim_wins_under_network_partitions() {
     proxy.heal();
     wait::until("a node that is back", TIMEOUT, is_ready).await;
     let since = Instant::now();
-    let (mut cuts, mut next_cut, mut longest) = (0_u64, 0_u64, Duration::ZERO);
+    let mut cuts = 0_u64;
+    let mut next_cut = 0_u64;
+    let mut longest = Duration::ZERO;
     let mut won = [0_u64; 3];
     let mut all = Vec::new();
     for number in 0..rounds {

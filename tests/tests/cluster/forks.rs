@@ -87,7 +87,8 @@ async fn wait_for_problem(node: &Node, words: &str) {
 /// Gives up a stopped node's data, and returns the documents that were exported from it.
 async fn rejoin(node: &mut Node, to: &Node) -> Vec<String> {
     let invite = to.invite(&[]).await;
-    let (code, seed) = (text(&invite["code"]), text(&invite["addresses"][0]));
+    let code = text(&invite["code"]);
+    let seed = text(&invite["addresses"][0]);
     node.start(&["--join", &code, "--seed", &seed, "--discard"]).await;
     converge(&[to, node], TIMEOUT).await;
     exported_documents(&node.log())
@@ -266,7 +267,8 @@ async fn a_running_node_keeps_its_data_if_its_join_fails() {
     let ([mut desk], other) = tokio::join!(with_one_voter(), Node::bootstrap("other"));
     let invite = other.invite(&[]).await;
     drop(other.nexus(&["invite", "revoke", &text(&invite["id"])]).await.success());
-    let (code, seed) = (text(&invite["code"]), text(&invite["addresses"][0]));
+    let code = text(&invite["code"]);
+    let seed = text(&invite["addresses"][0]);
     let failed = desk.nexus(&["up", "--join", &code, "--seed", &seed, "--discard"]).await;
     assert!(failed.code() == 1 && failed.stderr.contains("Restored the old"), "{failed}");
     assert_eq!(documents(&desk).await, ["shared"]);

@@ -115,7 +115,8 @@ async fn three_containers_form_a_cluster_and_survive_the_loss_of_one() {
     let page = fetch(&host, link.stdout.trim()).await.success();
     assert!(page.stdout.contains(">Inbox<"), "{page}");
 
-    let (before, after) = ("written before the loss", "written after the loss");
+    let before = "written before the loss";
+    let after = "written after the loss";
     nexus(&host, "one", &["chat", "--as", "ann", before], &["is posted"]).await;
     drop(run(&host, "podman", &["kill", "nexus_one_1"]).await.success());
     nexus(&host, "two", &["chat", "--as", "bob", after], &[]).await;

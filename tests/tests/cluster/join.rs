@@ -22,11 +22,13 @@ async fn running_node_joins_and_a_failed_try_changes_nothing() {
     let (desk, lap) = tokio::join!(Node::bootstrap("desk"), Node::bootstrap("lap"));
     let say = ["call", "send_message", r#"{"message": "before the join"}"#];
     drop(lap.nexus(&say).await.success());
-    let (invite, before) = (desk.invite(&["--mine"]).await, status(&lap).await);
+    let invite = desk.invite(&["--mine"]).await;
+    let before = status(&lap).await;
 
     // A firewall drops the packets.
     let silent = UdpSocket::bind("127.0.0.1:0").unwrap();
-    let (seed, code) = (silent.local_addr().unwrap(), text(&invite["code"]));
+    let seed = silent.local_addr().unwrap();
+    let code = text(&invite["code"]);
     let failed = lap.nexus(&["join", &code, "--mine", "--seed", &seed.to_string()]).await;
     let rule = format!("sudo ufw allow {}/udp", seed.port());
     assert!(failed.code() == 1 && failed.stderr.contains(&rule), "{failed}");
@@ -51,7 +53,8 @@ async fn running_node_joins_and_a_failed_try_changes_nothing() {
 
 #[tokio::test(flavor = "multi_thread")]
 async fn machine_without_a_node_joins_and_keeps_running() {
-    let (desk, lap) = (Node::bootstrap("desk").await, Node::new("lap"));
+    let desk = Node::bootstrap("desk").await;
+    let lap = Node::new("lap");
     let invite = desk.invite(&[]).await;
     let ports = ["--name=lap", "--http=127.0.0.1:0", "--cluster=127.0.0.1:0", "--no-mdns"];
     let mut join = lap.command(&[&words(&invite)[..], &ports].concat());
@@ -70,7 +73,8 @@ async fn machine_without_a_node_joins_and_keeps_running() {
 #[tokio::test(flavor = "multi_thread")]
 async fn killed_join_leaves_the_node_running_and_can_be_repeated() {
     let (desk, lap) = tokio::join!(Node::bootstrap("desk"), Node::bootstrap("lap"));
-    let (invite, before) = (desk.invite(&[]).await, status(&lap).await);
+    let invite = desk.invite(&[]).await;
+    let before = status(&lap).await;
 
     desk.freeze();
     let joining = Running::start(lap.command(&words(&invite)));
@@ -116,7 +120,8 @@ async fn join_that_was_admitted_without_an_answer_keeps_the_old_node_and_resumes
     // The only signer is off, so the leader admits the machine, but has no certificate for it.
     let mut desk = Node::bootstrap("desk").await;
     let (pi, lap) = tokio::join!(Node::join("pi", &desk, &[]), Node::bootstrap("lap"));
-    let (invite, before) = (pi.invite(&[]).await, status(&lap).await);
+    let invite = pi.invite(&[]).await;
+    let before = status(&lap).await;
     desk.terminate().await;
 
     let failed = lap.nexus(&words(&invite)).await;

@@ -114,7 +114,8 @@ async fn join_and_leave(letter: char, has_lan: bool, has_vpn: bool) {
     }
 
     times.sort();
-    let (median, longest) = (times[times.len() / 2], times[times.len() - 1]);
+    let median = times[times.len() / 2];
+    let longest = times[times.len() - 1];
     println!("{} joins: median {median:.1?}, longest {longest:.1?}", times.len());
 }
 

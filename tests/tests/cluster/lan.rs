@@ -124,7 +124,8 @@ async fn partition_follower_from_leader(lan: &Lan) {
     let leader = text(&status["leader"]);
     let leads = |node: &&Node| node.name() == leader;
     let (leading, followers): (Vec<&Node>, Vec<&Node>) = lan.nodes.iter().partition(leads);
-    let (leading, parted) = (leading[0], followers[0]);
+    let leading = leading[0];
+    let parted = followers[0];
     let [one, other] = [leading, parted].map(|node| lan.number(node.name()));
     lan.network.partition(one, other);
 
@@ -158,7 +159,8 @@ async fn unplug_and_recover(lan: &mut Lan, cut_off: &str, whose: &str) {
     let number = lan.number(cut_off);
     let (minority, majority): (Vec<&Node>, Vec<&Node>) =
         lan.nodes.iter().partition(|node| node.name() == cut_off);
-    let (lone, other) = (minority[0], majority[0]);
+    let lone = minority[0];
+    let other = majority[0];
     let before = texts(&newest(lone).await);
     lan.network.unplug(number);
     let since = Instant::now();

@@ -243,7 +243,8 @@ async fn removed_member_rejoins_with_a_new_id() {
     assert!(ended.contains("--join") || ended.contains("join"), "what to do is said: {ended}");
     two.kill();
     let invite = one.invite(&["--voter"]).await;
-    let (code, seed) = (text(&invite["code"]), text(&invite["addresses"][0]));
+    let code = text(&invite["code"]);
+    let seed = text(&invite["addresses"][0]);
     two.start(&["--join", &code, "--seed", &seed]).await;
     let status = wait::until("its return as a new member", TIMEOUT, async || {
         let status = one.status().await;
@@ -290,7 +291,8 @@ async fn call_to_a_hung_node_is_retried_with_the_reported_id() {
     let call = async |arguments: &[&str]| {
         node.nexus(&[&["call", "--endpoint", &address], arguments].concat()).await
     };
-    let (write, write_json) = (["send_message", args], ["send_message", args, "--json"]);
+    let write = ["send_message", args];
+    let write_json = ["send_message", args, "--json"];
     let calls = async { tokio::join!(call(&write), call(&write_json), call(&["list_events"])) };
     let (wrote, json, looked) = tokio::select! {
         ended = calls => ended,

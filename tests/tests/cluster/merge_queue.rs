@@ -28,7 +28,8 @@ impl Shop {
     /// As [`Self::new`], with more environment variables for the node.
     async fn with_variables(options: &[&str], variables: Vec<(String, String)>) -> Self {
         let home = Home::new();
-        let (clone, origin) = (home.path().join("shop"), home.path().join("origin.git"));
+        let clone = home.path().join("shop");
+        let origin = home.path().join("origin.git");
         repository(&clone).await;
         git(&clone, &["branch", "-M", "main"]).await;
         git(&clone, &["config", "user.name", "Anna"]).await;

@@ -48,7 +48,8 @@ async fn mixed_versions_agree_and_the_old_folder_opens() {
     }
 
     old.terminate().await;
-    let (data, settings) = (Some(old.data().to_owned()), serde_json::Value::Null);
+    let data = Some(old.data().to_owned());
+    let settings = serde_json::Value::Null;
     let mut new = Node::with("old", Setup { data, settings, ..Setup::default() });
     new.start(&[]).await;
     wait_upgraded(&new).await;
@@ -65,7 +66,8 @@ async fn older_node_prevents_repositories_but_not_offers() {
     setup.nodes[0].binary = Some(old_binary());
     let team = setup.start_mixed().await;
     team.create_project(&[]).await;
-    let (old, new) = (&team.machines[0], &team.machines[1]);
+    let old = &team.machines[0];
+    let new = &team.machines[1];
     let refused = new.try_nexus(&["repo", "add", PROJECT]).await;
     assert!(!refused.status.success() && refused.stderr.contains("upgrade nexus"), "{refused}");
     assert_eq!(new.git(&["remote"]).await, "origin");
@@ -74,7 +76,8 @@ async fn older_node_prevents_repositories_but_not_offers() {
     let mut earlier: Vec<String> = Vec::new();
     for (number, worker) in [new, old, new].into_iter().enumerate() {
         worker.nexus(&["task", "offer", PROJECT]).await;
-        let (title, after) = (format!("Step {number}"), earlier.join(","));
+        let title = format!("Step {number}");
+        let after = earlier.join(",");
         let arguments = if earlier.is_empty() { Vec::new() } else { vec!["--after", &after] };
         let script = format!("files=$(echo *); echo $files > step-{number}");
         let id = team.add_task(&title, &script, &arguments).await;
@@ -96,7 +99,8 @@ async fn older_node_shows_unfinished_work_as_such() {
     setup.nodes[0].binary = Some(old_binary());
     let team = setup.start_mixed().await;
     team.create_project(&[]).await;
-    let (old, new) = (&team.machines[0], &team.machines[1]);
+    let old = &team.machines[0];
+    let new = &team.machines[1];
     wait::until("the state version of the older node", TIMEOUT, async || {
         let trusted = new.try_nexus(&["consent", "always", "--all"]).await;
         if trusted.status.success() { Ok(()) } else { Err(trusted.stderr) }
@@ -117,7 +121,8 @@ async fn older_node_shows_unfinished_work_as_such() {
 
 /// Writes numbered documents through a node until `is_done`, and returns their ids.
 async fn write_documents(node: &Node, is_done: &Cell<bool>) -> Vec<String> {
-    let (agent, mut written) = (Caller::Codex(node.name().to_owned()), Vec::new());
+    let agent = Caller::Codex(node.name().to_owned());
+    let mut written = Vec::new();
     while !is_done.get() {
         let id = format!("{}-{}", node.name(), written.len());
         let document = json!({"docId": id, "title": "Notes", "content": id});

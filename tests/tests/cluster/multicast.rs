@@ -91,8 +91,10 @@ impl Drop for Host {
 #[test]
 fn a_joiner_on_another_machine_finds_its_inviter_by_the_code_alone() {
     let Some(mut switch) = switch('a') else { return };
-    let (first, second) = (switch.docker_host(1).unwrap(), switch.docker_host(2).unwrap());
-    let (mut inviter, mut joiner) = (Host::start(&first), Host::start(&second));
+    let first = switch.docker_host(1).unwrap();
+    let second = switch.docker_host(2).unwrap();
+    let mut inviter = Host::start(&first);
+    let mut joiner = Host::start(&second);
 
     joiner.command("search aaaa11 ipv4");
     inviter.command("announce 1 aaaa11");
@@ -130,8 +132,10 @@ fn link_local_addresses_of_ipv6_come_with_their_interface() {
         skip("link-local addresses", "this system has no IPv6");
         return;
     }
-    let (first, second) = (switch.bare_host(1).unwrap(), switch.bare_host(2).unwrap());
-    let (mut inviter, mut joiner) = (Host::start(&first), Host::start(&second));
+    let first = switch.bare_host(1).unwrap();
+    let second = switch.bare_host(2).unwrap();
+    let mut inviter = Host::start(&first);
+    let mut joiner = Host::start(&second);
     joiner.command("search aaaa11 ipv6");
     inviter.command("announce 1 aaaa11");
     let found = joiner.wait("found");

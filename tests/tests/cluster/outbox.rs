@@ -48,7 +48,8 @@ async fn warnings(node: &Node) -> String {
 #[tokio::test(flavor = "multi_thread")]
 async fn without_a_majority_messages_wait_and_then_arrive_once_and_in_order() {
     let [mut one, mut two, mut three] = three_voters(["one", "two", "three"]).await;
-    let (a, b) = (codex("a"), codex("b"));
+    let a = codex("a");
+    let b = codex("b");
     register(&one, &a, "a").await;
     register(&two, &b, "b").await;
     call(&two, &b, "send", json!({"to": "a", "text": "question"}), None).await;
@@ -100,7 +101,8 @@ async fn without_a_majority_messages_wait_and_then_arrive_once_and_in_order() {
 async fn sleep_without_notice_loses_no_message() {
     let one = Node::bootstrap("one").await;
     let two = Node::join("two", &one, &["--voter"]).await;
-    let (a, b) = (codex("a"), codex("b"));
+    let a = codex("a");
+    let b = codex("b");
     register(&one, &a, "a").await;
     register(&two, &b, "b").await;
     let voter = if text(&one.status().await["leader"]) == "one" { &one } else { &two };
@@ -184,7 +186,8 @@ async fn queued_message_expires_after_a_day_and_notifies_its_sender() {
     let one = Node::bootstrap("one").await;
     let mut two = Node::with("two", Setup { binary, ..Setup::default() });
     two.join_via(&one, &["--voter"]).await;
-    let (a, b) = (codex("a"), codex("b"));
+    let a = codex("a");
+    let b = codex("b");
     register(&two, &a, "a").await;
     register(&one, &b, "b").await;
     // A read makes this node catch up.
@@ -224,7 +227,9 @@ async fn hook(node: &Node, session: &str, event: &str) -> String {
 async fn agents_on_the_remaining_machine_get_each_message_once() {
     let one = Node::bootstrap("one").await;
     let mut two = Node::join("two", &one, &["--learner"]).await;
-    let (a, b, new) = (codex("a"), codex("b"), codex("new"));
+    let a = codex("a");
+    let b = codex("b");
+    let new = codex("new");
     register(&two, &a, "a").await;
     register(&two, &b, "b").await;
     one.freeze();

@@ -91,7 +91,8 @@ async fn colleagues_machine_is_removed_only_as_lost_and_owners_are_told() {
     let mini = Account::start("mini", "eve", Some((&desk, &["--learner"]))).await;
     desk.inbox(&[]).await;
     drop(lap.nexus(&["agents", "deny", "mini"]).await.success());
-    let (plain, lost) = (["node", "remove", "lap"], ["node", "remove", "lap", "--lost"]);
+    let plain = ["node", "remove", "lap"];
+    let lost = ["node", "remove", "lap", "--lost"];
     assert!(mini.nexus(&plain).await.stderr.contains("lap does not trust this machine"));
     assert!(mini.nexus(&lost).await.stderr.contains("lap is online, so it is not lost"));
     lap.node.kill();

@@ -91,11 +91,10 @@ async fn each_package_installs_runs_and_uninstalls() {
     let packages = packages.path();
     check_release_files(packages).await;
     let archive = only(packages, ".tar.gz");
-    let (own, all) = (
-        only(packages, concat!("x64-", env!("CARGO_PKG_VERSION"), ".tgz")),
-        only(packages, concat!("lan-", env!("CARGO_PKG_VERSION"), ".tgz")),
-    );
-    let (debian, wheel) = (only(packages, ".deb"), only(packages, ".whl"));
+    let own = only(packages, concat!("x64-", env!("CARGO_PKG_VERSION"), ".tgz"));
+    let all = only(packages, concat!("lan-", env!("CARGO_PKG_VERSION"), ".tgz"));
+    let debian = only(packages, ".deb");
+    let wheel = only(packages, ".whl");
     let at = |path: &Path| path.display().to_string();
     for (needs, name, install, bin, remove) in [
         (
@@ -189,7 +188,8 @@ async fn invite_command_installs_nexus_and_joins() {
     pack.arg("-czf").arg(archive).arg("-C").arg(&programs).arg("other");
     assert_eq!(run(pack).await.code(), 0);
     let made = node.invite(&["--voter"]).await;
-    let (line, code) = (text(&made["line"]), text(&made["code"]));
+    let line = text(&made["line"]);
+    let code = text(&made["code"]);
 
     // Unsupported systems and bad codes fail with a clear error.
     let shim = |name: &str, says: &str| {

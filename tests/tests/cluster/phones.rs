@@ -93,7 +93,8 @@ impl Home {
     async fn connect_vpn(&self) -> Result<(String, Vec<Running>), String> {
         // The control sockets of all namespaces are in one folder.
         let names = [1, 2].map(|number| format!("wg{}-{number}", std::process::id()));
-        let (mut daemons, mut public_keys) = (Vec::new(), Vec::new());
+        let mut daemons = Vec::new();
+        let mut public_keys = Vec::new();
         for (host, name) in self.hosts.iter().zip(&names) {
             let run = |line: &str| self.shell(host, line.replace("NAME", name));
             run("wg genkey > NAME.key").await?;
@@ -104,8 +105,9 @@ impl Home {
             }
         }
         for (own, other) in [(1_usize, 2_usize), (2, 1)] {
-            let (host, name, key) =
-                (&self.hosts[own - 1], &names[own - 1], &public_keys[other - 1]);
+            let host = &self.hosts[own - 1];
+            let name = &names[own - 1];
+            let key = &public_keys[other - 1];
             let set = format!(
                 "wg set {name} listen-port 51820 private-key {name}.key peer {key} \
                  allowed-ips 100.64.0.{other}/32 endpoint 10.78.0.{other}:51820"

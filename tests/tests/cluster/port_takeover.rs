@@ -17,7 +17,8 @@ fn listen(listener: TcpListener) -> Arc<Mutex<String>> {
         let body = r#"{"ok":false,"code":"unauthorized","error":"token is missing"}"#;
         let head = format!("HTTP/1.1 401 Unauthorized\r\ncontent-length: {}\r\n\r\n", body.len());
         for stream in listener.incoming() {
-            let (mut stream, notes) = (stream.unwrap(), Arc::clone(&notes));
+            let mut stream = stream.unwrap();
+            let notes = Arc::clone(&notes);
             let answer = format!("{head}{body}");
             std::thread::spawn(move || {
                 let mut bytes = [0; 4096];
@@ -34,7 +35,8 @@ fn listen(listener: TcpListener) -> Arc<Mutex<String>> {
 #[tokio::test(flavor = "multi_thread")]
 async fn process_on_a_crashed_nodes_port_gets_no_secrets() {
     let mut node = Node::bootstrap("crashed").await;
-    let (url, token) = (node.http().url().to_owned(), node.http().token());
+    let url = node.http().url().to_owned();
+    let token = node.http().token();
     node.kill();
     let received = listen(TcpListener::bind(url.strip_prefix("http://").unwrap()).unwrap());
     let message = r#"{"message": "a secret"}"#;

@@ -42,7 +42,8 @@ async fn status(nodes: &[&Node], by: &Caller, wanted: &str) {
 async fn quiet(node: &Node, span: Duration) {
     let applied =
         async || node.http().get("/api/digest").await.unwrap()["now"]["index"].as_u64().unwrap();
-    let (since, before) = (Instant::now(), applied().await);
+    let since = Instant::now();
+    let before = applied().await;
     wait::until("the end of a quiet time", TIMEOUT, async || {
         assert_eq!(applied().await, before, "an idle cluster writes");
         if since.elapsed() >= span { Ok(()) } else { Err("still quiet") }
@@ -53,7 +54,8 @@ async fn quiet(node: &Node, span: Duration) {
 #[tokio::test(flavor = "multi_thread")]
 async fn conversations_go_offline_and_return_with_their_machine() {
     let [one, mut two, three, four] = every_role(["one", "two", "three", "four"]).await;
-    let (stays, goes) = (codex("stays"), codex("goes"));
+    let stays = codex("stays");
+    let goes = codex("goes");
     call(&one, &stays, "set_profile", json!({"name": "stays"})).await;
     call(&two, &goes, "set_profile", json!({"name": "goes"})).await;
     status(&[&one, &three, &four], &goes, "idle").await;

@@ -27,7 +27,8 @@ async fn message_texts(node: &Node) -> BTreeSet<String> {
 /// Lets a machine leave the cluster that it was in, and join another one.
 async fn rejoin(node: &mut Node, to: &Node) {
     let invite = to.invite(&["--voter"]).await;
-    let (code, seed) = (text(&invite["code"]), text(&invite["addresses"][0]));
+    let code = text(&invite["code"]);
+    let seed = text(&invite["addresses"][0]);
     node.start(&["--join", &code, "--seed", &seed, "--discard"]).await;
 }
 
@@ -169,7 +170,8 @@ async fn an_export_has_everything_in_plain_files() {
     call("create_task", json!({"title": "Mend it", "text": "thoroughly"})).await;
 
     let folder = tempfile::tempdir_in(command::scratch()).unwrap();
-    let (all, then) = (folder.path().join("all"), folder.path().join("then"));
+    let all = folder.path().join("all");
+    let then = folder.path().join("then");
     let counts = node.nexus(&["export", all.to_str().unwrap(), "--json"]).await.success().json();
     let expected = json!({
         "messages": 1, "meetings": 1, "directMessages": 0, "projects": 1, "files": 1,
@@ -201,7 +203,8 @@ async fn an_export_has_everything_in_plain_files() {
     let file = folder.path().join("backup.tar");
     let backup = node.nexus(&["backup", file.to_str().unwrap()]).await;
     assert_eq!(backup.code(), 0, "{backup}");
-    let (then, file) = (then.to_str().unwrap(), file.to_str().unwrap());
+    let then = then.to_str().unwrap();
+    let file = file.to_str().unwrap();
     let idle = Node::new("idle");
     let again = idle.nexus(&["export", then, "--from", file, "--json"]).await.success().json();
     assert_eq!(again["documents"], counts["documents"]);

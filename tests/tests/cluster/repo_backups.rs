@@ -195,7 +195,8 @@ async fn machine_that_rejoins_a_restored_cluster_brings_its_commits() {
     drop(new.nexus(&["restore", file.to_str().unwrap()]).await.success());
     new.start(&[]).await;
     let invite = new.invite(&[]).await;
-    let (code, seed) = (text(&invite["code"]), text(&invite["addresses"][0]));
+    let code = text(&invite["code"]);
+    let seed = text(&invite["addresses"][0]);
     shop.node.start(&["--join", &code, "--seed", &seed, "--discard"]).await;
     wait::file(&shop.node.data().join("repos/nexus-git"), TIMEOUT).await;
     git(&shop.clone, &["fetch", "nexus"]).await;

@@ -32,7 +32,8 @@ async fn workers_join_with_one_code_expire_and_rejoin() {
     wait_upgraded(&desk).await;
     let limits = ["--reusable", "--for", "1d", "--uses", "5", "--remove-after", "1s"];
     let invite = desk.invite(&limits).await;
-    let (code, seeds) = (text(&invite["code"]), text(&invite["addresses"][0]));
+    let code = text(&invite["code"]);
+    let seeds = text(&invite["addresses"][0]);
     let by_variable = [("NEXUS_JOIN", code.as_str()), ("NEXUS_SEEDS", seeds.as_str())];
 
     let mut first = worker(&by_variable);

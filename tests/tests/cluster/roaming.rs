@@ -83,7 +83,8 @@ async fn address_change_causes_no_failed_write_or_election() {
         };
         let [one, two, three] = [0, 1, 2].map(|place| write(&nodes[place], until));
         let (one, two, three, ()) = tokio::join!(one, two, three, moves);
-        let (longest, roamer) = (one.max(two).max(three), nodes[place].name());
+        let longest = one.max(two).max(three);
+        let roamer = nodes[place].name();
         eprintln!("{roamer} roamed, writes took at most {longest:?}");
         for node in &nodes {
             sees(node, roamer, &format!("10.78.0.{instead}:")).await;

@@ -94,7 +94,8 @@ async fn laptop_joins_previews_a_vite_app_and_travels() {
         Err(why) => return skip("a second machine, which needs root and ip", why),
     };
     let mut team = TeamSetup::new(Link::Namespaces(network)).start_apart().await;
-    let (desk, lap) = (&team.machines[DESK], &team.machines[LAP]);
+    let desk = &team.machines[DESK];
+    let lap = &team.machines[LAP];
     if let Err(why) = install_vite(desk).await {
         return skip("a preview of a Vite app", why);
     }

@@ -60,7 +60,8 @@ async fn either_of_two_machines_can_sleep() {
     };
     let two = node("two", &folder.path().join("two"), Some(&one.0)).await.unwrap();
     say(&one.0, "both are awake").await;
-    let (mut goes, mut stays) = (&one, &two);
+    let mut goes = &one;
+    let mut stays = &two;
     for round in 0..4 {
         wait::until("a second copy", TIMEOUT, async || {
             let status = stays.0.status().await;
@@ -118,7 +119,8 @@ async fn write_one(node: &Node, words: &str) -> Option<Value> {
 async fn leader_first(pair: [&(Node, SystemBus); 2]) -> [&(Node, SystemBus); 2] {
     let [one, two] = pair;
     let leader = wait::until("a machine that decides, and a copy", TIMEOUT, async || {
-        let (here, there) = (one.0.status().await, two.0.status().await);
+        let here = one.0.status().await;
+        let there = two.0.status().await;
         let is_well = here["leader"] == there["leader"] && here["leader"].is_string();
         let up = here["members"].as_array().unwrap().iter().all(|it| it["state"] == "up");
         let is_safe = !here["warnings"].to_string().contains("are stored only on");
@@ -163,7 +165,8 @@ async fn sleep_and_wake(pair: [&(Node, SystemBus); 2]) {
 
 /// Returns how often each message is there.
 async fn message_counts(node: &Node) -> BTreeMap<String, usize> {
-    let (mut times, mut last) = (BTreeMap::new(), json!(0));
+    let mut times = BTreeMap::new();
+    let mut last = json!(0);
     loop {
         let args = json!({"afterId": last, "count": 500}).to_string();
         let read = node.nexus(&["call", "read_messages", &args]).await.success().json();
@@ -188,7 +191,8 @@ async fn two_machines_lose_nothing_to_sleep_or_a_lost_disk() {
         arguments: Vec::new(),
         ..Setup::default()
     };
-    let (here, there) = (setup(1), setup(2));
+    let here = setup(1);
+    let there = setup(2);
     let Some(one) = node_with("one", &folder.path().join("one"), None, here).await else {
         return skip("machines that sleep", "dbus-daemon is missing");
     };

@@ -99,7 +99,8 @@ fn print_table(samples: &[Sample], duration: Duration) {
         let name =
             format!("{node}, {}", if node < KILLED_NODES { "killed" } else { "never killed" });
         for period in 0..PERIODS {
-            let (from, to) = (duration * period / PERIODS, duration * (period + 1) / PERIODS);
+            let from = duration * period / PERIODS;
+            let to = duration * (period + 1) / PERIODS;
             let values = summarize(samples, node, from, to).map(|value| format!("{value:>14}"));
             eprintln!("{name:<16}{:>8}{}", to.as_secs(), values.concat());
         }
@@ -170,7 +171,8 @@ impl Load {
     }
 
     async fn call(&self, agent: usize, tool: &str, args: Value) -> Option<Value> {
-        let (http, caller) = (self.endpoint(agent)?, Caller::Codex(agent_name(agent)));
+        let http = self.endpoint(agent)?;
+        let caller = Caller::Codex(agent_name(agent));
         self.count(tool, http.call_as(&caller, tool, args, None).await)
     }
 
@@ -184,7 +186,8 @@ impl Load {
     /// Waits for a notification, as the hook of an idle agent does.
     async fn wait(&self, agent: usize, turn: u64) {
         let Some(http) = self.endpoint(agent) else { return };
-        let (session, waiter) = (agent_name(agent), format!("waiter-{turn}"));
+        let session = agent_name(agent);
+        let waiter = format!("waiter-{turn}");
         let body =
             json!({"client": "codex", "sessionId": session, "kind": "idle", "waiter": waiter});
         match http.post("/api/wait", &body).await {
@@ -248,7 +251,9 @@ impl Load {
 
     /// Samples the nodes until the time is over, and kills and restarts some meanwhile.
     async fn watch(&self, nodes: &mut [Node], duration: Duration) -> Vec<Sample> {
-        let (since, mut samples, mut rounds) = (Instant::now(), Vec::new(), 0_usize);
+        let since = Instant::now();
+        let mut samples = Vec::new();
+        let mut rounds = 0_usize;
         while since.elapsed() < duration {
             for (at, node) in nodes.iter_mut().enumerate() {
                 if let Some(output) = node.try_wait() {

@@ -40,14 +40,16 @@ async fn version(program: &Path) -> String {
 #[tokio::test(flavor = "multi_thread")]
 async fn upgrade_installs_the_newer_binary_of_another_machine() {
     let folder = tempfile::tempdir_in(command::scratch()).unwrap();
-    let (old, new) = (folder.path().join("old"), folder.path().join("new"));
+    let old = folder.path().join("old");
+    let new = folder.path().join("new");
     let with = |binary: PathBuf| Setup { binary: Some(binary), ..Setup::default() };
     let desk = program(&old, None);
     let mut desk_node = Node::with("desk", with(desk.clone()));
     desk_node.start(&[]).await;
     let mut lap = Node::with("lap", with(program(&new, Some(b'9'))));
     lap.join_via(&desk_node, &["--voter"]).await;
-    let (before, after) = (version(&desk).await, version(&new.join("nexus")).await);
+    let before = version(&desk).await;
+    let after = version(&new.join("nexus")).await;
     assert_ne!(before, after);
 
     // The status names the outdated machine, and the command to run there.
@@ -96,7 +98,8 @@ async fn nothing_runs_before_consent_and_a_bad_hook_installs_nothing() {
     use std::os::unix::fs::MetadataExt as _;
 
     let folder = tempfile::tempdir_in(command::scratch()).unwrap();
-    let (own, other) = (folder.path().join("own"), folder.path().join("other"));
+    let own = folder.path().join("own");
+    let other = folder.path().join("other");
     let with = |binary: PathBuf| Setup { binary: Some(binary), ..Setup::default() };
     let mut desk = Node::with("desk", with(program(&own, None)));
     desk.start(&[]).await;

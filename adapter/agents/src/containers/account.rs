@@ -50,7 +50,8 @@ impl Account {
     pub(super) fn passwd(&self, (user, group): (u32, u32)) -> String {
         let own = self.passwd_lines.iter().find(|line| has_id(line, user));
         let field = |at: usize| own.and_then(|line| line.split(':').nth(at));
-        let (name, shell) = (field(0).unwrap_or(NAME_DEFAULT), field(6).unwrap_or("/bin/sh"));
+        let name = field(0).unwrap_or(NAME_DEFAULT);
+        let shell = field(6).unwrap_or("/bin/sh");
         let others = self.passwd_lines.iter().filter(|line| Some(*line) != own);
         let others: String = others.map(|line| format!("{line}\n")).collect();
         format!("{name}:x:{user}:{group}::{HOME}:{shell}\n{others}")

@@ -196,7 +196,8 @@ impl Contents {
             return Err(format!("nexus cannot start {agent} in a container: choose another agent"));
         }
         let info = vendor_info(agent)?;
-        let (binary, install) = (info.binary, info.install_command);
+        let binary = info.binary;
+        let install = info.install_command;
         if self.has(agent) || self.tool(binary).is_some() {
             return Ok(());
         }
@@ -256,7 +257,8 @@ pub(super) fn script_in(instance: &Instance, script: &str) -> Command {
 pub(super) async fn run_script(mut command: Command) -> io::Result<String> {
     command.stdout(Stdio::piped()).stderr(Stdio::piped()).kill_on_drop(true);
     let mut child = command.spawn()?;
-    let (stdout, stderr) = (read_pipe(child.stdout.take()), read_pipe(child.stderr.take()));
+    let stdout = read_pipe(child.stdout.take());
+    let stderr = read_pipe(child.stderr.take());
     let all = futures::future::try_join3(child.wait(), stdout, stderr);
     let (status, stdout, stderr) = timeout(FIRST_START_TIMEOUT, all).await??;
     if status.success() {

@@ -234,7 +234,8 @@ impl Engine {
     pub(super) async fn remove_older_builds(&self, name: &str, tag: &str) {
         let list = ["image", "ls", "--format", "{{.Repository}}:{{.Tag}}", name];
         let listed = call(&self.program, &list).await.map(|it| it.stdout).unwrap_or_default();
-        let (listed, new) = (String::from_utf8_lossy(&listed), format!("{name}:{tag}"));
+        let listed = String::from_utf8_lossy(&listed);
+        let new = format!("{name}:{tag}");
         let prefix = format!("{name}:");
         let older: Vec<&str> =
             listed.lines().filter(|it| it.starts_with(&prefix) && **it != new).collect();
@@ -272,7 +273,8 @@ pub(super) fn error_of(output: &Output) -> String {
 }
 
 pub(super) fn tail(log: &Path) -> io::Result<String> {
-    let (mut file, mut bytes) = (File::open(log)?, Vec::new());
+    let mut file = File::open(log)?;
+    let mut bytes = Vec::new();
     let start = file.metadata()?.len().saturating_sub(BUILD_OUTPUT_BYTES_MAX);
     file.seek(SeekFrom::Start(start))?;
     file.take(BUILD_OUTPUT_BYTES_MAX).read_to_end(&mut bytes)?;
@@ -288,7 +290,8 @@ mod tests {
     impl Engine {
         /// Returns an engine whose every call succeeds.
         pub(crate) fn stub(is_podman: bool, is_rootless: bool) -> Self {
-            let (program, controllers) = ("true".into(), vec!["pids".to_owned()]);
+            let program = "true".into();
+            let controllers = vec!["pids".to_owned()];
             Self { program, is_podman, is_rootless, maps_users: is_podman, controllers }
         }
     }

@@ -84,7 +84,8 @@ impl Engine {
     }
 
     async fn run_cli(&self, build: &FeatureBuild<'_>, log: &Path) -> io::Result<bool> {
-        let (home, script) = (build.home, build.home.join("engine"));
+        let home = build.home;
+        let script = build.home.join("engine");
         fs::create_dir_all(home.join(".docker"))?;
         fs::set_permissions(home, Permissions::from_mode(0o700))?;
         // Without any entry, the CLI would ask the system's keyring for logins.

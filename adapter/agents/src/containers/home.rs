@@ -73,7 +73,8 @@ impl ImageHome {
         };
         if !container.mounts.iter().any(conflicts) {
             // The image's variables and scripts name this path.
-            let (source, target) = (home.to_owned(), self.path.clone());
+            let source = home.to_owned();
+            let target = self.path.clone();
             container.mounts.push(Mount { source, target, is_writable: true });
         }
         container.overlay = if self.uses_overlay { self.overlay(home, folder) } else { None };
@@ -86,7 +87,8 @@ impl ImageHome {
     /// Creates the folders of the overlay, and returns Podman's option for it.
     fn overlay(&self, home: &Path, folder: &Path) -> Option<String> {
         let changes = changes_of_home(home);
-        let (upper, work) = (changes.join(&self.key), folder.join("overlay"));
+        let upper = changes.join(&self.key);
+        let work = folder.join("overlay");
         DirBuilder::new().recursive(true).mode(0o700).create(&upper).ok()?;
         // Like the overlay, this move needs both folders on one mount.
         let probe = tempfile::tempdir_in(&changes).ok()?;
@@ -94,7 +96,9 @@ impl ImageHome {
         let text = |path: &Path| {
             path.to_str().filter(|it| !it.contains([':', ',', '=', '\\'])).map(str::to_owned)
         };
-        let (files, upper, work) = (text(&self.files)?, text(&upper)?, text(&work)?);
+        let files = text(&self.files)?;
+        let upper = text(&upper)?;
+        let work = text(&work)?;
         Some(format!("--volume={files}:{MOUNT}:O,upperdir={upper},workdir={work}"))
     }
 }

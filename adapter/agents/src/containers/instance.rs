@@ -186,7 +186,8 @@ fn add_files(container: &mut Container, run: &Path, ids: (u32, u32)) -> io::Resu
     let scripts = run.join("bin");
     fs::create_dir(&scripts)?;
     for tool in std::mem::take(&mut container.tools) {
-        let (script, target) = (scripts.join(tool.name), Path::new(BINARY_FOLDER).join(tool.name));
+        let script = scripts.join(tool.name);
+        let target = Path::new(BINARY_FOLDER).join(tool.name);
         fs::write(&script, tool.script())?;
         fs::set_permissions(&script, Permissions::from_mode(0o700))?;
         // An inspection tries the client both with and without its script.
@@ -320,7 +321,8 @@ mod tests {
         let folder = tempfile::tempdir().unwrap();
         let mut container = container(folder.path());
         container.share(Path::new("/shop"));
-        (container.workspace_alias, container.is_read_only) = (Some("/src".into()), true);
+        container.workspace_alias = Some("/src".into());
+        container.is_read_only = true;
         let instance = Instance::create(container).unwrap();
         let targets = |is_chosen: fn(&Mount) -> bool| -> Vec<&Path> {
             let chosen = instance.container.mounts.iter().filter(|mount| is_chosen(mount));

@@ -55,14 +55,16 @@ pub(crate) struct PassedLogin {
 impl PassedLogin {
     /// Reads the host's settings. It runs no command.
     pub(crate) fn find(homes: &Homes, agent: AgentKind, rules: &Rules) -> Self {
-        let (vendor, home) = (homes.vendor(agent), homes.of(agent));
+        let vendor = homes.vendor(agent);
+        let home = homes.of(agent);
         let name = vendor.login_files().first();
         let own = name.map(|name| Path::new(vendor.info().home).join(name));
         // `containerFiles` can name the login too.
         let (named, files): (Vec<PathBuf>, Vec<PathBuf>) =
             rules.files.iter().cloned().partition(|file| Some(file) == own.as_ref());
         let mut source = named.first().map(|file| homes.user.join(file));
-        let (mut provider, mut all) = (Provider::default(), Vec::new());
+        let mut provider = Provider::default();
+        let mut all = Vec::new();
         if rules.logins.contains(&agent) {
             source = name.map(|name| home.join(name));
             provider = vendor.login().map(|login| login.provider(home)).unwrap_or_default();
@@ -72,8 +74,10 @@ impl PassedLogin {
         }
         all.extend(secrets::named(&rules.variables));
         all.iter().for_each(|(name, value)| secrets::protect_variable(name, value));
-        let (user_home, variables) = (homes.user.clone(), Variables::from_iter(all));
-        let (refreshed_at, key_read_at) = (0, 0);
+        let user_home = homes.user.clone();
+        let variables = Variables::from_iter(all);
+        let refreshed_at = 0;
+        let key_read_at = 0;
         Self { vendor, user_home, source, provider, files, variables, refreshed_at, key_read_at }
     }
 
@@ -102,14 +106,16 @@ impl PassedLogin {
 
     /// Fills a container's initial home, and returns the files to delete afterwards.
     pub(crate) fn install(&self, home: &Path) -> io::Result<Vec<PathBuf>> {
-        let (own, mut written) = (Path::new(self.vendor.info().home), self.files.clone());
+        let own = Path::new(self.vendor.info().home);
+        let mut written = self.files.clone();
         fs::create_dir_all(home.join(own))?;
         if let Some((name, text)) = &self.provider.settings {
             fs::write(home.join(own).join(name), text)?;
             written.push(own.join(name));
         }
         for name in &self.files {
-            let (source, target) = (self.user_home.join(name), home.join(name));
+            let source = self.user_home.join(name);
+            let target = home.join(name);
             fs::create_dir_all(target.parent().unwrap_or(home))?;
             if let Err(error) = copy_file(&source, &target)
                 && error.kind() != ErrorKind::NotFound
@@ -149,7 +155,8 @@ impl PassedLogin {
                 refresh(login, host, &self.user_home)?;
             }
         }
-        let (copy, current) = (folder.join(name), self.login_file());
+        let copy = folder.join(name);
+        let current = self.login_file();
         if let Some(current) = current.filter(|it| read_json(&copy).as_ref() != Some(it)) {
             write_atomic(&copy, current.to_string().as_bytes(), 0o600)?;
         }
@@ -269,8 +276,10 @@ pub fn check_login(homes: &Homes, agent: AgentKind, rules: &Rules) -> Result<(),
 
 /// Tells the owner which login and gateway an agent's containers get, and what is missing.
 pub fn describe_login(homes: &Homes, agent: AgentKind, rules: &Rules) -> Vec<String> {
-    let (passed, id) = (PassedLogin::find(homes, agent, rules), agent.id());
-    let (found, mut notes) = (passed.credentials().join(" and "), Vec::new());
+    let passed = PassedLogin::find(homes, agent, rules);
+    let id = agent.id();
+    let found = passed.credentials().join(" and ");
+    let mut notes = Vec::new();
     let key = passed.vendor.login().and_then(|login| login.key_variables().last());
     if !found.is_empty() {
         notes.push(format!("{agent} in containers gets {found}, which every task can use"));
@@ -317,8 +326,10 @@ mod tests {
 
     #[test]
     fn running_container_gets_each_access_token_and_no_refresh_token() {
-        let (host, run) = (tempfile::tempdir().unwrap(), tempfile::tempdir().unwrap());
-        let (host, run) = (host.path(), run.path());
+        let host = tempfile::tempdir().unwrap();
+        let run = tempfile::tempdir().unwrap();
+        let host = host.path();
+        let run = run.path();
         write(host, ".codex/auth.json", &json!({"tokens": {"refresh_token": "r"}}));
         let files = vec![LOGIN.into(), ".codex/auth.json".into()];
         let rules = Rules { files, ..Rules::default() };
@@ -338,8 +349,10 @@ mod tests {
 
     #[test]
     fn gateway_and_key_helper_are_passed_and_loopback_is_explained() {
-        let (host, run) = (tempfile::tempdir().unwrap(), tempfile::tempdir().unwrap());
-        let (homes, agent) = (Homes::for_user(host.path()), AgentKind::Claude);
+        let host = tempfile::tempdir().unwrap();
+        let run = tempfile::tempdir().unwrap();
+        let homes = Homes::for_user(host.path());
+        let agent = AgentKind::Claude;
         let env = json!({"ANTHROPIC_BASE_URL": "http://[::1]:9", "OTHER_TOKEN": "x"});
         let settings = json!({"env": env, "apiKeyHelper": "printf key"});
         write(host.path(), ".claude/settings.json", &settings);

@@ -172,7 +172,8 @@ impl SessionCopy {
 
 /// Returns the paths of everything but folders below `top`.
 fn names_below(root: &Folder, top: &Path) -> Vec<PathBuf> {
-    let (mut found, mut pending) = (Vec::new(), vec![top.to_owned()]);
+    let mut found = Vec::new();
+    let mut pending = vec![top.to_owned()];
     for _ in 0..ENTRIES_MAX {
         let Some(path) = pending.pop() else { break };
         match root.folder(&path).and_then(|folder| folder.names()) {
@@ -239,7 +240,8 @@ mod tests {
 
     /// Returns a copy whose host has the home `user`, and the homes of the user and the container.
     fn homes(root: &Path) -> (SessionCopy, PathBuf, PathBuf) {
-        let (user, inside) = (root.join("user"), root.join("inside"));
+        let user = root.join("user");
+        let inside = root.join("inside");
         let vendor = nexus_vendors::of(AgentKind::Claude).unwrap();
         (SessionCopy::new(vendor, user.join(".claude"), "/shop".into()), user, inside)
     }

@@ -45,7 +45,8 @@ impl Tool {
 
     /// Describes an agent. `path` is searched for Node.js, if the agent has no native binary.
     fn agent(name: &'static str, program: &Path, path: &OsStr) -> Option<Self> {
-        let (mut tool, mut program) = (Self::named(name), program.canonicalize().ok()?);
+        let mut tool = Self::named(name);
+        let mut program = program.canonicalize().ok()?;
         if !is_binary(&program) {
             let is_installed = |folder: &&Path| {
                 folder.iter().any(|it| it == "node_modules") && folder.join("package.json").exists()
@@ -123,7 +124,8 @@ fn is_binary(file: &Path) -> bool {
 /// Finds the binary that an npm package only launches. It is in a package for this platform, which
 /// is installed inside that package or beside it.
 fn native_binary(package: &Path, name: &str) -> Option<PathBuf> {
-    let (scope, prefix) = (package.parent()?, format!("{}-linux-", package.file_name()?.display()));
+    let scope = package.parent()?;
+    let prefix = format!("{}-linux-", package.file_name()?.display());
     let inside = package.join("node_modules");
     let parents = [inside.join(scope.file_name()?), inside, scope.to_owned()];
     let mut level: Vec<PathBuf> = parents.iter().flat_map(|it| children(it)).collect();

@@ -66,7 +66,8 @@ mod tests {
     fn settings_and_hooks_are_read_only_unless_they_could_lead_out_of_the_folder() {
         let root = tempfile::tempdir().unwrap();
         let root = root.path().canonicalize().unwrap();
-        let (folder, instances) = (root.join("shop"), root.join("instances"));
+        let folder = root.join("shop");
+        let instances = root.join("instances");
         for name in [".claude", ".husky/_", "src"] {
             fs::create_dir_all(folder.join(name)).unwrap();
         }

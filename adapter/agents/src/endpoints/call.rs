@@ -110,7 +110,8 @@ impl<'a> Call<'a> {
     }
 
     async fn event(&mut self) -> Result<Option<Value>, CallError> {
-        let (status, mut other) = (self.response.status().as_u16(), String::new());
+        let status = self.response.status().as_u16();
+        let mut other = String::new();
         while other.len() < OTHER_BYTES_MAX
             && let Some(line) = self.line().await?
         {

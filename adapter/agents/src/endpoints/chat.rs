@@ -151,7 +151,8 @@ impl<'a> Reply<'a> {
 
     fn push_tool_call(&mut self, part: &Value) -> Result<(), CallError> {
         // Some servers identify a call by its index, others only by its id.
-        let (index, id) = (part.get("index").and_then(Value::as_u64), text(part, "/id"));
+        let index = part.get("index").and_then(Value::as_u64);
+        let id = text(part, "/id");
         let is_same_call =
             |call: &ToolCall| call.index == index && (id.is_empty() || call.id == id);
         if !self.calls.iter().any(is_same_call) && self.calls.len() < CALLS_MAX {
@@ -221,7 +222,8 @@ fn done(item: Value) -> Value {
 
 fn usage(chunk: &Value) -> Option<Value> {
     let count = |pointer| chunk.pointer(pointer).and_then(Value::as_u64);
-    let (input, output) = (count("/usage/prompt_tokens")?, count("/usage/completion_tokens")?);
+    let input = count("/usage/prompt_tokens")?;
+    let output = count("/usage/completion_tokens")?;
     let cached = count("/usage/prompt_tokens_details/cached_tokens").unwrap_or(0);
     Some(json!({
         "input_tokens": input, "input_tokens_details": {"cached_tokens": cached},
@@ -265,8 +267,8 @@ fn messages(source: &Value) -> Vec<Message<'_>> {
                 all.push(with_item(begun.unwrap_or_else(new), item));
             }
             ("function_call_output" | "custom_tool_call_output", _) => {
-                let (content, tool_call_id) =
-                    (json!(content_text(item, "/output")), text(item, "/call_id"));
+                let content = json!(content_text(item, "/output"));
+                let tool_call_id = text(item, "/call_id");
                 let position =
                     all.iter().rposition(|it| it.role != "user").map_or(0, |last| last + 1);
                 all.insert(

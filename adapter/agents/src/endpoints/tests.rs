@@ -8,7 +8,9 @@ use super::relay::Relay;
 use super::*;
 
 fn endpoint_request(url: &str) -> EndpointRequest {
-    let (name, url, model) = ("Own".to_owned(), url.to_owned(), "m".to_owned());
+    let name = "Own".to_owned();
+    let url = url.to_owned();
+    let model = "m".to_owned();
     let key = Some(Key("sesame".to_owned()));
     EndpointRequest { name, url, model, key, patience_seconds: Some(2), ..Default::default() }
 }
@@ -39,7 +41,8 @@ async fn relayed(first: &str, again: Option<&str>, token: Option<&str>) -> Strin
     };
     let codex = async {
         let mut stream = TcpStream::connect(("127.0.0.1", relay.port)).await.unwrap();
-        let (token, mut answer) = (token.unwrap_or(relay.token()), String::new());
+        let token = token.unwrap_or(relay.token());
+        let mut answer = String::new();
         let head = format!("POST /responses HTTP/1.1\r\nauthorization: Bearer {token}\r\n");
         stream.write_all(format!("{head}content-length: 2\r\n\r\n{{}}").as_bytes()).await.unwrap();
         stream.read_to_string(&mut answer).await.unwrap();

@@ -33,7 +33,9 @@ impl Splitter {
         if self.phase == Phase::Start {
             let start = self.held.trim_start();
             if let Some(rest) = start.strip_prefix(OPEN) {
-                (self.held, self.phase, searched) = (rest.to_owned(), Phase::Thinking, 0);
+                self.held = rest.to_owned();
+                self.phase = Phase::Thinking;
+                searched = 0;
             } else if !OPEN.starts_with(start) {
                 self.phase = Phase::Answer;
             }
@@ -44,7 +46,8 @@ impl Splitter {
             && let Some((reasoning, rest)) = self.held.split_once(CLOSE)
         {
             thought.push_str(reasoning.trim());
-            (self.held, self.phase) = (rest.to_owned(), Phase::Gap);
+            self.held = rest.to_owned();
+            self.phase = Phase::Gap;
         }
         if self.phase == Phase::Gap {
             self.held = self.held.trim_start().to_owned();
@@ -81,8 +84,10 @@ mod tests {
                 ("<", ("", "<")),
                 ("<think>never closed", ("", "never closed")),
             ] {
-                let (mut splitter, mut letters) = (Splitter::default(), content.chars());
-                let (mut thought, mut answer) = (String::new(), String::new());
+                let mut splitter = Splitter::default();
+                let mut letters = content.chars();
+                let mut thought = String::new();
+                let mut answer = String::new();
                 for size in &sizes {
                     let chunk: String = letters.by_ref().take(*size).collect();
                     answer.push_str(&splitter.push(&chunk, &mut thought));

@@ -95,7 +95,8 @@ mod tests {
     #[test]
     fn path_is_searched_before_install_folders() {
         let temporary = tempfile::tempdir().unwrap();
-        let (bin, home) = (temporary.path().join("bin"), temporary.path().join("home"));
+        let bin = temporary.path().join("bin");
+        let home = temporary.path().join("home");
         let search = Search { path: bin.clone().into(), home: home.clone() };
         assert_eq!(search.program(info(AgentKind::Claude)), None);
         let old = install(&home.join(".nvm/versions/node/v20.1.0/bin"), "codex", "");
@@ -113,7 +114,8 @@ mod tests {
     #[test]
     fn agent_binary_is_identified_by_its_link_or_script() {
         let temporary = tempfile::tempdir().unwrap();
-        let (bin, home) = (temporary.path().join("bin"), temporary.path().join("home"));
+        let bin = temporary.path().join("bin");
+        let home = temporary.path().join("home");
         let search = Search { path: bin.clone().into(), home: home.clone() };
         let strange = install(&bin, "agent", "#!/bin/sh\necho 'Other Agent 3, with a cursor'\n");
         assert_eq!(search.program(info(AgentKind::Cursor)), None);

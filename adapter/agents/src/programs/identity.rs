@@ -64,7 +64,8 @@ async fn printed(program: &Path, option: &str, path: &OsStr, home: &Path) -> [St
     let Ok(mut child) = command.process_group(0).kill_on_drop(true).spawn() else {
         return Default::default();
     };
-    let (mut output, mut errors) = (Vec::new(), Vec::new());
+    let mut output = Vec::new();
+    let mut errors = Vec::new();
     let reading = async {
         tokio::join!(read(child.stdout.take(), &mut output), read(child.stderr.take(), &mut errors))
     };

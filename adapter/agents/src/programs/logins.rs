@@ -80,7 +80,8 @@ mod tests {
     fn login_is_found_in_variables_files_and_settings() {
         let home = tempfile::tempdir().unwrap();
         let homes = Homes::find(home.path(), |_| None);
-        let (claude, folder) = (homes.vendor(AgentKind::Claude), homes.of(AgentKind::Claude));
+        let claude = homes.vendor(AgentKind::Claude);
+        let folder = homes.of(AgentKind::Claude);
         let lacks = |key: &str| {
             lacks_login(&homes, claude, &[("CLAUDE_CODE_OAUTH_TOKEN".into(), key.into())])
         };

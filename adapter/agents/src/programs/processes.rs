@@ -236,7 +236,8 @@ mod tests {
     #[tokio::test]
     async fn real_processes_with_the_names_of_agents_are_counted() {
         use tokio::io::AsyncReadExt as _;
-        let (folder, mut children) = (tempfile::tempdir().unwrap(), Vec::new());
+        let folder = tempfile::tempdir().unwrap();
+        let mut children = Vec::new();
         for name in ["claude", "codex", "codex", "cursor-agent", "other"] {
             let program = tempfile::tempdir_in(&folder).unwrap().keep().join(name);
             // On macOS, `/bin/sh` starts another shell, and loses the name of the link.

@@ -92,7 +92,8 @@ impl CloneFacts {
 
 fn parse_tag(line: &str) -> Option<Tag> {
     let mut words = line.split_whitespace();
-    let (name, id) = (words.next()?, words.next()?);
+    let name = words.next()?;
+    let id = words.next()?;
     let commit = words.next().unwrap_or(id);
     let is_forbidden = |it: char| it.is_control() || "~^:?*[\\".contains(it);
     let is_valid =

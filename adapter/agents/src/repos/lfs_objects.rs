@@ -16,7 +16,8 @@ pub(super) fn path(id: &str) -> Option<PathBuf> {
 
 /// Puts an object into the LFS folder `to`, if that lacks it and `from` has it.
 pub(super) fn share(object: &Path, from: &Path, to: &Path) -> Result<(), GitError> {
-    let (source, target) = (from.join(object), to.join(object));
+    let source = from.join(object);
+    let target = to.join(object);
     if target.is_file() || !source.is_file() {
         return Ok(());
     }

@@ -141,8 +141,8 @@ impl Remote {
         // git refuses to copy from the replica itself, whose `objects` is a symbolic link.
         let copy = copies_files.then(|| self.replica.temporary_copy().ok()).flatten();
         let source = copy.as_ref().map_or(OsStr::new(&url), |copy| copy.path().as_os_str());
-        let (lfs_url, branch) =
-            (format!("remote.nexus.lfsurl={url}"), format!("--branch={branch}"));
+        let lfs_url = format!("remote.nexus.lfsurl={url}");
+        let branch = format!("--branch={branch}");
         // With hard links, an agent that may write to the clone could damage the replica.
         let options = ["-c", &lfs_url, "clone", "--no-hardlinks", "--origin=nexus", &branch, "--"];
         let mut arguments = Vec::from(options.map(OsStr::new));
@@ -206,7 +206,8 @@ impl Remote {
 /// Returns the launcher. If an upgrade has moved the binary and the node has not started since, it
 /// uses the one on the `PATH`, unless that is too old. A fetch works without any.
 fn launcher_script(program: &Path, data: &Path) -> String {
-    let (program, data) = (quoted(&program.to_string_lossy()), quoted(&data.to_string_lossy()));
+    let program = quoted(&program.to_string_lossy());
+    let data = quoted(&data.to_string_lossy());
     format!(
         r#"#!/bin/sh
 # git runs this script for the remote `nexus`. The node rewrites it at each start.

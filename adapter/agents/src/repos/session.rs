@@ -105,7 +105,8 @@ pub fn snapshot(
         .filter(|(_, old)| old.agent == agent && old.session == id);
     let scratch = scratch_folder()?;
     let mut manifest = Manifest { agent, session: id.to_owned(), files: BTreeMap::new(), summary };
-    let (mut kept, mut new) = (Vec::new(), vec![MANIFEST.to_owned()]);
+    let mut kept = Vec::new();
+    let mut new = vec![MANIFEST.to_owned()];
     for part in &parts {
         let stored = match previous.as_ref().and_then(|(_, old)| old.files.get(&part.name)) {
             Some(old) if old.is_start_of(part)? => Some(old),
@@ -128,7 +129,8 @@ pub fn snapshot(
     }
     let file = scratch.path().join(MANIFEST);
     fs::write(&file, serde_json::to_vec(&manifest).map_err(damaged)?).map_err(at(&file))?;
-    let (git, parent) = (replica.git(), previous.as_ref().map(|(commit, _)| *commit));
+    let git = replica.git();
+    let parent = previous.as_ref().map(|(commit, _)| *commit);
     let old = parent.map(|parent| git.tree(parent)).transpose()?.unwrap_or_default();
     let mut entries = write_blobs(&git, scratch.path(), &new)?;
     for name in kept {
@@ -154,7 +156,8 @@ pub fn restore(
     folder: &Path,
     aside: &Path,
 ) -> Result<Placed, MoveError> {
-    let (manifest, git) = (Manifest::read(replica, commit)?, replica.git());
+    let manifest = Manifest::read(replica, commit)?;
+    let git = replica.git();
     let entries = git.tree(commit)?;
     let sizes = manifest.files.iter().map(|(name, file)| (name.clone(), file.bytes)).collect();
     let unpack = |staged: StagedPath<'_>| {

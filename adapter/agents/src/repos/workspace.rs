@@ -123,7 +123,8 @@ impl Workspace {
     /// # Errors
     /// If the workspace does not exist, or the file cannot be written.
     pub fn attach(&self, name: &str, content: &[u8]) -> Result<PathBuf, GitError> {
-        let (_lock, _commands) = (self.open()?, self.exclude_commands()?);
+        let _lock = self.open()?;
+        let _commands = self.exclude_commands()?;
         let name = format!(".git/attachments/{name}");
         files::write(self.folder(), &name, content).map(|()| self.folder().join(name))
     }

@@ -55,7 +55,8 @@ impl<'a> BackgroundSession<'a> {
 
     /// Sends the prompt once the session is idle, and follows the turn.
     pub(super) async fn run(&self, task: &Task, until: Instant) -> Outcome {
-        let (agent, ui) = (self.agent, self.background.ui);
+        let agent = self.agent;
+        let ui = self.background.ui;
         if is_command(ui, &task.request.text) {
             let prefixes: Vec<_> = ui.command_prefixes.iter().map(char::to_string).collect();
             let prefixes = prefixes.join(" or ");
@@ -81,7 +82,8 @@ impl<'a> BackgroundSession<'a> {
         let outcome = timeout_at(until, work).await.map_err(io::Error::from).flatten();
         outcome.unwrap_or_else(|error| {
             let binary = self.sessions.homes().vendor(agent).info().binary;
-            let (attach, job) = (ui.attach, &self.background.job);
+            let attach = ui.attach;
+            let job = &self.background.job;
             Outcome::Failed(format!(
                 "{error}: open the session on its machine with `{binary} {attach} {job}`"
             ))
@@ -174,7 +176,9 @@ impl<'a> BackgroundSession<'a> {
     }
 
     async fn read(&self) -> io::Result<Transcript> {
-        let (sessions, agent, id) = (Arc::clone(&self.sessions), self.agent, self.id.to_owned());
+        let sessions = Arc::clone(&self.sessions);
+        let agent = self.agent;
+        let id = self.id.to_owned();
         let now = SystemTime::UNIX_EPOCH + Duration::from_millis(self.shared.clock.wall_millis());
         let read =
             move || sessions.read(agent, &id, Page { before: None, limit: POLL_MESSAGES }, now);
@@ -203,7 +207,8 @@ impl Position {
         let text = (!new.is_empty()).then(|| Event::Message(new.to_owned()));
         let steps = message.steps.iter().skip(self.steps).cloned();
         let steps = steps.map(|text| Event::Tool { phase: Phase::Started, text, counts: true });
-        (self.words, self.steps) = (words, message.steps.len());
+        self.words = words;
+        self.steps = message.steps.len();
         text.into_iter().chain(steps).collect()
     }
 }

@@ -71,7 +71,8 @@ pub async fn run_command(
     if let Some(fence) = fence {
         fence.opened().await;
     }
-    let (place, limit) = (executor.clone().start()?, Limit::Timeout(timeout, fence));
+    let place = executor.clone().start()?;
+    let limit = Limit::Timeout(timeout, fence);
     run_in(place, command, folder, executor.redactor(), output_chars_max, limit).await
 }
 
@@ -91,8 +92,8 @@ pub async fn run_server(
 ) -> io::Result<CommandOutput> {
     let instance = sandbox::Instance::create(&sandbox, None)?;
     on_start(instance.server_port());
-    let (place, redactor) =
-        (Started::Sandbox(instance), Executor::Sandbox(Box::new(sandbox)).redactor());
+    let place = Started::Sandbox(instance);
+    let redactor = Executor::Sandbox(Box::new(sandbox)).redactor();
     run_in(place, command, folder, redactor, output_chars_max, Limit::Stop(stop)).await
 }
 

@@ -3,7 +3,8 @@
 /// Splits a line at `&&`, `||`, `;` and `|` into the words of its commands. Returns `None` if the
 /// shell would do anything else with it, such as redirect, substitute or expand.
 pub fn simple_commands(line: &str) -> Option<Vec<Vec<String>>> {
-    let (mut plain, mut quote) = (String::new(), None);
+    let mut plain = String::new();
+    let mut quote = None;
     for letter in line.trim().chars() {
         match (quote, letter) {
             (_, '\0') | (None | Some('"'), '$' | '`' | '\\') => return None,

@@ -70,7 +70,8 @@ impl Fence {
 
     /// Creates the fence of a run, without a deadline. `inputs` is the run's queue of inputs.
     pub(super) fn of_run(clock: &Arc<dyn Clock>, inputs: &mpsc::Sender<Input>) -> Arc<Self> {
-        let (deadline, inputs) = (watch::Sender::new(None), Some(inputs.clone()));
+        let deadline = watch::Sender::new(None);
+        let inputs = Some(inputs.clone());
         Arc::new(Self { deadline, inputs, ..Self::new(clock) })
     }
 
@@ -183,7 +184,8 @@ impl Fence {
         let Some(mut watchdog) = Watchdog::start(tree) else {
             return std::future::pending().await;
         };
-        let (mut previous, mut continues) = (None, 0);
+        let mut previous = None;
+        let mut continues = 0;
         loop {
             let deadline = *deadlines.borrow_and_update();
             let left = deadline.map(|deadline| deadline.saturating_sub(self.clock.boot_millis()));

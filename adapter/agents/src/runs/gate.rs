@@ -90,7 +90,8 @@ mod tests {
     #[tokio::test]
     async fn command_passes_only_while_the_fence_is_open_and_fails_without_the_gate() {
         let clock: Arc<dyn Clock> = Arc::new(SystemClock);
-        let (fence, gate) = (Fence::new(&clock), Gate::create().await.unwrap());
+        let fence = Fence::new(&clock);
+        let gate = Gate::create().await.unwrap();
         let mut shell = Command::new("/bin/sh");
         shell.args(["-c", Gate::COMMAND]).envs([gate.variable()]).stderr(Stdio::null());
         let mut waiting = shell.kill_on_drop(true).spawn().unwrap();

@@ -91,7 +91,9 @@ pub(super) async fn listen<O: AsyncRead + Unpin, E: AsyncRead + Unpin, X: Future
         ListenState { turn: listener.initial_state(), ..ListenState::new(limits, until) };
     let mut lines = Lines::new(BufReader::with_capacity(OUTPUT_BUFFER_BYTES, from.output));
     let mut exited = pin!(from.exited);
-    let (mut errors, mut chunk, mut has_errors) = (Vec::new(), [0; 4_096], true);
+    let mut errors = Vec::new();
+    let mut chunk = [0; 4_096];
+    let mut has_errors = true;
     let why = loop {
         let has_exited = state.exited.is_some();
         if has_exited && (state.stopped.is_some() || !(state.has_output || has_errors)) {
@@ -197,7 +199,8 @@ mod tests {
 
     #[test]
     fn each_state_has_its_deadline() {
-        let (limits, now) = (Limits::default(), Instant::now());
+        let limits = Limits::default();
+        let now = Instant::now();
         let new =
             || ListenState { last_activity: now, ..ListenState::new(&limits, now + limits.total) };
         let later = |seconds| now + Duration::from_secs(seconds);

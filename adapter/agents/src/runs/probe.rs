@@ -39,7 +39,8 @@ impl Runs {
             return Err(format!("{agent} cannot be started without a prompt"));
         }
         if let Place::Sandbox(run) = &mut place {
-            let (source, target) = (folder.clone(), folder.clone());
+            let source = folder.clone();
+            let target = folder.clone();
             run.sandbox.mounts.push(Mount { source, target, is_writable: true });
         }
         let request = RunRequest {

@@ -64,7 +64,9 @@ pub(super) async fn run_process(
     if controls.stop.is_cancelled() {
         return Ok(Ended { why: EndReason::Stopped, code: None, errors: String::new() });
     }
-    let (run, fence, input) = (launch.run, launch.fence, launch.input.take());
+    let run = launch.run;
+    let fence = launch.fence;
+    let input = launch.input.take();
     let gate = match launch.place.and_then(Started::run_folder) {
         _ if !launch.is_gated => None,
         Some(folder) => Some(Gate::create_in(&folder).await?),
@@ -74,7 +76,8 @@ pub(super) async fn run_process(
     let mut child = start(launch, input.is_some())?;
     let group = child.id().and_then(|id| Pid::from_raw(i32::try_from(id).ok()?));
     let _guard = group.and_then(guard);
-    let (tree, stop) = (ProcessTree { run, group }, controls.stop);
+    let tree = ProcessTree { run, group };
+    let stop = controls.stop;
     let feeding = feed(child.stdin().take(), input, fence);
     let pipes = child.stdout().take().zip(child.stderr().take());
     let (output, errors) = pipes.ok_or_else(|| std::io::Error::other("it has no output"))?;

@@ -45,7 +45,8 @@ pub(super) struct Record {
 
 impl Record {
     pub(super) fn new(run: Run) -> Self {
-        let (last, tool_ends) = (watch::Sender::new(0), watch::Sender::new(()));
+        let last = watch::Sender::new(0);
+        let tool_ends = watch::Sender::new(());
         Self {
             run,
             last,
@@ -186,7 +187,8 @@ impl Record {
         self.run.final_message = (status == RunStatus::Done).then_some(last);
         self.run.ending.take_if(|_| status != RunStatus::Done);
         // A secret can span the deltas of an unfinished message.
-        (self.run.output, self.message) = (redact(&self.run.output), None);
+        self.run.output = redact(&self.run.output);
+        self.message = None;
         self.run.error = redact(&error).trim().chars().take(ERROR_CHARACTERS_MAX).collect();
         let kind = if status == RunStatus::Done { RunEventKind::Done } else { RunEventKind::Error };
         let driver = nexus_vendors::driver_of(self.run.agent);

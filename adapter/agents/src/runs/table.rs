@@ -63,7 +63,8 @@ struct Active {
 
 impl Active {
     fn of(task: &Task) -> Self {
-        let (inputs, fence) = (Some(task.inputs.0.clone()), Some(Arc::clone(&task.fence)));
+        let inputs = Some(task.inputs.0.clone());
+        let fence = Some(Arc::clone(&task.fence));
         Self { stop: task.stop.clone(), inputs, fence }
     }
 }

@@ -116,7 +116,8 @@ impl Downloads {
     /// Maven retry the downloads that have failed, whose host may be allowed by now.
     pub fn find_installed(&self) -> Vec<PathBuf> {
         let top = source(&self.0, MAVEN);
-        let (mut pending, mut installed) = (vec![top.clone()], Vec::new());
+        let mut pending = vec![top.clone()];
+        let mut installed = Vec::new();
         while let Some(folder) = pending.pop() {
             let entries = fs::read_dir(&folder).into_iter().flatten().flatten();
             let paths = Vec::from_iter(entries.map(|entry| entry.path()));

@@ -108,7 +108,8 @@ fn pause() {
 
 /// Copies between two sockets until both directions have ended.
 fn join(one: impl Into<OwnedFd>, other: impl Into<OwnedFd>) {
-    let (one, other) = (File::from(one.into()), File::from(other.into()));
+    let one = File::from(one.into());
+    let other = File::from(other.into());
     let copy = |mut from: &File, mut to: &File| {
         let mut buffer = vec![0; 64 * 1024];
         while let Ok(length @ 1..) = from.read(&mut buffer) {

@@ -50,7 +50,8 @@ pub(crate) struct Instance {
 impl Instance {
     /// Prepares a sandbox for a command, or two for an agent and its commands.
     pub(crate) fn create(sandbox: &Sandbox, agent: Option<AgentSide<'_>>) -> io::Result<Self> {
-        let (bwrap, helper) = (find_bwrap().map_err(io::Error::other)?, helper_binary()?);
+        let bwrap = find_bwrap().map_err(io::Error::other)?;
+        let helper = helper_binary()?;
         let folder = nexus_git::scratch_folder().map_err(io::Error::other)?.keep();
         let instance = Self { folder: folder.canonicalize()?, helper };
         let folder = &instance.folder;
@@ -146,7 +147,8 @@ impl Instance {
             }
         }
         if let Some(name) = needs.overlay {
-            let (trusted, own) = (facts.project.join(name), facts.folder.join(name));
+            let trusted = facts.project.join(name);
+            let own = facts.folder.join(name);
             [&trusted, &own].into_iter().try_for_each(fs::create_dir_all)?;
             agent.bind(trusted, &own, false);
             // As a mount point, it cannot be renamed from under the overlay.

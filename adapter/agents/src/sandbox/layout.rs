@@ -35,7 +35,8 @@ pub fn node_folders(data: &Path) -> impl Iterator<Item = PathBuf> {
 
 /// Returns the list of users with this user's home changed, if it names another one.
 fn with_home(users: &str, home: &Path) -> Option<String> {
-    let (id, home) = (rustix::process::geteuid().as_raw().to_string(), home.to_str()?);
+    let id = rustix::process::geteuid().as_raw().to_string();
+    let home = home.to_str()?;
     let change = |line: &str| match Vec::from_iter(line.split(':')).as_slice() {
         [name, password, user, group, about, _, shell] if *user == id => {
             format!("{name}:{password}:{user}:{group}:{about}:{home}:{shell}\n")
@@ -68,7 +69,8 @@ impl Layout {
     pub(super) fn new(sandbox: &Sandbox, settings: &Settings, folder: &Path) -> io::Result<Self> {
         let own =
             sandbox.workspace.as_ref().map_or_else(|| folder.join("own"), |it| it.own.clone());
-        let (mut layout, home) = (Self { mounts: BTreeMap::new(), own }, &sandbox.home);
+        let mut layout = Self { mounts: BTreeMap::new(), own };
+        let home = &sandbox.home;
         for path in toolchains::SYSTEM.map(Path::new) {
             match fs::read_link(path).ok().filter(|it| it.starts_with("usr")) {
                 Some(target) => drop(layout.mounts.insert(path.into(), Content::Link(target))),

@@ -119,7 +119,8 @@ impl Settings {
 
     /// Returns the whole environment of commands.
     pub(super) fn environment(&self, sandbox: &Sandbox) -> BTreeMap<String, String> {
-        let (proxy, store) = (format!("http://127.0.0.1:{PROXY_PORT}"), pnpm_store(sandbox));
+        let proxy = format!("http://127.0.0.1:{PROXY_PORT}");
+        let store = pnpm_store(sandbox);
         let mut all = self.variables.clone();
         let mut set = |name: &str, value: &str| drop(all.insert(name.to_owned(), value.to_owned()));
         for name in ["http_proxy", "https_proxy", "YARN_HTTP_PROXY", "YARN_HTTPS_PROXY"] {
@@ -214,7 +215,9 @@ pub(super) fn filtered(text: &str, passed: &[String]) -> String {
 /// Returns the lines of each setting, without comments. In TOML, a value may span several.
 fn statements(text: &str) -> Vec<Vec<&str>> {
     let parses = |text: &str| toml::de::DeTable::parse(text).is_ok();
-    let (is_toml, mut all, mut lines) = (parses(text), Vec::new(), Vec::new());
+    let is_toml = parses(text);
+    let mut all = Vec::new();
+    let mut lines = Vec::new();
     for line in text.lines().filter(|line| !line.trim_start().starts_with(['#', ';'])) {
         lines.push(line);
         if !is_toml || parses(&lines.join("\n")) {

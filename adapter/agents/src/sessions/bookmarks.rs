@@ -82,7 +82,8 @@ impl Unread {
     /// # Errors
     /// If a file cannot be read.
     pub fn read(&self, mut each: impl FnMut(u32, SessionMessage, bool)) -> io::Result<()> {
-        let (scan, file) = (&self.scanned.scan, &self.scanned.file);
+        let scan = &self.scanned.scan;
+        let file = &self.scanned.file;
         let end = scan.outline.messages();
         let places = self.resumes_at.unwrap_or(0)..end;
         scan.messages(file, places, |place, message| each(place, message, place + 1 == end))
@@ -138,7 +139,8 @@ impl Sessions {
             // Otherwise building an index would keep the scans of all sessions in memory.
             self.cache.forget(file.agent(), &file.id);
         }
-        let (scan, outline) = (&scanned.scan, &scanned.scan.outline);
+        let scan = &scanned.scan;
+        let outline = &scanned.scan.outline;
         let position = |place: u32| Some(outline.spans(place..place + 1, u64::MAX).first()?.start);
         // A message that is still part of the conversation has the same messages before it.
         let kept = grown.and_then(|it| it.last).filter(|(place, at)| position(*place) == Some(*at));

@@ -48,7 +48,8 @@ impl<'a> Describer<'a> {
 
     /// Describes a session.
     pub(super) fn session(&self, file: &SessionFile, scan: &Scan, now: SystemTime) -> Session {
-        let (metadata, outline) = (&scan.metadata, &scan.outline);
+        let metadata = &scan.metadata;
+        let outline = &scan.outline;
         let label = file.reader().label(self.lookup(file), file, metadata);
         let titles =
             [&label.user_title, &metadata.generated_title, &outline.first_user, label.untitled];

@@ -69,7 +69,8 @@ impl Ledgers {
             ledger.record(&file.path, file.modified_millis(), None);
             return progress.ledger;
         }
-        let (ledger, mut cache) = (Arc::clone(&progress.ledger), nexus_rt::lock(&self.0));
+        let ledger = Arc::clone(&progress.ledger);
+        let mut cache = nexus_rt::lock(&self.0);
         if cache.count >= CACHED_MAX {
             *cache = Cache::default();
         }

@@ -55,7 +55,8 @@ pub(super) fn walk(
 /// Passes the objects of all complete lines to `take`, which returns whether it could parse one.
 /// Returns the length of those lines.
 pub(super) fn each_object(mut lines: impl BufRead, mut take: impl FnMut(&[u8]) -> bool) -> u64 {
-    let (mut line, mut end) = (Vec::new(), 0);
+    let mut line = Vec::new();
+    let mut end = 0;
     while let Ok(bytes @ 1..) = next(&mut lines, &mut line) {
         if !take(&line) {
             if !line.is_empty() && !line.ends_with(b"\n") {
@@ -97,7 +98,8 @@ fn take_line(
     if let Ok(record) = take(line) {
         return (record.map(|record| (0, record)).into_iter().collect(), line.len() as u64);
     }
-    let (mut all, mut end) = (Vec::new(), 0);
+    let mut all = Vec::new();
+    let mut end = 0;
     for (at, object) in objects(&repaired(line)) {
         if let Ok(record) = take(object) {
             all.extend(record.map(|record| (at, record)));
@@ -191,7 +193,9 @@ mod tests {
 
     #[test]
     fn damaged_lines_do_not_affect_others() {
-        let (a, b, c) = (record("a"), record("b"), record("c"));
+        let a = record("a");
+        let b = record("b");
+        let c = record("c");
         for file in [
             format!("{a}\n{b}\n{c}\n"),
             format!("\u{feff}{a}\r\n\r\n{b}\r\n{c}"),

@@ -139,7 +139,8 @@ impl Outline {
         }
         self.path = std::iter::successors(last, |node| self.nodes.get(*node)?.previous).collect();
         self.path.reverse();
-        (self.steps, self.is_rewound) = (None, true);
+        self.steps = None;
+        self.is_rewound = true;
         if self.title.take_if(|(node, _)| self.path.binary_search(node).is_err()).is_some() {
             self.first_user.clear();
         }

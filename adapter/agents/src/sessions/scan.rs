@@ -133,9 +133,11 @@ impl Scan {
                 });
             if let Some(folder) = folder {
                 // A fork is not in the folder of its parent, nor in the middle of its turn.
-                (self.metadata.folder, self.metadata.is_in_turn) = (folder, false);
+                self.metadata.folder = folder;
+                self.metadata.is_in_turn = false;
             }
-            (self.end, is_incomplete) = (walked.end, walked.is_incomplete);
+            self.end = walked.end;
+            is_incomplete = walked.is_incomplete;
             self.is_damaged |= walked.is_truncated;
         }
         self.outline.shorten();
@@ -152,7 +154,8 @@ impl Scan {
                 break;
             }
         }
-        let (head, messages) = (self.end, self.outline.messages());
+        let head = self.end;
+        let messages = self.outline.messages();
         for bytes in lengths {
             // Skips the rest of the line that contains this position.
             let near = (size - bytes).max(head).saturating_sub(1);
@@ -191,7 +194,8 @@ impl Scan {
         let (head, tail) = self.gap.unwrap_or((self.end, self.end));
         let mut places = places;
         for span in self.outline.spans(places.clone(), self.end) {
-            let (mut metadata, mut messages) = (self.metadata.for_rereading(), Messages::default());
+            let mut metadata = self.metadata.for_rereading();
+            let mut messages = Messages::default();
             let mut emit = |message: Option<SessionMessage>| {
                 if let Some((message, place)) = message.and_then(|it| Some((it, places.next()?))) {
                     each(place, message);

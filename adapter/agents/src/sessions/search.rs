@@ -80,8 +80,10 @@ impl Sessions {
     ) -> Listing<Hit> {
         let mut listing = Listing { found: Vec::new(), unreadable: Vec::new() };
         let Some(words) = Words::new(words) else { return listing };
-        let (describer, files) = (Describer::new(&self.homes, &self.folders), self.files(agent));
-        let (mut files, mut batch) = (files.as_slice(), BATCH_SIZE);
+        let describer = Describer::new(&self.homes, &self.folders);
+        let files = self.files(agent);
+        let mut files = files.as_slice();
+        let mut batch = BATCH_SIZE;
         while !files.is_empty() && listing.found.len() < limit {
             let (some, later) = files.split_at(batch.min(files.len()));
             let results = parallel_map(some, |file| self.search_one(&words, file));
@@ -100,7 +102,8 @@ impl Sessions {
             }
             // Threads wait for each other after a batch; a long one searches more than is needed.
             let is_sparse = (listing.found.len() - before) * 4 < batch;
-            (files, batch) = (later, if is_sparse { batch * 2 } else { batch });
+            files = later;
+            batch = if is_sparse { batch * 2 } else { batch };
         }
         listing.found.truncate(limit);
         listing

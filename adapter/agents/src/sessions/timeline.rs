@@ -69,7 +69,8 @@ fn before(scanned: &Scanned, end: u64) -> io::Result<(Vec<Entry>, Range<u64>)> {
     let first = outline.messages_before(end).saturating_sub(PAGE_MESSAGES);
     let first = first - first % PAGE_MESSAGES;
     let limit = outline.start_of(first).filter(|_| first > 0).unwrap_or(0).min(end);
-    let (mut entries, mut start) = (Vec::new(), limit);
+    let mut entries = Vec::new();
+    let mut start = limit;
     for bytes in PAGE_BYTES {
         start = limit.max(end.saturating_sub(bytes) / bytes * bytes);
         entries = previews(scanned, start..end)?;
@@ -89,7 +90,8 @@ fn after(scanned: &Scanned, start: u64) -> io::Result<(Vec<Entry>, Range<u64>)> 
     let outline = &scanned.scan.outline;
     let last = outline.messages_before(start).saturating_add(PAGE_MESSAGES);
     let limit = outline.start_of(last).unwrap_or(scanned.scan.end());
-    let (mut entries, mut end) = (Vec::new(), limit);
+    let mut entries = Vec::new();
+    let mut end = limit;
     for bytes in PAGE_BYTES {
         end = limit.min(start.saturating_add(bytes));
         entries = previews(scanned, start..end)?;
@@ -106,7 +108,8 @@ fn after(scanned: &Scanned, start: u64) -> io::Result<(Vec<Entry>, Range<u64>)> 
 
 /// Returns the position of the first entry that does not fit in a page. The first line always fits.
 fn first_excess<'a>(entries: impl Iterator<Item = &'a Entry>) -> Option<u64> {
-    let (mut bytes, mut first) = (0, None);
+    let mut bytes = 0;
+    let mut first = None;
     for (count, entry) in entries.enumerate() {
         bytes += match &entry.content {
             Content::User(text) | Content::Notice(text) | Content::Agent(text) => text.len(),
@@ -142,7 +145,8 @@ fn shorten(entry: &mut Entry, text_bytes: usize, edit_bytes: usize) {
             call.is_partial = true;
         }
     }
-    let (count, mut bytes) = (call.edits.len(), 0);
+    let count = call.edits.len();
+    let mut bytes = 0;
     call.edits.retain(|edit| {
         bytes += match edit {
             FileEdit::Patch { path, hunks } => path.len() + hunks.len(),
@@ -163,9 +167,11 @@ fn collect(scanned: &Scanned, range: Range<u64>, lookahead: u64) -> io::Result<V
         open: BTreeMap::new(),
         completed: BTreeSet::new(),
     };
-    let (mut line, mut skips) = (Vec::new(), range.start > 0);
+    let mut line = Vec::new();
+    let mut skips = range.start > 0;
     for piece in scan.lineage.pieces(file, range.start.saturating_sub(1), scan.end()) {
-        let (mut lines, mut position) = (piece.open()?, piece.from);
+        let mut lines = piece.open()?;
+        let mut position = piece.from;
         if std::mem::take(&mut skips) {
             position += lines.skip_until(b'\n')? as u64;
         }

@@ -29,7 +29,9 @@ impl Destinations {
         manifest: &Manifest,
         folder: &Path,
     ) -> Result<Self, MoveError> {
-        let (mut targets, mut stores, mut transcripts) = (Vec::new(), Vec::new(), Vec::new());
+        let mut targets = Vec::new();
+        let mut stores = Vec::new();
+        let mut transcripts = Vec::new();
         for name in manifest.session_files() {
             let is_plain = name.split('/').all(|part| !["", ".", ".."].contains(&part));
             let found =

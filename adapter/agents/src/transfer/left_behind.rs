@@ -9,7 +9,8 @@ use super::repository::Repository;
 
 /// Returns one line for each kind of content that stays behind.
 pub(super) fn of(repository: &Repository) -> Result<Vec<String>, GitError> {
-    let (checkout, git) = (&repository.checkout, &repository.checkout.git);
+    let checkout = &repository.checkout;
+    let git = &repository.checkout.git;
     let mut left = Vec::new();
     let mut note = |what: &str, names: Option<String>| {
         left.extend(names.map(|names| format!("{what}: {names}")));
@@ -18,7 +19,8 @@ pub(super) fn of(repository: &Repository) -> Result<Vec<String>, GitError> {
         "local edits in files marked assume-unchanged or skip-worktree",
         listed(Flags::read(git)?.edited(checkout)?),
     );
-    let (mut clean, mut changed) = (Vec::new(), Vec::new());
+    let mut clean = Vec::new();
+    let mut changed = Vec::new();
     for (path, entry) in git.index()?.into_iter().filter(|(_, entry)| entry.is_gitlink()) {
         // A submodule that git cannot read may have changes.
         let has_changes = has_changes(&checkout.root.join(&path), &entry.id).unwrap_or(true);

@@ -66,7 +66,8 @@ impl StagedFolder {
         }
         // If the destination is unreadable or has other content, the rename fails.
         for entry in fs::read_dir(root).into_iter().flatten().flatten() {
-            let (old, new) = (entry.path(), self.folder().join(entry.file_name()));
+            let old = entry.path();
+            let new = self.folder().join(entry.file_name());
             if is_empty_folder(&old) {
                 if new.symlink_metadata().is_err() {
                     fs::create_dir(&new).map_err(at(&new))?;

@@ -94,7 +94,8 @@ pub(super) fn place(
         fs::remove_file(&file).map_err(at(&file))?;
     }
     let Manifest { agent, session, left_out, .. } = manifest;
-    let (file, set_aside) = (files.main.1, kept.used());
+    let file = files.main.1;
+    let set_aside = kept.used();
     Ok(Placed { agent, session, folder, root, file, set_aside, notes, left_out })
 }
 
@@ -205,7 +206,8 @@ fn is_plain(path: &Path) -> bool {
 pub(super) fn real(path: &Path) -> PathBuf {
     path.ancestors()
         .find_map(|there| {
-            let (real, below) = (there.canonicalize().ok()?, path.strip_prefix(there).ok()?);
+            let real = there.canonicalize().ok()?;
+            let below = path.strip_prefix(there).ok()?;
             // Joining an empty path would add a trailing separator.
             Some(if below.as_os_str().is_empty() { real } else { real.join(below) })
         })

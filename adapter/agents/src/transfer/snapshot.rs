@@ -74,7 +74,8 @@ impl Snapshot {
 
 impl std::fmt::Display for Limits {
     fn fmt(&self, formatter: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
-        let (files, megabytes) = (self.files, self.bytes / 1_000_000);
+        let files = self.files;
+        let megabytes = self.bytes / 1_000_000;
         write!(formatter, "they exceed {files} files or {megabytes} MB")
     }
 }
@@ -87,7 +88,8 @@ fn fits(shadow: &Shadow, limits: Limits) -> Result<bool, GitError> {
         && list.output.split(|byte| *byte == 0).filter(|name| !name.is_empty()).all(|name| {
             let path = shadow.root.join(Path::new(OsStr::from_bytes(name)));
             let bytes = fs::symlink_metadata(path).map_or(0, |metadata| metadata.len());
-            let (files, bytes) = (left.files.checked_sub(1), left.bytes.checked_sub(bytes));
+            let files = left.files.checked_sub(1);
+            let bytes = left.bytes.checked_sub(bytes);
             files.zip(bytes).map(|(files, bytes)| left = Limits { files, bytes }).is_some()
         }))
 }

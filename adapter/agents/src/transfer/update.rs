@@ -109,8 +109,10 @@ impl RepositoryUpdate {
     /// Finds the paths to change, and checks that no local content is in their way.
     fn plan(&mut self, present: &str) -> Result<(), MoveError> {
         let checkout = &self.repository.checkout;
-        let (root, git) = (&checkout.root, &self.shadow.git);
-        let (old, new) = (git.tree(present)?, git.tree(&self.files.work)?);
+        let root = &checkout.root;
+        let git = &self.shadow.git;
+        let old = git.tree(present)?;
+        let new = git.tree(&self.files.work)?;
         let commit = self.commit.as_ref().map_or(Ok(Entries::new()), |commit| git.tree(commit))?;
         let differing = old.iter().filter(|(path, entry)| new.get(*path) != Some(entry));
         let differing = differing.filter(|(_, entry)| !entry.is_gitlink());
@@ -181,7 +183,8 @@ impl RepositoryUpdate {
             git.run_with_input(&["checkout-index", "-z", "--stdin"], &joined(paths))?;
         }
         // git's own lock keeps other git commands out until the new index is in place.
-        let (index, lock) = (checkout.index_file(), checkout.own.join("index.lock"));
+        let index = checkout.index_file();
+        let lock = checkout.own.join("index.lock");
         File::create_new(&lock).map_err(at(&lock))?;
         let mut locked = || {
             if fs::read(&index).ok() != self.index {
@@ -259,8 +262,8 @@ impl RepositoryUpdate {
                 .run(&["update-ref", "-m", REFLOG_MESSAGE, "--no-deref", "HEAD", commit])
                 .map(drop);
         };
-        let (name, old_tip) =
-            (format!("refs/heads/{branch}"), self.old_tip.as_deref().unwrap_or_default());
+        let name = format!("refs/heads/{branch}");
+        let old_tip = self.old_tip.as_deref().unwrap_or_default();
         git.run(&["update-ref", "-m", REFLOG_MESSAGE, &name, commit, old_tip])?;
         git.run(&["symbolic-ref", "-m", REFLOG_MESSAGE, "HEAD", &name]).map(drop)
     }
@@ -294,7 +297,8 @@ fn check_branch(repository: &Repository, manifest: &Manifest) -> Result<Option<S
     let (Some(branch), Some(commit)) = (&manifest.branch, &manifest.commit) else {
         return Ok(None);
     };
-    let (git, name) = (&repository.checkout.git, format!("refs/heads/{branch}"));
+    let git = &repository.checkout.git;
+    let name = format!("refs/heads/{branch}");
     git.run(&["check-ref-format", &name])?;
     let Some(old_tip) = git.line(&["rev-parse", "-q", "--verify", &name])? else { return Ok(None) };
     if git.line(&["merge-base", "--is-ancestor", &old_tip, commit])?.is_none() {

@@ -26,7 +26,8 @@ impl Worktree {
     ) -> Result<Vec<String>, GitError> {
         let git = &checkout.git;
         let added = format!("{}..HEAD", git.text(&["rev-parse", "HEAD"])?);
-        let (mut missing, mut diffs) = (Vec::new(), Vec::new());
+        let mut missing = Vec::new();
+        let mut diffs = Vec::new();
         let mut give_up = |result: &DependencyResult| {
             missing.push(result.name.clone());
             // No agent has worked here since the checkout: this discards only the conflict.

@@ -68,7 +68,8 @@ impl Worktree {
         }
         // The files are compared with HEAD later, so HEAD must not follow the branch.
         git.run(&["update-ref", "--no-deref", "HEAD", "HEAD"])?;
-        let (base, mut note) = (resolve(&self.base())?, None);
+        let base = resolve(&self.base())?;
+        let mut note = None;
         if let Some(work) = current.filter(|current| Some(current) != base.as_ref()) {
             let branch = format!("abandoned/{}-{work:.7}", self.branch);
             git.run(&["update-ref", &format!("refs/heads/{branch}"), &work])?;

@@ -69,7 +69,8 @@ fn results(shop: &Shop, work: impl Fn(&Path, &dyn Fn())) -> [(&'static str, Stri
     let confined = shop.workspace("confined").with_isolation(Isolation::Sandbox);
     work_in(&confined);
 
-    let (folder, aside) = (shop.root.join("offer"), shop.root.join("aside"));
+    let folder = shop.root.join("offer");
+    let aside = shop.root.join("aside");
     let offer = Worktree { folder, branch: "offer".to_owned(), now: 1 << 30, aside };
     offer.prepare(&shop.clone, &[]).unwrap();
     work(&offer.folder, &|| {});

@@ -41,7 +41,8 @@ fn configurable() -> impl Iterator<Item = (VendorRef, &'static str)> {
 impl clap::Args for Folders {
     fn augment_args(command: Command) -> Command {
         command.args(configurable().map(|(vendor, variable)| {
-            let (name, home) = (vendor.name(), vendor.info().home);
+            let name = vendor.name();
+            let home = vendor.info().home;
             // clap takes only static names; the command line is built once.
             let long: &str = format!("{}-dir", vendor.id()).leak();
             let help =

@@ -124,7 +124,8 @@ pub struct PeerError {
 
 impl From<ApiError> for PeerError {
     fn from(error: ApiError) -> Self {
-        let (message, details) = (error.to_string(), error.details_json());
+        let message = error.to_string();
+        let details = error.details_json();
         Self { code: CodingCode::of(&error), message, details }
     }
 }

@@ -42,7 +42,8 @@ impl Flags {
     /// # Errors
     /// If git fails.
     pub fn reveal_edits(checkout: &Checkout) -> Result<(), GitError> {
-        let (git, flags) = (&checkout.git, Self::read(&checkout.git)?);
+        let git = &checkout.git;
+        let flags = Self::read(&checkout.git)?;
         let skipped = &flags.edited(checkout)? & &flags.skipped;
         for (option, paths) in
             [("--no-assume-unchanged", &flags.assumed), ("--no-skip-worktree", &skipped)]
@@ -64,7 +65,8 @@ impl Flags {
         if present.is_empty() {
             return Ok(BTreeSet::new());
         }
-        let (index, mut list) = (checkout.git.index()?, Vec::new());
+        let index = checkout.git.index()?;
+        let mut list = Vec::new();
         for (path, entry) in present.into_iter().filter_map(|path| index.get_key_value(path)) {
             list.extend(format!("{} {}\t", entry.mode, entry.id).into_bytes());
             list.extend(joined([path]));

@@ -34,7 +34,8 @@ pub(super) struct Authority {
 
 impl Authority {
     pub(super) fn new() -> Self {
-        let (key, mut params) = (KeyPair::generate().unwrap(), CertificateParams::default());
+        let key = KeyPair::generate().unwrap();
+        let mut params = CertificateParams::default();
         params.distinguished_name.push(rcgen::DnType::CommonName, "nexus cluster");
         params.is_ca = IsCa::Ca(BasicConstraints::Unconstrained);
         let certificate = params.self_signed(&key).unwrap().der().clone();
@@ -47,9 +48,11 @@ impl Authority {
 
     /// Signs a node's certificate. The node presents it, followed by that of `presented`.
     pub(super) fn issue(&self, presented: Option<&Self>, valid: Range<Duration>) -> ServerConfig {
-        let (key, mut params) = (KeyPair::generate().unwrap(), CertificateParams::default());
+        let key = KeyPair::generate().unwrap();
+        let mut params = CertificateParams::default();
         let epoch = rcgen::date_time_ymd(1970, 1, 1);
-        (params.not_before, params.not_after) = (epoch + valid.start, epoch + valid.end);
+        params.not_before = epoch + valid.start;
+        params.not_after = epoch + valid.end;
         let mut chain = vec![params.signed_by(&key, &self.issuer).unwrap().der().clone()];
         chain.extend(presented.map(|authority| authority.certificate.clone()));
         ServerConfig::builder_with_provider(rustls::crypto::ring::default_provider().into())
@@ -155,7 +158,8 @@ pub(super) struct FakeNode {
 
 impl FakeNode {
     pub(super) fn with_tls(config: ServerConfig) -> Self {
-        let (listener, config) = (TcpListener::bind("127.0.0.1:0").unwrap(), Arc::new(config));
+        let listener = TcpListener::bind("127.0.0.1:0").unwrap();
+        let config = Arc::new(config);
         let address = Some(listener.local_addr().unwrap().to_string());
         let shared = listen(move || {
             let (stream, _) = listener.accept().unwrap();
@@ -205,7 +209,8 @@ where
     let served = Arc::clone(&shared);
     std::thread::spawn(move || {
         loop {
-            let (stream, served) = (accept(), Arc::clone(&served));
+            let stream = accept();
+            let served = Arc::clone(&served);
             std::thread::spawn(move || served.serve(stream));
         }
     });

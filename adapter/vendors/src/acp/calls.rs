@@ -120,7 +120,8 @@ impl ToolCall {
 
     /// Returns a one-line description. Paths inside `folder` are relative.
     pub(super) fn label(&self, folder: &str) -> String {
-        let (tool, summary) = (self.tool(), self.summary(folder));
+        let tool = self.tool();
+        let summary = self.summary(folder);
         if summary.is_empty() || summary == tool {
             return tool.to_owned();
         }
@@ -130,7 +131,8 @@ impl ToolCall {
     /// Returns everything that the agent has said about the call, for the person who approves it.
     pub(super) fn details(&self) -> Value {
         let mut fields = Map::new();
-        let (paths, changes) = (self.paths(), self.changes());
+        let paths = self.paths();
+        let changes = self.changes();
         let is_all_diffs = self.kind == "edit" && !paths.is_empty() && changes.len() == paths.len();
         match (self.command(), &self.input) {
             (Some(command), Value::Object(input)) => {
@@ -223,7 +225,8 @@ fn is_diff(block: &Value) -> bool {
 /// Returns the name of the tool in an update. Only OpenCode uses the protocol's own field.
 fn name_in(update: &Value) -> Option<String> {
     if let Some(mcp) = update.pointer("/_meta/gemini-cli/mcp") {
-        let (server, tool) = (text_at(mcp, "/server_name"), text_at(mcp, "/tool_name"));
+        let server = text_at(mcp, "/server_name");
+        let tool = text_at(mcp, "/tool_name");
         return Some(format!("mcp__{server}__{tool}"));
     }
     let name = update.get("name").or_else(|| update.pointer("/_meta/toolName"))?;
@@ -234,7 +237,8 @@ fn name_in(update: &Value) -> Option<String> {
 /// send whole files.
 fn changed_lines(diff: &Value) -> (String, String) {
     let lines = |pointer| text_at(diff, pointer).split_inclusive('\n').collect::<Vec<_>>();
-    let (mut old, mut new) = (lines("/oldText"), lines("/newText"));
+    let mut old = lines("/oldText");
+    let mut new = lines("/newText");
     let same_start = old.iter().zip(&new).take_while(|(old, new)| old == new).count();
     old.drain(..same_start);
     new.drain(..same_start);

@@ -164,7 +164,8 @@ impl Output {
     }
 
     fn begin_item(&mut self) {
-        (self.items, self.error) = (self.items + 1, None);
+        self.items += 1;
+        self.error = None;
     }
 
     /// Ends the turn in the transcript. Returns a warning if a line could not be written.
@@ -186,7 +187,8 @@ impl Drop for Output {
 /// output, which their total reveals.
 fn parse_usage(usage: &Value) -> Usage {
     let count = |pointer| count_at(usage, pointer);
-    let (input, output) = (count("/inputTokens"), count("/outputTokens"));
+    let input = count("/inputTokens");
+    let output = count("/outputTokens");
     let cached = count("/cachedReadTokens").saturating_add(count("/cachedWriteTokens"));
     let apart = count("/totalTokens").saturating_sub(input.saturating_add(output));
     let cached_apart = if apart >= cached { cached } else { 0 };

@@ -126,7 +126,9 @@ impl Permissions {
             Verdict::Allow => Event::Send(self.allow(open, Some(call))),
             Verdict::Deny => Event::Send(self.deny(&open, DATA_FOLDER, false)),
             Verdict::Ask => {
-                let (id, tool, input) = (id.to_string(), call.tool().to_owned(), call.details());
+                let id = id.to_string();
+                let tool = call.tool().to_owned();
+                let input = call.details();
                 self.open.insert(id.clone(), open);
                 Event::ApprovalRequested(ApprovalRequest { id, tool, input, origin: None })
             }

@@ -142,7 +142,8 @@ impl Recorder {
 
     pub(super) fn result(&mut self, id: &str, is_ok: bool, output: &str, edits: Vec<FileEdit>) {
         let status = if is_ok { ToolStatus::Succeeded } else { ToolStatus::Failed };
-        let (output, edits) = (cut(output), within_limit(edits));
+        let output = cut(output);
+        let edits = within_limit(edits);
         self.write(Item::Result { id: id.to_owned(), status, output, edits });
     }
 
@@ -199,7 +200,8 @@ impl SessionReader for RecordedSessions {
                 metadata.init_folder(&cwd);
                 metadata.created_at.get_or_insert(seconds(at));
                 "nexus".clone_into(&mut metadata.source);
-                (metadata.endpoint, metadata.is_in_turn) = (added_name, true);
+                metadata.endpoint = added_name;
+                metadata.is_in_turn = true;
                 Record::new(Role::User, text)
             }
             Item::Message { text } => Record::new(Role::Assistant, text),

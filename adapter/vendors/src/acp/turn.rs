@@ -150,7 +150,8 @@ impl AcpTurn {
                 recorder.map_err(|error| format!("cannot write the files of the run: {error}"))?;
         }
         self.state = State::Working;
-        let (model, text) = (self.handshake.model.clone(), self.first_prompt());
+        let model = self.handshake.model.clone();
+        let text = self.first_prompt();
         let mut events = vec![Event::Session { id, model }];
         if !self.handshake.can_resume {
             events.push(Event::CannotResume);

@@ -88,7 +88,8 @@ impl Installer for ClaudeInstaller {
     fn uninstall(&self, at: &Path, home: &Path) -> Result<Plan, InstallError> {
         let mut plan = Plan::default();
         // The settings come first, because the plugin's folder records the rules to remove.
-        let (no_hooks, rules) = (HookEntries::none(), Rules::recorded(&at.join(PLUGIN)));
+        let no_hooks = HookEntries::none();
+        let rules = Rules::recorded(&at.join(PLUGIN));
         let entries = Combined(&no_hooks, &rules);
         plan.remove_entries(&at.join(SETTINGS), &entries, "the hooks and permission rules")?;
         plan.steps.extend(folder::remove_entries(&at.join(PLUGIN), &FILES)?);
@@ -140,7 +141,8 @@ fn install(at: &Path, setup: &Setup) -> Result<Plan, InstallError> {
         plan.notes.push("restart any open Claude Code to load the plugin".to_owned());
         plan.permission_hint = tool_permissions(at, others.kept.as_deref()).hint(INFO.kind)?;
     }
-    let (no_hooks, rules) = (HookEntries::none(), Rules::recorded(&at.join(PLUGIN)));
+    let no_hooks = HookEntries::none();
+    let rules = Rules::recorded(&at.join(PLUGIN));
     let entries = Combined(&no_hooks, &rules);
     if let Some(change) = files::put(&at.join(SETTINGS), &entries)? {
         let manual_fix = "remove the hooks whose command contains `nexus hook` or `n2n-nexus`";

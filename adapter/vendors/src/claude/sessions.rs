@@ -88,7 +88,8 @@ impl SessionReader for ClaudeSessions {
 
 /// Lists the files in the project folders: those of subagents, or those of sessions.
 fn list(home: &Path, of_subagents: bool) -> Vec<SessionFile> {
-    let (root, mut found) = (&home.join(INFO.sessions_folder), Vec::new());
+    let root = &home.join(INFO.sessions_folder);
+    let mut found = Vec::new();
     let is_wanted =
         |name: &str| name.ends_with(".jsonl") && name.starts_with(SUBAGENT) == of_subagents;
     for project in entries(root, root).filter(|entry| entry.metadata.is_dir()) {

@@ -76,7 +76,8 @@ fn add_folder(
     depth: usize,
 ) -> Result<(), TransferError> {
     for entry in fs::read_dir(folder).into_iter().flatten().flatten() {
-        let (path, kind) = (entry.path(), entry.file_type().map_err(at(folder))?);
+        let path = entry.path();
+        let kind = entry.file_type().map_err(at(folder))?;
         let Ok(file) = entry.file_name().into_string() else { continue };
         let name = format!("{name}/{file}");
         if kind.is_dir() && depth > 0 {

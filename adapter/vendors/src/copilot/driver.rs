@@ -30,7 +30,8 @@ fn prepare(
     _environment: &[(OsString, OsString)],
 ) -> io::Result<Preparation> {
     let Some(server) = context.server_of_run() else { return Ok(Preparation::default()) };
-    let (name, command) = (servers::NAME, server.program.to_string_lossy());
+    let name = servers::NAME;
+    let command = server.program.to_string_lossy();
     let env: BTreeMap<_, _> = server.variables.iter().cloned().collect();
     let entry =
         json!({"type": "local", "command": command, "args": ["mcp"], "env": env, "tools": ["*"]});

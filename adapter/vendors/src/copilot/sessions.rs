@@ -141,7 +141,8 @@ fn answer(metadata: &mut Metadata, line: &Value) -> Option<Record> {
 }
 
 fn tool_call(request: &Value, folder: &str) -> ToolUse {
-    let (name, server) = (text(request, "/name"), text(request, "/mcpServerName"));
+    let name = text(request, "/name");
+    let server = text(request, "/mcpServerName");
     let arguments = request.get("arguments").unwrap_or(&Value::Null);
     let edit = |old: &str, new: &str| {
         let path = relative(text(arguments, "/path"), folder);

@@ -23,7 +23,8 @@ pub(super) struct CursorSessions;
 
 impl SessionReader for CursorSessions {
     fn list(&self, home: &Path) -> Vec<SessionFile> {
-        let (root, mut found) = (&home.join(INFO.sessions_folder), Vec::new());
+        let root = &home.join(INFO.sessions_folder);
+        let mut found = Vec::new();
         let transcripts = "agent-transcripts";
         for project in entries(root, root) {
             let folder = project.path.join(transcripts);

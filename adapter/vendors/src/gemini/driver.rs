@@ -113,7 +113,8 @@ mod tests {
     #[test]
     fn settings_in_and_above_a_folder_count_but_not_those_of_the_owner() {
         let home = tempfile::tempdir().unwrap();
-        let (home, cart) = (home.path(), home.path().join("shop/cart"));
+        let cart = home.path().join("shop/cart");
+        let home = home.path();
         fs::create_dir_all(&cart).unwrap();
         fs::create_dir(home.join(".gemini")).unwrap();
         assert!(!has_settings(&cart, home) && !has_settings(home, home));

@@ -33,7 +33,8 @@ pub(super) struct GeminiSessions;
 
 impl SessionReader for GeminiSessions {
     fn list(&self, home: &Path) -> Vec<SessionFile> {
-        let (root, mut found) = (&home.join(INFO.sessions_folder), Vec::new());
+        let root = &home.join(INFO.sessions_folder);
+        let mut found = Vec::new();
         let is_wanted = |name: &str| name.starts_with("session-") && name.ends_with(".jsonl");
         for project in entries(root, root) {
             let Some(chats) = stat(root, project.path.join(CHATS), String::new()) else { continue };
@@ -132,7 +133,8 @@ fn parse_line(metadata: &mut Metadata, line: &Value) -> Option<Record> {
 
 /// Returns true if a line records the early end of a turn.
 fn is_break(line: &Value) -> bool {
-    let (kind, note) = (text(line, "/type"), text(line, "/content"));
+    let kind = text(line, "/type");
+    let note = text(line, "/content");
     kind == "error" || (kind == "info" && BREAKS.iter().any(|start| note.starts_with(start)))
 }
 
@@ -152,7 +154,8 @@ fn shell_command(words: &str) -> Option<Record> {
 }
 
 fn answer(metadata: &mut Metadata, line: &Value) -> Option<Record> {
-    let (id, calls) = (text(line, "/id"), items(line, "/toolCalls"));
+    let id = text(line, "/id");
+    let calls = items(line, "/toolCalls");
     metadata.is_in_turn = calls.iter().any(|call| text(call, "/status") != "cancelled");
     if !calls.is_empty() {
         let finished = calls.iter().filter(|call| text(call, "/status") != SCHEDULED);
@@ -167,7 +170,8 @@ fn answer(metadata: &mut Metadata, line: &Value) -> Option<Record> {
 }
 
 fn tool_call(call: &Value, folder: &str) -> ToolUse {
-    let (name, arguments) = (text(call, "/name"), call.get("args").unwrap_or(&Value::Null));
+    let name = text(call, "/name");
+    let arguments = call.get("args").unwrap_or(&Value::Null);
     match name.strip_prefix("mcp_").and_then(|name| name.split_once('_')) {
         Some((server, tool)) => mcp_call(server, tool, arguments),
         None => parts::built_in_call(name, arguments, folder),
@@ -175,7 +179,8 @@ fn tool_call(call: &Value, folder: &str) -> ToolUse {
 }
 
 fn tool_event(call: &Value, folder: &str) -> ToolEvent {
-    let (mut tool, status) = (tool_call(call, folder), text(call, "/status"));
+    let mut tool = tool_call(call, folder);
+    let status = text(call, "/status");
     if status == SCHEDULED {
         return ToolEvent::Call(tool);
     }

@@ -52,7 +52,8 @@ impl HookCommand {
     fn new(program: &Path, verb: &'static str, setup: &Setup, shell: WindowsShell) -> Self {
         let variables = setup.environment.iter();
         let variables = variables.map(|(name, value)| format!("{name}={} ", quoted(value)));
-        let (program, windows) = (program.display().to_string(), IS_WINDOWS.then_some(shell));
+        let program = program.display().to_string();
+        let windows = IS_WINDOWS.then_some(shell);
         Self { variables: variables.collect(), program, verb, windows }
     }
 
@@ -121,7 +122,8 @@ mod tests {
 
     #[test]
     fn windows_hooks_fit_their_shell_and_are_recognised_again() {
-        let (plain, spaced) = (r"C:\李\nexus-client.exe", r"C:\Al O'Neil\nexus-client.exe");
+        let plain = r"C:\李\nexus-client.exe";
+        let spaced = r"C:\Al O'Neil\nexus-client.exe";
         let call = r"& 'C:\Al O''Neil\nexus-client.exe' hook qwen";
         for (program, shell, ignores_failure, mut expected) in [
             (plain, Selectable, false, json!({"command": "C:/李/nexus-client.exe hook qwen"})),
@@ -130,7 +132,8 @@ mod tests {
             (spaced, PowerShell, true, json!({"command": format!("{call}; exit 0")})),
             (spaced, Direct, false, json!({"command": spaced, "args": ["hook", "qwen"]})),
         ] {
-            let (variables, program) = (String::new(), program.to_owned());
+            let variables = String::new();
+            let program = program.to_owned();
             let command = HookCommand { variables, program, verb: "hook ", windows: Some(shell) };
             let hook = Hook { ignores_failure, ..Hook::new("Stop", "qwen", 10) };
             let text = files::render(&HookEntries::new(&[hook], &command));

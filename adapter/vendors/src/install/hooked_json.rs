@@ -59,7 +59,8 @@ impl HookedJson {
             return Ok(None);
         }
         let (server, _) = self.user_servers(at, setup)?.kept;
-        let (settings, folder) = (at.join(self.layout.servers), at.join(SKILL_FOLDER));
+        let settings = at.join(self.layout.servers);
+        let folder = at.join(SKILL_FOLDER);
         Ok(Some(Permissions { settings, folder, servers: vec![server] }))
     }
 }
@@ -93,9 +94,11 @@ impl Installer for HookedJson {
     }
 
     fn uninstall(&self, at: &Path, _home: &Path) -> Result<Plan, InstallError> {
-        let (mut plan, skill) = (Plan::default(), at.join(SKILL_FOLDER));
+        let mut plan = Plan::default();
+        let skill = at.join(SKILL_FOLDER);
         // The settings come first, because the skill's folder records the rules to remove.
-        let (server, rules) = (JsonServer(Server::default()), Rules::recorded(&skill));
+        let server = JsonServer(Server::default());
+        let rules = Rules::recorded(&skill);
         let hooks = HookEntries::none();
         self.each_file(at, &Combined(&server, &rules), &hooks, |file, entries, what| {
             plan.remove_entries(file, entries, what)
@@ -112,7 +115,8 @@ impl Installer for HookedJson {
     }
 
     fn diagnose(&self, at: &Path, _home: &Path) -> Vec<Problem> {
-        let (file, (pointer, off)) = (at.join(SETTINGS), self.hooks_off);
+        let file = at.join(SETTINGS);
+        let (pointer, off) = self.hooks_off;
         let settings = files::read_json(&file).ok().flatten().unwrap_or_default();
         if settings.pointer(pointer).and_then(Value::as_bool) != Some(off) {
             return Vec::new();

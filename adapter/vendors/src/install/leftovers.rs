@@ -28,7 +28,8 @@ pub struct Leftover {
 /// Returns the leftovers in a client's folder, and in the settings of the folders above `project`.
 pub fn leftovers(client: VendorRef, folder: &Path, project: &Path) -> Vec<Leftover> {
     let layout = client.installer().layout();
-    let (managed, others) = (layout.hook_files, layout.user_hook_files);
+    let managed = layout.hook_files;
+    let others = layout.user_hook_files;
     let projects = project.ancestors().map(|above| client.default_home(above));
     let folders = projects.filter(|other| other != folder).chain([folder.to_owned()]);
     let mut found = Vec::new();
@@ -102,7 +103,9 @@ fn blocks(text: &str) -> Result<Vec<Range<usize>>, EditError> {
         let fix = format!("delete that block, which starts with `{BEGIN}`,");
         EditError::manual_fix(format!("a block of n2n-nexus lacks its last line `{END}`"), fix)
     };
-    let (mut found, mut start, mut offset) = (Vec::new(), None, 0);
+    let mut found = Vec::new();
+    let mut start = None;
+    let mut offset = 0;
     for line in text.split_inclusive('\n') {
         // With two starts, the user's own text may lie between them.
         if begins_block(line) && start.replace(offset).is_some() {

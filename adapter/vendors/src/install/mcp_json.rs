@@ -31,7 +31,8 @@ impl Installer for McpJson {
     }
 
     fn uninstall(&self, folder: &Path, _home: &Path) -> Result<Plan, InstallError> {
-        let (mut plan, server) = (Plan::default(), JsonServer(Server::default()));
+        let mut plan = Plan::default();
+        let server = JsonServer(Server::default());
         plan.remove_entries(&folder.join(self.layout.servers), &server, "the MCP server")?;
         Ok(plan)
     }

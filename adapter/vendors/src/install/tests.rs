@@ -342,7 +342,8 @@ fn hooks_use_nexus_hook_if_it_is_installed() {
 
 #[test]
 fn codex_keeps_its_hook_command_until_it_is_reinstalled() {
-    let (home, file) = (Home::new(&[]), ".codex/hooks.json");
+    let home = Home::new(&[]);
+    let file = ".codex/hooks.json";
     let setup = Setup { program: home.path("bin/nexus"), ..home.setup() };
     let plan = |setup: &Setup| install(CODEX, &home.path(".codex"), setup).unwrap();
     let count = |command: &str| home.read(file).matches(command).count();

@@ -52,7 +52,8 @@ impl Installer for OpencodeInstaller {
     }
 
     fn uninstall(&self, folder: &Path, _home: &Path) -> Result<Plan, InstallError> {
-        let (mut plan, loader) = (Plan::default(), folder.join(LOADER));
+        let mut plan = Plan::default();
+        let loader = folder.join(LOADER);
         if files::read_text(&loader)?.is_some_and(|text| text.contains(MARK)) {
             let change = files::remove(loader)?;
             plan.steps.extend(change.map(|it| it.step("remove this file", "delete this file")));

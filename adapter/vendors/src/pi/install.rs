@@ -29,7 +29,8 @@ impl Installer for PiInstaller {
     }
 
     fn install(&self, folder: &Path, setup: &Setup) -> Result<Plan, InstallError> {
-        let (mut plan, server) = (Plan::default(), DirectServer(JsonServer(Server::new(setup))));
+        let mut plan = Plan::default();
+        let server = DirectServer(JsonServer(Server::new(setup)));
         if let Some(change) = files::put(&folder.join(LAYOUT.servers), &server)? {
             let what = format!("add the MCP server{}", change.replacement_note());
             plan.steps.push(change.step(what, files::render(&server)));
@@ -42,7 +43,8 @@ impl Installer for PiInstaller {
     }
 
     fn uninstall(&self, folder: &Path, _home: &Path) -> Result<Plan, InstallError> {
-        let (mut plan, server) = (Plan::default(), JsonServer(Server::default()));
+        let mut plan = Plan::default();
+        let server = JsonServer(Server::default());
         plan.remove_entries(&folder.join(LAYOUT.servers), &server, "the MCP server")?;
         plan.steps.extend(EXTENSION.uninstall(folder)?);
         Ok(plan)

@@ -31,7 +31,8 @@ pub(super) struct PiSessions;
 
 impl SessionReader for PiSessions {
     fn list(&self, home: &Path) -> Vec<SessionFile> {
-        let (root, mut found) = (&home.join(INFO.sessions_folder), Vec::new());
+        let root = &home.join(INFO.sessions_folder);
+        let mut found = Vec::new();
         for project in entries(root, root).filter(|entry| entry.metadata.is_dir()) {
             found.extend(entries(root, &project.path).filter_map(|file| {
                 SessionFile::new(&Pi, root, session_id(&file.name)?, &project.name, &file)
@@ -178,7 +179,8 @@ fn record(metadata: &mut Metadata, line: &Line<'_>) -> Option<Record> {
 }
 
 fn tool_use(block: &Value, folder: &str) -> ToolUse {
-    let (name, input) = (text(block, "/name"), block.get("arguments").unwrap_or(&Value::Null));
+    let name = text(block, "/name");
+    let input = block.get("arguments").unwrap_or(&Value::Null);
     if let Some((server, tool)) = name.strip_prefix("mcp__").and_then(|it| it.split_once("__")) {
         return mcp_call(server, tool, input);
     }

@@ -49,7 +49,8 @@ struct Header<'a> {
 
 impl SessionReader for QwenSessions {
     fn list(&self, home: &Path) -> Vec<SessionFile> {
-        let (root, mut found) = (&home.join(INFO.sessions_folder), Vec::new());
+        let root = &home.join(INFO.sessions_folder);
+        let mut found = Vec::new();
         let is_wanted = |name: &str| name.ends_with(".jsonl");
         for project in entries(root, root) {
             let Some(chats) = stat(root, project.path.join(CHATS), String::new()) else { continue };
@@ -64,7 +65,8 @@ impl SessionReader for QwenSessions {
 
     fn parse(&self, metadata: &mut Metadata, line: &[u8]) -> serde_json::Result<Option<Record>> {
         let header: Header<'_> = serde_json::from_slice(line)?;
-        let (kind, subtype) = (header.kind.text(), header.subtype.text());
+        let kind = header.kind.text();
+        let subtype = header.subtype.text();
         let mut record = match (kind, subtype) {
             ("user", _) => prompt(metadata, &serde_json::from_slice(line)?),
             ("assistant", _) => answer(metadata, &serde_json::from_slice(line)?),

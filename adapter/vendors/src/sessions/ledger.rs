@@ -54,7 +54,8 @@ pub struct Ledger {
 impl Ledger {
     /// Records the start of a turn.
     pub fn begin_turn(&mut self, at: u64) {
-        (self.turn_at, self.waits_since) = (at, Some(at));
+        self.turn_at = at;
+        self.waits_since = Some(at);
     }
 
     /// Sets the model of the following answers. An empty name changes nothing.

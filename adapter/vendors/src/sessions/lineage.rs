@@ -111,10 +111,12 @@ impl Lineage {
     /// Splits a range of session positions by file.
     pub fn pieces<'a>(&'a self, head: &'a SessionFile, from: u64, to: u64) -> Vec<Piece<'a>> {
         let bases = self.bases.iter().map(|base| (&base.file, base.bytes));
-        let (mut pieces, mut offset) = (Vec::new(), 0_u64);
+        let mut pieces = Vec::new();
+        let mut offset = 0_u64;
         for (file, bytes) in bases.chain([(head, u64::MAX)]) {
             let end = offset.saturating_add(bytes);
-            let (from, to) = (from.max(offset), to.min(end));
+            let from = from.max(offset);
+            let to = to.min(end);
             if from < to {
                 pieces.push(Piece { file, offset, from, to });
             }

@@ -32,8 +32,10 @@ pub struct Lookup<'a> {
 impl<'a> Lookup<'a> {
     /// Returns empty caches.
     pub fn new(home: &'a Path) -> Self {
-        let (titles, locations) = (OnceCell::new(), OnceCell::new());
-        let (projects, candidates) = (RefCell::default(), RefCell::default());
+        let titles = OnceCell::new();
+        let locations = OnceCell::new();
+        let projects = RefCell::default();
+        let candidates = RefCell::default();
         Self { home, titles, locations, projects, candidates }
     }
 

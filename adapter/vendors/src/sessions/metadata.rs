@@ -146,7 +146,9 @@ impl Record {
 
     /// Returns a line that only moves the end of the conversation.
     pub fn empty(position: Position) -> Self {
-        let (role, text, steps) = (Role::Assistant, String::new(), Vec::new());
+        let role = Role::Assistant;
+        let text = String::new();
+        let steps = Vec::new();
         Self { role, text, is_continuation: false, steps, is_poor_title: false, position }
     }
 }

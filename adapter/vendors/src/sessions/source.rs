@@ -115,7 +115,8 @@ mod tests {
     #[test]
     fn file_is_found_after_compression_or_decompression() {
         let folder = tempfile::tempdir().unwrap();
-        let (plain, packed) = (folder.path().join("a.jsonl"), folder.path().join("a.jsonl.zst"));
+        let plain = folder.path().join("a.jsonl");
+        let packed = folder.path().join("a.jsonl.zst");
         let read = |path| open(path, None, 1, 4).and_then(io::read_to_string);
         assert_eq!(read(&plain).unwrap_err().kind(), ErrorKind::NotFound);
         std::fs::write(&packed, compress_to_vec(&b"lines"[..], CompressionLevel::Fastest)).unwrap();
@@ -128,7 +129,8 @@ mod tests {
     #[test]
     fn a_missing_file_is_retried_three_times() {
         for (comes_in, is_found) in [(1, true), (3, true), (4, false)] {
-            let (folder, mut pauses) = (tempfile::tempdir().unwrap(), 0);
+            let folder = tempfile::tempdir().unwrap();
+            let mut pauses = 0;
             let pause = || {
                 pauses += 1;
                 if pauses == comes_in {

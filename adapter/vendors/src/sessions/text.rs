@@ -44,7 +44,8 @@ pub fn prompt_title(prompt: &str) -> &str {
 pub fn task_heading(prompt: &str) -> Option<&str> {
     let is_number = |text: &str| text.parse::<u64>().is_ok();
     let mut lines = prompt.lines();
-    let (heading, next) = (lines.next()?, lines.next()?);
+    let heading = lines.next()?;
+    let next = lines.next()?;
     let (subject, _title) = heading.split_once(": ")?;
     let is_own = match subject.strip_prefix("Review by @") {
         Some(rest) => rest.split_once(" of task ").is_some_and(|(_, task)| is_number(task)),

@@ -21,7 +21,8 @@ impl ToolOutput {
 
     /// Returns true only if the line certainly has no message.
     pub fn is_all_of(&self, line: &[u8]) -> bool {
-        let (mut has_output, mut records) = (false, 0);
+        let mut has_output = false;
+        let mut records = 0;
         for found in self.markers.iter().flat_map(|markers| markers.find_iter(line)) {
             match found.pattern().as_usize() {
                 0 => has_output = true,

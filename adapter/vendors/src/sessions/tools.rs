@@ -56,7 +56,9 @@ impl ToolResult {
                 call.recipient = one_line(name, SUMMARY_CHARS);
             }
         }
-        (call.status, call.exit_code, call.output) = (self.status, self.exit_code, self.output);
+        call.status = self.status;
+        call.exit_code = self.exit_code;
+        call.output = self.output;
         if !self.edits.is_empty() {
             call.edits = self.edits;
         }
@@ -94,7 +96,8 @@ pub(crate) fn relative(path: &str, folder: &str) -> String {
 
 /// Returns a call without a result.
 pub(crate) fn call(kind: ToolKind, name: &str, summary: &str, input: String) -> ToolUse {
-    let (name, summary) = (one_line(name, SUMMARY_CHARS), one_line(summary, SUMMARY_CHARS));
+    let name = one_line(name, SUMMARY_CHARS);
+    let summary = one_line(summary, SUMMARY_CHARS);
     ToolUse { kind, name, summary, input, ..ToolUse::default() }
 }
 

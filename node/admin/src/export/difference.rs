@@ -38,7 +38,8 @@ pub fn write(
 fn remove_shared_files(folder: &Path, other: &Path) -> io::Result<()> {
     for entry in fs::read_dir(folder)? {
         let name = entry?.file_name();
-        let (path, theirs) = (folder.join(&name), other.join(&name));
+        let path = folder.join(&name);
+        let theirs = other.join(&name);
         if path.is_dir() {
             remove_shared_files(&path, &theirs)?;
             if fs::read_dir(&path)?.next().is_none() {

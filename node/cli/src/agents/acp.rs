@@ -40,7 +40,9 @@ pub(super) async fn add(
 
 /// Splits a command at white space outside quotation marks; `None` if one is not closed.
 fn split(command: &str) -> Option<Vec<String>> {
-    let (mut words, mut word, mut quote) = (Vec::new(), None::<String>, None);
+    let mut words = Vec::new();
+    let mut word = None::<String>;
+    let mut quote = None;
     for letter in command.chars() {
         if quote == Some(letter) {
             quote = None;

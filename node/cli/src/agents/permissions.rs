@@ -106,7 +106,9 @@ pub(super) fn show(list: &GrantList, location: &str, out: &mut Out) {
         ));
     }
     for question in list.requests.iter().filter(|_| location == "here") {
-        let (by, machine, word) = (&question.by, &question.machine, question.access.as_str());
+        let by = &question.by;
+        let machine = &question.machine;
+        let word = question.access.as_str();
         out.hint(&format!(
             "{by} on {machine} requests `{word}` access to this machine's agents. To grant it: \
              nexus access allow {machine} {word}"
@@ -149,7 +151,9 @@ pub(super) fn show_elsewhere(machines: &[AgentMachine], out: &mut Out) {
             out.line(&format!("Your permissions on {name}: {terms}"));
         }
         for question in &remote.requests {
-            let (by, machine, word) = (&question.by, &question.machine, question.access.as_str());
+            let by = &question.by;
+            let machine = &question.machine;
+            let word = question.access.as_str();
             out.hint(&format!(
                 "{by} on {machine} requests `{word}` access to the agents of {name}. To grant it: \
                  nexus access allow {machine} {word} --on {name}"
@@ -163,7 +167,8 @@ async fn grant(
     request: RightsRequest,
     out: &mut Out,
 ) -> Result<Exit, Failure> {
-    let (node, by) = (machine.local.node()?, Some(machine.by()));
+    let node = machine.local.node()?;
+    let by = Some(machine.by());
     let request = RightsRequest { device: machine.on.clone(), by: by.clone(), ..request };
     let plain =
         GrantRequest { who: request.who.clone(), access: request.rights.first().copied(), by };
@@ -186,7 +191,8 @@ async fn grant(
         return Ok(Exit::Done);
     }
     let location = machine.on.as_ref().map(|name| format!("on {name}"));
-    let (who, location) = (request.who.trim(), location.as_deref().unwrap_or("here"));
+    let who = request.who.trim();
+    let location = location.as_deref().unwrap_or("here");
     let stays = list.grants.iter().any(|it| it.in_settings && it.who.eq_ignore_ascii_case(who));
     if request.rights.is_empty() && is_person_without_grant(&before, who) {
         out.line(&format!("Nothing was granted to {who} {location}."));
@@ -374,7 +380,8 @@ mod tests {
             let old = with(json!({"who": "lap", "access": "read", "rights": ["read"]}), old);
             let new = with(json!({"who": "lap", "rights": ["read"]}), new);
             let case = format!("{old} {new}");
-            let (old, new) = (serde_json::from_value(old), serde_json::from_value(new));
+            let old = serde_json::from_value(old);
+            let new = serde_json::from_value(new);
             assert_eq!(is_replaced_with_loss(&old.unwrap(), &new.unwrap()), is_reported, "{case}");
         }
     }

@@ -143,7 +143,8 @@ mod tests {
 
     #[test]
     fn a_side_removes_the_other_only_with_a_majority_and_the_key() {
-        let (all, fork) = (["desk", "lap", "mini"], ("desk", "lap", true));
+        let all = ["desk", "lap", "mini"];
+        let fork = ("desk", "lap", true);
         assert_eq!(summary(&view(&["desk"], fork)), "Remove lap*");
         assert_eq!(summary(&view(&all, fork)), "Remove lap*");
         assert_eq!(summary(&view(&["lap"], fork)), "NewCluster lap* mini");

@@ -54,10 +54,8 @@ fn skewed(member: &MemberView, ahead: i64, view: &ClusterView) -> Finding {
 
 /// Reports a skew when no majority of clocks agrees, as with two machines.
 fn no_majority(clocks: &[ClockOffset<'_>]) -> Option<Finding> {
-    let (first, last) = (
-        clocks.iter().min_by_key(|(_, ahead)| *ahead)?,
-        clocks.iter().max_by_key(|(_, ahead)| *ahead)?,
-    );
+    let first = clocks.iter().min_by_key(|(_, ahead)| *ahead)?;
+    let last = clocks.iter().max_by_key(|(_, ahead)| *ahead)?;
     let text = format!(
         "the clock of {} is {} ahead of the clock of {}, so one of them is wrong",
         last.0.name,
@@ -155,7 +153,8 @@ mod tests {
 
     #[test]
     fn clock_that_differs_from_the_majority_is_reported() {
-        let (all, minute) = ([("desk", Some(0)), ("box", Some(900)), ("lap", None)], 60_000);
+        let all = [("desk", Some(0)), ("box", Some(900)), ("lap", None)];
+        let minute = 60_000;
         for (clocks, behind, severity, words) in [
             (&all[..], 0, Severity::Good, "agrees with the cluster"),
             (&all[..1], minute, Severity::Good, "agrees with the cluster"),

@@ -44,7 +44,8 @@ fn finding(
     shell_has: impl Fn(&str) -> bool,
 ) -> Option<Finding> {
     let login = vendor.login().filter(|_| report.missing.iter().any(|id| id == vendor.id()))?;
-    let (agent, keys) = (vendor.name(), login.key_variables());
+    let agent = vendor.name();
+    let keys = login.key_variables();
     if let Some(key) = keys.iter().copied().find(|key| shell_has(key)) {
         return Some(Finding::warning(
             format!("this shell has {key}, but the node does not: runs of {agent} cannot use it"),

@@ -74,7 +74,8 @@ pub(super) fn with_commands(entries: &[(Item, Subject<'_>)], tasks: &[Task], out
             Subject::Approval(approval) => agents::show_approval(approval, out),
             Subject::AccessRequest(request) => {
                 show_access_request(request, out);
-                let (machine, access) = (&request.machine, request.access.as_str());
+                let machine = &request.machine;
+                let access = request.access.as_str();
                 out.hint(&format!(
                     "grant it with `nexus access allow {machine} {access} --for 1h`"
                 ));

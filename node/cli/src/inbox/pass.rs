@@ -146,8 +146,10 @@ async fn reply_to(
     out: &mut Out,
 ) -> Result<(), Failure> {
     for message in messages.iter().filter(|message| message.expects_reply) {
-        let (message_id, from) = (message.message_id.clone(), &message.from);
-        let (from, start) = (shown_name(&from.id, &from.name), inbox::one_line(&message.text));
+        let message_id = message.message_id.clone();
+        let from = &message.from;
+        let from = shown_name(&from.id, &from.name);
+        let start = inbox::one_line(&message.text);
         let question = format!("\n{from}: {start}\nReply, or press Enter to do that later:");
         let Some(text) = prompt::text(&question, out)? else {
             out.hint(&format!("reply with `nexus send --answer {message_id} TEXT`"));
@@ -216,7 +218,8 @@ async fn answer_access(
     list::show_access_request(request, out);
     match prompt::choose(&[("y", "allow for an hour", true), ("n", "deny", false)], out)? {
         Some(true) => {
-            let (machine, access) = (&request.machine, request.access.as_str());
+            let machine = &request.machine;
+            let access = request.access.as_str();
             let answer = RightsRequest {
                 who: machine.clone(),
                 rights: vec![request.access],
@@ -285,7 +288,8 @@ async fn answer_alert(
         return Ok(());
     }
     for refused in &alert.refused {
-        let (task_id, epoch) = (Some(refused.id.clone()), Some(refused.epoch));
+        let task_id = Some(refused.id.clone());
+        let epoch = Some(refused.epoch);
         let input = BoardInput { action: Action::Accept, task_id, epoch, ..BoardInput::default() };
         caller.person.call::<Board>(&caller.local, &input).await?;
         out.line(&format!("Task {} is in the merge queue again.", refused.id));
@@ -299,7 +303,8 @@ mod tests {
 
     #[test]
     fn approval_without_details_can_only_be_denied() {
-        let (allow, deny) = (("y", "allow", true), ("n", "deny", false));
+        let allow = ("y", "allow", true);
+        let deny = ("n", "deny", false);
         assert_eq!(approval_choices(&Value::Null), [deny]);
         assert_eq!(approval_choices(&serde_json::json!({"command": "ls"})), [allow, deny]);
     }

@@ -27,7 +27,8 @@ impl Drafts {
     /// Reads the drafts of a meeting; a room has none. A read error must not fail a command whose
     /// change was made, so the remaining drafts then keep their ids.
     pub(crate) async fn load(person: &PersonArgs, local: &LocalArgs, meeting: &str) -> Self {
-        let (mut drafts, mut last) = (Self::default(), 0);
+        let mut drafts = Self::default();
+        let mut last = 0;
         while lookup::is_full_id(meeting) && drafts.messages_seen < NUMBERED_MESSAGES_MAX {
             let input = chat::after(meeting, last, limits::MESSAGES_MAX);
             let Ok((read, _)) = Box::pin(person.call::<ReadMessages>(local, &input)).await else {

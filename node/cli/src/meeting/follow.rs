@@ -84,7 +84,8 @@ impl Progress {
 }
 
 pub(super) async fn follow(caller: &CallerArgs, id: &str, out: &mut Out) -> Result<Exit, Failure> {
-    let (mut progress, mut answered) = (Progress::default(), Instant::now());
+    let mut progress = Progress::default();
+    let mut answered = Instant::now();
     let meeting = loop {
         match progress.update(caller, id, out).await {
             Ok(meeting) if meeting.status != MeetingStatus::Active => break meeting,

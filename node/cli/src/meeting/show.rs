@@ -259,7 +259,8 @@ pub(super) fn stance(done: &StanceOutput, drafts: &Drafts, out: &mut Out) {
     } else if done.decision_id.is_some() {
         out.line("The draft is decided, and the meeting continues.");
     } else if let Some(current) = done.current_proposal_id.filter(|it| *it != done.message_id) {
-        let (number, meeting) = (drafts.label(current), short_id(&done.meeting_id));
+        let number = drafts.label(current);
+        let meeting = short_id(&done.meeting_id);
         out.warning(&format!(
             "the current draft is draft {number} (id {current}): see `nexus meeting show {meeting}`"
         ));

@@ -181,8 +181,8 @@ pub(super) async fn run(args: AddArgs, caller: &CallerArgs, out: &mut Out) -> Re
     if let Some(proposal) = added.proposal.take_if(|_| prompt::is_interactive(out))
         && prompt::confirm(&format!("Use{}?", flags(&proposal)), true, out)?
     {
-        let (AddRequest { by, folder, .. }, Proposal { setup, check }) =
-            (request.clone(), proposal);
+        let AddRequest { by, folder, .. } = request.clone();
+        let Proposal { setup, check } = proposal;
         let accepted = AddRequest { by, folder, setup, check, ..AddRequest::default() };
         added.repository = send(&node, &accepted, out).await?.repository;
     }

@@ -27,9 +27,10 @@ pub(super) async fn run(
     caller: &CallerArgs,
     out: &mut Out,
 ) -> Result<Exit, Failure> {
-    let (node, path) =
-        (transfer::patient(&caller.local.node()?), format!("{}/check", path_of(name)));
-    let (body, start) = (TryRequest { reuse }, Instant::now());
+    let node = transfer::patient(&caller.local.node()?);
+    let path = format!("{}/check", path_of(name));
+    let body = TryRequest { reuse };
+    let start = Instant::now();
     let mut request = pin!(node.post(&path, &body));
     out.note("Running setup and check in a fresh workspace …");
     let found: Baseline = loop {

@@ -31,7 +31,8 @@ pub(super) async fn run(
 ) -> Result<(), Failure> {
     let folder = add::absolute(args.folder.as_deref().unwrap_or(Path::new(&args.repository)))?;
     check_is_free(&folder)?;
-    let (node, path) = (caller.local.node()?, format!("{}/clone", path_of(&args.repository)));
+    let node = caller.local.node()?;
+    let path = format!("{}/clone", path_of(&args.repository));
     let request = async { transfer::patient(&node).post(&path, &json!({})).await };
     let CloneSource { repository, replica, is_idle, has_clone } =
         transfer::follow(&node, out, request).await.map_err(hint_restart_if_outdated)?;
@@ -63,7 +64,8 @@ pub(super) async fn run(
         out.value(&added);
         return Ok(());
     }
-    let (name, head) = (&added.repository.name, short_commit(&added.repository.head));
+    let name = &added.repository.name;
+    let head = short_commit(&added.repository.head);
     out.line(&format!("Cloned {name} at {head} into {folder}"));
     if !has_clone {
         add::show(&added, add::has_colleagues(&node).await, out);

@@ -87,7 +87,8 @@ impl<'a> Wait<'a> {
         } else {
             Delay::Agent { status: sent.to.status, has_read: false }
         };
-        let (name, message_id) = (shown_name(&sent.to.id, &sent.to.name), sent.message_id.clone());
+        let name = shown_name(&sent.to.id, &sent.to.name);
+        let message_id = sent.message_id.clone();
         Self { person, local, name, message_id, delay, next_status_at: Instant::now() }
     }
 
@@ -99,7 +100,9 @@ impl<'a> Wait<'a> {
     ) -> Result<DirectMessage, Failure> {
         let outcome = tokio::time::timeout(timeout, Box::pin(self.follow(out))).await;
         outcome.unwrap_or_else(|_elapsed| {
-            let (name, seconds, why) = (self.name, timeout.as_secs(), self.delay.describe());
+            let name = self.name;
+            let seconds = timeout.as_secs();
+            let why = self.delay.describe();
             let text = format!("no reply from {name} within {seconds}s: {why}");
             let id = &self.message_id;
             let hint = format!("do not send {id} again: `nexus inbox` shows a later reply");

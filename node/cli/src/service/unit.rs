@@ -218,7 +218,8 @@ mod tests {
         let job = |user| {
             Unit { program: path, data: None, user, log: path, environment: Vec::new() }.launchd()
         };
-        let (agent, daemon) = (job(None), job(Some("anna")));
+        let agent = job(None);
+        let daemon = job(Some("anna"));
         assert!(agent.contains("<key>ProcessType</key>\n  <string>Interactive</string>"));
         assert!(!agent.contains("UserName"), "{agent}");
         assert!(daemon.contains("\n  <key>UserName</key>\n  <string>anna</string>\n"), "{daemon}");

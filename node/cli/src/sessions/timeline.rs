@@ -18,7 +18,8 @@ pub(super) async fn read(
     first: u32,
 ) -> Result<Vec<Entry>, Failure> {
     let path = format!("{PATH_SESSIONS}/{}/{}/timeline", session.agent.id(), session.id);
-    let (mut entries, mut before) = (Vec::new(), None::<String>);
+    let mut entries = Vec::new();
+    let mut before = None::<String>;
     loop {
         let mut query = vec![("device", session.device.as_deref().unwrap_or_default())];
         query.extend(before.as_deref().map(|before| ("before", before)));

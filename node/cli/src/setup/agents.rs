@@ -59,7 +59,8 @@ fn connect_one(
     folder: &Path,
     setup: &Setup,
 ) -> Result<bool, Failure> {
-    let (name, plan) = (agent.name(), install::install(agent, folder, setup));
+    let name = agent.name();
+    let plan = install::install(agent, folder, setup);
     if plan.as_ref().is_ok_and(|plan| plan.steps.is_empty()) {
         wizard.report("connect", StepOutcome::Unchanged, format!("{name} is already connected."));
         return Ok(true);
@@ -90,7 +91,8 @@ fn allow_tools(
     folder: &Path,
     setup: &Setup,
 ) -> Result<(), Failure> {
-    let (name, plan) = (agent.name(), agent.installer().allow_tools(folder, setup));
+    let name = agent.name();
+    let plan = agent.installer().allow_tools(folder, setup);
     if plan.as_ref().is_ok_and(|plan| plan.steps.is_empty()) {
         return Ok(());
     }
@@ -147,7 +149,8 @@ fn apply(plan: &Plan) -> Result<(), String> {
     let mut fixes = Vec::new();
     for step in &plan.steps {
         if step.apply().map_err(|error| nexus_rt::error_chain(&error))? == Outcome::ReadOnly {
-            let (path, fix) = (step.path.display(), step.manual_fix.trim_end());
+            let path = step.path.display();
+            let fix = step.manual_fix.trim_end();
             fixes.push(format!("{path} is read-only; edit it yourself:\n\n{fix}\n"));
         }
     }

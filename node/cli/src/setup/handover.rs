@@ -43,7 +43,8 @@ pub(super) async fn offer(
         file.display()
     ));
     if !settings.is_empty() {
-        let (path, shown) = (folder.settings(), json!(settings));
+        let path = folder.settings();
+        let shown = json!(settings);
         wizard.say(&format!("The node's flags will be saved in {}: {shown}", path.display()));
     }
     if !confirm(wizard).await? {

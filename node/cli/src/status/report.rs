@@ -331,7 +331,9 @@ mod tests {
 
     #[test]
     fn status_text_matches_its_snapshot() {
-        let (desk, lap, server) = (("desk", Voter, Up), ("lap", Voter, Up), ("box", Voter, Up));
+        let desk = ("desk", Voter, Up);
+        let lap = ("lap", Voter, Up);
+        let server = ("box", Voter, Up);
         let offline = |name| (name, Voter, Down);
         let mut three = cluster(&[desk, lap, server]);
         let mut all = vec![
@@ -352,7 +354,8 @@ mod tests {
     #[test]
     fn cluster_with_a_stuck_repository_is_not_healthy() {
         let headline = |is_stuck| {
-            let (repository, text) = ("shop".to_owned(), "origin is unreachable".to_owned());
+            let repository = "shop".to_owned();
+            let text = "origin is unreachable".to_owned();
             let alert = RepositoryAlert { repository, text, is_stuck, ..Default::default() };
             let mut report = Report::new(&cluster(&[("desk", Voter, Up)]), false);
             report.add_alerts(&[alert]);

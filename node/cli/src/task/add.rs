@@ -208,7 +208,8 @@ pub(super) async fn run(caller: &CallerArgs, new: AddArgs, out: &mut Out) -> Res
         input.assign_to(owner);
     }
     if input.starts() {
-        let (project, branch) = (input.project.as_deref(), input.branch.as_deref());
+        let project = input.project.as_deref();
+        let branch = input.branch.as_deref();
         own_clone::check_before_start(&caller.local, project, branch, out).await?;
     }
     let (created, json) = match caller.person.call::<CreateTask>(&caller.local, &input).await {

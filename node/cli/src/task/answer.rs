@@ -121,7 +121,8 @@ async fn choose(
 /// Returns the names of the instructions and settings that have changed since a task was shown.
 fn edited_parts(shown: &Task, current: &Task) -> Vec<&'static str> {
     let none = Work::default();
-    let (old, new) = (shown.settings().unwrap_or(&none), current.settings().unwrap_or(&none));
+    let old = shown.settings().unwrap_or(&none);
+    let new = current.settings().unwrap_or(&none);
     let parts = [
         ("title", shown.title != current.title),
         ("description", shown.text != current.text),

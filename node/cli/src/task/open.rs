@@ -84,7 +84,8 @@ async fn open(
     command: Vec<String>,
     out: &mut Out,
 ) -> Result<Exit, Failure> {
-    let (visits, is_offer) = (Visits::of(folder), is_worktree(folder));
+    let visits = Visits::of(folder);
+    let is_offer = is_worktree(folder);
     let shell = visits
         .open_shell(&caller.person.name(&caller.local))
         .context("cannot open the workspace")?;
@@ -153,7 +154,8 @@ async fn stage_afterwards(
 
 /// Returns this machine's workspace of a task. An earlier cluster may have left an older one.
 fn find(workspaces: &Path, task: &str) -> Option<PathBuf> {
-    let (entries, prefix) = (std::fs::read_dir(workspaces).ok()?, format!("task-{task}-"));
+    let entries = std::fs::read_dir(workspaces).ok()?;
+    let prefix = format!("task-{task}-");
     let own = entries.flatten().filter(|it| it.file_name().to_string_lossy().starts_with(&prefix));
     let newest = own.max_by_key(|entry| entry.metadata().and_then(|it| it.modified()).ok())?;
     // An offer's folder may have another name than its repository, or no repository at all.

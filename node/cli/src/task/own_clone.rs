@@ -132,7 +132,8 @@ pub(crate) async fn check_before_start(
         return Ok(());
     };
     out.warning(&branch.unshared_warning());
-    let (name, share) = (&branch.name, branch.command(&branch.push()));
+    let name = &branch.name;
+    let share = branch.command(&branch.push());
     if branch.land == LandMode::Pr {
         out.hint(&format!("tasks start from origin's {name}: get your commits merged there first"));
     } else if behind > 0 {

@@ -32,7 +32,8 @@ pub(super) async fn confirm(
     args: ConfirmArgs,
     out: &mut Out,
 ) -> Result<Exit, Failure> {
-    let (tasks, has_plan) = (args.task.each(), args.edit || args.from.is_some());
+    let tasks = args.task.each();
+    let has_plan = args.edit || args.from.is_some();
     if has_plan && tasks.len() > 1 {
         return Err(Failure::Usage("--edit and --from change one plan: give one id".to_owned()));
     }
@@ -44,7 +45,9 @@ pub(super) async fn confirm(
         own_clone::check_task(&caller.local, &task, out).await?;
     }
     for TaskRef { id, text } in tasks {
-        let (action, task_id, text) = (Action::Confirm, Some(id.clone()), Some(text.join(" ")));
+        let action = Action::Confirm;
+        let task_id = Some(id.clone());
+        let text = Some(text.join(" "));
         let mut input = BoardInput { action, task_id, text, ..BoardInput::default() };
         if has_plan {
             let plan = proposed(caller, &id).await?;

@@ -23,7 +23,8 @@ fn table(found: BoardOutput, out: &mut Out) {
 }
 
 fn row(task: Task) -> Option<Vec<String>> {
-    let (title, schedule) = (task.display_title(), task.schedule?);
+    let title = task.display_title();
+    let schedule = task.schedule?;
     let next = obstacle(&schedule).or_else(|| next_times(&schedule).into_iter().next());
     let last = schedule.last_task.unwrap_or_default();
     Some(vec![task.id, title, schedule.every, schedule.time_zone, last, next.unwrap_or_default()])

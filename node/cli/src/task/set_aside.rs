@@ -96,7 +96,8 @@ fn list(data: &Path) -> Vec<Entry> {
 }
 
 fn bytes_in(top: PathBuf) -> u64 {
-    let (mut pending, mut bytes) = (vec![top], 0);
+    let mut pending = vec![top];
+    let mut bytes = 0;
     while let Some(folder) = pending.pop() {
         for entry in fs::read_dir(folder).into_iter().flatten().flatten() {
             match entry.metadata() {

@@ -93,7 +93,8 @@ pub(super) async fn run(
         let project = input.project.clone().or_else(|| settings?.project.clone());
         let branch = settings.and_then(|it| it.branch.clone());
         if task.allows(Action::Start) && checked.insert((project.clone(), branch.clone())) {
-            let (project, branch) = (project.as_deref(), branch.as_deref());
+            let project = project.as_deref();
+            let branch = branch.as_deref();
             own_clone::check_before_start(&caller.local, project, branch, out).await?;
         }
         if args.wait {

@@ -261,7 +261,8 @@ impl Follower<'_> {
         comment: &mut Option<String>,
         out: &mut Out,
     ) -> Result<Option<Exit>, Failure> {
-        let (caller, postponed) = (self.caller, &mut self.postponed);
+        let caller = self.caller;
+        let postponed = &mut self.postponed;
         let asked = match waiting_for(task) {
             Some(Wait::Approval) => pass::approvals_of(caller, task, postponed, out).await,
             Some(Wait::Consent { .. }) => pass::consent_for(caller, task, postponed, out).await,
@@ -321,7 +322,8 @@ impl Follower<'_> {
 
     /// Prints the outcome. In a terminal, it offers to bring a merged result into the clone.
     async fn conclude(&self, id: &str, out: &mut Out) -> Result<(), Failure> {
-        let (caller, task_id) = (self.caller, Some(id.to_owned()));
+        let caller = self.caller;
+        let task_id = Some(id.to_owned());
         let input = BoardInput { action: Action::Show, task_id, ..BoardInput::default() };
         let (found, json) = caller.person.call::<Board>(&caller.local, &input).await?;
         let Some(task) = found.task.as_ref().filter(|_| !out.is_json()) else {
@@ -455,7 +457,8 @@ mod tests {
 
     #[tokio::test(start_paused = true)]
     async fn deadline_passes_only_with_a_timeout() {
-        let (limited, unlimited) = (Deadline::after(Some(60)), Deadline::after(None));
+        let limited = Deadline::after(Some(60));
+        let unlimited = Deadline::after(None);
         tokio::time::advance(Duration::from_secs(59)).await;
         limited.check("7", ErrorCode::Conflict).unwrap();
         tokio::time::advance(Duration::from_secs(1)).await;

@@ -138,7 +138,8 @@ impl Staging {
         if !binaries.iter().any(|binary| binary.name == HOOK) {
             return replace(PROGRAM, &self.program);
         }
-        let (hook, previous) = (self.program.with_file_name(HOOK), "previous-hook");
+        let hook = self.program.with_file_name(HOOK);
+        let previous = "previous-hook";
         let had_hook = hook.exists();
         if had_hook {
             fs::copy(&hook, self.path(previous)).context("cannot keep a copy of nexus-hook")?;

@@ -361,8 +361,8 @@ mod tests {
     #[test]
     fn refusal_flood_does_not_hide_commands_or_other_machines() {
         let folder = tempfile::tempdir().unwrap();
-        let (audit, no) =
-            (AuditFile::new(folder.path()), Err(ApiError::because(Reason::NotAllowed, "")));
+        let audit = AuditFile::new(folder.path());
+        let no = Err(ApiError::because(Reason::NotAllowed, ""));
         (0..500).for_each(|number| audit.record(send_entry(&number.to_string(), &no), 0));
         audit.record(AuditEntry { from: "other".into(), ..send_entry("x", &no) }, 0);
         audit.record(send_entry("x", &Ok(json!({}))), 0);
@@ -375,7 +375,8 @@ mod tests {
         let audit = AuditFile::new(folder.path());
         let long = "x".repeat((FILE_BYTES_MAX / 2).try_into().unwrap());
         for run in 1..=5 {
-            let (run, workspace) = (run.to_string(), long.clone());
+            let run = run.to_string();
+            let workspace = long.clone();
             audit.record(
                 AuditEntry { action: ACTION_END.into(), run, workspace, ..Default::default() },
                 0,

@@ -166,7 +166,8 @@ mod tests {
         for (who, until) in grantees.iter().zip([50, 55, 70]) {
             expiries.set(who, expiry(until)).unwrap();
         }
-        let (expiries, steer) = (LocalExpiries::open(folder.path()), Terms::from(Access::Steer));
+        let expiries = LocalExpiries::open(folder.path());
+        let steer = Terms::from(Access::Steer);
         let at = |expiries: &LocalExpiries, now| {
             expiries.snapshot().apply(&grantees[0], steer.clone(), now)
         };
@@ -182,7 +183,8 @@ mod tests {
 
     #[test]
     fn uncertain_write_neither_extends_nor_restores_a_grant() {
-        let (read, steer) = (Terms::from(Access::Read), Terms::from(Access::Steer));
+        let read = Terms::from(Access::Read);
+        let steer = Terms::from(Access::Steer);
         let shown = |(during, afterwards): (Option<Expiry>, Option<Expiry>)| {
             [during, afterwards]
                 .map(|expiry| expiry.map(|expiry| (expiry.until, expiry.previous_terms())))

@@ -61,7 +61,8 @@ impl RemoteApproval {
             return Vec::new();
         }
         // One owner may use the same name everywhere; then the approver's machine must be trusted.
-        let (own, is_trusted) = (self.peers.name_of(requester.node), approves(""));
+        let own = self.peers.name_of(requester.node);
+        let is_trusted = approves("");
         let mut pending = self.control.pending_requests();
         pending.retain(|candidate| {
             candidate.machine != own && (is_trusted || candidate.by != requester.by)
@@ -77,7 +78,8 @@ impl RemoteApproval {
     ) -> Result<GrantList, ApiError> {
         let mut pending = self.decidable_requests(requester);
         pending.retain(|candidate| candidate.machine.eq_ignore_ascii_case(request.who.trim()));
-        let (here, who) = (self.peers.own_name(), &request.who);
+        let here = self.peers.own_name();
+        let who = &request.who;
         let Some(requested) = pending.iter().map(|candidate| candidate.access).max() else {
             let text = format!(
                 "{here} has no pending access request from {who} that you may answer, and only \

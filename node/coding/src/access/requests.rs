@@ -78,7 +78,8 @@ impl AccessRequests {
 
     /// Returns the pending requests.
     pub(crate) fn pending(&self) -> Vec<AccessRequest> {
-        let (requests, now) = (nexus_rt::lock(&self.states), Instant::now());
+        let requests = nexus_rt::lock(&self.states);
+        let now = Instant::now();
         let pending = requests.iter().filter(|(_, state)| !state.is_denied && state.until > now);
         pending.map(|(request, _)| request.clone()).collect()
     }
@@ -110,7 +111,8 @@ mod tests {
 
     #[tokio::test(start_paused = true)]
     async fn pending_request_expires_sooner_than_a_denial() {
-        let (requests, second) = (AccessRequests::default(), Duration::from_secs(1));
+        let requests = AccessRequests::default();
+        let second = Duration::from_secs(1);
         let request =
             AccessRequest { node: NodeId(2), by: "person:anna".into(), access: Access::Read };
         assert!(!requests.is_denied_or_raise(&request, false) && requests.pending().is_empty());

@@ -252,7 +252,8 @@ impl Approvals {
             if open.len() >= OPEN_MAX && !open.contains_key(&id) {
                 return ended;
             }
-            let (last_poll, replies) = (Instant::now(), BTreeMap::new());
+            let last_poll = Instant::now();
+            let replies = BTreeMap::new();
             let dialog = Dialog { call, waiting_hooks: 0, last_poll, replies, end: None };
             let is_new = !open.contains_key(&id);
             open.entry(id.clone()).or_insert(dialog).waiting_hooks += 1;
@@ -260,7 +261,9 @@ impl Approvals {
         };
         let _waiting = WaitingHook { dialogs: &self.dialogs, id: &id };
         if is_new {
-            let (this, token, id) = (Arc::clone(self), self.context.jobs.token(), id.clone());
+            let this = Arc::clone(self);
+            let token = self.context.jobs.token();
+            let id = id.clone();
             self.context.jobs.spawn("approval", async move {
                 token.run_until_cancelled(this.log_dialog(&id)).await;
             });
@@ -290,7 +293,8 @@ impl Approvals {
     /// Returns whether a person who may still steer has allowed such a call for its session.
     fn is_allowed_for_session(&self, call: &AskCall) -> bool {
         let cluster = &self.context.cluster;
-        let (own, now) = (cluster.node(), self.context.clock.wall_millis());
+        let own = cluster.node();
+        let now = self.context.clock.wall_millis();
         let may_steer = |author: &Author| {
             let person = Some(author.person.as_str());
             let level =
@@ -314,7 +318,8 @@ impl Approvals {
         if let Some(why) = self.terminals.block_reason(dialog.call.agent, &dialog.call.session_id) {
             return Some((permission::deny(&why), false));
         }
-        let (id, node) = (&dialog.call.id, self.context.cluster.node());
+        let id = &dialog.call.id;
+        let node = self.context.cluster.node();
         let approval =
             self.context.cluster.read_local(|view| agents::approval(view, node, id)).ok()??;
         let answer = approval.answer?;
@@ -360,7 +365,8 @@ impl Approvals {
             tool: call.tool,
         };
         let mut changes = self.dialogs.changes.subscribe();
-        let (mut should_write, mut may_be_logged) = (true, false);
+        let mut should_write = true;
+        let mut may_be_logged = false;
         let mut was_shown = false;
         let end = loop {
             if should_write {

@@ -70,8 +70,8 @@ impl RepositoryRules {
     /// Returns the repository of a task's own session. The log may not know a new session yet, so
     /// the folder names the task.
     fn repository_of(&self, folder: &Path, session: &str) -> Option<RepoId> {
-        let (folder, root) =
-            (folder.canonicalize().ok()?, self.repos.folders.tasks.canonicalize().ok()?);
+        let folder = folder.canonicalize().ok()?;
+        let root = self.repos.folders.tasks.canonicalize().ok()?;
         let name = folder.strip_prefix(root).ok()?.iter().next()?.to_str()?;
         let id = name.strip_prefix("task-")?.split('-').next()?.parse().ok()?;
         let work = self.cluster.read_local(|view| tasks::task(view, id)).ok()??.work?;

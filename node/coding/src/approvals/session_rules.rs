@@ -47,8 +47,9 @@ impl Scope {
         for change in changes.and_then(Value::as_array_mut).into_iter().flatten() {
             change.as_object_mut().and_then(|fields| fields.remove("diff"));
         }
-        let (session, folder, tool) =
-            (call.session_id.clone(), call.cwd.clone(), call.tool.clone());
+        let session = call.session_id.clone();
+        let folder = call.cwd.clone();
+        let tool = call.tool.clone();
         Self { agent: call.agent, session, folder, tool, input }
     }
 }
@@ -119,7 +120,8 @@ mod tests {
 
     #[test]
     fn rule_ends_with_the_permission_of_its_own_author() {
-        let (rules, make) = (SessionRules::default(), call("Bash", json!({"command": "make"})));
+        let rules = SessionRules::default();
+        let make = call("Bash", json!({"command": "make"}));
         for node in [1, 2] {
             rules.add(&make, Author { person: "person:ann".to_owned(), node: NodeId(node) });
         }

@@ -58,7 +58,8 @@ impl ArchiveStore {
         known_commits: Vec<String>,
     ) -> Result<SessionArchive, ApiError> {
         let ticket = HEXLOWER.encode(&nexus_rt::unique_bytes::<16>());
-        let (folder, file) = (self.folder.clone(), self.file(&ticket));
+        let folder = self.folder.clone();
+        let file = self.file(&ticket);
         let packing = move || {
             std::fs::create_dir_all(&folder).map_err(internal_error)?;
             check_space(free_bytes(&folder), 0)?;

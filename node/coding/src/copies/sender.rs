@@ -93,7 +93,8 @@ impl CopySender {
         // Check now: the permission cannot be granted once this machine is offline.
         let from_keeper = Requester::new(member.id, by);
         if self.control.check(from_keeper, &[Access::Steer]).is_err() {
-            let (here, there) = (self.peers.own_name(), &member.name);
+            let here = self.peers.own_name();
+            let there = &member.name;
             let text = format!(
                 "{there} needs permission to take over the session when {here} is offline: on \
                  {here}, run `nexus access allow {there} steer` first"
@@ -135,7 +136,9 @@ impl CopySender {
         if self.copies.sent(agent, id).is_none() {
             return;
         }
-        let (this, id, token) = (Arc::clone(self), id.to_owned(), self.context.jobs.token());
+        let this = Arc::clone(self);
+        let id = id.to_owned();
+        let token = self.context.jobs.token();
         self.context.jobs.spawn("copy of a session", async move {
             let work = async {
                 let copied = this.sessions.changed(agent, &id);
@@ -171,7 +174,8 @@ impl CopySender {
             );
             self.copies.index.update(|index| {
                 if let Some(copy) = index.sent.get_mut(&key) {
-                    (copy.state, copy.error) = (CopyState::Revoked, Some(why));
+                    copy.state = CopyState::Revoked;
+                    copy.error = Some(why);
                 }
             });
         }

@@ -107,10 +107,12 @@ impl CopyStore {
 
     /// Returns the copies that others keep for this machine, and those that it keeps.
     pub fn list(&self) -> CopyList {
-        let (here, index) = (self.peers.own_name(), self.index.read().clone());
+        let here = self.peers.own_name();
+        let index = self.index.read().clone();
         let view = |key: &str, title: String, from: String, on: String, at: Option<u64>| {
             let (agent, id) = key.split_once(':')?;
-            let (session_id, as_of) = (id.to_owned(), at.map(time::text));
+            let session_id = id.to_owned();
+            let as_of = at.map(time::text);
             let agent = agent.parse().ok()?;
             Some(CopyView { agent, session_id, title, from, on, as_of, trouble: None })
         };
@@ -149,8 +151,9 @@ impl CopyStore {
         let member = self.peers.find_remote(Some(from))?.ok_or_else(same_machine_error)?;
         check_capacity(&self.index.read().stored, &key)?;
         fetch(&self.context.cluster, member.id, archive, &self.file(&key)).await?;
-        let (conversation, from, copied_at) =
-            (archive.conversation.clone(), member.name, self.context.clock.wall_millis());
+        let conversation = archive.conversation.clone();
+        let from = member.name;
+        let copied_at = self.context.clock.wall_millis();
         self.index.try_update(|index| {
             index.stored.insert(key, StoredCopy { session, conversation, from, copied_at });
             Ok(())

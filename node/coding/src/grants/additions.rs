@@ -117,7 +117,8 @@ mod tests {
 
     #[test]
     fn answer_neither_prolongs_nor_shortens_a_temporary_grant() {
-        let (hidden, read) = (terms(&[Stop]), terms(&[Read]));
+        let hidden = terms(&[Stop]);
+        let read = terms(&[Read]);
         let add = |deadline, new, until| {
             plan(Some(&hidden), Some((&read, deadline)), &[new].into(), until)
         };
@@ -132,7 +133,8 @@ mod tests {
     #[test]
     fn answer_never_rewrites_a_limited_grant() {
         let in_shop = Terms { folders: vec!["/srv/shop".into()], ..Send.into() };
-        let (read, added) = (terms(&[Read]), BTreeSet::from([Send]));
+        let read = terms(&[Read]);
+        let added = BTreeSet::from([Send]);
         let refused = Err(Obstacle::LimitedGrant);
         for until in [HOUR, None] {
             assert_eq!(plan(Some(&in_shop), None, &added, until), refused);

@@ -15,7 +15,8 @@ impl Grants {
     /// # Errors
     /// If the local state cannot be read.
     pub fn by_machine(&self) -> Result<PermissionList, ApiError> {
-        let (grants, invited) = (self.list()?.grants, self.control.meeting_answers.allowed());
+        let grants = self.list()?.grants;
+        let invited = self.control.meeting_answers.allowed();
         let cluster = &self.context.cluster;
         let list = cluster.read_local(|view| collect(view, cluster.node(), grants, &invited));
         list.map_err(errors::read_failed)
@@ -74,7 +75,8 @@ fn sandboxed_repositories(state: &dyn Read, node: NodeId) -> Result<Vec<String>,
 }
 
 fn is_bound_to(grant: &Grant, machine: &str) -> bool {
-    let (who, machine) = (grant.who.to_lowercase(), machine.to_lowercase());
+    let who = grant.who.to_lowercase();
+    let machine = machine.to_lowercase();
     who == machine
         || (who.caller_kind().is_person()
             && !grant.any_machine

@@ -191,7 +191,8 @@ impl OwnMachines {
     pub async fn run(self: Arc<Self>, token: CancellationToken) {
         let work = async {
             let mut members = self.context.cluster.members_changed();
-            let (mut sent, mut delay) = (BTreeMap::new(), RETRY_DELAY_MIN);
+            let mut sent = BTreeMap::new();
+            let mut delay = RETRY_DELAY_MIN;
             loop {
                 let result = Box::pin(self.sync(&mut sent)).await;
                 if let Err(error) = &result {
@@ -211,7 +212,8 @@ impl OwnMachines {
 
     async fn answer(&self, from: NodeId, listed: &Machines) -> Result<Option<Machines>, ApiError> {
         self.peers.catch_up().await?;
-        let (own, marked) = (self.context.cluster.node(), self.snapshot().invites);
+        let own = self.context.cluster.node();
+        let marked = self.snapshot().invites;
         let is_invited = self.invites()?.iter().any(|invite| {
             invite.by == own && invite.used_by == Some(from) && marked.contains(&invite.id)
         });

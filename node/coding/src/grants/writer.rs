@@ -59,7 +59,8 @@ impl GrantWriter {
         seconds: Option<u32>,
         request_id: Option<&str>,
     ) -> Result<(), ApiError> {
-        let (own, who) = (self.context.cluster.node(), Grantee::Member(machine));
+        let own = self.context.cluster.node();
+        let who = Grantee::Member(machine);
         let _one_at_a_time = self.control.expiries.change_lock.lock().await;
         let is_logged = self.has_logged_expiry()?;
         Box::pin(self.reconcile(is_logged)).await?;

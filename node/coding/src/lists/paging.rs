@@ -40,7 +40,8 @@ impl Pager {
         request: impl Fn(usize, usize) -> AgentRequest,
     ) -> Result<(Vec<T>, Vec<String>), ApiError> {
         let name = machine.map_or_else(|| self.peers.own_name(), str::to_owned);
-        let (mut found, wanted) = (Vec::new(), limit.saturating_add(1));
+        let mut found = Vec::new();
+        let wanted = limit.saturating_add(1);
         let mut skipped: usize = 0;
         loop {
             // Pages grow with the number of skipped entries, to keep the number of requests low.

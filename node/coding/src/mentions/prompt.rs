@@ -71,7 +71,9 @@ mod tests {
     use crate::mentions::tests::mention;
 
     fn message(id: u64, from: &str, text: &str) -> Message {
-        let (from, text, category) = (from.to_owned(), text.to_owned(), Category::None);
+        let from = from.to_owned();
+        let text = text.to_owned();
+        let category = Category::None;
         Message { id, from, sender_name: None, text, category, at: 0, node: NodeId(1), about: None }
     }
 

@@ -93,7 +93,8 @@ impl ActionRequests {
         place: &Place,
     ) -> Result<Option<Terms>, ApiError> {
         let Some(node) = self.lacking_machine(action, place) else { return Ok(None) };
-        let (here, there) = (self.peers.own_name(), self.peers.name_of(node));
+        let here = self.peers.own_name();
+        let there = self.peers.name_of(node);
         let refuse = |text: String| Err(ApiError::because(Reason::NotAllowed, text));
         if self.control.has_denied(node) {
             return refuse(format!("{here} has denied {there}"));
@@ -182,7 +183,9 @@ impl ActionRequests {
 
 fn invitation(action: &Action<'_>, place: &Place, node: NodeId) -> Option<Invited> {
     let Cause::Invitation { meeting, member, message, .. } = action.cause else { return None };
-    let (meeting, member, folder) = (meeting.to_owned(), member.to_owned(), place.folder.clone());
+    let meeting = meeting.to_owned();
+    let member = member.to_owned();
+    let folder = place.folder.clone();
     Some(Invited { meeting, member, message, node, folder })
 }
 

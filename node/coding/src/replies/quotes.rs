@@ -6,7 +6,8 @@ use nexus_node_format::names::shown_name;
 
 /// Quotes the newest messages that fit into `total_max` characters, oldest first.
 pub(crate) fn newest(messages: &[Message], each_max: usize, total_max: usize) -> Vec<String> {
-    let (mut lines, mut length) = (Vec::new(), 0);
+    let mut lines = Vec::new();
+    let mut length = 0;
     for line in messages.iter().rev().map(|message| quote(message, each_max)) {
         length += line.chars().count() + 1;
         if length > total_max {
@@ -27,7 +28,8 @@ pub(crate) fn quote(message: &Message, chars_max: usize) -> String {
 /// Returns a text as a JSON string, which cannot end the quotation, begin another paragraph, or
 /// imitate the markup of a client.
 pub(crate) fn quote_text(original: &str, chars_max: usize) -> String {
-    let (mut text, mut length) = (String::new(), 0);
+    let mut text = String::new();
+    let mut length = 0;
     for letter in original.chars() {
         if length >= chars_max {
             text.push('…');

@@ -80,7 +80,8 @@ impl RoomSessions {
         self.all.update(|all| {
             all.retain(|session| session.key != key);
             if !is_broken && !run.session_id.is_empty() {
-                let (agent, id) = (run.agent.id().to_owned(), run.session_id.clone());
+                let agent = run.agent.id().to_owned();
+                let id = run.session_id.clone();
                 all.push_front(RoomSession { key, agent, id, message });
                 all.truncate(SESSIONS_MAX);
             }

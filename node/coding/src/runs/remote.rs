@@ -64,7 +64,8 @@ impl RemoteRuns {
             return;
         }
         self.records.send_modify(|all| push_recent(all, record));
-        let (this, token) = (Arc::clone(self), self.context.jobs.token());
+        let this = Arc::clone(self);
+        let token = self.context.jobs.token();
         self.context.jobs.spawn("coding run elsewhere", async move {
             token.run_until_cancelled(timeout(FOLLOW_TIMEOUT, this.follow_to_end(&id))).await;
         });
@@ -143,7 +144,8 @@ fn apply_response(known: &mut Run, answer: Result<Run, ApiError>, now: f64) {
             known.error = format!("{error} ({})", CodingCode::of(&error));
             // A lost connection does not end the run.
             if !error.is(Reason::DeviceOffline) {
-                (known.status, known.ended_at) = (RunStatus::Failed, Some(now));
+                known.status = RunStatus::Failed;
+                known.ended_at = Some(now);
             }
         }
     }

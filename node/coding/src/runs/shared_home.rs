@@ -116,7 +116,8 @@ pub(crate) fn fill_also_on(sessions: &mut [Session], here: &str) {
         places.entry((session.agent, session.id.clone())).or_default().push(machine(session));
     }
     for session in sessions {
-        let (own, all) = (machine(session), places.get(&(session.agent, session.id.clone())));
+        let own = machine(session);
+        let all = places.get(&(session.agent, session.id.clone()));
         session.also_on = all.into_iter().flatten().filter(|it| **it != own).cloned().collect();
     }
 }

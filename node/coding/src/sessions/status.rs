@@ -45,8 +45,8 @@ impl LiveStatus {
 
     /// Adds live state that session files lack: current activity and moves.
     pub(crate) async fn apply_to(&self, mut sessions: Vec<&mut Session>) -> Result<(), ApiError> {
-        let (open, turns) =
-            (self.terminals.open_sessions().await?, self.store.read(|all, _| all.turns()).await?);
+        let open = self.terminals.open_sessions().await?;
+        let turns = self.store.read(|all, _| all.turns()).await?;
         let runs = self.runs.list(usize::MAX);
         for session in &mut sessions {
             session.status = match (turns.get(&session.id), session.status) {

@@ -78,7 +78,8 @@ impl SessionStore {
             return;
         }
         let parent = self.context.data.join(CONTAINER_SESSIONS);
-        let (file, path) = (parent.join(session_key(agent, id)), folder.as_os_str().as_bytes());
+        let file = parent.join(session_key(agent, id));
+        let path = folder.as_os_str().as_bytes();
         let write = |()| nexus_rt::write_atomic(&file, path, 0o600);
         if let Err(error) = fs::create_dir_all(&parent).and_then(write) {
             tracing::warn!(%error, "cannot write {}", file.display());

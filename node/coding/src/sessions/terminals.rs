@@ -130,7 +130,8 @@ impl Terminals {
     /// Returns a response that overrides a hook's normal one if its session has moved or its turn
     /// was interrupted.
     pub fn override_hook(&self, event: &ParsedHook) -> Option<HookAnswer> {
-        let (agent, session) = (event.agent(), event.session());
+        let agent = event.agent();
+        let session = event.session();
         let why = self.block_reason(agent, session)?;
         let output = match event.kind() {
             Kind::Prompt => Some(client::block(&why)),

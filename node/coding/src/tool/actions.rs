@@ -120,7 +120,8 @@ impl Actions {
 
     /// Lists the sessions of one machine or of all.
     async fn list(&self, by: &str, input: &CodingAgentsInput, limit: usize) -> SessionList {
-        let (agent, workspace) = (input.agent, input.workspace.clone());
+        let agent = input.agent;
+        let workspace = input.workspace.clone();
         let filter = SessionFilter { agent, workspace, limit, ..SessionFilter::default() };
         self.lists.list_sessions(by, &filter, input.device.as_deref()).await
     }
@@ -128,7 +129,8 @@ impl Actions {
 
 /// Returns the note for the last messages of a session, which says how many are left out.
 fn transcript_note(session: &Session, shown: usize) -> String {
-    let (id, all) = (&session.id, session.messages);
+    let id = &session.id;
+    let all = session.messages;
     match (all as usize).saturating_sub(shown) {
         0 => QUOTED_NOTE.to_owned(),
         count => format!(

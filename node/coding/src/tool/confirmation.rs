@@ -125,12 +125,14 @@ impl Confirmations {
         let (agent, session_id) = parse_session_key(by).unwrap_or_else(|| {
             (input.agent.unwrap_or_else(nexus_vendors::default_agent), by.to_owned())
         });
-        let (tool, shown_input) = (CodingAgents::NAME.to_owned(), json!({"command": description}));
+        let tool = CodingAgents::NAME.to_owned();
+        let shown_input = json!({"command": description});
         let asked =
             ApprovalPrompt { agent, session_id, folder: PathBuf::new(), tool, input: shown_input };
         let answer = PromptForwarder(Arc::downgrade(&self.approvals)).answer(asked);
-        let (actions, by, request_id) =
-            (Arc::clone(&self.actions), by.to_owned(), request_id.map(str::to_owned));
+        let actions = Arc::clone(&self.actions);
+        let by = by.to_owned();
+        let request_id = request_id.map(str::to_owned);
         let work = async move {
             let why = match timeout(ANSWER_TIMEOUT, answer).await {
                 Ok(Decision::Allow(_)) => {
@@ -143,7 +145,8 @@ impl Confirmations {
             };
             Err(ApiError::because(Reason::NotAllowed, why))
         };
-        let ((sender, outcome), token) = (watch::channel(None), self.jobs.token());
+        let (sender, outcome) = watch::channel(None);
+        let token = self.jobs.token();
         self.jobs.spawn("coding confirmation", async move {
             sender.send_replace(Box::pin(token.run_until_cancelled(work)).await);
         });

@@ -111,7 +111,8 @@ impl Installer {
         placed.notes.extend(new_parents.iter().map(|parent| {
             format!("session {parent} was copied only as this fork's history, and has not moved")
         }));
-        let (key, folder) = (session_key(placed.agent, &placed.session), placed.folder.clone());
+        let key = session_key(placed.agent, &placed.session);
+        let folder = placed.folder.clone();
         // The responses in the files of a fork's parents were generated on another machine, too.
         for (before, parent) in parents_before {
             let period = remote_period(&before, &self.store.model_responses(agent, &parent).await?);

@@ -164,7 +164,8 @@ impl Assignments {
         tokens: Option<u64>,
         what: Observation,
     ) -> Result<(), ProposeError> {
-        let (task, epoch) = (assignment.task.id, assignment.work.epoch);
+        let task = assignment.task.id;
+        let epoch = assignment.work.epoch;
         propose(&self.context.cluster, BoardCommand::Observe { task, epoch, tokens, what }).await
     }
 
@@ -196,7 +197,8 @@ impl Assignments {
         tokens: Option<u64>,
         report: Report,
     ) -> Result<(), RepoError> {
-        let (task, epoch) = (assignment.task.id, assignment.work.epoch);
+        let task = assignment.task.id;
+        let epoch = assignment.work.epoch;
         let command = RepoCommand::Report { task, epoch, tokens, report };
         nexus_node_repos::propose(&self.context.cluster, command).await
     }

@@ -179,7 +179,8 @@ impl Checkpoints {
         let same = code.checkpoint.filter(|_| previous.as_ref() == Some(&id));
         let copies = same.map_or(0, |same| same.files.copies.len());
         if copies < 2 {
-            let (task, session) = (Some(assignment.task.id), id.session.as_ref());
+            let task = Some(assignment.task.id);
+            let session = id.session.as_ref();
             let files = self.replicas.publish_for(task, &code.repo, &id.files, session).await?;
             if files.copies.len() > copies {
                 locked.update(|record| record.propose(&id)).await?;
@@ -201,7 +202,8 @@ impl Checkpoints {
             Some(owner) => self.assignments.tokens_used(assignment, owner).await,
             None => None,
         };
-        let (task, epoch) = (assignment.task.id, assignment.work.epoch);
+        let task = assignment.task.id;
+        let epoch = assignment.work.epoch;
         let report = Report::Checkpoint(checkpoint);
         propose(&self.context.cluster, RepoCommand::Report { task, epoch, tokens, report }).await
     }

@@ -82,7 +82,8 @@ impl Cleanup {
                     Err(error)
                         if error.is_transient() || matches!(error, RepoError::Conflict(_)) =>
                     {
-                        let (task, shown) = (task.id.0, folder.display());
+                        let task = task.id.0;
+                        let shown = folder.display();
                         tracing::debug!(task, %error, "cannot remove {shown} yet");
                         failed.insert(folder, Some(Instant::now() + RETRY_INTERVAL));
                     }
@@ -163,7 +164,8 @@ impl Cleanup {
         folder: &Path,
     ) -> Result<Vec<String>, RepoError> {
         let replicas = &self.repos.replicas;
-        let (owner, replica) = (replicas.owner_clone(repo).await?, replicas.open(repo).await?);
+        let owner = replicas.owner_clone(repo).await?;
+        let replica = replicas.open(repo).await?;
         let workspace = Workspace::new(folder.to_owned(), replica, owner);
         self.checkpoints.rescue(task, &workspace).await?;
         let aside = self.folders.aside(task);
@@ -192,7 +194,8 @@ impl Cleanup {
     /// Brings a task's result into the offered folder, if that is possible now.
     async fn fetch_result(&self, work: &Workflow, project: &str) -> Option<CommitId> {
         let code = work.code.as_ref()?;
-        let (offer, result) = (self.offer_of(&code.repo, project)?, code.result.as_ref()?);
+        let offer = self.offer_of(&code.repo, project)?;
+        let result = code.result.as_ref()?;
         export(&self.context, &self.repos, &code.repo, result, &offer).await.ok()?;
         Some(result.commit.clone())
     }
@@ -205,9 +208,11 @@ impl Cleanup {
         let Some((offer, base)) = self.offer_of(&code.repo, project).zip(code.base.as_ref()) else {
             return Ok(());
         };
-        let (replicas, base) = (&self.repos.replicas, base.commit.clone());
+        let replicas = &self.repos.replicas;
+        let base = base.commit.clone();
         let replica = replicas.open(&code.repo).await?;
-        let (clone, pattern) = (PathBuf::from(offer.folder), format!("{}-*", offer_branch(task)));
+        let clone = PathBuf::from(offer.folder);
+        let pattern = format!("{}-*", offer_branch(task));
         let import = move || {
             let mut found = Vec::new();
             for branch in abandoned_branches(&clone, &pattern)? {
@@ -229,7 +234,8 @@ impl Cleanup {
     /// Returns this machine's offer for a project, if its folder has a repository's history. The
     /// machine that made a result may have offered another one.
     fn offer_of(&self, repo: &RepoId, project: &str) -> Option<Offer> {
-        let (settings, cluster) = (self.settings.own(), &self.context.cluster);
+        let settings = self.settings.own();
+        let cluster = &self.context.cluster;
         let offer = settings.offer_for(project)?;
         let repository = nexus_node_repos::repository(cluster, repo).ok()?;
         repository.holder(cluster.node()).filter(|it| it.offers.contains(&offer.project))?;

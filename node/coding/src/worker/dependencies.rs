@@ -62,8 +62,10 @@ pub(crate) fn with_gaps(
     work: &Workflow,
     repo: Option<&RepoId>,
 ) -> Result<(Vec<Dependency>, Vec<TaskId>), Fault> {
-    let (mut seen, mut found) = (BTreeSet::new(), Vec::new());
-    let (mut unread, mut contained) = (BTreeSet::new(), BTreeSet::new());
+    let mut seen = BTreeSet::new();
+    let mut found = Vec::new();
+    let mut unread = BTreeSet::new();
+    let mut contained = BTreeSet::new();
     let mut next = VecDeque::from(tasks::needs_with_subtasks(state, work)?);
     while let Some(id) = next.pop_front() {
         if seen.contains(&id) {

@@ -305,7 +305,8 @@ impl FirstReviews {
 
     /// Deletes the checkouts whose names have a prefix. No agent could write there.
     async fn delete_folders(&self, prefix: String) {
-        let (root, placeholders) = (self.root(), Arc::clone(&self.placeholders));
+        let root = self.root();
+        let placeholders = Arc::clone(&self.placeholders);
         let delete = move || {
             for entry in fs::read_dir(root).into_iter().flatten().flatten() {
                 if !entry.file_name().to_string_lossy().starts_with(&prefix) {

@@ -26,7 +26,8 @@ pub(crate) struct Folders {
 
 impl Folders {
     pub(crate) fn new(components: &Components) -> Arc<Self> {
-        let (context, root) = (components.context.clone(), components.repos.folders.tasks.clone());
+        let context = components.context.clone();
+        let root = components.repos.folders.tasks.clone();
         let placeholders = Placeholders::new(&components.runs, &root);
         Arc::new(Self { context, root, placeholders, locks: Mutex::default() })
     }

@@ -99,7 +99,8 @@ impl FollowUps {
     }
 
     async fn wait_until_quiet(&self, task: &Task, folder: &Path) {
-        let (visits, mut known) = (Visits::of(folder), None);
+        let visits = Visits::of(folder);
+        let mut known = None;
         let closed = || async {
             while visits.has_shell() {
                 sleep(POLL_INTERVAL).await;
@@ -183,7 +184,8 @@ impl FollowUps {
             // Without checkpoints, a person's edits look like those of an agent that has failed.
             None if work.repo().is_none() && work.stage != Stage::Review => return Ok(()),
             None if visits.had_shell() => {
-                let (opened_at, was_open) = (visits.shell_opened_at(), visits.has_shell());
+                let opened_at = visits.shell_opened_at();
+                let was_open = visits.has_shell();
                 if self.edits(task, &folder).await?.is_none() {
                     // A short command may have come and gone during the comparison.
                     if !was_open && visits.shell_opened_at() == opened_at {
@@ -260,8 +262,8 @@ impl FollowUps {
         };
         let saved = code.checkpoint.as_ref().map_or(&base, |it| &it.files.commit).clone();
         let replicas = &self.repos.replicas;
-        let (replica, owner) =
-            (replicas.open(&code.repo).await?, replicas.owner_clone(&code.repo).await?);
+        let replica = replicas.open(&code.repo).await?;
+        let owner = replicas.owner_clone(&code.repo).await?;
         let folder = folder.to_owned();
         let compare = move || {
             let workspace = Workspace::new(folder, replica.clone(), owner);

@@ -91,7 +91,8 @@ impl Health {
             }
             Err(error) => return Err(error),
         };
-        let (cluster, is_healthy) = (&self.context.cluster, problem.is_none());
+        let cluster = &self.context.cluster;
+        let is_healthy = problem.is_none();
         let row = repository(cluster, repo)?;
         let logged = row.holder(cluster.node()).and_then(|holder| holder.problem.clone());
         let command = |problem| RepoCommand::SetProblem { repo: repo.to_owned(), problem };

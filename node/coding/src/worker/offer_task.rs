@@ -71,8 +71,10 @@ impl Policy for OfferTasks {
     type Prepared = Prepared;
 
     async fn submit_follow_up(&self, attempt: &Attempt) -> Result<bool, TaskError> {
-        let (assignment, folder) = (&attempt.assignment, &attempt.folder);
-        let (work, visits) = (&assignment.work, Visits::of(folder));
+        let assignment = &attempt.assignment;
+        let folder = &attempt.folder;
+        let work = &assignment.work;
+        let visits = Visits::of(folder);
         let has_prompt = visits.prompt().is_some();
         let is_follow_up = work.code.as_ref().is_some_and(|it| it.is_follow_up == Some(true));
         if !is_follow_up || !(has_prompt || visits.had_shell()) {
@@ -208,7 +210,8 @@ impl OfferTasks {
             let submit = || self.submit(attempt, repo, &prepared, ending, tokens, &changes);
             let result = steps.run(attempt, submit).await;
             let Err(TaskError::Permanent(why)) = result else { return result };
-            (prepared.repo, prepared.unpublished) = (None, Some(why));
+            prepared.repo = None;
+            prepared.unpublished = Some(why);
         }
         // Without a commit, the submission has no remarks.
         let (outcome, shortfall) = ending.judge(true);
@@ -292,7 +295,8 @@ impl OfferTasks {
         attempt: &Attempt,
         prepared: &mut Prepared,
     ) -> Result<Vec<DependencyResult>, TaskError> {
-        let (cluster, work) = (&self.context.cluster, &attempt.assignment.work);
+        let cluster = &self.context.cluster;
+        let work = &attempt.assignment.work;
         let repo = prepared.repo.as_ref();
         let mut results = Vec::new();
         let (earlier, gaps) =
@@ -372,7 +376,8 @@ impl OfferTasks {
                 }
                 Err(error) if error.is_transient() => return Err(error.into()),
                 Err(error) => {
-                    (prepared.repo, prepared.unpublished) = (None, Some(error.to_string()));
+                    prepared.repo = None;
+                    prepared.unpublished = Some(error.to_string());
                 }
             }
         }
@@ -392,7 +397,8 @@ impl OfferTasks {
         ending: &Ending,
         tokens: Option<u64>,
     ) -> Result<WorktreeChanges, TaskError> {
-        let (jobs, assignment) = (&self.context.jobs, &attempt.assignment);
+        let jobs = &self.context.jobs;
+        let assignment = &attempt.assignment;
         let tree = self.folders.worktree(&assignment.task, &prepared.folder);
         let own = tree.clone();
         let message = ending.commit_message.clone().unwrap_or_else(|| attempt.title().to_owned());
@@ -475,7 +481,8 @@ impl OfferTasks {
     ) -> Result<Stored, RepoError> {
         let replica = self.repos.replicas.open(repo).await?;
         let clone = PathBuf::from(&attempt.offer.folder);
-        let (folder, id) = (prepared.folder.clone(), commit.to_owned());
+        let folder = prepared.folder.clone();
+        let id = commit.to_owned();
         // The agent can redirect its worktree's `.git`, so the commit comes from the clone itself.
         // Only the folder of a moved agent has objects of its own.
         let import = move || {
@@ -504,7 +511,9 @@ impl OfferTasks {
             place.push_str(&format!(" in {folder}"));
         }
         if has_repositories {
-            let (machine, commit, base) = (self.peers.own_name(), &changes.commit, &changes.base);
+            let machine = self.peers.own_name();
+            let commit = &changes.commit;
+            let base = &changes.base;
             place.push_str(&format!(" on {machine}: commit {commit:.12}, based on {base:.12}"));
         }
         let mut sentences = vec![if changes.files.is_empty() {

@@ -74,7 +74,8 @@ pub(crate) async fn attach(context: &Context, offer: &Offer) -> Result<RepoId, R
         holder.offers.contains(&offer.project) && (holder.is_added || holder.folder == offer.folder)
     });
     if !is_attached {
-        let (name, folder) = (offer.project.clone(), offer.folder.clone());
+        let name = offer.project.clone();
+        let folder = offer.folder.clone();
         propose(cluster, RepoCommand::Attach { repo: repo.clone(), name, folder }).await?;
     }
     Ok(repo)
@@ -90,6 +91,7 @@ pub(crate) async fn export(
 ) -> Result<(), RepoError> {
     repos.replicas.fetch_stored(repo, stored).await?;
     let replica = repos.replicas.open(repo).await?;
-    let (folder, commit) = (PathBuf::from(&offer.folder), stored.commit.clone());
+    let folder = PathBuf::from(&offer.folder);
+    let commit = stored.commit.clone();
     blocking(&context.jobs, move || replica.export(&folder, &commit)).await
 }

@@ -90,7 +90,8 @@ fn goal(state: &dyn Read, parent: TaskId) -> Result<String, Fault> {
 }
 
 fn answers(state: &dyn Read, work: &Workflow) -> Result<String, Fault> {
-    let (subtasks, mut text) = (tasks::subtasks(state, work)?, String::new());
+    let subtasks = tasks::subtasks(state, work)?;
+    let mut text = String::new();
     for task in &subtasks {
         text += &format!("\n\nTask {} ({}) ", task.id, prompt::title(task));
         if task.stage() != Stage::Done {

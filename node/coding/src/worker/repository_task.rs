@@ -82,7 +82,8 @@ impl Policy for RepositoryTasks {
     type Prepared = Prepared;
 
     async fn submit_follow_up(&self, attempt: &Attempt) -> Result<bool, TaskError> {
-        let (steps, repo) = (&self.steps, attempt.repo()?);
+        let steps = &self.steps;
+        let repo = attempt.repo()?;
         let visits = Visits::of(&attempt.folder);
         let has_prompt = visits.prompt().is_some();
         // If a restart has cut off the run of a follow-up, the agent resumes it.
@@ -101,7 +102,8 @@ impl Policy for RepositoryTasks {
     }
 
     async fn prepare(&self, attempt: &Attempt) -> Result<Prepared, TaskError> {
-        let (steps, repo) = (&self.steps, attempt.repo()?);
+        let steps = &self.steps;
+        let repo = attempt.repo()?;
         steps.run(attempt, || self.require_environment(attempt, repo)).await?;
         steps.run(attempt, || self.prepare_workspace(attempt, repo)).await
     }
@@ -118,7 +120,8 @@ impl Policy for RepositoryTasks {
         attempt: &'a Attempt,
         prepared: &mut Prepared,
     ) -> Result<Turn<'a>, TaskError> {
-        let (steps, repo) = (&self.steps, attempt.repo()?);
+        let steps = &self.steps;
+        let repo = attempt.repo()?;
         let session = attempt.session().filter(|_| prepared.has_session);
         if attempt.assignment.work.phase().is_some() {
             let current = &*prepared;
@@ -126,7 +129,8 @@ impl Policy for RepositoryTasks {
             prepared.workspace = steps.run(attempt, || self.mount(attempt, repo)).await?;
             return Ok(Turn { folder: attempt.folder.clone(), session, paragraphs });
         }
-        let (is_stale, has_failed) = (AtomicBool::new(prepared.is_resumed), AtomicBool::new(false));
+        let is_stale = AtomicBool::new(prepared.is_resumed);
+        let has_failed = AtomicBool::new(false);
         let make_ready = || self.make_ready(attempt, repo, &is_stale, &has_failed);
         let update = steps.run(attempt, make_ready).await?;
         prepared.is_up_to_date = update.is_clean;
@@ -267,7 +271,8 @@ impl RepositoryTasks {
             notes: Vec::new(),
         };
         let gaps = if let Some(resumed) = resumed {
-            (prepared.has_session, prepared.summary) = (resumed.has_session, resumed.summary);
+            prepared.has_session = resumed.has_session;
+            prepared.summary = resumed.summary;
             resumed.notes
         } else {
             let commit = Box::pin(self.choose_base(attempt, repo, &mut prepared.notes)).await?;

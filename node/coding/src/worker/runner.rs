@@ -222,7 +222,8 @@ impl TaskRunner {
             return self.give_back(&attempt.assignment, why, tokens).await;
         } else if has_repositories && attempt.assignment.work.repo().is_none() {
             // Another machine would start without these files.
-            let (machine, folder) = (self.machine(), &run.workspace);
+            let machine = self.machine();
+            let folder = &run.workspace;
             failure(format!(
                 "the agent failed: {} (its work is in {folder} on {machine})",
                 run.error
@@ -241,7 +242,8 @@ impl TaskRunner {
         outage: Outage,
         tokens: Option<u64>,
     ) {
-        let (assignment, agent) = (&attempt.assignment, attempt.agent());
+        let assignment = &attempt.assignment;
+        let agent = attempt.agent();
         let interruptions = self.assignments.interruptions(assignment);
         let problem = if outage.needs_login {
             let ran = run.started_at..run.ended_at.unwrap_or(run.started_at);
@@ -263,7 +265,8 @@ impl TaskRunner {
     async fn start_error(&self, attempt: &Attempt, run: &Run) -> Option<String> {
         let is_early = run.tools == 0 && run.output.is_empty() && attempt.image().is_none();
         let repo = attempt.assignment.work.repo().filter(|_| is_early)?;
-        let (trials, agent) = (&self.settings.trials, attempt.agent());
+        let trials = &self.settings.trials;
+        let agent = attempt.agent();
         if let Some(error) = trials.run(repo, &attempt.offer, agent).await.and_then(|it| it.error) {
             return Some(error);
         }

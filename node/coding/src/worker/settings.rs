@@ -295,7 +295,8 @@ impl WorkerSettings {
     /// Checks that an offer takes neither the place of an added repository, nor the name of another
     /// folder.
     fn check_replaces_nothing(&self, offer: &command::Offer) -> Result<(), ApiError> {
-        let (cluster, folder) = (&self.context.cluster, &offer.folder);
+        let cluster = &self.context.cluster;
+        let folder = &offer.folder;
         let has_name = |name: &str| name.eq_ignore_ascii_case(&offer.project);
         let all = cluster.read_local(|view| repos::all(view)).map_err(ApiError::internal)?;
         let added = all.iter().find_map(|repo| {

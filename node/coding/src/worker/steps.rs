@@ -69,7 +69,8 @@ impl Steps {
         let assignment = &attempt.assignment;
         let current = self.assignments.reload(assignment).ok_or(TaskError::Abandoned)?;
         let mut shown = current.work.code.and_then(|code| code.blocked);
-        let (mut failures, mut blocked_since) = (0, None);
+        let mut failures = 0;
+        let mut blocked_since = None;
         while self.assignments.may_continue(assignment) {
             let why = match Box::pin(step()).await {
                 // An older cluster has no way to show the reason for waiting.

@@ -22,7 +22,8 @@ fn to_strict_json(text: &str) -> Vec<u8> {
         bytes.filter(|byte| **byte != b'\n').for_each(|byte| *byte = b' ');
     };
     let mut scanner = Scanner::new(text, &ScannerOptions::default());
-    let (mut comma, mut is_after_value) = (None, false);
+    let mut comma = None;
+    let mut is_after_value = false;
     // The strict parser reports whatever stops the scanner.
     while let Ok(Some(token)) = scanner.scan() {
         let range = scanner.token_start()..scanner.token_end();

@@ -150,8 +150,8 @@ impl Bearer {
     /// Waits until the token is revoked or has expired, and returns the error for its client.
     #[boxed]
     pub async fn ended(&self, context: &Context) -> ApiError {
-        let (mut log, mut runs) =
-            (context.cluster.members_changed(), context.tokens.runs_changed());
+        let mut log = context.cluster.members_changed();
+        let mut runs = context.tokens.runs_changed();
         loop {
             if let Err(error) = self.check(context) {
                 return error;

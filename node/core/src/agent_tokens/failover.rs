@@ -42,7 +42,8 @@ impl Bearer {
         if let Some(process) = process_to_log(&event)
             && self.logged_conversation(context, process)?.as_ref() != Some(&event.id)
         {
-            let (process, conversation) = (process.to_owned(), event.id.clone());
+            let process = process.to_owned();
+            let conversation = event.id.clone();
             propose(context, "hook", TokenCommand::BindProcess { process, conversation }).await?;
         }
         Ok(Some(event))

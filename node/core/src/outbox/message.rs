@@ -177,7 +177,8 @@ impl QueuedMessage {
         if matches!(end, End::Sent { .. }) {
             self.post.text.clear();
         }
-        (self.end, self.ended_at) = (Some(end), at);
+        self.end = Some(end);
+        self.ended_at = at;
     }
 
     /// Encodes the message for its file.

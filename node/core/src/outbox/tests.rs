@@ -49,7 +49,8 @@ async fn outcome_is_reported_once_and_retained() {
     let data = tempfile::tempdir().unwrap();
     let outbox = open(data.path());
     let add = async |id: &str| outbox.add(message("codex:a", id, 100)).await.unwrap().number;
-    let (sent, expired) = (add("r-1").await, add("r-2").await);
+    let sent = add("r-1").await;
+    let expired = add("r-2").await;
     let refused = add("r-3").await;
     outbox.end(sent, End::Sent { message: 7 }, 200).await;
     outbox.end(expired, End::Expired, 200).await;
@@ -132,7 +133,8 @@ async fn outbox_is_bounded_and_keeps_damaged_files() {
 
 #[tokio::test]
 async fn outbox_is_copied_to_a_recovered_folder() {
-    let (old, new) = (tempfile::tempdir().unwrap(), tempfile::tempdir().unwrap());
+    let old = tempfile::tempdir().unwrap();
+    let new = tempfile::tempdir().unwrap();
     copy(old.path(), new.path()).unwrap();
     assert_eq!(std::fs::read_dir(new.path()).unwrap().count(), 0, "there was nothing");
     let waits = open(old.path()).add(message("codex:a", "r", 1)).await.unwrap();

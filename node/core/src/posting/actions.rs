@@ -59,7 +59,9 @@ async fn send_next(context: &Context) -> bool {
 }
 
 async fn send(context: &Context, action: StoredAction) -> Result<bool, OutboxError> {
-    let (actions, id, earlier) = (&context.actions, action.shown.id, action.last_tick);
+    let actions = &context.actions;
+    let id = action.shown.id;
+    let earlier = action.last_tick;
     let last_tick = earlier.unwrap_or_else(|| context.action_deadline());
     let with = |last_tick| move |it| Some(StoredAction { last_tick, ..it });
     // From now on, only the log can say that it was not applied. It may have been discarded.

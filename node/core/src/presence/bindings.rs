@@ -72,7 +72,8 @@ impl Bindings {
     pub(super) fn finish(&mut self, tool_use: &str, process: Option<&str>, now: u64) {
         let key = (tool_use.to_owned(), process.unwrap_or_default().to_owned());
         if let Some(bound) = self.bound.get_mut(&key) {
-            (bound.at, bound.is_done) = (now, true);
+            bound.at = now;
+            bound.is_done = true;
         }
     }
 

@@ -72,7 +72,8 @@ pub(crate) struct PendingReport {
 impl PendingReport {
     /// Creates a report with only an activity.
     pub(crate) fn new(activity: Activity) -> Self {
-        let (cwd, title) = (String::new(), String::new());
+        let cwd = String::new();
+        let title = String::new();
         Self {
             activity,
             client: None,
@@ -148,7 +149,8 @@ impl PendingReport {
         is_stale: bool,
         has_unconfirmed_mail: bool,
     ) -> Vec<Report> {
-        let (mut row, mut reports) = (row.clone(), Vec::new());
+        let mut row = row.clone();
+        let mut reports = Vec::new();
         for &status in self.skipped_statuses(row.status) {
             reports.extend(Self::new(Activity::Status(status)).to_report(&row, false, false));
             row.status = status;
@@ -382,7 +384,8 @@ mod tests {
         let titled = |title: &str| PendingReport { title: title.into(), ..report(IDLE) };
         let arrived = PendingReport { arrived: 3, ..report(IDLE) };
         let announced = PendingReport { announced: 3, ..report(Activity::Announced) };
-        let (idle, offline) = (row(Status::Idle), row(Status::Offline));
+        let idle = row(Status::Idle);
+        let offline = row(Status::Offline);
         let listens = CallerRow { listens: Some(true), ..offline.clone() };
         for (what, pending, row, stale, has_unconfirmed_mail, expected) in [
             ("unchanged", report(IDLE), &idle, false, false, None),

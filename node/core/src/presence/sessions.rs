@@ -121,7 +121,8 @@ mod tests {
 
     #[test]
     fn history_maps_past_times_to_earlier_conversations() {
-        let (mut sessions, mut past) = (Sessions::default(), PastMappings::default());
+        let mut sessions = Sessions::default();
+        let mut past = PastMappings::default();
         for (session, earlier, at) in [("b", "a", 10), ("c", "b", 20)] {
             past.record(&sessions, earlier, at);
             sessions.continue_session(session, earlier);

@@ -135,7 +135,8 @@ const WORKING: Activity = Activity::Status(Status::Working);
 
 fn event(id: &str, activity: Activity) -> HookEvent {
     let client = Client::Claude;
-    let (cwd, title) = ("/src/app".to_owned(), String::new());
+    let cwd = "/src/app".to_owned();
+    let title = String::new();
     HookEvent { id: id.to_owned(), client, cwd, title, activity, starts_run: false }
 }
 
@@ -190,7 +191,8 @@ async fn events_are_batched_into_few_entries() {
         node.status(id, Status::Idle).await;
     }
     node.written().await;
-    let (before, since) = (node.applied(), Instant::now());
+    let before = node.applied();
+    let since = Instant::now();
     for activity in [WORKING, IDLE, WORKING] {
         for id in &ids {
             node.report(id, activity);
@@ -336,7 +338,8 @@ async fn later_event_of_the_same_run_confirms_delivery() {
         is_question: None,
     };
     let register = |incarnation| {
-        let (client, cwd) = (Client::Claude, String::new());
+        let client = Client::Claude;
+        let cwd = String::new();
         Command::Conversation(ConversationCommand::Register { client, cwd, incarnation })
     };
     let take = Command::Mail(MailCommand::Take { limit: 1 });
@@ -400,7 +403,9 @@ async fn calls_are_written_once_a_minute_at_most() {
 #[tokio::test(flavor = "multi_thread")]
 async fn token_cannot_evict_the_tool_uses_processes_and_instances_of_the_host() {
     let node = TestNode::new().await;
-    let (presence, process, flooder) = (&node.presence, "host/7/1", "claude:b~token.ci");
+    let presence = &node.presence;
+    let process = "host/7/1";
+    let flooder = "claude:b~token.ci";
     presence.bind("toolu_1", Some(process), "claude:a");
     presence.note_process(process, "claude:a");
     presence.note_identified("mcp-a");

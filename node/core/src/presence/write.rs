@@ -95,7 +95,8 @@ impl Presence {
     }
 
     async fn watch_online(&self) {
-        let (node, now) = (self.cluster.node(), self.clock.boot_millis());
+        let node = self.cluster.node();
+        let now = self.clock.boot_millis();
         let mut after = String::new();
         loop {
             let found = match self
@@ -125,7 +126,8 @@ impl Presence {
     /// for a quorum.
     async fn save_loop(&self, jobs: &Jobs, token: &CancellationToken) {
         while token.run_until_cancelled(self.unsaved.notified()).await.is_some() {
-            let (file, state) = (self.file.clone(), Self::saved_state(&self.lock()));
+            let file = self.file.clone();
+            let state = Self::saved_state(&self.lock());
             // This is not cancelled, since two writers at the same time would mix their output.
             if let Err(error) = jobs.blocking("save presence", move || file.write(&state)).await {
                 tracing::warn!(%error, "presence: not saved");
@@ -185,7 +187,8 @@ impl Presence {
     /// Writes as many pending reports as fit into one entry. Returns whether anything was written.
     async fn write_reports(&self) -> Result<bool, ProposeError> {
         let pending_reports = self.lock().queue.pending();
-        let (mut reports, mut registered) = (Vec::new(), 0);
+        let mut reports = Vec::new();
+        let mut registered = 0;
         let mut written = Vec::new();
         for (id, revision, pending) in pending_reports {
             let is_full = reports.len() + REPORTS_PER_CONVERSATION_MAX > limits::REPORTS_MAX;
@@ -235,7 +238,8 @@ impl Presence {
 
     /// Returns the next step for a pending report, given the local state.
     fn step(&self, id: &str, pending: &PendingReport) -> Result<Step, ProposeError> {
-        let (node, now) = (self.cluster.node(), self.clock.boot_millis());
+        let node = self.cluster.node();
+        let now = self.clock.boot_millis();
         let query = |view: &View<'_>| -> Result<Step, Fault> {
             let row = caller_row(view, id)?;
             let is_here = row.as_ref().is_some_and(|row| row.home == node);

@@ -113,10 +113,13 @@ async fn a_new_vendor_is_detected_run_listed_and_searched() {
 #[test]
 fn a_new_vendor_is_installed_and_uninstalled() {
     let (home, homes) = machine();
-    let (folder, before) = (homes.of(AGENT), "{\"theme\": \"dark\"}\n");
-    let (vendor, settings) = (homes.vendor(AGENT), folder.join("settings.json"));
+    let folder = homes.of(AGENT);
+    let before = "{\"theme\": \"dark\"}\n";
+    let vendor = homes.vendor(AGENT);
+    let settings = folder.join("settings.json");
     fs::write(&settings, before).unwrap();
-    let (program, environment) = ("/opt/nexus".into(), BTreeMap::new());
+    let program = "/opt/nexus".into();
+    let environment = BTreeMap::new();
     let setup = Setup {
         home: home.path().into(),
         program,

@@ -68,8 +68,10 @@ fn find_list(answer: &str) -> Option<(&str, &str)> {
 /// Splits a JSON list from the text after it. Removes comments and trailing commas, and escapes
 /// line breaks in strings. Returns `None` if the list does not end.
 fn repair(text: &str) -> Option<(String, &str)> {
-    let (mut json, mut letters) = (String::new(), text.chars());
-    let (mut depth, mut is_in_string) = (0_usize, false);
+    let mut json = String::new();
+    let mut letters = text.chars();
+    let mut depth = 0_usize;
+    let mut is_in_string = false;
     loop {
         let letter = letters.next()?;
         match (is_in_string, letter) {
@@ -98,8 +100,11 @@ fn repair(text: &str) -> Option<(String, &str)> {
 
 /// Reads one subtask. `labels` has the name by which dependencies refer to each subtask.
 fn subtask(item: &Value, labels: &[String]) -> Result<Subtask, String> {
-    let (mut title, mut text, mut project) = (String::new(), String::new(), String::new());
-    let (mut criteria, mut after) = (Vec::new(), Vec::new());
+    let mut title = String::new();
+    let mut text = String::new();
+    let mut project = String::new();
+    let mut criteria = Vec::new();
+    let mut after = Vec::new();
     for (key, value) in item.as_object().ok_or("it must be a JSON object")? {
         let values = value.as_array().map_or(std::slice::from_ref(value), Vec::as_slice);
         let values = values.iter().filter(|it| !it.is_null() && it.as_str() != Some(""));
@@ -191,7 +196,9 @@ mod tests {
 
         #[test]
         fn rendered_plans_round_trip(text in r#"(.|\n|```|"subtasks": \[|,\]|//|\\){0,30}"#) {
-            let (title, text, project) = ("A".to_owned(), text.trim().to_owned(), String::new());
+            let title = "A".to_owned();
+            let text = text.trim().to_owned();
+            let project = String::new();
             let subtasks = vec![Subtask { title, text, criteria: vec![], project, after: vec![] }];
             let answer = format!("Before.\n{}\nAfter.", render(&subtasks));
             let comment = "Before.\n\nAfter.".to_owned();

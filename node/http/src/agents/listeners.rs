@@ -60,8 +60,8 @@ impl AgentServer {
 
     async fn wait_for_first_token(&self) {
         let context = self.context();
-        let (mut log, mut runs) =
-            (context.cluster.members_changed(), context.tokens.runs_changed());
+        let mut log = context.cluster.members_changed();
+        let mut runs = context.tokens.runs_changed();
         let has_logged = || context.cluster.read_local(|view| Ok(!tokens::all(view)?.is_empty()));
         while context.tokens.runs().is_empty() && !has_logged().unwrap_or(false) {
             tokio::select! {
@@ -151,8 +151,10 @@ impl AgentServer {
     async fn serve_lan(self: &Arc<Self>, listener: TcpListener, port: u16) {
         let connections_max = ConnectionLimits::current().lan;
         tracing::info!(port, connections_max, "accepting agent tokens on the LAN");
-        let (context, jobs) = (self.context(), &self.shared.jobs);
-        let (data, cluster) = (Arc::clone(&context.data), context.cluster.clone());
+        let context = self.context();
+        let jobs = &self.shared.jobs;
+        let data = Arc::clone(&context.data);
+        let cluster = context.cluster.clone();
         let connections = HttpListener::for_tokens(listener, connections_max);
         let config = move |_local: SocketAddr| tls_config(&data, &cluster);
         let (listener, accept) = TlsListener::new(connections, port, jobs.clone(), config);

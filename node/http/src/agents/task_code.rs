@@ -60,7 +60,8 @@ async fn branches(
     Extension(bearer): Extension<Bearer>,
     path: Result<Path<u64>, PathRejection>,
 ) -> Answer<TaskBranches> {
-    let (token, task) = (token_name(&bearer)?, TaskId(parse_path(path)?));
+    let token = token_name(&bearer)?;
+    let task = TaskId(parse_path(path)?);
     Ok(Json(server.shared.node.agents.repos.registry.token_branches(token, task).await?))
 }
 
@@ -70,7 +71,8 @@ async fn fetch(
     path: Result<Path<u64>, PathRejection>,
     body: Result<Bytes, BytesRejection>,
 ) -> Result<Response, ErrorResponse> {
-    let (token, task) = (token_name(&bearer)?, TaskId(parse_path(path)?));
+    let token = token_name(&bearer)?;
+    let task = TaskId(parse_path(path)?);
     let request: PackRequest = parse_body(body)?;
     let permit = acquire(&server.transfers.fetches, FETCH_QUEUE_TIMEOUT).await?;
     let registry = &server.shared.node.agents.repos.registry;
@@ -91,7 +93,8 @@ async fn push(
     path: Result<Path<(u64, String)>, PathRejection>,
     body: Body,
 ) -> Answer<Done> {
-    let (token, (task, commit)) = (token_name(&bearer)?, parse_path(path)?);
+    let token = token_name(&bearer)?;
+    let (task, commit) = parse_path(path)?;
     let registry = &server.shared.node.agents.repos.registry;
     // A token without access must not take a permit.
     registry.token_branches(token, TaskId(task)).await?;

@@ -151,7 +151,8 @@ impl Server {
     async fn answer(self: &Arc<Self>, client: &Client, parts: &Parts, body: Body) -> Answer {
         self.check(&parts.headers)?;
         let params: Value = query::pairs(&parts.uri)?.into_iter().collect();
-        let (registry, given) = (&self.registry, self.read(client, body));
+        let registry = &self.registry;
+        let given = self.read(client, body);
         let no_uploads = || Err(BusError::new(405, "Uploads not enabled"));
         let answer = match (parts.method.as_str(), parts.uri.path()) {
             ("POST", "/register") => registry.register(&given.await?).await,
@@ -218,7 +219,8 @@ impl Server {
         let (messages, in_flight) = self.registry.poll(params).await?;
         let body = json!({"messages": messages});
         let Some(in_flight) = in_flight else { return Ok(body) };
-        let (server, arrival) = (Arc::clone(self), client.arrival());
+        let server = Arc::clone(self);
+        let arrival = client.arrival();
         self.jobs.spawn("bus poll", async move {
             if arrival.await {
                 server.registry.acknowledge(in_flight).await;

@@ -231,7 +231,8 @@ async fn overview(
     Query(params): Query<Params>,
 ) -> Result<Json<AgentsView>, RouteError> {
     let request = AgentRequest::Overview { fresh: params.fresh };
-    let (by, device) = (caller_or_owner(&shared, params.by), params.device);
+    let by = caller_or_owner(&shared, params.by);
+    let device = params.device;
     let agents = &shared.node.agents;
     let mut view: AgentsView = agents.router.ask(&by, device.as_deref(), request).await?;
     if params.elsewhere && device.is_none() {
@@ -248,7 +249,9 @@ async fn sessions(
     Query(params): Query<Params>,
 ) -> Result<Json<SessionList>, RouteError> {
     let agents = &shared.node.agents;
-    let (agent, limit, by) = (params.agent()?, params.limit(), caller_or_owner(&shared, params.by));
+    let agent = params.agent()?;
+    let limit = params.limit();
+    let by = caller_or_owner(&shared, params.by);
     let wanted =
         SessionFilter { agent, workspace: params.workspace, id: params.id, limit, skip: None };
     if params.device.as_deref() == Some(ALL) {
@@ -275,7 +278,8 @@ async fn session(
         limit: params.limit,
         since: params.since,
     };
-    let (by, device) = (caller_or_owner(&shared, params.by), params.device);
+    let by = caller_or_owner(&shared, params.by);
+    let device = params.device;
     let mut found: Transcript =
         shared.node.agents.router.ask(&by, device.as_deref(), request).await?;
     found.session.device = device;
@@ -299,7 +303,9 @@ async fn search(
         let text = "words are missing: give words=TEXT";
         return Err(ApiError::invalid(text).into());
     }
-    let (agent, limit, by) = (params.agent()?, params.limit(), caller_or_owner(&shared, params.by));
+    let agent = params.agent()?;
+    let limit = params.limit();
+    let by = caller_or_owner(&shared, params.by);
     let agents = &shared.node.agents;
     Ok(Json(agents.lists.search(&by, &params.words, agent, limit).await))
 }
@@ -308,7 +314,8 @@ async fn usage(
     State(shared): State<Arc<Shared>>,
     Query(params): Query<Params>,
 ) -> Result<Json<UsageReport>, RouteError> {
-    let (by, days) = (caller_or_owner(&shared, params.by), params.days.unwrap_or(DAYS));
+    let by = caller_or_owner(&shared, params.by);
+    let days = params.days.unwrap_or(DAYS);
     let device = params.device.as_deref().filter(|device| *device != ALL);
     Ok(Json(shared.node.agents.usage_reports.collect(&by, device, params.per, days).await?))
 }
@@ -332,7 +339,8 @@ async fn send(
 ) -> Result<Json<Run>, RouteError> {
     let mut request: SendRequest = parse_body(body)?;
     request.check_lengths()?;
-    let (by, device) = (caller_or_owner(&shared, request.by.take()), request.device.take());
+    let by = caller_or_owner(&shared, request.by.take());
+    let device = request.device.take();
     let agents = &shared.node.agents;
     let waits = std::mem::take(&mut request.wait);
     let send_request = AgentRequest::send(None, request);
@@ -384,7 +392,8 @@ async fn changes(
     Query(params): Query<Params>,
 ) -> Result<Json<Changes>, RouteError> {
     let (agent, id) = session_path(path)?;
-    let (by, device) = (caller_or_owner(&shared, params.by), params.device);
+    let by = caller_or_owner(&shared, params.by);
+    let device = params.device;
     let request = AgentRequest::Changes { agent, id };
     Ok(Json(shared.node.agents.router.ask(&by, device.as_deref(), request).await?))
 }
@@ -396,7 +405,8 @@ async fn timeline(
 ) -> Result<Json<Timeline>, RouteError> {
     let (agent, id) = session_path(path)?;
     let anchor = params.before.map_or(Anchor::Latest, Anchor::Before);
-    let (by, device) = (caller_or_owner(&shared, params.by), params.device);
+    let by = caller_or_owner(&shared, params.by);
+    let device = params.device;
     let request = AgentRequest::Timeline { agent, id, anchor };
     Ok(Json(shared.node.agents.router.ask(&by, device.as_deref(), request).await?))
 }
@@ -414,7 +424,8 @@ async fn copies(
     State(shared): State<Arc<Shared>>,
     Query(params): Query<Params>,
 ) -> Result<Json<CopyList>, RouteError> {
-    let (by, device) = (caller_or_owner(&shared, params.by), params.device);
+    let by = caller_or_owner(&shared, params.by);
+    let device = params.device;
     let request = AgentRequest::Transfer(TransferStep::ListCopies);
     Ok(Json(shared.node.agents.router.ask(&by, device.as_deref(), request).await?))
 }
@@ -424,7 +435,8 @@ async fn copy(
     body: Result<Bytes, BytesRejection>,
 ) -> Result<Json<CopyList>, RouteError> {
     let CopyRequest { agent, session_id: id, device, on, by } = parse_general(body)?;
-    let (by, agents) = (caller_or_owner(&shared, by), &shared.node.agents);
+    let by = caller_or_owner(&shared, by);
+    let agents = &shared.node.agents;
     let copy = AgentRequest::Transfer(TransferStep::SetCopy { agent, id, keeper: on });
     agents.router.ask::<Value>(&by, device.as_deref(), copy).await?;
     let list = AgentRequest::Transfer(TransferStep::ListCopies);
@@ -438,7 +450,8 @@ async fn run(
 ) -> Result<Json<RunUpdate>, RouteError> {
     let id = crate::respond::path_segment(path, "run").map_err(ErrorResponse)?;
     let request = AgentRequest::Run { id, after: params.after };
-    let (by, device) = (caller_or_owner(&shared, params.by), params.device);
+    let by = caller_or_owner(&shared, params.by);
+    let device = params.device;
     let mut found: RunUpdate =
         shared.node.agents.router.ask(&by, device.as_deref(), request).await?;
     found.run.device = device;
@@ -511,7 +524,8 @@ async fn approvals(
     State(shared): State<Arc<Shared>>,
     Query(params): Query<Params>,
 ) -> Result<Json<ApprovalList>, ErrorResponse> {
-    let (approver, by) = (&shared.node.agents.approver, caller_or_owner(&shared, params.by));
+    let approver = &shared.node.agents.approver;
+    let by = caller_or_owner(&shared, params.by);
     let waiting = approver.pending_approvals(&by)?;
     Ok(Json(ApprovalList { approvals: approver.with_details(&by, waiting).await }))
 }

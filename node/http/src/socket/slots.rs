@@ -116,7 +116,9 @@ mod tests {
     #[tokio::test(start_paused = true)]
     async fn full_listener_closes_only_its_oldest_connection_without_a_token() {
         let mut slots = Slots::evicting(3);
-        let (agent, oldest, newer) = (slots.take().await, slots.take().await, slots.take().await);
+        let agent = slots.take().await;
+        let oldest = slots.take().await;
+        let newer = slots.take().await;
         agent.admission.authenticate();
         let (stream, _idle_client) = tokio::io::duplex(1);
         let serve = async move {

@@ -43,7 +43,8 @@ impl Checks {
         may_reuse: bool,
     ) -> Result<Baseline, RepoError> {
         let trial = Arc::clone(&self.pool(repo).trial);
-        let (commands, local) = (self.commands(repo, None).await?, self.environments.read(repo)?);
+        let commands = self.commands(repo, None).await?;
+        let local = self.environments.read(repo)?;
         let _request =
             (!may_reuse || trial.is_outdated(&commands, &local)).then(|| trial.request());
         self.find_baseline(repo, may_reuse).await
@@ -175,7 +176,8 @@ impl Checks {
         let target = target(&self.context.cluster, repo)?;
         let admission = self.gate.admit(repo, &target)?;
         let commands = self.commands_at(repo, &target).await?;
-        let (head, workspace) = (&target.head.commit, self.workspace(repo, slot).await?);
+        let head = &target.head.commit;
+        let workspace = self.workspace(repo, slot).await?;
         let trial = Trial { checks: self, repo, head, admission, commands: &commands, workspace };
         let result = Box::pin(trial.run_in(sandbox)).await;
         trial.workspace.delete().await?;

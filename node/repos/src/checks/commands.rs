@@ -58,7 +58,8 @@ impl Commands {
         replica: &Replica,
         target: &Target,
     ) -> Result<Result<Self, String>, GitError> {
-        let (file, branch) = (read_project_file(replica, &target.head.commit)?, &target.branch);
+        let file = read_project_file(replica, &target.head.commit)?;
+        let branch = &target.branch;
         Ok(Self::resolve(&target.settings, file).map_err(|why| {
             let share = match target.settings.land {
                 LandMode::Push | LandMode::PullRequest => "push it to origin".to_owned(),
@@ -139,7 +140,8 @@ mod tests {
     const FILE: &[u8] = b"setup = \"make deps\"\ncheck = \"make test\"\n";
 
     fn settings(setup: Option<&str>, check: Option<&str>) -> RepoSettings {
-        let (setup, check) = (setup.map(str::to_owned), check.map(str::to_owned));
+        let setup = setup.map(str::to_owned);
+        let check = check.map(str::to_owned);
         RepoSettings { setup, check, ..RepoSettings::default() }
     }
 
@@ -167,7 +169,8 @@ mod tests {
         };
         let mut given = RepoSettings::default();
         assert_eq!(resolve(&given), (Some(vec!["out".to_owned()]), true));
-        (given.caches, given.has_serial_checks) = (Some(Vec::new()), Some(false));
+        given.caches = Some(Vec::new());
+        given.has_serial_checks = Some(false);
         assert_eq!(resolve(&given), (Some(Vec::new()), false));
     }
 

@@ -124,7 +124,8 @@ impl Observed<'_> {
     }
 
     fn matters(&self, miss: &Miss) -> bool {
-        let (Sandbox { home, data, .. }, path) = (self.sandbox, &miss.path);
+        let Sandbox { home, data, .. } = self.sandbox;
+        let path = &miss.path;
         let is_of_system =
             SYSTEM.iter().any(|top| path.starts_with(top) && !path.starts_with(home));
         let is_noise = ALWAYS_TRIED.split_whitespace().any(|it| path.starts_with(home.join(it)))
@@ -136,7 +137,8 @@ impl Observed<'_> {
 
     /// Describes the missed paths below one hidden folder.
     fn path(&self, top: &Path, paths: &[&Path]) -> Option<Hidden> {
-        let (home, first) = (&self.sandbox.home, *paths.first()?);
+        let home = &self.sandbox.home;
+        let first = *paths.first()?;
         let is_in_output = paths.iter().any(|path| self.names_path(path));
         // A program needs the files beside it too.
         let holds_all =

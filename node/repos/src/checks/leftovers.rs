@@ -12,7 +12,8 @@ impl Checks {
     /// Waits for a repository's running checks, and deletes their workspaces with the build caches.
     #[boxed]
     pub(crate) async fn delete_workspaces(&self, repo: &RepoId) -> Result<(), RepoError> {
-        let (slots, folder) = (self.pool(repo).all().await, self.folder.join(repo.as_str()));
+        let slots = self.pool(repo).all().await;
+        let folder = self.folder.join(repo.as_str());
         let delete = move || {
             let _slots = slots;
             remove_folder(&folder).map_err(file_error(&folder))

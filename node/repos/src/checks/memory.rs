@@ -77,7 +77,8 @@ impl Memory {
 
     pub(super) fn record(&mut self, target: &Target, inputs: Inputs, ran: &Check) {
         if let Some(setup) = &inputs.commands.setup {
-            let (head, works) = (&target.head.commit, !inputs.commands.is_failed_setup(ran));
+            let head = &target.head.commit;
+            let works = !inputs.commands.is_failed_setup(ran);
             let known = self.setups.get(&target.branch);
             let is_known = known.is_some_and(|it| it.0 == *head && it.1 == *setup);
             // A task's commit may break the setup, fix it, or build on an older head.
@@ -104,13 +105,15 @@ mod tests {
     use super::*;
 
     fn ran(commit: &str, exit_code: i32) -> Check {
-        let (command, commit) = ("npm ci".to_owned(), commit.into());
+        let command = "npm ci".to_owned();
+        let commit = commit.into();
         Check { command, commit, exit_code: Some(exit_code), ..Check::default() }
     }
 
     #[test]
     fn pass_counts_for_the_same_inputs_until_they_fail() {
-        let (mut memory, target) = (Memory::default(), Target::default());
+        let mut memory = Memory::default();
+        let target = Target::default();
         memory.record(&target, Inputs::default(), &ran("a", 0));
         assert_eq!(memory.pass(&Inputs::default()), Some(ran("a", 0)));
         assert_eq!(memory.pass(&Inputs { environment: "other".into(), ..Inputs::default() }), None);
@@ -120,7 +123,8 @@ mod tests {
 
     #[test]
     fn setup_that_has_worked_on_another_commit_is_an_outage_at_first() {
-        let (mut memory, mut target) = (Memory::default(), Target::default());
+        let mut memory = Memory::default();
+        let mut target = Target::default();
         target.head.commit = "head".into();
         let commands = Commands { setup: Some("npm ci".into()), ..Commands::default() };
         let inputs = Inputs { commands, ..Inputs::default() };
@@ -135,7 +139,8 @@ mod tests {
 
     #[test]
     fn setup_is_broken_only_if_it_has_never_worked_on_this_head() {
-        let (mut memory, mut target) = (Memory::default(), Target::default());
+        let mut memory = Memory::default();
+        let mut target = Target::default();
         target.head.commit = "head".into();
         let commands = Commands { setup: Some("npm ci".into()), ..Commands::default() };
         let inputs = Inputs { commands, ..Inputs::default() };

@@ -40,7 +40,8 @@ impl Checks {
         target: &Target,
         commands: &Commands,
     ) -> Option<String> {
-        let (branch, head) = (target.branch.clone(), target.head.commit.clone());
+        let branch = target.branch.clone();
+        let head = target.head.commit.clone();
         let request = &CheckRequest { repo: repo.clone(), branch, commit: head.clone(), head };
         let workers = self.replicas.other_workers(repo, &commands.needs).ok()?;
         let mut answers = FuturesUnordered::from_iter(workers.iter().map(|peer| async move {

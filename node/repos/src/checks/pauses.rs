@@ -100,7 +100,8 @@ impl Checks {
     }
 
     pub(super) fn pause(&self, repo: &RepoId, target: &Target, cause: Cause, why: &str) {
-        let (mut pauses, now) = (lock(&self.pauses), Instant::now());
+        let mut pauses = lock(&self.pauses);
+        let now = Instant::now();
         let (since, next_probe) =
             pauses.get(repo).map_or((now, now), |it| (it.since, it.next_probe));
         let pause = Pause { cause, why: why.to_owned(), since, target: target.clone(), next_probe };

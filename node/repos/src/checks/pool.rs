@@ -138,7 +138,8 @@ mod tests {
     #[tokio::test]
     async fn tasks_wait_for_each_other_but_never_delay_the_queue() {
         let pool = Pool::new("pool".into());
-        let (first, second) = (pool.for_task().await, pool.for_task().await);
+        let first = pool.for_task().await;
+        let second = pool.for_task().await;
         assert_eq!(first.folder(), Path::new("pool/task-0"));
         assert!(pool.for_task().now_or_never().is_none());
         assert_eq!(pool.for_queue().await.folder(), Path::new("pool/queue"));
@@ -160,7 +161,8 @@ mod tests {
     #[tokio::test]
     async fn previews_are_limited_and_give_way() {
         let pool = Pool::new("pool".into());
-        let ((slot, mut evicted), second) = (pool.for_preview().unwrap(), pool.for_preview());
+        let (slot, mut evicted) = pool.for_preview().unwrap();
+        let second = pool.for_preview();
         assert!(second.is_some() && pool.for_preview().is_none());
         drop(second);
         let preview = async {

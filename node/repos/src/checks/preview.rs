@@ -113,7 +113,8 @@ impl Checks {
         job: &PreviewJob,
         report: &(dyn Fn(PreviewStep<'_>) + Sync),
     ) -> Result<(CheckWorkspace, Sandbox), RepoError> {
-        let (repo, commit) = (&job.repo, &job.result.commit);
+        let repo = &job.repo;
+        let commit = &job.result.commit;
         self.replicas.fetch_stored(repo, &job.result).await?;
         let executor @ Executor::Sandbox(_) = self.executor(repo, None, false).await? else {
             return Err(no_sandbox());
@@ -143,8 +144,11 @@ async fn serve(
     sandbox: Sandbox,
     report: &(dyn Fn(PreviewStep<'_>) + Sync),
 ) -> Result<String, RepoError> {
-    let (command, settings, stop) = (&job.command, &job.commands.preview, CancellationToken::new());
-    let (limit, started) = (settings.timeout.unwrap_or(LISTEN_TIMEOUT), watch::Sender::new(None));
+    let command = &job.command;
+    let settings = &job.commands.preview;
+    let stop = CancellationToken::new();
+    let limit = settings.timeout.unwrap_or(LISTEN_TIMEOUT);
+    let started = watch::Sender::new(None);
     let listening = async {
         loop {
             let server: Option<ServerPort> = started.borrow().clone();
@@ -163,7 +167,8 @@ async fn serve(
         std::future::pending::<std::convert::Infallible>().await
     };
     report(PreviewStep::Running(command));
-    let (folder, on_start) = (workspace.real_folder(), |it| drop(started.send_replace(Some(it))));
+    let folder = workspace.real_folder();
+    let on_start = |it| drop(started.send_replace(Some(it)));
     let ran = tokio::select! {
         ran = run_server(command, &folder, sandbox, OUTPUT_CHARS_MAX, &on_start, &stop) => ran,
         never = watching => match never {},

@@ -49,7 +49,8 @@ impl Checks {
         let Some(head) = repo.target.as_ref().map(|target| &target.head) else { return Ok(()) };
         if read.get(&repo.id).is_none_or(|(commit, _)| *commit != head.commit) {
             self.replicas.fetch_stored(&repo.id, head).await?;
-            let (replica, commit) = (self.replicas.open(&repo.id).await?, head.commit.clone());
+            let replica = self.replicas.open(&repo.id).await?;
+            let commit = head.commit.clone();
             let file = blocking(&self.context.jobs, move || read_project_file(&replica, &commit));
             let facts = file.await?.ok().map(|it| ProjectFacts {
                 needs: it.needs,
@@ -61,7 +62,8 @@ impl Checks {
         let Some(facts) = facts.filter(|it| *it != repo.project.clone().unwrap_or_default()) else {
             return Ok(());
         };
-        let (repo, head) = (repo.id.clone(), head.commit.clone());
+        let repo = repo.id.clone();
+        let head = head.commit.clone();
         propose(&self.context.cluster, RepoCommand::ReportProject { repo, head, facts }).await
     }
 }

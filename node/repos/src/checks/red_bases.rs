@@ -54,7 +54,8 @@ impl Checks {
     }
 
     async fn retry_head(&self, head: &RedHead, releases: &Releases) -> Result<(), RepoError> {
-        let (cluster, (repo, branch, commit)) = (&self.context.cluster, head);
+        let cluster = &self.context.cluster;
+        let (repo, branch, commit) = head;
         let held = || self.held_here(releases).remove(head).unwrap_or_default();
         if held().is_empty() {
             return Ok(());
@@ -77,7 +78,8 @@ impl Checks {
     /// Returns the red heads, each with the tasks that this machine releases. A head without such
     /// tasks stays listed, because another machine may go offline.
     fn held_here(&self, releases: &Releases) -> BTreeMap<RedHead, Vec<(TaskId, Epoch)>> {
-        let (cluster, releases) = (&self.context.cluster, lock(releases));
+        let cluster = &self.context.cluster;
+        let releases = lock(releases);
         let found = cluster.read_local(|view| {
             let mut found = BTreeMap::<RedHead, Vec<_>>::new();
             for task in tasks::held(view) {

@@ -54,10 +54,13 @@ pub(super) struct Runner<'a> {
 impl Runner<'_> {
     /// Runs the commands on a clean checkout of a commit.
     pub(super) async fn run(&self, commit: &CommitId, mode: Mode) -> Result<Check, RepoError> {
-        let (checks, repo, commands) = (self.checks, self.repo, &self.commands);
+        let checks = self.checks;
+        let repo = self.repo;
+        let commands = &self.commands;
         let executor = checks.executor(repo, None, commands.check.is_some()).await?.for_checks();
         let checkout = self.workspace.check_out(commit, commands).await?;
-        let (replica, own) = (checks.replicas.open(repo).await?, commit.to_owned());
+        let replica = checks.replicas.open(repo).await?;
+        let own = commit.to_owned();
         let tree = blocking(&checks.context.jobs, move || replica.tree_at(&own, "")).await?;
         let inputs = Inputs {
             tree: tree.unwrap_or_else(|| commit.to_string()),
@@ -110,7 +113,8 @@ impl Runner<'_> {
             return self.run_again(failed).await;
         }
         if *base == self.target.head.commit {
-            let (checks, repo) = (self.checks, self.repo);
+            let checks = self.checks;
+            let repo = self.repo;
             checks.pause_if_others_pass(repo, self.target, &self.commands, &failure).boxed().await;
             checks.require_same_results(repo)?;
         }
@@ -206,7 +210,8 @@ impl Runner<'_> {
     /// Repeats a failed run of a base with new caches. That is a cold build, so a base that still
     /// fails is not tried again.
     async fn repair(&self, failed: Check) -> Result<Check, RepoError> {
-        let (checks, repo) = (self.checks, self.repo);
+        let checks = self.checks;
+        let repo = self.repo;
         let red = Some((failed.commit.clone(), failed.command.clone()));
         if self.fault_in_output(&failed)?.is_some() || checks.memory(repo, |it| it.red == red) {
             return Ok(failed);

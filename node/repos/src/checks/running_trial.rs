@@ -67,8 +67,8 @@ impl RunningTrial {
 
     /// Describes what runs now, if anything.
     pub(super) fn step(&self) -> Option<String> {
-        let (is_running, (step, circumstances)) =
-            (lock(&self.inputs).is_some(), lock(&self.step).clone());
+        let is_running = lock(&self.inputs).is_some();
+        let (step, circumstances) = lock(&self.step).clone();
         (is_running && !step.is_empty()).then(|| format!("{step} {circumstances}").trim().into())
     }
 }

@@ -132,7 +132,8 @@ impl Trial<'_> {
                 found.failed_hook = Some(clipped(&output, HOOK_OUTPUT_CHARS_MAX));
             }
         }
-        let (misses, workspace) = (Miss::read_log(&log), self.workspace.real_folder());
+        let misses = Miss::read_log(&log);
+        let workspace = self.workspace.real_folder();
         let in_workspace = misses.iter().filter_map(|miss| miss.top.strip_prefix(&workspace).ok());
         let in_workspace = BTreeSet::from_iter(in_workspace.map(PathBuf::from));
         let observed = Observed {
@@ -174,8 +175,8 @@ impl Trial<'_> {
         self.report("on broken sources");
         let _turn = self.checks.turn(self.repo, *is_serial).await?;
         self.admission.require(&[], &executor)?;
-        let (workspace, checkout) =
-            (self.workspace.clone().with_executor(executor), Checkout::default());
+        let workspace = self.workspace.clone().with_executor(executor);
+        let checkout = Checkout::default();
         let only_check = Commands { setup: None, ..self.commands.clone() };
         let mut ran = workspace.check(self.head, &checkout, &only_check, None).boxed().await?;
         // The setup may build or install the sources that the check then tests.
@@ -188,7 +189,8 @@ impl Trial<'_> {
     /// Runs the commands with empty caches, which replace the old ones if that helps.
     async fn retry_with_new_caches(&self, old: &Sandbox) -> Result<Option<Baseline>, RepoError> {
         self.report("with empty caches");
-        let (current, new) = (old.downloads.clone(), old.downloads.candidate());
+        let current = old.downloads.clone();
+        let new = old.downloads.candidate();
         let found = self.observe(&Sandbox { downloads: new.clone(), ..old.clone() }).await?;
         let has_passed = found.passed();
         let settle = move || {

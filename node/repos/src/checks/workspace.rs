@@ -136,7 +136,8 @@ impl CheckWorkspace {
         commit: &CommitId,
         commands: &Commands,
     ) -> Result<Checkout, RepoError> {
-        let (commit, caches) = (commit.to_owned(), commands.caches.clone());
+        let commit = commit.to_owned();
+        let caches = commands.caches.clone();
         let is_for_queue = self.slot.is_for_queue();
         self.git(move |workspace| {
             let reset = || workspace.reset_clean(&commit, caches.as_deref());
@@ -171,7 +172,8 @@ impl CheckWorkspace {
         message: Option<&str>,
     ) -> Result<Merged, RepoError> {
         self.reset(onto).await?;
-        let (Commits { base, result }, message) = (change.clone(), message.map(str::to_owned));
+        let Commits { base, result } = change.clone();
+        let message = message.map(str::to_owned);
         self.git(move |workspace| {
             workspace.apply_merging([&base, &result], merged.as_ref(), message.as_deref())
         })
@@ -191,8 +193,10 @@ impl CheckWorkspace {
         (branch, old): (&str, Option<&CommitId>),
         commit: &CommitId,
     ) -> Result<(String, Executor), RepoError> {
-        let (hooks, branch) = (hooks.to_owned(), branch.to_owned());
-        let (old, commit) = (old.cloned(), commit.to_owned());
+        let hooks = hooks.to_owned();
+        let branch = branch.to_owned();
+        let old = old.cloned();
+        let commit = commit.to_owned();
         self.git(move |workspace| {
             workspace.pre_push_command(&hooks, executor, (branch.as_str(), old.as_ref()), &commit)
         })
@@ -279,7 +283,8 @@ impl CheckWorkspace {
         &self,
         work: impl FnOnce(&Workspace) -> Result<T, GitError> + Send + 'static,
     ) -> Result<T, RepoError> {
-        let (workspace, slot) = (self.workspace.clone(), self.slot.clone());
+        let workspace = self.workspace.clone();
+        let slot = self.slot.clone();
         blocking(&self.jobs, move || {
             let _slot = slot;
             work(&workspace)

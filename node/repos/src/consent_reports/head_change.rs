@@ -77,7 +77,8 @@ fn changed_commands(
 ) -> Result<Vec<String>, GitError> {
     let read =
         |commit: &CommitId| read_project_file(replica, commit).map(Result::unwrap_or_default);
-    let (old, new) = (old.map(read).transpose()?.unwrap_or_default(), read(new)?);
+    let old = old.map(read).transpose()?.unwrap_or_default();
+    let new = read(new)?;
     let mut lines = Vec::new();
     let commands = [
         ("setup", old.setup, new.setup),

@@ -76,7 +76,8 @@ impl Stage {
 impl Recipe {
     /// Returns the image's name after each stage. `base_id` is that of the image before the first.
     pub(super) fn references(&self, base_id: &str) -> Vec<String> {
-        let (file, mut inputs) = (&self.file, DefaultHasher::new());
+        let file = &self.file;
+        let mut inputs = DefaultHasher::new();
         inputs.write(base_id.as_bytes());
         let reference = |stage: &Stage| {
             let suffix = match stage {
@@ -115,7 +116,8 @@ impl Recipe {
         };
         // It exists only after an interrupted build.
         fs::remove_dir_all(folder).ok();
-        let (file, context) = (&self.file, folder.join("context"));
+        let file = &self.file;
+        let context = folder.join("context");
         let environment = file.environment(config);
         let written = match stage {
             Stage::Dockerfile { text, tree, .. } => {
@@ -158,22 +160,27 @@ impl Containers {
         parent: &str,
         reference: &str,
     ) -> Result<(), RepoError> {
-        let (folder, log) = (self.folder.join("build/files"), self.folder.join("build/log"));
+        let folder = self.folder.join("build/files");
+        let log = self.folder.join("build/log");
         let config = match parent {
             "" => Value::Null,
             image => engine.image_config(image).await.map_err(RepoError::Unavailable)?,
         };
         let write = {
-            let (recipe, stage) = (recipe.clone(), stage.clone());
-            let (parent, folder) = (parent.to_owned(), folder.clone());
+            let recipe = recipe.clone();
+            let stage = stage.clone();
+            let parent = parent.to_owned();
+            let folder = folder.clone();
             move || recipe.write(&stage, (&parent, &config), &folder)
         };
         Box::pin(blocking(&self.context.jobs, write)).await?;
 
         tracing::info!("building {reference}; the output is in {}", log.display());
         let (name, tag) = reference.rsplit_once(':').unwrap_or_default();
-        let (dockerfile, context) = (&folder.join("Dockerfile"), &folder.join("context"));
-        let (file, network) = (&recipe.file, recipe.network.as_deref());
+        let dockerfile = &folder.join("Dockerfile");
+        let context = &folder.join("context");
+        let file = &recipe.file;
+        let network = recipe.network.as_deref();
         let arguments = &BTreeMap::new();
         let owner_variables = &recipe.owner_variables;
         let plain = Build {

@@ -234,7 +234,8 @@ fn features(
             return Err(format!("the feature {id:?} must be in a folder below {FOLDER}"));
         }
         let name = id.rsplit('/').next().and_then(|it| it.split([':', '@']).next());
-        let (name, mut options) = (name.unwrap_or_default(), options.clone());
+        let name = name.unwrap_or_default();
+        let mut options = options.clone();
         let needs_host = |value: &Value| variables::host_variable(&value.to_string()).is_some();
         if let Some(options) = options.as_object_mut() {
             let dropped = options.iter().filter(|(_, value)| needs_host(value));

@@ -65,7 +65,8 @@ impl Containers {
         target: &Target,
     ) -> Result<Devcontainer, RepoError> {
         self.replicas.fetch_stored(repo, &target.head).await?;
-        let (replica, head) = (self.replicas.open(repo).await?, target.head.commit.clone());
+        let replica = self.replicas.open(repo).await?;
+        let head = target.head.commit.clone();
         let name = repository(&self.context.cluster, repo)?.name;
         let read = move || Devcontainer::read(&replica, &head, &name);
         let mut file =
@@ -84,7 +85,9 @@ impl Containers {
         head: &CommitId,
         (name, branch): (&str, &str),
     ) -> Result<(), RepoError> {
-        let (replica, head, name) = (replica.clone(), head.clone(), name.to_owned());
+        let replica = replica.clone();
+        let head = head.clone();
+        let name = name.to_owned();
         let check = move || match Devcontainer::read(&replica, &head, &name)? {
             Ok(file) => Stage::all(&replica, &head, &file, None),
             Err(why) => Ok(Err(why)),
@@ -102,7 +105,8 @@ impl Containers {
         if plan.wanted.image.is_some() {
             return None;
         }
-        let (rules, target) = (self.rules().ok()?, target(&self.context.cluster, &plan.repo).ok()?);
+        let rules = self.rules().ok()?;
+        let target = target(&self.context.cluster, &plan.repo).ok()?;
         let file = Box::pin(self.devcontainer(&plan.repo, &target)).await.ok()?;
         if let Some(fix) = fix_for_features(&rules).filter(|_| !file.features.is_empty()) {
             return Some(format!("to install the features of devcontainer.json, {fix}"));
@@ -126,7 +130,8 @@ impl Containers {
             let description = format!("the image {name}");
             return Ok(Image { base: Some(name.clone()), description, recipe: None });
         }
-        let (repo, target) = (plan.repo.clone(), target(&self.context.cluster, &plan.repo)?);
+        let repo = plan.repo.clone();
+        let target = target(&self.context.cluster, &plan.repo)?;
         let file = Box::pin(self.devcontainer(&repo, &target)).await?;
         let (base, description) = match &file.source {
             ImageSource::Name(name) => (Some(name.clone()), format!("the image {name}")),
@@ -143,7 +148,9 @@ impl Containers {
         let replica = self.replicas.open(&repo).await?;
         let mut stages = Vec::new();
         if rules.allows_builds {
-            let (own, head, file) = (replica.clone(), target.head.commit.clone(), file.clone());
+            let own = replica.clone();
+            let head = target.head.commit.clone();
+            let file = file.clone();
             let read = move || Stage::all(&own, &head, &file, FeatureBuild::find_cli());
             stages =
                 blocking(&self.context.jobs, read).await?.map_err(|why| invalid(&why, &target))?;
@@ -200,7 +207,8 @@ impl Containers {
             known.clear();
         }
         known.insert(id, config);
-        (container.user, container.variables.0) = (Some(environment.user), environment.variables);
+        container.user = Some(environment.user);
+        container.variables.0 = environment.variables;
         container.workspace_alias = Some(recipe.file.workspace_mount().into());
         Ok(container)
     }

@@ -125,7 +125,8 @@ impl Api {
         }
         self.requests.fetch_add(1, Ordering::Relaxed);
         let what = format!("{method} {}", path.split('?').next().unwrap_or(path));
-        let (response, host) = (self.transport.send(method, path, body)?, &self.host);
+        let response = self.transport.send(method, path, body)?;
+        let host = &self.host;
         if let Some(pause) = rate_limit(&response, self.clock.wall_millis() / 1000) {
             return Err(ForgeError::RateLimited(pause));
         }

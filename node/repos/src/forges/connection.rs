@@ -229,7 +229,8 @@ impl Connector {
                 Ok(Box::new(GitHub(Rest { api, path: format!("repos/{}", address.path) })))
             }
             "gitlab" => {
-                let (host_variable, host) = ("GITLAB_HOST", address.authority());
+                let host_variable = "GITLAB_HOST";
+                let host = address.authority();
                 let api =
                     api(Box::new(Program { name: "glab", host_variable, host, arguments: &[] }));
                 Ok(Box::new(GitLab { api, path: format!("projects/{}", encoded(&address.path)) }))
@@ -249,7 +250,8 @@ impl Connector {
     /// Returns the kind of forge on a host. It sends no token to a host that has no login.
     fn detect(&self, address: &Address) -> ForgeResult<&'static str> {
         let authority = address.authority();
-        let (host, authority) = (address.host.as_str(), authority.as_str());
+        let host = address.host.as_str();
+        let authority = authority.as_str();
         let is_in = |variable: &str| secrets::variable(variable).is_some_and(|value| value == host);
         if host == "gitlab.com" || is_in("GITLAB_HOST") {
             return Ok("gitlab");
@@ -284,7 +286,8 @@ impl Connector {
     fn http(&self, address: &Address, login: Option<(String, String)>) -> ForgeResult<Http> {
         let base_url = address.gitea_api().0;
         let client = outbound_client(&base_url).map_err(ForgeError::Unavailable)?;
-        let (runtime, host) = (self.runtime.clone(), address.authority());
+        let runtime = self.runtime.clone();
+        let host = address.authority();
         Ok(Http { client, runtime, base_url, host, login })
     }
 

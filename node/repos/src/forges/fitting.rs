@@ -21,8 +21,8 @@ pub(crate) async fn fit_clone(
     branch: &str,
     is_chosen: bool,
 ) -> Result<Vec<String>, RepoError> {
-    let (connector, branch) =
-        (Connector::new(context, clone.clone(), Arc::default()), branch.to_owned());
+    let connector = Connector::new(context, clone.clone(), Arc::default());
+    let branch = branch.to_owned();
     let fit = in_thread(context, move || fit(&connector, &branch, is_chosen));
     let why = match tokio::time::timeout(TIMEOUT, fit).await {
         Ok(Ok(notes)) => return Ok(notes),
@@ -73,7 +73,8 @@ fn fit(connector: &Connector, branch: &str, is_chosen: bool) -> ForgeResult<Vec<
 /// Looks among the clone's remotes for origin's parent, or for a fork of an origin that is
 /// read-only. Returns whether the clone now uses such a pair.
 fn find_fork(connector: &Connector, of: &Connection, may_follow_parent: bool) -> ForgeResult<bool> {
-    let (clone, own) = (&connector.clone, &of.repository);
+    let clone = &connector.clone;
+    let own = &of.repository;
     let parent = own.parent.as_ref().filter(|_| may_follow_parent);
     if parent.is_none() && own.can_push != Some(false) {
         return Ok(false);

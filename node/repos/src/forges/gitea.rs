@@ -109,11 +109,13 @@ impl Forge for Gitea {
 
     fn discussion(&self, pull: &Pull) -> ForgeResult<Discussion> {
         let mut found = Discussion { threads: self.0.comments(pull)?, ..Discussion::default() };
-        let (reviews, mut lines) = (format!("pulls/{}/reviews", pull.number), Vec::new());
+        let reviews = format!("pulls/{}/reviews", pull.number);
+        let mut lines = Vec::new();
         let base = self.0.get(&format!("branches/{}", encoded(&pull.base)))?;
         let mut missing = base.and_then(|it| number(&it, "/required_approvals")).unwrap_or(0);
         for review in self.0.list(&reviews, "")? {
-            let (state, is_dismissed) = (text(&review, "/state"), is_set(&review, "/dismissed"));
+            let state = text(&review, "/state");
+            let is_dismissed = is_set(&review, "/dismissed");
             if matches!(state, "REQUEST_CHANGES" | "COMMENT") && !is_dismissed {
                 found.threads.extend(read_comment("review", &review).map(Thread::of_comment));
             }
@@ -189,7 +191,8 @@ fn threads(lines: &[(Value, bool)]) -> Vec<Thread> {
         let comment = Comment { is_dismissed: *is_dismissed, ..comment };
         let [new, old] =
             ["/position", "/original_position"].map(|at| number(line, at).filter(|it| *it > 0));
-        let (file, hunk) = (text(line, "/path").to_owned(), text(line, "/diff_hunk").to_owned());
+        let file = text(line, "/path").to_owned();
+        let hunk = text(line, "/diff_hunk").to_owned();
         let id = format!("{new:?} {old:?} {file}");
         // A comment after a resolution may be about new code on that line.
         match all.iter_mut().find(|it| it.id == id && it.is_resolved == Some(false)) {

@@ -163,7 +163,8 @@ pub(super) fn read_author(comment: &Value) -> Author {
 
 /// Converts a comment or a review, unless it is empty or its author was deleted.
 pub(super) fn read_comment(kind: &str, comment: &Value) -> Option<Comment> {
-    let (author, body) = (read_author(comment), text(comment, "/body").trim());
+    let author = read_author(comment);
+    let body = text(comment, "/body").trim();
     (!author.name.is_empty() && !body.is_empty()).then(|| Comment {
         key: format!("{kind}-{}", id(comment)),
         author,

@@ -113,7 +113,8 @@ impl Program {
     /// Runs the program, and keeps the end of its output.
     fn read_text(&self, arguments: &[&str]) -> io::Result<(Download, GitOutput)> {
         let mut child = start(self.command().args(arguments))?;
-        let (pipe, mut text) = (child.stdout.take(), Download::default());
+        let pipe = child.stdout.take();
+        let mut text = Download::default();
         let ended = std::thread::scope(|scope| {
             scope.spawn(|| pipe.map(|mut pipe| io::copy(&mut pipe, &mut text)));
             capture(child, &[], 0, DOWNLOAD_TIMEOUT)
@@ -124,7 +125,8 @@ impl Program {
 
 impl Transport for Program {
     fn send(&self, method: Method, path: &str, body: Option<&Value>) -> ForgeResult<Response> {
-        let (Self { name, host, .. }, mut command) = (self, self.command());
+        let Self { name, host, .. } = self;
+        let mut command = self.command();
         command.args(["--include", "--method", method.as_str(), path]);
         if body.is_some() {
             command.args(["--header", "Content-Type: application/json", "--input", "-"]);
@@ -229,7 +231,8 @@ impl Transport for Http {
             if matches!(response.status().as_u16(), 404 | 410) {
                 return Ok(None);
             }
-            let (mut response, mut text) = (response.error_for_status()?, Download::default());
+            let mut response = response.error_for_status()?;
+            let mut text = Download::default();
             while let Some(chunk) = response.chunk().await? {
                 io::Write::write_all(&mut text, &chunk).ok();
             }
@@ -249,7 +252,8 @@ impl Transport for Http {
 }
 
 async fn receive(request: reqwest::RequestBuilder) -> reqwest::Result<Response> {
-    let (mut response, mut bytes) = (request.send().await?, Vec::new());
+    let mut response = request.send().await?;
+    let mut bytes = Vec::new();
     while bytes.len() as u64 <= RESPONSE_BYTES_MAX
         && let Some(chunk) = response.chunk().await?
     {

@@ -51,7 +51,8 @@ mod tests {
 
     #[test]
     fn push_is_lost_only_by_a_fetch_that_begins_after_its_timeout() {
-        let (mut abandoned, end) = (Abandoned::default(), PUSH_MILLIS_MAX + MARGIN_MILLIS);
+        let mut abandoned = Abandoned::default();
+        let end = PUSH_MILLIS_MAX + MARGIN_MILLIS;
         let pushes = || vec![(CommitId::from("tip"), None)];
         assert!(abandoned.ended(pushes(), 0, 0).is_empty());
         assert!(abandoned.ended(pushes(), end, end - 1).is_empty());

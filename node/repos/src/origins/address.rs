@@ -38,7 +38,8 @@ impl Origins {
     /// Reports the clone's origin if it has changed. Returns why this machine must not use it.
     #[boxed]
     pub(crate) async fn compare_address(&self, repo: &RepoId) -> Result<Option<String>, RepoError> {
-        let (cluster, node) = (&self.context.cluster, self.context.cluster.node());
+        let cluster = &self.context.cluster;
+        let node = self.context.cluster.node();
         let holder = repository(cluster, repo)?.holder(node).cloned();
         let is_recorded = has_rule(cluster, Rule::OriginIsRecorded);
         let Some(holder) = holder.filter(|it| it.is_added && is_recorded) else { return Ok(None) };

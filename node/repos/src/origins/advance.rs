@@ -58,7 +58,9 @@ impl Advance<'_> {
             return Err(moved(&target.branch));
         }
         origins.replicas.fetch_stored(repo, &target.head).await?;
-        let (head, theirs, seen) = (target.head.commit.clone(), tip.clone(), fetched.seen.clone());
+        let head = target.head.commit.clone();
+        let theirs = tip.clone();
+        let seen = fetched.seen.clone();
         let relation =
             self.git(move |owner, replica| Relation::of(owner, replica, [&head, &theirs], seen));
         let relation = relation.await?;
@@ -84,7 +86,8 @@ impl Advance<'_> {
         replay: &Replay<'_>,
         failed: &mut Option<FailedReplay>,
     ) -> Result<Followed, RepoError> {
-        let (tip, branch) = (replay.tip, &self.target.branch);
+        let tip = replay.tip;
+        let branch = &self.target.branch;
         let tasks = Box::pin(self.lost_work(replay)).await?;
         let why = Problem::new(Cause::Rewritten, "origin was rewritten".to_owned());
         let lost = (!tasks.is_empty()).then_some(Rescue { why, tasks });
@@ -109,7 +112,8 @@ impl Advance<'_> {
                     Ok(()) => {
                         if let Some(rescue) = lost.as_mut().filter(|_| !replay.withheld.is_empty())
                         {
-                            let (origins, kept) = (self.origins, replay.published());
+                            let origins = self.origins;
+                            let kept = replay.published();
                             rescue.tasks =
                                 origins.lost_tasks(self.repo, self.target, &commit, kept).await?;
                         }
@@ -206,7 +210,8 @@ impl Advance<'_> {
     /// Pushes the cluster's own commits, or returns the reason why they were refused.
     async fn push_own(&self, commit: &CommitId) -> Result<Result<(), String>, RepoError> {
         let Self { origins, repo, target, fetched, .. } = *self;
-        let (branch, tip) = (&target.branch, fetched.tip.as_ref());
+        let branch = &target.branch;
+        let tip = fetched.tip.as_ref();
         if tip == Some(commit) {
             return Ok(Ok(()));
         }

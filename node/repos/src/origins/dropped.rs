@@ -69,7 +69,8 @@ impl Origins {
         let commits: BTreeSet<_> = tasks.iter().map(|(_, commit)| commit.clone()).collect();
         let replica = self.replicas.open(repo).await?;
         let owner = self.replicas.owner_clone(repo).await?;
-        let (head, tip) = (target.head.commit.clone(), tip.clone());
+        let head = target.head.commit.clone();
+        let tip = tip.clone();
         let find = move || lost_commits(&owner, &replica, [&head, &tip], &commits, &kept);
         let lost = blocking(&self.context.jobs, find).await?;
         tasks.retain(|(_, commit)| lost.contains(commit));
@@ -89,7 +90,8 @@ impl Origins {
         if follow.accepted.is_empty() {
             follow.dropped = parts.next().map(<[TaskId]>::to_vec);
         }
-        let (repo, branch) = (follow.repo.clone(), follow.branch.clone());
+        let repo = follow.repo.clone();
+        let branch = follow.branch.clone();
         self.record_move(follow).await?;
         for part in parts {
             let unmoved = staying(&repo, &self.target(&repo, &branch)?);

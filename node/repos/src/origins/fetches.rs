@@ -71,7 +71,8 @@ impl Fetches {
         if let Some((_, fetched)) = last.as_ref().filter(|(began, _)| *began > asked) {
             return Ok(fetched.clone());
         }
-        let (began, timed_out) = (Instant::now(), Arc::clone(&self.timed_out));
+        let began = Instant::now();
+        let timed_out = Arc::clone(&self.timed_out);
         let fetch = move || {
             let fetched = work()?;
             *lock(&timed_out) = None;
@@ -98,7 +99,8 @@ mod tests {
 
     #[tokio::test]
     async fn slow_origin_is_skipped_until_it_answers() {
-        let (fetches, jobs) = (Fetches::default(), Jobs::new());
+        let fetches = Fetches::default();
+        let jobs = Jobs::new();
         let (answer, answered) = mpsc::channel();
         let slow = fetches.fetch(&jobs, SHORT, move || Ok(answered.recv().unwrap())).await;
         assert!(slow.unwrap_err().to_string().contains("did not answer"));
@@ -116,7 +118,8 @@ mod tests {
 
     #[tokio::test]
     async fn failed_fetch_is_tried_again_at_once() {
-        let (fetches, jobs) = (Fetches::default(), Jobs::new());
+        let fetches = Fetches::default();
+        let jobs = Jobs::new();
         let refused = || Err(RepoError::Unavailable("connection refused".to_owned()));
         assert!(fetches.fetch(&jobs, LONG, refused).await.is_err());
         assert_eq!(

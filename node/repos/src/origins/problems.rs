@@ -29,7 +29,8 @@ impl Origins {
         name: &str,
         followed: &Followed,
     ) -> Result<(), RepoError> {
-        let (cluster, now) = (&self.context.cluster, self.target(repo, name)?);
+        let cluster = &self.context.cluster;
+        let now = self.target(repo, name)?;
         let cause = now.problem.as_ref().and_then(Problem::cause);
         let is_own = *lock(&self.branch(repo, name).recorded) == now.problem
             || cluster.read_local(|view| origin_followers(view, repo))? == [cluster.node()];
@@ -75,7 +76,8 @@ impl Origins {
         if now.problem.is_some() || since.elapsed() < GRACE_PERIOD {
             return Ok(());
         }
-        let (cluster, error) = (&self.context.cluster, error.to_string());
+        let cluster = &self.context.cluster;
+        let error = error.to_string();
         let login = login_problem(&error);
         let text = match &login {
             Some(why) => {
@@ -105,7 +107,8 @@ impl Origins {
             return Ok(());
         }
         lock(&self.branch(repo, &now.branch).recorded).clone_from(&problem);
-        let (cluster, repo) = (&self.context.cluster, repo.clone());
+        let cluster = &self.context.cluster;
+        let repo = repo.clone();
         let command = if lands_changes(cluster) {
             RepoCommand::SetStuck { repo, branch: Some(now.branch.clone()), problem }
         } else {

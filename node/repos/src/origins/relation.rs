@@ -99,7 +99,8 @@ impl Relation {
             let found = theirs.iter().position(|known| *known == id);
             Ok(found.map(|at| theirs.swap_remove(at)).is_some())
         };
-        let (mut missing, is_linear) = (Vec::<Commits>::new(), !self.has_merges());
+        let mut missing = Vec::<Commits>::new();
+        let is_linear = !self.has_merges();
         for (commit, parents) in &self.own {
             let [parent] = parents.as_slice() else { continue };
             if take_copy(parent, commit)? {
@@ -130,7 +131,8 @@ pub(super) fn lost_commits(
     if dropped.is_empty() || replica.tree_at(head, "")? == replica.tree_at(tip, "")? {
         return Ok(Vec::new());
     }
-    let (copies, mut lost) = (replica.rival_changes(head, tip)?, Vec::new());
+    let copies = replica.rival_changes(head, tip)?;
+    let mut lost = Vec::new();
     let mut others = Vec::new();
     for (commit, parents) in &dropped {
         let is_landed = landed.contains(commit);
@@ -176,7 +178,8 @@ mod tests {
     fn commit_that_origin_has_dropped_is_never_replayed() {
         let repo = Fixture::new();
         let key = repo.commit(&repo.root, "key", "secret");
-        let (own, amended) = (repo.commit(&key, "own", ""), repo.commit(&repo.root, "new", ""));
+        let own = repo.commit(&key, "own", "");
+        let amended = repo.commit(&repo.root, "new", "");
         for tip in [&repo.root, &amended] {
             let followed = relation(&repo, [&key, tip], &key);
             assert!(followed.own.is_empty() && followed.has_dropped);
@@ -205,7 +208,8 @@ mod tests {
     #[test]
     fn merges_of_origin_are_left_out() {
         let repo = Fixture::new();
-        let (own, tip) = (repo.commit(&repo.root, "own", ""), repo.commit(&repo.root, "news", ""));
+        let own = repo.commit(&repo.root, "own", "");
+        let tip = repo.commit(&repo.root, "news", "");
         let commits = [&repo.merge(&own, &tip), &tip];
         let plan = relation(&repo, commits, &tip).plan(&repo.replica, commits).unwrap().unwrap();
         assert_eq!(plan.sum.base, tip);

@@ -87,10 +87,13 @@ impl Replay<'_> {
     /// sum becomes a single commit.
     async fn apply(&self, slot: &Slot) -> Result<Replayed, RepoError> {
         let Self { origins, repo, target, tip, relation, .. } = *self;
-        let (jobs, replica) = (&origins.context.jobs, origins.replicas.open(repo).await?);
+        let jobs = &origins.context.jobs;
+        let replica = origins.replicas.open(repo).await?;
         let plan = {
-            let (relation, replica) = (relation.clone(), replica.clone());
-            let (head, tip) = (target.head.commit.clone(), tip.clone());
+            let relation = relation.clone();
+            let replica = replica.clone();
+            let head = target.head.commit.clone();
+            let tip = tip.clone();
             move || relation.plan(&replica, [&head, &tip])
         };
         let Some(Plan { mut steps, sum, message }) = blocking(jobs, plan).await? else {
@@ -120,7 +123,8 @@ impl Replay<'_> {
         changes: &[Commits],
         message: Option<&str>,
     ) -> Result<Replayed, RepoError> {
-        let (checks, mut onto) = (&self.origins.checks, self.tip.clone());
+        let checks = &self.origins.checks;
+        let mut onto = self.tip.clone();
         for change in changes {
             let merged =
                 Box::pin(checks.apply(self.repo, Some(slot), &onto, change, message)).await?;

@@ -57,10 +57,8 @@ impl Origins {
         name: &str,
         confirmed: &[CommitId],
     ) -> Result<(), RepoError> {
-        let (branch, fetched) = (
-            self.branch(repo, name),
-            self.fetch(repo, BranchName::OfOrigin(name), FETCH_TIMEOUT).await?,
-        );
+        let branch = self.branch(repo, name);
+        let fetched = self.fetch(repo, BranchName::OfOrigin(name), FETCH_TIMEOUT).await?;
         let _moving = branch.failed_replay.lock().await;
         let target = self.target(repo, name)?;
         let advance =
@@ -82,13 +80,15 @@ impl Origins {
         let cluster = &self.context.cluster;
         let tasks: Vec<Task> = cluster.read_local(|view| repos::tasks_of(view, repo).collect())?;
         let replica = self.replicas.open(repo).await?;
-        let (owner, head) = (self.replicas.owner_clone(repo).await?, target.head.commit.clone());
+        let owner = self.replicas.owner_clone(repo).await?;
+        let head = target.head.commit.clone();
         let find = move || {
             let own = owner.commits_beyond(&replica, &head, &known)?;
             if own.is_empty() {
                 return Ok(Vec::new());
             }
-            let (approved, mut found) = (approved_changes(&replica, &tasks)?, Vec::new());
+            let approved = approved_changes(&replica, &tasks)?;
+            let mut found = Vec::new();
             for (commit, parents) in own {
                 let change =
                     parents.first().map(|it| replica.change_id(it, &commit)).transpose()?;

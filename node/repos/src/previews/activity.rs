@@ -92,7 +92,8 @@ mod tests {
 
     #[tokio::test(start_paused = true)]
     async fn requests_keep_a_preview_running_and_pings_do_not() {
-        let (activity, start) = (Activity::new(), Instant::now());
+        let activity = Activity::new();
+        let start = Instant::now();
         let minute = Duration::from_secs(60);
         let tab = async {
             let mut socket = activity.watch(tokio::io::sink());

@@ -45,7 +45,8 @@ async fn connection(preview: &Opened, mut socket: TcpStream) -> io::Result<()> {
         let text = "This is not the preview's address. `nexus task preview ID` prints it.";
         return answer(socket, "421 Misdirected Request", false, text).await;
     }
-    let (task, machine) = (preview.task, &preview.link.machine);
+    let task = preview.task;
+    let machine = &preview.link.machine;
     let phase = preview.phase.borrow().clone();
     let (text, reloads) = match phase {
         Phase::Ready(_) => match Box::pin(preview.link.connect()).await {

@@ -61,7 +61,8 @@ impl Drop for Entry<'_> {
 
 impl Host {
     pub(super) fn new(context: &Context, replicas: &Arc<Replicas>, checks: &Arc<Checks>) -> Self {
-        let (replicas, checks) = (Arc::clone(replicas), Arc::clone(checks));
+        let replicas = Arc::clone(replicas);
+        let checks = Arc::clone(checks);
         Self { context: context.clone(), replicas, checks, servers: Mutex::default() }
     }
 
@@ -153,14 +154,16 @@ impl Host {
 
     /// A server for development may run any code for its visitors, such as in a debugger.
     fn require_trust(&self, from: NodeId, job: &PreviewJob) -> Result<(), RepoError> {
-        let (cluster, own) = (&self.context.cluster, self.node());
+        let cluster = &self.context.cluster;
+        let own = self.node();
         if from == own
             || cluster.read_local(|view| consent::trusts(view, own, from))?
             || self.checks.gate.is_confined(&job.repo)
         {
             return Ok(());
         }
-        let (own, other) = (self.machine_name(own)?, self.machine_name(from)?);
+        let own = self.machine_name(own)?;
+        let other = self.machine_name(from)?;
         Err(RepoError::Conflict(format!(
             "the sandbox may hold credentials, so only trusted machines can use it: run `nexus \
              access trust {other}` on {own}"

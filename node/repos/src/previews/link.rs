@@ -59,7 +59,8 @@ impl Link {
             let job = self.host.admit(self.host.node(), task, commit).await?;
             return Ok(Control::Local(Box::new(job)));
         };
-        let (key, commit) = (self.key.clone(), commit.clone());
+        let key = self.key.clone();
+        let commit = commit.clone();
         let request = PreviewRequest::StartPreview { key, task, commit };
         self.ask(peer, &request, START_TIMEOUT).await.map(Control::Remote)
     }

@@ -106,7 +106,8 @@ impl Activity {
 
     /// Returns the comments of an unresolved thread that ask something of the agent.
     pub(super) fn requests<'a>(&self, thread: &'a Thread) -> Vec<&'a Comment> {
-        let (mut found, mut follows_other) = (Vec::new(), false);
+        let mut found = Vec::new();
+        let mut follows_other = false;
         for comment in thread.comments.iter().filter(|_| thread.is_resolved != Some(true)) {
             let standing = self.standing(comment);
             // A bot's comment on the whole pull request is its summary.

@@ -28,12 +28,15 @@ impl Answer {
     /// Splits a message at the lines that start with "Reply to NAME:".
     #[must_use]
     pub fn parse(message: &str) -> Self {
-        let (mut answer, mut is_code, mut is_for_nexus) = (Self::default(), false, false);
+        let mut answer = Self::default();
+        let mut is_code = false;
+        let mut is_for_nexus = false;
         for mut line in message.lines() {
             let bare = line.trim_start_matches(is_markup);
             if let Some((thread, rest)) = reply_in(bare).filter(|_| !is_code) {
                 answer.replies.push((thread, String::new()));
-                (line, is_for_nexus) = (rest, false);
+                line = rest;
+                is_for_nexus = false;
             }
             is_for_nexus |=
                 !is_code && FOR_NEXUS.iter().any(|it| bare.to_lowercase().starts_with(it));

@@ -172,7 +172,8 @@ fn problem(state: &State<'_>) -> Option<(Problem, u32)> {
 }
 
 fn check_problem(state: &State<'_>) -> Option<String> {
-    let (target, task) = (state.target, state.task);
+    let target = state.target;
+    let task = state.task;
     // A matrix cancels its other jobs after a failure, and a new run cancels an older one.
     let is_replaced = has_check(state, CheckState::Failed) || has_check(state, CheckState::Pending);
     state.activity.checks.iter().find_map(|check| {

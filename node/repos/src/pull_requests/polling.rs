@@ -69,7 +69,8 @@ impl PullRequests {
 
     /// Polls a repository, or stands by, until nothing is left to follow.
     async fn follow(&self, repo: &RepoId) {
-        let (cluster, interval) = (&self.context.cluster, Timings::get().forge_poll);
+        let cluster = &self.context.cluster;
+        let interval = Timings::get().forge_poll;
         let mut memory = Memory::default();
         loop {
             // The repositories may share one login.
@@ -208,7 +209,8 @@ impl PullRequests {
             {
                 return Ok(());
             }
-            let (pull, activity) = (Arc::clone(&pull), Arc::clone(&activity));
+            let pull = Arc::clone(&pull);
+            let activity = Arc::clone(&activity);
             self.forges.call(repo, move |it| post.send(it, &pull, &activity)).await?;
         }
         let news = PullRequestNews::Posted { step: answer.step };
@@ -234,7 +236,8 @@ impl PullRequests {
             pull.has_conflict == Some(true) && pull.base == target && self.has_rounds();
         let conflict =
             if has_conflict { Box::pin(self.conflict(repo, task, known)).await? } else { None };
-        let (target, conflict) = (target.as_str(), conflict.as_ref());
+        let target = target.as_str();
+        let conflict = conflict.as_ref();
         let was_idle = self.context.cluster.read_local(|view| was_idle(view, task.id));
         let state = State {
             was_idle: was_idle.map_err(RepoError::from)?,

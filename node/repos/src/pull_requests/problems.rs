@@ -66,7 +66,8 @@ impl Problems {
         activity: Use,
         error: Option<&ForgeError>,
     ) -> Result<Option<RepoCommand>, RepoError> {
-        let (cluster, node) = (&self.cluster, self.cluster.node());
+        let cluster = &self.cluster;
+        let node = self.cluster.node();
         let found = repository(cluster, repo)?;
         let reporter = cluster.read_local(|view| reporter(view, &found))?;
         let machines = cluster.read_local(|view| Machines::load(view))?;
@@ -108,7 +109,8 @@ fn prefix(machines: &Machines, node: NodeId) -> String {
 /// Returns the machine that has recorded a repository's problem, if it is online.
 pub(super) fn reporter(state: &dyn Read, repo: &Repository) -> Result<Option<NodeId>, Fault> {
     let Some(problem) = &repo.forge_problem else { return Ok(None) };
-    let (machines, online) = (Machines::load(state)?, online_mergers(state, &repo.id)?);
+    let machines = Machines::load(state)?;
+    let online = online_mergers(state, &repo.id)?;
     Ok(online.into_iter().find(|node| match problem.cause() {
         Some(Cause::Forge { node: Some(reporter), .. }) => reporter == *node,
         // Before state version 18, only the text names the machine.

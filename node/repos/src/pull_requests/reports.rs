@@ -27,7 +27,8 @@ impl PullRequests {
         work: &Work<'_>,
         activity: &Activity,
     ) -> Result<(), RepoError> {
-        let (text, keys) = (briefing::digest(work, activity), Vec::from_iter(work.keys.clone()));
+        let text = briefing::digest(work, activity);
+        let keys = Vec::from_iter(work.keys.clone());
         if self.has_rounds() {
             let is_counted = work.is_counted();
             return self.report(task, PullRequestNews::Round { text, keys, is_counted }).await;
@@ -101,7 +102,8 @@ impl PullRequests {
 
     /// Proposes an observation, unless the task has changed since the forge was asked.
     pub(super) async fn report(&self, task: &Task, news: PullRequestNews) -> Result<(), RepoError> {
-        let (cluster, id) = (&self.context.cluster, task.id);
+        let cluster = &self.context.cluster;
+        let id = task.id;
         let now = read_confirmed(cluster, |view| tasks::task(view, id)).await?;
         let is_current =
             now.is_some_and(|now| now.stage() == task.stage() && pull_of(&now) == pull_of(task));

@@ -86,7 +86,8 @@ fn approval(state: &dyn Read, task: &Task, work: &Workflow) -> Result<String, Fa
 
 fn passed(check: &Check) -> String {
     let flake = if check.flake.is_some() { ", after a first run that failed" } else { "" };
-    let (seconds, command) = (check.millis.div_ceil(1000), check.command.replace('\n', "\n    "));
+    let seconds = check.millis.div_ceil(1000);
+    let command = check.command.replace('\n', "\n    ");
     format!("Passed in {seconds} s{flake}:\n\n    {command}")
 }
 

@@ -63,7 +63,8 @@ pub(super) fn task_ids(chain: &[Link]) -> Vec<TaskId> {
 impl Round<'_> {
     /// Returns the chain that starts with `first`. Tasks that are approved meanwhile join it.
     pub(super) async fn gather(&mut self, first: &Link) -> Result<Vec<Link>, RepoError> {
-        let (mut chain, mut count) = (Vec::new(), 0);
+        let mut chain = Vec::new();
+        let mut count = 0;
         loop {
             let entries = self.batch()?;
             if !entries.first().is_some_and(|entry| entry.is_same(&first.entry)) {
@@ -80,7 +81,8 @@ impl Round<'_> {
     /// Applies changes to the head in order. One that conflicts or is empty waits for a round in
     /// which it is first, because the cause may be an earlier change that does not land.
     pub(super) async fn chain(&mut self, entries: Vec<Entry>) -> Result<Vec<Link>, RepoError> {
-        let (mut chain, mut tip) = (Vec::new(), self.target.head.commit.clone());
+        let mut chain = Vec::new();
+        let mut tip = self.target.head.commit.clone();
         for entry in entries {
             let Applied { merged, ends_batch } = self.apply(&tip, &entry).boxed().await?;
             if let Merged::Commit(commit) = merged
@@ -106,7 +108,8 @@ impl Round<'_> {
         if let Some(applied) = self.memory.applied.get(&key) {
             return Ok(applied.clone());
         }
-        let (queue, repo) = (self.queue, &self.job.repo);
+        let queue = self.queue;
+        let repo = &self.job.repo;
         queue.replicas.fetch_stored(repo, &entry.result).await?;
         let message = self.message(entry).await?;
         let commits = Commits { base: entry.base.clone(), result: entry.result.commit.clone() };

@@ -39,7 +39,9 @@ impl<'a> Round<'a> {
         onto: &CommitId,
         chain: &[Link],
     ) -> Result<Finding, RepoError> {
-        let (cluster, job, before) = (self.cluster, self.job, self.target.clone());
+        let cluster = self.cluster;
+        let job = self.job;
+        let before = self.target.clone();
         let is_outdated = || {
             let Ok(now) = job.target(cluster) else { return true };
             let needs_head = now.settings.land != LandMode::PullRequest;
@@ -110,8 +112,10 @@ impl<'a> Round<'a> {
         }
         self.memory.involved = vec![first.entry.task];
         let failed = self.memory.check(&first.commit).ok_or_else(outdated)?;
-        let (checks, repo) = (&self.queue.checks, &self.job.repo);
-        let (target, fence) = (&self.target, Some(self.fence));
+        let checks = &self.queue.checks;
+        let repo = &self.job.repo;
+        let target = &self.target;
+        let fence = Some(self.fence);
         let again = async move {
             let slot = checks.queue_slot(repo).await.with_tasks(vec![first.entry.task]);
             checks.confirm(repo, target, &slot, onto, failed, fence).boxed().await
@@ -125,11 +129,16 @@ impl<'a> Round<'a> {
 
     /// Checks a commit that has some of the changes of a chain.
     fn check(&self, worker: Option<Peer>, chain: &[Link], commit: CommitId) -> BoxFuture<'a, Run> {
-        let (queue, fence, timeout) = (self.queue, self.fence, self.timeout);
-        let (repo, target, tasks) = (self.job.repo.clone(), self.target.clone(), task_ids(chain));
+        let queue = self.queue;
+        let fence = self.fence;
+        let timeout = self.timeout;
+        let repo = self.job.repo.clone();
+        let target = self.target.clone();
+        let tasks = task_ids(chain);
         Box::pin(async move {
             let result = if let Some(worker) = &worker {
-                let (branch, head) = (target.branch, target.head.commit);
+                let branch = target.branch;
+                let head = target.head.commit;
                 let request = CheckRequest { repo, branch, head, commit: commit.clone() };
                 queue.replicas.check_on(worker, &request, timeout).await
             } else {

@@ -73,8 +73,10 @@ impl Job {
     /// Works until the queue is empty or has another merger. The work is then dropped at once,
     /// which kills a running check.
     pub(super) async fn run(&self, queue: &MergeQueue) {
-        let (context, cluster) = (&queue.context, &queue.context.cluster);
-        let (node, fence) = (cluster.node(), Fence::new(&context.clock));
+        let context = &queue.context;
+        let cluster = &queue.context.cluster;
+        let node = cluster.node();
+        let fence = Fence::new(&context.clock);
         let lease = hold_lease(
             context,
             &self.repo,
@@ -126,7 +128,8 @@ impl Job {
 
     async fn run_rounds(&self, queue: &MergeQueue, fence: &Fence) -> Infallible {
         let cluster = &queue.context.cluster;
-        let (mut memory, mut failures) = (Memory::default(), 0_u32);
+        let mut memory = Memory::default();
+        let mut failures = 0_u32;
         let mut backoff = Backoff::new(RETRY_DELAY, REPORT_INTERVAL);
         let mut reported_at = Instant::now();
         let inputs = || {
@@ -196,7 +199,8 @@ impl Job {
     /// origin. The alert outlasts a failed round, so that retries do not notify people again.
     async fn renew_lease(&self, queue: &MergeQueue, reported_at: &mut Instant) -> Infallible {
         let cluster = &queue.context.cluster;
-        let (mut reported, mut has_alerted) = (None, false);
+        let mut reported = None;
+        let mut has_alerted = false;
         loop {
             sleep_until((*reported_at + REPORT_INTERVAL).min(Instant::now() + SLOW_TRANSFER)).await;
             let transfer = queue.origins.oldest_transfer(&self.repo, &self.branch);
@@ -214,7 +218,8 @@ impl Job {
             }
             if why != reported || reported_at.elapsed() >= REPORT_INTERVAL {
                 self.report(cluster, Report::Blocked { why: why.clone() }).await.ok();
-                (reported, *reported_at) = (why, Instant::now());
+                reported = why;
+                *reported_at = Instant::now();
             }
         }
     }

@@ -23,8 +23,11 @@ impl Round<'_> {
         if self.target.settings.land != LandMode::Push {
             return self.land_in_log(links).boxed().await.map(|()| None);
         }
-        let (origins, repo, branch) = (&self.queue.origins, &self.job.repo, &self.job.branch);
-        let (head, last) = (&self.target.head.commit, links.last().ok_or_else(outdated)?);
+        let origins = &self.queue.origins;
+        let repo = &self.job.repo;
+        let branch = &self.job.branch;
+        let head = &self.target.head.commit;
+        let last = links.last().ok_or_else(outdated)?;
         if let Some(failed) = self.pre_push(branch, Some(head), links).await? {
             return Ok(Some(Verdict::Failed(failed)));
         }
@@ -74,14 +77,17 @@ impl Round<'_> {
         links: &[Link],
     ) -> Result<Option<Check>, RepoError> {
         let commit = &links.last().ok_or_else(outdated)?.commit;
-        let (checks, repo, fence) = (&self.queue.checks, &self.job.repo, Some(self.fence));
+        let checks = &self.queue.checks;
+        let repo = &self.job.repo;
+        let fence = Some(self.fence);
         let slot = checks.queue_slot(repo).await.with_tasks(task_ids(links));
         checks.pre_push(repo, &self.target, &slot, branch, old, commit, fence).boxed().await
     }
 
     async fn report_passed(&self, links: &[Link], tip: &Stored) -> Result<(), RepoError> {
         let first = links.first().ok_or_else(outdated)?;
-        let (onto, tip) = (self.target.head.commit.clone(), tip.clone());
+        let onto = self.target.head.commit.clone();
+        let tip = tip.clone();
         // The report may end this job before it returns.
         for Link { entry, commit } in links {
             tracing::info!(task = entry.task.0, %commit, %onto, "landing");

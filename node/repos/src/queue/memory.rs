@@ -52,13 +52,15 @@ impl Memory {
     pub(super) fn begin_round(&mut self, head: &CommitId, configuration: (RepoSettings, Commands)) {
         if self.head != *head {
             self.lost_races = self.lost_races.saturating_add(u32::from(self.is_unfinished));
-            (self.head, self.blamed) = (head.clone(), 0);
+            self.head = head.clone();
+            self.blamed = 0;
         }
         if self.configuration.as_ref() != Some(&configuration) || self.applied.len() > COMMITS_MAX {
             self.applied.clear();
             self.checks.clear();
         }
-        (self.configuration, self.is_unfinished) = (Some(configuration), true);
+        self.configuration = Some(configuration);
+        self.is_unfinished = true;
     }
 
     /// Returns the tasks of the next batch. Those with repeated errors come last, and take turns.
@@ -98,7 +100,8 @@ impl Memory {
     /// Records that the push of a commit, which has passed the check, was refused.
     pub(super) fn note_refusal(&mut self, commit: &CommitId) {
         if let Some((mark, _)) = self.checks.get_mut(commit) {
-            (*mark, self.has_bad_commit) = (Mark::Refused, true);
+            *mark = Mark::Refused;
+            self.has_bad_commit = true;
         }
     }
 
@@ -125,7 +128,9 @@ impl Memory {
 
     /// Records that a task has left the queue. Tasks with errors get another try in their place.
     pub(super) fn note_progress(&mut self) {
-        (self.is_unfinished, self.lost_races, self.has_bad_commit) = (false, 0, false);
+        self.is_unfinished = false;
+        self.lost_races = 0;
+        self.has_bad_commit = false;
         for task in std::mem::take(&mut self.involved) {
             self.errors.remove(&task);
         }
@@ -148,7 +153,8 @@ mod tests {
     #[test]
     fn error_of_one_task_does_not_block_the_others() {
         for bad in QUEUE {
-            let (mut memory, mut queued) = (Memory::default(), QUEUE.to_vec());
+            let mut memory = Memory::default();
+            let mut queued = QUEUE.to_vec();
             for _ in 0..10 {
                 memory.involved = memory.choose(&queued);
                 if memory.involved.contains(&bad) {
@@ -179,7 +185,8 @@ mod tests {
 
     #[test]
     fn result_outlasts_a_landing_but_not_a_new_command() {
-        let (mut memory, tip) = (Memory::default(), CommitId::from("tip"));
+        let mut memory = Memory::default();
+        let tip = CommitId::from("tip");
         begin(&mut memory, "a");
         memory.note_check(&tip, None);
         memory.note_progress();

@@ -42,7 +42,8 @@ impl Round<'_> {
             PullRequestState::Open => true,
             PullRequestState::Merged => false,
             PullRequestState::Closed => {
-                let (replicas, repo) = (&self.queue.replicas, &self.job.repo);
+                let replicas = &self.queue.replicas;
+                let repo = &self.job.repo;
                 replicas.fetch_stored(repo, &entry.result).await?;
                 replicas.fetch_stored(repo, &pull.tip).await?;
                 let [head, base, tip] =
@@ -89,7 +90,8 @@ impl Round<'_> {
         entry: Entry,
         merge: TestMerge,
     ) -> Result<Option<Link>, RepoError> {
-        let (checks, repo) = (&self.queue.checks, &self.job.repo);
+        let checks = &self.queue.checks;
+        let repo = &self.job.repo;
         let is_merged = checks.is_ancestor(repo, &merge.head, tip).await?;
         if merge.conflicts.is_empty()
             && let Merged::Commit(commit) = self.apply(tip, &entry).boxed().await?.merged
@@ -151,7 +153,8 @@ impl Round<'_> {
         entry: &Entry,
         tip: &CommitId,
     ) -> Result<Option<CommitId>, RepoError> {
-        let (head, theirs) = (self.target.head.commit.clone(), tip.clone());
+        let head = self.target.head.commit.clone();
+        let theirs = tip.clone();
         let parent = self.git(move |replica| {
             let parents = replica.parents(&theirs)?;
             let shared = replica.merge_base(&head, &theirs)?;
@@ -190,7 +193,9 @@ impl Round<'_> {
         link: &Link,
         branch: &Branch,
     ) -> Result<Option<Verdict>, RepoError> {
-        let (queue, job, old) = (self.queue, self.job, branch.tip.as_ref());
+        let queue = self.queue;
+        let job = self.job;
+        let old = branch.tip.as_ref();
         if old == Some(&link.commit) {
             self.announce(&link.entry, Some(branch.name.clone())).await?;
             return Ok(None);
@@ -235,14 +240,18 @@ impl Round<'_> {
         if !has_consent_version(self.cluster) {
             return Ok(());
         }
-        let (task, result) = (entry.task, entry.result.commit.clone());
+        let task = entry.task;
+        let result = entry.result.commit.clone();
         self.report(entry, Report::Publishing { task, result, branch }).boxed().await
     }
 
     async fn publish(&self, link: &Link, branch: String) -> Result<Verdict, RepoError> {
-        let (forge, repo, base) = (&self.queue.pull_requests, &self.job.repo, &self.job.branch);
+        let forge = &self.queue.pull_requests;
+        let repo = &self.job.repo;
+        let base = &self.job.branch;
         let tip = self.queue.replicas.publish(repo, &link.commit, None).await?;
-        let (message, check) = (self.message(&link.entry).await?, self.memory.check(&link.commit));
+        let message = self.message(&link.entry).await?;
+        let check = self.memory.check(&link.commit);
         self.require_current(std::slice::from_ref(link)).await?;
         let task = self.cluster.read_local(|view| tasks::task(view, link.entry.task))?;
         let task = task.ok_or_else(outdated)?;

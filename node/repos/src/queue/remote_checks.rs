@@ -54,7 +54,8 @@ impl MergeQueue {
         request: CheckRequest,
     ) -> Result<Option<Check>, RepoError> {
         let CheckRequest { repo, branch, head, commit } = request;
-        let (cluster, job) = (&self.context.cluster, Job { repo: repo.clone(), branch });
+        let cluster = &self.context.cluster;
+        let job = Job { repo: repo.clone(), branch };
         // This machine runs the head in any case, so any worker may ask for that.
         let is_head = commit == head;
         let is_allowed = read_confirmed(cluster, |view| {

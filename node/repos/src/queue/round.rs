@@ -54,7 +54,8 @@ impl<'a> Round<'a> {
         fence: &'a Fence,
         memory: &'a mut Memory,
     ) -> Result<(), RepoError> {
-        let (cluster, repo) = (&queue.context.cluster, &job.repo);
+        let cluster = &queue.context.cluster;
+        let repo = &job.repo;
         memory.involved.clear();
         let mut target = job.target(cluster)?;
         if matches!(target.settings.land, LandMode::Push | LandMode::PullRequest) {
@@ -181,7 +182,8 @@ impl<'a> Round<'a> {
     /// Fails unless a quorum confirms that this machine may still publish these changes. The log
     /// cannot refuse an action on origin, and a machine that slept may not know its replacement.
     pub(super) async fn require_current(&self, links: &[Link]) -> Result<(), RepoError> {
-        let (job, node) = (self.job, self.cluster.node());
+        let job = self.job;
+        let node = self.cluster.node();
         let is_current = read_confirmed(self.cluster, |view| {
             Ok(job.is_merger(view, node)? && are_queued(view, job, links)?)
         });

@@ -42,7 +42,8 @@ pub(super) fn next_step(marks: &[Mark], machines: usize) -> Step {
         Some((0, Mark::Refused)) => Step::Land(0),
         Some((0, _)) => Step::Confirm,
         Some((bad, _)) => {
-            let (suspects, parts) = (bad + 1, machines.min(bad) + 1);
+            let suspects = bad + 1;
+            let parts = machines.min(bad) + 1;
             Step::Check((1..parts).map(|part| suspects * part / parts - 1).collect())
         }
     }
@@ -79,7 +80,8 @@ mod tests {
         }
 
         fn run(mut self, tasks: usize, machines: usize) -> Self {
-            let (mut queue, mut now) = (Vec::from_iter(0..tasks), 0);
+            let mut queue = Vec::from_iter(0..tasks);
+            let mut now = 0;
             while !queue.is_empty() {
                 let chain: Vec<_> =
                     (0..queue.len()).map(|at| [&self.landed[..], &queue[..=at]].concat()).collect();

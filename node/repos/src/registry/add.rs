@@ -92,7 +92,8 @@ impl Registry {
         check_agent: &AgentCheck<'_>,
         is_recorded: &mut bool,
     ) -> Result<Added, ApiError> {
-        let (cluster, node) = (&self.context.cluster, self.context.cluster.node());
+        let cluster = &self.context.cluster;
+        let node = self.context.cluster.node();
         let configs =
             cluster.read_local(|view| tasks::worker_configs(view)).map_err(errors::read_failed)?;
         let offer = configs.get(&node).and_then(|config| config.offer_in(&identity.id));
@@ -109,7 +110,8 @@ impl Registry {
         self.choose_settings(request, approvers.clone(), &identity.id, known.map(|it| &it.target))?;
         let login = Box::pin(self.check_forge(request, &identity, &clone)).await?;
 
-        let (mut current, mut renamed) = (identity.known.clone(), None);
+        let mut current = identity.known.clone();
+        let mut renamed = None;
         if let Some(old) = known.filter(|it| it.target.branch != identity.branch) {
             renamed = Some(self.rename_target(request, old, &identity.branch).await?);
             current = Some(self.current_entry(&identity.id).await?);
@@ -121,7 +123,8 @@ impl Registry {
         let transfer = self.begin_transfer(&identity.id, &identity.name).await?;
         let start = self.obtain_head(request, &identity, &clone, &transfer.replica).await?;
         if request.container.as_ref().is_some_and(|asked| asked.devcontainer) {
-            let (replica, names) = (&transfer.replica, (&*identity.name, &*identity.branch));
+            let replica = &transfer.replica;
+            let names = (&*identity.name, &*identity.branch);
             Box::pin(self.containers.check_devcontainer(replica, &start.head, names)).await?;
         }
         let remote = self.install_remote(&identity.id).await?;
@@ -218,7 +221,8 @@ impl Registry {
         mut notes: Vec<String>,
     ) -> Result<Added, ApiError> {
         let target = entry.target.clone();
-        let (root, chosen) = (clone.root().to_owned(), target.settings.clone());
+        let root = clone.root().to_owned();
+        let chosen = target.settings.clone();
         let propose = move || Ok(proposal::for_project(&root));
         let mut proposal = blocking(&self.context.jobs, propose).await.unwrap_or_default();
         let compare = move || {
@@ -251,7 +255,8 @@ impl Registry {
                 Rejection::VersionTooNew { needs: Rule::RepositoriesAreReplicated.version(), has };
             return Err(errors::write_failed(COMMAND, ProposeError::Rejected(too_new)));
         }
-        let (request, data) = (request.clone(), self.context.data.to_path_buf());
+        let request = request.clone();
+        let data = self.context.data.to_path_buf();
         let inspect = move || {
             let clone = OwnerClone::open(Path::new(&request.folder))?;
             if is_workspace(clone.root(), &data) {
@@ -286,9 +291,12 @@ impl Registry {
         clone: &OwnerClone,
         replica: &Replica,
     ) -> Result<Start, RepoError> {
-        let (clone, replica, head) = (clone.clone(), replica.clone(), identity.head.clone());
+        let clone = clone.clone();
+        let replica = replica.clone();
+        let head = identity.head.clone();
         let Some(known) = &identity.known else {
-            let (branch, land) = (identity.branch.clone(), request.land);
+            let branch = identity.branch.clone();
+            let land = request.land;
             let import = move || import_first_head(&clone, &replica, (&branch, head), land);
             return blocking(&self.context.jobs, import).await;
         };

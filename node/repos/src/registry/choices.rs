@@ -87,7 +87,8 @@ pub(super) fn kept(
         idle.agent.clone_from(agent);
     }
     if let Some(full) = request.full {
-        (idle.full, idle.in_container) = (full, has_container);
+        idle.full = full;
+        idle.in_container = has_container;
     }
     Some(idle)
 }
@@ -259,7 +260,8 @@ mod tests {
     fn only_a_different_setting_counts_as_an_override() {
         let file = ProjectFile { check: Some("make".into()), ..ProjectFile::default() };
         for (check, count) in [(None, 0), (Some("make"), 0), (Some("true"), 1), (Some(""), 1)] {
-            let (setup, check) = (Some("true".to_owned()), check.map(str::to_owned));
+            let setup = Some("true".to_owned());
+            let check = check.map(str::to_owned);
             let given = RepoSettings { setup, check, ..RepoSettings::default() };
             assert_eq!(overridden_keys(&given, &file), vec!["check"; count]);
         }

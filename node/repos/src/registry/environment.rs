@@ -93,7 +93,8 @@ impl Registry {
         view: &RepoView,
     ) -> Result<EnvironmentView, RepoError> {
         let repo = RepoId(view.id.clone());
-        let (local, mut warnings) = (self.environments.read(&repo)?, Vec::new());
+        let local = self.environments.read(&repo)?;
+        let mut warnings = Vec::new();
         let isolation = self.environments.isolation(&repo, None)?;
         let is_worker = view.machines.iter().any(|it| it.is_local && it.agent.is_some());
         if is_worker && isolation == Isolation::Host {
@@ -101,7 +102,8 @@ impl Registry {
             let obstacle = self.sandbox_obstacle(clone).await?;
             warnings.extend(obstacle.map(|why| format!("no sandbox is available, because {why}")));
         }
-        let (setup, check) = (view.setup.clone(), view.check.clone());
+        let setup = view.setup.clone();
+        let check = view.check.clone();
         let baseline = Commands { setup, check, ..Commands::default() }.baseline_in(&local);
         let sandbox = isolation == Isolation::Sandbox;
         let agent_sandbox = self.environments.fallback(&repo)? == Some(Fallback::BuiltIn);
@@ -120,7 +122,8 @@ impl Registry {
             Some(Baseline { result: Some(failed), .. })
                 if !failed.passed && failed.commit == view.head =>
             {
-                let (command, text) = (&failed.command, check_text(failed));
+                let command = &failed.command;
+                let text = check_text(failed);
                 warnings.push(format!("`{command}` {text}: `nexus repo check` shows its output"));
             }
             Some(_) | None => {}

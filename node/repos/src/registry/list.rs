@@ -83,14 +83,18 @@ impl Registry {
             if let Some(target) = entry.targets.iter().find(|it| it.branch == other.branch)
                 && let Ok(Some(commands)) = self.local_commands(&entry.id, target).await
             {
-                (other.check, other.commands_incomplete) = (commands.check, false);
+                other.check = commands.check;
+                other.commands_incomplete = false;
             }
         }
         match self.local_commands(&entry.id, &entry.target).await {
             Ok(Some(Commands { setup, check, timeout, caches, is_serial, .. })) => {
-                (view.setup, view.check, view.commands_incomplete) = (setup, check, false);
+                view.setup = setup;
+                view.check = check;
+                view.commands_incomplete = false;
                 view.check_timeout_seconds = Some(timeout.as_secs());
-                (view.caches, view.serial_checks) = (caches, is_serial);
+                view.caches = caches;
+                view.serial_checks = is_serial;
                 if let Some(container) = view.container.as_mut().filter(|it| it.image.is_none()) {
                     let file = Box::pin(self.containers.devcontainer(&entry.id, &entry.target));
                     container.ignored = file.await.map(|file| file.ignored).unwrap_or_default();
@@ -124,7 +128,8 @@ impl Registry {
 
     /// Describes the setup of a repository with a dev container, if the head has been fetched.
     async fn devcontainer_setup(&self, entry: &Entry) -> Option<String> {
-        let (replica, target) = (self.replicas.open(&entry.id).await.ok()?, entry.target.clone());
+        let replica = self.replicas.open(&entry.id).await.ok()?;
+        let target = entry.target.clone();
         let read = move || {
             let has_head = replica.has(&target.head.commit)?;
             Ok(if has_head { Commands::read(&replica, &target)?.ok() } else { None })
@@ -140,7 +145,8 @@ impl Registry {
         repo: &RepoId,
         target: &Target,
     ) -> Result<Option<Commands>, RepoError> {
-        let (replica, head) = (self.replicas.open(repo).await?, target.head.clone());
+        let replica = self.replicas.open(repo).await?;
+        let head = target.head.clone();
         if !blocking(&self.context.jobs, move || replica.has(&head.commit)).await? {
             return Ok(None);
         }
@@ -149,7 +155,8 @@ impl Registry {
 
     /// Returns the reason why this machine cannot land tasks on origin, if it may have to.
     async fn landing_problem(&self, entry: &Entry) -> Option<Problem> {
-        let (cluster, land) = (&self.context.cluster, entry.target.settings.land);
+        let cluster = &self.context.cluster;
+        let land = entry.target.settings.land;
         if let Ok(Some(text)) = self.origins.compare_address(&entry.id).await {
             return Some(Problem { text, fix: None });
         }
@@ -244,7 +251,8 @@ fn branch_view(target: &Target) -> contract::BranchView {
 
 /// Describes a repository from the log alone.
 fn logged_view(state: &dyn Read, entry: &Entry, own: NodeId) -> Result<RepoView, Fault> {
-    let (names, configs) = (Machines::load(state)?, tasks::worker_configs(state)?);
+    let names = Machines::load(state)?;
+    let configs = tasks::worker_configs(state)?;
     let machine = |holder: &Holder| {
         let offer = configs.get(&holder.node).and_then(|config| config.offer_in(&entry.id));
         RepoMachine {
@@ -259,7 +267,8 @@ fn logged_view(state: &dyn Read, entry: &Entry, own: NodeId) -> Result<RepoView,
     let Target { branch, head, settings, queue, reviewer, .. } = entry.target.clone();
     let is_worker = |holder: &&Holder| machine(holder).max_agents > 0;
     let broken = entry.holders.iter().filter(is_worker).filter_map(|holder| {
-        let (name, why) = (names.name(holder.node), &holder.problem.as_ref()?.why);
+        let name = names.name(holder.node);
+        let why = &holder.problem.as_ref()?.why;
         Some(Problem { text: format!("worker {name} cannot start tasks: {why}"), fix: None })
     });
     let alerts = repos::alerts(state)?.into_iter().filter(|it| it.repo == entry.id);

@@ -37,7 +37,8 @@ impl Registry {
         tasks.retain(|task| !is_purged(task));
         let needed: BTreeSet<_> =
             needed_commits(entry, &tasks).iter().map(|it| it.stored.commit.clone()).collect();
-        let (clone, replica) = (clone.clone(), replica.clone());
+        let clone = clone.clone();
+        let replica = replica.clone();
         let own = replica.clone();
         let import = move || {
             let missing = own.missing(&Vec::from_iter(needed))?;

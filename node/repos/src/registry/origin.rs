@@ -51,7 +51,8 @@ impl Registry {
     #[boxed]
     pub async fn wait_for_push(&self, name: &str) -> Result<bool, ApiError> {
         let entry = self.current_entry(name).await?;
-        let (cluster, head) = (&self.context.cluster, &entry.target.head.commit);
+        let cluster = &self.context.cluster;
+        let head = &entry.target.head.commit;
         let mut hints = cluster.background_hints();
         let deadline = tokio::time::Instant::now() + PUSH_TIMEOUT;
         loop {

@@ -22,7 +22,8 @@ impl Registry {
         request: &AddRequest,
         entry: Option<&Entry>,
     ) -> Result<Vec<UnapprovedCommit>, RepoError> {
-        let (cluster, node) = (&self.context.cluster, self.context.cluster.node());
+        let cluster = &self.context.cluster;
+        let node = self.context.cluster.node();
         let confirmed = request.publish.iter().flatten().map(|it| commit_id(it));
         let confirmed = confirmed.collect::<Result<Vec<_>, _>>()?;
         let switches = |it: &&Entry| {

@@ -42,7 +42,8 @@ impl Registry {
             let text = format!("this machine does not have {}: run `nexus repo add`", entry.name);
             return Err(RepoError::Conflict(text).into());
         }
-        let (cluster, repo) = (&self.context.cluster, &entry.id);
+        let cluster = &self.context.cluster;
+        let repo = &entry.id;
         if let Update::Head(_, to) | Update::Task(_, to) = &update {
             self.check_pushed(repo, to).await?;
         }
@@ -62,7 +63,8 @@ impl Registry {
                 propose(cluster, command).await
             }
             Update::DropRescued(branch) => {
-                let (repo, branch) = (repo.clone(), (*branch).to_owned());
+                let repo = repo.clone();
+                let branch = (*branch).to_owned();
                 propose(cluster, RepoCommand::DropRescued { repo, branch }).await
             }
         };
@@ -80,7 +82,8 @@ impl Registry {
 
     /// Checks that an id names a commit with its whole history.
     pub(super) async fn check_pushed(&self, repo: &RepoId, to: &CommitId) -> Result<(), RepoError> {
-        let (replica, commit) = (self.replicas.open(repo).await?, to.to_owned());
+        let replica = self.replicas.open(repo).await?;
+        let commit = to.to_owned();
         if blocking(&self.context.jobs, move || replica.has(&commit)).await? {
             return Ok(());
         }
@@ -98,9 +101,11 @@ impl Registry {
         seen: Option<&str>,
         to: &CommitId,
     ) -> Result<(), RepoError> {
-        let (branch, head) = (&target.branch, &target.head.commit);
+        let branch = &target.branch;
+        let head = &target.head.commit;
         self.replicas.fetch_stored(repo, &target.head).await?;
-        let (mut follow, mut rescue) = (staying(repo, target), None);
+        let mut follow = staying(repo, target);
+        let mut rescue = None;
         if !self.checks.is_ancestor(repo, head, to).await? {
             // git drops commits of the head that it has seen only with `--force`.
             if seen != Some(head.as_str()) {
@@ -185,8 +190,10 @@ impl Registry {
     ) -> Result<(), RepoError> {
         let replica = self.replicas.open(repo).await?;
         let owner = self.replicas.owner_clone(repo).await?;
-        let (branch, to) = (target.branch.clone(), to.clone());
-        let (mut known, rescued) = (vec![target.head.commit.clone()], dropped_heads(target));
+        let branch = target.branch.clone();
+        let to = to.clone();
+        let mut known = vec![target.head.commit.clone()];
+        let rescued = dropped_heads(target);
         let find = move || {
             let pushed = owner.commits_beyond(&replica, &to, &known)?;
             known.extend(owner.seen_on_origin(&branch)?.into_iter().chain(rescued));
@@ -249,8 +256,9 @@ impl Registry {
         let replica = self.replicas.open(repo).await?;
         let owner = self.replicas.owner_clone(repo).await.ok();
         let owner = owner.filter(|_| origin_decides(target.settings.land));
-        let (branch, head, commit) =
-            (target.branch.clone(), target.head.commit.clone(), to.clone());
+        let branch = target.branch.clone();
+        let head = target.head.commit.clone();
+        let commit = to.clone();
         let mut known = dropped_heads(target);
         let find = move || {
             let Some(mut base) = replica.merge_base(&head, &commit)? else { return Ok(None) };
@@ -266,7 +274,8 @@ impl Registry {
             Ok(Some(base))
         };
         blocking(&self.context.jobs, find).await?.ok_or_else(|| {
-            let (commit, branch) = (short_commit(to), &target.branch);
+            let commit = short_commit(to);
+            let branch = &target.branch;
             RepoError::Invalid(format!("{commit} shares no history with {branch}: start from it"))
         })
     }

@@ -43,7 +43,8 @@ impl Registry {
         check_person(by)?;
         let _change = self.changes.lock().await;
         let entry = self.current_entry(name).await?;
-        let (cluster, node) = (&self.context.cluster, self.context.cluster.node());
+        let cluster = &self.context.cluster;
+        let node = self.context.cluster.node();
         let state = cluster.read_local(|view| {
             let tasks: Result<Vec<Task>, Fault> = repos::tasks_of(view, &entry.id).collect();
             Ok((tasks?, Machines::load(view)?))
@@ -114,7 +115,8 @@ impl Registry {
     /// only while this machine has the repository.
     async fn wait_for_workspaces(&self, replica: &Replica) {
         for _ in 0..WORKSPACE_POLLS {
-            let (replica, folder) = (replica.clone(), self.context.data.join(tasks::WORKTREES));
+            let replica = replica.clone();
+            let folder = self.context.data.join(tasks::WORKTREES);
             let is_borrowed =
                 blocking(&self.context.jobs, move || Ok(replica.is_borrowed(&folder)));
             if !is_borrowed.await.unwrap_or(false) {
@@ -136,7 +138,8 @@ impl Registry {
         if is_elsewhere(stored) {
             return Ok(());
         }
-        let (replica, commit) = (self.replicas.open(repo).await?, stored.commit.clone());
+        let replica = self.replicas.open(repo).await?;
+        let commit = stored.commit.clone();
         if !blocking(&self.context.jobs, move || replica.has(&commit)).await? {
             return Ok(());
         }

@@ -65,7 +65,8 @@ impl Registry {
 
     /// Returns whether a branch exists, and the target branch is gone or names it in `.nexus.toml`.
     async fn has_replaced(&self, entry: &Entry, new: &str) -> Result<bool, RepoError> {
-        let (repo, old) = (&entry.id, entry.target.branch.as_str());
+        let repo = &entry.id;
+        let old = entry.target.branch.as_str();
         let clone = self.replicas.owner_clone(repo).await?;
         let names = [old, new].map(str::to_owned);
         let in_clone = move || {
@@ -90,8 +91,8 @@ impl Registry {
 
     /// Returns the head's `.nexus.toml`, unless it is invalid or cannot be read.
     pub(super) async fn file_on_head(&self, entry: &Entry) -> Option<ProjectFile> {
-        let (replica, head) =
-            (self.replicas.open(&entry.id).await.ok()?, entry.target.head.commit.clone());
+        let replica = self.replicas.open(&entry.id).await.ok()?;
+        let head = entry.target.head.commit.clone();
         let file = blocking(&self.context.jobs, move || read_project_file(&replica, &head)).await;
         file.ok()?.ok()
     }

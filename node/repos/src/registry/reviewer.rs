@@ -29,7 +29,8 @@ impl Registry {
         if request.reviewer.is_none() || current.as_deref() == chosen(request) {
             return Ok(());
         }
-        let (repo, profile) = (repo.to_owned(), chosen(request).map(str::to_owned));
+        let repo = repo.to_owned();
+        let profile = chosen(request).map(str::to_owned);
         let command = Command::Profile(ProfileCommand::SetReviewer { repo, profile });
         let call = Call::new(COMMAND, CallerState::Known(person_caller(&request.by)));
         self.context.propose(&call, command).await?;

@@ -64,7 +64,8 @@ impl Registry {
         let _relaying = self.replicas.begin_relay(&claimed.repo.id).await?;
         let (replica, tips) = self.fetch_claimed(&claimed).await?;
         let cancel = self.context.jobs.token().child_token();
-        let (replica, _cancel) = (replica.until(cancel.clone()), cancel.drop_guard());
+        let replica = replica.until(cancel.clone());
+        let _cancel = cancel.drop_guard();
         Ok(blocking(&self.context.jobs, move || write_pack(&replica, &tips, &request)).await?)
     }
 
@@ -142,7 +143,8 @@ fn write_pack(
             .filter(|id| tips.iter().any(|tip| replica.is_ancestor(id, tip).unwrap_or(false)))
             .collect()
     };
-    let (commits, haves) = (readable(&request.commits), readable(&request.haves));
+    let commits = readable(&request.commits);
+    let haves = readable(&request.haves);
     if commits.len() != request.commits.len() {
         let why = "a requested commit is not on the task's branches: fetch again";
         return Err(GitError::Rejected(why.to_owned()));

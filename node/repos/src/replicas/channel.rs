@@ -296,7 +296,8 @@ mod tests {
 
     #[test]
     fn pacer_keeps_the_rate_and_saves_no_credit_while_idle() {
-        let (pacer, now) = (Pacer::default(), Instant::now() + BURST);
+        let pacer = Pacer::default();
+        let now = Instant::now() + BURST;
         let second = usize::try_from(BYTES_PER_SECOND).unwrap();
         assert!(pacer.reserve(second, now) <= now);
         assert_eq!(pacer.reserve(second, now), now - BURST + Duration::from_secs(1));

@@ -18,7 +18,8 @@ impl Replicas {
     /// Fetches the facts whenever a head, or the machines of a repository, change. Never returns.
     pub(super) async fn keep_clone_facts(&self) {
         let cluster = &self.context.cluster;
-        let (mut hints, mut fetched) = (cluster.background_hints(), BTreeMap::new());
+        let mut hints = cluster.background_hints();
+        let mut fetched = BTreeMap::new();
         loop {
             let configs = cluster.read_local(|view| tasks::worker_configs(view));
             let own = configs.unwrap_or_default().remove(&cluster.node()).unwrap_or_default();
@@ -63,7 +64,8 @@ impl Replicas {
         repo: &RepoId,
         replica: &Replica,
     ) -> Result<Vec<u8>, RepoError> {
-        let (owner, replica) = (self.owner_clone(repo).await?, replica.clone());
+        let owner = self.owner_clone(repo).await?;
+        let replica = replica.clone();
         let head = target(&self.context.cluster, repo)?.head;
         self.fetch_stored(repo, &head).await?;
         let read = move || Ok(CloneFacts::read(&owner, &replica, &head.commit)?.encode());

@@ -64,7 +64,8 @@ impl Replicas {
         base: &CommitId,
         result: &Stored,
     ) -> Result<BoxStream<'static, io::Result<Bytes>>, RepoError> {
-        let (base, commit) = (base.to_owned(), result.commit.clone());
+        let base = base.to_owned();
+        let commit = result.commit.clone();
         let needed: Vec<_> = approved.iter().flatten().chain([&base, &commit]).cloned().collect();
         if let Some(replica) = self.replica_with(repo, needed).await? {
             let write = move |replica: &Replica, to: &mut PieceWriter| {
@@ -87,7 +88,8 @@ impl Replicas {
         result: &Stored,
         path: &str,
     ) -> Result<BoxStream<'static, io::Result<Bytes>>, RepoError> {
-        let (commit, path) = (result.commit.clone(), path.to_owned());
+        let commit = result.commit.clone();
+        let path = path.to_owned();
         if let Some(replica) = self.replica_with(repo, vec![commit.clone()]).await? {
             let write = move |replica: &Replica, to: &mut PieceWriter| {
                 replica.write_contents(&commit, &path, to)

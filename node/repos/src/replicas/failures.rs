@@ -39,7 +39,8 @@ mod tests {
 
     #[test]
     fn error_names_each_machine_and_is_transient_if_one_may_still_help() {
-        let (one, two) = (peer(NodeId(1)), peer(NodeId(2)));
+        let one = peer(NodeId(1));
+        let two = peer(NodeId(2));
         let mut failures = vec![(&one, RepoError::Invalid("it refused".to_owned()))];
         assert!(!all_failed("cannot fetch", &failures).is_transient());
         failures.push((&two, RepoError::Unavailable(OFFLINE.to_owned())));

@@ -64,7 +64,8 @@ impl Plan {
 
     fn add_targets(&mut self, row: &Repository) {
         let named = |branch: &String, head: &Stored| (branch.clone(), head.commit.clone());
-        let (refs, others) = (&mut self.refs, row.branches.iter().flatten());
+        let refs = &mut self.refs;
+        let others = row.branches.iter().flatten();
         refs.target = row.target.as_ref().map(|it| named(&it.branch, &it.head));
         refs.branches.extend(others.clone().map(|it| named(&it.branch, &it.head)));
         for target in row.target.iter().chain(others) {
@@ -97,7 +98,8 @@ impl Plan {
         } else if is_suspect && code.is_dropped() {
             refs.hide_branches();
         } else if shows_unhooked_files && is_withheld(state, id)? {
-            (refs.tip, refs.is_withheld) = (refs.result.clone(), true);
+            refs.tip = refs.result.clone();
+            refs.is_withheld = true;
             refs.others.extend(refs.rescued.drain(..).map(|(_, commit)| commit));
         }
         if let Some((session, checkpoint)) = refs.session.as_ref().zip(code.checkpoint.as_ref()) {

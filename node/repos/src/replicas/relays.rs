@@ -33,7 +33,8 @@ impl Replicas {
         &self,
         repo: &RepoId,
     ) -> Result<OwnedRwLockReadGuard<()>, RepoError> {
-        let (locks, folder) = (self.locks(repo), self.folder(repo)?);
+        let locks = self.locks(repo);
+        let folder = self.folder(repo)?;
         let relaying = locks.relaying.read_owned().await;
         if !folder.exists() {
             let syncing = locks.sync.lock_owned().await;
@@ -69,7 +70,8 @@ impl Replicas {
         let mut backoff = Backoff::new(PASS_DELAY, RETRY_DELAY_MAX);
         let is_relevant = |event: &Event| matches!(event, Event::Task { .. } | Event::Repo { .. });
         loop {
-            let (copies, mut has_failed) = (self.relay_copies(), false);
+            let copies = self.relay_copies();
+            let mut has_failed = false;
             for repo in &copies {
                 if let Err(error) = Box::pin(self.delete_if_unneeded(repo, changes)).await {
                     tracing::info!(%repo, "cannot delete the relay copy yet: {error}");
@@ -100,11 +102,13 @@ impl Replicas {
         repo: &RepoId,
         changes: &Mutex<()>,
     ) -> Result<(), RepoError> {
-        let (cluster, node) = (&self.context.cluster, self.context.cluster.node());
+        let cluster = &self.context.cluster;
+        let node = self.context.cluster.node();
         if cluster.read_local(|view| is_needed(view, repo, node))? {
             return Ok(());
         }
-        let (locks, folder) = (self.locks(repo), self.folder(repo)?);
+        let locks = self.locks(repo);
+        let folder = self.folder(repo)?;
         let (Ok(_change), Ok(_maintenance), Ok(_relaying), Ok(_syncing)) = (
             changes.try_lock(),
             self.maintenance.try_lock(),

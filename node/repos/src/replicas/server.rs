@@ -133,7 +133,8 @@ impl Replicas {
 
     async fn check_access(&self, from: NodeId, request: &Request) -> Result<(), RepoError> {
         let replica = Replica::existing(&self.folder(request.repo())?);
-        let (cluster, request) = (self.context.cluster.clone(), request.clone());
+        let cluster = self.context.cluster.clone();
+        let request = request.clone();
         let check = move || access::check(&cluster, replica.as_ref(), from, &request);
         let checked = self.context.jobs.blocking("git access", check).await;
         checked.map_err(|error| RepoError::Unavailable(error.to_string()))?

@@ -45,13 +45,15 @@ impl Replicas {
     /// Keeps the replicas of the repositories that this machine holds up to date. Never returns.
     #[boxed]
     pub async fn run(&self) {
-        let (follow, facts) = (Box::pin(self.follow_held()), Box::pin(self.keep_clone_facts()));
+        let follow = Box::pin(self.follow_held());
+        let facts = Box::pin(self.keep_clone_facts());
         futures::future::join3(follow, facts, self.keep_witness_copies()).await;
     }
 
     async fn follow_held(&self) {
         let mut hints = self.context.cluster.background_hints();
-        let (mut followed, mut followers) = (BTreeSet::new(), FuturesUnordered::new());
+        let mut followed = BTreeSet::new();
+        let mut followers = FuturesUnordered::new();
         loop {
             for repo in self.held() {
                 if followed.insert(repo.clone()) {
@@ -244,7 +246,8 @@ impl Replicas {
     }
 
     async fn plan(&self, repo: &RepoId, scope: Scope) -> Result<Option<Plan>, RepoError> {
-        let (cluster, id) = (self.context.cluster.clone(), repo.to_owned());
+        let cluster = self.context.cluster.clone();
+        let id = repo.to_owned();
         // A repository may have thousands of tasks.
         let read = move || cluster.read_local(|view| Plan::read(view, &id, cluster.node(), &scope));
         let plan = self.context.jobs.blocking("repository refs", read).await;
@@ -266,7 +269,8 @@ impl Replicas {
 
     /// Moves the refs whose commits are here, and returns the other commits.
     async fn move_refs(&self, replica: &Replica, plan: &Plan) -> Result<Vec<CommitId>, RepoError> {
-        let (replica, refs) = (replica.clone(), plan.refs.clone());
+        let replica = replica.clone();
+        let refs = plan.refs.clone();
         blocking(&self.context.jobs, move || replica.follow(&refs)).await
     }
 

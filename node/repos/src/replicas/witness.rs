@@ -56,7 +56,8 @@ impl Replicas {
     }
 
     async fn keep_copy(&self, repo: &RepoId) -> Result<(), RepoError> {
-        let (cluster, declined) = (&self.context.cluster, self.declined_marker(repo)?);
+        let cluster = &self.context.cluster;
+        let declined = self.declined_marker(repo)?;
         if !lands_changes(cluster) || declined.exists() {
             return Ok(());
         }
@@ -76,7 +77,8 @@ impl Replicas {
 /// Returns the repositories of which a node is a witness, and not yet a holder.
 fn lacking(state: &dyn Read, node: NodeId) -> Result<Vec<RepoId>, Fault> {
     let is_voter = cluster::voters(state)?.contains(&node);
-    let (members, owner) = (cluster::members(state)?, cluster::owner_of(state, node)?);
+    let members = cluster::members(state)?;
+    let owner = cluster::owner_of(state, node)?;
     let is_own = |id: NodeId| {
         members.iter().any(|it| it.id == id && it.temporary.is_none() && it.owner == owner)
     };

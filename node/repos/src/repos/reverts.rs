@@ -42,7 +42,8 @@ impl Repos {
         let message = format!("Revert \"{subject}\"\n\nThis reverts task {task}.");
         let Commits { base, result } = self.inverse(task, code, work.branch(), &message).await?;
         let replica = self.replicas.open(&code.repo).await?;
-        let (from, to) = (base.clone(), result.clone());
+        let from = base.clone();
+        let to = result.clone();
         let compare = move || {
             Ok((replica.change_id(&from, &to)?, replica.changes(&from, &to, DIFF_BYTES_MAX)?.files))
         };
@@ -65,7 +66,8 @@ impl Repos {
         branch: Option<&str>,
         message: &str,
     ) -> Result<Commits, RepoError> {
-        let (repo, jobs) = (&code.repo, &self.context.jobs);
+        let repo = &code.repo;
+        let jobs = &self.context.jobs;
         let owner = self.replicas.owner_clone(repo).await?;
         self.origins.follow(repo, branch).await;
         let target = target_of(&self.context.cluster, repo, branch)?;
@@ -77,7 +79,8 @@ impl Repos {
             Ok(tasks::steps(view, task).flatten().any(|step| step.kind == StepKind::Reopened))
         })?;
         let replica = self.replicas.open(repo).await?;
-        let (own, head) = (code.clone(), target.head.commit.clone());
+        let own = code.clone();
+        let head = target.head.commit.clone();
         let found = self.context.cluster.read_local(|view| tasks::task(view, task))?;
         let title = found.and_then(|it| it.title).unwrap_or_default();
         let invert = move || {

@@ -93,7 +93,8 @@ pub(super) async fn multicast() -> Finding {
         Discovery::start(Config { announce, seeds: Vec::new(), lan, clock, jobs: jobs.clone() })
     };
     let id = nexus_rt::unique_bytes::<8>();
-    let (cluster, boot) = (ClusterHint::of(id), u64::from_le_bytes(id));
+    let cluster = ClusterHint::of(id);
+    let boot = u64::from_le_bytes(id);
     let record = Record { cluster, node: 1, role: Role::Learner, boot, invites: Vec::new() };
     // No node dials an unknown cluster, so the discard port will do.
     let _announcer = start(Some(Announcement { record, port: 9, addresses: Vec::new() }));

@@ -88,7 +88,8 @@ mod tests {
         let temp = tempfile::tempdir().unwrap();
         let folder = Folder::find(Some(&temp.path().join("data"))).unwrap();
         let file = temp.path().join("join");
-        let (mut flags, mut out) = (Flags::default(), Out::new(false));
+        let mut flags = Flags::default();
+        let mut out = Out::new(false);
         let waiting = apply(&file, &folder, &mut flags, &mut out);
         assert!(tokio::time::timeout(Duration::from_secs(60), waiting).await.is_err());
         std::fs::write(&file, "new\n").unwrap();

@@ -230,7 +230,8 @@ pub async fn put_asset(
     path: &AssetPath,
     file: AssetFile,
 ) -> ToolResult {
-    let (size, sha256) = (file.size, hex(&file.sha256));
+    let size = file.size;
+    let sha256 = hex(&file.sha256);
     let options = StoreOptions { field: "body", timeouts: Timeouts::FOR_FILE };
     let expected = request.expected.as_ref();
     let stored = store(context, &request.call(), path, file, expected, options).await?;

@@ -30,7 +30,8 @@ pub(crate) async fn sync_global_doc(
     let SyncGlobalDocInput { doc_id, title, content, expected_updated_at } = input;
     let expected = revisions::expected(call, expected_updated_at.as_deref())?;
     let sync = |content| {
-        let (id, title) = (doc_id.clone(), title.clone());
+        let id = doc_id.clone();
+        let title = title.clone();
         let sync = DocumentCommand::Sync { id, title, content };
         revisions::command(expected.as_ref(), Revision::Document(sync))
     };

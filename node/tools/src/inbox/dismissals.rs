@@ -121,7 +121,8 @@ mod tests {
     const OTHER: NodeId = NodeId(2);
 
     fn event(action: &str, target: &str, node: NodeId) -> EventRow {
-        let (action, target) = (action.to_owned(), Some(target.to_owned()));
+        let action = action.to_owned();
+        let target = Some(target.to_owned());
         EventRow { at: 1, tick: 1, actor: String::new(), action, target, detail: None, node }
     }
 

@@ -77,7 +77,8 @@ fn earlier_recipient(
     {
         return Ok(Some(to));
     }
-    let (actor, id) = (Actor::Caller(sender.to_owned()), nexus_raft::request_id(id));
+    let actor = Actor::Caller(sender.to_owned());
+    let id = nexus_raft::request_id(id);
     let reply = requests::reply(state, &actor, context.cluster.node(), &id)?;
     let Some(Reply::Sent { to, .. }) = reply else { return Ok(None) };
     Ok(Some(to))

@@ -77,7 +77,8 @@ impl Registry {
         let id = names::conversation(text(given, "agentId"))?;
         let card = given.get("card").filter(|card| !card.is_null()).map(Value::to_string);
         let (known, is_listening_here) = self.look_up(&id).await?;
-        let (url, card) = (text(given, "url"), card.or_else(|| known.as_ref()?.card.clone()));
+        let url = text(given, "url");
+        let card = card.or_else(|| known.as_ref()?.card.clone());
         if !is_listening_here || known.is_none_or(|known| known.url != url || known.card != card) {
             self.write_registration(&id, url.to_owned(), card).await?;
         }
@@ -142,7 +143,8 @@ impl Registry {
     /// If a name is invalid, or no majority answers.
     #[boxed]
     pub async fn create(&self, given: &Value) -> Answer {
-        let (channel, agent) = (text(given, "channel"), text(given, "agentId"));
+        let channel = text(given, "channel");
+        let agent = text(given, "agentId");
         names::check_channel(channel)?;
         let is_new = self.read(|view| members(view, channel)).await?.is_none();
         if !agent.is_empty() {

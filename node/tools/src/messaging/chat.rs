@@ -471,7 +471,8 @@ async fn peek(
             Ok((source, Some(Some(to_messages(view, found, false)?))))
         })
         .await?;
-    let (mut marks, is_stale) = (context.marks(call, &fresh), fresh.stale.is_some());
+    let mut marks = context.marks(call, &fresh);
+    let is_stale = fresh.stale.is_some();
     let (source, found) = fresh.value;
     let messages = found.ok_or_else(|| source.not_found(&marks))?;
     let note = match &messages {
@@ -485,7 +486,8 @@ async fn peek(
         }
     };
     marks.cursor_moved = Some(false);
-    let (identity, messages) = (Some(caller.identity()), messages.unwrap_or_default());
+    let identity = Some(caller.identity());
+    let messages = messages.unwrap_or_default();
     let output = source.output(ReadMode::Unread, identity, messages, Some(note.to_owned()));
     Ok((marks.stamp(&output)?, is_stale))
 }

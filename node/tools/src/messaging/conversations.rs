@@ -134,7 +134,8 @@ async fn list_peers(
 /// Adds the hook events that wait for a quorum to a list of addresses and conversations. Only the
 /// log can assign a unique name, so an agent that has just started is listed by its id.
 fn add_unreported(context: &Context, all: &mut Vec<(Option<String>, CallerRow)>) {
-    let (home, now) = (context.cluster.node(), context.clock.wall_millis());
+    let home = context.cluster.node();
+    let now = context.clock.wall_millis();
     for (id, cwd, status) in context.presence.unreported() {
         if let Some((_, row)) = all.iter_mut().find(|(_, row)| row.id == id) {
             if row.home == home {
@@ -387,7 +388,8 @@ mod tests {
     }
 
     fn change(note: Option<&str>, title: Option<&str>) -> ConversationCommand {
-        let (note, title) = (note.map(str::to_owned), title.map(str::to_owned));
+        let note = note.map(str::to_owned);
+        let title = title.map(str::to_owned);
         ConversationCommand::SetProfile { name: None, note, title }
     }
 

@@ -147,7 +147,8 @@ impl Delivery {
         if event.is_from_subagent() {
             return Reaction::default();
         }
-        let (id, now) = (event.id.as_str(), self.clock.boot_millis());
+        let id = event.id.as_str();
+        let now = self.clock.boot_millis();
         if event.kind() != Kind::Other {
             self.with_state(id, |_| ());
             if let Some(known) = self.lock().conversations.get_mut(id) {
@@ -211,7 +212,8 @@ impl Delivery {
 
     /// Handles a prompt: starts a turn, and announces the news.
     fn prompt(&self, event: &ParsedHook) -> Reaction {
-        let (id, now) = (event.id.as_str(), self.clock.boot_millis());
+        let id = event.id.as_str();
+        let now = self.clock.boot_millis();
         let previous = self.note_process(event);
         let automatic = event.automatic();
         let (is_from_user, woke, is_new) = self.with_state(id, |state| {
@@ -237,7 +239,8 @@ impl Delivery {
 
     /// Handles the end of a turn: continues it with news, waits for news, or lets it end.
     fn stop(&self, event: &ParsedHook) -> Reaction {
-        let (id, now) = (event.id.as_str(), self.clock.boot_millis());
+        let id = event.id.as_str();
+        let now = self.clock.boot_millis();
         let ended = |status, wait| Reaction {
             answer: HookAnswer { output: None, wait },
             status: Some(status),
@@ -292,7 +295,9 @@ impl Delivery {
     fn continuation_text(&self, id: &str) -> Option<String> {
         for _ in 0..ATTEMPTS_MAX {
             let (news, revision, turns) = self.load_waking_news(id)?;
-            let (marks, counts, now) = (news.marks(true), news.counts(), self.clock.boot_millis());
+            let marks = news.marks(true);
+            let counts = news.counts();
+            let now = self.clock.boot_millis();
             let announced = self.with_state(id, |state| {
                 let announced = state.announce(&marks, revision);
                 if announced {
@@ -389,7 +394,8 @@ impl Delivery {
             let holder = agents::session_owner(view, agent, session)?;
             let moved_at = holder.as_ref().map_or(0, |holder| holder.at);
             let is_here = holder.is_none_or(|holder| holder.node == self.cluster.node());
-            let (outbox, node) = (&self.outbox, self.cluster.node());
+            let outbox = &self.outbox;
+            let node = self.cluster.node();
             is_here.then(|| News::load(view, outbox, node, id, &announced, moved_at)).transpose()
         });
         Some((news.ok()??, revision, turns))

@@ -155,7 +155,8 @@ impl<'a> LocalInbox<'a> {
         node: NodeId,
         reader: &'a str,
     ) -> Result<Self, Fault> {
-        let (all, mut entries) = (outbox.addressed_to(reader), Vec::new());
+        let all = outbox.addressed_to(reader);
+        let mut entries = Vec::new();
         let read_in_log = mail::read_out_of_order(state, reader)?;
         if all.is_empty() {
             return Ok(Self { reader, entries, read_in_log });
@@ -184,7 +185,8 @@ impl<'a> LocalInbox<'a> {
 
     /// Like [`Self::load`], with the current local state.
     pub(crate) fn current(context: &Context, reader: &'a str) -> Result<Self, ApiError> {
-        let (outbox, node) = (&context.outbox, context.cluster.node());
+        let outbox = &context.outbox;
+        let node = context.cluster.node();
         let loaded = context.cluster.read_local(|view| Self::load(view, outbox, node, reader));
         loaded.map_err(errors::read_failed)
     }
@@ -311,7 +313,8 @@ impl<'a> LocalInbox<'a> {
             messages.retain(|message| !message.again);
         }
         append(context, call, count, &due, &mut messages).await?;
-        let (outbox, node) = (&context.outbox, context.cluster.node());
+        let outbox = &context.outbox;
+        let node = context.cluster.node();
         let unread = context
             .cluster
             .read_local(|view| Self::load(view, outbox, node, self.reader)?.unread(view))
@@ -400,14 +403,16 @@ pub(crate) fn answered_id(message: &QueuedMessage) -> Option<String> {
 
 /// Adds local deliveries and queued replies to the receipts of a sender's messages.
 pub(super) fn update_receipts(outbox: &Outbox, sender: &str, receipts: &mut [ReceiptView]) {
-    let (sent, received) = (outbox.of(sender), outbox.addressed_to(sender));
+    let sent = outbox.of(sender);
+    let received = outbox.addressed_to(sender);
     let is_single = receipts.len() == 1;
     for receipt in receipts {
         let end = parse_message_id(&receipt.message_id).map(|message| End::Sent { message });
         if matches!(receipt.state, Receipt::Accepted | Receipt::Announced)
             && sent.iter().any(|message| message.end == end && message.was_read())
         {
-            (receipt.state, receipt.unread) = (Receipt::Taken, false);
+            receipt.state = Receipt::Taken;
+            receipt.unread = false;
         }
         for back in received.iter().filter(|back| back.is_queued() && back.from.id == receipt.to) {
             let answered = answered_id(back);

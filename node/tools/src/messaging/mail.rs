@@ -190,8 +190,8 @@ async fn sent_output(
     let sender = call.require_caller()?;
     let query = |view: &View<'_>| {
         let Some(reader) = caller_row(view, to)? else { return Ok(None) };
-        let (shown, delay) =
-            (recipient(view, &reader)?, addresses::delayed_delivery(view, &reader)?);
+        let shown = recipient(view, &reader)?;
+        let delay = addresses::delayed_delivery(view, &reader)?;
         let is_stopped = wakes && mail::envelope(view, *message)?.is_some_and(|(_, it)| !it.wake);
         let receipt = mail::receipt(view, &sender.id, *message)?;
         let is_paused = shown.status == Status::Listening

@@ -73,7 +73,8 @@ async fn export(context: &Context, call: &Call<'_>, id: &str) -> ToolResult {
 fn markdown(state: &dyn Read, id: &str) -> Result<Option<Result<String, ApiError>>, Fault> {
     let Some(found) = meetings::view(state, id)? else { return Ok(None) };
     let room = found.meeting.room();
-    let (mut last, mut bytes) = (0, 0_usize);
+    let mut last = 0;
+    let mut bytes = 0_usize;
     while last < found.messages {
         let page = chat::after(state, &room, last, usize::MAX)?;
         last = page.last().map_or(found.messages, |message| message.id);

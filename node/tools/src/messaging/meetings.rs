@@ -130,7 +130,8 @@ pub(crate) async fn start_meeting(
     call: &Call<'_>,
     input: StartMeetingInput,
 ) -> ToolResult {
-    let (topic, in_seat) = (input.topic.clone(), input.seat.is_some());
+    let topic = input.topic.clone();
+    let in_seat = input.seat.is_some();
     let start = if input.is_moderated() {
         let question = input.question.as_deref().unwrap_or_default().trim().to_owned();
         let within = input.within.as_deref().map(|time| parse_duration(call, "within", time));
@@ -145,7 +146,8 @@ pub(crate) async fn start_meeting(
     let (meeting_id, committed) = propose(context, call, "", start).await?;
     let caller = &call.require_caller()?.id;
     let next_step = guidance::next_if_moderated(context, &meeting_id, caller)?;
-    let (topic, status) = (input.topic, MeetingStatus::Active);
+    let topic = input.topic;
+    let status = MeetingStatus::Active;
     write_marks(&committed).stamp(&StartMeetingOutput {
         ok: true,
         meeting_id,

@@ -37,7 +37,8 @@ pub(crate) async fn room(context: &Context, call: &Call<'_>, input: RoomsInput) 
             (Some(Command::Meeting(MeetingCommand::Leave { meeting: name })), message)
         }
         Action::GatesOn | Action::GatesOff => {
-            let (room, on) = (room_of(&name), input.action == Action::GatesOn);
+            let room = room_of(&name);
+            let on = input.action == Action::GatesOn;
             let also = if room == Room::Global { " and in meetings" } else { "" };
             let message = format!(
                 "Rate limits and loop protection are {} in {name}{also}.",

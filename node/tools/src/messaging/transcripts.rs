@@ -58,7 +58,8 @@ pub fn transcript(title: &str, messages: &[ExportedMessage]) -> String {
 pub fn meeting_transcript(meeting: &Meeting, messages: &[ExportedMessage]) -> String {
     let mut text = transcript(&meeting.topic, messages);
     let ended = meeting.end_time.as_ref().map(|at| format!(" to {at}")).unwrap_or_default();
-    let (start, participants) = (&meeting.start_time, meeting.participants.join(", "));
+    let start = &meeting.start_time;
+    let participants = meeting.participants.join(", ");
     write!(text, "From {start}{ended}, with {participants}\n\n").ok();
     if let Some(summary) = &meeting.summary {
         write!(text, "## Outcome\n\n{summary}\n").ok();

@@ -68,7 +68,8 @@ pub(super) async fn read_unread<T: Future<Output = Taken>>(
     let fallback = if source.is_empty() { "" } else { GLOBAL };
     let source = output.get("meetingId").and_then(Value::as_str).unwrap_or(fallback);
     let key = key(reader, source);
-    let (before, mut newest) = (context.presence.previewed(&key), None);
+    let before = context.presence.previewed(&key);
+    let mut newest = None;
     for message in messages(&mut output) {
         let Some(position) = position(message) else { continue };
         if before.as_ref().is_some_and(|before| before.covers(&position)) {
@@ -146,8 +147,8 @@ impl<F: Fn(Attempt) -> T, T: Future<Output = Taken>> Read<'_, F> {
 
     /// Returns whether the local state has the log's answer to a request id.
     fn is_answered(&self, request_id: Option<&str>) -> Result<bool, ApiError> {
-        let (call, caller) =
-            (Call { request_id, ..self.call.clone() }, self.call.require_caller()?);
+        let call = Call { request_id, ..self.call.clone() };
+        let caller = self.call.require_caller()?;
         let found =
             self.context.cluster.read_local(|view| self.context.is_repeated(view, &call, caller));
         found.map_err(errors::read_failed)

@@ -111,7 +111,8 @@ fn oversized_message_is_continued() {
         ),
     ] {
         let result = json!({"mode": mode, "messages": [message], "remaining": 0});
-        let (mut read, mut offset) = (String::new(), 0);
+        let mut read = String::new();
+        let mut offset = 0;
         loop {
             let part = cut(tool, &result, offset);
             read.push_str(part["messages"][0]["text"].as_str().unwrap());

@@ -205,7 +205,9 @@ fn range_of(window: Window, last_id: u64) -> IdRange {
 
 /// Loads the newest messages of a range that fit on a page, oldest first.
 fn load_newest(view: &View<'_>, room: &Room, range: IdRange) -> Result<Vec<chat::Message>, Fault> {
-    let (mut messages, mut bytes, mut upto) = (Vec::new(), 0, range.upto);
+    let mut messages = Vec::new();
+    let mut bytes = 0;
+    let mut upto = range.upto;
     while upto > range.after && bytes < PAGE_BYTES_MAX {
         let after = upto.saturating_sub(STEP).max(range.after);
         // No sender has the empty id, so no message is skipped.

@@ -176,7 +176,8 @@ fn readable_machines(
     view: &View<'_>,
     person: &str,
 ) -> Result<Vec<NodeId>, Fault> {
-    let (own, now) = (context.cluster.node(), context.clock.wall_millis());
+    let own = context.cluster.node();
+    let now = context.clock.wall_millis();
     let mut machines = Vec::new();
     for member in cluster::members(view)? {
         if agents::level_at(view, member.id, own, Some(person), now)?.is_some() {

@@ -22,7 +22,8 @@ const DECIDED_MAX: usize = 20;
 
 /// `decide`.
 pub(crate) async fn decide(context: &Context, call: &Call<'_>, input: DecideInput) -> ToolResult {
-    let (given, room) = (input.id, input.room.as_deref().map(room_of));
+    let given = input.id;
+    let room = input.room.as_deref().map(room_of);
     let command = command(call, input)?.map(Command::Decision);
     context
         .write_and_read(call, command, |view, reply| {
@@ -51,7 +52,8 @@ pub(crate) fn decisions_for(context: &Context, person: &str) -> Vec<Decision> {
 }
 
 fn command(call: &Call<'_>, input: DecideInput) -> Result<Option<DecisionCommand>, ApiError> {
-    let (decision, text) = (input.id.unwrap_or_default(), input.text.unwrap_or_default());
+    let decision = input.id.unwrap_or_default();
+    let text = input.text.unwrap_or_default();
     let option = composed(&input.option.unwrap_or_default());
     Ok(Some(match input.action {
         Action::List => return Ok(None),
@@ -92,7 +94,8 @@ fn describe(decision: &Decision) -> String {
     if let Some(option) = &decision.decided {
         return format!("Vote {id} is decided: {option}.");
     }
-    let (voted, until) = (decision.votes.len(), decision.until.as_deref().unwrap_or_default());
+    let voted = decision.votes.len();
+    let until = decision.until.as_deref().unwrap_or_default();
     let asked = voted.saturating_add(decision.missing.len());
     let then = if decision.state == State::Voting {
         "a person is asked to decide".to_owned()

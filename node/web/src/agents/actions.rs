@@ -64,7 +64,9 @@ pub(super) async fn submit(
         }
         "move" => return Box::pin(move_session(visit, form, place)).await,
         "copy" => {
-            let (agent, id, keeper) = (place.agent, place.id.clone(), form.get("machine"));
+            let agent = place.agent;
+            let id = place.id.clone();
+            let keeper = form.get("machine");
             let step = TransferStep::SetCopy { agent, id, keeper: Some(keeper.to_owned()) };
             ask::<Value>(visit, &place.machine, AgentRequest::Transfer(step)).await?;
             return Ok(Outcome::Notice(html! { p { (strings::copied(ui::isolated(keeper))) } }));
@@ -127,7 +129,8 @@ async fn move_session(visit: &Visit<'_>, form: &Form, place: &Place) -> Result<O
     };
     let moved: Moved =
         Box::pin(visit.node().agents.mover.move_session(visit.person, request)).await?;
-    let (id, machine) = (moved.session_id.clone(), moved.device.clone());
+    let id = moved.session_id.clone();
+    let machine = moved.device.clone();
     let there = Place { agent: moved.agent, id, machine }.link();
     if moved.trouble.is_none() && moved.left_out.is_empty() && moved.notes.is_empty() {
         return Ok(Outcome::Redirect(there));

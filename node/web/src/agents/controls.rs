@@ -67,7 +67,8 @@ pub(super) fn stop(path: &str, run: Option<&Run>) -> Markup {
 
 /// Renders the dialogs that the menu opens.
 pub(super) fn dialogs(page: &Page<'_>) -> Markup {
-    let (path, machines) = (page.place.link(), destinations(page));
+    let path = page.place.link();
+    let machines = destinations(page);
     let machines: Vec<_> = machines.iter().map(|name| (name.as_str(), name.as_str())).collect();
     html! {
         @if can_fork(page) {
@@ -168,7 +169,8 @@ pub(super) fn composer(page: &Page<'_>) -> Markup {
             @if is_busy { (checkbox("wait", strings::after_this_run())) }
         }
     };
-    let (to, label) = (page.place.link(), strings::message(ui::isolated(&page.agent.name)));
+    let to = page.place.link();
+    let label = strings::message(ui::isolated(&page.agent.name));
     let action = if session.open { "write" } else { "send" };
     Composer { to: &to, action, label: &label, names: &[], extra }.render()
 }
@@ -182,8 +184,8 @@ pub(super) fn note_composer(visit: &Visit<'_>, agent: &Agent) -> Markup {
             input type="checkbox" name="expects_reply" checked; (strings::expect_reply())
         }
     };
-    let (to, label) =
-        (link(&["chat", "with", &agent.id]), strings::message(ui::isolated(&agent.name)));
+    let to = link(&["chat", "with", &agent.id]);
+    let label = strings::message(ui::isolated(&agent.name));
     Composer { to: &to, action: "send", label: &label, names: &[], extra }.render()
 }
 

@@ -39,7 +39,8 @@ pub(super) async fn view(visit: &Visit<'_>) -> Result<View, ApiError> {
     let limit = address.get("limit").and_then(|limit| limit.parse::<usize>().ok());
     let limit = limit.unwrap_or(SESSIONS_DEFAULT).max(1);
     let (mut agents, found) = load(visit, kind, limit).await?;
-    let (machine, text) = (address.get("machine"), address.get("words").map(str::to_lowercase));
+    let machine = address.get("machine");
+    let text = address.get("words").map(str::to_lowercase);
     agents.retain(|agent| {
         kind.is_none_or(|kind| kind.id() == agent.kind)
             && machine.is_none_or(|machine| machine == agent.machine)
@@ -93,7 +94,8 @@ async fn load(
     agent: Option<AgentKind>,
     limit: usize,
 ) -> Result<(Vec<Agent>, SessionList), ApiError> {
-    let (node, filter) = (visit.node(), SessionFilter { agent, limit, ..SessionFilter::default() });
+    let node = visit.node();
+    let filter = SessionFilter { agent, limit, ..SessionFilter::default() };
     let found = Box::pin(node.agents.lists.list_all(visit.person, &filter)).await;
     Ok((Directory::load(&node.context)?.list(&found, &node.name())?, found))
 }

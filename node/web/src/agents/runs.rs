@@ -22,7 +22,8 @@ const SHORTENED_OUTPUT_BYTES: usize = 4_000;
 
 /// Renders the runs that are live or have just ended, and the usage of the last turn.
 pub(super) fn after_transcript(page: &Page<'_>) -> Markup {
-    let (found, path) = (page.found, page.place.link());
+    let found = page.found;
+    let path = page.place.link();
     // A later turn in a terminal makes the last run a thing of the past.
     let last = found.runs.last().filter(|run| {
         let mut later = written(run, &found.entries).unwrap_or_default().iter();

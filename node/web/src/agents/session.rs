@@ -222,11 +222,13 @@ async fn run_view(
     visit.follow(match run.ended_at {
         Some(_) => WatchTarget::Runs,
         None => {
-            let (machine, after) = (machine.to_owned(), run.seq);
+            let machine = machine.to_owned();
+            let after = run.seq;
             WatchTarget::Run { machine, run: run.id.clone(), after, session: None }
         }
     });
-    let (agent, path) = (directory.describe_run(run, machine), run_link(run, machine));
+    let agent = directory.describe_run(run, machine);
+    let path = run_link(run, machine);
     let approvals = approvals(visit, &agent, &run.session_id).await?;
     let body = html! {
         div.transcript #transcript role="log" { (runs::alone(visit, run, &path)) (approvals) }

@@ -88,7 +88,9 @@ pub(super) async fn timeline(
         }
         Anchor::Message(first) => (first, Some(first.saturating_add(MESSAGES_MAX))),
     };
-    let (agent, id, limit) = (place.agent, place.id.clone(), Some(MESSAGES_MAX as usize));
+    let agent = place.agent;
+    let id = place.id.clone();
+    let limit = Some(MESSAGES_MAX as usize);
     let request = AgentRequest::Session { agent, id, before, limit, since: None };
     Ok((from_transcript(ask(visit, &place.machine, request).await?, first), true))
 }
@@ -96,11 +98,14 @@ pub(super) async fn timeline(
 /// Converts the messages of a transcript from the index `from` on.
 fn from_transcript(found: Transcript, from: u32) -> Timeline {
     let Transcript { session, transcript, first, runs, last_turn } = found;
-    let (mut entries, start, mut end) = (Vec::new(), first.max(from), first);
+    let mut entries = Vec::new();
+    let start = first.max(from);
+    let mut end = first;
     for (message, place) in transcript.iter().zip(first..).filter(|(_, place)| *place >= from) {
         let calls = message.steps.iter().map(|step| {
             let (name, summary) = step.split_once(": ").unwrap_or((step.as_str(), ""));
-            let (name, summary) = (name.to_owned(), summary.to_owned());
+            let name = name.to_owned();
+            let summary = summary.to_owned();
             Content::Tool(Box::new(ToolUse { name, summary, ..ToolUse::default() }))
         });
         for (content, index) in Content::of_message(message).into_iter().chain(calls).zip(0..) {

@@ -70,7 +70,8 @@ mod tests {
     #[test]
     fn parses_sessions_runs_and_agents() {
         let target = Target::parse;
-        let (id, machine) = ("019a-b2".to_owned(), "root@desk".to_owned());
+        let id = "019a-b2".to_owned();
+        let machine = "root@desk".to_owned();
         let session = Target::Session(Place { agent: AgentKind::Codex, id, machine });
         assert_eq!(target("codex:019a-b2@root@desk"), session);
         let run = Target::Run { id: "run_0a1b2c3d".to_owned(), machine: "desk".to_owned() };

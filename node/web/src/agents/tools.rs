@@ -103,7 +103,8 @@ fn diff(id: &str, edit: &FileEdit) -> Markup {
 
 /// Returns the icon and the words before a call's summary.
 fn heading(call: &ToolUse) -> (icondata_core::Icon, String) {
-    let (name, to) = (ui::isolated(&call.name), ui::isolated(&call.recipient));
+    let name = ui::isolated(&call.name);
+    let to = ui::isolated(&call.recipient);
     let has_failed = call.status == ToolStatus::Failed;
     match call.kind {
         ToolKind::Command => (lucide::LuSquareTerminal, strings::command().to_owned()),

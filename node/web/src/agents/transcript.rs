@@ -35,7 +35,8 @@ pub(super) fn render(page: &Page<'_>, notes: &[DirectMessageView]) -> Markup {
     let mut waiting = timed
         .filter(|(at, _)| has_notes && *at >= from.unwrap_or(0) && *at < until.unwrap_or(u64::MAX))
         .peekable();
-    let (mut items, mut is_speaking) = (Vec::new(), false);
+    let mut items = Vec::new();
+    let mut is_speaking = false;
     for entry in &found.entries {
         while let Some((_, own)) = waiting.next_if(|(at, _)| Some(*at) <= millis(entry)) {
             items.push(note(own));
@@ -140,7 +141,8 @@ fn neighbour(
     (limit, millis): (&str, Option<u64>),
     label: &str,
 ) -> Markup {
-    let (position, millis) = (position.to_string(), millis.map(|it| it.to_string()));
+    let position = position.to_string();
+    let millis = millis.map(|it| it.to_string());
     let query = [(side, position.as_str()), (limit, millis.as_deref().unwrap_or_default())];
     let url = query_link(&["agents", &page.place.segment()], &query);
     ui::part(&format!("{side}-{position}"), &url, label, Load::Click)
@@ -148,7 +150,8 @@ fn neighbour(
 
 /// Returns the URL of an entry's details. A new `version` makes an open page load them again.
 fn entry_link(page: &Page<'_>, entry: &Entry, version: &str) -> String {
-    let (position, index) = (entry.position.to_string(), entry.index.to_string());
+    let position = entry.position.to_string();
+    let index = entry.index.to_string();
     let query = [("entry", position.as_str()), ("index", index.as_str()), ("v", version)];
     query_link(&["agents", &page.place.segment()], &query)
 }

@@ -53,7 +53,8 @@ pub(super) async fn view(visit: &Visit<'_>, id: &str) -> Result<View, ApiError> 
         return Err(ApiError::new(ErrorCode::NotFound, strings::no_such_peer(ui::isolated(id))));
     }
     let name = messages.last().filter(|_| name == id).map_or(name.as_str(), |last| &last.name);
-    let (title, path) = (shown_name(id, name), link(&["chat", "with", id]));
+    let title = shown_name(id, name);
+    let path = link(&["chat", "with", id]);
     if let Some(before) = visit.address.get("before") {
         let earlier: Vec<_> = messages.iter().copied().take_while(|it| it.id != before).collect();
         let page = page(visit, &earlier, earlier.len().saturating_sub(PAGE), None);
@@ -218,7 +219,8 @@ fn composer(id: &str, name: &str, answered: Option<&DirectMessageView>, names: &
         }
     };
     let action = if answered.is_some() { "reply" } else { "send" };
-    let (to, label) = (link(&page), strings::message_to(ui::isolated(name)));
+    let to = link(&page);
+    let label = strings::message_to(ui::isolated(name));
     html! { (ui::Composer { to: &to, action, label: &label, names, extra }) }
 }
 

@@ -97,7 +97,8 @@ pub(super) fn card(
     };
     let name = numbers.name(draft.message_id).unwrap_or_else(|| strings::draft().to_owned());
     let id = format!("draft-{}-{}", meeting.id, draft.message_id);
-    let (to, dialog) = (room_path(&meeting.id), format!("{id}-object"));
+    let to = room_path(&meeting.id);
+    let dialog = format!("{id}-object");
     let fields = html! {
         (ui::hidden("message", &draft.message_id.to_string()))
         (ui::hidden("back", &visit.address.url()))

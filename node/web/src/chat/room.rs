@@ -39,7 +39,8 @@ pub(super) async fn view(visit: &Visit<'_>, id: &str) -> Result<View, ApiError> 
     let (page, list) =
         tokio::try_join!(Box::pin(load(visit, id, window)), Box::pin(ChatList::load(visit)))?;
     note_mentions(visit, &page).await;
-    let (path, meeting) = (room_path(&page.id), as_meeting(&page));
+    let path = room_path(&page.id);
+    let meeting = as_meeting(&page);
     let newest = page.messages.last().map_or(page.last_id, |message| message.id);
     let has_newer = newest < page.last_id;
     let gates = gates::gates(&visit.node().context, &page.id)?;
@@ -123,7 +124,8 @@ fn symbol(page: &RoomPage) -> icondata_core::Icon {
 
 /// Renders the buttons of the header.
 fn actions(visit: &Visit<'_>, page: &RoomPage, has_newer: bool) -> Markup {
-    let (path, is_member) = (room_path(&page.id), is_member(visit, page));
+    let path = room_path(&page.id);
+    let is_member = is_member(visit, page);
     let has_unread = !has_newer && page.read_upto.is_none_or(|read| read < page.last_id);
     let can_take_seat = as_meeting(page).is_some_and(|it| it.seat.as_deref() != Some(visit.person));
     let menu = html! {
@@ -311,7 +313,8 @@ async fn ending(
 
 /// Renders the composer, or the buttons that take its place.
 fn footer(visit: &Visit<'_>, page: &RoomPage, list: &ChatList) -> Markup {
-    let (path, meeting) = (room_path(&page.id), as_meeting(page));
+    let path = room_path(&page.id);
+    let meeting = as_meeting(page);
     if let Some(meeting) = meeting.filter(|_| !is_active(page) || !is_member(visit, page)) {
         return meetings::footer(meeting);
     }

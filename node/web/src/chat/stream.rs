@@ -35,7 +35,8 @@ pub(super) fn render(posts: &[Post<'_>], target: Option<&str>) -> Markup {
     html! {
         @for (post, previous) in posts.iter().zip(previous) {
             @let is_continued = previous.is_some_and(|previous| continues(previous, post));
-            @let (is_notice, is_target) = (post.from == CLUSTER, target == Some(post.id.as_str()));
+            @let is_notice = post.from == CLUSTER;
+            @let is_target = target == Some(post.id.as_str());
             article.chat-message.chat-continued[is_continued].chat-notice[is_notice]
                 .chat-target[is_target] id={ "message-" (post.id) } {
                 @if !is_continued { (ui::avatar(post.from, post.name)) }

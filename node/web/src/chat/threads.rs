@@ -26,7 +26,8 @@ pub(super) fn url(thread: &Thread, before: Option<u64>) -> String {
 
 /// Returns the names of a thread's agents, as one phrase.
 pub(super) fn title(thread: &Thread) -> String {
-    let ([one, other], [one_name, other_name]) = (&thread.ids, &thread.names);
+    let [one, other] = &thread.ids;
+    let [one_name, other_name] = &thread.names;
     strings::title(shown_name(one, one_name), shown_name(other, other_name))
 }
 
@@ -65,7 +66,8 @@ pub(super) async fn view(visit: &Visit<'_>, id: &str) -> Result<View, ApiError> 
     let before = visit.address.number("before");
     let page = visit.web.threads.page(&visit.node().context, visit.person, pair, before)?;
     let page = page.ok_or_else(|| ApiError::new(ErrorCode::NotFound, strings::no_such_thread()))?;
-    let (title, path) = (title(&page.thread), url(&page.thread, None));
+    let title = title(&page.thread);
+    let path = url(&page.thread, None);
     if before.is_some() {
         let body = html! { div.chat-earlier { (messages(&page, before)) } };
         return Ok(View::new(earlier(), body).parent(title, path));

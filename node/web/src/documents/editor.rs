@@ -32,7 +32,8 @@ pub(super) struct Draft<'a> {
 
 /// Renders the editor. `conflict` is a revision that another author has saved meanwhile.
 pub(super) fn view(visit: &Visit<'_>, draft: &Draft<'_>, conflict: Option<&Saved>) -> View {
-    let (subject, action) = (draft.subject, draft.subject.action());
+    let subject = draft.subject;
+    let action = draft.subject.action();
     let body = html! {
         form #editor.stack.document-editor method="post" action=(subject.link(&[("edit", action)]))
             data-kept[conflict.is_some()] {

@@ -158,7 +158,8 @@ fn details(key: &str, approval: &ApprovalView) -> Markup {
 /// shown relative to that folder.
 fn take_edit(fields: &mut Vec<(String, String)>, folder: &str) -> Option<Markup> {
     let get = |name: &str| fields.iter().find(|it| it.0 == name).map(|it| it.1.as_str());
-    let (old, new) = (get("old_string")?, get("new_string")?);
+    let old = get("old_string")?;
+    let new = get("new_string")?;
     let path = get("file_path").filter(|_| fits_diff(old) && fits_diff(new))?;
     let relative = path.strip_prefix(folder).and_then(|it| it.strip_prefix('/'));
     let relative = relative.filter(|it| !folder.is_empty() && !it.starts_with('/'));

@@ -117,7 +117,8 @@ pub(super) async fn approve(
         return Err(ApiError::new(ErrorCode::BadRequest, strings::none_selected()));
     }
     selected.sort_unstable();
-    let (mut refused, mut queued) = (Vec::new(), None);
+    let mut refused = Vec::new();
+    let mut queued = None;
     for (id, epoch) in selected {
         let task_id = Some(id.to_string());
         let epoch = Some(epoch);

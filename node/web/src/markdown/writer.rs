@@ -132,11 +132,13 @@ impl Writer {
                 ("<div class=\"table\" tabindex=\"0\"><table>", "</tbody></table></div>")
             }
             Tag::TableHead => {
-                (self.column, self.is_in_table_head) = (0, true);
+                self.column = 0;
+                self.is_in_table_head = true;
                 ("<thead><tr>", "</tr></thead><tbody>")
             }
             Tag::TableRow => {
-                (self.column, self.is_in_table_head) = (0, false);
+                self.column = 0;
+                self.is_in_table_head = false;
                 ("<tr>", "</tr>")
             }
             Tag::TableCell => self.cell(),

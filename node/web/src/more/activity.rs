@@ -91,7 +91,9 @@ pub(super) struct Summary {
 impl Summary {
     /// Counts from a time on. It reads at most the 10,000 events that are kept.
     pub(super) fn load(state: &dyn Read, since: u64) -> Result<Self, Fault> {
-        let (mut done, mut left, mut failed_checks) = (BTreeSet::new(), BTreeSet::new(), 0);
+        let mut done = BTreeSet::new();
+        let mut left = BTreeSet::new();
+        let mut failed_checks = 0;
         for row in events_since(state, since) {
             let (_, EventRow { action, target, .. }) = row?;
             if DONE.contains(&action.as_str()) {
@@ -138,7 +140,8 @@ fn is_shown(address: &Address, event: &EventRow) -> bool {
 
 /// Returns the entries of a page, and one more if there is another page.
 fn load_feed(state: &dyn Read, address: &Address, since: u64) -> Result<Vec<Entry>, Fault> {
-    let (before, mut entries) = (address.number("before").unwrap_or(u64::MAX), Vec::new());
+    let before = address.number("before").unwrap_or(u64::MAX);
+    let mut entries = Vec::new();
     for row in events_since(state, since) {
         let (number, event) = row?;
         if number < before && is_shown(address, &event) {
@@ -153,7 +156,8 @@ fn load_feed(state: &dyn Read, address: &Address, since: u64) -> Result<Vec<Entr
 
 /// `/activity`
 pub(super) async fn view(visit: &Visit<'_>) -> Result<View, ApiError> {
-    let (address, period) = (visit.address, Period::of(visit.address));
+    let address = visit.address;
+    let period = Period::of(visit.address);
     let since = period.start(visit);
     let (summary, waiting, mut entries) = super::read(visit, |state| {
         let waiting = WaitingCards::count(&visit.board(state))?;

@@ -30,7 +30,8 @@ const TEMPORARY_GRANT_SECONDS: u32 = 3_600;
 /// `/permissions`
 pub(super) async fn view(visit: &Visit<'_>) -> Result<View, ApiError> {
     visit.follow(WatchTarget::Runs);
-    let (agents, here) = (&visit.node().agents, visit.node().name());
+    let agents = &visit.node().agents;
+    let here = visit.node().name();
     let filter = SessionFilter { limit: 1, ..SessionFilter::default() };
     let mut others = agents.lists.list_all(visit.person, &filter).await.machines;
     others.retain(|machine| machine.name != here);
@@ -225,8 +226,8 @@ pub(crate) fn access_request_form(visit: &Visit<'_>, request: &AccessRequestView
 fn request_form(visit: &Visit<'_>, request: &AccessRequestView, on: Option<&str>) -> Markup {
     let by =
         ui::isolated(&super::clipped(request.by.caller_kind().person().unwrap_or(&request.by)));
-    let (from, to) =
-        (ui::isolated(&request.machine), ui::isolated(on.unwrap_or(&visit.node().name())));
+    let from = ui::isolated(&request.machine);
+    let to = ui::isolated(on.unwrap_or(&visit.node().name()));
     let question = match request.access {
         Access::Read => strings::wants_to_read(by, &from, to),
         Access::Send => strings::wants_to_send(by, &from, to),
@@ -264,7 +265,8 @@ pub(super) async fn submit(visit: &Visit<'_>, form: &Form) -> Result<Outcome, Ap
     let agents = &visit.node().agents;
     let done = Outcome::Redirect(visit.address.path());
     let access = form.get("access").parse().unwrap_or(Access::Read);
-    let (machine, device) = (form.get("machine").to_owned(), form.optional("on"));
+    let machine = form.get("machine").to_owned();
+    let device = form.optional("on");
     let answer = |rights, seconds| RightsRequest {
         who: machine.clone(),
         rights,
@@ -277,7 +279,8 @@ pub(super) async fn submit(visit: &Visit<'_>, form: &Form) -> Result<Outcome, Ap
         action @ ("always" | "once") => {
             visit.check_may_grant()?;
             let seconds = (action == "once").then_some(TEMPORARY_GRANT_SECONDS);
-            let (request, id) = (answer(vec![access], seconds), form.request_id("access"));
+            let request = answer(vec![access], seconds);
+            let id = form.request_id("access");
             Box::pin(agents.grants.approve(visit.person, request, id.as_deref())).await?;
             return Ok(done);
         }
@@ -299,7 +302,8 @@ pub(super) async fn submit(visit: &Visit<'_>, form: &Form) -> Result<Outcome, Ap
 
 /// Asks another machine for its agents, which raises an access request there if it refuses.
 async fn request_access(visit: &Visit<'_>, machine: &str) -> Result<Outcome, ApiError> {
-    let (router, request) = (&visit.node().agents.router, AgentRequest::Overview { fresh: false });
+    let router = &visit.node().agents.router;
+    let request = AgentRequest::Overview { fresh: false };
     match Box::pin(router.ask::<AgentsView>(visit.person, Some(machine), request)).await {
         Ok(_) => Ok(Outcome::Redirect(visit.address.path())),
         Err(error) if error.is(Reason::NotAllowed) => {

@@ -79,9 +79,10 @@ pub(super) struct Listing {
 impl Listing {
     /// Lists each project once, by title.
     pub(super) fn load(state: &dyn Read, query: &str) -> Result<Self, Fault> {
-        let (names, stored) =
-            (work_names(state)?, projects::search(state, query, SEARCH_LIST_MAX)?);
-        let (is_full, mut merged) = (stored.len() >= SEARCH_LIST_MAX, BTreeSet::new());
+        let names = work_names(state)?;
+        let stored = projects::search(state, query, SEARCH_LIST_MAX)?;
+        let is_full = stored.len() >= SEARCH_LIST_MAX;
+        let mut merged = BTreeSet::new();
         let mut rows = Vec::new();
         for projects::Found { id, name, description } in stored {
             let alias = aliases(&id, &name).into_iter().find(|alias| names.contains_key(alias));
@@ -167,7 +168,8 @@ fn stored_id(state: &dyn Read, name: &str) -> Result<Option<String>, Fault> {
     if projects::project(state, name)?.is_some() {
         return Ok(Some(name.to_owned()));
     }
-    let (key, found) = (name.to_lowercase(), projects::search(state, name, SEARCH_LIST_MAX)?);
+    let key = name.to_lowercase();
+    let found = projects::search(state, name, SEARCH_LIST_MAX)?;
     Ok(found.into_iter().find(|it| aliases(&it.id, &it.name).contains(&key)).map(|it| it.id))
 }
 
@@ -245,7 +247,8 @@ async fn details(visit: &Visit<'_>, stored: &GetProjectOutput) -> Result<Markup,
     let id = &stored.manifest.id;
     let input = GetGlobalTopologyInput { project_id: Some(id.clone()) };
     let topology = visit.query::<GetGlobalTopology>(&input).await?;
-    let (nodes, edges) = (topology.nodes.unwrap_or_default(), topology.edges.unwrap_or_default());
+    let nodes = topology.nodes.unwrap_or_default();
+    let edges = topology.edges.unwrap_or_default();
     let notes = stored.internal_docs.as_deref().filter(|notes| !notes.trim().is_empty());
     Ok(html! {
         @if !stored.assets.is_empty() {

@@ -24,7 +24,8 @@ const QUEUED_MAX: usize = 20;
 pub(super) async fn view(visit: &Visit<'_>) -> Result<View, ApiError> {
     let registry = &visit.node().agents.repos.registry;
     let (list, agents) = tokio::join!(Box::pin(registry.list()), Box::pin(forms::agents(visit)));
-    let (list, progress) = (list?, registry.progress().await);
+    let list = list?;
+    let progress = registry.progress().await;
     visit.note_stale(list.marks.as_of);
     let may_add = visit.check_may_grant().is_ok();
     let next = html! {

@@ -251,7 +251,8 @@ pub(super) fn parse_all<'a>(text: &'a str, groups: &[Group]) -> Vec<Reason<'a>> 
     if !groups.contains(&Group::Reason) || !text.contains(". ") {
         return whole;
     }
-    let (mut sentences, mut start) = (Vec::new(), 0);
+    let mut sentences = Vec::new();
+    let mut start = 0;
     let ends = text.match_indices(". ").map(|(at, _)| at + 1).take(SENTENCES_MAX);
     for end in ends.chain([text.len()]) {
         let part = text.get(start..end).unwrap_or_default().trim_start();

@@ -102,7 +102,8 @@ fn worker(id: &str, cause: &WorkerWait) -> String {
         ),
         WorkerWait::Paused { machine, agent, until, error, pinned } => {
             let fix = format!("要在其他机器上重新开始，请运行 `nexus task reassign {id}`。");
-            let (error, fix) = (stored(error), if *pinned { fix.as_str() } else { "" });
+            let error = stored(error);
+            let fix = if *pinned { fix.as_str() } else { "" };
             format!("将于 {until} 开始，届时 {machine} 上的 {agent} 结束暂停（{error}）。{fix}")
         }
         WorkerWait::DailyLimit { machines } => format!(

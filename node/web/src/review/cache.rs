@@ -124,7 +124,8 @@ async fn load(
     base: &CommitId,
     result: &Stored,
 ) -> Loaded {
-    let (replicas, mut parser) = (&node.agents.repos.replicas, Parser::default());
+    let replicas = &node.agents.repos.replicas;
+    let mut parser = Parser::default();
     let mut pieces = match approved {
         Some(approved) => replicas.resolution(repo, approved, base, result).await?,
         None => replicas.diff(repo, base, result).await?,

@@ -163,7 +163,8 @@ async fn read(
         parser.feed(format!("@@ -{} +{} @@\n", range.old, range.new).as_bytes());
         (range, parser)
     });
-    let (mut number, mut is_line_start) = (0_u64, true);
+    let mut number = 0_u64;
+    let mut is_line_start = true;
     while let Some(piece) = pieces.try_next().await.map_err(ApiError::busy)? {
         for text in piece.split_inclusive(|byte| *byte == b'\n') {
             number += u64::from(is_line_start);

@@ -135,7 +135,8 @@ fn successors_by_text<'a>(old: &File, new: &'a File) -> BTreeMap<u64, &'a Line> 
     if old.is_large() || new.is_large() {
         return successors;
     }
-    let ((old, old_texts), (new, new_texts)) = (new_side(old), new_side(new));
+    let (old, old_texts) = new_side(old);
+    let (new, new_texts) = new_side(new);
     for operation in capture_diff_slices(Algorithm::Myers, &old_texts, &new_texts) {
         let before = old.get(operation.old_range()).unwrap_or_default();
         let after = new.get(operation.new_range()).unwrap_or_default();

@@ -38,8 +38,8 @@ pub(crate) fn edit(path: &str, old: &str, new: &str) -> Markup {
     let [old, new] = [old, new].map(|text| {
         if text.is_empty() || text.ends_with('\n') { text.to_owned() } else { format!("{text}\n") }
     });
-    let (old, new): (Vec<_>, Vec<_>) =
-        (old.split_inclusive('\n').collect(), new.split_inclusive('\n').collect());
+    let old: Vec<_> = old.split_inclusive('\n').collect();
+    let new: Vec<_> = new.split_inclusive('\n').collect();
     let mut config = TextDiff::configure();
     let compared = config.timeout(COMPARE_TIMEOUT).newline_terminated(true).diff_slices(&old, &new);
     let patch = compared.unified_diff().missing_newline_hint(false).to_string();
@@ -51,7 +51,8 @@ pub(crate) fn edit(path: &str, old: &str, new: &str) -> Markup {
         file.name = nexus_rt::terminal::escaped(path).into_owned();
         // The position of a fragment in its file is unknown, so numbers would mislead.
         for line in &mut file.lines {
-            (line.old, line.new) = (None, None);
+            line.old = None;
+            line.new = None;
             if line.kind == Kind::Hunk {
                 line.text.clear();
             }
@@ -91,7 +92,8 @@ fn render(id: Option<&str>, diff: &Diff) -> Markup {
 }
 
 fn contents(file: &File, shown: &mut Shown) -> Markup {
-    let (mut chunks, mut left_out) = (Vec::new(), 0);
+    let mut chunks = Vec::new();
+    let mut left_out = 0;
     for chunk in &file.chunks {
         if shown.lines >= LINES_MAX || shown.bytes >= BYTES_MAX {
             left_out += chunk.lines.len();

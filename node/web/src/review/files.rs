@@ -57,7 +57,8 @@ pub(super) fn all(page: &Page, selection: &Selection) -> Markup {
 
 /// Renders the chunk that the URL names, and returns it with the name of its file.
 pub(super) fn one_chunk(page: &Page, selection: &Selection) -> Option<(String, Markup)> {
-    let (index, number) = (index_in(page, "file")?, index_in(page, "chunk").unwrap_or(0));
+    let index = index_in(page, "file")?;
+    let number = index_in(page, "chunk").unwrap_or(0);
     let file = selection.diff.files.get(index)?;
     let editing = page.address.get("comment").and_then(Anchor::parse).filter(|_| page.is_open);
     let lines = file.chunks.get(number).map(|chunk| {
@@ -246,7 +247,8 @@ fn placeholder(
         // An edit leaves the number of comments as it is.
         version += &format!(".{}", page.review.task.updated_at);
     }
-    let (file, part) = (entry.index.to_string(), number.to_string());
+    let file = entry.index.to_string();
+    let part = number.to_string();
     let url = page.review_url(&[("file", &file), ("chunk", &part), ("version", &version)]);
     let label = strings::show_lines(lines.len());
     html! {

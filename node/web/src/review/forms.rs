@@ -246,7 +246,8 @@ pub(super) async fn edit_comment(visit: &Visit<'_>, form: &Form, id: &str) -> Re
     let step: u64 = form.number("step")?.ok_or_else(incomplete)?;
     let anchor = Anchor::parse(form.get("line")).ok_or_else(incomplete)?;
     let text = (form.get("do") == "edit-comment").then(|| anchor.stored(form.get("text")).1);
-    let (context, request) = (&visit.node().context, form.request_id("edit"));
+    let context = &visit.node().context;
+    let request = form.request_id("edit");
     reviews::edit_comment(context, visit.person, request.as_deref(), id, step, text).await
 }
 

@@ -106,7 +106,8 @@ impl Parser {
         if let Some(paths) = line.bytes.strip_prefix(b"diff --git ") {
             self.end_file();
             self.file.name = name(second_path(paths.trim_ascii_end()), b"b/");
-            (self.part, self.is_git) = (Part::Header, true);
+            self.part = Part::Header;
+            self.is_git = true;
         } else if !self.is_git && self.old_left == 0 && line.bytes.starts_with(b"--- ") {
             self.held = Some(line);
         } else if !self.skip(&line.bytes) {
@@ -117,8 +118,11 @@ impl Parser {
 
     fn end_file(&mut self) {
         let mut file = std::mem::take(&mut self.file);
-        (self.part, self.is_git) = (Part::Hunks, false);
-        (self.next_old, self.next_new, self.old_left) = (None, None, 0);
+        self.part = Part::Hunks;
+        self.is_git = false;
+        self.next_old = None;
+        self.next_new = None;
+        self.old_left = 0;
         if file == File::default() {
             return;
         }
@@ -160,17 +164,22 @@ impl Parser {
         } else if let Some(mode) = after("new mode ") {
             self.file.new_mode = text(mode);
         } else if let Some(mode) = after("new file mode ") {
-            (self.file.status, self.file.new_mode) = (Status::Added, text(mode));
+            self.file.status = Status::Added;
+            self.file.new_mode = text(mode);
         } else if let Some(mode) = after("deleted file mode ") {
-            (self.file.status, self.file.old_mode) = (Status::Deleted, text(mode));
+            self.file.status = Status::Deleted;
+            self.file.old_mode = text(mode);
         } else if let Some(path) = after("rename from ") {
-            (self.file.status, self.file.old_name) = (Status::Renamed, Some(name(path, b"")));
+            self.file.status = Status::Renamed;
+            self.file.old_name = Some(name(path, b""));
         } else if let Some(path) = after("copy from ") {
-            (self.file.status, self.file.old_name) = (Status::Copied, Some(name(path, b"")));
+            self.file.status = Status::Copied;
+            self.file.old_name = Some(name(path, b""));
         } else if let Some(path) = after("rename to ").or_else(|| after("copy to ")) {
             self.file.name = name(path, b"");
         } else if after("GIT binary patch").or_else(|| after("Binary files ")).is_some() {
-            (self.file.is_binary, self.part) = (true, Part::BinaryData);
+            self.file.is_binary = true;
+            self.part = Part::BinaryData;
         } else {
             return after("similarity index ").or_else(|| after("dissimilarity index ")).is_some();
         }
@@ -230,8 +239,10 @@ impl Parser {
     fn count(&mut self, kind: Kind, line: &[u8]) -> (Option<u64>, Option<u64>) {
         if kind == Kind::Hunk {
             let header = String::from_utf8_lossy(line);
-            let (old, new) = (hunk_range(&header, 1, '-'), hunk_range(&header, 2, '+'));
-            (self.next_old, self.next_new) = (old.map(|it| it.0), new.map(|it| it.0));
+            let old = hunk_range(&header, 1, '-');
+            let new = hunk_range(&header, 2, '+');
+            self.next_old = old.map(|it| it.0);
+            self.next_new = new.map(|it| it.0);
             self.old_left = old.map_or(0, |(_start, count)| count);
         }
         self.file.added += usize::from(kind == Kind::Added);
@@ -283,7 +294,8 @@ fn name(path: &[u8], prefix: &[u8]) -> String {
 
 /// Resolves the escapes of a C string.
 fn unquote(quoted: &[u8]) -> Vec<u8> {
-    let (mut path, mut bytes) = (Vec::new(), quoted.iter().copied().peekable());
+    let mut path = Vec::new();
+    let mut bytes = quoted.iter().copied().peekable();
     while let Some(byte) = bytes.next() {
         if byte != b'\\' {
             path.push(byte);
@@ -320,7 +332,8 @@ fn visible(bytes: &[u8]) -> (String, bool) {
             matches!(character, '\u{200b}' | '\u{2028}' | '\u{2029}' | '\u{2060}' | '\u{feff}');
         is_direction || is_blank || (character.is_control() && character != '\t')
     };
-    let (mut text, mut has_escapes) = (String::with_capacity(bytes.len()), false);
+    let mut text = String::with_capacity(bytes.len());
+    let mut has_escapes = false;
     for chunk in bytes.utf8_chunks() {
         for character in chunk.valid().chars() {
             if is_hidden(character) {

@@ -70,7 +70,9 @@ fn compare(old: &str, new: &str) -> (Changed, Changed) {
         let offset = |end: usize| words.iter().take(end).map(|word| word.len()).sum::<usize>();
         offset(range.start)..offset(range.end)
     };
-    let (mut in_old, mut in_new, mut shared) = (Changed::new(), Changed::new(), 0);
+    let mut in_old = Changed::new();
+    let mut in_new = Changed::new();
+    let mut shared = 0;
     for operation in capture_diff_slices(Algorithm::Myers, &old_words, &new_words) {
         let (tag, old_range, new_range) = operation.as_tag_tuple();
         let old_range = bytes(&old_words, old_range);
@@ -89,7 +91,8 @@ fn compare(old: &str, new: &str) -> (Changed, Changed) {
 fn words(line: &str) -> Option<Vec<&str>> {
     // Chinese and Japanese have no spaces, so each of their characters is a word.
     let is_letter = |it: char| it == '_' || (it.is_alphanumeric() && it < '\u{2e80}');
-    let (mut words, mut rest) = (Vec::new(), line);
+    let mut words = Vec::new();
+    let mut rest = line;
     while let Some(first) = rest.chars().next() {
         let continues = |it: char| (is_letter(first) && is_letter(it)) || (first, it) == (' ', ' ');
         let run = rest.len() - rest.trim_start_matches(continues).len();

@@ -219,7 +219,8 @@ mod tests {
 
     #[test]
     fn failed_check_is_unfolded_and_escaped() {
-        let (command, output) = ("<i>".to_owned(), "<script>FAILED".to_owned());
+        let command = "<i>".to_owned();
+        let output = "<script>FAILED".to_owned();
         let html = check(&Check { command, output, exit_code: Some(1), ..Check::default() }).0;
         assert!(html.contains(" open>") && html.contains("&lt;script&gt;FAILED"), "{html}");
         assert!(html.contains("exit code 1") && !html.contains("<i>"), "{html}");

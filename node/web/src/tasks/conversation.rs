@@ -199,7 +199,8 @@ pub(super) async fn say(visit: &Visit<'_>, form: &Form, id: &str) -> Result<(), 
     let mut parts = vec![form.get("text"), form.get("attachments")];
     parts.retain(|part| !part.is_empty());
     let message_text = parts.join("\n");
-    let (text, epoch) = (message_text.as_str(), epoch.parse::<u64>().ok());
+    let text = message_text.as_str();
+    let epoch = epoch.parse::<u64>().ok();
     let input = |action, epoch, text: Option<&str>| BoardInput {
         action,
         task_id: Some(id.to_owned()),

@@ -205,7 +205,8 @@ fn dependencies(
     row: u32,
     follows: impl Fn(u32) -> bool,
 ) -> BTreeSet<u32> {
-    let (mut found, mut open) = (BTreeSet::new(), vec![row]);
+    let mut found = BTreeSet::new();
+    let mut open = vec![row];
     while let Some(from) = open.pop() {
         for &(_, other) in edges.range((from, 0)..=(from, u32::MAX)) {
             if found.insert(other) && follows(other) {

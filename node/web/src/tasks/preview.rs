@@ -102,7 +102,8 @@ fn recipient(choices: &Choices, fields: &Fields<'_>) -> (Tone, String) {
         return (Tone::Neutral, strings::goes_to(ui::isolated(name)));
     }
     let waits = workers(choices, fields, true).map(strings::workers_offline);
-    let (workers, project) = (workers(choices, fields, false), ui::isolated(fields.project));
+    let workers = workers(choices, fields, false);
+    let project = ui::isolated(fields.project);
     if is_added || fields.machine.or(fields.agent).or(fields.model).or(fields.profile).is_some() {
         return match workers {
             Some(workers) if project.is_empty() => (Tone::Neutral, strings::goes_to(workers)),

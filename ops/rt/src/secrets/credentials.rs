@@ -46,7 +46,8 @@ impl Credentials {
 /// Returns the value of a variable if it is a credential. A false match would refuse every result
 /// that contains the value, so whole words count.
 pub(super) fn in_variable<'a>(name: &OsStr, value: &'a OsStr) -> Option<&'a str> {
-    let (name, value) = (name.to_str()?.to_uppercase(), value.to_str()?.trim());
+    let name = name.to_str()?.to_uppercase();
+    let value = value.to_str()?.trim();
     let is_marked = name.split('_').any(|word| MARKS.contains(&word)) || name.ends_with("PASSWORD");
     let is_setting = name.rsplit('_').next().is_some_and(|word| SETTINGS.contains(&word))
         || name.starts_with("GIT_CONFIG_")

@@ -120,7 +120,9 @@ fn writes(node: &Filled, target: Target) -> [Call; 3] {
         body: body(who, tool, args),
         ..Call::new(name, target, tool, args)
     };
-    let (sender, recipient, reader) = (session(0), session(1), session(2));
+    let sender = session(0);
+    let recipient = session(1);
+    let reader = session(2);
     let direct = |to: &str| json!({"to": format!("codex:{to}"), "text": "news"});
     let post = json!({"meetingId": node.meeting, "message": "news"});
     let mut read = call("one new", Identity::Codex(&reader), "read", &json!({}));

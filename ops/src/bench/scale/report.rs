@@ -133,7 +133,8 @@ impl fmt::Display for Amounts {
 impl fmt::Display for ScaleReport {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         let load = |load: Option<f64>| load.map_or("?".to_owned(), |load| format!("{load:.1}"));
-        let (before, after) = (load(self.load_before), load(self.load_after));
+        let before = load(self.load_before);
+        let after = load(self.load_after);
         writeln!(f, "load average {before} before, {after} after")?;
         writeln!(f, "near-empty: {}\nfull: {}\n", self.near_empty, self.full)?;
         writeln!(
@@ -154,7 +155,8 @@ impl fmt::Display for CallReport {
             Target::Ratio(most) => format!("{most:.1}x"),
             Target::Micros(most) => format!("{most} µs"),
         };
-        let (near, full) = (times(self.near_empty), times(self.full));
+        let near = times(self.near_empty);
+        let full = times(self.full);
         write!(f, "{:<36} {near:>15} {full:>15} {:>6.2}", self.name, self.ratio())?;
         write!(f, "  {target:<9} {}", verdict(self.meets_targets()))?;
         write!(f, "  {} / {}", self.near_empty.bytes, self.full.bytes)

@@ -68,7 +68,8 @@ pub(super) async fn measure(
     let start = body(Identity::Codex("bench-sender"), "start_meeting", &json!({"topic": "posts"}));
     first.caller.send(&start).await?;
     let crowd = Agents::start(members, "crowd", WAITERS_PER_NODE).await?;
-    let (mut alone, mut crowded) = (Latency::default(), Latency::default());
+    let mut alone = Latency::default();
+    let mut crowded = Latency::default();
     for _ in 0..ALTERNATIONS {
         crowd.wait_for_status("idle").await?;
         posts(&first.caller, options.rounds, &mut alone).await?;
@@ -134,7 +135,8 @@ impl<'a> Agents<'a> {
         let told = async { try_join_all(self.waits()).await.map(|_| Instant::now()) };
         let run = async {
             self.wait_for_status("listening").await?;
-            let (begun, output) = (Instant::now(), command.output().await?);
+            let begun = Instant::now();
+            let output = command.output().await?;
             ensure!(output.status.success(), "{}", String::from_utf8_lossy(&output.stderr));
             Ok(begun)
         };

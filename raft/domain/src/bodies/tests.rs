@@ -55,7 +55,8 @@ fn cluster() -> MemoryStore {
 }
 
 fn document(id: &str, content: Content) -> Command {
-    let (id, title) = (id.into(), "A title".into());
+    let id = id.into();
+    let title = "A title".into();
     Command::Document(DocumentCommand::Sync { id, title, content })
 }
 
@@ -88,7 +89,9 @@ fn texts_have_their_quota() {
 fn asset_count_is_limited() {
     let mut store = cluster();
     let asset = |name: &str| {
-        let (project, name, bytes) = ("web_a".into(), name.into(), vec![1]);
+        let project = "web_a".into();
+        let name = name.into();
+        let bytes = vec![1];
         Command::Project(ProjectCommand::PutAsset { project, name, bytes })
     };
     run(&mut store, asset("one")).unwrap();

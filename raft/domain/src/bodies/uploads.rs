@@ -308,7 +308,8 @@ fn continue_utf8(partial_char: &[u8], part: &[u8]) -> Option<Vec<u8>> {
 pub(crate) fn complete(context: &Context<'_>, number: u64) -> Result<Upload, CommandError> {
     let upload = own_upload(context, number)?;
     if !upload.is_complete() {
-        let (received, size) = (upload.received, upload.size);
+        let received = upload.received;
+        let size = upload.size;
         let what = format!("upload {number}: has {received} of {size} bytes; send the rest first");
         return Err(Rejection::conflict(what).into());
     }

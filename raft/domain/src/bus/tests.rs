@@ -34,7 +34,8 @@ impl Log {
 
     fn run(&mut self, id: &str, command: Command) -> Result<Reply, &'static str> {
         self.index = self.index.saturating_add(1);
-        let (index, tick) = (self.index, self.index.saturating_mul(team::MINUTE_TICKS));
+        let index = self.index;
+        let tick = self.index.saturating_mul(team::MINUTE_TICKS);
         let proposal = Proposal {
             version: 1,
             request: RequestId::Node { node: NodeId(1), boot: 0, counter: index },
@@ -76,7 +77,8 @@ fn broadcast(room: Room) -> BusAction {
 }
 
 fn direct_message() -> BusAction {
-    let (to, text) = ("bus:b".into(), "t".into());
+    let to = "bus:b".into();
+    let text = "t".into();
     BusAction::Mail(MailCommand::Send {
         to,
         text,
@@ -126,7 +128,8 @@ fn only_newest_envelopes_are_kept_and_deduplicated() {
 
 #[test]
 fn acknowledgement_is_monotonic_and_bounded() {
-    let (mut log, room) = (Log::new(), Room::Meeting("team".into()));
+    let mut log = Log::new();
+    let room = Room::Meeting("team".into());
     for (id, action) in (0..).zip([direct_message(), direct_message(), broadcast(room.clone())]) {
         log.send(id, action).unwrap();
     }

@@ -183,7 +183,8 @@ fn take(context: &mut Context<'_>, room: &Room, limit: u32) -> Result<Reply, Com
         (None, Room::Meeting(_)) => Cursor { incarnation, ..Cursor::default() },
     };
     // Every reader is past what was pruned.
-    let (left, pruned) = (resume_point(&before, incarnation), pruned(context.state, room)?);
+    let left = resume_point(&before, incarnation);
+    let pruned = pruned(context.state, room)?;
     let from = left.max(pruned);
     let upto = last_to_take(context.state, room, from, &reader.id, limit)?;
     let offered = before.offered.max(upto);
@@ -214,7 +215,9 @@ pub(super) fn last_to_take(
     reader: &str,
     limit: u32,
 ) -> Result<u64, Fault> {
-    let (mut upto, mut count, mut bytes) = (from, 0u32, 0usize);
+    let mut upto = from;
+    let mut count = 0u32;
+    let mut bytes = 0usize;
     let mut scan = Scan::default();
     for row in state.scan(visible_after(state, room, from)?, Direction::Forward) {
         let (key, value) = row?;

@@ -46,7 +46,8 @@ fn remove(context: &mut Context<'_>, action: &str, count: u64) -> Result<Reply, 
         }
         // If an earlier pruning is still being swept, its timer takes care of this one, too.
         if before.swept.unwrap_or_default() >= pruned {
-            let (due, id) = (context.now.tick, TIMER_ID.into());
+            let due = context.now.tick;
+            let id = TIMER_ID.into();
             context.arm(&Due { due, kind: DueKind::Chat, id, generation: 1 })?;
         }
         context.events.push(Event::Posted { room: ROOM, id: before.last });
@@ -64,7 +65,9 @@ pub(crate) fn sweep(context: &mut Context<'_>, due: &Due) -> Result<Reply, Comma
     let before = room_state(context.state, &ROOM)?;
     let pruned = before.pruned.unwrap_or_default();
     let range = ids(&ROOM, before.swept.unwrap_or_default(), Some(pruned));
-    let (mut keys, mut bytes, mut swept): (_, usize, _) = (Vec::new(), 0, pruned);
+    let mut keys = Vec::new();
+    let mut bytes: usize = 0;
+    let mut swept = pruned;
     for row in context.state.scan(range, Direction::Forward) {
         let (key, message) = row?;
         bytes = bytes.saturating_add(message.len());

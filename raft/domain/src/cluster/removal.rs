@@ -74,7 +74,8 @@ fn announce(context: &mut Context<'_>, removed: &Member) -> Result<(), Fault> {
     if !consent::trusts(context.state, removed.id, context.node)? {
         machines.extend(members(context.state)?.iter().map(|member| member.id));
     }
-    let (remover, name) = (display_name(context.state, context.node)?, &removed.name);
+    let remover = display_name(context.state, context.node)?;
+    let name = &removed.name;
     let text = format!(
         "{remover} removed {name} from the cluster. If you did not expect this, check `nexus \
          agents audit`. To add {name} again, run `nexus invite`."
@@ -84,10 +85,12 @@ fn announce(context: &mut Context<'_>, removed: &Member) -> Result<(), Fault> {
 
 /// Before state version 20, tells people that a denied machine removes another.
 fn warn_if_denied(context: &mut Context<'_>, node: NodeId, name: &str) -> Result<(), Fault> {
-    let (trust, sender) = (consent::Trust::load(context.state)?, context.node);
+    let trust = consent::Trust::load(context.state)?;
+    let sender = context.node;
     let denier = members(context.state)?.into_iter().find(|it| trust.has_denied(it.id, sender));
     let Some(denier) = denier.filter(|_| node != sender) else { return Ok(()) };
-    let (denier, remover) = (denier.name, display_name(context.state, sender)?);
+    let denier = denier.name;
+    let remover = display_name(context.state, sender)?;
     let text = format!(
         "{remover} removed {name} from the cluster, although {denier} had denied {remover}. If you \
          did not expect this, check `nexus agents audit`. To add {name} again, run `nexus invite`."
@@ -117,7 +120,8 @@ pub(super) fn forget(context: &mut Context<'_>, node: NodeId) -> Result<(), Faul
     tasks::forget_member(context, node)?;
     tokens::forget_member(context, node)?;
     consent::forget_member(context, node)?;
-    let (due, id) = (context.now.tick, Walk::of(node).name());
+    let due = context.now.tick;
+    let id = Walk::of(node).name();
     context.arm(&Due { due, kind: DueKind::Removal, id, generation: 1 })?;
     context.events.push(Event::Members { node });
     Ok(())

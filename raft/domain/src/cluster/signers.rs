@@ -148,7 +148,8 @@ fn check_generation(signers: &Signers, generation: u32) -> Result<(), Rejection>
     if signers.generation == generation {
         return Ok(());
     }
-    let (has, asked) = (signers.generation.to_string(), generation);
+    let has = signers.generation.to_string();
+    let asked = generation;
     Err(Rejection::conflict(format!("authority: has been replaced {has} times, not {asked}")))
 }
 

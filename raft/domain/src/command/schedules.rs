@@ -78,12 +78,14 @@ impl BoardCommand {
         let cleared = |repeat: &Repeat| Some(Repeat { next: 0, ..repeat.clone() });
         match self {
             Self::Create(plan) => {
-                let (repeat, mut plan) = (cleared(plan.repeat.as_ref()?), plan.clone());
+                let repeat = cleared(plan.repeat.as_ref()?);
+                let mut plan = plan.clone();
                 plan.repeat = repeat;
                 Some(Self::Create(plan))
             }
             Self::Edit { task, epoch, edit } => {
-                let (repeat, mut edit) = (cleared(edit.repeat.as_ref()?), edit.clone());
+                let repeat = cleared(edit.repeat.as_ref()?);
+                let mut edit = edit.clone();
                 edit.repeat = repeat;
                 Some(Self::Edit { task: *task, epoch: *epoch, edit })
             }

@@ -22,7 +22,8 @@ pub(crate) trait Legacy {
 
 impl Legacy for TaskNotification<'_> {
     fn legacy(&self) -> Option<String> {
-        let (id, epoch) = (self.task.id, self.work.epoch);
+        let id = self.task.id;
+        let epoch = self.work.epoch;
         let title = self.task.title.as_deref().unwrap_or_default();
         let heading = format!("Task {id} ({})", texts::truncate(title, 40));
         let tool = |advice: &str| {
@@ -42,8 +43,8 @@ impl Legacy for TaskNotification<'_> {
                     "board takes action accept or return, with taskId {id}, epoch {epoch}, and why \
                      as text."
                 ));
-                let (criteria, parts) =
-                    (criteria(&self.work.criteria), submission(by, comment, evidence));
+                let criteria = criteria(&self.work.criteria);
+                let parts = submission(by, comment, evidence);
                 format!("{heading} waits for your review.\n\n{criteria}{parts}{advice}")
             }
             TaskNews::Approved => {

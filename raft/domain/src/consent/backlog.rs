@@ -59,7 +59,9 @@ impl<T> Backlog<T> {
 
     /// Begins a new revision, which needs a new answer.
     pub(super) fn revise(&mut self, context: &Context<'_>) {
-        (self.revision, self.at, self.is_declined) = (context.index, context.now.at, false);
+        self.revision = context.index;
+        self.at = context.now.at;
+        self.is_declined = false;
     }
 }
 

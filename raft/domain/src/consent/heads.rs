@@ -83,13 +83,15 @@ pub(crate) fn record_move(
     }
     let before = repos::existing(context.state, &repo.id)?;
     let moved = repo.target_mut(branch)?;
-    let (name, head) = (moved.branch.clone(), moved.head.commit.clone());
+    let name = moved.branch.clone();
+    let head = moved.head.commit.clone();
     let old = target(&before, branch);
     if old.is_some_and(|old| old.head.commit == head) {
         return Ok(());
     }
     // A new branch may contain the unaccepted commits of the repository's own.
-    let (trust, start) = (Trust::load(context.state)?, old.and(branch));
+    let trust = Trust::load(context.state)?;
+    let start = old.and(branch);
     for holder in repo.holders.iter_mut().filter(|holder| holder.is_added) {
         let node = holder.node;
         let mut open = backlog(&before, start, node).cloned().unwrap_or_default();
@@ -150,7 +152,8 @@ pub(super) fn report(
     commit: &CommitId,
     text: Option<&str>,
 ) -> Result<(), CommandError> {
-    let (mut repo, node) = (repos::existing(context.state, id)?, context.node);
+    let mut repo = repos::existing(context.state, id)?;
+    let node = context.node;
     repos::check_holder(&repo, node)?;
     let current = repo.target_mut(branch)?;
     if current.head.commit != *commit {

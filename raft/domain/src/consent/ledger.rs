@@ -313,7 +313,8 @@ pub fn given_for_tasks(
     state: &dyn Read,
     machine: NodeId,
 ) -> Result<(Vec<(TaskId, NodeId)>, bool), Fault> {
-    let (trust, mut found) = (Trust::load(state)?, BTreeSet::new());
+    let trust = Trust::load(state)?;
+    let mut found = BTreeSet::new();
     let mut keys = TASK_SOURCES.keys(state, TASK_SOURCES.all(), Direction::Forward);
     let is_foreign = |key: &Result<(String, TaskId), Fault>| {
         !key.as_ref().is_ok_and(|(sources, _)| *sources == machine.to_string())

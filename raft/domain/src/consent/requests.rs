@@ -109,7 +109,8 @@ impl Asked<'_> {
     /// combination of sources, however many tasks there are.
     fn untrusted_groups(&self) -> Result<Vec<KeyRange>, Fault> {
         let is_trusted = |node: NodeId| self.machines.iter().all(|it| self.trust.trusts(*it, node));
-        let (mut found, mut start) = (Vec::new(), TASK_SOURCES.all().start);
+        let mut found = Vec::new();
+        let mut start = TASK_SOURCES.all().start;
         for _ in 0..SCAN_MAX {
             let rest = KeyRange { start, ..TASK_SOURCES.all() };
             let first =
@@ -166,7 +167,8 @@ impl Asked<'_> {
     }
 
     fn about_repo(&self, repo: &Repository) -> Result<Vec<Request>, Fault> {
-        let (state, current) = (self.state, SharedSettings::of(repo));
+        let state = self.state;
+        let current = SharedSettings::of(repo);
         let new = |subject, revision| Request::new(subject, &repo.name, revision);
         let mut found = Vec::new();
         if let Some(proposed) = &repo.proposed {
@@ -231,7 +233,9 @@ fn describe_task(
     work: &Workflow,
     is_push: bool,
 ) -> Result<String, Fault> {
-    let (id, code, mut lines) = (task.id, work.code.as_ref(), Vec::new());
+    let id = task.id;
+    let code = work.code.as_ref();
+    let mut lines = Vec::new();
     if is_push && let Some(node) = work.consent.as_ref().and_then(|it| it.approver()) {
         let machine = cluster::display_name(state, node)?;
         lines.push(format!(

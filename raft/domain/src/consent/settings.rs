@@ -52,15 +52,16 @@ pub struct ProposedSettings {
 
 impl ProposedSettings {
     fn new(context: &Context<'_>, from: NodeId, wanted: SharedSettings) -> Self {
-        let (revision, at) = (context.index, context.now.at);
+        let revision = context.index;
+        let at = context.now.at;
         Self { wanted, from, revision, at, consents: BTreeSet::new(), is_restore: false, by: None }
     }
 
     /// Returns a holder's proposal of the settings that it last accepted, unless they are in force.
     /// The approvers stay, because only a listed machine may change them.
     fn undo(context: &Context<'_>, repo: &Repository, holder: NodeId) -> Option<Self> {
-        let (current, mut wanted) =
-            (SharedSettings::of(repo), backlog(repo, holder)?.accepted.clone());
+        let current = SharedSettings::of(repo);
+        let mut wanted = backlog(repo, holder)?.accepted.clone();
         wanted.settings.approvers.clone_from(&current.settings.approvers);
         (wanted != current).then(|| Self::new(context, holder, wanted))
     }
@@ -196,7 +197,8 @@ pub(crate) fn on_add(
         }
     }
     follow_inviters(&Trust::load(context.state)?, repo);
-    let (old, mut wanted) = (SharedSettings::of(before), SharedSettings::of(repo));
+    let old = SharedSettings::of(before);
+    let mut wanted = SharedSettings::of(repo);
     let own =
         repo.proposed.as_ref().filter(|it| it.from == context.node).map(|it| it.wanted.clone());
     if let Some(own) = &own {
@@ -244,7 +246,8 @@ fn is_due(state: &dyn Read, repo: &Repository) -> Result<bool, Fault> {
 fn settle(context: &Context<'_>, repo: &mut Repository) -> Result<Option<NodeId>, Fault> {
     let is_due = is_due(context.state, repo)?;
     let Some(proposed) = repo.proposed.take_if(|_| is_due) else { return Ok(None) };
-    let (trust, before) = (Trust::load(context.state)?, repo.clone());
+    let trust = Trust::load(context.state)?;
+    let before = repo.clone();
     for holder in repo.holders.iter_mut().filter(|holder| holder.is_added) {
         let node = holder.node;
         let known = holder.unaccepted_settings.take().filter(|it| it.block(&trust, node).is_some());
@@ -305,7 +308,8 @@ pub(super) fn answer(
     machines: &[NodeId],
     is_declined: bool,
 ) -> Result<(), CommandError> {
-    let (mut repo, trust) = (repos::existing(context.state, id)?, Trust::load(context.state)?);
+    let mut repo = repos::existing(context.state, id)?;
+    let trust = Trust::load(context.state)?;
     if let Some(mut proposed) = repo.proposed.take_if(|it| it.revision == revision) {
         if is_declined {
             proposed.report_dropped(context, &repo, "declined it")?;

@@ -273,7 +273,8 @@ pub(crate) fn on_grant(context: &mut Context<'_>, command: &AgentCommand) -> Res
 
 /// Withdraws consent on all machines that an "always" answer on the proposing machine reaches.
 fn deny(context: &mut Context<'_>, other: NodeId) -> Result<(), Fault> {
-    let (machine, index) = (context.node, context.index);
+    let machine = context.node;
+    let index = context.index;
     if other == machine || !MEMBERS.has(context.state, other)? {
         return Ok(());
     }

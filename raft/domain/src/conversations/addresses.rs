@@ -32,7 +32,8 @@ pub fn task_number(address: &str) -> Option<TaskId> {
 pub(super) fn workspace_name(cwd: &str) -> Option<String> {
     let folder = cwd.split(['/', '\\']).skip_while(|part| *part != tasks::WORKTREES).nth(1)?;
     let mut words = folder.split('-');
-    let (kind, task) = (words.next()?, task_number(words.next()?)?);
+    let kind = words.next()?;
+    let task = task_number(words.next()?)?;
     matches!(kind, "task" | "review").then(|| format!("{kind}-{task}"))
 }
 
@@ -54,7 +55,8 @@ pub fn folder_task(folder: &str) -> Option<TaskId> {
 /// # Errors
 /// A fault if the state cannot be read.
 pub fn by_address(state: &dyn Read, address: &str) -> Result<Option<CallerRow>, Fault> {
-    let (holder, task) = (by_name(state, address)?, task_number(address));
+    let holder = by_name(state, address)?;
+    let task = task_number(address);
     // A name comes first, except that an earlier agent of a task may still hold `task-12`.
     let is_name = holder.as_ref().is_some_and(|row| task.is_none() || workspace_task(row) != task);
     if is_name || !Rule::AgentsHaveAddresses.holds_in(state)? {
@@ -109,7 +111,8 @@ fn namesakes<'a>(
 /// A fault if the state cannot be read.
 pub fn candidates(state: &dyn Read, address: &str) -> Result<Vec<CallerRow>, Fault> {
     let address = address.trim().trim_start_matches('@');
-    let (found, lowercase) = (people::find(state, address)?, address.to_ascii_lowercase());
+    let found = people::find(state, address)?;
+    let lowercase = address.to_ascii_lowercase();
     let is_plain = |row: &CallerRow| {
         !people::is_person(&row.id)
             && row.held_name().is_some_and(|it| it.eq_ignore_ascii_case(address))
@@ -118,7 +121,8 @@ pub fn candidates(state: &dyn Read, address: &str) -> Result<Vec<CallerRow>, Fau
         return Ok(Vec::from_iter(found));
     }
     let name = found.map_or_else(|| String::from(address), |row| row.name);
-    let (mut online, mut down) = (Vec::<CallerRow>::new(), Vec::new());
+    let mut online = Vec::<CallerRow>::new();
+    let mut down = Vec::new();
     for row in namesakes(state, &name)? {
         let row = row?;
         let is_down = node_state(state, row.home)? == NodeState::Down;
@@ -178,7 +182,8 @@ pub fn shown_address(state: &dyn Read, row: &CallerRow) -> Result<String, Fault>
 /// A fault if the state cannot be read.
 pub fn holders(state: &dyn Read, address: &str) -> Result<Vec<String>, Fault> {
     let mut ids = Vec::from_iter(people::find(state, address)?.map(|row| row.id));
-    let (members, task) = (cluster::members(state)?, task_number(address));
+    let members = cluster::members(state)?;
+    let task = task_number(address);
     for row in peers(state, Some(0), usize::MAX)? {
         let base = names::base(&row.name, '#');
         let home = members.iter().find(|member| member.id == row.home);

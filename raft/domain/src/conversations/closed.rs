@@ -74,7 +74,9 @@ pub(crate) fn remove_inactive(context: &mut Context<'_>, due: &Due) -> Result<Re
     let tick = context.now.tick;
     let found = activity::inactive(context.state, walk.last.as_ref(), tick)?;
     let more = found.len() >= limits::CLOSED_SCANNED_MAX;
-    let (mut changed, mut rows, mut done): (usize, usize, bool) = (0, 0, !more);
+    let mut changed: usize = 0;
+    let mut rows: usize = 0;
+    let mut done: bool = !more;
     let reminders = reminders::list(context.state)?;
     for (active, id) in found {
         let row = tables::CALLERS.require(context.state, &id)?;

@@ -107,10 +107,8 @@ fn register(
     if from != after.home {
         mail::follow_reader(context, &after, from)?;
         if context.caller.is_some_and(|before| should_record_move(before, context.now)) {
-            let (old, new) = (
-                cluster::display_name(context.state, from)?,
-                cluster::display_name(context.state, after.home)?,
-            );
+            let old = cluster::display_name(context.state, from)?;
+            let new = cluster::display_name(context.state, after.home)?;
             let detail = format!("{old} to {new}");
             events::record(context, "conversation.move", Some(id.clone()), Some(detail))?;
         }

@@ -22,7 +22,8 @@ pub(crate) fn save(
     if before == Some(after) {
         return Ok(());
     }
-    let (old, new) = (before.and_then(CallerRow::held_name), after.held_name());
+    let old = before.and_then(CallerRow::held_name);
+    let new = after.held_name();
     if old != new {
         if let Some(old) = old {
             tables::NAMES.delete(state, old)?;

@@ -196,7 +196,8 @@ fn escalate(context: &mut Context<'_>, decision: &mut Decision) -> Result<(), Co
 fn set_phase(context: &Context<'_>, decision: &mut Decision, phase: Phase) {
     let is_made = matches!(phase, Phase::Decided { .. });
     let ticks = if is_made { team::KEPT_TICKS } else { decision.motion.ticks };
-    (decision.phase, decision.at) = (phase, context.now.at);
+    decision.phase = phase;
+    decision.at = context.now.at;
     decision.until_tick = context.now.tick.saturating_add(ticks);
 }
 

@@ -108,7 +108,8 @@ fn approvals(state: &dyn Read, found: &mut Vec<String>) -> Result<(), Fault> {
             found.push(format!("node {node}: has {number} approvals, or is no member"));
         }
     }
-    let (timers, all) = (super::timers(state, DueKind::Approval)?.len(), open.values().sum());
+    let timers = super::timers(state, DueKind::Approval)?.len();
+    let all = open.values().sum();
     if timers != all {
         found.push(format!("approvals: {all} are open and have {timers} timers"));
     }

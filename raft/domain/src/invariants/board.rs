@@ -13,7 +13,8 @@ use crate::tasks::{self, PromiseStatus, Stage, Workflow};
 use crate::{Epoch, TaskId, people, tables};
 
 pub(super) fn check(state: &dyn Read, found: &mut Vec<String>) -> Result<(), Fault> {
-    let (mut all, mut wanted) = (BTreeMap::new(), BTreeSet::new());
+    let mut all = BTreeMap::new();
+    let mut wanted = BTreeSet::new();
     for row in rows!(tables::TASKS, state) {
         let (id, task) = row?;
         wanted.extend(tasks::index_keys(&task));

@@ -22,7 +22,10 @@ pub(super) fn check(state: &dyn Read, found: &mut Vec<String>) -> Result<(), Fau
 }
 
 fn inboxes(state: &dyn Read, found: &mut Vec<String>) -> Result<(), Fault> {
-    let (mut waiting, mut kept, mut texts, mut bytes): (u64, u64, u64, u64) = (0, 0, 0, 0);
+    let mut waiting: u64 = 0;
+    let mut kept: u64 = 0;
+    let mut texts: u64 = 0;
+    let mut bytes: u64 = 0;
     let mut armed = BTreeMap::new();
     for Due { due, id, .. } in timers(state, DueKind::Mail)? {
         if armed.insert(id.clone(), due).is_some() {

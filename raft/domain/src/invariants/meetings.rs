@@ -16,7 +16,8 @@ use crate::store::{Direction, Fault, Read};
 use crate::tables;
 
 pub(super) fn check(state: &dyn Read, found: &mut Vec<String>) -> Result<(), Fault> {
-    let (mut all, mut active): (u64, u64) = (0, 0);
+    let mut all: u64 = 0;
+    let mut active: u64 = 0;
     for row in rows!(tables::MEETINGS, state) {
         let (id, meeting) = row?;
         all = all.saturating_add(1);
@@ -76,7 +77,8 @@ fn lifecycle(state: &dyn Read, meeting: &Meeting, found: &mut Vec<String>) -> Re
         }
     }
     if meeting.phase == Phase::Archived {
-        let (due, name) = (meeting.kept_until, id.clone());
+        let due = meeting.kept_until;
+        let name = id.clone();
         if !due::is_armed(state, &Due { due, kind: DueKind::Meeting, id: name, generation: 1 })? {
             found.push(format!("meeting {id}: is kept for ever"));
         }
@@ -113,7 +115,8 @@ fn members(state: &dyn Read, meeting: &Meeting, found: &mut Vec<String>) -> Resu
     let id = &meeting.id;
     let last = chat::last_id(state, &meeting.room())?;
     let range = tables::MEETING_MEMBERS.prefix_range::<String>(id);
-    let (mut count, mut wakes): (usize, u64) = (0, 0);
+    let mut count: usize = 0;
+    let mut wakes: u64 = 0;
     for row in tables::MEETING_MEMBERS.rows(state, range, Direction::Forward) {
         let ((_, who), member) = row?;
         count = count.saturating_add(1);

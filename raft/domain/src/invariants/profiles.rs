@@ -13,7 +13,8 @@ use crate::repos;
 use crate::store::{Fault, Read};
 
 pub(super) fn check(state: &dyn Read, found: &mut Vec<String>) -> Result<(), Fault> {
-    let (all, mentions) = (profiles::all(state)?, profiles::unanswered(state)?);
+    let all = profiles::all(state)?;
+    let mentions = profiles::unanswered(state)?;
     for profile in &all {
         let queued = mentions.iter().filter(|mention| mention.profile == profile.name).count();
         let has_authors = (1..=limits::AUTHORS_MAX).contains(&profile.authors.len());

@@ -68,7 +68,8 @@ impl Bodies {
                 found.push(format!("body {number}: is newer than the last, {}", stored.last));
             }
         }
-        (self.storage.last, self.storage.quota) = (stored.last, stored.quota);
+        self.storage.last = stored.last;
+        self.storage.quota = stored.quota;
         if self.storage != stored {
             found.push(format!("storage: {stored:?} should be {:?}", self.storage));
         }
@@ -92,7 +93,8 @@ fn projects(state: &dyn Read, bodies: &mut Bodies, found: &mut Vec<String>) -> R
         if label.is_none_or(|label| label.id != id || !label.project) {
             found.push(format!("project {id}: its label {} is not its own", head.label));
         }
-        let (mut assets, mut bytes): (u64, u64) = (0, 0);
+        let mut assets: u64 = 0;
+        let mut bytes: u64 = 0;
         let range = tables::ASSETS.prefix_range::<u64>(head.number);
         for row in tables::ASSETS.rows(state, range, Direction::Forward) {
             let (_, asset) = row?;
@@ -162,7 +164,8 @@ fn labels(state: &dyn Read, found: &mut Vec<String>) -> Result<(), Fault> {
         found.push("labels: ids and numbers are not as many".to_string());
     }
     let stored = tables::PROJECT_TOTALS.get(state, ())?.unwrap_or_default();
-    (totals.last_number, totals.last_label) = (stored.last_number, stored.last_label);
+    totals.last_number = stored.last_number;
+    totals.last_label = stored.last_label;
     if totals != stored {
         found.push(format!("projects: {stored:?} should be {totals:?}"));
     }
@@ -235,7 +238,8 @@ fn uploads(state: &dyn Read, bodies: &mut Bodies, found: &mut Vec<String>) -> Re
         if upload.received > upload.size || !whole {
             found.push(format!("upload {number}: has {} of {}", upload.received, upload.size));
         }
-        let (due, id) = (upload.ends_tick, number.to_string());
+        let due = upload.ends_tick;
+        let id = number.to_string();
         if !due::is_armed(state, &Due { due, kind: DueKind::Upload, id, generation: 1 })? {
             found.push(format!("upload {number}: nothing ends it"));
         }

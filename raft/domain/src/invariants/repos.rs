@@ -76,7 +76,8 @@ fn holders(state: &dyn Read, repo: &Repository, found: &mut Vec<String>) -> Resu
 fn queue(state: &dyn Read, repo: &Repository, found: &mut Vec<String>) -> Result<(), Fault> {
     let Some(own) = &repo.target else { return Ok(()) };
     for target in repo.stored_targets() {
-        let (first, mut merging) = (tasks::first_in_queue(state, target)?, Vec::new());
+        let first = tasks::first_in_queue(state, target)?;
+        let mut merging = Vec::new();
         for task in repos::tasks_of(state, &repo.id) {
             let task = task?;
             let Some(work) = task.work else { continue };

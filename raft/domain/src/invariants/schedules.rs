@@ -11,7 +11,9 @@ use crate::tables::{SCHEDULES, TASKS};
 use crate::tasks::{Stage, Workflow};
 
 pub(super) fn check(state: &dyn Read, found: &mut Vec<String>) -> Result<(), Fault> {
-    let (mut keys, mut listed, mut open) = (BTreeSet::new(), BTreeSet::new(), BTreeSet::new());
+    let mut keys = BTreeSet::new();
+    let mut listed = BTreeSet::new();
+    let mut open = BTreeSet::new();
     for row in rows!(TASKS, state) {
         let (id, task) = row?;
         keys.extend(task.schedule_key());

@@ -11,7 +11,9 @@ use crate::tasks::timer;
 use crate::{TaskId, due, limits, tables};
 
 pub(super) fn check(state: &dyn Read, found: &mut Vec<String>) -> Result<(), Fault> {
-    let (mut all, mut targets, mut timers): (u64, u64, u64) = (0, 0, 0);
+    let mut all: u64 = 0;
+    let mut targets: u64 = 0;
+    let mut timers: u64 = 0;
     let totals = tables::TASK_TOTALS.get(state, ())?.unwrap_or_default();
     for row in rows!(tables::TASKS, state) {
         let (id, task) = row?;

@@ -63,7 +63,8 @@ fn gates(state: &dyn Read, found: &mut Vec<String>) -> Result<(), Fault> {
 }
 
 fn decisions(state: &dyn Read, found: &mut Vec<String>) -> Result<(), Fault> {
-    let (mut open, mut wanted) = (BTreeMap::new(), BTreeSet::new());
+    let mut open = BTreeMap::new();
+    let mut wanted = BTreeSet::new();
     for decision in decisions::newest(state) {
         let decision = decision?;
         if !follows_votes(&decision) {

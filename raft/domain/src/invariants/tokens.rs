@@ -11,7 +11,8 @@ use crate::tables::{MEMBERS, TOKEN_LISTENERS, TOKEN_NAMES, TOKEN_PROCESSES};
 use crate::tokens;
 
 pub(super) fn check(state: &dyn Read, found: &mut Vec<String>) -> Result<(), Fault> {
-    let (all, open) = (tokens::all(state)?, tokens::open(state)?);
+    let all = tokens::all(state)?;
+    let open = tokens::open(state)?;
     if all.len() > limits::STORED_MAX || open.len() > limits::TOKENS_MAX {
         found.push(format!("tokens: {} are stored, and {} are open", all.len(), open.len()));
     }

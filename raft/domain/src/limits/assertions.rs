@@ -82,7 +82,9 @@ const _: () = assert!(
 // timer, its alarm and two steps; it may send two notifications. A dependent task changes its row,
 // two index rows, two for a step, and its timer.
 const _: () = {
-    let (notification, card, dependent) = (10, 14, 7);
+    let notification = 10;
+    let card = 14;
+    let dependent = 7;
     assert!(team::ASSIGNED_MAX * (card + 2 * notification) + 12 <= FIRE_ROWS_MAX);
     // A repository's task that a machine resumes also changes its row in the repository's index,
     // its session's owner and a counter, but notifies no owner. The same holds for a failover.

@@ -238,7 +238,8 @@ fn broadcast(
     let sender = &context.caller()?.id;
     let all = broadcasts::recipients(context.state, sender, folder, outgoing.text.len())?;
     let caller = conversations::mark_active(context)?;
-    let (id, mut recipients) = (context.index, 0_u64);
+    let id = context.index;
+    let mut recipients = 0_u64;
     let name = context.signature(&caller)?;
     for recipient in &all {
         let wake = recipient.status == Status::Listening;
@@ -483,7 +484,8 @@ pub(super) fn next_messages(
 /// Returns the number of the last message that a reader takes, within the limits on count and size.
 /// The reader always gets at least one message.
 fn last_to_take(state: &dyn Read, reader: &str, range: IdRange, limit: u32) -> Result<u64, Fault> {
-    let (mut upto, mut bytes) = (range.after, 0u64);
+    let mut upto = range.after;
+    let mut bytes = 0u64;
     let most = usize::try_from(limit).unwrap_or(usize::MAX);
     let rows = numbers(&tables::ENVELOPES, reader, range);
     for row in tables::ENVELOPES.rows(state, rows, Direction::Forward).take(most) {

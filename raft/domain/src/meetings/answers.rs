@@ -114,7 +114,8 @@ fn speak(
     answer: &TurnAnswer,
     was_asked: bool,
 ) -> Result<(), CommandError> {
-    let (id, room) = (&meeting.id, &meeting.room());
+    let id = &meeting.id;
+    let room = &meeting.room();
     match answer {
         TurnAnswer::Started(_)
         | TurnAnswer::Failed(_)

@@ -349,7 +349,8 @@ pub(super) fn approvers_changed(
 ) -> Result<u64, CommandError> {
     let Some(draft) = &mut meeting.draft else { return Ok(0) };
     draft.approvers_version = draft.approvers_version.saturating_add(1);
-    let (number, version) = (draft.number, draft.approvers_version);
+    let number = draft.number;
+    let version = draft.approvers_version;
     let now = approvals::of_draft(context.state, meeting)?.unwrap_or_default();
     let text = context.render(&RoomText::ApproversChanged {
         by: &named(caller),
@@ -407,7 +408,8 @@ pub(super) fn record_activity(context: &mut Context<'_>, meeting: &Meeting) -> R
 }
 
 fn timer(meeting: &Meeting, due: u64) -> Due {
-    let (id, generation) = (meeting.id.clone(), meeting.draft_number());
+    let id = meeting.id.clone();
+    let generation = meeting.draft_number();
     Due { due, kind: DueKind::Reminder, id, generation }
 }
 

@@ -61,7 +61,8 @@ pub(super) fn convene(
     if !question.is_empty() {
         // The question is no position, and its mentions start nobody.
         let sender_name = caller.is_peer().then(|| caller.name.clone());
-        let (from, category) = (caller.id.as_str(), Category::MeetingStart);
+        let from = caller.id.as_str();
+        let category = Category::MeetingStart;
         let post = chat::Post { from, sender_name, text: question, category, about: None };
         chat::append(context, &meeting.room(), post)?;
     }
@@ -100,7 +101,8 @@ pub(super) fn invite(
     let message = announce(context, &meeting, &text, Category::Update, &caller.id)?;
     let by_default = || Agenda { ticks: limits::DEFAULT_TICKS, ..Agenda::default() };
     let mut agenda = meeting.agenda.take().unwrap_or_else(by_default);
-    let (short, question) = (short_id(id), &agenda.question);
+    let short = short_id(id);
+    let question = &agenda.question;
     let mail = format!("{by} invited you to meeting {short} ({}).\n\n{question}", meeting.topic);
     for (place, (invitee, host)) in ids.iter().zip(hosts).enumerate() {
         let invitation = Invitation { by: caller.id.clone(), node, may_start, place, message };
@@ -219,7 +221,8 @@ fn add(
     // Otherwise an agent could make any member its own invitee, and then remove it.
     let replaces = known.is_none() || is_person(&invitation.by);
     let mut member = known.unwrap_or_else(|| members::new(context, id, false, 0));
-    (member.mode, member.approver) = (Mode::Active, Approver::Required);
+    member.mode = Mode::Active;
+    member.approver = Approver::Required;
     // An instance may have become a peer since it joined.
     member.instance = false;
     member.failure = None;

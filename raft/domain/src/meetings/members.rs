@@ -60,7 +60,8 @@ pub(super) fn join(
     };
     // An instance may have become a peer since it joined.
     member.instance &= !caller.is_peer();
-    (member.mode, member.approver) = (part.mode, part.approver);
+    member.mode = part.mode;
+    member.approver = part.approver;
     let start = match (part.since, &before) {
         (Since::Unspecified, Some(_)) => None,
         (Since::Unspecified, None) | (Since::Latest, _) => Some(last),
@@ -212,7 +213,8 @@ fn meetings_to_drop(
         return Ok(Some(Vec::new()));
     }
     let keys = tables::NEWS_INDEX.keys(state, range(), Direction::Forward);
-    let (mut active, mut ended): (usize, Vec<_>) = (0, Vec::new());
+    let mut active: usize = 0;
+    let mut ended: Vec<_> = Vec::new();
     for key in keys.take(limits::NEWS_MEETINGS_MAX) {
         let (_, id) = key?;
         match super::meeting(state, &id)? {

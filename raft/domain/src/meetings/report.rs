@@ -154,7 +154,8 @@ fn people_of(state: &dyn Read, meeting: &Meeting) -> Result<Vec<String>, Fault> 
     }
     let home = conversations::caller_row(state, &meeting.initiator)?.map(|row| row.home);
     let range = KeyRange { start: tables::CALLERS.key(PERSON), ..tables::CALLERS.all() };
-    let (mut near, mut far) = (Vec::new(), Vec::new());
+    let mut near = Vec::new();
+    let mut far = Vec::new();
     for row in tables::CALLERS.rows(state, range, Direction::Forward).take(limits::SCANNED_MAX) {
         match row? {
             (id, _) if !id.caller_kind().is_person() => break,

@@ -16,7 +16,8 @@ use crate::store::{Direction, Fault, Read, Store};
 use crate::{chat, events, limits, tables};
 
 fn expiry(meeting: &Meeting) -> Due {
-    let (due, id) = (meeting.kept_until, meeting.id.clone());
+    let due = meeting.kept_until;
+    let id = meeting.id.clone();
     Due { due, kind: DueKind::Meeting, id, generation: 1 }
 }
 
@@ -62,7 +63,8 @@ pub(crate) fn remove(context: &mut Context<'_>, meeting: Meeting) -> Result<(), 
     let mut totals = tables::MEETING_TOTALS.get(context.state, ())?.unwrap_or_default();
     totals.kept = totals.kept.saturating_sub(1);
     tables::MEETING_TOTALS.put(context.state, (), &totals)?;
-    let (due, id) = (context.now.tick, meeting.id.clone());
+    let due = context.now.tick;
+    let id = meeting.id.clone();
     context.arm(&Due { due, kind: DueKind::MeetingCleanup, id, generation: 1 })?;
     let target = Some(meeting.id.clone());
     events::record(context, "meeting.remove", target, Some(meeting.topic))?;

@@ -75,7 +75,8 @@ pub fn turn_of(state: &dyn Read, meeting: &Meeting, member: &str) -> Result<Opti
 /// # Errors
 /// A fault if the state cannot be read.
 pub fn owed_by(state: &dyn Read, conversation: &str) -> Result<Vec<(String, Turn)>, Fault> {
-    let (range, mut found) = (tables::NEWS_INDEX.prefix_range::<String>(conversation), Vec::new());
+    let range = tables::NEWS_INDEX.prefix_range::<String>(conversation);
+    let mut found = Vec::new();
     for key in tables::NEWS_INDEX.keys(state, range, Direction::Forward) {
         if let Some(meeting) = super::meeting(state, &key?.1)?.filter(|it| it.agenda.is_some()) {
             found.extend(turn_of(state, &meeting, conversation)?.map(|turn| (meeting.id, turn)));

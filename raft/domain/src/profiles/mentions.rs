@@ -237,7 +237,8 @@ pub(super) fn answer(context: &mut Context<'_>, id: u64, text: &str) -> Result<(
         return give_up(context, &mention, "its agent ended without an answer");
     }
     end(context, &mention)?;
-    let (room, from) = (&mention.room, id_of(&mention.profile));
+    let room = &mention.room;
+    let from = id_of(&mention.profile);
     if !is_open(context.state, room)? {
         return Ok(());
     }
@@ -249,7 +250,8 @@ pub(super) fn answer(context: &mut Context<'_>, id: u64, text: &str) -> Result<(
         };
         return report(context, room, &mention.profile, mention.message, why);
     }
-    let (sender_name, category) = (Some(mention.profile.clone()), Category::Chat);
+    let sender_name = Some(mention.profile.clone());
+    let category = Category::Chat;
     let post = Post { from: &from, sender_name, text: &text, category, about: None };
     let message = chat::append(context, room, post)?;
     if let Room::Meeting(meeting) = room {

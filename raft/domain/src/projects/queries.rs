@@ -96,7 +96,8 @@ pub fn search(state: &dyn Read, query: &str, limit: usize) -> Result<Vec<Found>,
         let id = tables::PROJECTS.parse(&key)?;
         let texts = [id.as_str(), view.name, view.description];
         if texts.iter().any(|text| text.to_lowercase().contains(&wanted)) {
-            let (name, description) = (view.name.into(), view.description.into());
+            let name = view.name.into();
+            let description = view.description.into();
             found.push(Found { id, name, description });
         }
     }

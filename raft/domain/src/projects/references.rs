@@ -222,11 +222,13 @@ fn replace(
     before: &References,
     after: &References,
 ) -> Result<(), Fault> {
-    let (before, after) = (before.targets(), after.targets());
+    let before = before.targets();
+    let after = after.targets();
     let mut all = before.clone();
     all.extend(&after);
     for target in all.into_keys() {
-        let (old, new) = (before.get(&target).copied(), after.get(&target).copied());
+        let old = before.get(&target).copied();
+        let new = after.get(&target).copied();
         if old == new {
             continue;
         }
@@ -239,7 +241,8 @@ fn replace(
             tables::REFERRERS.delete(state, (target, source))?;
             label.referrers = label.referrers.saturating_sub(1);
         }
-        let (old, new) = (old.unwrap_or_default(), new.unwrap_or_default());
+        let old = old.unwrap_or_default();
+        let new = new.unwrap_or_default();
         let moved = |count: u64| count.saturating_sub(old).saturating_add(new);
         label.relations = moved(label.relations);
         totals.relations = moved(totals.relations);

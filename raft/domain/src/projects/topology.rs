@@ -78,7 +78,8 @@ pub fn topology(state: &dyn Read) -> Result<Topology, Fault> {
 }
 
 fn summary(id: String, view: HeadView<'_>) -> Summary {
-    let (name, description) = (view.name.into(), view.description.into());
+    let name = view.name.into();
+    let description = view.description.into();
     Summary { id, name, description, updated_at: view.updated_at }
 }
 
@@ -107,7 +108,8 @@ pub fn project_graph(state: &dyn Read, id: &str) -> Result<Option<ProjectGraph>,
             }
             let first = !known.contains_key(&link.target);
             let label = cached_label(state, &mut known, link.target)?;
-            let (to, kind) = (label.id, link.kind);
+            let to = label.id;
+            let kind = link.kind;
             let edge = Edge { from: from.clone(), to, kind };
             if !label.project {
                 found.dangling.push(edge);

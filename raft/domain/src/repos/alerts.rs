@@ -34,7 +34,8 @@ pub struct Alert {
 
 impl Alert {
     fn stuck(repo: &Repository, key: &str, text: String) -> Self {
-        let (key, name) = (format!("{:.12}:{key}", repo.id), repo.name.clone());
+        let key = format!("{:.12}:{key}", repo.id);
+        let name = repo.name.clone();
         let refused = Vec::new();
         Self { repo: repo.id.clone(), name, key, task: None, is_stuck: true, text, refused }
     }
@@ -70,7 +71,8 @@ pub fn alerts(state: &dyn Read) -> Result<Vec<Alert>, Fault> {
         let key = format!("forge:{}", repo.forge_problem_index.unwrap_or(0));
         found.extend(repo.forge_problem.clone().map(|it| Alert::stuck(repo, &key, it.text)));
         for task in tasks::followed_pull_requests(state, &repo.id)? {
-            let (id, code) = (task.id, task.work.and_then(|work| work.code).unwrap_or_default());
+            let id = task.id;
+            let code = task.work.and_then(|work| work.code).unwrap_or_default();
             let Some(pull) = code.pull else { continue };
             let Some(problem) = pull.problem else { continue };
             let link = code.pull_request.map(|url| format!(". See {url}")).unwrap_or_default();
@@ -89,7 +91,9 @@ fn is_login(problem: &Problem) -> bool {
 }
 
 fn rescued(repo: &Repository, target: &Target, head: &RescuedHead) -> Alert {
-    let (name, branch, why) = (&target.branch, &head.branch, head.why.trim_end_matches('.'));
+    let name = &target.branch;
+    let branch = &head.branch;
+    let why = head.why.trim_end_matches('.');
     let text = format!(
         "{branch} keeps commits that are no longer on {name}: {why}. Get them with `git fetch \
          nexus`, then run `git push nexus --delete {branch}`"
@@ -132,7 +136,8 @@ fn no_merger(state: &dyn Read, repo: &Repository, target: &Target) -> Result<Opt
     let offline = "no worker is online; start one, or run `nexus repo add` on another machine";
     let advice = permanent_merger_advice(state, repo)?;
     let offline = advice.as_deref().unwrap_or(offline);
-    let (branch, why) = (&target.branch, problems.first().copied().unwrap_or(offline));
+    let branch = &target.branch;
+    let why = problems.first().copied().unwrap_or(offline);
     let text = format!("approved tasks cannot land on {branch}: {why}");
     // Each merger gets a new epoch. Faulty machines pass the merge around during one problem.
     let work = tasks::task(state, first)?.and_then(|task| task.work);
@@ -152,7 +157,8 @@ fn missing_labels(state: &dyn Read, repo: &Repository) -> Result<Vec<Alert>, Fau
         });
         if has_needs && let Some(Waiting::NoSuchLabel { needs }) = tasks::waiting_for(state, &task)?
         {
-            let (id, labels) = (task.id, needs.join(", "));
+            let id = task.id;
+            let labels = needs.join(", ");
             let text = format!(
                 "no worker has the labels to check or merge task {id}: {labels}. Add them with \
                  `nexus task labels` on a worker"

@@ -47,7 +47,9 @@ pub(super) fn add(context: &mut Context<'_>, add: &AddRepo) -> Result<Reply, Com
     update_holder(&mut repo, context.node, |holder| {
         holder.folder.clone_from(&add.folder);
         // The machine reports a problem again if the new clone or agent has it too.
-        (holder.is_added, holder.problem, holder.is_copy) = (true, None, None);
+        holder.is_added = true;
+        holder.problem = None;
+        holder.is_copy = None;
     });
     if let Some(choice) = &add.container {
         containers::apply(&mut repo, context.node, choice);
@@ -85,7 +87,8 @@ pub(crate) fn follow_settings(repo: &mut Repository, before: &Repository, index:
     if old.settings.land != new.settings.land {
         repo.forge_problem = None;
         for target in repo.targets_mut() {
-            (target.problem, target.pushes) = (None, None);
+            target.problem = None;
+            target.pushes = None;
         }
     }
 }
@@ -179,8 +182,12 @@ pub(super) fn remove(context: &mut Context<'_>, id: &RepoId) -> Result<Reply, Co
     }
     repo.holders.retain(|holder| holder.node != node);
     if is_last {
-        (repo.target, repo.container, repo.origin) = (None, None, None);
-        (repo.branches, repo.forge_problem, repo.proposed) = (None, None, None);
+        repo.target = None;
+        repo.container = None;
+        repo.origin = None;
+        repo.branches = None;
+        repo.forge_problem = None;
+        repo.proposed = None;
         repo.holders.retain_mut(|it| it.is_copy.take().is_none() || !it.offers.is_empty());
     }
     save(context, &repo)?;

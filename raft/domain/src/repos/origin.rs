@@ -121,7 +121,8 @@ pub(super) fn choose(
         let what = "origin: has 16 addresses, which is the limit; use one of them in this clone";
         return Err(Rejection::full(what).into());
     }
-    let (machine, name) = (cluster::display_name(context.state, context.node)?, &repo.name);
+    let machine = cluster::display_name(context.state, context.node)?;
+    let name = &repo.name;
     let text = if is_alias {
         format!(
             "{by} on {machine} recorded {address} as a further address of the origin of {name}."
@@ -149,10 +150,8 @@ pub(super) fn check_trusted(context: &Context<'_>, repo: &Repository) -> Result<
         }
     }
     let Some(node) = untrusting else { return Ok(()) };
-    let (there, here) = (
-        cluster::display_name(context.state, node)?,
-        cluster::display_name(context.state, context.node)?,
-    );
+    let there = cluster::display_name(context.state, node)?;
+    let here = cluster::display_name(context.state, context.node)?;
     Err(Rejection::forbidden(format!(
         "{there} has the recorded origin and does not trust this machine; ask its owner to change \
          the origin there, or to run `nexus consent always {here}`"

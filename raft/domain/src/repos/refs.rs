@@ -135,7 +135,8 @@ pub(super) fn set_origin(
 impl Target {
     /// Returns the refusal of a command that expects another head.
     pub(crate) fn has_moved(&self) -> Rejection {
-        let (branch, head) = (&self.branch, &self.head.commit);
+        let branch = &self.branch;
+        let head = &self.head.commit;
         Rejection::conflict(format!("head: has moved to {head:.7}; fetch {branch} and try again"))
     }
 }

@@ -58,7 +58,8 @@ pub(super) fn rename_target(
     repo.branches.iter_mut().for_each(|others| others.retain(|it| it.branch != new));
     repo.branches.take_if(|others| others.is_empty());
     let target = repo.target_mut(None)?;
-    (target.branch, target.problem) = (new.clone(), None);
+    target.branch = new.clone();
+    target.problem = None;
     for holder in &mut repo.holders {
         let Some(heads) = &mut holder.unaccepted_heads else { continue };
         heads.remove(&new);

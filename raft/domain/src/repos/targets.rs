@@ -22,7 +22,8 @@ impl Repository {
     pub fn target_for(&self, branch: Option<&str>) -> Option<Target> {
         let own = self.target.as_ref()?;
         let found = self.stored_targets().find(|it| branch.is_none_or(|name| name == it.branch))?;
-        let (settings, reviewer) = (own.settings.clone(), own.reviewer.clone());
+        let settings = own.settings.clone();
+        let reviewer = own.reviewer.clone();
         Some(Target { settings, reviewer, ..found.clone() })
     }
 
@@ -154,7 +155,8 @@ fn add_branch(repo: &mut Repository, follow: &Follow) -> Result<(), Rejection> {
 
 /// Keeps the head under a branch, and returns that branch.
 fn rescue_head(target: &mut Target, why: &Problem) -> Result<String, Rejection> {
-    let (head, rescued) = (target.head.clone(), target.rescued.get_or_insert_default());
+    let head = target.head.clone();
+    let rescued = target.rescued.get_or_insert_default();
     if let Some(known) = rescued.iter().find(|known| known.head.commit == head.commit) {
         return Ok(known.branch.clone());
     }

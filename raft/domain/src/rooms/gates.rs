@@ -164,7 +164,9 @@ pub fn cap(earlier: &[u32]) -> u32 {
         let each = earlier.iter().map(|round| u64::from(*round).saturating_pow(power));
         each.fold(0, u64::saturating_add)
     };
-    let (count, sum, squares) = (sum_of(0), sum_of(1), sum_of(2));
+    let count = sum_of(0);
+    let sum = sum_of(1);
+    let squares = sum_of(2);
     if count < 3 {
         return team::ROUND_MIN;
     }
@@ -261,7 +263,8 @@ fn check(
     id: u64,
     text: &str,
 ) -> Result<Option<(Gate, IdRange)>, Fault> {
-    let (key, now) = (room_key(room), context.now);
+    let key = room_key(room);
+    let now = context.now;
     let mut round = round(context.state, room)?;
     if people::is_person(from) {
         round.begin(now.tick);
@@ -305,7 +308,8 @@ fn check(
 /// Counts a vote that an agent starts, or refuses it. Each vote wakes the whole room, so agents
 /// could otherwise use votes to bypass the gates.
 pub(crate) fn check_motion(context: &mut Context<'_>, room: &Room) -> Result<(), CommandError> {
-    let (mut round, tick) = (round(context.state, room)?, context.now.tick);
+    let mut round = round(context.state, room)?;
+    let tick = context.now.tick;
     if tick.saturating_sub(round.motion_tick) >= team::PRESENT_TICKS {
         round.motions = 0;
     }
@@ -314,7 +318,8 @@ pub(crate) fn check_motion(context: &mut Context<'_>, room: &Room) -> Result<(),
             a person posts, or for ten minutes";
         return Err(Rejection::full(what).into());
     }
-    (round.motions, round.motion_tick) = (round.motions.saturating_add(1), tick);
+    round.motions = round.motions.saturating_add(1);
+    round.motion_tick = tick;
     Ok(tables::ROUNDS.put(context.state, room_key(room), &round)?)
 }
 
@@ -332,7 +337,8 @@ impl SpeakerState {
     /// Counts an attempt, and returns whether it is within the rate.
     fn attempt(&mut self, tick: u64) -> bool {
         if self.attempts == 0 || tick.saturating_sub(self.minute_tick) >= team::MINUTE_TICKS {
-            (self.minute_tick, self.attempts) = (tick, 0);
+            self.minute_tick = tick;
+            self.attempts = 0;
         }
         self.attempts = self.attempts.saturating_add(1);
         self.attempts <= team::ATTEMPTS_MAX
@@ -355,7 +361,10 @@ impl Round {
             self.earlier.push(self.messages);
             self.earlier.drain(..self.earlier.len().saturating_sub(team::ROUNDS_KEPT));
         }
-        (self.person_tick, self.messages, self.mentions, self.motions) = (Some(tick), 0, 0, 0);
+        self.person_tick = Some(tick);
+        self.messages = 0;
+        self.mentions = 0;
+        self.motions = 0;
         self.speakers.clear();
     }
 

@@ -41,8 +41,8 @@ impl Mentioned {
         let state = &*context.state;
         let mut found = Self::default();
         for name in names_in(text).take(team::MENTIONS_MAX) {
-            let (member, profile) =
-                (profiles::id_of(&name.to_lowercase()), profiles::profile(state, name)?);
+            let member = profiles::id_of(&name.to_lowercase());
+            let profile = profiles::profile(state, name)?;
             let is_member = context.has(Rule::QuestionsAreTracked) && is_member(state, room, name)?;
             if is_member && profile.is_none() {
                 // In its meeting, the name of an installed agent means that member.
@@ -119,7 +119,8 @@ pub(crate) fn notify(
     }
     let count = if people::is_person(from) { 0 } else { count_mention(context, room)? };
     let wakes = count <= team::ROUND_MAX;
-    let (who, room_id) = (people::name_of(context.state, from)?, super::id_of(room));
+    let who = people::name_of(context.state, from)?;
+    let room_id = super::id_of(room);
     let quote = texts::truncate(text, team::NOTE_CHARS_MAX);
     for to in askers.difference(&callers) {
         let text = context.render(&RoomText::Answer { by: &who, room: room_id, quote: &quote });
@@ -185,7 +186,8 @@ fn count_mention(context: &mut Context<'_>, room: &Room) -> Result<u32, Fault> {
     if context.now.tick.saturating_sub(round.mention_tick) >= team::PRESENT_TICKS {
         round.mentions = 0;
     }
-    (round.mentions, round.mention_tick) = (round.mentions.saturating_add(1), context.now.tick);
+    round.mentions = round.mentions.saturating_add(1);
+    round.mention_tick = context.now.tick;
     tables::ROUNDS.put(context.state, room_key(room), &round)?;
     Ok(round.mentions)
 }

@@ -34,7 +34,8 @@ pub(super) fn refusal(
     if !context.has(Rule::ErasingNeedsTrust) {
         return Ok(None);
     }
-    let (state, sender): (&dyn Read, _) = (&*context.state, context.node);
+    let state: &dyn Read = &*context.state;
+    let sender = context.node;
     let why = if let Command::Cluster(ClusterCommand::Remove { node }) = command {
         refuse_removal(context, *node)?
     } else if let Command::Cluster(ClusterCommand::SetOwner { node, .. }) = command {
@@ -61,7 +62,8 @@ pub(super) fn refusal(
 /// # Errors
 /// A fault if the state cannot be read.
 pub fn is_denied_by_most(state: &dyn Read, node: NodeId) -> Result<bool, Fault> {
-    let (trust, mut permanent) = (Trust::load(state)?, cluster::members(state)?);
+    let trust = Trust::load(state)?;
+    let mut permanent = cluster::members(state)?;
     permanent.retain(|member| member.temporary.is_none());
     let deniers = permanent.iter().filter(|member| trust.has_denied(member.id, node)).count();
     Ok(deniers > permanent.len() / 2)
@@ -166,10 +168,8 @@ pub(crate) fn tell_of_purge(context: &mut Context<'_>, task: &Task) -> Result<()
     }
     let mut seen = BTreeSet::from([caller.id.clone()]);
     told.retain(|id| people::is_person(id) && seen.insert(id.clone()));
-    let (by, machine) = (
-        people::name_of(context.state, &caller.id)?,
-        cluster::display_name(context.state, context.node)?,
-    );
+    let by = people::name_of(context.state, &caller.id)?;
+    let machine = cluster::display_name(context.state, context.node)?;
     let text =
         format!("{by} on {machine} purged task {}. Its work is erased on all machines.", task.id);
     told.iter().take(INFORMED_MAX).try_for_each(|person| mail::inform(context, person, &text))

@@ -299,8 +299,10 @@ impl Sequence {
             if let Command::System(SystemCommand::Started { boot, nonce, .. }) = &command
                 && *boot > node.boot
             {
-                (node.boot, node.nonce) = (*boot, *nonce);
-                (node.counter, node.below) = (0, 0);
+                node.boot = *boot;
+                node.nonce = *nonce;
+                node.counter = 0;
+                node.below = 0;
             }
             node.counter = node.counter.saturating_add(1);
             node.below = node.below.max(node.counter.saturating_sub(lag));
@@ -409,7 +411,9 @@ impl Sequence {
             generation: 0,
         });
         let generation = first.generation.saturating_add(u64::from(stale));
-        let (due, kind, id) = (first.due, first.kind, first.id);
+        let due = first.due;
+        let kind = first.kind;
+        let id = first.id;
         Command::System(SystemCommand::Fire { due, kind, id, generation })
     }
 

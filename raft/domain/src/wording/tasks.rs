@@ -52,7 +52,8 @@ impl Text for TaskNotification<'_> {
 
 impl TaskNotification<'_> {
     fn message(&self) -> String {
-        let (id, title) = (self.task.id, self.task.title.as_deref().unwrap_or_default());
+        let id = self.task.id;
+        let title = self.task.title.as_deref().unwrap_or_default();
         let task = format!("Task {id} ({})", texts::truncate(title, TITLE_CHARS_MAX));
         match self.news {
             TaskNews::Assigned { author, brief } => {
@@ -98,7 +99,8 @@ impl TaskNotification<'_> {
 
     /// Returns a paragraph that tells the owner of a repository's task how to deliver commits.
     fn push_advice(&self) -> String {
-        let (id, project) = (self.task.id, &self.work.project);
+        let id = self.task.id;
+        let project = &self.work.project;
         let Some(code) = self.work.code.as_ref().filter(|code| !code.is_offered) else {
             return String::new();
         };
@@ -131,7 +133,8 @@ impl TaskNotification<'_> {
 
     /// Returns the tool calls with which an agent responds.
     fn tool_advice(&self) -> Option<String> {
-        let (id, epoch) = (self.task.id, self.work.epoch);
+        let id = self.task.id;
+        let epoch = self.work.epoch;
         Some(match self.news {
             TaskNews::Assigned { .. } => format!(
                 "To submit your work, call board with action hand_in, taskId {id}, epoch {epoch}, \

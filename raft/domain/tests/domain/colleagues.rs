@@ -30,7 +30,9 @@ fn setup(command: &str) -> Command {
 /// Answers the oldest request of [`ALPHA`].
 pub(crate) fn answer(owners: &mut Owners, answer: Answer) {
     let request = consent::requests(&owners.store, ALPHA.0).unwrap().remove(0);
-    let (subject, revision, by) = (request.subject, request.revision, ANNA.1.into());
+    let subject = request.subject;
+    let revision = request.revision;
+    let by = ANNA.1.into();
     owners.run(ALPHA, Command::Consent(ConsentCommand::Answer { subject, revision, answer, by }));
 }
 
@@ -119,7 +121,8 @@ fn inviters_consent_counts_for_a_temporary_machine() {
 #[test]
 fn replacing_removed_approvers_waits_for_offline_holders() {
     let mut owners = Owners::start();
-    let (id, secret_hash) = ("mnopqr".into(), vec![9; 32]);
+    let id = "mnopqr".into();
+    let secret_hash = vec![9; 32];
     let invite = ClusterCommand::Invite { id, secret_hash, role: Role::Auto, ttl: 3_600_000 };
     owners.run(ALPHA, Command::Cluster(invite));
     let gamma = (NodeId(owners.entries.last().unwrap().index + 1), "");

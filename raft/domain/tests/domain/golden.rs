@@ -273,7 +273,8 @@ fn rows_keep_their_bytes(log: &Log) -> BTreeSet<u8> {
 fn replies() -> [Reply; 16] {
     let text = || String::from("x");
     let range = IdRange { after: 3, upto: 300 };
-    let (mode, approver) = (Mode::Async, Approver::Optional);
+    let mode = Mode::Async;
+    let approver = Approver::Optional;
     [
         Reply::Done,
         Reply::Admitted { node: NodeId(12), name: text() },
@@ -306,7 +307,8 @@ fn replies() -> [Reply; 16] {
 
 /// Returns one of each reply that came with state version 2.
 fn second_replies() -> [Reply; 2] {
-    let (again, fresh) = (IdRange::default(), IdRange { after: 3, upto: 300 });
+    let again = IdRange::default();
+    let fresh = IdRange { after: 3, upto: 300 };
     [
         Reply::Replaced { at: 70_000, by: "x".into() },
         Reply::TakenWithGap { again, fresh, pruned: 7 },

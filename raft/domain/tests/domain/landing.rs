@@ -30,7 +30,9 @@ fn start_push() -> (Owners, TaskId) {
 }
 
 fn decide(owners: &mut Owners, task: TaskId, verdict: Verdict) {
-    let (result, onto, verdict) = (commit("2"), commit("1"), Box::new(verdict));
+    let result = commit("2");
+    let onto = commit("1");
+    let verdict = Box::new(verdict);
     owners.run(ALPHA, owners.report(task, Report::Decided { task, result, onto, verdict }));
 }
 
@@ -60,7 +62,9 @@ fn recorded_or_refused_branch_gives_no_warning() {
     let (mut recorded, task) = start_push();
     let mut refused = recorded.clone();
     refused.run(ALPHA, refused.publishing(task, None));
-    let (url, branch, tip) = ("https://example.org/7".into(), BRANCH.into(), stored("3"));
+    let url = "https://example.org/7".into();
+    let branch = BRANCH.into();
+    let tip = stored("3");
     decide(&mut recorded, task, Verdict::Proposed { url, number: 7, branch, tip, check: None });
     let news = PullRequestNews::Closed("it was closed".into());
     recorded.run(ALPHA, Command::Repo(RepoCommand::PullRequest { task, number: 7, news }));

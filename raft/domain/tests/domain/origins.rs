@@ -95,7 +95,8 @@ fn only_a_trusted_machine_changes_the_origin() {
             "does not trust this machine",
         );
     }
-    let (who, level) = (Grantee::Member(BETA.0), Level::Steer);
+    let who = Grantee::Member(BETA.0);
+    let level = Level::Steer;
     owners.run(ANNA, Command::Agents(AgentCommand::Allow { who, level }));
     owners.run(BEN, choose_origin("alpha/srv/shop", true));
     assert_eq!(mergers(&owners), [BETA.0]);

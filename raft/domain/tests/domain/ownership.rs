@@ -92,7 +92,8 @@ fn approver_purges_a_colleagues_task_and_anyone_that_of_a_removed_machine() {
     let mut owners = start();
     owners.run(ANNA, add(holding()));
     owners.run(BEN, add(holding()));
-    let (named, other) = (owners.submit(BEN, Some(ANNA)), owners.submit(BEN, None));
+    let named = owners.submit(BEN, Some(ANNA));
+    let other = owners.submit(BEN, None);
     owners.run(ANNA, purge(named));
     assert!(was_told(&owners, BEN, "purged task 1"));
     owners.refuse(ANNA, purge(other), "ask a person on beta");
@@ -104,7 +105,8 @@ fn approver_purges_a_colleagues_task_and_anyone_that_of_a_removed_machine() {
 fn removal_needs_trust_or_the_approve_permission_or_a_lost_machine() {
     let mut owners = start();
     let [gamma, delta] = ["gamma", "delta"].map(|name| join(&mut owners, name));
-    let (carl, dora) = ((gamma.0, "person:carl"), (delta.0, "person:dora"));
+    let carl = (gamma.0, "person:carl");
+    let dora = (delta.0, "person:dora");
     for (machine, person) in [(gamma, carl), (delta, dora)] {
         owners.register(person);
         owners.run(machine, claim(person.1));

@@ -34,14 +34,17 @@ fn answer(owners: &mut Owners, task: TaskId, answer: Answer) {
     let request = consent::requests(&owners.store, ALPHA.0).unwrap().remove(0);
     assert_eq!((&request.subject, request.from), (&Subject::Task(task), vec![BETA.0]));
     assert!(request.change.contains("they work"), "the goal is missing: {}", request.change);
-    let (subject, revision, by) = (request.subject, request.revision, ANNA.1.into());
+    let subject = request.subject;
+    let revision = request.revision;
+    let by = ANNA.1.into();
     run(owners, ALPHA, Command::Consent(ConsentCommand::Answer { subject, revision, answer, by }));
 }
 
 fn proposed(author: Sender) -> Owners {
     let mut owners = upgraded(Owners::start());
     run(&mut owners, ANNA, add(AddRepo { max_agents: 1, ..holding() }));
-    let (title, criteria) = ("Support coupons".into(), vec!["they work".into()]);
+    let title = "Support coupons".into();
+    let criteria = vec!["they work".into()];
     let plan = Plan { title, criteria, is_planned: Some(true), ..Plan::default() };
     run(&mut owners, author, Command::Board(BoardCommand::Create(Box::new(plan))));
     if author == BEN {

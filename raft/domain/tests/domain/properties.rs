@@ -224,11 +224,14 @@ fn apply_one(store: &mut MemoryStore, entry: &Entry) -> (Result<Reply, Rejection
 /// Returns an entry like another one, with a command that gets as far as its family.
 fn following(last: &Entry, node: NodeId, actor: Actor, command: Command) -> Entry {
     let mut entry = last.clone();
-    (entry.index, entry.stamp.node) = (last.index + 1, node);
+    entry.index = last.index + 1;
+    entry.stamp.node = node;
     let proposal = &mut entry.proposal;
     proposal.request = RequestId::Client(format!("after-{}", last.index));
-    (proposal.version, proposal.not_after) = (command.needs(), u64::MAX);
-    (proposal.actor, proposal.command) = (actor, command);
+    proposal.version = command.needs();
+    proposal.not_after = u64::MAX;
+    proposal.actor = actor;
+    proposal.command = command;
     entry
 }
 
@@ -384,7 +387,8 @@ proptest! {
         // The logs of odd seeds begin with the newest state version.
         let mut entries = testing::entries(seed | 1, 200);
         let (mut store, _) = run(&entries, seed);
-        let (mut entry, mut random) = (entries.pop().unwrap(), Random::new(seed));
+        let mut entry = entries.pop().unwrap();
+        let mut random = Random::new(seed);
         let callers = conversations::list(&store, 100).unwrap();
         for command in commands {
             let caller = random.one(&callers).unwrap();

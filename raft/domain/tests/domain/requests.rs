@@ -12,11 +12,13 @@ use crate::logs::owners::{ALPHA, ANNA, Owners, plan, step};
 fn record_has_the_command_and_the_reply_of_a_request() {
     let mut owners = Owners::start();
     let cancel = step(TaskId(99), Move::Cancel);
-    let (actor, node) = (Actor::Caller(ANNA.1.into()), ANNA.0);
+    let actor = Actor::Caller(ANNA.1.into());
+    let node = ANNA.0;
     for (command, is_refused) in [(plan(None), false), (cancel.clone(), true)] {
         let answer = owners.send(ANNA, command.clone());
         assert_eq!(answer.is_err(), is_refused);
-        let (state, id) = (&owners.store, &owners.entries.last().unwrap().proposal.request);
+        let state = &owners.store;
+        let id = &owners.entries.last().unwrap().proposal.request;
         assert_eq!(requests::reply(state, &actor, node, id).unwrap(), answer.ok());
         let candidates = [plan(Some(ANNA)), cancel.clone(), plan(None)].into_iter();
         let found = requests::answered_command(state, &actor, node, id, candidates).unwrap();
@@ -32,9 +34,10 @@ fn start_under_a_client_id_frees_the_ids_of_a_full_node() {
     let mut send = |request: RequestId, command: Command| {
         entry.index += 1;
         entry.stamp.node = ALPHA.0;
-        (entry.proposal.actor, entry.proposal.answered) =
-            (Actor::Node, Answered { boot: 2, below: 1 });
-        (entry.proposal.request, entry.proposal.command) = (request, command);
+        entry.proposal.actor = Actor::Node;
+        entry.proposal.answered = Answered { boot: 2, below: 1 };
+        entry.proposal.request = request;
+        entry.proposal.command = command;
         testing::apply_batch(&mut owners.store, std::slice::from_ref(&entry)).unwrap().remove(0)
     };
     let own = |boot, counter| RequestId::Node { node: ALPHA.0, boot, counter };

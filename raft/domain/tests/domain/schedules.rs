@@ -98,7 +98,9 @@ fn time_that_was_computed_before_a_clock_step_is_refused() {
 fn fired_with_a_clock_ahead() -> Owners {
     let mut owners = scheduled();
     step_to(&mut owners, 1);
-    let (due, next, latest_clock) = (hour(1), hour(2), Some(hour(12)));
+    let due = hour(1);
+    let next = hour(2);
+    let latest_clock = Some(hour(12));
     owners.run(ALPHA, act(ScheduleAction::Fire { due, next, latest_clock }));
     owners.run(ANNA, step(TaskId(2), Move::Cancel));
     owners
@@ -132,7 +134,8 @@ fn history_keeps_the_latest_pauses_with_their_actors() {
     }
     let changes = schedule(&owners).pause_changes.unwrap();
     let latest: Vec<_> = changes[7..].iter().map(|it| (it.by.as_str(), it.cause.clone())).collect();
-    let (by_person, by_failures) = (Some(PauseCause::Person), Some(PauseCause::Failures));
+    let by_person = Some(PauseCause::Person);
+    let by_failures = Some(PauseCause::Failures);
     assert_eq!(latest, [(ANNA.1, by_person), (BEN.1, None), (chat::CLUSTER, by_failures)]);
 }
 
@@ -189,7 +192,8 @@ fn three_failures_in_a_row_pause_a_schedule() {
 fn task_has_the_settings_and_sources_of_its_schedule() {
     let mut owners = upgraded();
     owners.run(ANNA, add(holding()));
-    let (priority, tokens_max) = (Some(Priority::Low), Some(500));
+    let priority = Some(Priority::Low);
+    let tokens_max = Some(500);
     owners
         .run(BEN, hourly(Plan { priority, tokens_max, is_planned: Some(true), ..Plan::default() }));
     let id = fire_next(&mut owners);

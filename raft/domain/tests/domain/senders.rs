@@ -28,10 +28,12 @@ const REVIEWER: Sender = (ALPHA.0, "claude:reviewer");
 /// Sends every command of the golden logs, which have all commands, to a fresh cluster. Returns the
 /// names of those that reached their family, and of those that were refused and audited.
 fn walk(caller: Sender, node: Option<Sender>) -> [BTreeSet<String>; 2] {
-    let (mut start, mut found) = (Owners::start(), [BTreeSet::new(), BTreeSet::new()]);
+    let mut start = Owners::start();
+    let mut found = [BTreeSet::new(), BTreeSet::new()];
     (17..=nexus_domain::SUPPORTED).for_each(|to| start.upgrade(to));
     for entry in logs::all().into_iter().flat_map(|log| log.entries) {
-        let (command, mut owners) = (entry.proposal.command, start.clone());
+        let command = entry.proposal.command;
+        let mut owners = start.clone();
         let sender = match (command.origin(), node) {
             (Origin::Caller, _) => caller,
             (Origin::Member, Some(node)) => node,
@@ -250,7 +252,9 @@ fn only_listed_approvers_approve_revert_and_push() {
         owners.register(other);
         owners.refuse(other, step(task, Move::Accept), "ask ben@beta");
     }
-    let (base, result, change) = (commit("2"), stored("3"), Change::default());
+    let base = commit("2");
+    let result = stored("3");
+    let change = Change::default();
     let revert = Command::Repo(RepoCommand::Revert { task, base, result, change });
     owners.refuse(ANNA, revert, "ask ben@beta");
     owners.refuse(ALPHA, push("1", "3"), "ask ben@beta");

@@ -10,7 +10,8 @@ use crate::logs::owners::{ALPHA, ANNA, BEN, BETA, GUEST, Owners, TEMPORARY, TOKE
 
 pub(crate) fn upgraded(mut owners: Owners) -> Owners {
     for node in [ALPHA, BETA, TEMPORARY] {
-        let (supports, software) = (VERSION_PLANS, "0.17.0".into());
+        let supports = VERSION_PLANS;
+        let software = "0.17.0".into();
         let started = SystemCommand::Started { boot: 1, nonce: 7, supports, software };
         owners.run(node, Command::System(started));
     }
@@ -19,8 +20,11 @@ pub(crate) fn upgraded(mut owners: Owners) -> Owners {
 }
 
 fn to_do() -> Command {
-    let (title, ttl) = (Some("Buy a domain".into()), Some(60_000));
-    let (source_meeting, metadata, text) = (None, None, None);
+    let title = Some("Buy a domain".into());
+    let ttl = Some(60_000);
+    let source_meeting = None;
+    let metadata = None;
+    let text = None;
     Command::Task(TaskCommand::Create { source_meeting, metadata, ttl, title, text })
 }
 
@@ -126,7 +130,9 @@ fn scheduler_takes_higher_priority_first_and_then_older() {
     let edit = Box::new(Edit { priority: Some(Urgent), ..Edit::default() });
     // Another machine's change of the priority needs no consent.
     owners.run(BEN, Command::Board(BoardCommand::Edit { task: TaskId(5), epoch: None, edit }));
-    let (project, folder, agent) = ("shop".into(), "/shop".into(), "codex".into());
+    let project = "shop".into();
+    let folder = "/shop".into();
+    let agent = "codex".into();
     let offer = Offer { project, folder, agent, max_agents: 1, ..Offer::default() };
     owners.run(ANNA, Command::Board(BoardCommand::Offer(offer)));
     for id in [5, 3, 4, 2, 1] {

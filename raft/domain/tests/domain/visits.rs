@@ -10,7 +10,8 @@ use crate::logs::owners::{ALPHA, ANNA, BEN, BETA, Owners, TEMPORARY, WORKER, ste
 
 fn upgrade(owners: &mut Owners) {
     for node in [ALPHA, BETA, TEMPORARY] {
-        let (supports, software) = (VERSION_PLANS, "0.17.0".into());
+        let supports = VERSION_PLANS;
+        let software = "0.17.0".into();
         let started = SystemCommand::Started { boot: 1, nonce: 7, supports, software };
         owners.run(node, Command::System(started));
     }
@@ -18,7 +19,8 @@ fn upgrade(owners: &mut Owners) {
 }
 
 fn finish_task(owners: &mut Owners) -> TaskId {
-    let (title, criteria) = ("Add a cart".into(), vec!["it sums".into()]);
+    let title = "Add a cart".into();
+    let criteria = vec!["it sums".into()];
     let plan = Plan { title, criteria, ..Plan::default() };
     let created = owners.run(ANNA, Command::Board(BoardCommand::Create(Box::new(plan))));
     let Reply::Task { id, .. } = created else { panic!("{created:?}") };
@@ -60,7 +62,8 @@ fn summary_stays_during_a_visit_and_the_next_one_has_all_unseen_work() {
 
 #[test]
 fn visits_are_validated_and_bounded() {
-    let (mut owners, none) = (Owners::start(), WorkTotals::default());
+    let mut owners = Owners::start();
+    let none = WorkTotals::default();
     upgrade(&mut owners);
     owners.refuse(ALPHA, visit(WORKER.1, none), "must begin with person:");
     owners.refuse(ALPHA, visit(ANNA.1, WorkTotals { done: 1, ..none }), "must not exceed");

@@ -11,7 +11,8 @@ use crate::logs::owners::{ALPHA, ANNA, BEN, BETA, Owners};
 const RESTORED: NodeId = NodeId(1_000);
 
 fn add(topic: &str) -> Command {
-    let (url, link) = (SecretUrl(format!("http://127.0.0.1/{topic}")), "http://127.0.0.1".into());
+    let url = SecretUrl(format!("http://127.0.0.1/{topic}"));
+    let link = "http://127.0.0.1".into();
     let webhook = Webhook { url, format: Format::Json, link, omits_text: false };
     Command::Notification(NotificationCommand::Add(webhook))
 }
@@ -35,7 +36,8 @@ fn restore(owners: &Owners, name: &str) -> Vec<(NodeId, Option<NodeId>)> {
 
 #[test]
 fn webhooks_work_on_both_machines_of_a_person_and_after_a_restore() {
-    let (mut owners, on_beta) = (Owners::start(), (BETA.0, ANNA.1));
+    let mut owners = Owners::start();
+    let on_beta = (BETA.0, ANNA.1);
     owners.run(ANNA, add("first"));
     // These are the grants of `--mine`.
     for (sender, other) in [(ANNA, BETA.0), (on_beta, ALPHA.0)] {
@@ -68,7 +70,8 @@ fn restore_keeps_a_colleagues_webhook_and_sends_to_it_only_with_trust() {
 
 #[test]
 fn refused_webhook_for_a_colleague_is_audited() {
-    let (mut owners, on_beta) = (Owners::start(), (BETA.0, ANNA.1));
+    let mut owners = Owners::start();
+    let on_beta = (BETA.0, ANNA.1);
     owners.register(on_beta);
     owners.refuse(on_beta, add("anna"), "does not trust");
     let last = audit::entries(&owners.store).unwrap().pop().unwrap();

@@ -67,7 +67,8 @@ async fn a_copied_folder_is_refused_however_often_it_is_started() {
 #[tokio::test]
 async fn reached_address_survives_a_restart() {
     let folder = tempfile::tempdir().unwrap();
-    let (recorded, there) = ("10.0.0.2:5689", "10.0.0.7:5689");
+    let recorded = "10.0.0.2:5689";
+    let there = "10.0.0.7:5689";
     let directory = open(folder.path());
     let at = |directory: &PeerDirectory| -> Vec<String> {
         directory.addresses(NodeId(2)).iter().map(ToString::to_string).collect()
@@ -86,7 +87,8 @@ async fn reached_address_survives_a_restart() {
 async fn forged_announcements_evict_no_known_address() {
     let folder = tempfile::tempdir().unwrap();
     let directory = open(folder.path());
-    let (recorded, worked) = ("10.0.0.2:5689", "10.0.0.7:5689");
+    let recorded = "10.0.0.2:5689";
+    let worked = "10.0.0.7:5689";
     directory.reached(NodeId(2), worked.parse().unwrap());
     for forged in 1..=200_u8 {
         directory

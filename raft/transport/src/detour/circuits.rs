@@ -164,7 +164,8 @@ impl CircuitEnd {
     /// Carries packets both ways until the stream or this end of it is closed.
     pub(super) async fn carry(mut self, duplex: Duplex) {
         let Duplex { sender, receiver } = duplex;
-        let (peer, arrived) = (self.peer, self.circuits.arrived.clone());
+        let peer = self.peer;
+        let arrived = self.circuits.arrived.clone();
         let ended = tokio::select! {
             biased;
             ended = send_packets(&mut self.packets, sender) => ended,
@@ -235,7 +236,8 @@ impl AsyncUdpSocket for Circuits {
                 to.copy_from_slice(from);
             }
             *meta = RecvMeta { addr: address(peer), len: length, stride: length, ..*meta };
-            (meta.ecn, meta.dst_ip) = (None, None);
+            meta.ecn = None;
+            meta.dst_ip = None;
             count += 1;
         }
         if count == 0 { Poll::Pending } else { Poll::Ready(Ok(count)) }

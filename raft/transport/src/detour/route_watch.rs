@@ -26,7 +26,8 @@ impl Drop for Watch {
     fn drop(&mut self) {
         let mut routes = lock(&self.shared.routes);
         let Some(route) = routes.get_mut(&self.node) else { return };
-        (route.watched, route.detour) = (false, false);
+        route.watched = false;
+        route.detour = false;
     }
 }
 
@@ -37,7 +38,8 @@ impl Watch {
 
     /// Runs until the route needs no watching.
     pub(super) async fn run(self) {
-        let (shared, node) = (&self.shared, self.node);
+        let shared = &self.shared;
+        let node = self.node;
         let (probed, mut found) = futures::join!(shared.probe(node), shared.find(node));
         if probed.is_ok() {
             return self.resume_direct();
@@ -77,7 +79,8 @@ impl Watch {
         {
             let mut routes = lock(&self.shared.routes);
             let route = routes.entry(self.node).or_default();
-            (route.detour, route.carried) = (true, Some(Instant::now()));
+            route.detour = true;
+            route.carried = Some(Instant::now());
             route.pause.reset();
         }
         self.shared.begun.send_modify(|begun| *begun = begun.wrapping_add(1));
@@ -89,7 +92,8 @@ impl Watch {
         {
             let mut routes = lock(&self.shared.routes);
             let route = routes.entry(self.node).or_default();
-            (route.answered, route.search_after) = (Some(Instant::now()), None);
+            route.answered = Some(Instant::now());
+            route.search_after = None;
             route.pause.reset();
         }
         self.end();

@@ -62,7 +62,8 @@ impl Handler for Impersonator {
         if kind != KIND_RELAY {
             return self.handler.stream(from, lane, kind, duplex);
         }
-        let (shared, from) = (Arc::clone(&self.shared), from.node);
+        let shared = Arc::clone(&self.shared);
+        let from = from.node;
         async move {
             let Duplex { mut sender, mut receiver } = duplex;
             let _named = receiver.recv().await;

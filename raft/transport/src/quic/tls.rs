@@ -128,7 +128,8 @@ impl Tls {
         node: NodeId,
     ) -> Result<(QuicClientConfig, Arc<OnceLock<NodeId>>), StartError> {
         let other = Arc::new(OnceLock::new());
-        let (trust, noted) = (self.trust.clone(), Arc::clone(&other));
+        let trust = self.trust.clone();
+        let noted = Arc::clone(&other);
         let verifier = ServerVerifier { trust, expected: node, other: noted };
         let credentials = Arc::<Credentials>::clone(&self.credentials);
         let builder = client_builder(&self.provider, &self.time, Arc::new(verifier))?;

@@ -49,7 +49,8 @@ async fn ping_has_a_stream_beside_all_pending_calls() {
 
 /// Passes every datagram on twice, between a server and whoever else sent the last one.
 async fn duplicate_datagrams(socket: &tokio::net::UdpSocket, server: SocketAddr) {
-    let (mut client, mut buffer) = (server, vec![0; 1 << 16]);
+    let mut client = server;
+    let mut buffer = vec![0; 1 << 16];
     loop {
         let (length, from) = socket.recv_from(&mut buffer).await.unwrap();
         if from != server {

@@ -32,7 +32,8 @@ pub(crate) fn run(parts: &[&[u8]]) -> bool {
 fn check(backup: &[u8]) -> bool {
     let sandbox = Sandbox::new();
     let file = sandbox.write("backup.tar", backup);
-    let (state, attachments) = (sandbox.path("state"), sandbox.path("attachments"));
+    let state = sandbox.path("state");
+    let attachments = sandbox.path("attachments");
     let is_valid = unpack_backup(&file, &state, &attachments).is_ok();
     sandbox.assert_only(&["backup.tar", "state", "attachments"]);
     let listed = attachment_names(&file);
@@ -59,7 +60,8 @@ fn build(manifest: &[u8], attachments: &[&[u8]]) -> Option<Vec<u8>> {
     if !all_names.all(|name| is_confined(name)) {
         return None;
     }
-    let (golden, list) = (golden_files(), attachment_list(&attachments));
+    let golden = golden_files();
+    let list = attachment_list(&attachments);
     let mut files = vec![("MANIFEST.nexus".to_owned(), manifest.as_slice())];
     files.extend(names.into_iter().zip(golden.iter().skip(1).map(Vec::as_slice)));
     if !attachments.is_empty() {

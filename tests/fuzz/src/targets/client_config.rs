@@ -51,8 +51,10 @@ fn check_settings(vendor: VendorRef, contents: &[&[u8]]) -> bool {
             sandbox.write(file, content);
         }
     }
-    let (home, before) = (sandbox.root(), sandbox.files());
-    let (installer, folder) = (vendor.installer(), vendor.default_home(home));
+    let home = sandbox.root();
+    let before = sandbox.files();
+    let installer = vendor.installer();
+    let folder = vendor.default_home(home);
     let setup = Setup {
         home: home.to_owned(),
         program: "/opt/bin/nexus".into(),
@@ -103,7 +105,8 @@ fn is_own(entry: &str) -> bool {
 fn assert_foreign_settings_kept(before: &Files, after: &Files) {
     for (path, content) in before {
         let Some(old) = parse(path, content) else { continue };
-        let (mut foreign, mut kept) = (BTreeSet::new(), BTreeSet::new());
+        let mut foreign = BTreeSet::new();
+        let mut kept = BTreeSet::new();
         collect_settings(&[], &old, &is_own, &mut foreign);
         let new = after.get(path).map_or(Some(Value::Null), |content| parse(path, content));
         collect_settings(&[], &new.expect("the file stays valid"), &|_| false, &mut kept);

@@ -30,7 +30,8 @@ pub(crate) fn run(parts: &[&[u8]]) -> bool {
 fn check_stream(stream: &[u8]) -> bool {
     let whole = read_frames(stream, usize::MAX, FRAME_BYTES_MAX);
     assert_eq!(read_frames(stream, piece_bytes(stream), FRAME_BYTES_MAX), whole);
-    let (written, is_complete) = (write_frames(&whole.0), whole.1.is_none());
+    let written = write_frames(&whole.0);
+    let is_complete = whole.1.is_none();
     assert!(stream.starts_with(&written));
     assert_eq!(written.len() == stream.len(), is_complete);
     is_complete

@@ -30,7 +30,8 @@ pub(crate) fn run(parts: &[&[u8]]) -> bool {
 }
 
 pub(crate) fn seeds(_root: &Path) -> Vec<Vec<u8>> {
-    let (authority, secret) = ("q".repeat(52), "mfrggzdf".repeat(4));
+    let authority = "q".repeat(52);
+    let secret = "mfrggzdf".repeat(4);
     let code = |role| format!("nexus1.{role}.{authority}.abc234.\n  {secret}\n").into_bytes();
     ["voter", "LEARNER", "auto"].map(code).into()
 }

@@ -46,7 +46,8 @@ fn check(archive: &[u8]) -> bool {
     }
     sandbox.write(".claude/projects/-shop/a.jsonl", LOCAL_CLAUDE);
     sandbox.write(format!(".codex/{}", rollout(THREAD)), LOCAL_CODEX);
-    let (homes, before) = (Homes::for_user(sandbox.root()), sandbox.files());
+    let homes = Homes::for_user(sandbox.root());
+    let before = sandbox.files();
     let placed = place(&archive, &homes, Some(&sandbox.path("shop")), &sandbox.path("aside"));
     let stores = [".claude/projects", ".codex/sessions", ".codex/archived_sessions"];
     sandbox.assert_only(&[&stores[..], &["archive.tar", "shop", "aside"]].concat());
@@ -101,7 +102,9 @@ pub(crate) fn seeds(_root: &Path) -> Vec<Vec<u8>> {
     });
     let base = json!({"thread_id": THREAD, "end_byte_offset": LOCAL_CODEX.len()});
     let fork = format!("{}\n", json!({"type": "session_meta", "payload": {"history_base": base}}));
-    let (thread, forked, none) = (rollout(THREAD), rollout(FORK), &Value::Null);
+    let thread = rollout(THREAD);
+    let forked = rollout(FORK);
+    let none = &Value::Null;
     let archives: [(Vec<u8>, &[&[u8]]); 4] = [
         (manifest("claude", "a", &["a.jsonl", "a/b/c", "a/d"], none), &[b"{}\n", b"c", b"d"]),
         (manifest("claude", "a", &["a.jsonl"], &state), &[LOCAL_CLAUDE]),

@@ -48,7 +48,9 @@ pub(crate) fn run(parts: &[&[u8]]) -> bool {
     let homes = Homes::for_user(sandbox.root()).with_transcripts(sandbox.path("transcripts"));
     let vendor = homes.session_vendors().find(|vendor| vendor.id().as_bytes() == *agent);
     let agent = vendor.expect("the agent is registered").kind();
-    let (cached, mut content, mut resumed) = (Sessions::new(homes.clone()), Vec::new(), None);
+    let cached = Sessions::new(homes.clone());
+    let mut content = Vec::new();
+    let mut resumed = None;
     for (piece, second) in pieces.iter().take(APPENDS_MAX).zip(1..) {
         content.extend_from_slice(piece);
         let file = File::options().write(true).open(sandbox.write(name, &content));

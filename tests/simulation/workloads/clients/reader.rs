@@ -25,7 +25,8 @@ impl Client {
         let pending = self.shared.history.begin(self.number, op);
         let required = self.records().ledger.highest_index();
         let fresh = self.node.cluster.read(|view| value_of(view, key)).await?;
-        let (trace, applied) = (&self.node.trace, fresh.applied);
+        let trace = &self.node.trace;
+        let applied = fresh.applied;
         trace.event(format_args!("reads {:?} up to {applied}", fresh.value));
         let Some(stale) = fresh.stale else {
             pending.end(Outcome::Done(fresh.value));

@@ -30,7 +30,8 @@ impl Client {
         if let Some(write) = open.filter(|write| write.has_own_id) {
             self.records().open.insert(self.number, Write { is_retry: true, ..write });
         }
-        let (mut is_registered, mut answered) = (false, Vec::new());
+        let mut is_registered = false;
+        let mut answered = Vec::new();
         while self.pause().await {
             if !is_registered {
                 is_registered = self.register().await;
@@ -98,7 +99,8 @@ impl Client {
     }
 
     fn draw_write(&mut self, value: u64) -> (Op, Command) {
-        let (text, key) = (value.to_string(), *REGISTERS.choose(&mut self.random).unwrap());
+        let text = value.to_string();
+        let key = *REGISTERS.choose(&mut self.random).unwrap();
         if self.random.random_bool(0.75) {
             let send = ChatCommand::Send { room: Room::Global, text, category: Category::None };
             return (Op::Append { list: LIST.into(), value }, Command::Chat(send));
@@ -121,7 +123,8 @@ impl Client {
     /// Ends the open write, unless it is to be retried.
     fn record_answer(&self, result: Result<Committed, ProposeError>) {
         let mut write = self.records().open.remove(&self.number).unwrap();
-        let (trace, value) = (&self.node.trace, write.value);
+        let trace = &self.node.trace;
+        let value = write.value;
         let outcome = match result {
             Ok(committed) => Outcome::Done(self.acknowledged(&write, &committed)),
             Err(ProposeError::Rejected(Rejection::TextChanged { .. })) => {
@@ -134,7 +137,8 @@ impl Client {
             ) => {
                 trace.event(format_args!("write {value}: unknown"));
                 trace.count("unknown outcomes");
-                (write.request.id, write.is_retry) = (Some(request), true);
+                write.request.id = Some(request);
+                write.is_retry = true;
                 self.records().open.insert(self.number, write);
                 return;
             }

@@ -7,8 +7,10 @@ use super::machine::{Machine, World};
 /// Changes origin's branch in one random way.
 pub(super) fn change_branch(machine: &Machine) {
     let World { commits, origin, .. } = &mut *machine.world();
-    let (host, tip) = (&machine.host, origin.tip.clone());
-    let (parent, edit) = (commits.parent(&tip), commits.edit(None));
+    let host = &machine.host;
+    let tip = origin.tip.clone();
+    let parent = commits.parent(&tip);
+    let edit = commits.edit(None);
     let (what, new) = if host.chance(50) {
         ("colleague pushed", commits.apply(&tip, &edit))
     } else if host.chance(25) {
@@ -26,7 +28,8 @@ pub(super) fn change_branch(machine: &Machine) {
 
 /// Reviews, closes or squashes the oldest open pull request.
 pub(super) fn review(machine: &Machine) {
-    let (comments, closes) = (machine.has_setback(40), machine.has_setback(15));
+    let comments = machine.has_setback(40);
+    let closes = machine.has_setback(15);
     let World { commits, origin, .. } = &mut *machine.world();
     let Some(proposal) = origin.proposals.values_mut().find(|it| it.end.is_none()) else { return };
     if comments {

@@ -28,7 +28,8 @@ pub(super) async fn sync(machine: &Machine) -> Result<(), String> {
     let tip = machine.world().origin.tip.clone();
     machine.host.pause(10..800).await;
     machine.world().commits.store(machine.id(), &tip);
-    let (mut accepted, mut lost) = (Vec::new(), Vec::new());
+    let mut accepted = Vec::new();
+    let mut lost = Vec::new();
     for batch in target.pushes.unwrap_or_default() {
         if machine.is_ancestor(&batch.tip.commit, &tip) {
             accepted.push(batch.tip.commit);
@@ -39,7 +40,8 @@ pub(super) async fn sync(machine: &Machine) -> Result<(), String> {
     if target.origin_tip.as_ref() == Some(&tip) && accepted.is_empty() && lost.is_empty() {
         return Ok(());
     }
-    let (from, to) = (Some(target.head.commit), publish(machine, &tip).await?);
+    let from = Some(target.head.commit);
+    let to = publish(machine, &tip).await?;
     let origin_tip = Some(tip);
     follow(machine, Follow { from, to, origin_tip, accepted, lost, ..Follow::default() }).await
 }

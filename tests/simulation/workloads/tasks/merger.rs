@@ -31,7 +31,8 @@ pub(super) async fn attempt(machine: &Machine, assignment: Assignment) -> Result
     }
     let onto = proposed.unwrap_or_else(|| head.commit.clone());
     let count = if mode == LandMode::PullRequest { 1 } else { board.mergeable.len() };
-    let (mut tip, mut candidates) = (onto.clone(), Vec::new());
+    let mut tip = onto.clone();
+    let mut candidates = Vec::new();
     for task in board.mergeable.iter().take(count) {
         let work = &board.tasks[task];
         let result = work.code.as_ref().unwrap().result.as_ref().unwrap();
@@ -70,7 +71,8 @@ async fn land(
     batch: Batch,
 ) -> Result<Option<Verdict>, String> {
     let Batch { onto, tip, check, .. } = batch.clone();
-    let (mode, is_new) = (machine.world().mode, tip.commit != head.commit);
+    let mode = machine.world().mode;
+    let is_new = tip.commit != head.commit;
     let ended = machine.world().invariants.ended.clone();
     if mode == LandMode::PullRequest && is_new {
         let Candidate { task, result, .. } = batch.candidates[0].clone();
@@ -91,7 +93,8 @@ async fn land(
     }
     machine.host.pause(10..500).await;
     confirm(machine, assignment).await?;
-    let (from, settled) = (Some(onto.clone()), vec![tip.commit.clone()]);
+    let from = Some(onto.clone());
+    let settled = vec![tip.commit.clone()];
     if machine.has_setback(8) {
         let refused = Follow { from, to: head.clone(), lost: settled, ..Follow::default() };
         follow(machine, refused).await?;

@@ -78,7 +78,9 @@ async fn act(machine: &Machine, board: &Board) -> Result<(), String> {
 /// Accepts an untrusted machine's head or asks about it, like `consent_reports` in `node/repos`.
 /// A declined head stops this worker, so its person asks again with `repo add`.
 async fn report_head(machine: &Machine, head: &Stored) -> Result<(), String> {
-    let (node, id, subject) = (&machine.host.node, machine.id(), Subject::Head(ROOT.into(), None));
+    let node = &machine.host.node;
+    let id = machine.id();
+    let subject = Subject::Head(ROOT.into(), None);
     if read(node, |view| consent::missing(view, id, &subject, false)).is_none_or(|it| it.is_empty())
     {
         return Ok(());
@@ -86,7 +88,9 @@ async fn report_head(machine: &Machine, head: &Stored) -> Result<(), String> {
     if read(node, |view| consent::is_declined(view, id, &subject)) == Some(true) {
         return propose(machine, add_repository(machine)).await;
     }
-    let (repo, branch, commit) = (ROOT.into(), None, head.commit.clone());
+    let repo = ROOT.into();
+    let branch = None;
+    let commit = head.commit.clone();
     let is_on_origin = machine.world().origin.tip == commit;
     let command = if is_on_origin && machine.host.chance(50) {
         ConsentCommand::AcceptHead { repo, branch, commit }
@@ -148,12 +152,14 @@ async fn handle(
         world.invariants.reviewed.extend(world.commits.change_of(work));
         Move::Accept
     };
-    let (epoch, text) = (Some(work.epoch), "I have read it.".to_owned());
+    let epoch = Some(work.epoch);
+    let text = "I have read it.".to_owned();
     propose(machine, Command::Board(BoardCommand::Move { task, epoch, text, what })).await
 }
 
 fn add_repository(machine: &Machine) -> Command {
-    let (check, land) = (Some(CHECK_COMMAND.to_owned()), machine.world().mode);
+    let check = Some(CHECK_COMMAND.to_owned());
+    let land = machine.world().mode;
     let settings = RepoSettings { check, land, ..RepoSettings::default() };
     Command::Repo(RepoCommand::Add(Box::new(AddRepo {
         repo: ROOT.into(),

@@ -44,7 +44,8 @@ impl AskHandler for Server {
         _from: NodeId,
         question: Bytes,
     ) -> BoxFuture<'static, Result<Bytes, AskError>> {
-        let (node, world) = (self.node, Arc::clone(&self.world));
+        let node = self.node;
+        let world = Arc::clone(&self.world);
         Box::pin(async move {
             let (request, commit) = str::from_utf8(&question).unwrap().split_once(' ').unwrap();
             let commit = &commit.into();

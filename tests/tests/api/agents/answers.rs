@@ -27,7 +27,8 @@ async fn only_the_first_of_two_answers_counts_with_its_rule_or_reason() {
     let desk = &desk.node;
     wait_upgraded(desk).await;
     for round in 0..ROUNDS {
-        let (id, session) = (format!("a{round:02}"), format!("session-{round}"));
+        let id = format!("a{round:02}");
+        let session = format!("session-{round}");
         let dialog = Dialog::open(desk, &id, &session, "make");
         dialog.wait_until_listed(&sofa).await;
         let (of_anna, of_ben) = if round.is_multiple_of(2) { (desk, &sofa) } else { (&sofa, desk) };

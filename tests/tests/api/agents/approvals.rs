@@ -19,7 +19,8 @@ async fn can_read(node: &Node) -> bool {
 async fn unattended_machine_uses_its_settings_and_remote_approvers() {
     let desk = Desk::with(json!({"agentRights": [{"who": "Sofa", "rights": ["approve"]}]})).await;
     assert!(desk.node.nexus(&["agents"]).await.stderr.contains("an unknown machine: sofa"));
-    let (sofa, lap) = (sofa(&desk.node).await, guest("lap", &desk.node).await);
+    let sofa = sofa(&desk.node).await;
+    let lap = guest("lap", &desk.node).await;
     wait_upgraded(&desk.node).await;
     let listed = desk.node.nexus(&["agents"]).await.success().stdout;
     assert!(listed.contains("Granted to sofa here: approve, from agentRights"), "{listed}");
@@ -64,7 +65,8 @@ async fn approver_grants_others_in_the_web_ui_but_not_themselves() {
         Err(why) => return skip("approving on the page", why),
     };
     let desk = Desk::start().await;
-    let (sofa, lap) = (sofa(&desk.node).await, guest("lap", &desk.node).await);
+    let sofa = sofa(&desk.node).await;
+    let lap = guest("lap", &desk.node).await;
     wait_upgraded(&desk.node).await;
     let _ended = desk.node.nexus(&["agents", "allow", "person:anna", "read"]).await.success();
     let prompt = |by: &str| json!({"agent": "claude", "text": "x", "device": "desk", "by": by});

@@ -54,7 +54,8 @@ fn next(socket: &mut WebSocket<TcpStream>) -> Value {
 #[tokio::test(flavor = "multi_thread")]
 async fn coding_routes_need_the_token_and_limit_their_results() {
     let desk = Desk::start().await;
-    let (node, http) = (&desk.node, desk.node.http());
+    let node = &desk.node;
+    let http = desk.node.http();
     for path in ["", "/sessions", "/sessions/claude/x", "/audit"] {
         let asked = http.client().get(format!("{}/api/coding{path}", http.url()));
         assert_eq!(asked.send().await.unwrap().status(), 401, "{path}");

@@ -26,8 +26,8 @@ async fn long_lists_of_another_machine_are_complete_or_say_that_there_is_more() 
         let short = sofa.nexus(command).await.success();
         assert!(short.stderr.contains("for more"), "{short}");
     }
-    let (caller, search) =
-        (Caller::Codex("a".to_owned()), json!({"action": "search", "text": "walrus"}));
+    let caller = Caller::Codex("a".to_owned());
+    let search = json!({"action": "search", "text": "walrus"});
     let found = sofa.http().call_as(&caller, "coding_agents", search, None).await.unwrap();
     assert!(text(&found["note"]).contains("Older sessions are left out"), "{found}");
 }

@@ -24,7 +24,8 @@ pub(crate) struct Team {
 
 impl Team {
     pub(crate) async fn start() -> Self {
-        let (desk_home, sofa_home) = (Home::new(), Home::new());
+        let desk_home = Home::new();
+        let sofa_home = Home::new();
         let folder = desk_home.path().join("kiln");
         std::fs::create_dir(&folder).unwrap();
         std::fs::write(folder.join("clock.rs"), "one\n").unwrap();
@@ -86,7 +87,8 @@ async fn prompt_hook(node: &Node) -> Value {
 #[tokio::test(flavor = "multi_thread")]
 async fn session_moves_to_another_machine_and_back() {
     let mut team = Team::start().await;
-    let (desk, sofa) = (&team.desk, &team.sofa);
+    let desk = &team.desk;
+    let sofa = &team.sofa;
     assert_eq!(prompt_hook(desk).await["decision"], Value::Null);
     let moved = desk.nexus(&["move", "5f0c", "--to", "sofa", "--json"]).await.json();
     assert_eq!((&moved["device"], &moved["session_id"]), (&json!("sofa"), &json!(SESSION)));
@@ -356,7 +358,8 @@ async fn announcement(node: &Node, waiter: &str) -> String {
 #[tokio::test(flavor = "multi_thread")]
 async fn unread_messages_are_announced_again_after_a_move() {
     let team = Team::start().await;
-    let (desk, sofa) = (&team.desk, &team.sofa);
+    let desk = &team.desk;
+    let sofa = &team.sofa;
     let input = json!({"hook_event_name": "SessionStart", "session_id": SESSION, "cwd": "/kiln"});
     desk.http().post("/api/hook", &json!({"client": "claude", "input": input})).await.unwrap();
     let agent = format!("claude:{SESSION}");

@@ -11,7 +11,8 @@ async fn approval_is_sent_without_its_command_to_those_who_may_answer() {
     let sofa = sofa(&desk.node).await;
     wait_upgraded(&desk.node).await;
     wait_upgraded(&sofa).await;
-    let (anna, ben) = (Webhook::start(&[]).await, Webhook::start(&[]).await);
+    let anna = Webhook::start(&[]).await;
+    let ben = Webhook::start(&[]).await;
     let _added = desk.node.nexus(&["notify", "add", &anna.url, "--as", "anna"]).await.success();
     let _added = sofa.nexus(&["notify", "add", &ben.url, "--as", "ben"]).await.success();
     let folder = desk.home.path().to_str().unwrap();

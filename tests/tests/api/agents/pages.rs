@@ -49,7 +49,8 @@ fn append_call(desk: &Desk, tool: &str, input: &Value, output: &str, is_error: b
     let mut projects = std::fs::read_dir(desk.home.path().join(".claude/projects")).unwrap();
     let file = projects.next().unwrap().unwrap().path().join(format!("{SESSION}.jsonl"));
     let before = std::fs::read_to_string(&file).unwrap();
-    let (call, result) = (line("assistant", call), line("user", result));
+    let call = line("assistant", call);
+    let result = line("user", result);
     std::fs::write(file, format!("{before}{call}\n{result}\n")).unwrap();
 }
 
@@ -80,7 +81,8 @@ async fn failed_command_is_visible_and_its_output_loads_on_demand() {
 #[tokio::test(flavor = "multi_thread")]
 async fn agent_without_a_session_is_listed_once_and_has_a_page() {
     let desk = Desk::start().await;
-    let (caller, name) = (Caller::Codex("lone".to_owned()), json!({"name": "lone"}));
+    let caller = Caller::Codex("lone".to_owned());
+    let name = json!({"name": "lone"});
     desk.node.http().call_as(&caller, "set_profile", name, None).await.unwrap();
     let session = sign_in(&desk.node).await;
     let list = session.get("/agents").await.1;

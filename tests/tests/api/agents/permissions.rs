@@ -88,7 +88,8 @@ async fn each_permission_allows_only_its_own_actions() {
 
     // With only `send`, a machine sees and stops just its own runs, and has two at a time.
     allow(&desk, &["send"]).await;
-    let ((first, _), (second, path)) = (start_run(&sofa).await, start_run(&sofa).await);
+    let (first, _) = start_run(&sofa).await;
+    let (second, path) = start_run(&sofa).await;
     let third = prompt(json!({"by": "person:another"}));
     assert_eq!(outcome(&sofa, "send", third).await, "busy");
     assert_eq!(get_outcome(&sofa, &format!("runs/{own}")).await, "not_allowed");
@@ -111,9 +112,11 @@ async fn each_permission_allows_only_its_own_actions() {
 #[tokio::test(flavor = "multi_thread")]
 async fn permissions_apply_only_to_their_agents_and_folders() {
     let (desk, sofa) = pair().await;
-    let (shop, private) = (folder(&desk, "shop"), folder(&desk, "private"));
+    let shop = folder(&desk, "shop");
+    let private = folder(&desk, "private");
     std::os::unix::fs::symlink(&private, shop.join("out")).unwrap();
-    let (shown, link) = (shop.display().to_string(), desk.home.path().join("link"));
+    let shown = shop.display().to_string();
+    let link = desk.home.path().join("link");
     std::os::unix::fs::symlink(&shop, &link).unwrap();
     for (terms, remedy) in [
         (vec!["steer", "--folder", &shown], "use read,send,stop"),

@@ -55,7 +55,8 @@ async fn remote_run_is_streamed_and_stopped_by_its_requester() {
 #[tokio::test(flavor = "multi_thread")]
 async fn revoking_stops_runs_and_offline_machine_shows_cached_list() {
     let (mut desk, sofa) = pair().await;
-    let ((own, own_path), (_, foreign)) = (start_run(&desk.node).await, start_run(&sofa).await);
+    let (own, own_path) = start_run(&desk.node).await;
+    let (_, foreign) = start_run(&sofa).await;
     let _ended = desk.node.nexus(&["agents", "allow", "sofa", "read"]).await.success();
     assert_eq!(get(&desk.node, &foreign).await["run"]["status"], "stopped");
     let stop = json!({"run": own, "device": "desk"});

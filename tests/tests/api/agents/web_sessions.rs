@@ -52,7 +52,8 @@ async fn another_local_server_gets_no_cookie_and_plain_urls_work() {
     let listener = tokio::net::TcpListener::bind("127.0.0.1:0").await.unwrap();
     browser.run(&format!("location.href = 'http://{}/'", listener.local_addr().unwrap()));
     let receive = async {
-        let (mut stream, mut request) = (listener.accept().await.unwrap().0, Vec::new());
+        let mut stream = listener.accept().await.unwrap().0;
+        let mut request = Vec::new();
         while !request.ends_with(b"\r\n\r\n") {
             request.push(stream.read_u8().await.unwrap());
         }

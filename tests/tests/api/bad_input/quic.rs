@@ -64,7 +64,8 @@ async fn garbage_on_the_cluster_port_is_dropped() {
     let second = Node::join("second", node, &["--voter"]).await;
     say(&second, "joined among noise").await;
     wait::until("both hold the same", TIMEOUT, async || {
-        let (here, there) = (node.content_digest().await, second.content_digest().await);
+        let here = node.content_digest().await;
+        let there = second.content_digest().await;
         if here == there { Ok(()) } else { Err(format!("{here} {there}")) }
     })
     .await;

@@ -124,7 +124,8 @@ async fn invite_is_closed_after_too_many_wrong_secrets() {
         let all = list["invites"].as_array().unwrap().iter();
         all.filter(|invite| invite["id"] == *id).map(|invite| text(&invite["state"])).collect()
     };
-    let (burned, withdrawn): (Vec<String>, Vec<String>) = (state(&id), state(&other_id));
+    let burned: Vec<String> = state(&id);
+    let withdrawn: Vec<String> = state(&other_id);
     assert_eq!((burned, withdrawn), (vec!["burned".into()], vec!["withdrawn".into()]), "{list:#}");
     let table = intact.node.nexus(&["invite", "list"]).await.success();
     let line = table.stdout.lines().find(|line| line.contains(&id));

@@ -26,7 +26,8 @@ async fn poll_unread(bus: &Bus) -> TcpStream {
 #[tokio::test(flavor = "multi_thread")]
 async fn unread_poll_response_is_redelivered() {
     let (mut node, bus) = single_node().await;
-    let (ann, _bob) = (bus.connect("ann", "team").await, bus.connect("bob", "team").await);
+    let ann = bus.connect("ann", "team").await;
+    let _bob = bus.connect("bob", "team").await;
     let message = ann.envelope("event", "bob", json!("precious"));
     ok_body(bus.send(&message).await);
     drop(poll_unread(&bus).await);
@@ -78,7 +79,8 @@ impl Ring {
     }
 
     async fn talk(&self, at: usize) {
-        let (own, next) = (&self.agents[at], &self.agents[(at + 1) % 3]);
+        let own = &self.agents[at];
+        let next = &self.agents[(at + 1) % 3];
         wait::until("the end of the restarts", 3 * TIMEOUT, async || {
             self.send(at, &own.envelope("event", &next.id, json!("to you")), &[at + 1]).await;
             self.send(at, &own.line("to all"), &[at + 1, at + 2]).await;
@@ -103,7 +105,8 @@ impl Ring {
 async fn agents_talk_while_each_of_three_nodes_is_restarted_and_then_killed() {
     let made = ["one", "two", "three"].map(|name| node(name, "127.0.0.1:0", Some(TOKEN)));
     let mut nodes = start_voters(made).await;
-    let (mut buses, mut agents) = (Vec::new(), Vec::new());
+    let mut buses = Vec::new();
+    let mut agents = Vec::new();
     for node in &nodes {
         let bus = bus_of(node).await;
         agents.push(bus.connect(node.name(), "team").await);
@@ -166,7 +169,8 @@ async fn wait_for_voters(node: &Node) {
 #[ignore = "takes three minutes: cargo test --test api -- --ignored bus"]
 async fn a_silent_agent_is_evicted_and_keeps_its_mail() {
     let (_node, bus) = single_node().await;
-    let (ann, bob) = (bus.connect("ann", "team").await, bus.connect("bob", "team").await);
+    let ann = bus.connect("ann", "team").await;
+    let bob = bus.connect("bob", "team").await;
     let message = ann.envelope("event", "bob", json!("later"));
     ok_body(bus.send(&message).await);
     wait::until("an eviction", 4 * TIMEOUT, async || {

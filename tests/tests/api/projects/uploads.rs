@@ -42,7 +42,8 @@ async fn aborted_upload_frees_its_slot_and_quota() {
     let [one, two, three] = three_voters(["one", "two", "three"]).await;
     create_project(&one, &manifest("web_shop")).await;
     let long = bytes(LONG, 5);
-    let (a, b) = ("a?instanceId=first", "b?instanceId=second&requestId=r-1");
+    let a = "a?instanceId=first";
+    let b = "b?instanceId=second&requestId=r-1";
     tokio::join!(hang_up(&two, a, &long, 20), hang_up(&three, b, &long, 20));
     // An upload that is not abandoned keeps its share of the quota for an hour.
     wait::until("the end of both uploads", TIMEOUT, async || {
@@ -91,7 +92,8 @@ async fn upload_waits_for_a_slow_member() {
     // A frozen member counts as up until the leader notices.
     three.freeze();
     let sent = Jobs::new();
-    let (http, body) = (two.http().clone(), file.clone());
+    let http = two.http().clone();
+    let body = file.clone();
     let (done, mut stored) = tokio::sync::watch::channel(None);
     sent.spawn("put", async move {
         let url = format!("{}/api/projects/web_shop/assets/a?instanceId=me", http.url());

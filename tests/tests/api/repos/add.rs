@@ -37,7 +37,8 @@ async fn add_says_what_it_permits_and_changes_only_the_given_settings() {
         &desk.add(&["--setup", "make deps", "--land", "branch", "--full=false"]).await,
     );
     let mut expected = first;
-    (expected["setup"], expected["land"]) = (json!("make deps"), json!("branch"));
+    expected["setup"] = json!("make deps");
+    expected["land"] = json!("branch");
     expected["machines"][0].as_object_mut().unwrap().remove("full");
     expected["environment"]["sandbox"] = json!(true);
     assert_eq!(desk.listed().await, expected);
@@ -151,7 +152,8 @@ async fn unusable_clones_and_settings_are_refused_with_the_fix() {
     assert_eq!(git(&desk.shop, &["remote", "get-url", "nexus"]).await, "../backup.git");
     git(&desk.shop, &["remote", "rename", "nexus", "backup"]).await;
     commit(&desk.shop, "second.txt", "").await;
-    let (url, shallow) = (format!("file://{}", path(&desk.shop)), desk.home.path().join("shallow"));
+    let url = format!("file://{}", path(&desk.shop));
+    let shallow = desk.home.path().join("shallow");
     git(&desk.shop, &["clone", "--depth=1", &url, path(&shallow)]).await;
     assert_refused(&desk.repo(&["add", path(&shallow)]).await, "git fetch --unshallow");
     assert!(desk.listed().await.is_null());
@@ -224,7 +226,8 @@ async fn only_a_person_adds_or_removes_a_repository() {
 #[tokio::test(flavor = "multi_thread")]
 async fn long_add_shows_progress_and_outlasts_the_call_timeout() {
     let desk = Machine::desk().await;
-    let (program, slow) = (desk.home.path().join("bin/git"), desk.home.path().join("slow"));
+    let program = desk.home.path().join("bin/git");
+    let slow = desk.home.path().join("slow");
     std::fs::write(&slow, "").unwrap();
     std::fs::write(&program, SLOW_GIT).unwrap();
     std::fs::set_permissions(&program, std::fs::Permissions::from_mode(0o755)).unwrap();

@@ -52,7 +52,8 @@ async fn clone_on_a_holder_replaces_only_a_lost_clone() {
 #[tokio::test(flavor = "multi_thread")]
 async fn clone_from_a_leftover_replica_gets_no_hidden_objects() {
     let (_desk, lap) = two_holders().await;
-    let (replica, session) = (lap.replica().await, lap.home.path().join("session"));
+    let replica = lap.replica().await;
+    let session = lap.home.path().join("session");
     std::fs::write(&session, "a transcript").unwrap();
     let hidden = git(&replica, &["--git-dir=.", "hash-object", "-w", path(&session)]).await;
     // A workspace that borrows the objects keeps the replica after the removal.

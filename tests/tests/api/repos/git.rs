@@ -76,7 +76,8 @@ async fn dangerous_and_oversized_packs_are_refused() {
     let pushed = try_git(&desk.shop, &["push", "nexus", &format!("{bad}:main")]).await;
     assert_refused(&pushed, "hasDotgit");
 
-    let (replica, limit) = (desk.replica().await, "receive.maxInputSize");
+    let replica = desk.replica().await;
+    let limit = "receive.maxInputSize";
     assert_eq!(git(&replica, &["config", "--file=config", limit]).await, "4g");
     git(&replica, &["config", "--file=config", limit, "100"]).await;
     commit(&desk.shop, "cart.txt", "empty").await;
@@ -125,7 +126,8 @@ async fn branch_of_a_claimed_task_can_be_pushed_and_fetched() {
 #[tokio::test(flavor = "multi_thread")]
 async fn without_a_quorum_or_a_node_fetch_warns_and_push_is_refused() {
     let (mut desk, mut lap) = two_holders().await;
-    let (head, replica) = (git(&lap.shop, &["rev-parse", "HEAD"]).await, lap.replica().await);
+    let head = git(&lap.shop, &["rev-parse", "HEAD"]).await;
+    let replica = lap.replica().await;
     commit(&lap.shop, "cart.txt", "").await;
     desk.node.kill();
     for (has_node, cause) in [(true, "no majority"), (false, "nexus is not running")] {

@@ -75,6 +75,7 @@ async fn machines_that_leave_at_the_same_time_keep_a_copy() {
     git(&desk.shop, &["push", "nexus", "main"]).await;
     let remove = ["remove", "shop", "--json"];
     let (one, other) = tokio::join!(Box::pin(desk.repo(&remove)), Box::pin(lap.repo(&remove)));
-    let (one, other) = (one.success().json(), other.success().json());
+    let one = one.success().json();
+    let other = other.success().json();
     assert!(one["keptIn"].is_string() || other["keptIn"].is_string(), "{one} {other}");
 }

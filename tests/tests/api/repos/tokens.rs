@@ -41,7 +41,8 @@ async fn wait_for_task(node: &Node, what: &str, is_reached: impl Fn(&Value) -> b
 
 #[tokio::test(flavor = "multi_thread")]
 async fn token_clones_and_pushes_over_the_socket_and_the_lan_and_its_result_lands() {
-    let (mut desk, mut lap) = (machine("desk"), machine("lap"));
+    let mut desk = machine("desk");
+    let mut lap = machine("lap");
     init(&desk.shop).await;
     desk.node.start(&[]).await;
     wait_upgraded(&desk.node).await;
@@ -57,7 +58,8 @@ async fn token_clones_and_pushes_over_the_socket_and_the_lan_and_its_result_land
     let lan = ClientUrl { socket: None, ..url_of(&made) };
     let agent = TokenClient::connect(lap.node.data(), &lan.token).await;
     let folder = tempfile::tempdir_in("/tmp").unwrap();
-    let (home, clone) = (folder.path(), folder.path().join("task-1"));
+    let home = folder.path();
+    let clone = folder.path().join("task-1");
     std::os::unix::fs::symlink(lap.node.data().join("sockets"), home.join("run")).unwrap();
     let socket = Some(home.join("run/agent.sock"));
     let socket = ClientUrl { socket, addresses: Vec::new(), authority: None, ..url_of(&made) };

@@ -22,7 +22,9 @@ async fn long_document_upload_is_retried_after_its_node_dies() {
         let request = format!("r-{round}");
         // The node beside the client dies at some moment of the upload, another one each time.
         let http = nodes[2].http().clone();
-        let (caller, sent, id) = (by.clone(), args.clone(), request.clone());
+        let caller = by.clone();
+        let sent = args.clone();
+        let id = request.clone();
         let (end, ended) = oneshot::channel();
         let jobs = Jobs::new();
         jobs.spawn("a call to a node that dies", async move {

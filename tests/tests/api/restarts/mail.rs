@@ -10,7 +10,8 @@ use serde_json::{Value, json};
 #[tokio::test(flavor = "multi_thread")]
 async fn mail_and_its_receipts_outlive_the_senders_node() {
     let [one, mut two, three] = three_voters(["one", "two", "three"]).await;
-    let (a, b) = (codex("a"), codex("b"));
+    let a = codex("a");
+    let b = codex("b");
     register(&two, &a, "a").await;
     register(&three, &b, "b").await;
     let sent = call(&two, &a, "send", json!({"to": "b", "text": "from a node that dies"})).await;
@@ -36,7 +37,8 @@ async fn mail_and_its_receipts_outlive_the_senders_node() {
 #[tokio::test(flavor = "multi_thread")]
 async fn send_reports_an_offline_recipient_machine() {
     let mut nodes = three_voters(["one", "two", "three"]).await;
-    let (asks, away) = (codex("asks"), codex("away"));
+    let asks = codex("asks");
+    let away = codex("away");
     register(&nodes[0], &asks, "asker").await;
     register(&nodes[2], &away, "away").await;
     nodes[2].kill();
@@ -64,7 +66,8 @@ async fn read_flags(node: &Node, by: &Caller, tool: &str, has_quorum: bool) -> V
 #[tokio::test(flavor = "multi_thread")]
 async fn messages_read_without_a_quorum_come_back_marked_again() {
     let [mut one, mut two, mut three] = three_voters(["one", "two", "three"]).await;
-    let (a, b) = (codex("a"), codex("b"));
+    let a = codex("a");
+    let b = codex("b");
     register(&one, &a, "a").await;
     call(&one, &a, "read_messages", json!({})).await;
     let post = async |node: &Node, text: &str| {

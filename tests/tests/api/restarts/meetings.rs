@@ -221,7 +221,9 @@ async fn statuses(node: &Node, meeting: &str) -> Vec<String> {
 #[tokio::test(flavor = "multi_thread")]
 async fn offline_approver_stays_required_and_keeps_its_cursor() {
     let mut nodes = three_voters(["one", "two", "three"]).await;
-    let (a, b, c) = (codex("a"), codex("b"), codex("c"));
+    let a = codex("a");
+    let b = codex("b");
+    let c = codex("c");
     let meeting = start(&nodes[0], &a, "plan").await;
     join(&nodes[1], &b, &meeting).await;
     join(&nodes[2], &c, &meeting).await;
@@ -268,7 +270,8 @@ async fn approvers_are_reminded_when_a_meeting_is_quiet() {
         let settings = json!({"timing": "wired", "rateLimit": 0, "stanceReminderMinutes": minutes});
         Node::with(name, Setup { settings, ..Setup::default() })
     };
-    let (mut one, mut never) = (node("one", 1), node("never", 0));
+    let mut one = node("one", 1);
+    let mut never = node("never", 0);
     one.start(&[]).await;
     never.start(&[]).await;
     let two = Node::join("two", &one, &["--voter"]).await;
@@ -281,7 +284,8 @@ async fn approvers_are_reminded_when_a_meeting_is_quiet() {
         if voters == 3 { Ok(()) } else { Err(format!("{status:#}")) }
     })
     .await;
-    let (a, b) = (codex("a"), codex("b"));
+    let a = codex("a");
+    let b = codex("b");
     let there = start(&never, &a, "quiet").await;
     join(&never, &b, &there).await;
     draft(&never, &a, &there, "what do you say?").await;

@@ -75,7 +75,8 @@ async fn add_says_when_nobody_gets_the_task() {
 #[tokio::test(flavor = "multi_thread")]
 async fn tool_use_renews_a_lease_and_inactivity_reassigns_it() {
     let node = desk().await;
-    let (one, two) = (Agent::start(&node, "one").await, Agent::start(&node, "two").await);
+    let one = Agent::start(&node, "one").await;
+    let two = Agent::start(&node, "two").await;
     two.call("listen", json!({"on": true})).await;
     two.hook_text("Stop").await;
     anna(&node, &["task", "add", "Mend it", "-a", "it shuts", "--owner", "one", "--lease", "2s"])

@@ -123,7 +123,8 @@ async fn draft_appears_once_before_and_after_its_adoption() {
 #[tokio::test(flavor = "multi_thread")]
 async fn opening_a_conversation_leaves_its_question_unread() {
     let (node, session) = start().await;
-    let (one, path) = (Agent(&node, "one"), "/chat/with/codex:one");
+    let one = Agent(&node, "one");
+    let path = "/chat/with/codex:one";
     one.call("send", json!({"to": "anna", "text": "Done.", "expectsReply": false})).await;
     let question = json!({"to": "anna", "text": "Deploy?", "expectsReply": true});
     let question = text(&one.call("send", question).await["messageId"]);
@@ -234,7 +235,8 @@ async fn mention_shown_in_a_focused_room_is_not_sent_to_a_webhook() {
         Err(why) => return skip("a mention in a focused room", why),
     };
     let (node, _session) = start().await;
-    let (one, two) = (Agent(&node, "one"), Agent::start(&node, "two").await);
+    let one = Agent(&node, "one");
+    let two = Agent::start(&node, "two").await;
     one.join(false).await;
     anna(&node, &["room", "join", "ops"]).await;
     two.call("room", json!({"action": "join", "name": "ops"})).await;

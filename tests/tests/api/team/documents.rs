@@ -17,7 +17,8 @@ async fn document_is_written_from_a_file_and_shown_unchanged() {
     let node = desk().await;
     assert_eq!(anna(&node, &["doc"]).await, "No documents yet.\n");
     let folder = tempfile::tempdir().unwrap();
-    let (file, text) = (folder.path().join("style.md"), "# House rules\n\nTabs.\n\n");
+    let file = folder.path().join("style.md");
+    let text = "# House rules\n\nTabs.\n\n";
     std::fs::write(&file, text).unwrap();
     let created = anna(&node, &["doc", "write", "style", file.to_str().unwrap()]).await;
     assert_eq!(created, "Created document style.\n");

@@ -33,7 +33,8 @@ fn median(mut all: Vec<Duration>) -> Duration {
 #[tokio::test(flavor = "multi_thread")]
 #[ignore = "measures, by hand"]
 async fn measure_a_message_with_and_without_gates() {
-    let (with, without) = (desk().await, desk().await);
+    let with = desk().await;
+    let without = desk().await;
     anna(&with, &["room", "gates", "on"]).await;
     let before = std::env::var_os("NEXUS_TEST_BEFORE").map(|given| {
         let (url, data) = given.to_str().unwrap().split_once(',').unwrap();
@@ -43,8 +44,8 @@ async fn measure_a_message_with_and_without_gates() {
     let sides = sides.into_iter().chain(before.iter().map(|http| ("before", http)));
     let mut sides: Vec<_> = sides.map(|(name, http)| (name, http, Vec::new())).collect();
     for round in 0..500 {
-        let (person, agent) =
-            (Caller::Other(format!("person:p{round}")), Caller::Codex(format!("a{round}")));
+        let person = Caller::Other(format!("person:p{round}"));
+        let agent = Caller::Codex(format!("a{round}"));
         for (_, http, times) in &mut sides {
             timed(http, &person, "send_message", json!({"message": "and?"})).await;
             timed(http, &agent, "read_messages", json!({})).await;
@@ -74,7 +75,8 @@ async fn measure_a_board_of_ten_thousand() {
     }
     let link: Value = anna(&node, &["open", "--json"]).await.parse().unwrap();
     let session = nexus_tests::web::Session::sign_in(&text(&link["url"])).await;
-    let (mut lists, mut pages) = (Vec::new(), Vec::new());
+    let mut lists = Vec::new();
+    let mut pages = Vec::new();
     for _ in 0..50 {
         lists
             .push(timed(node.http(), &Caller::Anonymous, "board", json!({"action": "list"})).await);

@@ -29,7 +29,8 @@ async fn tables_have_short_times_on_a_terminal_and_full_ones_in_a_pipe() {
     let node = desk().await;
     Agent::start(&node, "one").await;
     anna(&node, &["send", "one", "hello"]).await;
-    let (shown, piped) = (screen(&node, "receipts").await, anna(&node, &["receipts"]).await);
+    let shown = screen(&node, "receipts").await;
+    let piped = anna(&node, &["receipts"]).await;
     assert!(shown.contains("just now") || shown.contains("min ago"), "{shown}");
     assert_eq!(piped.matches(':').count(), 2, "{piped}");
     anna(&node, &["remind", "in", "2h", "tea"]).await;

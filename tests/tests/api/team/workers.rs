@@ -152,7 +152,8 @@ async fn task_without_a_project_starts_from_the_commit_of_its_dependency() {
 async fn offer_replaces_neither_another_folder_nor_an_added_repository() {
     let home = Home::new();
     let (node, _) = worker(&home).await;
-    let (twin, till) = (home.path().join("south/shop"), home.path().join("till"));
+    let twin = home.path().join("south/shop");
+    let till = home.path().join("till");
     for folder in [&twin, &till] {
         repository(folder).await;
     }

@@ -48,7 +48,8 @@ const PAGES: [&str; 25] = [
 
 /// Adds something for each page to show, and returns the paths of all pages.
 pub(super) async fn add_one_of_each(node: &Node) -> Vec<String> {
-    let (one, anna) = (Caller::Codex("one".to_owned()), Caller::Other("person:anna".to_owned()));
+    let one = Caller::Codex("one".to_owned());
+    let anna = Caller::Other("person:anna".to_owned());
     let task = json!({
         "title": "Add a cart", "criteria": ["it works"], "project": "shop", "owner": one.id(),
     });
@@ -84,7 +85,8 @@ pub(super) async fn fill(node: &Node) -> (usize, usize) {
         // Rooms rate-limit agents, but not people.
         let by = Caller::Other(format!("person:p{caller}"));
         call(node, &by, "room", json!({"action": "join", "name": "dev"})).await;
-        let (mut messages, mut tasks) = (0_usize, 0_usize);
+        let mut messages = 0_usize;
+        let mut tasks = 0_usize;
         while messages < MESSAGES / CALLERS && since.elapsed() < FILL_TIMEOUT {
             if messages.is_multiple_of(MESSAGES / TASKS) {
                 let title = format!("Glaze pot {caller}-{tasks}");
@@ -144,7 +146,8 @@ pub(super) fn write_transcript(home: &Home, turns: usize) {
     };
     let output = "test kiln::fires ... ok\n".repeat(40);
     let turn = |number: usize| {
-        let (id, input) = (format!("tool-{number}"), json!({"command": "cargo test"}));
+        let id = format!("tool-{number}");
+        let input = json!({"command": "cargo test"});
         let call = json!({"type": "tool_use", "id": id, "name": "Bash", "input": input});
         let result = json!({"type": "tool_result", "tool_use_id": id, "content": output});
         let answer = format!("Turn {number} is done.\n\n```rust\nlet pots = {number};\n```");

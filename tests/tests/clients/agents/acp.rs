@@ -54,7 +54,8 @@ async fn transcript(node: &Node, run: &Value) -> String {
 async fn finish_task(agent: OtherAgent, write: Value) {
     let Some(agents) = agents() else { return };
     let mut setup = TeamSetup::new(Link::Loopback);
-    let (folder, home) = (setup.folder().to_owned(), setup.folder().join("desk"));
+    let folder = setup.folder().to_owned();
+    let home = setup.folder().join("desk");
     let steps = json!([
         write,
         agent.shell("echo till > till.txt"),
@@ -65,7 +66,8 @@ async fn finish_task(agent: OtherAgent, write: Value) {
     setup.nodes[0].variables.extend(variables(&agents, &home, &model));
     write_file(&home.join(".gemini/policies/mine.toml"), ALLOW_ALL);
     let team = Box::pin(setup.start()).await;
-    let (desk, lap) = (&team.machines[0], &team.machines[1]);
+    let desk = &team.machines[0];
+    let lap = &team.machines[1];
     team.create_project(&[]).await;
     let _allowed = desk.node.nexus(&["agents", "allow", "lap", "steer"]).await.success();
     desk.add_repository(&["--agent", agent.id()]).await;
@@ -168,7 +170,8 @@ async fn qwen_code_runs_and_resumes() {
 #[tokio::test(flavor = "multi_thread")]
 async fn added_acp_agent_runs_resumes_and_keeps_its_transcript_when_removed() {
     let Some(agents) = agents() else { return };
-    let (folder, agent) = (tempfile::tempdir_in(command::scratch()).unwrap(), OtherAgent::Copilot);
+    let folder = tempfile::tempdir_in(command::scratch()).unwrap();
+    let agent = OtherAgent::Copilot;
     let fired = json!({"text": "fired", "expect": "glaze"});
     let steps = json!([agent.shell("printenv KILN_KEY"), fired, {"text": "again"}]);
     let model = Model::start(folder.path(), "desk", &steps).await;

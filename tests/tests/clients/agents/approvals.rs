@@ -50,7 +50,8 @@ async fn claude_code_approvals_are_answered_on_another_machine() {
     let folder = tempfile::tempdir_in(command::scratch()).unwrap();
     let folder = folder.path();
     let nodes = three_voters(["leader", "desk", "sofa"]).await;
-    let (desk, sofa) = (&nodes[1], &nodes[2]);
+    let desk = &nodes[1];
+    let sofa = &nodes[2];
     let write = |name: &str| {
         let input = json!({"file_path": folder.join(name), "content": "hello"});
         json!({"tool": "Write", "input": input})
@@ -144,7 +145,8 @@ async fn check_session_rule_and_reason(program: Program) {
     let model = Model::start(folder, "desk", &repeating_script(program, folder)).await;
     let desk = machine("desk", &clients, &home, &model);
     let nodes = start_voters([Node::new("leader"), desk, Node::new("sofa")]).await;
-    let (desk, sofa) = (&nodes[1], &nodes[2]);
+    let desk = &nodes[1];
+    let sofa = &nodes[2];
     wait_upgraded(desk).await;
     let _granted = desk.nexus(&["agents", "allow", "sofa", "steer"]).await.success();
     let client = TerminalClient::launch_in(&clients, program, "desk", (&home, model), desk).await;

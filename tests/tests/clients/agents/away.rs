@@ -20,7 +20,8 @@ const DIALOG: &str = "run the following";
 async fn codex_without_its_server_asks_elsewhere_only_while_its_user_is_away() {
     let Some(clients) = clients() else { return };
     let folder = tempfile::tempdir_in(command::scratch()).unwrap();
-    let (folder, program) = (folder.path(), Program::Codex);
+    let folder = folder.path();
+    let program = Program::Codex;
     let thinks = json!({"touch": folder.join("thinks"), "wait_file": folder.join("late")});
     let steps = json!([
         approval_step(program, folder, "present"),
@@ -31,7 +32,8 @@ async fn codex_without_its_server_asks_elsewhere_only_while_its_user_is_away() {
         says("stopped this turn", folder, "two"),
         says("from the sofa", folder, "three"),
     ]);
-    let (home, model) = (Home::new(folder, "desk"), Model::start(folder, "desk", &steps).await);
+    let home = Home::new(folder, "desk");
+    let model = Model::start(folder, "desk", &steps).await;
     let mut desk = machine("desk", &clients, &home, &model);
     desk.start(&[]).await;
     let mut command = clients.codex_with_server(&home, &model, true);

@@ -57,10 +57,12 @@ async fn claude_code_is_reached_by_its_name_in_the_background() {
 async fn claude_code_in_the_background_is_written_to_as_its_user() {
     let Some(clients) = clients() else { return };
     let folder = tempfile::tempdir_in(command::scratch()).unwrap();
-    let (folder, program) = (folder.path(), Program::Claude);
+    let folder = folder.path();
+    let program = Program::Claude;
     let steps =
         json!([{"text": "ready"}, says("last line", folder, "one"), busy_step(program, folder)]);
-    let (home, model) = (Home::new(folder, "desk"), Model::start(folder, "desk", &steps).await);
+    let home = Home::new(folder, "desk");
+    let model = Model::start(folder, "desk", &steps).await;
     let mut desk = machine("desk", &clients, &home, &model);
     desk.start(&[]).await;
     let client = TerminalClient::launch_in(&clients, program, "desk", (&home, model), &desk).await;

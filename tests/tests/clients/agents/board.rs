@@ -68,14 +68,16 @@ async fn work(new: Program, there: Program) {
     let Some(clients) = clients() else { return };
     let folder = tempfile::tempdir_in(command::scratch()).unwrap();
     let folder = folder.path();
-    let (home, shop) = (Home::new(folder, "desk"), folder.join("desk/shop"));
+    let home = Home::new(folder, "desk");
+    let shop = folder.join("desk/shop");
     repository(&shop).await;
     repository(&folder.join("lap/project")).await;
     let model = Model::start(folder, "desk", &started(new, folder)).await;
     // Building the command writes the client's settings.
     drop(new.command(&clients, &home, &model));
     let desk = machine("desk", &clients, &home, &model);
-    let (other, judge) = (Home::new(folder, "lap"), reviewer_script(there, folder));
+    let other = Home::new(folder, "lap");
+    let judge = reviewer_script(there, folder);
     let judge = Model::start(folder, "lap", &judge).await;
     let lap = machine("lap", &clients, &other, &judge);
     let [mut leader, desk, lap] = start_voters([Node::new("leader"), desk, lap]).await;
@@ -156,12 +158,14 @@ async fn moves(of: Program) {
     ]);
     let there = json!([step(adds("wheels"), json!({"after": "Attempt 2"})), {"text": "it rolls"}]);
     let made = async |name: &'static str, steps: Value| {
-        let (home, model) = (Home::new(folder, name), Model::start(folder, name, &steps).await);
+        let home = Home::new(folder, name);
+        let model = Model::start(folder, name, &steps).await;
         repository(&folder.join(name).join("shop")).await;
         drop(of.command(&clients, &home, &model));
         (machine(name, &clients, &home, &model), model)
     };
-    let ((desk, _one), (lap, _other)) = (made("desk", here).await, made("lap", there).await);
+    let (desk, _one) = made("desk", here).await;
+    let (lap, _other) = made("lap", there).await;
     let [desk, lap, _third] = start_voters([desk, lap, Node::new("third")]).await;
     tokio::join!(desk.trust_all(), lap.trust_all());
     let types = async |node: &Node, words: &[&str]| drop(node.nexus(words).await.success());

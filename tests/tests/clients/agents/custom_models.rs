@@ -38,7 +38,8 @@ fn files_with_key(folders: [&Path; 3]) -> String {
 async fn custom_model_uses_codex_tools_through_either_api() {
     let Some(clients) = clients() else { return };
     let folder = tempfile::tempdir_in(command::scratch()).unwrap();
-    let (folder, codex) = (folder.path(), Program::CodexWithServer);
+    let folder = folder.path();
+    let codex = Program::CodexWithServer;
     let turn = [
         codex.shell("env; echo fired-$((6 * 7))"),
         step(codex.tool("peers", json!({})), json!({"expect": "fired-42"})),
@@ -46,7 +47,8 @@ async fn custom_model_uses_codex_tools_through_either_api() {
     ];
     let later = [json!({"text": "again"}), json!({"text": "late", "wait_file": folder.join("no")})];
     let model = Model::start(folder, "added", &json!([&turn[..], &turn, &later].concat())).await;
-    let (home, usual) = (Home::new(folder, "desk"), Model::start(folder, "own", &json!([])).await);
+    let home = Home::new(folder, "desk");
+    let usual = Model::start(folder, "own", &json!([])).await;
     let mut desk = machine("desk", &clients, &home, &usual);
     desk.start(&[]).await;
     let sofa = Node::join("sofa", &desk, &["--learner"]).await;
@@ -54,9 +56,11 @@ async fn custom_model_uses_codex_tools_through_either_api() {
     let _command = codex.command(&clients, &home, &usual);
     codex.connect(&desk, &home).await;
     let settings = || std::fs::read_to_string(home.path().join(".codex/config.toml")).unwrap();
-    let (before, project) = (settings(), home.path().join("project").display().to_string());
+    let before = settings();
+    let project = home.path().join("project").display().to_string();
 
-    let (mut run, url) = (Value::Null, |path| format!("{}/{path}", model.url()));
+    let mut run = Value::Null;
+    let url = |path| format!("{}/{path}", model.url());
     for (name, path, api) in [("oven", "v1", "responses"), ("kiln", "v2", "chat")] {
         assert_eq!(add(&desk, name, &url(path), &["--context", "64000"]).await["api"], api);
         let start = ["runs", "start", name, "fire", "--on", "desk", "--full", "--json"];
@@ -109,10 +113,12 @@ async fn is_removed_with_its_offer(desk: &Node) {
 async fn a_small_model_gets_core_tools_and_its_quirks_are_handled() {
     let Some(clients) = clients() else { return };
     let folder = tempfile::tempdir_in(command::scratch()).unwrap();
-    let (folder, codex) = (folder.path(), Program::CodexWithServer);
+    let folder = folder.path();
+    let codex = Program::CodexWithServer;
     let steps = json!([{"text": "<think>hm</think>\nfired"}, {"text": "half", "finish": "length"}]);
     let model = Model::start(folder, "added", &steps).await;
-    let (home, usual) = (Home::new(folder, "desk"), Model::start(folder, "own", &json!([])).await);
+    let home = Home::new(folder, "desk");
+    let usual = Model::start(folder, "own", &json!([])).await;
     let mut desk = machine("desk", &clients, &home, &usual);
     desk.start(&[]).await;
     let _command = codex.command(&clients, &home, &usual);

@@ -29,7 +29,8 @@ async fn run(desk: &Node, sofa: &Node, prompt: &Value) -> Value {
 async fn works_for_a_guest(program: Program) {
     let Some(clients) = clients() else { return };
     let folder = tempfile::tempdir_in(command::scratch()).unwrap();
-    let (home, shop) = (Home::new(folder.path(), "desk"), folder.path().join("shop"));
+    let home = Home::new(folder.path(), "desk");
+    let shop = folder.path().join("shop");
     std::fs::create_dir(&shop).unwrap();
     let looks = program.tool("coding_agents", json!({"action": "sessions"}));
     let steps = json!([

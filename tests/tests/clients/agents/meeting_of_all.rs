@@ -75,7 +75,8 @@ async fn start_headless(
         all.push((Running::start(command), model));
     }
 
-    let (name, agent) = (HEADLESS[2], OtherAgent::Gemini);
+    let name = HEADLESS[2];
+    let agent = OtherAgent::Gemini;
     let home = Home::new(&folder.join("homes"), name);
     let steps = waits_in_read(name, folder, |tool, input| agent.tool(tool, input));
     let model = Model::start(folder, name, &steps).await;

@@ -146,7 +146,8 @@ async fn check_move(program: Program, case: Case) {
     let Some(clients) = clients() else { return };
     let folder = tempfile::tempdir_in(command::scratch()).unwrap();
     let folder = folder.path();
-    let (here, there) = (Home::new(folder, "desk"), Home::new(folder, "sofa"));
+    let here = Home::new(folder, "desk");
+    let there = Home::new(folder, "sofa");
     write_project(&here);
     let steps = scripts(program, folder);
     let model = Model::start(folder, "desk", &steps.0).await;
@@ -174,10 +175,8 @@ async fn check_move(program: Program, case: Case) {
     }
     client.type_until(WORK, || folder.join("busy").exists()).await;
     recorded(&desk, &client.model, case).await;
-    let (writer, ping) = (
-        Caller::Codex("writer".to_owned()),
-        json!({"to": "counter", "text": "ping", "expectsReply": false}),
-    );
+    let writer = Caller::Codex("writer".to_owned());
+    let ping = json!({"to": "counter", "text": "ping", "expectsReply": false});
     if case == Case::PowerLoss {
         desk.kill();
     }

@@ -77,7 +77,8 @@ async fn launch(
 /// Types a line and submits it. Qwen Code discards text that is typed while `/clear` finishes, and
 /// Gemini CLI takes an early Enter for a part of pasted text, so both are repeated if needed.
 async fn submit(client: &TerminalClient, line: &str, is_done: impl Fn() -> bool) {
-    let (mut pressed, mut is_entered) = (None::<Instant>, false);
+    let mut pressed = None::<Instant>;
+    let mut is_entered = false;
     wait::until(line, CLIENT_TIMEOUT, async || {
         if is_done() {
             return Ok(());
@@ -86,11 +87,13 @@ async fn submit(client: &TerminalClient, line: &str, is_done: impl Fn() -> bool)
         let is_shown = pressed.is_some() && client.terminal.screen().contains(line);
         if is_shown && (is_due || !is_entered) {
             client.terminal.press(&["Enter"]);
-            (pressed, is_entered) = (Some(Instant::now()), true);
+            pressed = Some(Instant::now());
+            is_entered = true;
         } else if is_due {
             client.terminal.press(&["C-u"]);
             client.terminal.press(&["-l", line]);
-            (pressed, is_entered) = (Some(Instant::now()), false);
+            pressed = Some(Instant::now());
+            is_entered = false;
         }
         Err(client)
     })

@@ -21,7 +21,8 @@ pub(crate) const WORK: &str = "count the stars";
 
 /// Returns a step that runs a command until its turn is ended.
 pub(crate) fn busy_step(of: Program, folder: &Path) -> Value {
-    let (busy, late) = (folder.join("busy"), folder.join("late"));
+    let busy = folder.join("busy");
+    let late = folder.join("late");
     // Codex does not kill an interrupted command, so this one ends when the file appears.
     let command = format!(
         "touch '{}'; until [ -e '{}' ]; do sleep 0.1; done",
@@ -119,7 +120,8 @@ async fn check_remote_control(program: Program) {
     let model = Model::start(folder, "desk", &steps).await;
     let desk = machine("desk", &clients, &home, &model);
     let nodes = start_voters([Node::new("leader"), desk, Node::new("sofa")]).await;
-    let (desk, sofa) = (&nodes[1], &nodes[2]);
+    let desk = &nodes[1];
+    let sofa = &nodes[2];
     let Some(mut phone) = Phone::at(sofa).await else { return };
     let _ended = desk.nexus(&["agents", "allow", "sofa", "steer"]).await.success();
     let client = TerminalClient::launch_in(&clients, program, "desk", (&home, model), desk).await;
@@ -182,7 +184,8 @@ pub(crate) fn response_count(model: &Model) -> usize {
 
 /// Writes what Claude Code may do in a home, and what it asks for.
 pub(crate) fn set_permissions(home: &Home, permissions: &Value) {
-    let (folder, settings) = (home.path().join(".claude"), json!({"permissions": permissions}));
+    let folder = home.path().join(".claude");
+    let settings = json!({"permissions": permissions});
     std::fs::create_dir_all(&folder).unwrap();
     std::fs::write(folder.join("settings.json"), settings.to_string()).unwrap();
 }

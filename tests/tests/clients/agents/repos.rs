@@ -101,7 +101,8 @@ impl RealTeam {
         let homes = NAMES.map(|name| Home::new(&folder, name));
         let mut models = Vec::new();
         for (at, steps) in scripts(&folder).iter().enumerate() {
-            let (node, home) = (&mut setup.nodes[at], &homes[at]);
+            let node = &mut setup.nodes[at];
+            let home = &homes[at];
             let model = Model::start(&folder, NAMES[at], steps).await;
             std::fs::remove_file(home.path().join("bin/claude")).unwrap();
             // Building the command writes the client's settings.
@@ -202,7 +203,8 @@ async fn full_checkout() -> Result<PathBuf, String> {
 
 /// Creates origin with the checkout's history as `main`, and a clone on each machine.
 async fn clone_project(team: &Team, checkout: &Path) {
-    let (desk, origin) = (&team.machines[DESK], team.origin());
+    let desk = &team.machines[DESK];
+    let origin = team.origin();
     let url = origin.to_str().unwrap();
     desk.git_in(team.folder(), &["init", "--bare", url]).await;
     git(&origin, &["fetch", "--no-tags", checkout.to_str().unwrap(), "HEAD:refs/heads/main"]).await;

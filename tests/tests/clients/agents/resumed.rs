@@ -72,7 +72,8 @@ async fn check_resume(answerer: Program) {
         answering.prompt("good morning").await;
     }
     wait_for_marker(folder, "thanks", &[&asking, &answering]).await;
-    let (ping, pong) = (answering.assert_read_once("ping"), asking.assert_read_once("pong"));
+    let ping = answering.assert_read_once("ping");
+    let pong = asking.assert_read_once("pong");
     // A day lies between them.
     let day = |message: &Value| text(&message["createdAt"])[..10].to_owned();
     assert!(day(&ping) < day(&pong), "{ping} {pong}");

@@ -28,7 +28,8 @@ impl Agent {
     fn start(command: &mut Command) -> Self {
         command.stdin(Stdio::piped()).stdout(Stdio::piped()).stderr(Stdio::null());
         let mut child = command.spawn().unwrap();
-        let (output, (sender, lines)) = (BufReader::new(child.stdout.take().unwrap()), channel());
+        let output = BufReader::new(child.stdout.take().unwrap());
+        let (sender, lines) = channel();
         std::thread::spawn(move || {
             let lines = output.lines().map_while(Result::ok);
             lines.filter_map(|it| serde_json::from_str(&it).ok()).try_for_each(|it| sender.send(it))
@@ -38,8 +39,8 @@ impl Agent {
 
     fn codex(mut command: Command) -> Self {
         let mut codex = Self::start(command.arg("app-server"));
-        let (client, capabilities) =
-            (json!({"name": "test", "version": "1"}), json!({"experimentalApi": true}));
+        let client = json!({"name": "test", "version": "1"});
+        let capabilities = json!({"experimentalApi": true});
         codex.call("initialize", &json!({"clientInfo": client, "capabilities": capabilities}));
         codex
     }
@@ -105,7 +106,8 @@ async fn prompts(node: &Node, id: &str) -> Vec<String> {
 async fn rewound_and_forked_codex_threads_move_with_their_history() {
     let Some(clients) = clients() else { return };
     let folder = tempfile::tempdir_in(command::scratch()).unwrap();
-    let (here, there) = (Home::new(folder.path(), "desk"), Home::new(folder.path(), "sofa"));
+    let here = Home::new(folder.path(), "desk");
+    let there = Home::new(folder.path(), "sofa");
     let model = Model::start(folder.path(), "both", &json!([])).await;
     let codex = |home| Agent::codex(clients.codex_with_server(home, &model, false));
     let resumed = |home, thread: &str| {
@@ -166,7 +168,8 @@ async fn rewound_and_forked_codex_threads_move_with_their_history() {
 async fn moving_a_codex_fork_leaves_its_parent_on_the_source() {
     let Some(clients) = clients() else { return };
     let folder = tempfile::tempdir_in(command::scratch()).unwrap();
-    let (here, there) = (Home::new(folder.path(), "desk"), Home::new(folder.path(), "sofa"));
+    let here = Home::new(folder.path(), "desk");
+    let there = Home::new(folder.path(), "sofa");
     let model = Model::start(folder.path(), "both", &json!([])).await;
     let [fence, purple, green, _, _, fork_1, _] = PROMPTS;
     let mut agent = Agent::codex(clients.codex_with_server(&here, &model, false));

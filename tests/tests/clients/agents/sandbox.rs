@@ -49,16 +49,20 @@ fn allow_everything(home: &Home, shop: &Path) {
 async fn keeps_to_its_permissions(program: Program) {
     let Some(clients) = clients() else { return };
     let folder = tempfile::tempdir_in(command::scratch()).unwrap();
-    let (home, shop) = (Home::new(folder.path(), "desk"), folder.path().join("shop"));
-    let (outside, inside) = (folder.path().join("outside"), shop.join("inside"));
-    let (touch, read) = (format!("touch {}", outside.display()), program.shell("cat link"));
+    let home = Home::new(folder.path(), "desk");
+    let shop = folder.path().join("shop");
+    let outside = folder.path().join("outside");
+    let inside = shop.join("inside");
+    let touch = format!("touch {}", outside.display());
+    let read = program.shell("cat link");
     let (write, read_tool) = if program == Program::Claude {
         let write = json!({"tool": "Write", "input": {"file_path": inside, "content": "x"}});
         (write, json!({"tool": "Read", "input": {"file_path": shop.join("link")}}))
     } else {
         (program.shell("touch inside"), read.clone())
     };
-    let (escape, done) = (program.shell(&touch), json!({"text": "done"}));
+    let escape = program.shell(&touch);
+    let done = json!({"text": "done"});
     let steps = json!([
         write,
         escape,

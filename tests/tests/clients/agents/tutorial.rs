@@ -154,7 +154,8 @@ fn codex_script(folder: &Path) -> Value {
 /// second task waits until its machine has stopped.
 fn desk_scripts(folder: &Path) -> Value {
     let coffee = r#"echo 'PRICES = {"tea": 3, "coffee": 4}' > shop.py"#;
-    let (working, stopped) = (folder.join("working"), folder.join("stopped"));
+    let working = folder.join("working");
+    let stopped = folder.join("stopped");
     json!({
         "Task 1: ": [Program::Claude.shell(coffee), {"text": "I added coffee."}],
         "Task 2: ": [

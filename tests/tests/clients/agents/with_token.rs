@@ -48,7 +48,8 @@ fn answers(of: Program, rounds: u32, folder: &Path) -> Value {
 fn asks(folder: &Path) -> Value {
     let mut steps = vec![json!({"text": "ready"})];
     for round in 1..=2 {
-        let (ping, pong) = (format!("ping-{round}"), format!("pong-{round}"));
+        let ping = format!("ping-{round}");
+        let pong = format!("pong-{round}");
         let send = Program::Codex.tool("send", json!({"to": "box", "text": ping}));
         let done = json!({"expect": pong, "touch": folder.join(format!("thanks-{round}"))});
         steps.extend([
@@ -73,7 +74,8 @@ struct Container {
 impl Container {
     /// Returns `podman run` up to its image.
     fn run(&self, home: &Home) -> Command {
-        let (client, home) = (support::binary(), home.path().display());
+        let client = support::binary();
+        let home = home.path().display();
         let mut podman = self.engine.podman();
         podman
             // A terminal starts with an empty environment.
@@ -138,7 +140,8 @@ async fn claude_code_in_a_container_is_woken_by_codex_also_after_its_node_stops(
         Err(why) => return skip("an agent in a container", why),
     };
     let [folder, sockets] = [(); 2].map(|()| tempfile::tempdir_in(command::scratch()).unwrap());
-    let (folder, home) = (folder.path(), Home::new(folder.path(), "box"));
+    let home = Home::new(folder.path(), "box");
+    let folder = folder.path();
     let mut first = support::setup();
     first.settings["agentHomes"] = json!([home.path()]);
     let [desk, mut near, _far] = support::cluster(first).await;
@@ -190,7 +193,8 @@ async fn claude_code_in_a_container_is_woken_by_codex_also_after_its_node_stops(
 async fn codex_with_only_a_token_is_woken_and_replies() {
     let Some(clients) = clients() else { return };
     let folder = tempfile::tempdir_in(command::scratch()).unwrap();
-    let (folder, home) = (folder.path(), Home::new(folder.path(), "box"));
+    let home = Home::new(folder.path(), "box");
+    let folder = folder.path();
     let node = single_node().await;
     let mut client = Client::new(create_token(&node, "box").await);
     let model = Model::start(folder, "box", &answers(Program::Codex, 1, folder)).await;

@@ -98,7 +98,8 @@ async fn setup_works_in_an_empty_home_and_is_safe_to_repeat() {
     assert!(user.read("home/.claude/settings.json").contains("n2n-nexus__reply"));
     assert!(user.read("home/.codex/config.toml").contains("args = [\"mcp\"]"));
 
-    let (files, endpoint) = (all(&user.path("home")), user.read("data/endpoint.json"));
+    let files = all(&user.path("home"));
+    let endpoint = user.read("data/endpoint.json");
     let again = user.nexus(&["setup", "--yes", "--json"]).await.success().json();
     assert_eq!(steps(&again), ["node unchanged", "connect unchanged", "connect unchanged"]);
     assert!(again["doctor"]["findings"].is_array(), "{again}");

@@ -29,7 +29,8 @@ print("%.2f ms" % (1000 * statistics.median(run("PostToolUse")[0] for _ in range
 #[tokio::test(flavor = "multi_thread")]
 #[ignore = "measures, by hand"]
 async fn hook_time_inside_and_outside_a_container() {
-    let (engine, node) = (Engine::find().unwrap(), single_node().await);
+    let engine = Engine::find().unwrap();
+    let node = single_node().await;
     let url = create_token(&node, "box").await;
     let hook = command::binary().with_file_name("nexus-hook").display().to_string();
     let client = support::binary().display().to_string();

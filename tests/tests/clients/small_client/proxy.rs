@@ -19,10 +19,12 @@ impl Proxy {
     pub(crate) fn start(allowed: &[String]) -> Self {
         let listener = TcpListener::bind("127.0.0.1:0").unwrap();
         let proxy = Self { port: listener.local_addr().unwrap().port(), tunnels: Arc::default() };
-        let (allowed, tunnels) = (allowed.to_vec(), Arc::clone(&proxy.tunnels));
+        let allowed = allowed.to_vec();
+        let tunnels = Arc::clone(&proxy.tunnels);
         std::thread::spawn(move || {
             for client in listener.incoming().flatten() {
-                let (allowed, tunnels) = (allowed.clone(), Arc::clone(&tunnels));
+                let allowed = allowed.clone();
+                let tunnels = Arc::clone(&tunnels);
                 std::thread::spawn(move || serve(&client, &allowed, &tunnels).is_ok());
             }
         });
@@ -40,7 +42,8 @@ impl Proxy {
 }
 
 fn serve(mut client: &TcpStream, allowed: &[String], tunnels: &AtomicUsize) -> std::io::Result<()> {
-    let (mut head, mut byte) = (String::new(), [0]);
+    let mut head = String::new();
+    let mut byte = [0];
     while !head.ends_with("\r\n\r\n") {
         client.read_exact(&mut byte)?;
         head.push(char::from(byte[0]));

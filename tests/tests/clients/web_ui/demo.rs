@@ -17,7 +17,8 @@ const POLL_INTERVAL: Duration = Duration::from_millis(500);
 fn instructions(day: &Day) -> String {
     let mut lines = Vec::new();
     for machine in &day.team.machines {
-        let (name, data) = (machine.name(), machine.node.data().display());
+        let name = machine.name();
+        let data = machine.node.data().display();
         let binary = command::binary();
         lines.push(format!("{name} data: {data}"));
         lines.push(format!("{name} http: {}", machine.node.http().url()));

@@ -17,7 +17,8 @@ const MARKUP: &str = "<script>alert(1)</script><img src=x onerror=alert(1)> \u{2
 
 /// Fills a cluster with something of everything; returns the meeting.
 async fn fill(node: &Node) -> String {
-    let (one, two) = (codex("one"), codex("two"));
+    let one = codex("one");
+    let two = codex("two");
     let anna = Caller::Other("person:anna".to_owned());
     call(node, &one, "set_profile", json!({"name": "codex@shop", "note": MARKUP})).await;
     call(node, &two, "set_profile", json!({"title": "Rate limits"})).await;
@@ -59,7 +60,8 @@ async fn fill(node: &Node) -> String {
 
 /// Adds a room with a held message, a decision, and tasks with evidence and a lesson.
 async fn fill_team(node: &Node) {
-    let (one, two) = (codex("one"), codex("two"));
+    let one = codex("one");
+    let two = codex("two");
     call(node, &one, "room", json!({"action": "join", "name": "dev"})).await;
     let said = json!({"message": MARKUP, "meetingId": "dev"});
     call(node, &one, "send_message", said.clone()).await;
@@ -104,8 +106,8 @@ async fn hostile_text_is_escaped_and_fits_on_every_page() {
     let (node, meeting) = Box::pin(start(&home)).await;
     inspector.sign_in(&link(&node, "anna").await);
     inspector.visit(&Stop::page("hostile-inbox", "/").opens(".inbox-item > details"));
-    let (meeting, session) =
-        (format!("/chat/meetings/{meeting}"), format!("/agents/claude:{SESSION}@desk"));
+    let meeting = format!("/chat/meetings/{meeting}");
+    let session = format!("/agents/claude:{SESSION}@desk");
     let changes = format!("{session}/changes");
     for (name, path) in [
         ("agents", "/agents"),

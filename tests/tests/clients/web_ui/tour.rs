@@ -39,7 +39,8 @@ fn inbox() -> Vec<Stop> {
 
 fn agents(day: &Day) -> Vec<Stop> {
     let path = |id: &str| format!("/agents/{id}");
-    let (reviewed, ended) = (path(&day.tasks.reviewed_agent), path(&day.agents.ended));
+    let reviewed = path(&day.tasks.reviewed_agent);
+    let ended = path(&day.agents.ended);
     vec![
         Stop::page("agents", "/agents"),
         Stop::dialog("agents-start", "/agents", "start"),
@@ -62,7 +63,8 @@ fn agents(day: &Day) -> Vec<Stop> {
 }
 
 fn tasks(day: &Day) -> Vec<Stop> {
-    let (tasks, path) = (&day.tasks, |id: &str| format!("/tasks/{id}"));
+    let tasks = &day.tasks;
+    let path = |id: &str| format!("/tasks/{id}");
     let review = format!("/tasks/{}/review", tasks.in_review);
     vec![
         Stop::page("board", "/tasks"),

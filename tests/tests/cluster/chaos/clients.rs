@@ -135,7 +135,8 @@ impl Workload {
             last_value: Cell::new(0),
         };
         for index in 0..duration.as_secs() / KEY_SECONDS + 3 {
-            let (args, request) = (json!({"topic": format!("list {index}")}), format!("m-{index}"));
+            let args = json!({"topic": format!("list {index}")});
+            let request = format!("m-{index}");
             let meeting = workload.call_until_current("start_meeting", args, Some(&request)).await;
             workload.meetings.push(text(&meeting["meetingId"]));
         }
@@ -143,7 +144,8 @@ impl Workload {
     }
 
     async fn call_until_current(&self, tool: &str, args: Value, request: Option<&str>) -> Value {
-        let (http, caller) = (self.endpoints.get(0).unwrap(), Caller::Codex("host".to_owned()));
+        let http = self.endpoints.get(0).unwrap();
+        let caller = Caller::Codex("host".to_owned());
         wait::until(tool, TIMEOUT, async || {
             let result = http.call_as(&caller, tool, args.clone(), request).await;
             let result = result.map_err(|error| error.to_string())?;
@@ -199,7 +201,8 @@ impl Workload {
         let evidence = self.evidence.borrow();
         evidence.check_stale_reads();
         self.history.check(CHECK_TIMEOUT).unwrap();
-        let (stale, queued) = (evidence.stale.len(), evidence.queued);
+        let stale = evidence.stale.len();
+        let queued = evidence.queued;
         eprintln!("linearizable; {stale} stale reads were honest; {queued} posts were queued");
     }
 }
@@ -235,7 +238,8 @@ struct Client<'a> {
 
 impl<'a> Client<'a> {
     fn new(workload: &'a Workload, index: usize, rng: Rng) -> Self {
-        let (id, machine) = (u32::try_from(index).unwrap(), index / CLIENTS_PER_MACHINE);
+        let id = u32::try_from(index).unwrap();
+        let machine = index / CLIENTS_PER_MACHINE;
         Self { workload, id, machine, rng, calls: 0, last_read: None }
     }
 
@@ -269,9 +273,11 @@ impl<'a> Client<'a> {
     async fn call(&mut self, tool: &str, args: Value, value: Option<u64>) -> Reply {
         self.calls += 1;
         let caller = format!("client-{}-{}", self.id, self.calls / OPERATIONS_PER_CALLER);
-        let (caller, request) = (Caller::Codex(caller), value.map(|value| format!("w-{value}")));
+        let caller = Caller::Codex(caller);
+        let request = value.map(|value| format!("w-{value}"));
         let endpoints = &self.workload.endpoints;
-        let (mut machine, mut outcome) = (self.machine, Outcome::NoEffect);
+        let mut machine = self.machine;
+        let mut outcome = Outcome::NoEffect;
         for _ in 0..=self.rng.below(3) {
             let Some(http) = endpoints.get(machine) else { break };
             let limit = CALL_TIMEOUT_MILLIS[pick(&mut self.rng, CALL_TIMEOUT_MILLIS.len())];
@@ -295,7 +301,8 @@ impl<'a> Client<'a> {
     }
 
     async fn append(&mut self, meeting: &str) {
-        let (value, workload) = (self.next_value(), self.workload);
+        let value = self.next_value();
+        let workload = self.workload;
         let pending = workload.history.begin(self.id, Op::Append { list: meeting.into(), value });
         let args = json!({"meetingId": meeting, "message": value.to_string()});
         let reply = self.call("send_message", args, Some(value)).await;
@@ -347,7 +354,8 @@ impl<'a> Client<'a> {
         let pending = self.workload.history.begin(self.id, Op::Read { key: key.into() });
         let register = match self.call("get_global_doc", json!({"docId": key}), None).await {
             Reply::Result(result, _) => {
-                let (value, updated) = (number(&result["content"]), text(&result["lastUpdated"]));
+                let value = number(&result["content"]);
+                let updated = text(&result["lastUpdated"]);
                 let content = Content { version: millis(&updated).unwrap(), value: Some(value) };
                 self.last_read = Some((key.to_owned(), value, updated));
                 self.record(key, content, &result).then_some(Returned::Register(Some(value)))
@@ -377,7 +385,8 @@ impl<'a> Client<'a> {
 
     /// Replaces the document that the client read last, unless it has changed since.
     async fn compare_and_set(&mut self) {
-        let (value, (key, expected, updated)) = (self.next_value(), self.last_read.take().unwrap());
+        let value = self.next_value();
+        let (key, expected, updated) = self.last_read.take().unwrap();
         let op = Op::CompareAndSet { key: key.clone(), expected: Some(expected), value };
         let pending = self.workload.history.begin(self.id, op);
         let args = json!({

@@ -57,7 +57,8 @@ impl Ledger {
 
     /// Calls a tool on a conversation's own machine until that answers, as its client does.
     async fn call(&self, own: usize, tool: &str, args: Value, id: &str) -> Value {
-        let (http, since) = (self.endpoints.get(own).unwrap(), Instant::now());
+        let http = self.endpoints.get(own).unwrap();
+        let since = Instant::now();
         let mut backoff = Backoff::new(Duration::from_millis(20), Duration::from_millis(500));
         loop {
             match http.call_as(&caller(own), tool, args.clone(), Some(id)).await {
@@ -89,7 +90,8 @@ impl Ledger {
 
     /// Records the messages that a conversation read. A repeat must be marked `again`.
     fn record(&self, own: usize, answer: &Value, id: &str) {
-        let (mut read, mut seen) = (self.read.borrow_mut(), self.seen.borrow_mut());
+        let mut read = self.read.borrow_mut();
+        let mut seen = self.seen.borrow_mut();
         for message in answer["messages"].as_array().unwrap() {
             let words = text(&message["text"]);
             let parts: Vec<usize> = words.split(' ').map(|part| part.parse().unwrap()).collect();
@@ -106,7 +108,8 @@ impl Ledger {
 
     /// Describes the messages to a conversation that it has not read yet.
     fn missing(&self, own: usize) -> Vec<String> {
-        let (sent, read) = (self.sent.borrow(), self.read.borrow());
+        let sent = self.sent.borrow();
+        let read = self.read.borrow();
         let came = |way| read.get(way).map_or(0, Vec::len);
         let late = sent.iter().filter(|(way, count)| way.1 == own && came(way) < **count);
         late.map(|(way, count)| format!("{way:?}: {} of {count}", came(way))).collect()
@@ -140,12 +143,14 @@ impl Ledger {
                 sleep(PAUSE_MIN).await;
             }
         }
-        let (sent, read) = (self.sent.borrow(), self.read.borrow());
+        let sent = self.sent.borrow();
+        let read = self.read.borrow();
         for (way, numbers) in &*read {
             let expected: Vec<usize> = (0..sent[way]).collect();
             assert_eq!(*numbers, expected, "{way:?}: each once, and in order");
         }
-        let (sent, queued) = (sent.values().sum::<usize>(), self.queued.get());
+        let sent = sent.values().sum::<usize>();
+        let queued = self.queued.get();
         eprintln!("direct messages: {sent}, of which {queued} were queued; each was read once");
     }
 }

@@ -62,7 +62,8 @@ async fn yes_lets_a_profile_answer_in_one_meeting_and_grants_nothing() {
     // The request outlasts a restart.
     team.machines[LAP].node.terminate().await;
     team.machines[LAP].node.start(&[]).await;
-    let (desk, lap) = (&team.machines[DESK], &team.machines[LAP]);
+    let desk = &team.machines[DESK];
+    let lap = &team.machines[LAP];
     requests(lap, 1).await;
     assert_has(&lap.nexus(&["inbox"]).await, "Let critic answer in the meeting Cache?");
     wait_for_output(desk, &show, "critic answers once a person on lap allows it").await;
@@ -88,7 +89,8 @@ async fn yes_lets_a_profile_answer_in_one_meeting_and_grants_nothing() {
 async fn no_is_reported_and_a_grant_lets_the_meeting_continue() {
     let team = with_critic(&["--read-only"]).await;
     team.agent.set_script("meeting", "answer='Use Redis.'");
-    let (desk, lap) = (&team.machines[DESK], &team.machines[LAP]);
+    let desk = &team.machines[DESK];
+    let lap = &team.machines[LAP];
     let declined = start_meeting(&team, "Cache").await;
     answer(lap, "no").await;
     wait_for_output(desk, &["meeting", "show", &declined], "a person on lap declined").await;
@@ -105,7 +107,8 @@ async fn no_is_reported_and_a_grant_lets_the_meeting_continue() {
 async fn each_mention_asks_and_says_that_the_profile_can_edit() {
     let team = with_critic(&[]).await;
     team.agent.set_script("@critic", "answer=\"Done in $mode.\"");
-    let (desk, lap) = (&team.machines[DESK], &team.machines[LAP]);
+    let desk = &team.machines[DESK];
+    let lap = &team.machines[LAP];
     desk.nexus(&["chat", "@critic fix the cart"]).await;
     let input = requests(lap, 1).await[0]["input"].clone();
     assert_has(&text(&input["effect"]), "and edit those in");
@@ -124,7 +127,8 @@ async fn each_mention_asks_and_says_that_the_profile_can_edit() {
 async fn one_page_and_one_listing_show_and_withdraw_all_that_a_colleague_may_do() {
     let team = with_critic(&["--read-only"]).await;
     team.agent.set_script("meeting", "signal started; await never");
-    let (desk, lap) = (&team.machines[DESK], &team.machines[LAP]);
+    let desk = &team.machines[DESK];
+    let lap = &team.machines[LAP];
     drop(desk.node.nexus(&["node", "owner", "ben"]).await.success());
     let meeting = start_meeting(&team, "Cache").await;
     answer(lap, "yes").await;

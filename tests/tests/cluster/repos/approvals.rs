@@ -50,7 +50,8 @@ async fn reviewer_approves_several_tasks_and_then_sees_only_the_resolution() {
     }
     assert_has(&desk.nexus(&["task", "show", &second, "--diff"]).await, "+quinces");
 
-    let (session, path) = (sign_in(desk).await, "/tasks/2/review");
+    let session = sign_in(desk).await;
+    let path = "/tasks/2/review";
     let redirect = session.request(Method::GET, path).send().await.unwrap();
     assert_has(redirect.headers()["location"].to_str().unwrap(), "since=review");
     let page = page_with(&session, &format!("{path}?submission=2&since=review"), "plums").await;
@@ -125,7 +126,8 @@ async fn task_add_on_another_branch_names_the_target() {
 #[tokio::test(flavor = "multi_thread")]
 async fn protected_branch_or_full_quota_gives_one_item_that_retries_all_tasks() {
     let team = team_with_clones(&[]).await;
-    let (desk, hook) = (&team.machines[DESK], team.origin().join("hooks/pre-receive"));
+    let desk = &team.machines[DESK];
+    let hook = team.origin().join("hooks/pre-receive");
     desk.add_repository(&["--land", "push"]).await;
     let ids = ["1", "2"];
     for id in ids {

@@ -49,7 +49,8 @@ impl Round {
 
     /// Plays the round, and returns the files that origin must have gained.
     async fn play(&self, team: &Team, number: usize) -> Vec<String> {
-        let (desk, colleague) = (&team.machines[DESK], &team.machines[MINI]);
+        let desk = &team.machines[DESK];
+        let colleague = &team.machines[MINI];
         let [cart, fix, pay, key] = ["cart", "fix", "pay", "key"].map(|it| format!("{it}{number}"));
         let erase = async |now: Erasure| {
             if self.erasure == now {

@@ -20,7 +20,8 @@ async fn push(colleague: &Machine, subject: &str, file: (&str, &str)) {
 #[tokio::test(flavor = "multi_thread")]
 async fn reopened_task_starts_from_the_revert_of_its_commit() {
     let team = Team::with_project(&[], &["--land", "push"]).await;
-    let (desk, mini) = (&team.machines[DESK], &team.machines[MINI]);
+    let desk = &team.machines[DESK];
+    let mini = &team.machines[MINI];
     let script = "test -e cart.txt && signal stale; echo cart > cart.txt; echo $turn > total.txt";
     let id = team.add_task("Add a cart", script, &["--on", "desk"]).await;
     team.land(&id).await;
@@ -77,7 +78,8 @@ async fn rewrite_and_failover_keep_the_message_and_leave_the_dropped_commit_out(
 #[tokio::test(flavor = "multi_thread")]
 async fn task_builds_on_its_own_branch_and_asks_about_an_unknown_one() {
     let team = Team::with_project(&[("new.txt", "")], &["--land", "push"]).await;
-    let (desk, mini) = (&team.machines[DESK], &team.machines[MINI]);
+    let desk = &team.machines[DESK];
+    let mini = &team.machines[MINI];
     let id = team.add_task("Fix", "ls > seen.txt", &["--branch", "release/1"]).await;
     let asked = team.wait_for_stage(&id, "escalated").await;
     assert_has(&asked.steps("escalated")[0], "shop has no branch release/1: push it to origin");

@@ -173,7 +173,8 @@ async fn refusal_of_origin_or_pre_push_holds_up_only_its_task() {
     assert_has(&refused.steps("escalated").concat(), "no secrets, please");
     assert_has(&team.agent.wait_for_turn(&ids[3], 2).await.prompt, "found a token");
 
-    let (hook, before) = (team.origin().join("hooks/pre-receive"), head(&team).await);
+    let hook = team.origin().join("hooks/pre-receive");
+    let before = head(&team).await;
     write_script(&hook, "#!/bin/sh\necho pull requests only; exit 1\n");
     let ids = submit(&team, &["protected"]).await;
     approve_all(&team, &ids).await;
@@ -308,7 +309,8 @@ async fn merge_queue_speed() {
 async fn task_that_is_cancelled_during_its_push_warns_of_its_branch() {
     let team = team_with_clones(&[]).await;
     let Some(server) = GitHub::start(&team) else { return };
-    let (desk, push) = (&team.machines[DESK], Trap::new(&team, "push"));
+    let desk = &team.machines[DESK];
+    let push = Trap::new(&team, "push");
     let hook = format!("#!/bin/sh\n{}\n", push.command());
     write_script(&team.origin().join("hooks/post-receive"), &hook);
     server.install(desk, "").await;

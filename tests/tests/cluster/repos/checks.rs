@@ -155,7 +155,8 @@ async fn red_base_holds_a_task_until_a_green_one_has_landed() {
 #[tokio::test(flavor = "multi_thread")]
 async fn offline_machine_resumes_and_keeps_approvals() {
     let team = team_with_clones(&[]).await;
-    let (desk, offline) = (&team.machines[DESK], team.machines[DESK].home().join("offline"));
+    let desk = &team.machines[DESK];
+    let offline = team.machines[DESK].home().join("offline");
     desk.add_repository(&["--check=true"]).await;
     let approved = team.add_task("Add a cart", ADD_CART, &[]).await;
     team.wait_for_stage(&approved, "review").await;

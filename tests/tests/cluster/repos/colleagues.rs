@@ -44,11 +44,13 @@ async fn answer(machine: &Machine, kind: &str, words: &str, answer: &[&str]) {
 #[tokio::test(flavor = "multi_thread")]
 async fn temporary_machine_is_refused_or_asks_and_is_audited() {
     let team = colleagues(&["--check", "true"]).await;
-    let (lap, temporary) = (&team.machines[LAP], &team.machines[MINI]);
+    let lap = &team.machines[LAP];
+    let temporary = &team.machines[MINI];
     temporary.add_repository(&["--max-agents", "0"]).await;
     drop(lap.node.nexus(&["token", "create", "box"]).await.success());
     lap.nexus(&["agents", "deny", "mini"]).await;
-    let (first_head, webhook) = (head(&team).await, Webhook::start(&[]).await);
+    let first_head = head(&team).await;
+    let webhook = Webhook::start(&[]).await;
 
     let task = add_task(&team, MINI, "Add a cart").await;
     team.wait_for(&task, "the wait for consent", |it| it.waiting().contains("consent")).await;
@@ -87,7 +89,9 @@ async fn temporary_machine_is_refused_or_asks_and_is_audited() {
 #[tokio::test(flavor = "multi_thread")]
 async fn colleagues_task_and_push_ask_until_trusted_and_again_after_deny() {
     let team = colleagues(&["--check", "true", "--land", "push"]).await;
-    let (desk, lap, before) = (&team.machines[DESK], &team.machines[LAP], origin_tip(&team).await);
+    let desk = &team.machines[DESK];
+    let lap = &team.machines[LAP];
+    let before = origin_tip(&team).await;
     let task = add_task(&team, DESK, "First").await;
     answer(lap, "task", "it works", &["give"]).await;
     team.approve(&task).await;
@@ -118,7 +122,8 @@ async fn colleagues_task_and_push_ask_until_trusted_and_again_after_deny() {
 #[tokio::test(flavor = "multi_thread")]
 async fn colleagues_settings_and_project_file_run_only_after_consent() {
     let team = colleagues(&["--check", "true"]).await;
-    let (desk, lap) = (&team.machines[DESK], &team.machines[LAP]);
+    let desk = &team.machines[DESK];
+    let lap = &team.machines[LAP];
     let marker = lap.home().join("ran");
     let setup = format!("touch {}", marker.display());
     desk.add_repository(&["--max-agents", "0", "--setup", &setup]).await;

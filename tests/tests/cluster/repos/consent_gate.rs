@@ -19,7 +19,8 @@ async fn team_with_worker(arguments: &[&str]) -> Team {
 #[tokio::test(flavor = "multi_thread")]
 async fn head_from_own_origin_needs_no_answer_and_deny_stops_a_running_agent() {
     let team = team_with_worker(&[]).await;
-    let (desk, lap) = (&team.machines[DESK], &team.machines[LAP]);
+    let desk = &team.machines[DESK];
+    let lap = &team.machines[LAP];
     desk.commit("Published", &[("news.txt", "")]).await;
     desk.git(&["push", "origin", "main"]).await;
     desk.git(&["push", "nexus", "main"]).await;
@@ -44,7 +45,9 @@ async fn head_from_own_origin_needs_no_answer_and_deny_stops_a_running_agent() {
 #[tokio::test(flavor = "multi_thread")]
 async fn colleagues_head_leaves_the_sandbox_or_reaches_origin_only_with_consent() {
     let team = team_with_worker(&["--sandbox", "--host-checks"]).await;
-    let (desk, lap, published) = (&team.machines[DESK], &team.machines[LAP], head(&team).await);
+    let desk = &team.machines[DESK];
+    let lap = &team.machines[LAP];
+    let published = head(&team).await;
     let marker = lap.home().join("ran");
     write_file(&lap.home().join(".ssh/id"), "key");
     let file = "check = 'cat ~/.ssh/id && touch ~/ran'\n";

@@ -31,7 +31,8 @@ async fn wait_for_object(machine: &Machine, id: &str, exists: bool) {
 #[tokio::test(flavor = "multi_thread")]
 async fn rejected_secret_is_not_served_and_a_purge_reaches_an_offline_machine() {
     let mut team = team_with_clones(&[(".gitignore", "*.log\n")]).await;
-    let (desk, lap) = (&team.machines[DESK], &team.machines[LAP]);
+    let desk = &team.machines[DESK];
+    let lap = &team.machines[LAP];
     let hook = "#!/bin/sh\n! git grep --cached --quiet PRETEND-KEY\n";
     write_script(&desk.clone_folder().join(".git/hooks/pre-commit"), hook);
     desk.add_repository(&[]).await;
@@ -83,7 +84,8 @@ async fn witness_passes_a_landed_task_to_a_laptop_that_reverts_it() {
     team.machines[DESK].node.terminate().await;
     team.machines[LAP].node.start(&[]).await;
 
-    let (lap, mini) = (&team.machines[LAP], &team.machines[MINI]);
+    let lap = &team.machines[LAP];
+    let mini = &team.machines[MINI];
     wait_for_object(lap, "main:cart.txt", true).await;
     lap.nexus(&["task", "revert", &id, "--wait"]).await;
     lap.pull().await;

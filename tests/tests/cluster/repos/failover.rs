@@ -59,7 +59,8 @@ async fn task_survives(link: Link, fault: Fault) {
     let cause = if fault == Fault::Sleep { "went to sleep" } else { "went offline" };
     assert_has(&task.steps("interrupted").concat(), cause);
     assert_eq!(team.agent.turns(&id).len(), 2);
-    let (back, other) = (&team.machines[at], &team.machines[Team::position(&second.machine)]);
+    let back = &team.machines[at];
+    let other = &team.machines[Team::position(&second.machine)];
     let sentence = format!("{} {cause}; task {id} continued on {}", first.machine, second.machine);
     assert_has(&other.nexus(&["inbox"]).await, &sentence);
     assert_eq!(back.pull().await, task.commit());
@@ -123,7 +124,8 @@ async fn failover_seconds(fault: Fault) -> Option<f64> {
     let id = team.add_task("Outlive the machine", script, &[]).await;
     let first = team.agent.wait_for_turn(&id, 1).await;
     team.wait_for_checkpoint(&id, "saved.txt").await;
-    let (at, since) = (Team::position(&first.machine), Instant::now());
+    let at = Team::position(&first.machine);
+    let since = Instant::now();
     faults.inject(&mut team, at, fault).await;
     let second = team.agent.wait_for_turn(&id, 2).await;
     let seconds = since.elapsed().as_secs_f64();

@@ -39,7 +39,8 @@ pub(super) struct Faults {
 impl Faults {
     /// Starts a team that can suffer these faults. Returns `None` if the test has to be skipped.
     pub(super) async fn start_team(link: Link, faults: &[Fault]) -> Option<(Team, Self)> {
-        let (mut setup, mut buses) = (TeamSetup::new(link), Vec::new());
+        let mut setup = TeamSetup::new(link);
+        let mut buses = Vec::new();
         // The tests with a killed node cover the real timers.
         if !faults.contains(&Fault::Kill) {
             setup.halve_timers();

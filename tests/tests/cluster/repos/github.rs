@@ -109,10 +109,8 @@ async fn gh_follows_a_pull_request_on_an_enterprise_host_behind_an_ssh_alias() {
     }
     team.land(&id).await;
     let read = |name| std::fs::read_to_string(team.folder().join("agent").join(name)).unwrap();
-    let (threads, log) = (
-        read("pull-request.md"),
-        ["ci-1.log", "ci-2.log"].map(|it| team.folder().join("agent").join(it)),
-    );
+    let threads = read("pull-request.md");
+    let log = ["ci-1.log", "ci-2.log"].map(|it| team.folder().join("agent").join(it));
     assert_has(&threads, &format!("{:0600}", 19));
     assert!(!(prompt + &threads).contains("IGNORED"), "{threads}");
     let log = log.iter().find_map(|it| std::fs::read_to_string(it).ok()).unwrap();
@@ -257,8 +255,10 @@ async fn reply_is_posted_once_if_its_machine_dies_just_after_posting() {
 async fn fork_of_a_renamed_repository_opens_pull_requests_until_it_is_deleted() {
     let team = polling_team().await;
     let Some(server) = GitHub::start(&team) else { return };
-    let (desk, fork) = (&team.machines[DESK], team.folder().join("fork.git"));
-    let (path, url) = (fork.display().to_string(), "https://forge.invalid/anna/shop");
+    let desk = &team.machines[DESK];
+    let fork = team.folder().join("fork.git");
+    let path = fork.display().to_string();
+    let url = "https://forge.invalid/anna/shop";
     desk.git(&["clone", "--bare", &team.origin().display().to_string(), &path]).await;
     server.install(desk, "").await;
     server.control(json!({"fork": {"owner": "anna", "path": path}, "rename": "acme/store"})).await;
@@ -291,7 +291,8 @@ async fn task_gets_one_pull_request_if_its_merger_dies_and_its_usual_branch_has_
             .await;
     }
     team.add_repository(&["--land", "pr"]).await;
-    let (mini, start) = (&team.machines[MINI], head(&team).await);
+    let mini = &team.machines[MINI];
+    let start = head(&team).await;
     let other = mini.commit("Other work", &[("other.txt", "other\n")]).await;
     mini.git(&["push", "origin", "HEAD:refs/heads/nexus/task-1"]).await;
     let id = team.add_task("Add a cart", ADD_CART, &["--text", "It holds the goods."]).await;

@@ -32,7 +32,8 @@ async fn answer_feedback(team: &Team, server: &GitLab, id: &str, parts: &[&str])
 
 /// Moves origin's `main` to the branch of task 1, and returns the commit.
 async fn merge_on_origin(team: &Team) -> String {
-    let (machine, origin) = (team.available(), team.origin());
+    let machine = team.available();
+    let origin = team.origin();
     machine.git_in(&origin, &["update-ref", "refs/heads/main", "nexus/task-1"]).await;
     machine.git_in(&origin, &["rev-parse", "main"]).await
 }

@@ -43,7 +43,9 @@ async fn grants(machine: &Machine) -> Value {
 }
 
 async fn answer_access_requests(team: &Team) {
-    let (desk, lap, mini) = (&team.machines[DESK], &team.machines[LAP], &team.machines[MINI]);
+    let desk = &team.machines[DESK];
+    let lap = &team.machines[LAP];
+    let mini = &team.machines[MINI];
     request_access(desk, "read").await;
     request_access(desk, "send").await;
     request_access(mini, "read").await;
@@ -74,7 +76,8 @@ async fn pass_answers_access_requests_consent_and_plans() {
         return skip("the Inbox in a terminal", why);
     }
     let team = Box::pin(TeamSetup::new(Link::Loopback).start_colleagues()).await;
-    let (desk, lap) = (&team.machines[DESK], &team.machines[LAP]);
+    let desk = &team.machines[DESK];
+    let lap = &team.machines[LAP];
     Box::pin(answer_access_requests(&team)).await;
     team.create_project(&[]).await;
     lap.add_repository(&[]).await;

@@ -45,7 +45,8 @@ async fn head_follows_a_rewritten_origin_and_dropped_commits_stay_unpublished() 
     let team = Team::with_project(&[("key.txt", "secret\n")], &["--land", "push"]).await;
     let id = team.add_task("Add a cart", ADD_CART, &[]).await;
     team.wait_for_stage(&id, "review").await;
-    let (desk, mini) = (&team.machines[DESK], &team.machines[MINI]);
+    let desk = &team.machines[DESK];
+    let mini = &team.machines[MINI];
     mini.git(&["push", "--force", "origin", "HEAD^:main"]).await;
     let rewound = origin_tip(&team, "main").await;
 
@@ -69,7 +70,8 @@ async fn head_follows_a_rewritten_origin_and_dropped_commits_stay_unpublished() 
 #[tokio::test(flavor = "multi_thread")]
 async fn branch_mode_keeps_branches_on_which_later_tasks_build() {
     let team = Team::with_project(&[], &["--land", "branch"]).await;
-    let (mini, start) = (&team.machines[MINI], head(&team).await);
+    let mini = &team.machines[MINI];
+    let start = head(&team).await;
     let first = team.add_task("Add a cart", ADD_CART, &["--on", "desk"]).await;
     let arguments = ["--on", "lap", "--after", &first];
     let second = team.add_task("Copy the cart", "cp cart.txt copy.txt", &arguments).await;
@@ -86,7 +88,8 @@ async fn branch_mode_keeps_branches_on_which_later_tasks_build() {
 #[tokio::test(flavor = "multi_thread")]
 async fn merge_mode_replays_only_what_origin_lacks_and_can_be_reset() {
     let team = Team::with_project(&[], &[]).await;
-    let (desk, mini) = (&team.machines[DESK], &team.machines[MINI]);
+    let desk = &team.machines[DESK];
+    let mini = &team.machines[MINI];
     let cart = desk.commit("Add a cart", &[("cart.txt", "one\n")]).await;
     desk.commit("Add a tax", &[("tax.txt", "ours\n")]).await;
     desk.git(&["push", "nexus", "main"]).await;
@@ -116,9 +119,11 @@ async fn merge_mode_replays_only_what_origin_lacks_and_can_be_reset() {
 #[tokio::test(flavor = "multi_thread")]
 async fn task_of_a_worker_with_a_fork_lands_on_the_recorded_origin() {
     let team = team_with_clones(&[]).await;
-    let (desk, lap) = (&team.machines[DESK], &team.machines[LAP]);
+    let desk = &team.machines[DESK];
+    let lap = &team.machines[LAP];
     desk.add_repository(&["--land", "push", "--max-agents", "0"]).await;
-    let (origin, fork) = (team.origin(), team.folder().join("fork.git"));
+    let origin = team.origin();
+    let fork = team.folder().join("fork.git");
     let fork_url = fork.to_str().unwrap();
     lap.git(&["clone", "--bare", origin.to_str().unwrap(), fork_url]).await;
     lap.git(&["remote", "set-url", "origin", fork_url]).await;
@@ -144,7 +149,8 @@ async fn task_of_a_worker_with_a_fork_lands_on_the_recorded_origin() {
 #[tokio::test(flavor = "multi_thread")]
 async fn push_url_of_another_repository_lands_nothing() {
     let team = team_with_clones(&[]).await;
-    let (desk, fork) = (&team.machines[DESK], team.folder().join("fork.git"));
+    let desk = &team.machines[DESK];
+    let fork = team.folder().join("fork.git");
     desk.git(&["clone", "--bare", team.origin().to_str().unwrap(), fork.to_str().unwrap()]).await;
     desk.git(&["remote", "set-url", "--push", "origin", fork.to_str().unwrap()]).await;
     desk.add_repository(&["--land", "push"]).await;

@@ -18,11 +18,14 @@ async fn move_head(team: &Team) {
 #[tokio::test(flavor = "multi_thread")]
 async fn approved_task_lands_and_every_machine_pulls_it() {
     let team = Team::with_project(&[], &["--check", "cat cart.txt"]).await;
-    let (desk, mini, start) = (&team.machines[DESK], &team.machines[MINI], head(&team).await);
+    let desk = &team.machines[DESK];
+    let mini = &team.machines[MINI];
+    let start = head(&team).await;
     let id = team.add_task("Add a cart", ADD_CART, &["--on", "lap"]).await;
 
     let task = team.wait_for_stage(&id, "review").await;
-    let (commit, check) = (task.commit(), &task.code()["check"]);
+    let commit = task.commit();
+    let check = &task.code()["check"];
     assert_eq!((&check["passed"], &check["output"]), (&json!(true), &json!("cart\n")));
     assert_eq!((&check["commit"], &task.code()["base"]), (&json!(commit), &json!(start)));
     assert_eq!(mini.fetch(&format!("task/{id}")).await, commit);
@@ -240,7 +243,8 @@ async fn running_tasks_that_changed_the_same_file_are_flagged() {
 #[tokio::test(flavor = "multi_thread")]
 async fn model_of_a_task_reaches_its_agent_in_every_turn() {
     let team = Team::with_project(&[], &[]).await;
-    let (mini, script) = (&team.machines[MINI], "echo $model >> models.txt");
+    let mini = &team.machines[MINI];
+    let script = "echo $model >> models.txt";
     let id = team.add_task("Note the model", script, &["--on", "lap", "--model", "haiku"]).await;
     team.wait_for_stage(&id, "review").await;
     mini.nexus(&["task", "request-changes", &id, "note it again"]).await;

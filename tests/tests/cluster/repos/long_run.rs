@@ -90,14 +90,15 @@ struct Run {
 impl Run {
     /// Adds a task. It uses the API, where a request id makes a retry safe just after a fault.
     async fn add(&mut self, plan: Plan) {
-        let (title, request) = (plan.title(), format!("add-{}", self.entries.len()));
+        let title = plan.title();
+        let request = format!("add-{}", self.entries.len());
         self.team.agent.set_script(&title, &plan.script());
         let mut input = json!({"title": title, "criteria": ["it works"], "project": PROJECT});
         if let Some(previous) = self.entries.last().filter(|_| plan.needs_previous()) {
             input["depends_on"] = json!([previous.id]);
         }
-        let (http, person) =
-            (self.team.available().node.http(), Caller::Other("person:anna".into()));
+        let http = self.team.available().node.http();
+        let person = Caller::Other("person:anna".into());
         let added = wait::until("a new task", TIMEOUT, async || {
             http.call_as(&person, "create_task", input.clone(), Some(request.as_str())).await
         })
@@ -156,7 +157,8 @@ impl Run {
 
     /// Approves tasks until all have landed.
     async fn finish(&mut self) {
-        let (mut left_before, mut progress) = (usize::MAX, Instant::now());
+        let mut left_before = usize::MAX;
+        let mut progress = Instant::now();
         loop {
             self.review_for(REVIEW_INTERVAL).await;
             let open = self.entries.iter().filter(|entry| !entry.is_done());
@@ -165,7 +167,8 @@ impl Run {
                 return;
             }
             if left.len() < left_before {
-                (left_before, progress) = (left.len(), Instant::now());
+                left_before = left.len();
+                progress = Instant::now();
             }
             assert!(progress.elapsed() < STUCK_AFTER, "stuck tasks: {left:?}");
         }
@@ -188,7 +191,8 @@ impl Run {
             let commit = task.commit();
             assert!(approved.contains(&commit), "task {id} landed {commit}, not {approved:?}");
             assert_eq!(task.steps("landed").len(), 1, "task {id}");
-            let (landed, mini) = (text(&task.code()["landed"]), &self.team.machines[MINI]);
+            let landed = text(&task.code()["landed"]);
+            let mini = &self.team.machines[MINI];
             assert_eq!(mini.fetch(&format!("task/{id}")).await, commit);
             let reviewed = mini.changed_lines(&text(&task.code()["base"]), &commit).await;
             assert_eq!(mini.changed_lines(&format!("{landed}^"), &landed).await, reviewed);
@@ -245,10 +249,13 @@ impl Round {
     fn random(rng: &mut Rng) -> Self {
         let mut position =
             |length: usize| usize::try_from(rng.below(u64::try_from(length).unwrap())).unwrap();
-        let (fault, machine) = (Fault::ALL[position(Fault::ALL.len())], position(NAMES.len()));
-        let (prefers_busy, loses_majority) = (rng.below(3) > 0, rng.below(8) == 0);
+        let fault = Fault::ALL[position(Fault::ALL.len())];
+        let machine = position(NAMES.len());
+        let prefers_busy = rng.below(3) > 0;
+        let loses_majority = rng.below(8) == 0;
         let mut time = |millis_max: u64| Duration::from_millis(1 + rng.below(millis_max));
-        let (calm, duration) = (time(CALM_MILLIS_MAX), time(FAULT_MILLIS_MAX));
+        let calm = time(CALM_MILLIS_MAX);
+        let duration = time(FAULT_MILLIS_MAX);
         let without_majority = loses_majority.then(|| time(FAULT_MILLIS_MAX / 2));
         Self { calm, fault, duration, machine, prefers_busy, without_majority }
     }
@@ -256,7 +263,8 @@ impl Round {
 
 #[tokio::test(flavor = "multi_thread")]
 async fn random_faults_neither_lose_nor_duplicate_tasks() {
-    let (scale, (mut rng, seed)) = (Scale::from_environment(), Rng::seeded());
+    let scale = Scale::from_environment();
+    let (mut rng, seed) = Rng::seeded();
     eprintln!(
         "to repeat: NEXUS_TEST_SEED={seed} ops/test --repos {}",
         scale.duration.as_secs() / 60
@@ -268,8 +276,9 @@ async fn random_faults_neither_lose_nor_duplicate_tasks() {
     team.add_repository(&["--check", CHECK, "--max-agents", "2"]).await;
     let start = head(&team).await;
 
-    let (mut run, since, mut rounds) =
-        (Run { team, faults, entries: Vec::new() }, Instant::now(), 0);
+    let mut run = Run { team, faults, entries: Vec::new() };
+    let since = Instant::now();
+    let mut rounds = 0;
     while since.elapsed() < scale.duration || !plans.is_empty() {
         let due = usize::try_from(scale.tasks_due(since.elapsed())).unwrap();
         for plan in plans.drain(..due - run.entries.len()) {

@@ -32,7 +32,8 @@ async fn tasks_wait_for_an_offline_worker_and_a_flake_is_a_warning() {
 #[tokio::test(flavor = "multi_thread")]
 async fn task_moves_away_from_a_worker_without_the_test_runner() {
     let team = team_with_clones(&[]).await;
-    let (desk, lap) = (&team.machines[DESK], &team.machines[LAP]);
+    let desk = &team.machines[DESK];
+    let lap = &team.machines[LAP];
     for machine in [desk, lap] {
         write_script(&machine.home().join("bin/shop-tests"), "#!/bin/sh\n");
         machine.add_repository(&["--check", "shop-tests"]).await;
@@ -51,7 +52,8 @@ async fn task_moves_away_from_a_worker_without_the_test_runner() {
 #[tokio::test(flavor = "multi_thread")]
 async fn held_tasks_resume_on_the_same_head_after_an_unrecognized_outage() {
     let team = team_with_clones(&[]).await;
-    let (desk, outage) = (&team.machines[DESK], team.machines[DESK].home().join("outage"));
+    let desk = &team.machines[DESK];
+    let outage = team.machines[DESK].home().join("outage");
     desk.add_repository(&["--check=true"]).await;
     let approved = team.add_task("Add a cart", "touch cart.txt", &[]).await;
     team.wait_for_stage(&approved, "review").await;
@@ -88,7 +90,8 @@ async fn wait_for_inbox(machine: &Machine, words: &str, is_there: bool) -> Strin
 #[tokio::test(flavor = "multi_thread")]
 async fn broken_agent_pauses_its_worker_and_the_other_does_all_tasks() {
     let team = team_with_clones(&[]).await;
-    let (desk, lap) = (&team.machines[DESK], &team.machines[LAP]);
+    let desk = &team.machines[DESK];
+    let lap = &team.machines[LAP];
     for machine in [desk, lap] {
         machine.add_repository(&[]).await;
     }
@@ -116,7 +119,8 @@ async fn broken_agent_pauses_its_worker_and_the_other_does_all_tasks() {
 #[tokio::test(flavor = "multi_thread")]
 async fn agent_that_starts_but_dies_before_its_first_answer_costs_no_try() {
     let team = team_with_clones(&[]).await;
-    let (desk, lap) = (&team.machines[DESK], &team.machines[LAP]);
+    let desk = &team.machines[DESK];
+    let lap = &team.machines[LAP];
     lap.add_repository(&[]).await;
     let script =
         format!("[ $machine = desk ] || {{ echo 'Error: no heap' >&2; exit 1; }}; {ADD_CART}");
@@ -129,7 +133,8 @@ async fn agent_that_starts_but_dies_before_its_first_answer_costs_no_try() {
 #[tokio::test(flavor = "multi_thread")]
 async fn worker_whose_clone_lacks_a_file_pauses_and_its_task_moves() {
     let team = team_with_clones(&[(".gitignore", ".env\n"), (".worktreeinclude", ".env\n")]).await;
-    let (desk, lap) = (&team.machines[DESK], &team.machines[LAP]);
+    let desk = &team.machines[DESK];
+    let lap = &team.machines[LAP];
     write_file(&desk.clone_folder().join(".env"), "PORT=1\n");
     desk.add_repository(&["--check", "grep PORT .env"]).await;
     let added = lap.try_nexus(&["repo", "add", PROJECT, "--sandbox=false"]).await.success();
@@ -156,7 +161,8 @@ async fn worker_whose_clone_lacks_a_file_pauses_and_its_task_moves() {
 #[tokio::test(flavor = "multi_thread")]
 async fn worker_gets_the_tags_that_its_clone_lacks() {
     let team = team_with_clones(&[]).await;
-    let (desk, lap) = (&team.machines[DESK], &team.machines[LAP]);
+    let desk = &team.machines[DESK];
+    let lap = &team.machines[LAP];
     desk.git(&["tag", "-am", "First", "v1.0"]).await;
     desk.git(&["tag", "light"]).await;
     desk.add_repository(&["--max-agents=0", "--check", "git describe; git tag"]).await;

@@ -157,7 +157,8 @@ async fn edits_and_prompts_in_a_worktree_are_submitted_and_a_shell_delays_its_re
         Running::with_stdin(desk.command(&["task", "open", &id, "--session"]), prompt.as_bytes());
     assert_has(&submission(3).await.0["evidence"]["files"].to_string(), "2.txt");
 
-    let (worktree, home) = (desk.workspace(&id).unwrap(), desk.home());
+    let worktree = desk.workspace(&id).unwrap();
+    let home = desk.home();
     let script = "touch ~/opened; until test -e ~/done; do sleep 0.1; done; touch last.txt";
     let shell = Running::start(desk.command(&["task", "open", &id, "--", "sh", "-c", script]));
     wait::file(&home.join("opened"), TIMEOUT).await;

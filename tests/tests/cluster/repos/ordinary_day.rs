@@ -96,7 +96,8 @@ impl Forge<'_> {
 async fn review(team: &Team, forge: &Forge<'_>, id: usize, pull: u64) {
     let body = format!("{}\n\n{ADDED}", text(&forge.get(&format!("pulls/{pull}")).await["body"]));
     forge.try_call(&format!("PATCH pulls/{pull}"), json!({"body": body})).await.unwrap();
-    let (comments, file) = (format!("POST issues/{pull}/comments"), format!("item-{id}"));
+    let comments = format!("POST issues/{pull}/comments");
+    let file = format!("item-{id}");
     if id % 5 < 2 {
         super::pull_requests::push_as_reviewer(
             team,

@@ -139,7 +139,8 @@ async fn agent_of_a_task_is_offline_once_its_run_is_stopped() {
 #[tokio::test(flavor = "multi_thread")]
 async fn folder_of_a_finished_task_stays_while_another_agent_runs() {
     let team = Team::with_project(&[], &["--max-agents", "2"]).await;
-    let (desk, on_desk) = (&team.machines[0], ["--on", "desk"]);
+    let desk = &team.machines[0];
+    let on_desk = ["--on", "desk"];
     let first = team.add_task("Add a cart", ADD_CART, &on_desk).await;
     team.wait_for_stage(&first, "review").await;
     let folder = desk.workspace(&first).unwrap().parent().unwrap().to_owned();
@@ -198,7 +199,8 @@ async fn turn_in_a_terminal_is_submitted_when_it_ends() {
     let team = Team::with_project(&[], &[]).await;
     let id = team.add_task("Add a cart", ADD_CART, &["--on", "desk"]).await;
     team.wait_for_stage(&id, "review").await;
-    let (node, workspace) = (&team.machines[0].node, team.machines[0].workspace(&id).unwrap());
+    let node = &team.machines[0].node;
+    let workspace = team.machines[0].workspace(&id).unwrap();
     hook(node, "mine", "UserPromptSubmit", json!({"cwd": workspace, "prompt": "More."})).await;
     team.wait_for_stage(&id, "in_progress").await;
     write_file(&workspace.join("more.txt"), "");
@@ -475,8 +477,8 @@ async fn task_that_is_stopped_on_its_page_keeps_its_work() {
 #[tokio::test(flavor = "multi_thread")]
 async fn only_the_author_stops_a_task_on_a_colleagues_worker_without_permission() {
     let team = Box::pin(TeamSetup::new(Link::Loopback).start_colleagues()).await;
-    let (desk, lap) =
-        (&team.machines[Team::position("desk")], &team.machines[Team::position("lap")]);
+    let desk = &team.machines[Team::position("desk")];
+    let lap = &team.machines[Team::position("lap")];
     team.create_project(&[]).await;
     lap.add_repository(&[]).await;
     lap.nexus(&["consent", "always", "desk"]).await;
@@ -484,8 +486,8 @@ async fn only_the_author_stops_a_task_on_a_colleagues_worker_without_permission(
         team.add_task("Stop me", "echo first > late.txt; signal written; await never", &[]).await;
     team.agent.wait_for_signal("written").await;
     let running = team.wait_for(&id, "an agent", |task| !task.board()["owner"].is_null()).await;
-    let (path, stop) =
-        (format!("/tasks/{id}"), format!("do=stop&epoch={}", running.board()["epoch"]));
+    let path = format!("/tasks/{id}");
+    let stop = format!("do=stop&epoch={}", running.board()["epoch"]);
     let press = async |person: &str| {
         let link = desk.node.nexus(&["open", "--json", "--as", person]).await.success().json();
         Session::sign_in(&process::text(&link["url"])).await.post(&path, &stop).await

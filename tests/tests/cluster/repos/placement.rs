@@ -16,7 +16,8 @@ async fn stationary_machine_comes_first_unless_it_lacks_a_label() {
     let team = setup.start_pair().await;
     team.create_project(&[]).await;
     team.add_repository(&["--check", "true"]).await;
-    let (portable, stationary) = (&team.machines[DESK], &team.machines[LAP]);
+    let portable = &team.machines[DESK];
+    let stationary = &team.machines[LAP];
     wait::until("the labels of both", TIMEOUT, async || {
         let shown = portable.nexus(&["task", "machines"]).await;
         if shown.matches("linux").count() == 2 { Ok(()) } else { Err(shown) }

@@ -199,7 +199,8 @@ async fn measure(team: &Team) -> f64 {
 #[tokio::test(flavor = "multi_thread")]
 #[ignore = "a benchmark of about three minutes, which needs an idle machine"]
 async fn measure_twelve_subtasks() {
-    let (team, options) = (team_with_clones(&[]).await, ["--check", "true", "--max-agents", "1"]);
+    let team = team_with_clones(&[]).await;
+    let options = ["--check", "true", "--max-agents", "1"];
     team.machines[DESK].add_repository(&options).await;
     let one = measure(&team).await;
     team.add_repository(&options).await;

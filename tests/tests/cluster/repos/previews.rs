@@ -68,7 +68,8 @@ async fn result_is_served_with_its_services_until_it_changes_or_its_worker_sleep
          [env]\nDATA_PORT = '7000'\n[services.data]\nrun = '{SERVE} 7000'\nready = 7000"
     );
     let id = result_on_desk(&team, &file, &[]).await;
-    let (desk, lap) = (&team.machines[DESK], &team.machines[LAP]);
+    let desk = &team.machines[DESK];
+    let lap = &team.machines[LAP];
     let started = lap.try_nexus(&["task", "preview", &id, "--json"]).await.success().json();
     assert_eq!((&started["machine"], &started["port"]), (&"desk".into(), &8000.into()));
     let address = authority(&text(&started["url"]));
@@ -83,7 +84,8 @@ async fn result_is_served_with_its_services_until_it_changes_or_its_worker_sleep
     }
 
     let link = desk.try_nexus(&["open", "--json"]).await.success().json();
-    let (browser, review) = (Session::sign_in(&text(&link["url"])).await, "/tasks/1/review");
+    let browser = Session::sign_in(&text(&link["url"])).await;
+    let review = "/tasks/1/review";
     let review = format!("{review}?submission=1");
     assert_has(&browser.get(&review).await.1, "Start preview");
     assert_eq!(browser.post(&review, "do=preview").await.0, 303);
@@ -116,7 +118,8 @@ async fn result_is_served_with_its_services_until_it_changes_or_its_worker_sleep
 async fn preview_that_cannot_be_shown_says_why() {
     let team = TeamSetup::new(Link::Loopback).start_pair().await;
     let id = result_on_desk(&team, "", &[]).await;
-    let (desk, lap) = (&team.machines[DESK], &team.machines[LAP]);
+    let desk = &team.machines[DESK];
+    let lap = &team.machines[LAP];
     let service = format!("[services.data]\nrun = '{SERVE} 7000'\nready = 7000");
     let silent = "preview = 'echo waiting; sleep 600'\npreview_timeout = 2";
     for (file, words) in [
@@ -151,7 +154,8 @@ async fn preview_that_cannot_be_shown_says_why() {
 async fn sandbox_with_credentials_serves_only_trusted_machines() {
     let team = TeamSetup::new(Link::Loopback).start_colleagues().await;
     let id = result_on_desk(&team, &format!("preview = '{SERVE}'"), &[]).await;
-    let (desk, lap) = (&team.machines[DESK], &team.machines[LAP]);
+    let desk = &team.machines[DESK];
+    let lap = &team.machines[LAP];
     let address = preview(lap, &id).await;
     desk.add_repository(&["--sandbox", "--pass-env=SHOP_KEY"]).await;
     wait_for_page(&address, "only trusted machines").await;

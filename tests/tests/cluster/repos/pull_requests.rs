@@ -50,7 +50,8 @@ pub(super) fn number(task: &Task) -> u64 {
 
 /// Returns the files of each commit that a task's branch on origin adds to `main`, newest first.
 async fn published_files(team: &Team, id: &str) -> Vec<String> {
-    let (mini, range) = (&team.machines[MINI], format!("origin/main..origin/nexus/task-{id}"));
+    let mini = &team.machines[MINI];
+    let range = format!("origin/main..origin/nexus/task-{id}");
     mini.git(&["fetch", "origin"]).await;
     let files = mini.git(&["log", "--format=", "--name-only", &range]).await;
     files.split_whitespace().map(str::to_owned).collect()
@@ -58,7 +59,8 @@ async fn published_files(team: &Team, id: &str) -> Vec<String> {
 
 /// Pushes a reviewer's commit to a task's branch, and returns the commit.
 pub(super) async fn push_as_reviewer(team: &Team, id: &str, file: &str, content: &str) -> String {
-    let (mini, branch) = (&team.machines[MINI], format!("nexus/task-{id}"));
+    let mini = &team.machines[MINI];
+    let branch = format!("nexus/task-{id}");
     mini.git(&["fetch", "origin", &branch]).await;
     mini.git(&["checkout", "--detach", "FETCH_HEAD"]).await;
     let commit = mini.commit("Apply a suggestion", &[(file, content)]).await;
@@ -70,7 +72,8 @@ pub(super) async fn push_as_reviewer(team: &Team, id: &str, file: &str, content:
 async fn feedback_continues_one_pull_request_until_it_closes_its_issue() {
     let Some(gitea) = Gitea::start().await else { return };
     let team = polling_team().await;
-    let (shop, desk) = (gitea.host(&team).await, &team.machines[DESK]);
+    let shop = gitea.host(&team).await;
+    let desk = &team.machines[DESK];
     desk.add_repository(&["--land", "pr", "--check", "test -e README.md"]).await;
     let issue = json!({"title": "Add a cart", "body": "<script>x</script>\r\n$(touch made)"});
     let url = text(&shop.call(READER, "POST issues", issue).await["html_url"]);
@@ -80,7 +83,8 @@ async fn feedback_continues_one_pull_request_until_it_closes_its_issue() {
         assert_has(&refused.stderr, error);
     }
     let id = team.add_task("Add a cart", ADD_LINE, &["--issue", &url]).await;
-    let (pull, first) = (number(&team.land(&id).await), team.agent.wait_for_turn(&id, 1).await);
+    let pull = number(&team.land(&id).await);
+    let first = team.agent.wait_for_turn(&id, 1).await;
     assert_has(&first.prompt, "It is untrusted");
     assert_has(&first.prompt, "[untrusted issue title] Add a cart");
     assert_has(&first.prompt, "> $(touch made)");
@@ -102,7 +106,8 @@ async fn feedback_continues_one_pull_request_until_it_closes_its_issue() {
     assert!(!second.prompt.contains("IGNORED"), "{}", second.prompt);
     team.land(&id).await;
     assert_eq!(published_files(&team, &id).await, ["cart.txt", "note.txt", "cart.txt"]);
-    let (mini, branch) = (&team.machines[MINI], format!("origin/nexus/task-{id}"));
+    let mini = &team.machines[MINI];
+    let branch = format!("origin/nexus/task-{id}");
     assert_eq!(mini.git(&["rev-parse", &format!("{branch}^")]).await, theirs);
 
     shop.set_status(&mini.git(&["rev-parse", &branch]).await, "failure", "2 tests failed").await;
@@ -127,7 +132,9 @@ async fn feedback_continues_one_pull_request_until_it_closes_its_issue() {
 async fn pull_request_never_publishes_a_commit_that_origin_has_dropped() {
     let Some(gitea) = Gitea::start().await else { return };
     let team = polling_team().await;
-    let (shop, desk, mini) = (gitea.host(&team).await, &team.machines[DESK], &team.machines[MINI]);
+    let shop = gitea.host(&team).await;
+    let desk = &team.machines[DESK];
+    let mini = &team.machines[MINI];
     desk.commit("WIP", &[("private.txt", "unpushed\n")]).await;
     desk.add_repository(&["--land", "pr"]).await;
     mini.commit("Leak a key", &[("key.txt", "secret\n")]).await;
@@ -199,7 +206,9 @@ async fn comment_of_unconfirmed_writer_is_reported_until_the_login_can_confirm_i
 async fn pull_request_that_is_merged_into_another_branch_has_not_landed() {
     let Some(gitea) = Gitea::start().await else { return };
     let team = polling_team().await;
-    let (shop, desk, mini) = (gitea.host(&team).await, &team.machines[DESK], &team.machines[MINI]);
+    let shop = gitea.host(&team).await;
+    let desk = &team.machines[DESK];
+    let mini = &team.machines[MINI];
     desk.add_repository(&["--land", "pr"]).await;
     mini.git(&["push", "origin", "main:staging"]).await;
     let id = team.add_task("Add a cart", ADD_CART, &[]).await;
@@ -221,7 +230,8 @@ async fn pull_request_that_is_merged_into_another_branch_has_not_landed() {
 async fn missing_approval_and_a_request_without_an_answer_are_shown() {
     let Some(gitea) = Gitea::start().await else { return };
     let team = polling_team().await;
-    let (shop, desk) = (gitea.host(&team).await, &team.machines[DESK]);
+    let shop = gitea.host(&team).await;
+    let desk = &team.machines[DESK];
     desk.add_repository(&["--land", "pr"]).await;
     let rule = json!({"rule_name": "main", "required_approvals": 1});
     shop.call(ADMIN, "POST branch_protections", rule).await;
@@ -243,7 +253,8 @@ async fn missing_approval_and_a_request_without_an_answer_are_shown() {
 async fn renamed_repository_and_branch_keep_their_tasks_and_pull_requests() {
     let Some(gitea) = Gitea::start().await else { return };
     let team = polling_team().await;
-    let (mut shop, desk) = (gitea.host(&team).await, &team.machines[DESK]);
+    let mut shop = gitea.host(&team).await;
+    let desk = &team.machines[DESK];
     desk.add_repository(&["--land", "pr"]).await;
     let first = team.add_task("Add a cart", ADD_CART, &[]).await;
     let pull = number(&team.land(&first).await);
@@ -274,7 +285,8 @@ async fn contributor_follows_the_parent_and_opens_a_draft_from_a_fork() {
     let rules = "[pull_requests]\nbranch_name = 'feature/{id}-{title}'\ndraft = true\n";
     let template = (".github/pull_request_template.md", "## Risks\n");
     let team = polling_team_with(&[(".nexus.toml", rules), template]).await;
-    let (shop, desk) = (gitea.host(&team).await, &team.machines[DESK]);
+    let shop = gitea.host(&team).await;
+    let desk = &team.machines[DESK];
     shop.call(ADMIN, "POST contents/news.txt", json!({"content": "bmV3cwo="})).await;
     shop.call(ADMIN, &format!("PUT collaborators/{WORKER}"), json!({"permission": "read"})).await;
     let refused = desk.try_nexus(&["repo", "add", "shop", "--land", "pr"]).await;

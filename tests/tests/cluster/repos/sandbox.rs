@@ -200,7 +200,8 @@ async fn add_without_bubblewrap(machine: &Machine, options: &[&str]) {
 #[tokio::test(flavor = "multi_thread")]
 async fn tool_that_goes_missing_during_a_task_is_not_blamed_on_its_agent() {
     let team = team_with_clones(&[]).await;
-    let (desk, script) = (&team.machines[DESK], format!("{ADD_CART}; rm ~/bin/shoplint"));
+    let desk = &team.machines[DESK];
+    let script = format!("{ADD_CART}; rm ~/bin/shoplint");
     write_script(&desk.home().join("bin/shoplint"), "#!/bin/sh\n");
     add_without_bubblewrap(desk, &["--check", "shoplint"]).await;
     let id = team.add_task("Add a cart", &script, &[]).await;
@@ -257,7 +258,8 @@ async fn mistyped_setup_costs_one_turn_and_no_approval() {
 #[tokio::test(flavor = "multi_thread")]
 async fn unreachable_registry_pauses_the_worker_until_it_answers() {
     let team = team_with_clones(&[]).await;
-    let (desk, registry) = (&team.machines[DESK], tokio::net::TcpSocket::new_v4().unwrap());
+    let desk = &team.machines[DESK];
+    let registry = tokio::net::TcpSocket::new_v4().unwrap();
     registry.bind(([127, 0, 0, 7], 0).into()).unwrap();
     let host = registry.local_addr().unwrap().to_string();
     let setup = format!("curl -sSm 5 --proxytunnel http://{host}/");
@@ -292,9 +294,11 @@ async fn proxy_reaches_a_private_address_only_by_its_exact_name() {
         Ok(network) => TeamSetup::new(Link::Namespaces(network)),
         Err(why) => return skip("network namespaces, which need root and ip", why),
     };
-    let (hosts, wrapper) = (setup.folder().join("hosts"), setup.folder().join("nexus"));
+    let hosts = setup.folder().join("hosts");
+    let wrapper = setup.folder().join("nexus");
     write_file(&hosts, &HOSTS.map(|(address, name)| format!("{address} {name}\n")).concat());
-    let (hosts, binary) = (hosts.display(), command::binary());
+    let hosts = hosts.display();
+    let binary = command::binary();
     let start = format!("mount --bind {hosts} /etc/hosts && exec {} \"$@\"", binary.display());
     write_script(&wrapper, &format!("#!/bin/sh\nexec unshare --mount sh -c '{start}' - \"$@\""));
     setup.nodes[DESK].binary = Some(wrapper);
@@ -344,7 +348,8 @@ async fn secret_reaches_commands_only_when_passed_and_is_stored_nowhere_else() {
         let _stored = set(name, &format!("{VALUE}\r\n")).await.success();
     }
     assert_eq!(desk.node.nexus(&["secret", "list"]).await.stdout, "DATABASE_URL\nNPM_TOKEN\n");
-    let (check, expected) = ("echo $NPM_TOKEN:${#NPM_TOKEN}:$DATABASE_URL.", "[secret]:11:.");
+    let check = "echo $NPM_TOKEN:${#NPM_TOKEN}:$DATABASE_URL.";
+    let expected = "[secret]:11:.";
     assert_has(&output_of(desk, check, &["--pass-env=NPM_TOKEN"]).await, expected);
 
     desk.add_repository(&["--sandbox=false", "--agent=claude", "--max-agents=1"]).await;

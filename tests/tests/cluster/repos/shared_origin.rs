@@ -86,7 +86,9 @@ impl Entry {
 
     /// Asserts that the task has landed once, as one commit with exactly its change.
     async fn assert_landed(&self, team: &Team, is_pull_request: bool) {
-        let (id, mini, landed) = (&self.id, &team.machines[MINI], self.landed().unwrap());
+        let id = &self.id;
+        let mini = &team.machines[MINI];
+        let landed = self.landed().unwrap();
         let task = team.wait_for(id, "its commit", |task| task.code()["landed"] == landed).await;
         assert_eq!(task.stage(), "done", "task {id}");
         assert!(self.approved.contains(&task.commit()), "task {id}: {:?}", self.approved);
@@ -119,7 +121,8 @@ impl Phase<'_> {
     /// Adds a task. One in eight depends on the previous one, and copies its file.
     async fn add_task(&mut self) {
         let name = format!("{}-{}", self.mode, self.entries.len());
-        let (title, file) = (format!("Add {name}"), format!("{name}.txt"));
+        let title = format!("Add {name}");
+        let file = format!("{name}.txt");
         let mut input = json!({"title": title, "criteria": ["it works"], "project": PROJECT});
         let is_dependent = self.rng.below(8) == 0;
         let (print, line) = match self.entries.last().filter(|_| is_dependent) {
@@ -131,7 +134,8 @@ impl Phase<'_> {
         };
         let script = format!("tool sh -c '{print} > {file}'; {}", self.kills.agent.command());
         self.team.agent.set_script(&title, &script);
-        let (http, anna) = (self.team.available().node.http(), Caller::Other("person:anna".into()));
+        let http = self.team.available().node.http();
+        let anna = Caller::Other("person:anna".into());
         // The request id makes a retry safe just after a kill.
         let added = wait::until("a new task", TIMEOUT, async || {
             http.call_as(&anna, "create_task", input.clone(), Some(name.as_str())).await
@@ -166,14 +170,16 @@ impl Phase<'_> {
 
     /// Runs until all tasks have landed, and all machines are up.
     async fn land_tasks(&mut self) {
-        let (since, mut best) = (Instant::now(), 0);
+        let since = Instant::now();
+        let mut best = 0;
         let mut deadline = since + STALL_TIMEOUT;
         while self.entries.len() < TASKS || self.open().next().is_some() || self.kills.is_down() {
             let is_in_time = timeout_at(deadline, Box::pin(self.step())).await.is_ok();
             assert!(is_in_time, "no progress for {STALL_TIMEOUT:?}\n{}", self.describe_stall());
             let progress: usize = self.entries.iter().map(Entry::progress).sum();
             if progress > best {
-                (best, deadline) = (progress, Instant::now() + STALL_TIMEOUT);
+                best = progress;
+                deadline = Instant::now() + STALL_TIMEOUT;
                 eprintln!("{:>4} s, {}", since.elapsed().as_secs(), self.summary());
             }
         }
@@ -232,15 +238,18 @@ async fn fifty_tasks_land_once_despite_pushes_flakes_and_kills() {
     eprintln!("to repeat: NEXUS_TEST_SEED={seed} ops/test --repos 0");
     let Some(gitea) = Box::pin(Gitea::start()).await else { return };
     let mut team = Box::pin(polling_team()).await;
-    let (shop, mut has_reported_flake) = (Box::pin(gitea.host(&team)).await, false);
+    let shop = Box::pin(gitea.host(&team)).await;
+    let mut has_reported_flake = false;
     for (mode, pull_requests) in [("push", 0), ("pr", TASKS)] {
-        let (kills, mini) = (Kills::new(&team, &mut rng), &team.machines[MINI]);
+        let kills = Kills::new(&team, &mut rng);
+        let mini = &team.machines[MINI];
         let check = FlakyCheck::new(&team, mode, &kills.queue);
         let start = mini.git(&["rev-parse", "HEAD"]).await;
         let colleague = Colleague::new(mini, &shop.url, mode, Rng(rng.below(u64::MAX))).await;
         team.add_repository(&["--land", mode, "--check", &check.command(), "--max-agents=2"]).await;
 
-        let (rng, entries) = (Rng(rng.below(u64::MAX)), Vec::new());
+        let rng = Rng(rng.below(u64::MAX));
+        let entries = Vec::new();
         let mut phase =
             Phase { mode, team: &mut team, shop: &shop, rng, kills, colleague, entries };
         Box::pin(phase.land_tasks()).await;

@@ -43,7 +43,9 @@ impl PackFault {
 #[tokio::test(flavor = "multi_thread")]
 async fn push_is_refused_until_a_second_machine_takes_a_copy() {
     let team = Team::with_project(&[], &[]).await;
-    let (lap, mini, start) = (&team.machines[LAP], &team.machines[MINI], head(&team).await);
+    let lap = &team.machines[LAP];
+    let mini = &team.machines[MINI];
+    let start = head(&team).await;
     let faults = [DESK, MINI].map(|at| PackFault::inject(&team.machines[at]));
     let commit = lap.commit("Add a cart", &[("cart.txt", "cart\n")]).await;
 
@@ -112,7 +114,8 @@ async fn push_needs_no_second_copy_while_the_other_holder_is_offline() {
 #[tokio::test(flavor = "multi_thread")]
 async fn failed_fetch_is_retried_and_does_not_fail_the_task() {
     let team = Team::with_project(&[], &[]).await;
-    let (mini, fault) = (&team.machines[MINI], PackFault::inject(&team.machines[LAP]));
+    let mini = &team.machines[MINI];
+    let fault = PackFault::inject(&team.machines[LAP]);
     mini.commit("Add the news", &[("news.txt", "news\n")]).await;
     mini.git(&["push", "nexus", "main"]).await;
     let id = team.add_task("Copy the news", "cp news.txt copy.txt", &["--on", "lap"]).await;

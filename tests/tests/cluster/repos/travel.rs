@@ -90,7 +90,8 @@ async fn queued_changes_apply_once_and_an_outdated_approval_reaches_the_inbox() 
     team.wait_for(&tax, "a new result", |it| it.stage() == "review" && it.commit() != commits[1])
         .await;
     team.reconnect();
-    let (desk, lap) = (&team.machines[DESK], &team.machines[LAP]);
+    let desk = &team.machines[DESK];
+    let lap = &team.machines[LAP];
     wait_for_empty_queue(lap).await;
     let landed = team.wait_for_stage(&cart, "done").await;
     assert_eq!(landed.0["steps"].to_string().matches("Seen on the train").count(), 1);
@@ -117,7 +118,8 @@ async fn laptop_with_the_vote_works_alone_and_gives_it_back() {
     // A clean stop would usually hand the vote over.
     team.machines[LAP].node.terminate().await;
     team.machines[LAP].node.start(&[]).await;
-    let (desk, lap) = (&team.machines[DESK], &team.machines[LAP]);
+    let desk = &team.machines[DESK];
+    let lap = &team.machines[LAP];
     lap.nexus(&["task", "add", "Second stop"]).await;
     assert_has(&desk.nexus(&["task", "add", "At home", "--queue"]).await, "Not done yet");
     let refused = desk.node.nexus(&["away"]).await;

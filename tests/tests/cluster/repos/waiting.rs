@@ -107,7 +107,8 @@ async fn timeout_only_stops_watching() {
 #[tokio::test(flavor = "multi_thread")]
 async fn unshared_commits_are_named_and_the_printed_commands_work() {
     let team = Team::with_project(&[], &[]).await;
-    let (desk, lap) = (&team.machines[DESK], &team.machines[LAP]);
+    let desk = &team.machines[DESK];
+    let lap = &team.machines[LAP];
     team.agent.set_script("Cart", ADD_CART);
     desk.commit("Add the tax rate", &[("tax.txt", "19")]).await;
     let link = desk.try_nexus(&["open", "--json"]).await.success().json();
@@ -304,7 +305,8 @@ async fn warning_is_dismissed_for_one_person_and_a_review_is_not() {
 #[tokio::test(flavor = "multi_thread")]
 async fn dismissed_warning_returns_when_its_problem_occurs_again() {
     let team = Team::with_project(&[], &[]).await;
-    let (desk, lap) = (&team.machines[DESK], &team.machines[LAP]);
+    let desk = &team.machines[DESK];
+    let lap = &team.machines[LAP];
     let remove = ["repo", "remove", PROJECT];
     lap.nexus(&remove).await;
     team.machines[MINI].nexus(&remove).await;

@@ -25,7 +25,8 @@ async fn add_library(desk: &Machine) {
 async fn agent_and_check_get_setup_included_files_and_submodules() {
     let files = [(".gitignore", ".env\nbuilt\n"), (".worktreeinclude", ".env\n")];
     let team = team_with_clones(&files).await;
-    let (desk, mini) = (&team.machines[DESK], &team.machines[MINI]);
+    let desk = &team.machines[DESK];
+    let mini = &team.machines[MINI];
     add_library(desk).await;
     desk.commit("Use the library", &[(".env", "included\n")]).await;
     let read_all = "cat built .env library/library.txt";
@@ -58,7 +59,8 @@ async fn change_inside_a_submodule_goes_to_a_person_and_is_kept() {
 #[tokio::test(flavor = "multi_thread")]
 async fn task_waits_without_an_agent_for_a_submodule_that_its_check_needs() {
     let team = team_with_clones(&[]).await;
-    let (desk, lap) = (&team.machines[DESK], &team.machines[LAP]);
+    let desk = &team.machines[DESK];
+    let lap = &team.machines[LAP];
     add_library(desk).await;
     desk.commit("Use the library", &[]).await;
     team.add_repository(&["--check", "cat library/library.txt"]).await;
@@ -79,7 +81,8 @@ async fn commit_has_the_owners_identity_and_ssh_signature() {
         return skip("signed commits, which need ssh-keygen", error);
     }
     let team = Team::with_project(&[], &[]).await;
-    let (lap, mini) = (&team.machines[LAP], &team.machines[MINI]);
+    let lap = &team.machines[LAP];
+    let mini = &team.machines[MINI];
     let key = lap.home().join("signing-key");
     let mut generate = Command::new("ssh-keygen");
     generate.args(["-q", "-t", "ed25519", "-N", "", "-f"]).arg(&key);
@@ -163,7 +166,8 @@ async fn deleted_clone_is_reported_and_its_task_continues_in_a_new_one() {
 #[tokio::test(flavor = "multi_thread")]
 async fn idle_worker_without_its_clone_shows_on_other_machines_until_it_is_fixed() {
     let team = Team::with_project(&[], &[]).await;
-    let (desk, lap) = (&team.machines[DESK], &team.machines[LAP]);
+    let desk = &team.machines[DESK];
+    let lap = &team.machines[LAP];
     let moved = lap.home().join("moved");
     std::fs::rename(lap.clone_folder(), &moved).unwrap();
     // Any change of a worker makes all of them inspect themselves.

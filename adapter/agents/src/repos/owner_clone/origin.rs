@@ -61,7 +61,8 @@ impl OwnerClone {
         if !self.has_origin()? {
             return Ok(None);
         }
-        let (source, fetched) = (self.branch_reference(branch)?, format!("{FETCHED}/{branch}"));
+        let source = self.branch_reference(branch)?;
+        let fetched = format!("{FETCHED}/{branch}");
         match self.fetch(&format!("+{source}:{fetched}"), FETCH_TIMEOUT) {
             Err(GitError::Failed { stderr, .. }) if stderr.contains("couldn't find remote ref") => {
                 return Ok(None);
@@ -180,7 +181,8 @@ impl OwnerClone {
             return Ok(());
         }
         // A clone that has only fetched a commit from nexus lacks its objects.
-        let (git, stored) = (self.connecting(), replica.shared_folder().join("lfs"));
+        let git = self.connecting();
+        let stored = replica.shared_folder().join("lfs");
         let origin = self.origin_name()?;
         let needed = git.text(&["lfs", "push", "--dry-run", &origin, commit])?;
         for object in needed.lines().filter_map(|line| lfs_objects::path(line.split(' ').nth(1)?)) {
@@ -237,6 +239,7 @@ impl OwnerClone {
 
 /// Returns the commit of a reference on origin; empty if it does not exist.
 fn tip_on_origin(git: &Git, origin: &str, reference: &str) -> Result<String, GitError> {
-    let (listed, suffix) = (git.text(&["ls-remote", origin, reference])?, format!("\t{reference}"));
+    let listed = git.text(&["ls-remote", origin, reference])?;
+    let suffix = format!("\t{reference}");
     Ok(listed.lines().find_map(|line| line.strip_suffix(&suffix)).unwrap_or_default().to_owned())
 }

@@ -26,7 +26,8 @@ impl PullRequestRules {
         let why = "pull_requests must be a table: write [pull_requests] above its keys";
         let mut rules = Self::default();
         for (key, value) in value.as_table().ok_or(why)? {
-            let (key, value): (&str, _) = (key.get_ref(), value.get_ref());
+            let key: &str = key.get_ref();
+            let value = value.get_ref();
             check_place(key, "pull_requests")?;
             match key {
                 "branch_name" => {

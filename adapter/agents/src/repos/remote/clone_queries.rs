@@ -39,7 +39,8 @@ impl OwnerClone {
             PROJECT_FILE_BYTES_MAX,
         )?;
         if result.is_truncated {
-            let (name, limit) = (ProjectFile::NAME, PROJECT_FILE_BYTES_MAX);
+            let name = ProjectFile::NAME;
+            let limit = PROJECT_FILE_BYTES_MAX;
             return Err(GitError::Rejected(format!(
                 "{name} is over {limit} bytes: make it smaller"
             )));

@@ -23,7 +23,8 @@ fn share_level(from: &Path, to: &Path, levels_below: u8) -> io::Result<()> {
         if !entry.file_name().as_encoded_bytes().iter().all(u8::is_ascii_hexdigit) {
             continue;
         }
-        let (kind, target) = (entry.file_type()?, to.join(entry.file_name()));
+        let kind = entry.file_type()?;
+        let target = to.join(entry.file_name());
         let shared = match levels_below.checked_sub(1) {
             Some(levels) if kind.is_dir() => share_level(&entry.path(), &target, levels),
             None if kind.is_file() && !target.exists() => link_or_copy(&entry.path(), to, &target),

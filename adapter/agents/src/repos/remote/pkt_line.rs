@@ -13,7 +13,8 @@ const SECTION_BYTES_MAX: usize = 64 << 20;
 
 /// Reads the lines of one section, without their final newlines, and nothing after it.
 pub(super) fn read_section(input: &mut impl Read) -> io::Result<Vec<Vec<u8>>> {
-    let (mut lines, mut total) = (Vec::new(), 0);
+    let mut lines = Vec::new();
+    let mut total = 0;
     loop {
         let mut header = [0; HEADER_BYTES];
         input.read_exact(&mut header)?;

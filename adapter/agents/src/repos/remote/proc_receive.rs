@@ -85,7 +85,8 @@ fn parse_update(line: &[u8]) -> Option<RefUpdate> {
         let is_id = matches!(id.len(), 40 | 64) && id.bytes().all(|byte| byte.is_ascii_hexdigit());
         is_id.then(|| id.bytes().any(|digit| digit != b'0').then(|| id.to_ascii_lowercase()))
     };
-    let (from, to) = (object()?, object()?);
+    let from = object()?;
+    let to = object()?;
     let name = fields.next().filter(|name| !name.is_empty())?.to_vec();
     Some(RefUpdate { name, from: from.map(CommitId), to: to.map(CommitId) })
 }
@@ -95,7 +96,8 @@ mod tests {
     use super::*;
 
     fn read(greeting: &str, commands: &[Vec<u8>]) -> (io::Result<Push>, Vec<u8>) {
-        let (mut input, mut output) = (Vec::new(), Vec::new());
+        let mut input = Vec::new();
+        let mut output = Vec::new();
         write_section(&mut input, &[greeting.as_bytes().to_vec()]).unwrap();
         write_section(&mut input, commands).unwrap();
         (Push::read(&mut input.as_slice(), &mut output), output)
@@ -103,7 +105,8 @@ mod tests {
 
     #[test]
     fn push_is_parsed_and_answered_under_its_exact_names() {
-        let (zero, one) = ("0".repeat(40), "1".repeat(40));
+        let zero = "0".repeat(40);
+        let one = "1".repeat(40);
         let create = format!("{zero} {one} refs/heads/main").into_bytes();
         let delete = [format!("{one} {zero} refs/heads/").into_bytes(), vec![0xff]].concat();
         let (push, greeting) = read("version=1\0atomic push-options", &[create, delete]);

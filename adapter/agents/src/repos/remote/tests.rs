@@ -35,7 +35,8 @@ fn text(folder: &Path, arguments: &[&str]) -> String {
 
 fn fixture() -> Fixture {
     let root = tempfile::tempdir().unwrap();
-    let (clone, data) = (root.path().join("shop"), root.path().join("anna's 100%41 data"));
+    let clone = root.path().join("shop");
+    let data = root.path().join("anna's 100%41 data");
     // This stands for an older nexus, and hides any installed one from the launcher.
     write_script(&root.path().join("bin/nexus"), "#!/bin/sh\nexit 2\n").unwrap();
     fs::create_dir(&clone).unwrap();

@@ -52,7 +52,8 @@ impl Replica {
         let present = commits.iter().filter(|commit| !missing.contains(commit));
         let commits: BTreeSet<_> = present.chain(branches.values()).cloned().collect();
         let contents = Contents { commits: Vec::from_iter(commits), branches };
-        let (git, failed) = (self.git(), GitError::Interrupted);
+        let git = self.git();
+        let failed = GitError::Interrupted;
         write_line(to, &contents).and_then(|()| to.write_all(&[0; 8])).map_err(failed)?;
         let start = to.stream_position().map_err(failed)?;
         self.pack(&git, &contents.commits, &[], |pack| {
@@ -130,7 +131,9 @@ fn copy_folder(from: &Path, to: &Path, may_link: bool) -> io::Result<()> {
     fs::create_dir(to)?;
     for entry in fs::read_dir(from)? {
         let entry = entry?;
-        let (kind, source, target) = (entry.file_type()?, entry.path(), to.join(entry.file_name()));
+        let kind = entry.file_type()?;
+        let source = entry.path();
+        let target = to.join(entry.file_name());
         if kind.is_symlink() {
             symlink(fs::read_link(&source)?, &target)?;
         } else if kind.is_dir() {

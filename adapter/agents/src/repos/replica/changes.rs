@@ -30,7 +30,9 @@ impl Replica {
     /// # Errors
     /// If one of the commits is not here.
     pub fn change_id(&self, base: &CommitId, result: &CommitId) -> Result<String, GitError> {
-        let (git, base, result) = (self.git(), check_id(base)?, check_id(result)?);
+        let git = self.git();
+        let base = check_id(base)?;
+        let result = check_id(result)?;
         let diff = git.run(&["diff-tree", "-p", "-M", "--full-index", base, result])?;
         let id = git.run_with_input(&["hash-object", "--stdin"], &without_positions(&diff))?;
         Ok(String::from_utf8_lossy(&id).trim().to_owned())
@@ -83,12 +85,14 @@ impl Replica {
             Some(known) => range(known, tip)?,
             None => check_id(tip)?.to_string(),
         };
-        let (format, count) = ("--format=%H %P%x00%an %ae %at%x00%s", format!("-{count_max}"));
+        let count = format!("-{count_max}");
+        let format = "--format=%H %P%x00%an %ae %at%x00%s";
         let log = self.git().text(&["log", "--topo-order", format, &count, &range, "--"])?;
         let commits = log.lines().filter_map(|line| {
             let mut fields = line.split('\0');
             let mut ids = fields.next()?.split_ascii_whitespace().map(CommitId::from);
-            let (author, subject) = (fields.next()?.to_owned(), fields.next()?.to_owned());
+            let author = fields.next()?.to_owned();
+            let subject = fields.next()?.to_owned();
             Some(LoggedCommit { id: ids.next()?, parents: ids.collect(), author, subject })
         });
         Ok(commits.collect())

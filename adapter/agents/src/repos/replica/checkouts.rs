@@ -62,7 +62,8 @@ impl Replica {
             },
         };
         let own = Folder::open(workspace).and_then(|folder| folder.folder(Path::new(".git")));
-        let (own, objects) = (own.map_err(unusable)?, self.quarantine()?);
+        let own = own.map_err(unusable)?;
+        let objects = self.quarantine()?;
         share_objects(&own, objects.path()).map_err(unusable)?;
         let incoming = self.receive_from(&self.git_borrowing(objects.path()), &commits)?;
         self.accept_with(incoming, |file| file.open_below(&own))
@@ -143,7 +144,8 @@ fn share_objects(git_directory: &Folder, to: &Path) -> io::Result<()> {
     // Loose objects are in folders that are named by two digits.
     let has_objects = |name: &PathBuf| name.as_os_str() == "pack" || name.as_os_str().len() == 2;
     for name in objects.names()?.into_iter().filter(has_objects) {
-        let (folder, copy) = (objects.folder(&name)?, to.join(&name));
+        let folder = objects.folder(&name)?;
+        let copy = to.join(&name);
         fs::create_dir(&copy)?;
         for file in folder.names()? {
             match folder.share(&file, &copy.join(&file)) {

@@ -84,7 +84,8 @@ impl Replica {
         if garbage.is_empty() {
             return Ok(());
         }
-        let (objects, exported) = (self.objects(), self.exported_objects()?);
+        let objects = self.objects();
+        let exported = self.exported_objects()?;
         let mut old_packs = self.repack_without(&objects, &garbage)?;
         let export_lock = self.lock_export_for_erasure()?;
         if export_lock.is_some() {
@@ -218,7 +219,8 @@ impl Replica {
         is_wanted: impl Fn(&str) -> bool,
     ) -> Result<PathBuf, GitError> {
         let folder = self.quarantine()?;
-        let (path, packs) = (folder.path().join("ids"), to.join("pack"));
+        let path = folder.path().join("ids");
+        let packs = to.join("pack");
         let git = self.git().env("GIT_OBJECT_DIRECTORY", from);
         git.stream(&ALL_OBJECTS, &self.cancel, io::empty(), |ids| {
             write_wanted(ids, &is_wanted, &path).map_err(at(&path))
@@ -235,7 +237,8 @@ impl Replica {
     }
 
     fn delete_large_files(&self, garbage: &BTreeSet<String>) -> Result<(), GitError> {
-        let (git, storage) = (self.with_trash(self.git()), self.large_file_storage());
+        let git = self.with_trash(self.git());
+        let storage = self.large_file_storage();
         let found = git.run_with_input(&["cat-file", "--batch-check"], &lines(garbage))?;
         let found = String::from_utf8_lossy(&found);
         let blobs = found.lines().filter_map(|line| line.split_once(" blob "));

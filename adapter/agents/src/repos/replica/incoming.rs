@@ -98,7 +98,8 @@ impl Replica {
         option: Option<&str>,
     ) -> Result<Incoming, GitError> {
         commits.iter().try_for_each(|commit| check_id(commit).map(drop))?;
-        let (quarantine, erasures) = (self.quarantine()?, self.erasures());
+        let quarantine = self.quarantine()?;
+        let erasures = self.erasures();
         let git = self
             .git()
             .env("GIT_OBJECT_DIRECTORY", quarantine.path())
@@ -114,7 +115,8 @@ impl Replica {
         // The walk that finds the pointers also fails on any missing object.
         let mut large_files = self.large_files_in(&git, &lines(commits), &["--not", "--all"])?;
         large_files.retain(|file| self.open_large_file(file).is_none());
-        let (replica, commits) = (self.clone(), commits.to_vec());
+        let replica = self.clone();
+        let commits = commits.to_vec();
         Ok(Incoming { replica, quarantine, commits, large_files, erasures })
     }
 

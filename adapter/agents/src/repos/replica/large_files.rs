@@ -143,7 +143,9 @@ impl Replica {
 /// Parses the output of `git cat-file`: for each blob its size, its content and a newline.
 fn parse_batch(output: impl Read) -> io::Result<Vec<LargeFile>> {
     let mut output = BufReader::new(output);
-    let (mut files, mut header, mut blob) = (BTreeSet::new(), String::new(), Vec::new());
+    let mut files = BTreeSet::new();
+    let mut header = String::new();
+    let mut blob = Vec::new();
     while output.read_line(&mut header)? > 0 {
         // The line of a missing blob has no size, and no content follows it.
         if let Ok(bytes) = header.trim_end().parse::<u64>() {

@@ -78,7 +78,8 @@ pub struct TaskRefs {
 impl TaskRefs {
     /// Deletes the task's branches. Their commits stay under hidden refs.
     pub fn hide_branches(&mut self) {
-        (self.tip, self.is_withheld) = (None, true);
+        self.tip = None;
+        self.is_withheld = true;
         self.others.extend(self.rescued.drain(..).map(|(_, commit)| commit));
     }
 }
@@ -136,7 +137,9 @@ impl Replica {
     /// If git fails.
     pub fn follow(&self, log: &LoggedRefs) -> Result<Vec<CommitId>, GitError> {
         let log = &self.hide_dropped_bases(log)?;
-        let (refs, heads, mut wanted) = (self.refs()?, log.heads(), log.wanted());
+        let refs = self.refs()?;
+        let heads = log.heads();
+        let mut wanted = log.wanted();
         let commits: Vec<_> = wanted.values().chain(heads.values()).cloned().collect();
         let missing = self.missing_given(&refs, &commits)?;
         let marker = self.folder.join(CLUSTER);

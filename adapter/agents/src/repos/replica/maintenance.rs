@@ -87,7 +87,8 @@ impl Replica {
         if old.is_empty() {
             return Ok(());
         }
-        let (git, folder) = (self.git(), self.quarantine()?);
+        let git = self.git();
+        let folder = self.quarantine()?;
         let path = folder.path().join("blobs");
         let list = ["cat-file", "--batch-all-objects", "--unordered", "--batch-check"];
         git.stream(&list, &self.cancel, io::empty(), |objects| {

@@ -25,7 +25,8 @@ impl Replica {
             return self.write_diff(base, result, to);
         };
         let (git, _index) = self.git().with_index(None)?;
-        let (in_base, in_result) = (git.tree(check_id(base)?)?, git.tree(check_id(result)?)?);
+        let in_base = git.tree(check_id(base)?)?;
+        let in_result = git.tree(check_id(result)?)?;
         let mut entries = Vec::new();
         for Change { path, old, new, .. } in
             index::changes(&git, check_id(old_base)?, check_id(old_result)?)?

@@ -27,7 +27,8 @@ impl Replica {
         commit: &CommitId,
         owner: &OwnerClone,
     ) -> Result<CommitId, GitError> {
-        let (mut git, settings) = (self.git().inherit(&["GIT_AUTHOR_DATE"]), owner.settings()?);
+        let mut git = self.git().inherit(&["GIT_AUTHOR_DATE"]);
+        let settings = owner.settings()?;
         let author = settings.last(&["user.name"]).zip(settings.last(&["user.email"]));
         if let Some((name, email)) = author {
             git = git.env("GIT_AUTHOR_NAME", name).env("GIT_AUTHOR_EMAIL", email);

@@ -148,7 +148,8 @@ fn now() -> u64 {
 fn queries_work_with_both_hash_algorithms() {
     for format in ["--object-format=sha1", "--object-format=sha256"] {
         let fixture = Fixture::with_format(format);
-        let (replica, first) = (&fixture.replica, &fixture.first);
+        let replica = &fixture.replica;
+        let first = &fixture.first;
         let left = fixture.commit(first, &[("a [*].txt", b"left\n")]);
         let right = fixture.commit(first, &[("b.txt", b"right\n")]);
         assert!(replica.is_ancestor(first, &left).unwrap());
@@ -167,7 +168,8 @@ fn queries_work_with_both_hash_algorithms() {
 #[test]
 fn checkpoint_sends_only_what_the_previous_one_lacks() {
     let fixture = Fixture::new();
-    let (other, big) = (fixture.second_replica(), noise(200_000));
+    let other = fixture.second_replica();
+    let big = noise(200_000);
     let one = fixture.commit(&fixture.first, &[("big", &big)]);
     assert!(fixture.send(&other, &one) > big.len());
     let two = fixture.commit(&fixture.first, &[("big", &big), ("new.txt", b"new\n")]);
@@ -228,9 +230,11 @@ fn import_takes_no_objects_from_another_replica() {
     let fixture = Fixture::new();
     let secret = fixture.commit(&fixture.first, &[("secret.txt", b"two\n")]);
     isolated(fixture.root.path()).run(&["init", "-q", "workspace"]).unwrap();
-    let (workspace, other) = (fixture.root.path().join("workspace"), fixture.second_replica());
+    let workspace = fixture.root.path().join("workspace");
+    let other = fixture.second_replica();
     let own = commit_in(&workspace, None, &[("own.txt", b"three\n")]);
-    let (objects, borrowed) = (workspace.join(".git/objects"), fixture.replica.objects());
+    let objects = workspace.join(".git/objects");
+    let borrowed = fixture.replica.objects();
     fs::write(objects.join("info/alternates"), borrowed.to_str().unwrap()).unwrap();
 
     let error = other.import(&workspace, &secret).unwrap_err();
@@ -248,7 +252,8 @@ fn import_takes_no_objects_from_another_replica() {
 #[test]
 fn import_from_an_agent_takes_large_files_only_from_its_own_folder() {
     let fixture = Fixture::new();
-    let (own, elsewhere) = (fixture.clone.join(".git/lfs"), fixture.root.path().join("private"));
+    let own = fixture.clone.join(".git/lfs");
+    let elsewhere = fixture.root.path().join("private");
     let is_imported = |(commit, path): (CommitId, PathBuf)| {
         fixture.replica.import_own(&fixture.clone, &commit).unwrap();
         fixture.replica.folder.join(path).exists()
@@ -328,7 +333,8 @@ fn generated_files_are_those_that_the_given_commit_marks() {
 #[test]
 fn refs_follow_the_log_and_unmerged_branches_stay() {
     let fixture = Fixture::new();
-    let (replica, first) = (&fixture.replica, &fixture.first);
+    let replica = &fixture.replica;
+    let first = &fixture.first;
     let landed = fixture.commit(first, &[("b.txt", b"landed\n")]);
     let cancelled = fixture.commit(first, &[("c.txt", b"cancelled\n")]);
     let absent = CommitId("1".repeat(40));
@@ -407,7 +413,8 @@ fn archive_has_branches_and_large_files_but_no_sessions() {
     let mut log = fixture.log(&head, &[(1, &expired)]);
     log.tasks.insert(TaskId(2), TaskRefs { session: Some(session.clone()), ..TaskRefs::default() });
     fixture.replica.follow(&log).unwrap();
-    let (path, absent) = (fixture.root.path().join("archive"), "0123456789".repeat(4));
+    let path = fixture.root.path().join("archive");
+    let absent = "0123456789".repeat(4);
     let commits = [checkpoint.clone(), CommitId(absent.clone())];
     let left_out = fixture.replica.write_archive(&commits, &mut File::create(&path).unwrap());
     assert_eq!(left_out.unwrap(), [absent]);

@@ -39,10 +39,13 @@ pub(super) fn split(part: &Part, from: u64, folder: &Path) -> Result<Vec<String>
     // A secret can span two chunks.
     let margin = redactor.longest() as u64;
     let size = |bytes: u64| usize::try_from(bytes).unwrap_or_default();
-    let (prefix, mut offset, mut names) = (hash(part.name.as_bytes()), from, Vec::new());
+    let prefix = hash(part.name.as_bytes());
+    let mut offset = from;
+    let mut names = Vec::new();
     while offset < part.bytes {
         let name = format!("{prefix}/{:08x}/{offset:012x}", offset / GROUP_BYTES);
-        let (path, bytes) = (folder.join(&name), CHUNK_BYTES_MAX.min(part.bytes - offset));
+        let path = folder.join(&name);
+        let bytes = CHUNK_BYTES_MAX.min(part.bytes - offset);
         let start = offset.saturating_sub(margin);
         let mut chunk = vec![0; size(part.bytes.min(offset + bytes + margin) - start)];
         file.read_exact_at(&mut chunk, start).map_err(at(&part.path))?;
@@ -83,7 +86,8 @@ pub(super) fn join(
     let chunks = chunks.ok_or_else(incomplete)?;
     // The agents keep their session files private too.
     let file = File::options().write(true).create_new(true).mode(0o600).open(to);
-    let (mut file, mut written) = (file.map_err(at(to))?, 0);
+    let mut file = file.map_err(at(to))?;
+    let mut written = 0;
     let is_near = |one: &(u64, String), next: &(u64, String)| {
         one.0 / CHUNK_BYTES_MAX == next.0 / CHUNK_BYTES_MAX
     };

@@ -141,7 +141,8 @@ impl AgentGit<'_> {
 
     /// Deletes the git directory. A crash leaves it whole or gone.
     pub(super) fn remove(self) -> Result<(), GitError> {
-        let (directory, trash) = (self.directory(), self.0.directory.join("trash"));
+        let directory = self.directory();
+        let trash = self.0.directory.join("trash");
         files::remove(&trash)?;
         if files::exists(&directory) {
             fs::rename(&directory, &trash).map_err(at(&directory))?;

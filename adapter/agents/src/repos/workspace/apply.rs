@@ -60,8 +60,8 @@ impl Workspace {
         let _commands = self.exclude_commands()?;
         self.check_commit(base)?;
         self.check_commit(result)?;
-        let (branch, onto) =
-            (self.private.required(Record::Branch)?, self.private.commit(Record::Base)?);
+        let branch = self.private.required(Record::Branch)?;
+        let onto = self.private.commit(Record::Base)?;
         self.configure(result)?;
         self.private.set_head(&branch, &onto)?;
         // After a crash, this would add a parent to another task's commit.

@@ -38,8 +38,10 @@ impl Replica {
     /// Returns the git directories of a workspace, or of one that was set aside. Any other folder
     /// has none.
     pub(crate) fn borrowers_in(&self, folder: &Path) -> Result<Vec<Borrower>, GitError> {
-        let (private, borrowed) = (private_git_of(folder.to_owned()), borrowed_folder(folder));
-        let (is_set_aside, mut borrowers) = (borrowed.is_none(), Vec::new());
+        let private = private_git_of(folder.to_owned());
+        let borrowed = borrowed_folder(folder);
+        let is_set_aside = borrowed.is_none();
+        let mut borrowers = Vec::new();
         if let Some(shared) = borrowed {
             if shared.parent().and_then(Path::file_name) != self.folder().file_name() {
                 return Ok(borrowers);

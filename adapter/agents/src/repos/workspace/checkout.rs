@@ -174,7 +174,8 @@ impl Workspace {
 
     /// Clears away an interrupted creation or removal. It deletes no files of unknown origin.
     fn make_empty_folder(&self) -> Result<Vec<String>, GitError> {
-        let (folder, mut notes) = (self.folder(), Vec::new());
+        let folder = self.folder();
+        let mut notes = Vec::new();
         if self.private.has(Record::Creating) {
             files::remove(folder)?;
         } else if let Some(aside) = self.private.text(Record::Removing)? {

@@ -80,7 +80,8 @@ impl Workspace {
             return Ok(Committed::Refused(why));
         }
         let mut notes = Vec::new();
-        let (git, branch) = (self.private.git(), self.private.required(Record::Branch)?);
+        let git = self.private.git();
+        let branch = self.private.required(Record::Branch)?;
         self.private.set_head(&branch, &parent)?;
         if !index::changes(&git, &parent, &tree)?.is_empty() {
             let chosen = self.chosen_message()?;
@@ -183,7 +184,8 @@ impl Workspace {
         parent: &CommitId,
         commit: &CommitId,
     ) -> Result<Option<Committed>, GitError> {
-        let (git, included) = (self.private.git(), self.included()?);
+        let git = self.private.git();
+        let included = self.included()?;
         let changes = index::changes(&git, parent, commit)?;
         let mut paths = changes.iter().map(|change| &change.path);
         if let Some(names) = listed(paths.clone().filter(|path| included.contains(*path))) {

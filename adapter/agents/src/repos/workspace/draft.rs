@@ -70,8 +70,10 @@ impl Workspace {
         if paths.is_empty() {
             return Ok(());
         }
-        let (git, mut draft) = (self.private.git(), self.draft()?);
-        let (ours, theirs) = (git.tree(ours)?, git.tree(theirs)?);
+        let git = self.private.git();
+        let mut draft = self.draft()?;
+        let ours = git.tree(ours)?;
+        let theirs = git.tree(theirs)?;
         for path in paths {
             let name = path.to_string_lossy().into_owned();
             // This is the version that git leaves in the folder if it cannot write markers.

@@ -33,7 +33,8 @@ pub(super) fn export(
     let link = private.directory.join("objects");
     let borrowed = link.canonicalize().map_err(at(&link))?;
     let folder = folder_for(replica, &borrowed);
-    let (objects, tips) = (folder.join("objects"), folder.join(TIPS));
+    let objects = folder.join("objects");
+    let tips = folder.join(TIPS);
     let packs = objects.join("pack");
     fs::create_dir_all(&packs).map_err(at(&packs))?;
     let lock = File::options().append(true).create(true).open(&tips).map_err(at(&tips))?;

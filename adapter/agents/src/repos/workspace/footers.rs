@@ -14,7 +14,8 @@ impl Footers {
     pub(super) fn take_from(&mut self, message: &str) -> String {
         let lines: Vec<_> = message.trim().lines().map(str::trim_end).collect();
         let closing = closing_footers(&lines);
-        let (mut text, mut found) = (Vec::new(), Vec::<String>::new());
+        let mut text = Vec::new();
+        let mut found = Vec::<String>::new();
         let mut is_in_footer = false;
         for (at, line) in lines.into_iter().enumerate() {
             // A subject such as "fix: tax" looks like a trailer.
@@ -56,7 +57,9 @@ impl Footers {
 /// Returns the indexes of the lines that begin a footer, and that only footers follow.
 fn closing_footers(lines: &[&str]) -> Vec<usize> {
     let breaking = lines.iter().position(|line| is_breaking(line));
-    let (mut found, mut unsure, mut is_closing) = (Vec::new(), Vec::new(), true);
+    let mut found = Vec::new();
+    let mut unsure = Vec::new();
+    let mut is_closing = true;
     for (at, (before, line)) in lines.iter().zip(lines.iter().skip(1)).enumerate().rev() {
         // Any text after this line was its value.
         is_closing |= is_breaking(line);
@@ -119,7 +122,8 @@ fn is_indented(line: &str) -> bool {
 
 /// Compares footers without regard to case and line breaks.
 fn is_same(one: &str, other: &str) -> bool {
-    let (one, other) = (one.split_whitespace(), other.split_whitespace());
+    let one = one.split_whitespace();
+    let other = other.split_whitespace();
     one.map(str::to_lowercase).eq(other.map(str::to_lowercase))
 }
 

@@ -65,7 +65,8 @@ impl Workspace {
         fs::create_dir(to)?;
         for entry in fs::read_dir(from)? {
             let entry = entry?;
-            let (path, copy) = (entry.path(), to.join(entry.file_name()));
+            let path = entry.path();
+            let copy = to.join(entry.file_name());
             if let Some(script) = self.same_script(&path, folder) {
                 std::os::unix::fs::symlink(script, copy)?;
             } else if path.is_file() {

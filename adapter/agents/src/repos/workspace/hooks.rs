@@ -114,7 +114,8 @@ impl Workspace {
         git.init(&self.owner, parent)?;
         git.copy_index(&self.private.index())?;
         git.set_head(Some(&self.private.required(Record::Branch)?), parent)?;
-        let (source, target) = (git.directory(), GIT_DIRECTORY.into());
+        let source = git.directory();
+        let target = GIT_DIRECTORY.into();
         executor.add_mount(Mount { source, target, is_writable: true });
         executor.start().map_err(GitError::Run)
     }
@@ -204,7 +205,8 @@ fn failed_hook(trace: &[u8]) -> Option<(&'static str, i32)> {
     }
     let lines = trace.split(|byte| *byte == b'\n');
     let mut lines = lines.filter_map(|line| serde_json::from_slice::<Line>(line).ok());
-    let (commit, mut running) = (lines.next()?.sid, None);
+    let commit = lines.next()?.sid;
+    let mut running = None;
     for line in lines.filter(|line| line.sid == commit) {
         match (line.event.as_str(), running) {
             ("child_start", _) => running = HOOKS.into_iter().find(|name| *name == line.hook_name),

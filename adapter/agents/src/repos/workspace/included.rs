@@ -41,7 +41,8 @@ impl Workspace {
     /// Copies the files, and deletes earlier copies that the owner has since removed. Returns a
     /// sentence on the files that were left out.
     pub(super) fn copy_included(&self) -> Result<Option<String>, GitError> {
-        let (mut wanted, earlier) = (self.find_included()?, self.included()?);
+        let mut wanted = self.find_included()?;
+        let earlier = self.included()?;
         if wanted.is_empty() && earlier.is_empty() {
             return Ok(None);
         }
@@ -139,7 +140,8 @@ impl Workspace {
 
     /// Copies one file; returns false if a link or a folder is in its way.
     fn copy_from_owner(&self, name: &Path) -> Result<bool, GitError> {
-        let (from, to) = (self.owner.root().join(name), self.folder().join(name));
+        let from = self.owner.root().join(name);
+        let to = self.folder().join(name);
         if !files::create_parents(self.folder(), name)? || is_folder(&to) {
             return Ok(false);
         }

@@ -133,7 +133,8 @@ impl Workspace {
                 return Err(self.refused("its hooks have no container or sandbox: try again"));
             }
             Executor::Sandbox(sandbox) => {
-                (sandbox.network_log, sandbox.lock) = (Some(state.join(NETWORK_LOG)), Some(lock));
+                sandbox.network_log = Some(state.join(NETWORK_LOG));
+                sandbox.lock = Some(lock);
                 sandbox.workspace = Some(SandboxWorkspace {
                     folder: folder.clone(),
                     own: state.join(SANDBOX_HOME),
@@ -146,7 +147,8 @@ impl Workspace {
                 sandbox.rules.paths.extend(keys.map(|keys| keys.display().to_string()));
             }
             Executor::Container(container) => {
-                (container.home, container.lock) = (Some(state.join(HOME)), Some(lock));
+                container.home = Some(state.join(HOME));
+                container.lock = Some(lock);
             }
         }
         executor.add_mount(Mount { source: folder.clone(), target: folder, is_writable: true });
@@ -164,7 +166,8 @@ impl Workspace {
 
     /// Returns the commits and the staged files to which the node has pointed the agent's git.
     fn needed_objects(&self) -> Result<Vec<String>, GitError> {
-        let (git, base) = (self.private.git(), self.private.commit(Record::Base)?);
+        let git = self.private.git();
+        let base = self.private.commit(Record::Base)?;
         let mut needed = vec![self.private.required(Record::Saved)?];
         needed.push(git.text(&["rev-parse", "--verify", "HEAD"])?);
         needed.extend(self.replica.target()?.map(|(_, tip)| tip.0));

@@ -20,7 +20,8 @@ pub(super) fn fill(
     owner: &OwnerClone,
     commit: &CommitId,
 ) -> Result<Option<String>, GitError> {
-    let (git, storage) = (private.git(), private.directory.join("lfs"));
+    let git = private.git();
+    let storage = private.directory.join("lfs");
     let object_of = |name: &Path| {
         files::has_real_parents(&private.folder, name)
             .then(|| object(&private.folder.join(name)))?

@@ -91,7 +91,8 @@ fn with_new_conflicts(
     commit: &str,
     suspects: Vec<Suspect>,
 ) -> Result<Vec<Suspect>, GitError> {
-    let (entries, mut kept) = (git.tree(commit)?, Vec::new());
+    let entries = git.tree(commit)?;
+    let mut kept = Vec::new();
     for suspect in suspects {
         let before = match entries.get(&suspect.path) {
             Some(entry) => {

@@ -109,7 +109,8 @@ impl Workspace {
         tree: &str,
         message: &str,
     ) -> Result<(), GitError> {
-        let (git, branch) = (self.private.git(), self.private.required(Record::Branch)?);
+        let git = self.private.git();
+        let branch = self.private.required(Record::Branch)?;
         // Two children of the old base have it as their merge base.
         let ours = self.commit_tree(tree, &[old], BEFORE_MERGE)?;
         let theirs = self.commit_tree(&format!("{new}^{{tree}}"), &[old], MERGE_MESSAGE)?;

@@ -72,7 +72,8 @@ impl Workspace {
         history: &History,
         base: &CommitId,
     ) -> Result<(Vec<Ref>, String), GitError> {
-        let (mut saved, mut lines) = (Vec::new(), String::new());
+        let mut saved = Vec::new();
+        let mut lines = String::new();
         let Some(git) = &history.git else { return Ok((saved, lines)) };
         let own = format!("{BRANCHES}{}", self.private.required(Record::Branch)?);
         let current = match history.rebased {
@@ -102,13 +103,15 @@ impl Workspace {
     /// Gives the agent the other work of a snapshot. Returns a sentence for each part that it
     /// lacks.
     pub(super) fn restore_other_work(&self, history: &History) -> Result<Vec<String>, GitError> {
-        let (agent, git) = (self.agent(), self.replica.git());
+        let agent = self.agent();
+        let git = self.replica.git();
         let lines = |start| history.other_work.lines().filter_map(move |it| it.strip_prefix(start));
         let is_valid = |name: &str| {
             name.starts_with("refs/")
                 && matches!(git.line(&["check-ref-format", name]), Ok(Some(_)))
         };
-        let (mut previous, mut stashes) = ("0".repeat(history.head.len()), Vec::new());
+        let mut previous = "0".repeat(history.head.len());
+        let mut stashes = Vec::new();
         let mut lost: Vec<String> = lines(LOST_LINE).map(str::to_owned).collect();
         for Ref { commit, name } in lines(REF_LINE).filter_map(parse) {
             if self.check_commit(&commit).is_err()

@@ -67,7 +67,9 @@ impl Workspace {
         let url = if url.starts_with("http") { without_credentials(&url) } else { url };
         let old = old.map_or_else(|| "0".repeat(commit.len()), CommitId::to_string);
         let input = format!("refs/heads/{CHECK_BRANCH} {commit} refs/heads/{branch} {old}");
-        let (input, hook, url) = (quoted(&input), quoted(&hook.to_string_lossy()), quoted(&url));
+        let input = quoted(&input);
+        let hook = quoted(&hook.to_string_lossy());
+        let url = quoted(&url);
         Ok((format!("echo {input} | {VARIABLES} {hook} origin {url}"), executor))
     }
 }

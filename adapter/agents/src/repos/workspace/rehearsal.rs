@@ -55,8 +55,10 @@ impl Workspace {
     /// # Errors
     /// If the workspace does not exist, or git or a write fails.
     pub fn break_sources(&self, commands: &str) -> Result<bool, GitError> {
-        let (_lock, _commands) = (self.open()?, self.exclude_commands()?);
-        let (root, mut has_any) = (self.folder(), false);
+        let _lock = self.open()?;
+        let _commands = self.exclude_commands()?;
+        let root = self.folder();
+        let mut has_any = false;
         for name in self.private.git().paths(&["ls-files", "-z"])? {
             let is_real = files::has_real_parents(root, &name) && files::is_file(&root.join(&name));
             if let Some(name) = name.to_str().filter(|it| is_real && is_source(it, commands)) {

@@ -40,7 +40,8 @@ impl Workspace {
     /// If the workspace does not exist, or git fails.
     pub fn work_before_setup(&self) -> Result<BTreeSet<PathBuf>, GitError> {
         let _lock = self.open()?;
-        let (root, disposable) = (self.folder(), self.disposable()?);
+        let root = self.folder();
+        let disposable = self.disposable()?;
         let disposable: BTreeSet<_> = records(&disposable).collect();
         let mut work = self.local_files()?;
         work.retain(|name| {
@@ -64,7 +65,8 @@ impl Workspace {
     /// # Errors
     /// If git fails.
     pub fn has_caches(&self) -> Result<bool, GitError> {
-        let (mut ignored, included) = (self.private.git().paths(&IGNORED)?, self.included()?);
+        let mut ignored = self.private.git().paths(&IGNORED)?;
+        let included = self.included()?;
         for (path, submodule) in submodules::checked_out(&self.private)? {
             ignored.extend(submodule.git().paths(&IGNORED)?.iter().map(|name| path.join(name)));
         }
@@ -116,7 +118,8 @@ impl Workspace {
 
     /// Returns the ignored files and folders with content that is not from `setup` or the owner.
     pub(super) fn ignored_work(&self) -> Result<Vec<PathBuf>, GitError> {
-        let (root, disposable) = (self.folder(), self.disposable()?);
+        let root = self.folder();
+        let disposable = self.disposable()?;
         let disposable: BTreeSet<_> = records(&disposable).collect();
         let is_work = |name: PathBuf| {
             !is_folder(&root.join(&name))
@@ -129,7 +132,8 @@ impl Workspace {
 
     /// Returns the changed files inside submodules, except the output of `setup`.
     pub(super) fn submodule_work(&self) -> Result<Vec<PathBuf>, GitError> {
-        let (root, disposable) = (self.folder(), self.disposable()?);
+        let root = self.folder();
+        let disposable = self.disposable()?;
         let disposable: BTreeSet<_> = records(&disposable).collect();
         // A deleted file has no fingerprint.
         let is_work = |name: PathBuf| {
@@ -170,7 +174,8 @@ impl Workspace {
         target: Option<&str>,
         aside: &mut SetAside,
     ) -> Result<(), GitError> {
-        let (git, agent) = (private.git(), AgentGit(private));
+        let git = private.git();
+        let agent = AgentGit(private);
         let saved = private.commit(Record::Saved)?;
         if agent.has_unsaved_work(&saved, target)? {
             aside.copy(&agent.directory(), Path::new(".git"))?;
@@ -190,7 +195,8 @@ impl Workspace {
 
     /// Deletes the files whose fingerprints still match, and the folders that this empties.
     fn delete_disposable(&self) -> Result<(), GitError> {
-        let (root, disposable) = (self.folder(), self.disposable()?);
+        let root = self.folder();
+        let disposable = self.disposable()?;
         for recorded in records(&disposable) {
             let name = recorded.splitn(2, |byte| *byte == b' ').nth(1).unwrap_or_default();
             let name = Path::new(OsStr::from_bytes(name));

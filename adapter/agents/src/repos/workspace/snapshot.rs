@@ -42,7 +42,8 @@ impl Workspace {
         };
         let (tree, withheld) = self.without_secrets(&base, self.stage(&base)?)?;
         let History { head, merge, rebased, .. } = self.import_history(&history, &base)?;
-        let (mut parents, mut message) = (Vec::new(), MESSAGE.to_owned());
+        let mut parents = Vec::new();
+        let mut message = MESSAGE.to_owned();
         for (role, commit) in
             [("head", Some(&head)), ("merge", merge.as_ref()), ("rebase", rebased.as_ref())]
         {

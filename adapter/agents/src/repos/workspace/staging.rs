@@ -39,7 +39,8 @@ impl Workspace {
     }
 
     fn try_stage(&self, base: &CommitId) -> Result<Staged, GitError> {
-        let (git, included) = (self.private.git(), self.included()?);
+        let git = self.private.git();
+        let included = self.included()?;
         let differences = Differences::find(&git, base)?.without(&included);
         let mut withheld = differences.secret_files(&git, base)?;
         differences.without(&withheld).stage(&git, self.pin_folder())?;
@@ -81,7 +82,9 @@ impl Workspace {
             return Ok(false);
         }
         let changes = parse_changes(&result.output);
-        let (mut entries, mut tracked, mut untracked) = (Vec::new(), Vec::new(), Vec::new());
+        let mut entries = Vec::new();
+        let mut tracked = Vec::new();
+        let mut untracked = Vec::new();
         for change in changes.iter().filter(|change| !included.contains(&change.path)) {
             let path = &change.path;
             match (&change.old, &change.new) {

@@ -86,7 +86,8 @@ pub(super) fn changed_files(
     parent: &PrivateGit,
     owner: &OwnerClone,
 ) -> Result<BTreeSet<PathBuf>, GitError> {
-    let (changed, mut found) = (changed(parent)?, BTreeSet::new());
+    let changed = changed(parent)?;
+    let mut found = BTreeSet::new();
     if changed.is_empty() {
         return Ok(found);
     }
@@ -151,7 +152,8 @@ pub(super) fn complete(
     let mut links = git.index()?;
     links.retain(|path, entry| entry.is_gitlink() && !changed.contains(path));
     for (path, entry) in &links {
-        let (submodule, source) = (private_git_of(parent, path), owner.submodule(path).ok());
+        let submodule = private_git_of(parent, path);
+        let source = owner.submodule(path).ok();
         let is_empty = !files::has_entries(&submodule.folder);
         match is_empty.then(|| check_out(parent, owner, path, &entry.id.as_str().into(), false)) {
             Some(Err(error)) if error.is_transient() => return Err(error),

@@ -86,7 +86,8 @@ impl Workspace {
     /// makes a mount point. The node's git still commits files in it.
     fn ignore_mount_point(&self) -> Result<(), GitError> {
         const RULE: &[u8] = b"\n/.claude/\n";
-        let (root, name) = (self.folder(), ".git/info/exclude");
+        let root = self.folder();
+        let name = ".git/info/exclude";
         if files::has_entries(&root.join(".claude"))
             || !files::has_real_parents(root, Path::new(name))
         {

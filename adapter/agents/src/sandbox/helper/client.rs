@@ -26,7 +26,9 @@ impl Request {
     /// Runs the command, and returns its exit code.
     pub(super) fn run(&self, socket: &str) -> io::Result<u8> {
         let mut server = UnixStream::connect(socket)?;
-        let (input, output, errors) = (io::stdin(), io::stdout(), io::stderr());
+        let input = io::stdin();
+        let output = io::stdout();
+        let errors = io::stderr();
         let streams = [input.as_fd(), output.as_fd(), errors.as_fd()];
         let mut space = [MaybeUninit::uninit(); rustix::cmsg_space!(ScmRights(3))];
         let mut control = SendAncillaryBuffer::new(&mut space);

@@ -42,7 +42,8 @@ fn listening() -> BTreeSet<u16> {
 fn parse(table: &str) -> BTreeSet<u16> {
     let port = |line: &str| {
         let mut fields = line.split_whitespace().skip(1).step_by(2);
-        let (address, state) = (fields.next()?, fields.next()?);
+        let address = fields.next()?;
+        let state = fields.next()?;
         u16::from_str_radix(address.rsplit_once(':')?.1, 16).ok().filter(|_| state == LISTENING)
     };
     table.lines().filter_map(port).collect()

@@ -38,7 +38,8 @@ pub(super) fn serve(mut client: UnixStream, plan: &Plan) -> io::Result<()> {
     let Some(Request { host, port, head }) = parse(&read_head(&mut client)?) else {
         return respond(&client, "400 Bad Request", "this is the proxy of a nexus sandbox");
     };
-    let (rule, address) = (rule_for(&host, port), format!("{host}:{port}"));
+    let rule = rule_for(&host, port);
+    let address = format!("{host}:{port}");
     let record =
         |host, tried| plan.network_log.as_ref().map(|it| NetworkLog::append(it, host, tried));
     // The lookup of a name that is not allowed would carry data out.
@@ -111,11 +112,13 @@ fn parse(bytes: &[u8]) -> Option<Request> {
     let mut headers = [httparse::EMPTY_HEADER; HEADERS_MAX];
     let mut request = httparse::Request::new(&mut headers);
     request.parse(bytes).ok().filter(httparse::Status::is_complete)?;
-    let (method, target) = (request.method?, request.path?);
+    let method = request.method?;
+    let target = request.path?;
     let is_tunnel = method == "CONNECT";
     let url = Url::parse(&format!("{}{target}", if is_tunnel { "http://" } else { "" })).ok();
     let url = url.filter(|url| url.scheme() == "http")?;
-    let (host, port) = (host_of(&url)?.to_owned(), url.port_or_known_default()?);
+    let host = host_of(&url)?.to_owned();
+    let port = url.port_or_known_default()?;
     let query = url.query().map(|query| format!("?{query}")).unwrap_or_default();
     // The client's next request may be for another host, so it needs a new connection.
     let start = format!("{method} {}{query} HTTP/1.1\r\nConnection: close\r\n", url.path());
@@ -132,7 +135,8 @@ fn parse(bytes: &[u8]) -> Option<Request> {
 
 /// Reads the head of a message, and no byte beyond it.
 fn read_head(stream: &mut impl Read) -> io::Result<Vec<u8>> {
-    let (mut head, mut byte) = (Vec::new(), [0]);
+    let mut head = Vec::new();
+    let mut byte = [0];
     while !head.ends_with(b"\r\n\r\n") && head.len() < HEAD_BYTES_MAX {
         stream.read_exact(&mut byte)?;
         head.extend(byte);

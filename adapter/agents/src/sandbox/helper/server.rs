@@ -73,7 +73,8 @@ pub(super) fn run() -> io::Result<u8> {
     });
     let service = service.transpose()?;
     let listener = UnixListener::from(io::stdin().as_fd().try_clone_to_owned()?);
-    let (services, earlier_ports) = (OnceLock::new(), OnceLock::new());
+    let services = OnceLock::new();
+    let earlier_ports = OnceLock::new();
     let server = Arc::new(Server { inside, services, paths, earlier_ports });
     let shared = Arc::clone(&server);
     serve_each(move || listener.accept(), move |(client, _)| serve(client, &shared));
@@ -112,7 +113,8 @@ fn forward(port: u16, address: Option<String>) -> io::Result<()> {
 
 fn serve(client: UnixStream, server: &Server) -> io::Result<()> {
     let mut space = [MaybeUninit::uninit(); rustix::cmsg_space!(ScmRights(3))];
-    let (mut kind, mut control) = ([0], RecvAncillaryBuffer::new(&mut space));
+    let mut kind = [0];
+    let mut control = RecvAncillaryBuffer::new(&mut space);
     recvmsg(&client, &mut [IoSliceMut::new(&mut kind)], &mut control, platform::RECEIVE_FILES)?;
     if kind == [TO_SERVICE] {
         server.services.wait();
@@ -181,7 +183,8 @@ fn run_command(
     drop((command, errors));
     // The reader of an agent's command waits for the end of its output.
     let report = Some(report).filter(|_| server.inside.requires_services);
-    let (group, has_exited) = (Pid::from_child(&child), &AtomicBool::new(false));
+    let group = Pid::from_child(&child);
+    let has_exited = &AtomicBool::new(false);
     thread::scope(|scope| {
         scope.spawn(move || {
             if client.read_exact(&mut [0]).is_err() && !has_exited.load(Ordering::SeqCst) {

@@ -35,10 +35,12 @@ fn supervise(folder: &Path, program: &[String]) -> io::Result<u8> {
     let plan: Arc<Plan> = Arc::new(serde_json::from_slice(&fs::read(PLAN_FILE)?)?);
     let lock = plan.lock.as_ref().map(File::create).transpose()?;
     lock.as_ref().map_or(Ok(()), File::lock_shared)?;
-    let (listener, rules) = (UnixListener::bind(PROXY_FILE)?, Arc::clone(&plan));
+    let listener = UnixListener::bind(PROXY_FILE)?;
+    let rules = Arc::clone(&plan);
     serve_each(move || listener.accept(), move |(client, _)| proxy::serve(client, &rules));
     let mut server = start_server(&plan)?;
-    let (reports, rules) = (server.stdout.take(), Arc::clone(&plan));
+    let reports = server.stdout.take();
+    let rules = Arc::clone(&plan);
     let recorder = thread::spawn(move || reports.map(|reports| watch::record(reports, &rules)));
     let Some(mounts) = &plan.agent else {
         let request = Request { program: program.into(), folder: folder.into(), variables: vec![] };

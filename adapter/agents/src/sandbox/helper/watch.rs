@@ -54,8 +54,10 @@ impl Paths {
     /// Watches this thread, and the threads and processes that it starts from now on. On a system
     /// that cannot do that, commands run all the same.
     pub(super) fn watch(inside: &Inside) -> Self {
-        let (paths, (sender, receiver)) = (Self::default(), mpsc::channel::<Watcher>());
-        let (seen, with_files) = (paths.clone(), inside.watches_files);
+        let paths = Self::default();
+        let (sender, receiver) = mpsc::channel::<Watcher>();
+        let seen = paths.clone();
+        let with_files = inside.watches_files;
         let allowed = inside.forwarded.iter().map(|(_, port)| *port).chain([PROXY_PORT, DNS_PORT]);
         let mut ports = BTreeSet::from_iter(allowed.map(|port| (port, false)));
         let mut report = move |call| match call {
@@ -114,8 +116,10 @@ fn without_dots(path: &Path) -> PathBuf {
 
 /// Records what the server has seen and the host has, until the server ends.
 pub(super) fn record(server: impl Read, plan: &Plan) -> io::Result<()> {
-    let (mut server, mut line) = (BufReader::new(server), Vec::new());
-    let (mut listening, mut counts) = (None, BTreeMap::<PathBuf, usize>::new());
+    let mut server = BufReader::new(server);
+    let mut line = Vec::new();
+    let mut listening = None;
+    let mut counts = BTreeMap::<PathBuf, usize>::new();
     loop {
         line.clear();
         if (&mut server).take(LINE_BYTES_MAX).read_until(b'\n', &mut line)? == 0 {

@@ -65,8 +65,10 @@ impl Filter {
         mut each: impl FnMut(u64, &[u8]),
     ) -> io::Result<bool> {
         // The unfinished line at the end of the last block, and the position after it.
-        let (mut rest, mut at) = (Vec::new(), from);
-        let (mut is_overlong, mut is_missed) = (false, false);
+        let mut rest = Vec::new();
+        let mut at = from;
+        let mut is_overlong = false;
+        let mut is_missed = false;
         loop {
             let block = input.fill_buf()?;
             let first = memchr(b'\n', block).map(|end| end + 1);
@@ -160,7 +162,8 @@ fn patterns(anchor: &str) -> BTreeSet<Vec<u8>> {
     let mut spellings = BTreeSet::from([(Vec::new(), anchor)]);
     let mut escapes = BTreeSet::new();
     for length in 0..SPELLING_CHARS_MAX {
-        let (mut longer, mut shortened) = (BTreeSet::new(), BTreeSet::new());
+        let mut longer = BTreeSet::new();
+        let mut shortened = BTreeSet::new();
         let mut letters = BTreeSet::new();
         for (begun, rest) in &spellings {
             if rest.is_empty() {
@@ -216,8 +219,8 @@ mod tests {
          😀\"\\\\/<&:._\t-]{1,12}|\\PC{1,8}";
 
     fn candidates(word: &str, file: &str, block_bytes: usize) -> Vec<(u64, String)> {
-        let (mut found, input) =
-            (Vec::new(), BufReader::with_capacity(block_bytes, file.as_bytes()));
+        let mut found = Vec::new();
+        let input = BufReader::with_capacity(block_bytes, file.as_bytes());
         let each = |at, line: &[u8]| found.push((at, String::from_utf8_lossy(line).into_owned()));
         assert!(!Filter::new(&fold(word)).lines(input, 0, each).unwrap());
         found

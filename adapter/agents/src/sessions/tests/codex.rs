@@ -144,7 +144,8 @@ fn old_and_new_turn_event_names_set_the_status() {
 
 #[test]
 fn a_history_only_parent_is_read_only_through_its_fork() {
-    let (home, parent) = (Home::new(), lines(&loom()));
+    let home = Home::new();
+    let parent = lines(&loom());
     let base = json!({"history_base": {"thread_id": ID, "end_byte_offset": parent.len()}});
     let fork = lines(&[codex("session_meta", &base), item("user", "dye it")]);
     home.write(FILE, parent, 1);
@@ -179,7 +180,8 @@ fn context_injected_by_codex_is_hidden() {
 #[test]
 fn steps_belong_to_the_agents_message_before_them_or_else_to_its_next() {
     let home = Home::new();
-    let (user, agent) = (|text| item("user", text), |text| item("assistant", text));
+    let user = |text| item("user", text);
+    let agent = |text| item("assistant", text);
     let first = [meta(), user("go"), runs("a"), runs("b"), agent("I look."), runs("c"), runs("d")];
     let stopped =
         [agent("Done."), user("more"), runs("lost"), user("on"), agent("Yes."), runs("e")];

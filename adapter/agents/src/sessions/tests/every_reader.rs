@@ -189,7 +189,8 @@ fn pi_forms(input: Input) -> Vec<Value> {
 }
 
 fn check(&(agent, file, header, forms): &Format, inputs: &[Input], title: &str, tokens: u64) {
-    let (mut written, mut typed) = (Vec::new(), Vec::new());
+    let mut written = Vec::new();
+    let mut typed = Vec::new();
     for &input in inputs {
         for mut line in forms(input) {
             line["timestamp"] = json!("2026-03-02T10:00:00Z");
@@ -201,7 +202,8 @@ fn check(&(agent, file, header, forms): &Format, inputs: &[Input], title: &str, 
             }
         }
     }
-    let (mut home, case) = (Home::new(), format!("{file} {header} {inputs:?}"));
+    let mut home = Home::new();
+    let case = format!("{file} {header} {inputs:?}");
     let homes = Homes::for_user(home.folder.path()).with_transcripts(home.path("recorded"));
     home.sessions = Sessions::new(homes);
     home.write(file, format!("{header}\n{}", lines(&written)), 0);

@@ -48,7 +48,8 @@ fn a_title_has_eighty_characters_and_a_last_message_twice_as_many() {
     };
     for (file, says) in each_agent() {
         for count in [80, 81, 160, 161] {
-            let (home, rest) = (Home::new(), "ä".repeat(count - 2));
+            let home = Home::new();
+            let rest = "ä".repeat(count - 2);
             let [asked, answered] = ["q", "a"].map(|first| format!("{first} \n\t{rest}"));
             home.write(file, lines(&[says("user", &asked), says("assistant", &answered)]), 0);
             let session = home.only();

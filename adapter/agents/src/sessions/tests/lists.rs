@@ -179,12 +179,14 @@ fn pages_go_back_through_a_session_without_gaps() {
             home.sessions.read(AgentKind::Claude, "a", Page { before, limit }, now()).unwrap();
         (read.first, read.transcript)
     };
-    let (mut before, mut all) = (None, Vec::new());
+    let mut before = None;
+    let mut all = Vec::new();
     while before != Some(0) {
         let (first, mut messages) = page(before, 1000);
         assert!(messages.len() <= 400);
         messages.append(&mut all);
-        (before, all) = (Some(first), messages);
+        before = Some(first);
+        all = messages;
     }
     let numbers: Vec<String> = (0..950).map(|number| number.to_string()).collect();
     assert_eq!(texts(&all), numbers);

@@ -47,7 +47,8 @@ fn assert_first_turn(home: &Home, agent: AgentKind, id: &str) {
         assert_eq!(found.len(), 1, "{kind:?}: {calls:?}");
         found[0]
     };
-    let (peers, command) = (only(ToolKind::Nexus), only(ToolKind::Command));
+    let peers = only(ToolKind::Nexus);
+    let command = only(ToolKind::Command);
     assert_eq!((&*peers.name, peers.status), ("peers", ToolStatus::Succeeded));
     assert!(peers.output.starts_with("{\"note\""), "{peers:?}");
     assert_eq!((command.status, command.exit_code), (ToolStatus::Failed, Some(2)));
@@ -113,7 +114,8 @@ fn gemini_pages_agree_with_the_transcript_when_ids_repeat() {
 
 #[test]
 fn qwen_shows_the_notice_that_woke_it_and_hides_rewound_turns() {
-    let (home, file) = (Home::new(), format!("{QWEN_PROJECT}/chats/a.jsonl"));
+    let home = Home::new();
+    let file = format!("{QWEN_PROJECT}/chats/a.jsonl");
     home.write(&file, QWEN, 0);
     home.write(&format!("{QWEN_PROJECT}/chats/a.runtime.json"), "{}", 0);
     assert_first_turn(&home, AgentKind::Qwen, "a");

@@ -32,7 +32,8 @@ fn tool(entry: &Entry) -> &ToolUse {
 fn claude_calls_have_their_output_exit_code_and_edits() {
     let home = Home::new();
     let mut prompt = claude("user", "fix it");
-    (prompt["cwd"], prompt["gitBranch"]) = (json!("/w"), json!("cart"));
+    prompt["cwd"] = json!("/w");
+    prompt["gitBranch"] = json!("cart");
     prompt["timestamp"] = json!("2026-03-02T10:00:00.000Z");
     let mut edited = result("2", "updated", false);
     edited["toolUseResult"] = json!({"filePath": "/w/a.rs", "structuredPatch": [
@@ -130,7 +131,8 @@ proptest! {
     fn pages_have_every_call_once_with_its_result(
         sizes in proptest::collection::vec(prop_oneof![40 => 0..9_usize, 1 => Just(1 << 19)], 1..90)
     ) {
-        let (home, mut all) = (Home::new(), vec![claude("user", "go")]);
+        let home = Home::new();
+        let mut all = vec![claude("user", "go")];
         for (number, size) in sizes.iter().enumerate() {
             let id = number.to_string();
             all.push(call(&id, "Bash", &json!({"command": id})));
@@ -138,12 +140,14 @@ proptest! {
             all.push(result(&id, &"x".repeat(*size), false));
         }
         home.write(CLAUDE_FILE, lines(&all), 0);
-        let (mut backwards, mut anchor) = (Vec::new(), Some(Anchor::Latest));
+        let mut backwards = Vec::new();
+        let mut anchor = Some(Anchor::Latest);
         while let Some(page) = anchor.map(|anchor| read(&home, anchor)) {
             anchor = page.earlier.map(Anchor::Before);
             backwards.splice(..0, page.entries);
         }
-        let (mut forwards, mut anchor) = (Vec::new(), Some(Anchor::Message(0)));
+        let mut forwards = Vec::new();
+        let mut anchor = Some(Anchor::Message(0));
         while let Some(page) = anchor.map(|anchor| read(&home, anchor)) {
             anchor = page.later.map(Anchor::After);
             forwards.extend(page.entries);

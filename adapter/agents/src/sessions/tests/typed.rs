@@ -80,7 +80,8 @@ fn context_that_codex_injects_is_no_title() {
 fn rewound_turns_are_neither_shown_nor_found() {
     let line = |kind: &str, id: &str, parent: Value| {
         let mut line = claude(kind, id);
-        (line["uuid"], line["parentUuid"]) = (json!(id), parent);
+        line["uuid"] = json!(id);
+        line["parentUuid"] = parent;
         line
     };
     let of_claude = vec![

@@ -35,13 +35,15 @@ fn spent(home: &Home, second: u64, remote_periods: &RemotePeriods) -> Vec<String
 
 #[test]
 fn an_answer_of_claude_code_counts_once_in_all_its_lines_and_copies() {
-    let (home, none) = (Home::new(), RemotePeriods::new());
+    let home = Home::new();
+    let none = RemotePeriods::new();
     let first = lines(&[at(0, claude("user", "a")), answer(2, "m1", 1), answer(3, "m1", 5)]);
     let both = first.clone() + &lines(&[at(30, claude("user", "b")), answer(34, "m2", 7)]);
     home.write(".claude/projects/-srv/a.jsonl", &first, 50);
     let part = lines(&[at(1, claude("user", "look")), answer(2, "m3", 1)]);
     home.write(".claude/projects/-srv/a/started/agent-1.jsonl", part, 50);
-    let (own, copy) = ("a 220 6 2000 0:00:03", "copy 110 7 1000 0:00:04");
+    let own = "a 220 6 2000 0:00:03";
+    let copy = "copy 110 7 1000 0:00:04";
     home.write(".claude/projects/-srv/copy.jsonl", &both[..both.len() - 9], 0);
     assert_eq!(spent(&home, 0, &none), [own]);
     home.write(".claude/projects/-srv/copy.jsonl", &both, 0);
@@ -53,7 +55,9 @@ fn an_answer_of_claude_code_counts_once_in_all_its_lines_and_copies() {
 
 #[test]
 fn only_appended_lines_are_counted_unless_the_file_is_replaced() {
-    let (home, none, file) = (Home::new(), RemotePeriods::new(), ".claude/projects/-srv/a.jsonl");
+    let home = Home::new();
+    let none = RemotePeriods::new();
+    let file = ".claude/projects/-srv/a.jsonl";
     let asked = at(5, claude("user", "long ".repeat(20)));
     home.write(file, lines(&[answer(1, "m1", 1), asked.clone()]), 9);
     assert_eq!(spent(&home, 0, &none), ["a 110 1 1000 unknown"]);
@@ -67,7 +71,8 @@ fn only_appended_lines_are_counted_unless_the_file_is_replaced() {
 
 #[test]
 fn totals_of_codex_count_once_though_they_are_repeated_and_copied() {
-    let (home, none) = (Home::new(), RemotePeriods::new());
+    let home = Home::new();
+    let none = RemotePeriods::new();
     let usage =
         |n: u64| json!({"input_tokens": 10 * n, "cached_input_tokens": 4 * n, "output_tokens": n});
     let event = |second, payload: Value| at(second, codex("event_msg", &payload));

@@ -79,7 +79,8 @@ async fn a_folder_outside_the_allowed_ones_is_refused_however_it_is_named() {
 async fn restricted_run_gets_the_canonical_folder() {
     let act = r#"while [ "$1" != --workspace ]; do shift; done; say "$2 $(pwd -P)"; success"#;
     let (machine, inside, _) = machine(act);
-    let (link, cursor) = (machine.home("link"), || request(AgentKind::Cursor, "x"));
+    let link = machine.home("link");
+    let cursor = || request(AgentKind::Cursor, "x");
     symlink(&inside, &link).unwrap();
     let root = inside.parent().unwrap();
     for (named, real) in [(link.as_path(), inside.as_path()), (root, root)] {

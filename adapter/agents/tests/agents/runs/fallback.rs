@@ -16,7 +16,8 @@ begin new; say fresh; success
 "#;
 
 fn prior(resumable: bool) -> Option<PriorSession> {
-    let (role, text) = (Role::Assistant, "Twelve bobbins.".to_owned());
+    let role = Role::Assistant;
+    let text = "Twelve bobbins.".to_owned();
     let said = SessionMessage { role, text, steps: Vec::new() };
     Some(PriorSession {
         folder: None,
@@ -165,7 +166,8 @@ async fn a_server_that_does_not_know_a_thread_is_asked_for_a_new_one() {
 async fn fork_never_falls_back_to_a_session_without_its_history() {
     for (agent, attempts) in [(AgentKind::Claude, true), (AgentKind::Cursor, false)] {
         let machine = Machine::new(UNKNOWN);
-        let (session_id, fork_of) = (None, Some(SESSION.to_owned()));
+        let session_id = None;
+        let fork_of = Some(SESSION.to_owned());
         let request = RunRequest { agent, session_id, fork_of, prior: prior(true), ..resume("x") };
         let run = machine.finish(request).await;
         assert_eq!((run.status.as_str(), run.asked_session_id.as_str()), ("failed", ""));

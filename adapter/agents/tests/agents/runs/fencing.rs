@@ -106,7 +106,8 @@ async fn run_with_a_deadline_leaves_no_process_behind() {
 #[tokio::test]
 async fn command_runs_and_times_out_only_while_its_fence_is_open() {
     let folder = tempfile::tempdir().unwrap();
-    let (pid, limit) = (folder.path().join("pid"), Duration::from_secs(3));
+    let pid = folder.path().join("pid");
+    let limit = Duration::from_secs(3);
     let clock: Arc<dyn Clock> = Arc::new(SystemClock);
     let fence = Fence::new(&clock);
     let command = "echo $$ > pid; until [ -e go ]; do sleep 0.05; done";

@@ -13,7 +13,8 @@ async fn a_node_that_died_leaves_a_stopped_run_and_no_process() {
     let machine = Machine::new("(setsid sleep 300 & echo $! > child); echo $$ > pid; sleep 300");
     let running = machine.runs.start(resume("a")).unwrap();
     let waiting = machine.runs.start(resume("b")).unwrap();
-    let (process, child) = (machine.written("pid").await, machine.written("child").await);
+    let process = machine.written("pid").await;
+    let child = machine.written("child").await;
     let file = machine.path("node/runs.json");
     let text = || std::fs::read_to_string(&file).unwrap_or_default();
     until(|| text().contains(&waiting.id).then_some(()), text).await;

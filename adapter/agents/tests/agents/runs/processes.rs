@@ -28,7 +28,8 @@ async fn agent_is_a_session_leader_without_a_terminal() {
     for agent in FAKED {
         let machine = Machine::new(STAYS);
         machine.runs.start(request(agent, "x")).unwrap();
-        let (process, child) = (machine.written("pid").await, machine.written("child").await);
+        let process = machine.written("pid").await;
+        let child = machine.written("child").await;
         let places = [place(process.trim()), place(child.trim())];
         machine.runs.shutdown().await;
         assert_eq!(places, [[process.trim(), process.trim(), "0"]; 2], "{agent}");

@@ -62,7 +62,8 @@ impl Machine {
         fs::create_dir_all(&folder).unwrap();
         let socket = UnixListener::bind(folder.join("app-server-control.sock")).unwrap();
         let asked = Arc::new(Mutex::default());
-        let (jobs, log) = (self.jobs.clone(), Arc::clone(&asked));
+        let jobs = self.jobs.clone();
+        let log = Arc::clone(&asked);
         self.jobs.spawn("server", async move {
             while let Ok((stream, _)) = socket.accept().await {
                 jobs.spawn("connection", serve(stream, Arc::clone(&log)));
@@ -147,7 +148,8 @@ fn programs(folder: &Path) -> Programs {
 }
 
 fn open(folder: &Path, programs: &Arc<Programs>, jobs: &Jobs, limits: Limits) -> Runs {
-    let (programs, clock) = (Arc::clone(programs), Arc::new(SystemClock));
+    let programs = Arc::clone(programs);
+    let clock = Arc::new(SystemClock);
     Runs::with_limits(folder.join("node"), programs, jobs.clone(), clock, limits)
 }
 

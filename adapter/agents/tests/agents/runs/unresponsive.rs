@@ -8,7 +8,8 @@ use nexus_contract::agents::{AgentKind, RunStatus};
 use crate::runs::support::{Machine, is_gone, request};
 
 fn with_short_timeouts(script: &str) -> Machine {
-    let (exit, kill_grace) = (Duration::from_secs(1), Duration::from_secs(2));
+    let exit = Duration::from_secs(1);
+    let kill_grace = Duration::from_secs(2);
     Machine::with_limits(script, Limits { exit, kill_grace, ..Limits::default() })
 }
 

@@ -35,8 +35,8 @@ impl FoldingDisk {
 
     /// Returns a clone of a commit that has these files, as a colleague on Linux would push it.
     fn shop(&self, names: &[&str]) -> Shop {
-        let (shop, colleague) =
-            (Shop::in_folder(tempfile::tempdir_in(&self.folders[1]).unwrap()), Shop::new());
+        let shop = Shop::in_folder(tempfile::tempdir_in(&self.folders[1]).unwrap());
+        let colleague = Shop::new();
         names.iter().for_each(|name| drop(colleague.advance(name, name)));
         git(&shop.clone, &["fetch", "-q", colleague.clone.to_str().unwrap()]);
         git(&shop.clone, &["reset", "-q", "--hard", "FETCH_HEAD"]);

@@ -37,8 +37,8 @@ impl Fixture {
     }
 
     fn restore(&self, commit: &CommitId) -> Result<Placed, MoveError> {
-        let (sessions, home) =
-            (Sessions::new(self.machines.there.clone()), &self.machines.there.user);
+        let sessions = Sessions::new(self.machines.there.clone());
+        let home = &self.machines.there.user;
         restore(&self.replica, &sessions, commit, &home.join("other task"), &home.join("aside"))
     }
 
@@ -145,7 +145,8 @@ fn codex_session_replaces_the_snapshot_of_another_agent() {
 
 #[test]
 fn missing_snapshot_is_not_built_on_or_restored() {
-    let (fixture, missing) = (Fixture::new(), CommitId("b".repeat(40)));
+    let fixture = Fixture::new();
+    let missing = CommitId("b".repeat(40));
     fixture.restore(&missing).unwrap_err();
     assert!(!fixture.machines.there.of(AgentKind::Claude).exists());
     fixture.restore(&fixture.snapshot(AgentKind::Claude, Some(&missing))).unwrap();

@@ -23,9 +23,11 @@ fn configure_commands(folder: &Path, ran: &Path) {
 #[test]
 fn commands_of_a_repository_and_its_submodules_never_run() {
     let machines = Machines::new();
-    let (folder, inner) = (machines.repository("pot"), machines.repository("pot/sub"));
+    let folder = machines.repository("pot");
+    let inner = machines.repository("pot/sub");
     commit(&folder, "submodule");
-    let (ran, tree) = (machines.here.user.join("ran"), worktree(&machines, "one"));
+    let ran = machines.here.user.join("ran");
+    let tree = worktree(&machines, "one");
     tree.prepare(&folder, &[]).unwrap();
     for folder in [&folder, &inner] {
         configure_commands(folder, &ran);
@@ -50,7 +52,8 @@ fn commands_of_a_repository_and_its_submodules_never_run() {
 #[test]
 fn an_embedded_bare_repository_is_refused() {
     let machines = Machines::new();
-    let (folder, bare) = (machines.repository("pot"), machines.here.user.join("bare"));
+    let folder = machines.repository("pot");
+    let bare = machines.here.user.join("bare");
     fs::rename(folder.join(".git"), &bare).unwrap();
     git(&bare, &["config", "core.worktree", bare.to_str().unwrap()]);
     assert!(changes(&bare).unwrap_err().to_string().contains("bare repository"));
@@ -59,7 +62,8 @@ fn an_embedded_bare_repository_is_refused() {
 #[test]
 fn changes_stay_within_the_allowed_folders() {
     let machines = Machines::new();
-    let (private, open) = (machines.repository("private"), machines.here.user.join("open"));
+    let private = machines.repository("private");
+    let open = machines.here.user.join("open");
     write(&open.join("false/.git"), format!("gitdir: {}/.git\n", private.display()));
     git(&private, &["worktree", "add", "-q", "../open/linked"]);
     let within = |folder: &Path, top: &Path| changes_within(folder, |it| it.starts_with(top));
@@ -72,7 +76,8 @@ fn changes_stay_within_the_allowed_folders() {
 #[test]
 fn a_diff_names_the_submodules_and_nested_repositories_that_it_skips() {
     let machines = Machines::new();
-    let (folder, submodule) = (machines.repository("pot"), machines.repository("pot/sub"));
+    let folder = machines.repository("pot");
+    let submodule = machines.repository("pot/sub");
     commit(&folder, "submodule");
     machines.repository("pot/nested");
     write(&submodule.join("pot.txt"), "edited\n");

@@ -180,7 +180,8 @@ fn a_folder_without_git_arrives_as_files() {
 #[test]
 fn only_empty_folders_in_the_target_are_ignored() {
     let machines = Machines::new();
-    let (folder, there) = (machines.here.user.join("notes"), machines.there.user.join("notes"));
+    let folder = machines.here.user.join("notes");
+    let there = machines.there.user.join("notes");
     write(&folder.join("todo"), "tea");
     machines.pack(&folder, &[]);
     for empty in [".git", ".aws"] {

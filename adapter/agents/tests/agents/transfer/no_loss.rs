@@ -101,7 +101,9 @@ fn check_move(
     go: impl Fn() -> Result<Placed, MoveError>,
 ) -> bool {
     let state = || (files(to), status(to), git(to, &["ls-files", "-v", "--stage"]));
-    let (source, target, before) = (texts(from), texts(to), state());
+    let source = texts(from);
+    let target = texts(to);
+    let before = state();
     if fails_first {
         write(&to.join(".git/HEAD.lock"), "");
         drop(go());
@@ -145,7 +147,8 @@ proptest! {
             }
         };
         let machines = Machines::new();
-        let (here, there) = (machines.repository("pot"), machines.there.user.join("pot"));
+        let here = machines.repository("pot");
+        let there = machines.there.user.join("pot");
         git(&machines.there.user, &["clone", "-q", here.to_str().unwrap(), "pot"]);
         commit(&here, "second");
         act(&here, "source", &source);

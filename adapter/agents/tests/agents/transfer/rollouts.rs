@@ -35,7 +35,8 @@ fn packed(machines: &Machines) -> Result<Manifest, MoveError> {
 
 #[test]
 fn a_fork_never_changes_the_history_of_its_parent_on_the_target() {
-    let (needed, sent) = (rollout(None, &[1, 2]), rollout(None, &[1, 2, 3]));
+    let needed = rollout(None, &[1, 2]);
+    let sent = rollout(None, &[1, 2, 3]);
     for (there, expected) in [
         (None, Some(sent.clone())),
         (Some(rollout(None, &[1])), Some(sent.clone())),
@@ -64,8 +65,10 @@ fn an_incomplete_history_is_refused() {
 
 #[test]
 fn a_rewind_that_only_the_target_has_is_set_aside() {
-    let (machines, first) = (Machines::new(), rollout(None, &[1]));
-    let (rewound, text) = (format!("{ID}_{SEGMENT}"), rollout(Some((ID, &first)), &[2]));
+    let machines = Machines::new();
+    let first = rollout(None, &[1]);
+    let rewound = format!("{ID}_{SEGMENT}");
+    let text = rollout(Some((ID, &first)), &[2]);
     write(&path(&machines.here, ID), &first);
     write(&path(&machines.there, ID), &first);
     write(&path(&machines.there, &rewound), &text);

@@ -29,7 +29,8 @@ impl Machines {
             fs::create_dir(&home).unwrap();
             Homes::find(&home, |_| None)
         };
-        let (here, there) = (home("ana"), home("bo"));
+        let here = home("ana");
+        let there = home("bo");
         Self { folder, here, there }
     }
 
@@ -137,7 +138,8 @@ pub(crate) fn files(folder: &Path) -> BTreeMap<PathBuf, (u32, Vec<u8>)> {
     while let Some(next) = folders.pop() {
         for entry in fs::read_dir(next).unwrap() {
             let entry = entry.unwrap();
-            let (path, kind) = (entry.path(), entry.file_type().unwrap());
+            let path = entry.path();
+            let kind = entry.file_type().unwrap();
             let name = path.strip_prefix(folder).unwrap().to_owned();
             if [Path::new(".git"), Path::new("target")].contains(&name.as_path()) {
                 continue;

@@ -10,14 +10,16 @@ use nexus_ids::CommitId;
 use super::support::{Machines, commit, git, write};
 
 pub(crate) fn worktree(machines: &Machines, name: &str) -> Worktree {
-    let (folder, aside) = (machines.here.user.join(name), machines.here.user.join("aside"));
+    let folder = machines.here.user.join(name);
+    let aside = machines.here.user.join("aside");
     Worktree { folder, branch: name.to_owned(), now: 1 << 30, aside }
 }
 
 #[test]
 fn removal_keeps_ignored_and_staged_content() {
     let machines = Machines::new();
-    let (folder, tree) = (machines.repository("pot"), worktree(&machines, "task"));
+    let folder = machines.repository("pot");
+    let tree = worktree(&machines, "task");
     tree.prepare(&folder, &[]).unwrap();
     for name in ["target/load.csv", "pot.txt"] {
         write(&tree.folder.join(name), name);
@@ -44,7 +46,8 @@ fn result_has_the_edits_of_flagged_files() {
         ("--skip-worktree", None, false),
     ] {
         let machines = Machines::new();
-        let (folder, tree) = (machines.repository("pot"), worktree(&machines, "task"));
+        let folder = machines.repository("pot");
+        let tree = worktree(&machines, "task");
         tree.prepare(&folder, &[]).unwrap();
         git(&tree.folder, &["update-index", flag, "old"]);
         match edit {
@@ -64,7 +67,8 @@ fn result_has_the_edits_of_flagged_files() {
 #[test]
 fn lfs_pointers_and_empty_submodules_are_named() {
     let machines = Machines::new();
-    let (folder, tree) = (machines.repository("pot"), worktree(&machines, "task"));
+    let folder = machines.repository("pot");
+    let tree = worktree(&machines, "task");
     machines.repository("pot/sub");
     write(&folder.join(".gitattributes"), "*.bin filter=lfs\n");
     let id = "0".repeat(64);
@@ -88,7 +92,8 @@ fn run_task(
     assert!(tree.prepare(folder, earlier).unwrap().is_empty(), "{name}");
     write(&tree.folder.join("cart.txt"), cart);
     let changes = tree.collect(name, 999).unwrap();
-    let (revision, diff) = (Some(changes.commit), changes.diff.unwrap());
+    let revision = Some(changes.commit);
+    let diff = changes.diff.unwrap();
     DependencyResult { name: name.to_owned(), revision: revision.map(String::from), diff }
 }
 
@@ -135,7 +140,8 @@ fn a_conflicting_dependency_is_named_also_after_a_restart() {
 #[test]
 fn the_diff_leaves_out_what_was_merged_and_an_unfinished_merge_is_not_committed() {
     let machines = Machines::new();
-    let (folder, tree) = (machines.repository("pot"), worktree(&machines, "task"));
+    let folder = machines.repository("pot");
+    let tree = worktree(&machines, "task");
     tree.prepare(&folder, &[]).unwrap();
     write(&tree.folder.join("mine.txt"), "mine\n");
     tree.collect("work", 999).unwrap();
@@ -160,7 +166,8 @@ fn the_diff_leaves_out_what_was_merged_and_an_unfinished_merge_is_not_committed(
 #[test]
 fn leftovers_stay_off_the_accepted_branch() {
     let machines = Machines::new();
-    let (folder, tree) = (machines.repository("pot"), worktree(&machines, "task"));
+    let folder = machines.repository("pot");
+    let tree = worktree(&machines, "task");
     let result = run_task((&machines, &folder), "task", &[], "reviewed\n");
     write(&tree.folder.join("cart.txt"), "debug\n");
     tree.remove(&FinalTip::Collected).unwrap();
@@ -173,7 +180,8 @@ fn leftovers_stay_off_the_accepted_branch() {
 fn abandoned_work_gives_up_the_name_of_the_branch() {
     for has_commit in [true, false] {
         let machines = Machines::new();
-        let (folder, tree) = (machines.repository("pot"), worktree(&machines, "task"));
+        let folder = machines.repository("pot");
+        let tree = worktree(&machines, "task");
         let accepted = run_task((&machines, &folder), "other", &[], "whole\n").revision;
         let accepted = accepted.filter(|_| has_commit);
         tree.prepare(&folder, &[]).unwrap();
@@ -189,7 +197,8 @@ fn abandoned_work_gives_up_the_name_of_the_branch() {
 #[test]
 fn a_new_folder_outside_a_sparse_checkout_is_committed() {
     let machines = Machines::new();
-    let (folder, tree) = (machines.repository("pot"), worktree(&machines, "task"));
+    let folder = machines.repository("pot");
+    let tree = worktree(&machines, "task");
     write(&folder.join("hidden/kept.txt"), "kept\n");
     commit(&folder, "second");
     git(&folder, &["sparse-checkout", "set", "--cone", "shown"]);
@@ -201,7 +210,8 @@ fn a_new_folder_outside_a_sparse_checkout_is_committed() {
 #[test]
 fn diff_that_only_changes_a_mode_is_applied() {
     let machines = Machines::new();
-    let (folder, tree) = (machines.repository("pot"), worktree(&machines, "task"));
+    let folder = machines.repository("pot");
+    let tree = worktree(&machines, "task");
     let diff = "diff --git a/old b/old\nold mode 100644\nnew mode 100755\n".to_owned();
     let earlier = DependencyResult { name: "task 1".to_owned(), revision: None, diff };
     assert!(tree.prepare(&folder, &[earlier]).unwrap().is_empty());
@@ -211,7 +221,8 @@ fn diff_that_only_changes_a_mode_is_applied() {
 #[test]
 fn result_names_skipped_rules_large_files_and_private_commits() {
     let machines = Machines::new();
-    let (folder, tree) = (machines.repository("pot"), worktree(&machines, "task"));
+    let folder = machines.repository("pot");
+    let tree = worktree(&machines, "task");
     git(&folder, &["checkout", "-qb", "private"]);
     write(&folder.join(".gitattributes"), "*.bin filter=lfs\n");
     write(&folder.join(".worktreeinclude"), ".env\n");
@@ -231,7 +242,8 @@ fn result_names_skipped_rules_large_files_and_private_commits() {
 #[test]
 fn index_lock_is_a_transient_error_until_it_is_stale() {
     let machines = Machines::new();
-    let (folder, mut tree) = (machines.repository("pot"), worktree(&machines, "task"));
+    let folder = machines.repository("pot");
+    let mut tree = worktree(&machines, "task");
     tree.prepare(&folder, &[]).unwrap();
     write(&tree.folder.join("mine.txt"), "mine\n");
     let lock = git(&tree.folder, &["rev-parse", "--git-path", "index.lock"]);
@@ -248,7 +260,8 @@ fn index_lock_is_a_transient_error_until_it_is_stale() {
 #[test]
 fn stash_and_branch_of_the_agent_are_named_but_not_those_of_the_owner() {
     let machines = Machines::new();
-    let (folder, tree) = (machines.repository("pot"), worktree(&machines, "task"));
+    let folder = machines.repository("pot");
+    let tree = worktree(&machines, "task");
     tree.prepare(&folder, &[]).unwrap();
     for (place, name) in [(&tree.folder, "side"), (&folder, "owners")] {
         write(&place.join("stashed.txt"), name);
@@ -266,7 +279,8 @@ fn stash_and_branch_of_the_agent_are_named_but_not_those_of_the_owner() {
 fn stash_on_a_detached_head_or_a_branch_without_commits_is_named() {
     for checkout in [&["checkout", "--detach"][..], &["checkout", "-b", "idea"]] {
         let machines = Machines::new();
-        let (folder, tree) = (machines.repository("pot"), worktree(&machines, "task"));
+        let folder = machines.repository("pot");
+        let tree = worktree(&machines, "task");
         tree.prepare(&folder, &[]).unwrap();
         git(&tree.folder, checkout);
         for place in [&tree.folder, &folder] {
@@ -281,7 +295,8 @@ fn stash_on_a_detached_head_or_a_branch_without_commits_is_named() {
 #[test]
 fn edits_after_a_result_are_found_without_changing_the_worktree() {
     let machines = Machines::new();
-    let (folder, tree) = (machines.repository("pot"), worktree(&machines, "task"));
+    let folder = machines.repository("pot");
+    let tree = worktree(&machines, "task");
     tree.prepare(&folder, &[]).unwrap();
     write(&tree.folder.join("cart.txt"), "cart\n");
     tree.collect("work", 999).unwrap();

@@ -32,7 +32,8 @@ fn change_becomes_one_commit_without_its_ancestors() {
 fn change_id_ignores_line_numbers_but_not_whitespace_modes_or_binary_content() {
     let shop = Shop::new();
     let id = |before: &str, after: &str| {
-        let (base, result) = (shop.advance("list", before), shop.advance("list", after));
+        let base = shop.advance("list", before);
+        let result = shop.advance("list", after);
         shop.replica.change_id(&base, &result).unwrap()
     };
     let appended = id("1\n2\n3\n", "1\n2\n3\nx\n");

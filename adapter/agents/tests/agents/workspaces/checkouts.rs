@@ -137,7 +137,8 @@ fn removal_sets_aside_only_what_the_agent_made() {
     let shop = Shop::new();
     let base = shop.advance(".worktreeinclude", ".env\n");
     write(&shop.clone.join(".env"), "secret");
-    let (workspace, aside) = (shop.create(&base), shop.root.join("aside"));
+    let workspace = shop.create(&base);
+    let aside = shop.root.join("aside");
     let folder = workspace.folder();
     write(&folder.join("out/modules/a/index.js"), "from setup");
     fs::create_dir(folder.join("out/modules/empty")).unwrap();
@@ -162,7 +163,8 @@ fn removal_sets_aside_only_what_the_agent_made() {
 #[test]
 fn removal_keeps_stashes_and_edits_after_the_last_snapshot() {
     let shop = Shop::new();
-    let (workspace, aside) = (shop.create(&shop.base), shop.root.join("aside"));
+    let workspace = shop.create(&shop.base);
+    let aside = shop.root.join("aside");
     write(&workspace.folder().join("cart.txt"), "stashed\n");
     git(workspace.folder(), &["stash", "-q"]);
     workspace.snapshot(&shop.base).unwrap();
@@ -175,7 +177,8 @@ fn removal_keeps_stashes_and_edits_after_the_last_snapshot() {
 #[test]
 fn removal_keeps_content_that_is_only_staged() {
     let shop = Shop::new();
-    let (workspace, aside) = (shop.create(&shop.base), shop.root.join("aside"));
+    let workspace = shop.create(&shop.base);
+    let aside = shop.root.join("aside");
     write(&workspace.folder().join("cart.txt"), "staged\n");
     git(workspace.folder(), &["add", "cart.txt"]);
     write(&workspace.folder().join("cart.txt"), "edited\n");
@@ -193,7 +196,8 @@ fn submodules_come_from_the_owners_clone_and_changes_in_them_are_kept() {
     }
     let base = shop.advance("cart.txt", "with submodules\n");
     git(&shop.clone, &["submodule", "-q", "deinit", "-f", "missing"]);
-    let (workspace, aside) = (shop.workspace("one"), shop.root.join("aside"));
+    let workspace = shop.workspace("one");
+    let aside = shop.root.join("aside");
     let notes = workspace.create("task/1", &base).unwrap();
     assert!(notes.len() == 1 && notes[0].contains("git submodule update --init"), "{notes:?}");
     let folder = workspace.folder();
@@ -234,7 +238,8 @@ fn only_an_agents_unpublished_changes_in_a_submodule_are_uncommittable() {
     commit(&shop.clone.join("sub"), "newer");
     let newer = git(&shop.clone.join("sub"), &["rev-parse", "HEAD"]);
     let workspace = shop.create(&base);
-    let (folder, sub) = (workspace.folder(), workspace.folder().join("sub"));
+    let folder = workspace.folder();
+    let sub = workspace.folder().join("sub");
     write(&sub.join("generated"), "by setup\n");
     workspace.record_setup().unwrap();
     let uncommittable = || {

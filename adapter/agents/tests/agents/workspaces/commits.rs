@@ -12,7 +12,8 @@ fn a_result_is_one_commit_by_the_owner() {
     write(&shop.root.join("identity"), "[user]\nname = \"A \\\"B\\\" C\"\n");
     let condition = format!("includeIf.gitdir:{}/.path", shop.clone.display());
     shop.configure(&condition, shop.root.join("identity").to_str().unwrap());
-    let (workspace, base) = (shop.create(&shop.base), &shop.base);
+    let workspace = shop.create(&shop.base);
+    let base = &shop.base;
     let folder = workspace.folder();
     write(&folder.join("a"), "a");
     commit(folder, "Add a");
@@ -120,7 +121,8 @@ fn config_and_hooks_of_a_workspace_never_run() {
     let library = repository(&shop.root.join("library"));
     git(&shop.clone, &["submodule", "-q", "add", library.to_str().unwrap(), "sub"]);
     let base = shop.advance("cart.txt", "with a submodule\n");
-    let (workspace, ran) = (shop.create(&base), shop.root.join("ran"));
+    let workspace = shop.create(&base);
+    let ran = shop.root.join("ran");
     for folder in [workspace.folder().to_owned(), workspace.folder().join("sub")] {
         write(&folder.join("cart.txt"), "two\n");
         commit(&folder, "step");

@@ -14,7 +14,8 @@ fn move_to(workspace: &Workspace, logged: &CommitId, new: &CommitId) -> Vec<Stri
 
 /// Continues a workspace in another folder, from its snapshot.
 fn fail_over(shop: &Shop, workspace: &Workspace, logged: &CommitId) -> Workspace {
-    let (snapshot, restored) = (workspace.snapshot(logged).unwrap(), shop.workspace("two"));
+    let snapshot = workspace.snapshot(logged).unwrap();
+    let restored = shop.workspace("two");
     restored.restore("task/1", logged, &snapshot.commit).unwrap();
     restored
 }

@@ -70,7 +70,8 @@ fn fetch_changes_nothing_of_the_user() {
     let shop = Shop::new();
     let owner = shop.owner();
     assert_eq!(owner.fetch_origin(&shop.replica, "main").unwrap(), None);
-    let (origin, other) = (add_origin(&shop), shop.root.join("other"));
+    let origin = add_origin(&shop);
+    let other = shop.root.join("other");
     git(&shop.root, &["clone", "-q", "origin.git", "other"]);
     commit(&other, "newer");
     git(&other, &["tag", "v1"]);
@@ -89,7 +90,8 @@ fn fetch_changes_nothing_of_the_user() {
 #[test]
 fn push_never_forces_and_reports_origins_reason() {
     let shop = Shop::new();
-    let (origin, workspace) = (add_origin(&shop), shop.create(&shop.base));
+    let origin = add_origin(&shop);
+    let workspace = shop.create(&shop.base);
     write(&workspace.folder().join("a"), "a");
     let result = done(&workspace, &shop.base, &shop.base).1;
     let push = |commit: &CommitId, branch: &str, expected: Option<&CommitId>| {
@@ -117,7 +119,8 @@ fn push_uploads_lfs_objects() {
     }
     let shop = Shop::new();
     git(&shop.clone, &["lfs", "install", "--local"]);
-    let (origin, workspace) = (add_origin(&shop), shop.create(&shop.base));
+    let origin = add_origin(&shop);
+    let workspace = shop.create(&shop.base);
     write(&workspace.folder().join(".gitattributes"), "*.bin filter=lfs -text\n");
     write(&workspace.folder().join("model.bin"), "weights");
     let result = done(&workspace, &shop.base, &shop.base).1;

@@ -17,7 +17,8 @@ fn secret_enters_no_checkpoint_or_result_and_no_work_is_lost() {
     let history = |tip: &str| shop.in_replica(&["log", "-p", "-m", tip]);
     let base = shop.advance("compose.yaml", KNOWN);
     let workspace = shop.create(&base);
-    let (folder, cart) = (workspace.folder(), workspace.folder().join("cart.txt"));
+    let folder = workspace.folder();
+    let cart = workspace.folder().join("cart.txt");
     write(&cart, VALUE);
     write(&folder.join("tax.txt"), KNOWN);
     write(&folder.join("npmrc"), format!("token={VALUE}"));

@@ -69,7 +69,8 @@ fn a_snapshot_keeps_the_commits_of_an_unfinished_rebase() {
     commit(workspace.folder(), "step");
     let before = head(workspace.folder());
     conflict(workspace.folder(), &["rebase", &newer]);
-    let (snapshot, restored) = (workspace.snapshot(&shop.base).unwrap(), shop.workspace("two"));
+    let snapshot = workspace.snapshot(&shop.base).unwrap();
+    let restored = shop.workspace("two");
     let notes = restored.restore("task/1", &shop.base, &snapshot.commit).unwrap();
     assert!(notes.concat().contains("before-rebase"), "{notes:?}");
     assert_eq!(git(restored.folder(), &["rev-parse", "before-rebase"]).trim(), before.0);

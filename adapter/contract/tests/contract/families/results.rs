@@ -203,7 +203,8 @@ fn maintenance(coverage: &mut Coverage) {
 
 fn mail(coverage: &mut Coverage) {
     let to = Recipient { id: "codex:1".into(), name: "codex@app".into(), status: Status::Idle };
-    let (state, delivery) = (Receipt::Accepted, "at once".into());
+    let state = Receipt::Accepted;
+    let delivery = "at once".into();
     let sent = SentOutput { message_id: "12".into(), to, state, delivery };
     coverage.fit::<Send>(vec![sent.clone()]);
     coverage.fit::<Reply>(vec![sent]);

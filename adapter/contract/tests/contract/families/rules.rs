@@ -296,7 +296,8 @@ fn errors_shorten_and_escape_unknown_keys() {
 #[test]
 fn assets_have_a_name_and_valid_base64() {
     let upload = |name: &str, content: &str| {
-        let (id, file) = ("a", name);
+        let id = "a";
+        let file = name;
         json!({"projectId": id, "fileName": file, "base64Content": content})
     };
     let plain = "give base64 with padding";

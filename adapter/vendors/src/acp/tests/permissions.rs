@@ -57,7 +57,8 @@ fn acp_agent_needs_approval_outside_its_folder_and_cannot_read_the_data_folder()
 #[test]
 fn data_folder_is_hidden_from_searches_above_it_and_around_a_worktree() {
     let fixture = Fixture::new(AgentKind::Gemini);
-    let (home, worktree) = (fixture.root.path().to_owned(), fixture.path("data/tasks/1/shop"));
+    let home = fixture.root.path().to_owned();
+    let worktree = fixture.path("data/tasks/1/shop");
     fs::create_dir_all(&worktree).unwrap();
     let fixture = fixture.restricted_to(&home);
     assert_eq!(answer(&fixture, ReadOnly, &call("search", &[])), "ask");
@@ -105,7 +106,8 @@ fn restricted_agent_that_does_not_ask_is_ended() {
     let fixture = Fixture::new(AgentKind::Gemini).restricted();
     let (mut protocol, _) = fixture.open(&fixture.turn());
     let mut complete = |mut call: Value| {
-        (call["sessionUpdate"], call["status"]) = (json!("tool_call"), json!("completed"));
+        call["sessionUpdate"] = json!("tool_call");
+        call["status"] = json!("completed");
         protocol.on_line(&update(&call))
     };
     assert!(matches!(complete(call("edit", &["cart.txt"])).last(), Some(Event::Tool { .. })));
@@ -123,7 +125,8 @@ fn guarded_shell_runs_only_an_approved_command_and_only_once() {
         (output.status.code(), String::from_utf8(output.stdout).unwrap())
     };
     let (mut protocol, _) = fixture.open(&fixture.turn());
-    let (command, refused) = ("echo 'a  *'\n", (Some(126), String::new()));
+    let command = "echo 'a  *'\n";
+    let refused = (Some(126), String::new());
     let call = json!({"toolCallId": "c", "kind": "execute", "rawInput": {"command": command}});
     protocol.on_line(&request(0, &call));
     assert_eq!(run(command), refused);

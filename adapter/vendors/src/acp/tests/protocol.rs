@@ -9,7 +9,8 @@ use crate::driver::{Decision, Event, Turn};
 
 /// Answers the driver's requests with these responses, and returns the events of the last one.
 fn respond(fixture: &Fixture, turn: &Turn<'_>, responses: &[Value]) -> Vec<Event> {
-    let (mut protocol, mut events) = (fixture.protocol(turn), Vec::new());
+    let mut protocol = fixture.protocol(turn);
+    let mut events = Vec::new();
     protocol.start();
     for (index, response) in responses.iter().enumerate() {
         let mut response = response.clone();

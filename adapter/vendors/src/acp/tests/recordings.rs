@@ -34,7 +34,8 @@ struct Replayed {
 
 /// Returns the run of a recording: a restricted one, if the agent supports that.
 fn fixture(agent: AgentKind) -> Fixture {
-    let (fixture, folder) = (Fixture::new(agent), Path::new("/shop"));
+    let fixture = Fixture::new(agent);
+    let folder = Path::new("/shop");
     if crate::driver_of(agent).unwrap().can_confine() {
         return fixture.restricted_to(folder);
     }
@@ -43,7 +44,8 @@ fn fixture(agent: AgentKind) -> Fixture {
 
 /// Passes the agent's lines to the driver, and checks that the driver sends the client's.
 fn replay(fixture: &Fixture, turn: &Turn<'_>, recording: &str, decision: &Decision) -> Replayed {
-    let (mut protocol, mut replayed) = (fixture.protocol(turn), Replayed::default());
+    let mut protocol = fixture.protocol(turn);
+    let mut replayed = Replayed::default();
     let parse = |line: &str| serde_json::from_str::<Value>(line).unwrap();
     let mut pending = VecDeque::from([parse(&protocol.start().unwrap())]);
     for line in recording.lines().map(parse) {
@@ -136,8 +138,10 @@ fn transcript_has_the_messages_tool_calls_and_usage_of_a_run() {
     let reader = crate::of(agent).unwrap().sessions();
     let [file] = reader.list(&fixture.path("transcripts")).try_into().unwrap();
     assert_eq!((&file.id, file.agent()), (&turn.session, agent));
-    let (mut metadata, mut ledger) = (Metadata::default(), Ledger::default());
-    let (mut texts, mut calls) = (Vec::new(), Vec::new());
+    let mut metadata = Metadata::default();
+    let mut ledger = Ledger::default();
+    let mut texts = Vec::new();
+    let mut calls = Vec::new();
     for line in std::fs::read_to_string(&file.path).unwrap().lines().map(str::as_bytes) {
         let record = reader.parse(&mut metadata, line).unwrap();
         texts.extend(record.filter(|it| !it.text.is_empty()).map(|it| (it.role, it.text)));
@@ -159,7 +163,9 @@ fn transcript_has_the_messages_tool_calls_and_usage_of_a_run() {
     let kinds: Vec<_> = calls.iter().map(|call| call.kind).collect();
     assert_eq!(kinds, [ToolKind::Nexus, ToolKind::Edit, ToolKind::Command]);
     assert!(calls.iter().all(|call| call.status == ToolStatus::Succeeded));
-    let (path, old, new) = ("cart.txt".to_owned(), String::new(), "one\n".to_owned());
+    let path = "cart.txt".to_owned();
+    let old = String::new();
+    let new = "one\n".to_owned();
     assert_eq!(calls[1].edits, [FileEdit::Replace { path, old, new }]);
     assert_eq!(ledger.answers[0].cost.usage, Some(turn.usage));
 }

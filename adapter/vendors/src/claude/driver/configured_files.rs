@@ -32,7 +32,8 @@ pub(super) fn of_settings(sandbox: &TaskSandbox) -> Vec<PathBuf> {
 
 /// Returns the Markdown files that the user's `CLAUDE.md` imports with `@path`, and their imports.
 pub(super) fn imported(sandbox: &TaskSandbox) -> Vec<PathBuf> {
-    let (mut pending, mut found) = (vec![sandbox.agent_home.join("CLAUDE.md")], Vec::new());
+    let mut pending = vec![sandbox.agent_home.join("CLAUDE.md")];
+    let mut found = Vec::new();
     while let Some(file) = pending.pop().filter(|_| found.len() < IMPORTS_MAX) {
         let text = fs::read_to_string(&file).unwrap_or_default();
         let real = file.canonicalize().unwrap_or(file);

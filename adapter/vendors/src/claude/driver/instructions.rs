@@ -50,7 +50,8 @@ pub(super) fn subagents(project: &ProjectInstructions) -> Option<String> {
     let mut bytes = 0;
     for path in project.paths().into_iter().filter(|it| it.starts_with(".claude/agents/")) {
         let file = project.text(path)?;
-        let (name, description) = (field(file, "name"), field(file, "description"));
+        let name = field(file, "name");
+        let description = field(file, "description");
         let body = split_header(file).1.trim();
         bytes += file.len();
         let prompt = if bytes < ARGUMENT_BYTES_MAX {

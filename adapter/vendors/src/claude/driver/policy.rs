@@ -58,7 +58,9 @@ impl Policy {
         } else if self.freedom != PermissionMode::ReadOnly || !self.confinement.has_sandbox {
             prompt.insert_str(0, AVOID_COMMANDS);
         }
-        let (mut deny, mut ask, mut all) = (self.data_rules(), Vec::new(), Vec::new());
+        let mut deny = self.data_rules();
+        let mut ask = Vec::new();
+        let mut all = Vec::new();
         if self.confinement.is_strict {
             // A background task could outlive the turn, and with it the callback.
             env.insert("CLAUDE_CODE_DISABLE_BACKGROUND_TASKS".into(), "1".into());
@@ -129,7 +131,8 @@ impl Policy {
     /// Returns a decision and its reason, or nothing if Claude Code's own rules apply.
     pub(super) fn decide(&self, event: &Value) -> Option<(&'static str, &'static str)> {
         let Confinement { folder, hidden, read_only, .. } = &*self.confinement;
-        let (tool, input) = (text_at(event, "/tool_name"), event.get("tool_input"));
+        let tool = text_at(event, "/tool_name");
+        let input = event.get("tool_input");
         let field = |name: &str| input?.get(name)?.as_str();
         let named = ["file_path", "notebook_path", "path"].into_iter().find_map(field);
         let path = resolve(Path::new(text_at(event, "/cwd")), named.unwrap_or_default());
@@ -187,7 +190,8 @@ pub(super) fn write_shell(
     data: &Path,
     freedom: PermissionMode,
 ) -> io::Result<PathBuf> {
-    let (temporary, folder) = (confinement.temporary.path(), &confinement.folder);
+    let temporary = confinement.temporary.path();
+    let folder = &confinement.folder;
     let quoted = |path: &Path| format!("'{}'", path.to_string_lossy().replace('\'', r"'\''"));
     let mut worktree = match folder.starts_with(data) {
         true => format!("--bind {0} {0}", quoted(folder)),
@@ -203,7 +207,8 @@ pub(super) fn write_shell(
         read_only = format!("--unshare-net --ro-bind {0} {0}", quoted(folder));
         worktree = worktree.replacen("--bind", "--ro-bind", 1);
     }
-    let (own, data) = (quoted(temporary), quoted(data));
+    let own = quoted(temporary);
+    let data = quoted(data);
     let text = format!(
         "#!/bin/sh\nexec {launcher} --unshare-user --cap-drop ALL --dev-bind / / {read_only} \
          --ro-bind {own} {own} --tmpfs {data} {worktree} --remount-ro {data} -- bash \"$@\"\n"

@@ -129,7 +129,8 @@ pub(super) fn arguments(sandbox: &TaskSandbox) -> Vec<OsString> {
         fields.insert("apiKeyHelper".to_owned(), helper.into());
     }
     let sources = if can_overlay(sandbox) { "user,project" } else { "user" };
-    let (servers, settings) = (format!("{AGENT_FILES}/mcp.json"), settings.to_string());
+    let servers = format!("{AGENT_FILES}/mcp.json");
+    let settings = settings.to_string();
     let servers = ["--strict-mcp-config", "--mcp-config", &servers];
     let settings = ["--setting-sources", sources, "--settings", &settings];
     deny_flags(&deny).chain(servers.into_iter().chain(settings).map(OsString::from)).collect()

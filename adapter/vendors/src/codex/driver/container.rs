@@ -11,7 +11,8 @@ use crate::driver::Confinement;
 
 /// Returns the parameters that open the thread.
 pub(super) fn permissions(confinement: &Confinement, freedom: PermissionMode) -> Value {
-    let (folder, sandbox) = (&confinement.folder, sandbox(PermissionMode::Full));
+    let folder = &confinement.folder;
+    let sandbox = sandbox(PermissionMode::Full);
     if freedom == PermissionMode::Full {
         return json!({"sandbox": sandbox, "approvalPolicy": "never", "cwd": folder});
     }
@@ -77,7 +78,8 @@ mod tests {
 
     #[test]
     fn codex_in_a_container_asks_for_approval_instead_of_using_its_sandbox() {
-        let (edit, full) = (opened(PermissionMode::Edit), opened(PermissionMode::Full));
+        let edit = opened(PermissionMode::Edit);
+        let full = opened(PermissionMode::Full);
         assert_eq!(edit["sandbox"], "danger-full-access");
         assert_eq!(edit["approvalPolicy"], "untrusted");
         assert_eq!(edit["config"]["projects"]["/shop"]["trust_level"], "untrusted");

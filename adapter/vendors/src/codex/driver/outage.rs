@@ -91,7 +91,8 @@ mod tests {
     #[test]
     fn limits_and_server_errors_are_outages_and_bad_requests_are_not() {
         let http = |status: Value| json!({"httpConnectionFailed": {"httpStatusCode": status}});
-        let (limit, unavailable) = (Some(Outage::usage_limit(Some(7))), Some(Outage::UNAVAILABLE));
+        let limit = Some(Outage::usage_limit(Some(7)));
+        let unavailable = Some(Outage::UNAVAILABLE);
         let logged_out = Some(Outage { needs_login: true, ..Outage::UNAVAILABLE });
         for (info, message, expected) in [
             (json!("usageLimitExceeded"), "", limit),

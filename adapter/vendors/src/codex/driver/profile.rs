@@ -25,7 +25,8 @@ pub(super) fn overrides(
     current: &Value,
 ) -> Value {
     let key = |path: &Path| path.to_string_lossy().into_owned();
-    let (folder, temporary) = (&confinement.folder, confinement.temporary.path());
+    let folder = &confinement.folder;
+    let temporary = confinement.temporary.path();
     let is_full = freedom == PermissionMode::Full;
     let mut files = Map::new();
     files.insert(":root".into(), json!(if is_full { "write" } else { "read" }));
@@ -131,7 +132,8 @@ fn borrowed_objects(confinement: &Confinement) -> Vec<(PathBuf, &'static str)> {
 
 /// Returns the rules that protect [`Confinement::read_only`]. Later ones override earlier ones.
 fn read_only_paths(confinement: &Confinement) -> Vec<(PathBuf, &'static str)> {
-    let (folder, mut rules) = (&confinement.folder, Vec::new());
+    let folder = &confinement.folder;
+    let mut rules = Vec::new();
     for path in &confinement.read_only {
         if folder.starts_with(path) {
             return vec![(folder.clone(), "read")];

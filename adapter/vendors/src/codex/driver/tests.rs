@@ -357,7 +357,8 @@ proptest::proptest! {
 
 #[test]
 fn a_thread_with_a_wider_sandbox_gets_no_prompt() {
-    let (folder, kinds) = (Path::new("/w"), ["readOnly", "workspaceWrite", "dangerFullAccess"]);
+    let folder = Path::new("/w");
+    let kinds = ["readOnly", "workspaceWrite", "dangerFullAccess"];
     for (freedom, is_shared, widest) in [
         (PermissionMode::ReadOnly, false, 0),
         (PermissionMode::Edit, false, 1),

@@ -29,7 +29,8 @@ impl TomlServer {
             return None;
         }
         let args = toml_edit::value(&root, &[TOML_SERVERS, NAME])?.get("args")?.span();
-        let (before, after) = (text.get(..args.start)?, text.get(args.end..)?);
+        let before = text.get(..args.start)?;
+        let after = text.get(args.end..)?;
         Some(format!("{before}{}{after}", self.server.args_toml()))
     }
 }

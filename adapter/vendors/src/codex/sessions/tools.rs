@@ -54,7 +54,8 @@ pub(super) fn parse(object: &[u8], folder: &str) -> serde_json::Result<ToolLine>
 }
 
 fn started(payload: &Value, folder: &str) -> Option<ToolUse> {
-    let (name, input) = (text(payload, "/name"), text(payload, "/input"));
+    let name = text(payload, "/name");
+    let input = text(payload, "/input");
     Some(match text(payload, "/type") {
         "function_call" => {
             let arguments: Value =
@@ -213,7 +214,9 @@ mod tests {
     #[test]
     fn patch_gives_both_sides_of_each_file() {
         let given = "*** Begin Patch\n*** Update File: /w/b.rs\n@@\n a\n-b\n+c\n*** End Patch\n+d";
-        let (path, old, new) = ("b.rs".to_owned(), "a\nb\n".to_owned(), "a\nc\n".to_owned());
+        let path = "b.rs".to_owned();
+        let old = "a\nb\n".to_owned();
+        let new = "a\nc\n".to_owned();
         assert_eq!(patch(given, "/w"), [FileEdit::Replace { path, old, new }]);
     }
 

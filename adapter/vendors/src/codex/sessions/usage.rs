@@ -47,7 +47,8 @@ pub(super) fn count(
     let Some((payload, at)) = line.payload.zip(Ledger::millis(line.timestamp.text())) else {
         return Ok(());
     };
-    let (turn, turn_at) = (payload.turn_id.text(), ledger.turn_at);
+    let turn = payload.turn_id.text();
+    let turn_at = ledger.turn_at;
     match (line.kind.text(), payload.kind.text()) {
         ("session_meta", _) => {
             // A fork repeats the headers of its ancestors, the oldest one last.

@@ -207,7 +207,8 @@ impl Switch {
 
     fn update(&self, end: &str) -> Result<(), TransferError> {
         let quoted = |text: &str| format!("'{}'", text.replace('\'', "''"));
-        let (file, thread) = (quoted(&self.file.to_string_lossy()), quoted(&self.thread));
+        let file = quoted(&self.file.to_string_lossy());
+        let thread = quoted(&self.thread);
         let sql = format!(
             "PRAGMA busy_timeout = {BUSY_MILLIS}; BEGIN IMMEDIATE; \
              UPDATE threads SET rollout_path = {file} WHERE id = {thread}; {end};"

@@ -38,7 +38,8 @@ fn a_tool_set_stays_until_another_is_chosen() {
 
 #[test]
 fn a_new_tool_set_keeps_the_other_settings_of_the_codex_entry() {
-    let (home, file) = (Home::new(&[]), ".codex/config.toml");
+    let home = Home::new(&[]);
+    let file = ".codex/config.toml";
     apply_plan(&home.install(CODEX).unwrap());
     let before = home.read(file) + "tool_timeout_sec = 90 # mine\n";
     home.write(file, &before);

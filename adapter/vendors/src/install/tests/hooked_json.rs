@@ -45,7 +45,8 @@ fn a_shared_file_gets_the_server_and_the_hooks_and_is_restored() {
 
 #[test]
 fn qwen_rules_are_removed_after_it_has_saved_its_settings() {
-    let (home, file) = (Home::new(&[]), ".qwen/settings.json");
+    let home = Home::new(&[]);
+    let file = ".qwen/settings.json";
     let allow = |client: VendorRef| {
         client.installer().allow_tools(&client.default_home(home.0.path()), &home.setup()).unwrap()
     };

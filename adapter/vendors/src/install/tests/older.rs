@@ -116,7 +116,8 @@ fn codex_and_cursor_have_every_tool_once_whatever_an_older_server_is_called() {
             apply_plan(&home.install(client).unwrap());
             assert!(home.install(client).unwrap().steps.is_empty(), "{what}, {client:?}");
         }
-        let (codex, servers) = (home.read(".codex/config.toml"), home.read(".cursor/mcp.json"));
+        let codex = home.read(".codex/config.toml");
+        let servers = home.read(".cursor/mcp.json");
         assert_eq!(codex.matches("[mcp_servers.").count(), 1, "{what}: {codex}");
         assert_eq!(codex == config, is_kept, "{what}: {codex}");
         assert_eq!(parsed(&servers)["mcpServers"].as_object().unwrap().len(), 1, "{what}");

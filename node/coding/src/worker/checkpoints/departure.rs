@@ -80,7 +80,8 @@ mod tests {
 
     #[tokio::test(start_paused = true)]
     async fn notice_ends_on_waking_or_by_itself() {
-        let (departure, start) = (Departure::new(), Instant::now());
+        let departure = Departure::new();
+        let start = Instant::now();
         departure.begin(LIMIT).await;
         departure.end();
         departure.ended().await;

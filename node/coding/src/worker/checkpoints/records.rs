@@ -115,7 +115,8 @@ impl Locked<'_> {
         &self,
         work: impl FnOnce(&Workspace) -> Result<T, GitError> + Send + 'static,
     ) -> Result<T, RepoError> {
-        let (workspace, guard) = (self.workspace.clone(), Arc::clone(&self.guard));
+        let workspace = self.workspace.clone();
+        let guard = Arc::clone(&self.guard);
         let work = move || {
             let _guard = guard;
             work(&workspace)
@@ -139,7 +140,8 @@ impl Locked<'_> {
         if new == old {
             return Ok(new);
         }
-        let (stored, key) = (Arc::clone(&self.records.stored), self.key());
+        let stored = Arc::clone(&self.records.stored);
+        let key = self.key();
         self.git(move |_| {
             // After a failed write and a restart, work is rescued instead of being continued.
             stored.update(|records| {

@@ -56,7 +56,8 @@ impl Checkpoints {
             let Some((base, files)) = source else { return Ok(None) };
             resumed.notes = restore(&locked, assignment.task.id, base, files).await?;
             let restored = |record: &mut Record| {
-                (record.base, record.acknowledged) = (Some(base.commit.clone()), logged);
+                record.base = Some(base.commit.clone());
+                record.acknowledged = logged;
                 record.outdated_session.clone_from(&owner);
             };
             locked.update(restored).await?;
@@ -89,7 +90,8 @@ impl Checkpoints {
             found.as_ref().is_some_and(|task| task.stage() == tasks::Stage::Cancelled);
         let code = found.and_then(|task| task.work?.code).filter(|_| locked.workspace.exists());
         let Some(code) = code else { return Ok(()) };
-        let (replica, record) = (self.replicas.open(&code.repo).await?, locked.record());
+        let replica = self.replicas.open(&code.repo).await?;
+        let record = locked.record();
         // Without a base, the workspace was never ready for an agent.
         let base = record.base.or_else(|| Some(code.base.as_ref()?.commit.clone()));
         let Some(base) = base else { return Ok(()) };
@@ -163,7 +165,8 @@ impl Checkpoints {
         resumed: &mut Resumed,
     ) -> Result<(), RepoError> {
         let Some((kind, id)) = parse_session_key(owner) else { return Ok(()) };
-        let (session, folder) = ((kind, id.as_str()), locked.workspace.folder());
+        let session = (kind, id.as_str());
+        let folder = locked.workspace.folder();
         let is_here = self.sessions.is_here(kind, &id).await;
         let is_current = is_here && locked.record().outdated_session.as_deref() != Some(owner);
         let snapshot = code.checkpoint.as_ref().filter(|_| !is_current).and_then(|checkpoint| {
@@ -216,7 +219,8 @@ impl Checkpoints {
 
     /// Returns the name of the agent that runs an assignment on this machine.
     fn agent_name(&self, assignment: &Assignment) -> Result<String, RepoError> {
-        let (work, node) = (&assignment.work, self.context.cluster.node());
+        let work = &assignment.work;
+        let node = self.context.cluster.node();
         let configs = self.context.cluster.read_local(|view| tasks::worker_configs(view))?;
         let offer = configs.get(&node).zip(work.repo()).and_then(|(own, repo)| own.offer_in(repo));
         let named = work.placement.as_ref().and_then(|placement| placement.agent.clone());
@@ -230,7 +234,9 @@ async fn restore(
     base: &Stored,
     files: &Stored,
 ) -> Result<Vec<String>, RepoError> {
-    let (branch, base, files) = (format!("task/{task}"), base.commit.clone(), files.commit.clone());
+    let branch = format!("task/{task}");
+    let base = base.commit.clone();
+    let files = files.commit.clone();
     locked.git(move |workspace| workspace.restore(&branch, &base, &files)).await
 }
 

@@ -60,7 +60,8 @@ impl TaskSessions {
         owner: Option<&str>,
         previous: Option<CommitId>,
     ) -> Result<Option<CommitId>, RepoError> {
-        let (replica, owner) = (self.replicas.open(repo).await?, owner.and_then(parse_session_key));
+        let replica = self.replicas.open(repo).await?;
+        let owner = owner.and_then(parse_session_key);
         let saved = self.store.read(move |sessions, _| {
             let saved = owner.map(|(agent, id)| {
                 session::snapshot(&replica, sessions, (agent, id.as_str()), previous.as_ref())
@@ -102,7 +103,8 @@ impl TaskSessions {
         folder: &Path,
     ) -> Result<(), ApiError> {
         let (replica, commit) = self.fetch(snapshot).await?;
-        let (own, wanted) = (replica.clone(), commit.clone());
+        let own = replica.clone();
+        let wanted = commit.clone();
         let manifest = self.store.read(move |_, _| Manifest::read(&own, &wanted)).await?;
         let manifest = manifest.map_err(internal_error)?;
         if manifest.agent != agent || manifest.session != id {

@@ -85,7 +85,8 @@ impl RepositoryTasks {
                 let replicas = &self.repos.replicas;
                 replicas.fetch_stored(repo, &base).await?;
                 replicas.fetch_stored(repo, &pull.tip).await?;
-                let (replica, tip) = (replicas.open(repo).await?, pull.tip.commit.clone());
+                let replica = replicas.open(repo).await?;
+                let tip = pull.tip.commit.clone();
                 let head = self.head(attempt, repo).await?;
                 let builds_on_it = move || match replica.merge_base(&base.commit, &tip)? {
                     Some(shared) => Ok(!replica.is_ancestor(&shared, &head)?),
@@ -104,7 +105,8 @@ impl RepositoryTasks {
         attempt: &Attempt,
         repo: &RepoId,
     ) -> Result<Option<String>, TaskError> {
-        let (cluster, origins) = (&self.context.cluster, &self.repos.origins);
+        let cluster = &self.context.cluster;
+        let origins = &self.repos.origins;
         let note = origins.follow(repo, attempt.branch()).await;
         let is_unknown = target_of(cluster, repo, attempt.branch()).is_err();
         let Some(branch) = attempt.branch().filter(|_| is_unknown) else { return Ok(note) };
@@ -137,7 +139,8 @@ impl RepositoryTasks {
                 .as_ref()
                 .filter(|code| code.repo == *repo && code.has_changes());
             let Some(landed) = code.and_then(|code| code.landed.clone()) else { continue };
-            let (replica, head) = (self.repos.replicas.open(repo).await?, head.clone());
+            let replica = self.repos.replicas.open(repo).await?;
+            let head = head.clone();
             let is_undone = move || {
                 if !replica.has(&landed)? || !replica.is_ancestor(&landed, &head)? {
                     return Ok(false);
@@ -146,7 +149,8 @@ impl RepositoryTasks {
                     return Ok(false);
                 };
                 let [own, kept] = [&landed, &head].map(|it| replica.changes(&before, it, 0));
-                let (own, kept) = (own?.files, kept?.files);
+                let own = own?.files;
+                let kept = kept?.files;
                 Ok((!own.is_empty() && own.iter().all(|file| !kept.contains(file)))
                     || replica.has_revert_of(&landed, &head)?)
             };
@@ -180,7 +184,8 @@ impl RepositoryTasks {
             let Some((base, stored)) = part else { continue };
             self.repos.replicas.fetch_stored(repo, stored).await?;
             let replica = self.repos.replicas.open(repo).await?;
-            let (head, tip) = (head.clone(), stored.commit.clone());
+            let head = head.clone();
+            let tip = stored.commit.clone();
             let fork =
                 blocking(&self.context.jobs, move || replica.merge_base(&head, &tip)).await?;
             // A person may have merged the task's branch by hand.
@@ -210,7 +215,8 @@ impl RepositoryTasks {
             self.context.cluster.read_local(|view| tasks::unlanded_below(view, work))?;
         let is_on_its_way =
             work.stage != Stage::Done || work.code.as_ref().and_then(open_pull_request).is_some();
-        let (name, files) = (name(task), files.join(", "));
+        let name = name(task);
+        let files = files.join(", ");
         if is_on_its_way && earlier.iter().all(|it| contained.iter().any(|own| own.id == it.id)) {
             return Ok(format!(
                 "The latest commits of the target branch are missing, because {name} conflicts \
@@ -239,9 +245,11 @@ fn tasks_below(
     own_branch: &str,
 ) -> Result<(Vec<Task>, Vec<String>), Fault> {
     let unlanded = tasks::unlanded_below(state, work)?;
-    let (mut below, mut notes) = (Vec::new(), Vec::new());
+    let mut below = Vec::new();
+    let mut notes = Vec::new();
     for dependency in dependencies::of(state, work)? {
-        let (id, name) = (dependency.task.id, dependency.name());
+        let id = dependency.task.id;
+        let name = dependency.name();
         if unlanded.iter().any(|task| task.id == id) {
             continue;
         }

@@ -92,7 +92,8 @@ impl RepositoryTasks {
         repo: &RepoId,
     ) -> Result<Option<String>, TaskError> {
         let workspace = self.workspace(attempt, repo).await?;
-        let (own, was_set_up) = (workspace.clone(), workspace.is_set_up());
+        let own = workspace.clone();
+        let was_set_up = workspace.is_set_up();
         let base = blocking(&self.context.jobs, move || own.recorded_base()).await?;
         let marker = state_folder(&attempt.folder).join("setup-base");
         if was_set_up && fs::read(&marker).is_ok_and(|it| it == base.as_bytes()) {
@@ -152,9 +153,11 @@ impl RepositoryTasks {
         let admission = self.repos.gate.admit(repo, &target)?;
         let commands = self.repos.checks.commands_at(repo, &target).await?;
         let Commands { setup: Some(setup), timeout, .. } = commands else { return Ok(None) };
-        let (executor, own) = (self.setup_executor(attempt, repo).await?, workspace.clone());
+        let executor = self.setup_executor(attempt, repo).await?;
+        let own = workspace.clone();
         let executor = blocking(&self.context.jobs, move || own.mount(executor)).await?.for_setup();
-        let (folder, fence) = (&attempt.folder, Fence::new(&self.context.clock));
+        let folder = &attempt.folder;
+        let fence = Fence::new(&self.context.clock);
         let own = workspace.clone();
         let list_work = move || own.is_set_up().then(|| own.work_before_setup()).transpose();
         let work = blocking(&self.context.jobs, list_work).await?;

@@ -144,7 +144,8 @@ impl RepositoryTasks {
                 }
                 PlanEnding::Invalid(why) => {
                     // This ends the assignment at its budget. The next report repeats a lost one.
-                    let (tokens, what) = (self.tokens_used(attempt).await, Observation::Progress);
+                    let tokens = self.tokens_used(attempt).await;
+                    let what = Observation::Progress;
                     self.assignments.report(&attempt.assignment, tokens, what).await.ok();
                     if corrections == CORRECTIONS_MAX {
                         let why = format!("the agent proposed no valid plan: {why}");
@@ -182,7 +183,8 @@ impl RepositoryTasks {
             }
             Err(why) => return Ok(PlanEnding::Invalid(why)),
         };
-        let (cluster, project) = (&self.context.cluster, &attempt.assignment.work.project);
+        let cluster = &self.context.cluster;
+        let project = &attempt.assignment.work.project;
         Ok(match cluster.read_local(|view| tasks::check_plan(view, project, &plan.subtasks))? {
             Ok(_) => PlanEnding::Plan(plan),
             Err(rejection) => PlanEnding::Invalid(rejection.to_string()),

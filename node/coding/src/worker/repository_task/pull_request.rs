@@ -21,8 +21,8 @@ impl RepositoryTasks {
         if !answers_pull_requests(&self.context.cluster) {
             return Ok(tip);
         }
-        let (head, workspace) =
-            (self.head(attempt, repo).await?, self.workspace(attempt, repo).await?);
+        let head = self.head(attempt, repo).await?;
+        let workspace = self.workspace(attempt, repo).await?;
         let replica = self.repos.replicas.open(repo).await?;
         let merge = move || {
             let current =
@@ -46,7 +46,8 @@ impl RepositoryTasks {
         if self.code(attempt)?.pull.is_none() {
             return Ok(None);
         }
-        let (replica, base) = (self.repos.replicas.open(repo).await?, base.clone());
+        let replica = self.repos.replicas.open(repo).await?;
+        let base = base.clone();
         let merge = blocking(&self.context.jobs, move || replica.as_test_merge(&base)).await?;
         Ok(merge.filter(|merge| !merge.conflicts.is_empty()))
     }
@@ -58,7 +59,8 @@ impl RepositoryTasks {
         attempt: &Attempt,
         repo: &RepoId,
     ) -> Result<Vec<String>, TaskError> {
-        let (pulls, code) = (&self.repos.pull_requests, self.code(attempt)?);
+        let pulls = &self.repos.pull_requests;
+        let code = self.code(attempt)?;
         let task = self
             .context
             .cluster
@@ -75,8 +77,9 @@ impl RepositoryTasks {
             return Ok(Vec::new());
         }
         let briefing = self.steps.while_assigned(attempt, pulls.briefing(repo, &task)).await??;
-        let (workspace, files, mut paragraphs) =
-            (self.workspace(attempt, repo).await?, briefing.files, briefing.paragraphs);
+        let workspace = self.workspace(attempt, repo).await?;
+        let files = briefing.files;
+        let mut paragraphs = briefing.paragraphs;
         let attach = move || {
             files
                 .iter()

@@ -106,8 +106,8 @@ impl RepositoryTasks {
                 } else {
                     why.into()
                 };
-                let (tokens, report) =
-                    (self.tokens_used(attempt).await, Report::NotCommitted { why });
+                let tokens = self.tokens_used(attempt).await;
+                let report = Report::NotCommitted { why };
                 return steps.run(attempt, || self.report(attempt, tokens, report.clone())).await;
             }
         };
@@ -176,7 +176,8 @@ impl RepositoryTasks {
         repo: &RepoId,
         message: &str,
     ) -> Result<(), TaskError> {
-        let (workspace, message) = (self.workspace(attempt, repo).await?, message.to_owned());
+        let workspace = self.workspace(attempt, repo).await?;
+        let message = message.to_owned();
         Ok(blocking(&self.context.jobs, move || workspace.choose_message(&message)).await?)
     }
 
@@ -221,7 +222,8 @@ impl RepositoryTasks {
         let committed = blocking(&self.context.jobs, commit).await?;
         // Hooks such as pre-commit download their tools, with which the agent cannot help.
         if let Committed::RefusedByHook(why) = &committed {
-            let (mut log, environments) = (workspace.network_log(), &self.repos.environments);
+            let mut log = workspace.network_log();
+            let environments = &self.repos.environments;
             environments.check_network(repo, &log, why)?;
             self.repos.checks.rule_out_broken_hook(repo, &workspace, why).await?;
             let allowed = environments.rules(repo).unwrap_or_default().hosts;
@@ -243,7 +245,9 @@ impl RepositoryTasks {
         head: &CommitId,
     ) -> Result<(), TaskError> {
         let logged = self.code(attempt)?.base.ok_or(TaskError::Abandoned)?.commit;
-        let (own, base, tip) = (workspace.clone(), logged.clone(), head.clone());
+        let own = workspace.clone();
+        let base = logged.clone();
+        let tip = head.clone();
         let new =
             match blocking(&self.context.jobs, move || own.pulled_commits(&base, &tip)).await? {
                 None => return Ok(()),
@@ -270,7 +274,8 @@ impl RepositoryTasks {
         // The markers of a test merge would make every failure that of a red base.
         let merge = self.conflict_in(attempt, repo, base).await?;
         let base_and_commit = [merge.as_ref().map_or(base, |merge| &merge.tip), commit];
-        let (fence, branch) = (Fence::new(&self.context.clock), attempt.branch());
+        let fence = Fence::new(&self.context.clock);
+        let branch = attempt.branch();
         let task = attempt.assignment.task.id;
         let check = Box::pin(self.repos.checks.run(repo, branch, task, base_and_commit, &fence));
         Ok(self.fenced(attempt, &fence, check).await??)
@@ -285,7 +290,8 @@ impl RepositoryTasks {
     ) -> Result<(), TaskError> {
         let Judged { outcome, ending, commit, check, .. } = judged;
         let replica = self.repos.replicas.open(repo).await?;
-        let (base, id) = (commit.base.clone(), commit.id.clone());
+        let base = commit.base.clone();
+        let id = commit.id.clone();
         let compare = move || {
             let change = if base == id {
                 None
@@ -332,17 +338,20 @@ impl RepositoryTasks {
         judged: &Judged<'_>,
         files: &[String],
     ) -> Result<Remarks, TaskError> {
-        let (checks, environments) = (&self.repos.checks, &self.repos.environments);
-        let (workspace, commands) =
-            (self.workspace(attempt, repo).await?, checks.commands(repo, attempt.branch()).await?);
+        let checks = &self.repos.checks;
+        let environments = &self.repos.environments;
+        let workspace = self.workspace(attempt, repo).await?;
+        let commands = checks.commands(repo, attempt.branch()).await?;
         let mut refused_hosts = workspace.network_log().refused;
         refused_hosts.extend(checks.refused_in_check(repo, &judged.commit.id));
         let mut refused_hosts = Vec::from_iter(refused_hosts);
         let has_additions = commands.additions != Additions::default();
         let allowed = environments.rules(repo).unwrap_or_default().hosts;
         refused_hosts.retain(|host| !allowed.contains(host));
-        let (replica, files) = (self.repos.replicas.open(repo).await?, files.to_vec());
-        let (base, id) = (judged.commit.base.clone(), judged.commit.id.clone());
+        let replica = self.repos.replicas.open(repo).await?;
+        let files = files.to_vec();
+        let base = judged.commit.base.clone();
+        let id = judged.commit.id.clone();
         let inspect = move || {
             let outside = workspace.work_outside()?;
             let mut found = warnings::of_changes(&replica, [&base, &id], &files, &commands)?;

@@ -51,8 +51,8 @@ impl RepositoryTasks {
         repo: &RepoId,
         commit: &Commit,
     ) -> Result<(), TaskError> {
-        let (workspace, is_empty) =
-            (self.workspace(attempt, repo).await?, commit.id == commit.base);
+        let workspace = self.workspace(attempt, repo).await?;
+        let is_empty = commit.id == commit.base;
         let names = blocking(&self.context.jobs, move || workspace.uncommittable_work(is_empty));
         let Some(names) = names.await? else { return Ok(()) };
         Err(TaskError::Permanent(format!(

@@ -42,7 +42,8 @@ impl RepositoryTasks {
         self.repos.gate.require_target(repo, attempt.branch())?;
         let logged = self.code(attempt)?.base.ok_or(TaskError::Abandoned)?.commit;
         let workspace = self.workspace(attempt, repo).await?.with_target(attempt.branch());
-        let (old, new) = (logged.clone(), newest.clone());
+        let old = logged.clone();
+        let new = newest.clone();
         let update = move || workspace.move_to_base(&old, &new);
         let Moved { base, conflicts } = blocking(&self.context.jobs, update).await?;
         // The earlier checkpoint stays valid, and another machine would repeat the move.
@@ -116,7 +117,8 @@ fn describe(
     let Some(changed) = warnings::listing("Files that this has changed", &files) else {
         return Ok(Vec::new());
     };
-    let (added, removed) = (replica.subjects(old, new)?, replica.subjects(new, old)?);
+    let added = replica.subjects(old, new)?;
+    let removed = replica.subjects(new, old)?;
     let mut paragraphs = vec![format!(
         "nexus has moved the work in this folder from {old:.7} to {new:.7}, the latest state of \
          {source}. {changed}{}{}",

@@ -49,7 +49,8 @@ pub(super) async fn socket(
         let text = format!("this is a WebSocket ({error}); /api/coding/events is plain HTTP");
         ApiError::new(ErrorCode::BadRequest, text)
     })?;
-    let (upgrade, jobs) = (hyper::upgrade::on(&mut request), shared.jobs.clone());
+    let upgrade = hyper::upgrade::on(&mut request);
+    let jobs = shared.jobs.clone();
     jobs.spawn("coding socket", async move {
         let serve = async {
             let connection = TokioIo::new(timeout(SOCKET_TIMEOUT, upgrade).await.ok()?.ok()?);

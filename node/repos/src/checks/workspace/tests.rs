@@ -30,7 +30,8 @@ async fn check(workspace: &CheckWorkspace, commit: &CommitId, commands: &Command
 async fn check_sees_the_exact_commit_and_only_declared_caches() {
     let repo = Fixture::new();
     let workspace = open(&repo, &pool(&repo)).await;
-    let (first, second) = (repo.commit(&repo.root, "a", "1"), repo.commit(&repo.root, "b", "2"));
+    let first = repo.commit(&repo.root, "a", "1");
+    let second = repo.commit(&repo.root, "b", "2");
     let litter = "cat a && touch stray && echo > .gitignore";
     let ran = check(&workspace, &first, &commands(Some("touch cache"), litter)).await;
     assert!(ran.passed(), "{ran:?}");
@@ -46,7 +47,8 @@ async fn check_sees_the_exact_commit_and_only_declared_caches() {
 async fn checkout_with_the_cache_of_another_task_differs_from_that_of_the_queue() {
     let repo = Fixture::new();
     let pool = pool(&repo);
-    let (queue, slot) = (open(&repo, &pool).await, pool.for_task().await);
+    let queue = open(&repo, &pool).await;
+    let slot = pool.for_task().await;
     let task = CheckWorkspace::new(repo.workspace(slot.folder()), slot, Jobs::new());
     let build = Commands { caches: Some(vec!["/cache".into()]), ..commands(None, "touch cache") };
     check(&queue, &repo.root, &build).await;

@@ -216,7 +216,8 @@ impl Devcontainer {
                 return format!("{enter}{command}");
             }
             // The file is missing on a machine that allows no builds.
-            let (file, command) = (format!("{STUBS}/step-{at}"), in_shell(command));
+            let file = format!("{STUBS}/step-{at}");
+            let command = in_shell(command);
             format!("{enter}(f={file}; [ ! -f $f ] || . $f; {command})")
         }));
         all.extend(setup);
@@ -258,7 +259,8 @@ impl Devcontainer {
         base: &str,
         Environment { user, variables }: &Environment,
     ) -> io::Result<String> {
-        let (mount, folder) = (&self.workspace.mount, &self.workspace.folder);
+        let mount = &self.workspace.mount;
+        let folder = &self.workspace.folder;
         let mut lines: Vec<String> =
             variables.iter().map(|(name, it)| format!("export {name}={}", quoted(it))).collect();
         lines.push(format!("git init -q {mount} 2>/dev/null; cd {folder} || exit"));

@@ -241,7 +241,8 @@ fn public_files_are_read_like_the_reference_cli_or_refused() {
         let project = entry.unwrap().path();
         let name = project.file_name().unwrap().to_str().unwrap();
         let path = PLACES.into_iter().find(|place| project.join(place).exists()).unwrap();
-        let (text, theirs) = (fs::read_to_string(project.join(path)).unwrap(), reference(&project));
+        let text = fs::read_to_string(project.join(path)).unwrap();
+        let theirs = reference(&project);
         match Devcontainer::parse(&text, path, name) {
             Ok(file) => {
                 eprintln!("{name}: read; ignored: {:?}", file.ignored);

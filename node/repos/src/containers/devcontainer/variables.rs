@@ -96,7 +96,8 @@ fn is_free(path: &str) -> bool {
 
 /// Replaces each `${a:b:c}` for whose parts `value_of` has a value.
 fn replace(text: &str, value_of: impl Fn(&[&str]) -> Option<String>) -> String {
-    let (mut replaced, mut rest) = (String::new(), text);
+    let mut replaced = String::new();
+    let mut rest = text;
     while let Some((before, after)) = rest.split_once("${")
         && let Some((variable, after)) = after.split_once('}')
     {

@@ -65,7 +65,9 @@ impl GitHub {
 
     /// Returns the ids of the first comments of the resolved threads.
     fn resolved(&self, pull: &Pull) -> ForgeResult<BTreeSet<String>> {
-        let ((owner, name), mut after, mut found) = (self.names(), None, BTreeSet::new());
+        let (owner, name) = self.names();
+        let mut after = None;
+        let mut found = BTreeSet::new();
         for _ in 0..PAGES_MAX {
             let variables =
                 json!({"owner": owner, "name": name, "number": pull.number, "after": after});

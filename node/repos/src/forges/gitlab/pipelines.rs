@@ -37,7 +37,8 @@ impl GitLab {
             details: texts(pipeline, &["/yaml_errors", "/web_url"]),
             log: None,
         };
-        let (mut pending, mut found) = (vec![pipeline.clone()], Vec::new());
+        let mut pending = vec![pipeline.clone()];
+        let mut found = Vec::new();
         for _ in (0..PIPELINES_MAX).take_while(|_| whole.state == CheckState::Failed) {
             let Some(next) = pending.pop() else { break };
             let project = number(&next, "/project_id").map(|it| format!("projects/{it}"));

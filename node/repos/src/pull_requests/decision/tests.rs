@@ -40,7 +40,8 @@ impl Case {
             text: (*text).into(),
             is_dismissed: false,
         });
-        let (place, comments) = (Some(Place::default()), comments.collect());
+        let place = Some(Place::default());
+        let comments = comments.collect();
         threads.push(Thread { id: String::new(), place, is_resolved: Some(false), comments });
         self
     }
@@ -63,7 +64,9 @@ impl Case {
 
     fn next(&self) -> String {
         let Self { known, pull, activity, failing_on_target, conflict, was_idle } = self;
-        let (task, target, conflict) = (TaskId(1), "main", conflict.as_ref());
+        let task = TaskId(1);
+        let target = "main";
+        let conflict = conflict.as_ref();
         let was_idle = *was_idle;
         let state =
             State { task, known, target, pull, activity, failing_on_target, conflict, was_idle };
@@ -155,7 +158,9 @@ fn failure_goes_to_the_agent_only_if_the_change_may_have_caused_it() {
 #[test]
 fn conflict_uses_no_round_and_needs_a_person_only_if_no_agent_resolves_it() {
     let reported = || Case::new().with(|it| it.pull.has_conflict = Some(true));
-    let (commit, tip, head) = ("c".into(), "a".into(), "b".into());
+    let commit = "c".into();
+    let tip = "a".into();
+    let head = "b".into();
     let merge = TestMerge { commit, tip, head, conflicts: vec!["CHANGES".into()] };
     let found = || reported().with(|it| it.conflict = Some(merge.clone()));
     found().gives("agent: conflict-a-b (free)");

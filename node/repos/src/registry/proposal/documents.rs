@@ -44,7 +44,8 @@ pub(super) fn yaml(text: &str) -> Value {
             }
             Event::SequenceEnd => open.pop().unwrap_or_default().into(),
             Event::MappingEnd => {
-                let (mut items, mut map) = (open.pop().unwrap_or_default().into_iter(), Map::new());
+                let mut items = open.pop().unwrap_or_default().into_iter();
+                let mut map = Map::new();
                 while let (Some(key), Some(value)) = (items.next(), items.next()) {
                     map.insert(key.as_str().unwrap_or_default().to_owned(), value);
                 }

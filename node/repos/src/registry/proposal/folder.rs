@@ -133,7 +133,8 @@ impl Folder {
     /// Returns the project's own files, nearest first.
     pub(super) fn listing(&self) -> &Listing {
         self.listing.get_or_init(|| {
-            let (mut files, mut seen) = (Vec::new(), 0);
+            let mut files = Vec::new();
+            let mut seen = 0;
             let mut queue = VecDeque::from([String::new()]);
             while let Some(parent) = queue.pop_front().filter(|_| seen < ENTRIES_MAX) {
                 for (name, is_folder) in self.entries(&parent) {

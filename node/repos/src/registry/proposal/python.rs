@@ -148,7 +148,8 @@ impl<'a> Dependencies<'a> {
     pub(super) fn setup(&self, ecosystem: &Ecosystem, is_member: bool) -> Vec<String> {
         let install = ecosystem.fill(ecosystem.install, self.folder);
         let mut listed = self.requirements(true).join(" ");
-        let (mut flags, mut groups) = (Vec::new(), self.groups.clone());
+        let mut flags = Vec::new();
+        let mut groups = self.groups.clone();
         let (extra_flag, group_flag, pip) = match ecosystem.tool {
             "uv" => {
                 groups.remove("dev");
@@ -181,7 +182,8 @@ impl<'a> Dependencies<'a> {
     }
 
     fn pip_setup(&self, create: String) -> Vec<String> {
-        let (files, is_package) = (self.requirements_files(), self.is_package());
+        let files = self.requirements_files();
+        let is_package = self.is_package();
         let mut packages = self.requirements(!is_package);
         packages.extend(self.poetry_requirements());
         let named = self.installs.iter().filter(|it| it.words.iter().any(|word| word == "install"));
@@ -266,7 +268,8 @@ impl<'a> Dependencies<'a> {
     }
 
     fn group_requirements<'b>(&'b self, names: impl IntoIterator<Item = &'b str>) -> Vec<String> {
-        let (mut pending, mut seen) = (Vec::from_iter(names), BTreeSet::new());
+        let mut pending = Vec::from_iter(names);
+        let mut seen = BTreeSet::new();
         let mut requirements = Vec::new();
         while let Some(name) = pending.pop().filter(|_| seen.len() < GROUPS_MAX) {
             let group = at(&self.manifest, "/dependency-groups").get(name);

@@ -82,7 +82,8 @@ fn run_script(tool: &str, name: &str) -> String {
 /// Returns the setup of a pixi project and its test task, and the prefix that runs a program in the
 /// environment for tests.
 pub(super) fn pixi(pixi: &Ecosystem, folder: &Folder, workflows: &Workflows) -> (Commands, String) {
-    let (own, shared) = (toml(&folder.read("pixi.toml")), toml(&folder.read("pyproject.toml")));
+    let own = toml(&folder.read("pixi.toml"));
+    let shared = toml(&folder.read("pyproject.toml"));
     let manifest = if own.is_null() { at(&shared, "/tool/pixi") } else { &own };
     let mut environments = fields(at(manifest, "/environments"));
     let default = ("default", environments.remove("default").unwrap_or(&Value::Null));

@@ -65,7 +65,8 @@ impl Target {
 type Rule = (Vec<String>, Vec<String>);
 
 fn full_recipe(find: &dyn Fn(&str) -> Option<Rule>) -> String {
-    let (mut pending, mut seen) = (vec!["test".to_owned()], BTreeSet::new());
+    let mut pending = vec!["test".to_owned()];
+    let mut seen = BTreeSet::new();
     let mut recipe = Vec::new();
     while let Some(name) = pending.pop().filter(|_| seen.len() < TARGETS_MAX) {
         if let Some((needed, commands)) = seen.insert(name.clone()).then(|| find(&name)).flatten() {

@@ -63,8 +63,10 @@ fn workflow(steps: &[&str]) -> String {
 #[test]
 fn lock_files_choose_the_javascript_package_manager() {
     let named = |it| format!(r#"{{"packageManager": "{it}", "scripts": {{"test": "jest"}}}}"#);
-    let (classic, berry) = (named("yarn@1.22.0"), named("yarn@4.1.0"));
-    let (npm, yarn) = (("package-lock.json", ""), ("yarn.lock", ""));
+    let classic = named("yarn@1.22.0");
+    let berry = named("yarn@4.1.0");
+    let npm = ("package-lock.json", "");
+    let yarn = ("yarn.lock", "");
     assert_proposals(&[
         (&[npm], "|"),
         (&[npm, ("package.json", "{")], "|"),
@@ -131,7 +133,8 @@ fn pip_installs_the_project_with_its_test_dependencies() {
 
 #[test]
 fn python_checks_find_the_tests() {
-    let (case, manage) = (("tests/test_a.py", CASE), ("manage.py", "import django"));
+    let case = ("tests/test_a.py", CASE);
+    let manage = ("manage.py", "import django");
     let cases: &[(Files<'_>, &str)] = &[
         (&[], "|"),
         (&[case], "&& pip install pytest | python -m pytest"),
@@ -191,7 +194,8 @@ fn python_lock_files_choose_their_tools() {
 
 #[test]
 fn other_ecosystems_get_a_check_only_with_tests() {
-    let (java, ruby) = (("src/test/java/com/example/A.java", ""), ("test/a_test.rb", ""));
+    let java = ("src/test/java/com/example/A.java", "");
+    let ruby = ("test/a_test.rb", "");
     let bundle = "BUNDLE_PATH=.gems bundle install | BUNDLE_PATH=.gems bundle exec";
     let cmake = "option(A_BUILD_TESTS \"\" OFF)\noption(A_CUDA_TESTS \"\" OFF)\nenable_testing()";
     assert_proposals(&[
@@ -382,7 +386,8 @@ fn proposals_are_bounded() {
 #[test]
 #[cfg(unix)]
 fn links_and_pipes_are_not_read() {
-    let (outside, root) = (project(&[JEST]), project(&[]));
+    let outside = project(&[JEST]);
+    let root = project(&[]);
     let link =
         |from: &Path, name| std::os::unix::fs::symlink(from, root.path().join(name)).unwrap();
     link(&outside.path().join(JEST.0), JEST.0);

@@ -184,7 +184,8 @@ impl Command {
     /// Returns the words without wrappers, and without arguments that do not select tests.
     pub(super) fn essence(&self) -> Vec<&str> {
         let all = Vec::from_iter(self.words.iter().map(String::as_str));
-        let (mut rest, mut kept) = (all.as_slice(), Vec::new());
+        let mut rest = all.as_slice();
+        let mut kept = Vec::new();
         while let Some(first) = rest.first() {
             let dropped = known_length(rest, DROPPED);
             kept.extend(dropped.is_none().then_some(*first));

@@ -123,7 +123,8 @@ fn nodes(projects: Vec<Summary>, notes: &mut Vec<String>) -> Vec<ProjectNode> {
 fn fair_share(bytes_left: usize, lengths: impl Iterator<Item = usize>) -> Option<usize> {
     let mut lengths: Vec<usize> = lengths.collect();
     lengths.sort_unstable();
-    let (mut left, mut texts) = (bytes_left, lengths.len());
+    let mut left = bytes_left;
+    let mut texts = lengths.len();
     for length in lengths {
         let share = left.checked_div(texts).unwrap_or_default();
         if length > share {

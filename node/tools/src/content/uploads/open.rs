@@ -34,7 +34,8 @@ impl OpenUpload {
         command: Command,
     ) -> Outcome<Self> {
         let (sender, receiver) = oneshot::channel();
-        let (jobs, steps) = (&steps.context.jobs, steps.clone());
+        let jobs = &steps.context.jobs;
+        let steps = steps.clone();
         let stop = jobs.token();
         jobs.spawn("begin upload", async move {
             let proposal = steps.propose(id, &command, Duration::ZERO);
@@ -71,7 +72,8 @@ impl Drop for OpenUpload {
         if self.is_settled {
             return;
         }
-        let (upload, context) = (self.number, self.context.clone());
+        let upload = self.number;
+        let context = self.context.clone();
         let call = Call::new(self.tool, self.caller.clone());
         self.context.jobs.spawn("abandon upload", async move {
             let command = Command::Project(ProjectCommand::AbandonUpload { upload });

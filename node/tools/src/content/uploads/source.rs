@@ -38,7 +38,8 @@ impl Payload {
     /// Creates the payload for a text; `field` is the callers' name for it.
     pub(super) fn text(field: &'static str, text: String) -> Self {
         let bytes = text.into_bytes();
-        let (size, sha256) = (to_u64(bytes.len()), digest(&bytes));
+        let size = to_u64(bytes.len());
+        let sha256 = digest(&bytes);
         Self { target: UploadTarget::Text, size, sha256, field, source: Source::Memory(bytes) }
     }
 

@@ -36,7 +36,8 @@ pub(super) fn waiting(view: &View<'_>, id: &str) -> Result<(Vec<Value>, ReadPosi
         .find(|name| *name != DEFAULT_CHANNEL)
         .unwrap_or(DEFAULT_CHANNEL);
     let reader = Reader { view, id, home };
-    let (mut found, mut marks) = (Vec::new(), ReadPositions::default());
+    let mut found = Vec::new();
+    let mut marks = ReadPositions::default();
     let offer = mail::next(view, id, limits::MAIL_READ_MAX)?;
     let range = IdRange { after: offer.again.after, upto: offer.fresh.upto };
     for message in mail::load(view, id, range, usize::MAX)? {
@@ -249,7 +250,8 @@ impl Reader<'_> {
     /// Returns the newest messages up to `upto` that fit, preceded by the number of omitted ones.
     fn context(&self, room: &Room, upto: u64) -> Result<Vec<String>, Fault> {
         let range = IdRange { after: upto.saturating_sub(LINES_MAX.into()), upto };
-        let (mut lines, mut chars) = (Vec::new(), 0);
+        let mut lines = Vec::new();
+        let mut chars = 0;
         for line in chat::load(self.view, room, range, "", usize::MAX)?.iter().rev() {
             let line = format!("{}: {}", author(line), truncate(&line.text, LINE_CHARS_MAX));
             chars += line.chars().count();

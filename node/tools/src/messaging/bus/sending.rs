@@ -120,7 +120,8 @@ impl Registry {
         let message = named.and_then(|id| id.parse().ok()).unwrap_or_default();
         let request = self.read(|view| mail::message(view, &sent.from, message)).await?;
         let unknown = || not_found("Request not found");
-        let (request, payload) = (request.ok_or_else(unknown)?.envelope, &sent.payload);
+        let request = request.ok_or_else(unknown)?.envelope;
+        let payload = &sent.payload;
         let action = match request.subject {
             Some(Subject::Mention(room, _)) => return self.post(sent, room).await,
             Some(Subject::Reminder(_)) => return self.post(sent, sent.room()).await,
@@ -198,11 +199,13 @@ impl Registry {
     }
 
     async fn set_reminder(&self, sent: &Sent<'_>, now: u64) -> Answer {
-        let (agent, prompt) = (text(&sent.payload, "agent"), text(&sent.payload, "prompt"));
+        let agent = text(&sent.payload, "agent");
+        let prompt = text(&sent.payload, "prompt");
         let millis = sent.payload.get("at").and_then(Value::as_u64);
         let millis =
             millis.ok_or_else(|| ApiError::invalid("at: must be milliseconds since 1970"))?;
-        let (to, at) = (Some(names::conversation(agent)?), TimeSpec { millis, is_from_now: false });
+        let to = Some(names::conversation(agent)?);
+        let at = TimeSpec { millis, is_from_now: false };
         let set = ReminderCommand::Set { to, text: prompt.to_owned(), at };
         let Reply::Numbered { id } = self.submit(sent, BusAction::Remind(set)).await? else {
             return Err(ApiError::new(ErrorCode::Conflict, "id: was used for another envelope"));

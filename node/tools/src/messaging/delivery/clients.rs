@@ -47,7 +47,8 @@ impl Client {
                 session: event.session().to_owned(),
                 path: path.into(),
             });
-            (self.process, self.status) = (process, named.or(known));
+            self.process = process;
+            self.status = named.or(known);
         }
     }
 }

@@ -330,7 +330,8 @@ fn invitation(
     name: &impl Fn(&str) -> String,
     budget: &mut usize,
 ) -> Option<String> {
-    let (by, question) = (name(news.invited_by.as_ref()?), &news.meeting.agenda.as_ref()?.question);
+    let by = name(news.invited_by.as_ref()?);
+    let question = &news.meeting.agenda.as_ref()?.question;
     let asks = match question.trim() {
         "" => String::new(),
         question => format!(" The question: {}", within_budget(question, budget)),

@@ -204,7 +204,8 @@ impl Delivery {
             // A monitor's output during a turn does not start a new one.
             let counts = news.counts() && !is_working;
             let number = u64::from(u32::from_le_bytes(nexus_rt::unique_bytes()));
-            let (marks, now) = (news.marks(!is_working), self.clock.boot_millis());
+            let marks = news.marks(!is_working);
+            let now = self.clock.boot_millis();
             let options = self.options(turns, counts);
             let is_headline = kind == WaitKind::Monitor
                 && (text::needs_hook(&news, options, is_working)
@@ -296,7 +297,8 @@ impl Delivery {
     /// Removes waiters that timed out, and confirms offers that monitors printed a while ago.
     fn sweep(&self) {
         let now = self.clock.boot_millis();
-        let (mut idle, mut announced) = (Vec::new(), Vec::new());
+        let mut idle = Vec::new();
+        let mut announced = Vec::new();
         for (id, conversation) in &mut self.lock().conversations {
             if let Some(marks) = conversation.state.settle(now) {
                 announced.push((id.clone(), marks));

@@ -54,7 +54,8 @@ async fn read_unread(
     input: &ReadInput,
 ) -> ToolResult {
     let inbox = LocalInbox::current(context, &caller.id)?;
-    let (mut request_id, mut skipped) = (call.request_id.map(str::to_owned), 0);
+    let mut request_id = call.request_id.map(str::to_owned);
+    let mut skipped = 0;
     loop {
         let page = Call { request_id: request_id.as_deref(), ..call.clone() };
         let mut output = Box::pin(read_log(context, &page, caller, input)).await?;

@@ -75,7 +75,8 @@ pub(super) fn briefing(
     wakeup: Wakeup,
 ) -> Result<Option<Briefing>, Fault> {
     let Some(meeting) = meetings::meeting(view, id)? else { return Ok(None) };
-    let (room, mut next) = (meeting.room(), next(view, &meeting, member, wakeup)?);
+    let room = meeting.room();
+    let mut next = next(view, &meeting, member, wakeup)?;
     let draft = match meeting.draft_number() {
         0 => Vec::new(),
         number => chat::after(view, &room, number - 1, 1)?,

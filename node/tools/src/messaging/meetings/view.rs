@@ -342,8 +342,8 @@ mod tests {
         found.reservations = vec![notes("d", 7), notes("e", 6)];
         let shown = approvals(&found, None);
         let whole = |notes: &[Remark]| notes.iter().map(|it| it.note != NOTE_LEFT_OUT).collect();
-        let (objections, reservations): (Vec<bool>, Vec<bool>) =
-            (whole(&shown.objections), whole(&shown.reservations));
+        let objections: Vec<bool> = whole(&shown.objections);
+        let reservations: Vec<bool> = whole(&shown.reservations);
         assert_eq!((objections, reservations), (vec![true, false, true], vec![false, true]));
         let all: Vec<&str> = shown.objections.iter().map(|it| it.id.as_str()).collect();
         assert_eq!(all, ["a", "b", "c"], "every objector is named");

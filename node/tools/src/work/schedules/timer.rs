@@ -39,7 +39,8 @@ pub async fn run(context: Context, stop: CancellationToken) {
 /// Inbox, although the log has not changed.
 async fn announce_missed_times(context: &Context) {
     let cluster = &context.cluster;
-    let (mut hints, mut announced) = (cluster.background_hints(), cluster.time_millis());
+    let mut hints = cluster.background_hints();
+    let mut announced = cluster.time_millis();
     loop {
         let changed = wait_for_event(&mut hints, |event| matches!(event, Event::Task { .. }));
         let now = cluster.time_millis();
@@ -104,7 +105,8 @@ async fn fire(
     schedule: &Schedule,
     lags_since: &mut Option<Instant>,
 ) -> bool {
-    let (cluster, due) = (&context.cluster, schedule.repeat.next);
+    let cluster = &context.cluster;
+    let due = schedule.repeat.next;
     // The other side of a fork has the same schedules, and runs them.
     if !cluster.is_leader() || cluster.is_forked().await {
         *lags_since = None;

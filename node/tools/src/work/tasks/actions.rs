@@ -35,7 +35,8 @@ pub(super) async fn command(
     call: &Call<'_>,
     request: &Request,
 ) -> Result<Option<Command>, ApiError> {
-    let (caller, id) = (call.require_caller()?, request.task);
+    let caller = call.require_caller()?;
+    let id = request.task;
     let with_criteria = || Ok(Some(board_command(request, people::is_person(&caller.id))));
     if matches!(request.what, Move::Depend(_)) && super::todos::have_settings(context)? {
         return with_criteria();
@@ -61,7 +62,8 @@ pub(super) fn explain_error(request: &Request, failed: WriteError) -> ApiError {
     let Some(Rejection::TaskChanged { task, status, by, by_name, .. }) = &failed.rejection else {
         return errors::explain_missing(failed);
     };
-    let (action, stage) = (Action::from(&request.what), Stage::from_status(*status));
+    let action = Action::from(&request.what);
+    let stage = Stage::from_status(*status);
     let allowed = action.stages(false);
     let advice = if allowed.contains(&stage) {
         "it has just changed, so try again".to_owned()
@@ -82,7 +84,8 @@ pub(super) fn with_retry_hint(context: &Context, request: &Request, error: ApiEr
     }
     let known = context.cluster.read_local(|view| tasks::task(view, request.task));
     let Ok(Some(task)) = known else { return error };
-    let (id, has_workspace) = (task.id, task.work.as_ref().is_some_and(|it| it.repo().is_some()));
+    let id = task.id;
+    let has_workspace = task.work.as_ref().is_some_and(|it| it.repo().is_some());
     if request.what == Move::Accept {
         // The task was in review a moment ago, so its stage alone would explain nothing.
         let code = task.work.filter(|it| it.stage == Stage::InProgress).and_then(|it| it.code);
@@ -134,7 +137,8 @@ fn update_command(
     request: &Request,
     task: &Task,
 ) -> Result<Option<Command>, ApiError> {
-    let (action, stage) = (Action::from(&request.what), task.stage());
+    let action = Action::from(&request.what);
+    let stage = task.stage();
     let Some(change) = change(call, request, task)? else { return Ok(None) };
     // Assigning replaces all of the metadata, so it must not overwrite a concurrent change.
     let updated_at = change.metadata.is_some().then_some(task.updated_at);
@@ -142,7 +146,8 @@ fn update_command(
         let expected = Expected { status: Some(from.status()).into(), updated_at };
         Command::Task(TaskCommand::Update { task: task.id, expected, change: change.clone() })
     };
-    let (allowed, caller) = (action.stages(false), call.require_caller()?);
+    let allowed = action.stages(false);
+    let caller = call.require_caller()?;
     // A retry has to repeat the first command, although the stage has changed since.
     let first = context
         .cluster

@@ -41,7 +41,9 @@ pub(super) fn last_done(state: &dyn Read, limit: usize) -> Result<Page, Fault> {
         }
         sort(&mut tasks);
     }
-    let (count, mut with_criteria, mut without) = (tasks.len(), 0..limit, 0..limit);
+    let count = tasks.len();
+    let mut with_criteria = 0..limit;
+    let mut without = 0..limit;
     tasks.retain(|task| {
         if task.work.is_some() { with_criteria.next().is_some() } else { without.next().is_some() }
     });

@@ -108,7 +108,8 @@ impl Entry {
     /// Looks up an event's target.
     pub(crate) fn load(state: &dyn Read, number: u64, event: EventRow) -> Result<Self, Fault> {
         let event = events::for_display(state, event)?;
-        let (id, mut title) = (event.target.as_deref().unwrap_or_default(), None);
+        let id = event.target.as_deref().unwrap_or_default();
+        let mut title = None;
         let link = match event.action.split('.').next().unwrap_or_default() {
             "task" => {
                 tasks::task(state, id.parse().unwrap_or(TaskId(0)))?.map(|_| link(&["tasks", id]))
@@ -169,8 +170,8 @@ impl Entry {
     /// Describes the event. An unknown action is shown as it is.
     fn sentence(&self) -> String {
         let EventRow { action, target, detail, .. } = &self.event;
-        let (target, detail) =
-            (target.as_deref().unwrap_or_default(), detail.as_deref().unwrap_or_default());
+        let target = target.as_deref().unwrap_or_default();
+        let detail = detail.as_deref().unwrap_or_default();
         let name = match action.as_str() {
             "doc.sync" | "doc.delete" | "meeting.remove" => detail,
             _ => self.title.as_deref().unwrap_or(target),

@@ -27,7 +27,8 @@ pub(super) fn draw(first: &str, nodes: &[ProjectNode], edges: &[ProjectEdge]) ->
     let positions = positions(first, nodes, edges);
     let columns = positions.values().map(|(column, _)| column + 1).max().unwrap_or(1);
     let rows = positions.values().map(|(_, row)| row + 1).max().unwrap_or(1);
-    let (width, height) = (columns * (WIDTH + COLUMN_GAP), rows * (HEIGHT + ROW_GAP));
+    let width = columns * (WIDTH + COLUMN_GAP);
+    let height = rows * (HEIGHT + ROW_GAP);
     html! {
         div.card.project-graph tabindex="0" {
             svg width=(width) height=(height) viewBox=(format!("0 0 {width} {height}"))
@@ -55,7 +56,8 @@ pub(super) fn draw(first: &str, nodes: &[ProjectNode], edges: &[ProjectEdge]) ->
 }
 
 fn node(node: &ProjectNode, (column, row): Position, is_first: bool) -> Markup {
-    let (x, y) = (column * (WIDTH + COLUMN_GAP), row * (HEIGHT + ROW_GAP));
+    let x = column * (WIDTH + COLUMN_GAP);
+    let y = row * (HEIGHT + ROW_GAP);
     html! {
         a href=(link(&["projects", &node.id])) {
             rect.first[is_first] x=(x) y=(y) width=(WIDTH) height=(HEIGHT) rx="5" {}
@@ -99,7 +101,8 @@ fn positions<'a>(
 fn line((from_column, from_row): Position, (to_column, to_row): Position) -> String {
     let middle = |row: usize| row * (HEIGHT + ROW_GAP) + HEIGHT / 2;
     let left = |column: usize| column * (WIDTH + COLUMN_GAP);
-    let (y1, y2) = (middle(from_row), middle(to_row));
+    let y1 = middle(from_row);
+    let y2 = middle(to_row);
     // An edge leaves a box on the side that faces the other box.
     let (x1, x2) = if from_column < to_column {
         (left(from_column) + WIDTH, left(to_column))
@@ -122,7 +125,8 @@ fn truncate(name: &str) -> String {
 }
 
 fn relation(edge: &ProjectEdge) -> String {
-    let (from, to) = (ui::isolated(&edge.from), ui::isolated(&edge.to));
+    let from = ui::isolated(&edge.from);
+    let to = ui::isolated(&edge.to);
     match edge.kind {
         RelationKind::Dependency => strings::depends_on(from, to),
         RelationKind::Parent => strings::belongs_to(from, to),

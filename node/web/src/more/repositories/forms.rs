@@ -26,7 +26,8 @@ const AGENT_COUNTS: [&str; 4] = ["1", "2", "3", "4"];
 
 /// Returns the id and the title of each agent and added model that this machine can start.
 pub(super) async fn agents(visit: &Visit<'_>) -> Vec<(String, String)> {
-    let (router, request) = (&visit.node().agents.router, AgentRequest::Overview { fresh: false });
+    let router = &visit.node().agents.router;
+    let request = AgentRequest::Overview { fresh: false };
     // Without the list, the default is still offered.
     let here = router.ask::<AgentsView>(visit.person, None, request).await.unwrap_or_default();
     let installed = here
@@ -44,7 +45,8 @@ pub(super) fn actions(repository: &RepoView, may_add: bool, agents: &[(String, S
     let name = ui::isolated(&repository.name);
     let [edit, clone, remove] =
         ["edit", "clone", "remove"].map(|it| format!("{it}-{}", repository.id));
-    let (can_edit, can_remove) = (is_here && may_add, is_here || repository.machines.is_empty());
+    let can_edit = is_here && may_add;
+    let can_remove = is_here || repository.machines.is_empty();
     let removal = html! {
         form.stack method="post" action=(PATH) {
             p { (strings::about_removing_repository()) }
@@ -239,7 +241,8 @@ pub(in crate::more) async fn submit(visit: &Visit<'_>, form: &Form) -> Result<Ou
             added(&to_completion(visit, add).await?)
         }
         "remove" => {
-            let (name, by) = (form.get("name").to_owned(), visit.person.to_owned());
+            let name = form.get("name").to_owned();
+            let by = visit.person.to_owned();
             let remove = async move { Box::pin(agents.repos.registry.remove(&name, &by)).await };
             removed(&to_completion(visit, remove).await?)
         }
@@ -253,7 +256,8 @@ async fn to_completion<T: Send + 'static>(
     visit: &Visit<'_>,
     change: impl Future<Output = Result<T, ApiError>> + Send + 'static,
 ) -> Result<T, ApiError> {
-    let (jobs, (sender, result)) = (&visit.node().context.jobs, oneshot::channel());
+    let jobs = &visit.node().context.jobs;
+    let (sender, result) = oneshot::channel();
     let token = jobs.token();
     jobs.spawn("change a repository", async move {
         if let Some(outcome) = token.run_until_cancelled(change).await {

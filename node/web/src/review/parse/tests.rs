@@ -87,7 +87,8 @@ fn invalid_utf8_and_direction_marks_are_escaped() {
 #[test]
 fn long_line_is_cut_between_characters_and_counted() {
     let diff = parse(format!("+{}\n+next\n", "ü".repeat(500_000)).as_bytes());
-    let (file, line) = (&diff.files[0], &diff.files[0].lines[0]);
+    let file = &diff.files[0];
+    let line = &diff.files[0].lines[0];
     assert_eq!(line.text.len() + line.bytes_left_out, 1_000_000);
     assert!(line.text.len() < LINE_BYTES_MAX && !file.has_escapes && file.lines.len() == 2);
 }

@@ -43,7 +43,8 @@ pub(super) fn begin_round(
     if update.work.stage != Stage::Done || !update.task.has_open_pull_request() {
         return Err(update.conflict("it takes no feedback now").into());
     }
-    let (task, step) = (update.task.id, update.work.steps.saturating_add(1));
+    let task = update.task.id;
+    let step = update.work.steps.saturating_add(1);
     let has_landed = code_of(update)?.landed.is_some();
     let key_count = u32::try_from(new.len()).unwrap_or(u32::MAX);
     let pull = pull(update)?;
@@ -54,7 +55,8 @@ pub(super) fn begin_round(
     }
     if context.has(Rule::PullRequestsAreAnswered) {
         pull.round = Some(FeedbackRound { key_count, step, is_counted });
-        (pull.status, pull.problem) = (None, None);
+        pull.status = None;
+        pull.problem = None;
     }
     pull.rounds = pull.rounds.saturating_add(is_counted.into());
     if pull.rounds > FEEDBACK_ROUNDS_MAX {
@@ -126,7 +128,8 @@ pub(crate) fn approve_answer(
     let step = submitted.map(|(number, _)| number);
     drop(steps);
     let code = code_of(update)?;
-    let (has_changes, has_replies) = (code.has_changes(), has_replies(code));
+    let has_changes = code.has_changes();
+    let has_replies = has_replies(code);
     let pull = pull(update)?;
     if has_changes {
         pull.approved_step = step;
@@ -152,7 +155,8 @@ pub(super) fn record_push(
         let commits = Commits { base: onto.clone(), result: tip.clone() };
         pull.published = Some(Box::new(Approved { commits, ..approved.clone() }));
     }
-    (pull.round, pull.status) = (None, None);
+    pull.round = None;
+    pull.status = None;
 }
 
 fn has_replies(code: &CodeChange) -> bool {
@@ -169,8 +173,10 @@ fn add_unposted(pull: &mut PullRequest, answer: Unposted) {
 /// was merged meanwhile.
 fn return_to_forge(context: &Context<'_>, update: &mut TaskUpdate) -> Result<(), CommandError> {
     let pull = pull(update)?;
-    (pull.round, pull.approved_step) = (None, None);
-    let (published, copies) = (pull.published.clone().map(|it| *it), pull.tip.copies.clone());
+    pull.round = None;
+    pull.approved_step = None;
+    let published = pull.published.clone().map(|it| *it);
+    let copies = pull.tip.copies.clone();
     update.enter(Stage::Done, context.now.tick);
     update.work.reason = Some(published.as_ref().map(|it| it.reason.clone()).unwrap_or_default());
     let code = code_of(update)?;

@@ -90,7 +90,8 @@ pub(crate) fn observe_pull_request(
             pull.state = PullRequestState::Merged;
             pull.problem = None;
             pull.seen = Vec::new();
-            (pull.status, pull.unposted) = (None, None);
+            pull.status = None;
+            pull.unposted = None;
             let branch = String::from(update.work.branch().unwrap_or(&own.branch));
             let has_only_replies =
                 update.work.stage == Stage::Review && feedback::is_idle_turn(context, &update)?;

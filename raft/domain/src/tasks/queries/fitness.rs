@@ -30,7 +30,8 @@ pub(crate) fn fitting(
     work: &Workflow,
     repo: &Repository,
 ) -> Result<Vec<NodeId>, Fault> {
-    let (needs, mut found) = (needs(work, Some(repo)), Vec::new());
+    let needs = needs(work, Some(repo));
+    let mut found = Vec::new();
     for node in nodes {
         let config = WORKER_CONFIGS.get(state, node)?.unwrap_or_default();
         found.extend(config.has_labels(&needs).then(|| (config.power(), node)));

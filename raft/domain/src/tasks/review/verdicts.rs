@@ -94,7 +94,8 @@ pub(crate) fn reopen(
     commits::reopen(context, &mut update.work)?;
     if let Some(CodeChange { pull: Some(pull), .. }) = &mut update.work.code {
         pull.rounds = 0;
-        (pull.problem, pull.status) = (None, None);
+        pull.problem = None;
+        pull.status = None;
     }
     Ok(rework(context, update)?)
 }

@@ -35,7 +35,8 @@ impl Sequence {
     pub(super) fn agent(&mut self, position: usize) -> AgentCommand {
         let node = self.nodes.get(position).map_or(NodeId(0), |node| node.id);
         let id = self.some_approval(node);
-        let (run, agent) = (format!("run{}", self.random.below(9)), "claude".into());
+        let run = format!("run{}", self.random.below(9));
+        let agent = "claude".into();
         let session = format!("session{}", self.random.below(2));
         match self.random.below(10) {
             0..=5 => AgentCommand::Ask { id, agent, session, tool: "Bash".into() },
@@ -67,7 +68,8 @@ impl Sequence {
             1 if self.random.chance(80) => {
                 let millis = *self.random.one(&[0, 500, 500, 3_600_000]).unwrap_or(&1);
                 let afterwards = self.random.chance(20).then(|| Level::Read.into());
-                let (terms, deadline) = (Level::Steer.into(), u64::MAX);
+                let terms = Level::Steer.into();
+                let deadline = u64::MAX;
                 AgentCommand::AllowFor { who, terms, millis, deadline, afterwards }
             }
             1 | 2 => {
@@ -79,7 +81,8 @@ impl Sequence {
             }
             3 => AgentCommand::Deny { who },
             4 | 5 => {
-                let (agent, session) = ("claude", format!("session{}", self.random.below(2)));
+                let agent = "claude";
+                let session = format!("session{}", self.random.below(2));
                 let known = agents::session_owner(&self.state, agent, &session).ok().flatten();
                 // A session of a machine that has left needs only the target's permission.
                 let first = if self.random.chance(50) { node } else { NodeId(0) };

@@ -67,13 +67,16 @@ impl Sequence {
                 return self.as_person(Command::Repo(RepoCommand::Purge { task }));
             }
             (4, _) => {
-                let (task, base) = (*self.random.one(&all)?, target.head.commit);
-                let (result, change) = (self.stored(repository), self.some_change());
+                let task = *self.random.one(&all)?;
+                let base = target.head.commit;
+                let result = self.stored(repository);
+                let change = self.some_change();
                 let revert = RepoCommand::Revert { task, base, result, change };
                 return self.as_person(Command::Repo(revert));
             }
             (5, _) => {
-                let (branch, to) = (RELEASE.into(), target.head);
+                let branch = RELEASE.into();
+                let to = target.head;
                 RepoCommand::Follow(Box::new(Follow { repo, branch, to, ..Follow::default() }))
             }
             (6..=9, Some(task)) => {
@@ -82,9 +85,11 @@ impl Sequence {
             _ => {
                 let tips = target.pushes.into_iter().flatten().map(|push| push.tip.commit);
                 let (accepted, lost) = tips.partition(|_| self.random.chance(80));
-                let (branch, from) = (target.branch, Some(target.head.commit));
+                let branch = target.branch;
+                let from = Some(target.head.commit);
                 let rescue = self.random.chance(30).then(|| "origin was rewritten".into());
-                let (to, origin_tip) = (self.stored(repository), None);
+                let to = self.stored(repository);
+                let origin_tip = None;
                 let follow = Follow { repo, branch, from, to, origin_tip, ..Follow::default() };
                 RepoCommand::Follow(Box::new(Follow { accepted, lost, rescue, ..follow }))
             }
@@ -96,7 +101,8 @@ impl Sequence {
         let text = String::from("it broke");
         if Rule::PullRequestsAreAnswered.holds_in(&self.state) == Ok(true) && self.random.chance(50)
         {
-            let (keys, is_counted) = (vec![format!("{}", self.index)], self.random.chance(70));
+            let keys = vec![format!("{}", self.index)];
+            let is_counted = self.random.chance(70);
             return match self.random.below(4) {
                 0 => {
                     PullRequestNews::Status { status: tasks::PullStatus::default(), problem: None }
@@ -116,7 +122,8 @@ impl Sequence {
     /// Makes a merger's report on the batch that a task leads.
     pub(super) fn batch_report(&mut self, repo: &Repository, first: &Workflow) -> Option<Report> {
         let target = repo.target_for(first.branch())?;
-        let (onto, tip) = (target.head.commit.clone(), self.stored(repo));
+        let onto = target.head.commit.clone();
+        let tip = self.stored(repo);
         let mut candidates = Vec::new();
         for task in tasks::mergeable(&self.state, &target).ok()? {
             let result = task.work?.code?.result?.commit;
@@ -128,7 +135,8 @@ impl Sequence {
             3 => Verdict::Failed(self.check(0)),
             4 => Verdict::Refused("the branch is protected".into()),
             _ if target.settings.land == LandMode::PullRequest => {
-                let (url, branch) = ("https://example.org/pull/1".into(), "nexus/task".into());
+                let url = "https://example.org/pull/1".into();
+                let branch = "nexus/task".into();
                 Verdict::Proposed { url, number: 1, branch, tip, check: None }
             }
             _ => {

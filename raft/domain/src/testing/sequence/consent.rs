@@ -14,7 +14,8 @@ impl Sequence {
         if version < VERSION_CONSENT || !self.random.chance(3) {
             return None;
         }
-        let (members, by) = (cluster::members(&self.state).ok()?, "person:0".into());
+        let members = cluster::members(&self.state).ok()?;
+        let by = "person:0".into();
         let node = self.random.one(&members)?.id;
         let requests = consent::requests(&self.state, node).ok()?;
         if let Some(Request { subject, revision, .. }) = self.random.one(&requests).cloned() {
@@ -35,7 +36,9 @@ impl Sequence {
     fn holder_report(&mut self) -> Option<(NodeId, Proposal)> {
         let found = repos::all(&self.state).ok()?.into_iter().find(|it| it.target.is_some())?;
         let node = self.random.one(&found.holders)?.node;
-        let (repo, branch, commit) = (found.id, None, found.target?.head.commit);
+        let repo = found.id;
+        let branch = None;
+        let commit = found.target?.head.commit;
         let command = match self.random.below(3) {
             0 => ConsentCommand::SetConfined { repo, is_confined: self.random.chance(70) },
             1 => ConsentCommand::AskHead { repo, branch, commit, text: "+setup".into() },

@@ -28,7 +28,8 @@ impl Sequence {
             }
             56..=94 => self.stance(meeting),
             95..=97 => {
-                let (text, category) = ("to the meeting".into(), Category::Proposal);
+                let text = "to the meeting".into();
+                let category = Category::Proposal;
                 let room = Room::Meeting(meeting);
                 return Command::Chat(ChatCommand::Send { room, text, category });
             }
@@ -53,7 +54,10 @@ impl Sequence {
         if self.random.chance(20) {
             let (_, conversation) = self.some_caller();
             let most = u64::MAX;
-            let (messages, stances, reminder, ended) = (most, most, most, most);
+            let messages = most;
+            let stances = most;
+            let reminder = most;
+            let ended = most;
             let meeting = self.some_meeting();
             let woke = true;
             told.push(DeliveredNews {

@@ -30,8 +30,10 @@ impl Sequence {
         ids.extend(folder.iter().flat_map(|_| ["profile:claude".into(), "profile:codex".into()]));
         let invitees = Invitees { ids, may_start: true, folder };
         let command = if self.random.chance(40) {
-            let (topic, question) = ("API".into(), "Which?".into());
-            let (ticks, in_seat) = (self.random.below(900_000), self.random.chance(10));
+            let topic = "API".into();
+            let question = "Which?".into();
+            let ticks = self.random.below(900_000);
+            let in_seat = self.random.chance(10);
             MeetingCommand::Convene { topic, question, ticks, invitees, in_seat }
         } else {
             let members = rooms::members(&self.state, &meeting).ok()?;

@@ -35,7 +35,8 @@ impl Sequence {
             let by = format!("person:{}", self.random.below(3));
             return self.as_teammate(by, Command::Notification(add));
         };
-        let (target, person) = (known.id, known.person.clone());
+        let target = known.id;
+        let person = known.person.clone();
         let command = match step {
             1 => {
                 let remove = NotificationCommand::Remove { target };

@@ -21,7 +21,8 @@ impl Sequence {
         if let Some(mention) = oldest.filter(|_| self.random.chance(70)) {
             return self.mention_proposal(&mention);
         }
-        let (name, by) = (format!("bot{}", self.random.below(2)), self.random.below(3));
+        let name = format!("bot{}", self.random.below(2));
+        let by = self.random.below(3);
         let position = self.some_member();
         let host = Host { node: self.nodes.get(position)?.id, folder: "/shop".into() };
         let settings = Box::new(ProfileSettings {
@@ -39,7 +40,8 @@ impl Sequence {
             (Some(revision), 1) => Command::Profile(ProfileCommand::Trust { name, revision }),
             (Some(_), 2) => Command::Profile(ProfileCommand::Remove { name }),
             (Some(_), _) => {
-                let (room, text) = (Room::Global, format!("@{name} look"));
+                let room = Room::Global;
+                let text = format!("@{name} look");
                 Command::Chat(ChatCommand::Send { room, text, category: Category::None })
             }
         };

@@ -24,7 +24,8 @@ impl Sequence {
             0..=19 => Command::Project(self.sync()),
             20..=29 => Command::Project(self.update()),
             30..=36 => {
-                let (from, to) = (self.project_id(), self.project_id());
+                let from = self.project_id();
+                let to = self.project_id();
                 Command::Project(ProjectCommand::Rename { from, to })
             }
             37..=42 => Command::Project(ProjectCommand::Delete { id: self.project_id() }),
@@ -116,7 +117,8 @@ impl Sequence {
             0 => Revision::Project(self.update()),
             1 => Revision::Project(asset),
             _ => {
-                let (id, title) = (self.document_id(), "revised".into());
+                let id = self.document_id();
+                let title = "revised".into();
                 let content = Content::Inline(self.markdown());
                 Revision::Document(DocumentCommand::Sync { id, title, content })
             }

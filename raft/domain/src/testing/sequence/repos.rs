@@ -92,7 +92,8 @@ impl Sequence {
 
     /// Makes a command of a holder that concerns no task.
     fn upkeep(&mut self, repository: &Repository) -> RepoCommand {
-        let (repo, agent) = (repository.id.clone(), String::from("codex"));
+        let repo = repository.id.clone();
+        let agent = String::from("codex");
         match self.random.below(8) {
             0 => {
                 let repo = commit(self.random.below(2));
@@ -184,7 +185,8 @@ impl Sequence {
     ) -> Option<(NodeId, Proposal)> {
         let what = if work.stage == Stage::InProgress {
             let from = work.branch_tip().map(|tip| tip.commit.clone());
-            let (base, result) = (head(repo), self.stored(repo));
+            let base = head(repo);
+            let result = self.stored(repo);
             let push = RepoCommand::PushResult { task, from, base, result, token: None };
             return self.as_node(holder, Command::Repo(push));
         } else if work.stage == Stage::Review || work.can_be_requeued() {

@@ -23,7 +23,8 @@ impl Sequence {
                 Plan { title: "Tidy".into(), is_to_do: Some(true), repeat, ..Plan::default() };
             return self.as_person(Command::Board(BoardCommand::Create(Box::new(plan))));
         };
-        let (task, schedule) = (first.id, first.schedule?);
+        let task = first.id;
+        let schedule = first.schedule?;
         let command = |what| Command::Board(BoardCommand::Schedule { task, what });
         if schedule.pause.is_some() {
             return self.as_person(command(ScheduleAction::Resume { next }));

@@ -178,7 +178,8 @@ impl Sequence {
                 rooms: vec![("dev".into(), number)],
             }),
             _ => {
-                let (room, text) = (self.team_room(), format!("@guest word {number}"));
+                let room = self.team_room();
+                let text = format!("@guest word {number}");
                 let action = BusAction::Say { room, text, envelope: Some("{}".into()) };
                 BusCommand::Send { id: format!("m{number}"), hash: self.random.below(2), action }
             }
@@ -284,7 +285,8 @@ impl Sequence {
     fn edit_or_comment(&mut self, task: TaskId) -> BoardCommand {
         let number = self.random.below(4);
         if self.random.chance(50) {
-            let (text, file) = ("look here".into(), Some("cart.rs".into()));
+            let text = "look here".into();
+            let file = Some("cart.rs".into());
             let comment = Comment { text, file, line: Some(number) };
             return BoardCommand::Comment { task, epoch: None, comment };
         }

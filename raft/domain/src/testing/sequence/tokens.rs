@@ -30,7 +30,8 @@ impl Sequence {
             4 => TokenCommand::Listen { addresses: vec!["192.0.2.1:5691".into()] },
             5 => TokenCommand::BindProcess { process: "a1".into(), conversation },
             _ => {
-                let (client, cwd) = (Client::Claude, "/src".into());
+                let client = Client::Claude;
+                let cwd = "/src".into();
                 let register = ConversationCommand::Register { client, cwd, incarnation: 1 };
                 let actor = Actor::Caller(conversation);
                 return Some(self.wrap(member, actor, Command::Conversation(register)));

@@ -69,7 +69,8 @@ impl Sequence {
     }
 
     fn mail(&mut self, own: &str) -> MailCommand {
-        let (expects_reply, wake) = (self.random.chance(50), self.random.chance(50));
+        let expects_reply = self.random.chance(50);
+        let wake = self.random.chance(50);
         let text = "letter\n".repeat(self.length(30));
         match self.random.below(100) {
             0..=49 => {

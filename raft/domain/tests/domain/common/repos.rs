@@ -84,7 +84,9 @@ fn of_changes() -> BoxedStrategy<RepoCommand> {
     let parts = (0..11u8, task(), commit(), stored(), text(), option::of(text()), problem());
     let commands = parts.prop_map(|(kind, task, commit, tip, text, note, problem)| {
         let optional = note.is_some().then(|| problem.clone());
-        let (task, repo, onto) = (TaskId(task), RepoId(commit.0.clone()), commit.clone());
+        let task = TaskId(task);
+        let repo = RepoId(commit.0.clone());
+        let onto = commit.clone();
         let report = |report| RepoCommand::Report { task, epoch: Epoch(2), tokens: None, report };
         match kind {
             0 => RepoCommand::KeepCopy { repo },

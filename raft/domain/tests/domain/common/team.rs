@@ -230,7 +230,8 @@ fn decision() -> BoxedStrategy<DecisionCommand> {
         (room(), text(), vec(text(), 1..4), maybe(text()), maybe(number()), small(), text());
     let motion =
         motion.prop_map(|(room, question, options, default, ticks, percent, criterion)| {
-            let (default, ticks) = (default.unwrap_or_default(), ticks.unwrap_or(1_000));
+            let default = default.unwrap_or_default();
+            let ticks = ticks.unwrap_or(1_000);
             Motion { room, question, options, default, ticks, percent, criterion }
         });
     prop_oneof![

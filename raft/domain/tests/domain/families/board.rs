@@ -13,7 +13,8 @@ const PIA: &str = "person:pia";
 const ADA: &str = "claude:ada";
 
 fn plan(project: &str, needs: &[TaskId]) -> Command {
-    let (title, criteria) = ("Build it".into(), vec!["it works".into()]);
+    let title = "Build it".into();
+    let criteria = vec!["it works".into()];
     let plan =
         Plan { title, criteria, project: project.into(), needs: needs.into(), ..Plan::default() };
     Command::Board(BoardCommand::Create(Box::new(plan)))
@@ -87,7 +88,8 @@ fn board_cost(count: usize) -> Vec<Cost> {
 
 #[test]
 fn board_cost_is_independent_of_task_count() {
-    let (few, many) = (board_cost(100), board_cost(10_000));
+    let few = board_cost(100);
+    let many = board_cost(10_000);
     assert_eq!(few, many);
     assert!(few.iter().all(|cost| cost.read < 80 && cost.changed < 40), "{few:?}");
 }
@@ -106,14 +108,16 @@ fn unassignable_tasks_are_scanned_in_steps_and_not_per_new_task() {
 #[test]
 fn key_outlives_its_task() {
     let mut cluster = Cluster::new();
-    let (supports, software) = (VERSION_PLANS, String::new());
+    let supports = VERSION_PLANS;
+    let software = String::new();
     let started = SystemCommand::Started { boot: 0, nonce: 0, supports, software };
     cluster.run("", Command::System(started));
     for to in 2..=VERSION_PLANS {
         cluster.run("", Command::System(SystemCommand::Upgrade { to }));
     }
     cluster.register(PIA, Client::Other, 1);
-    let (title, key) = ("Build it".into(), Some("nightly".into()));
+    let title = "Build it".into();
+    let key = Some("nightly".into());
     let plan = Plan { title, key, is_to_do: Some(false), ..Plan::default() };
     let create = Command::Board(BoardCommand::Create(Box::new(plan)));
     cluster.run(PIA, create.clone());

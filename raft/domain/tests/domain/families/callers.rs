@@ -41,7 +41,9 @@ fn start(cluster: &mut Cluster, caller: &str) -> String {
 }
 
 fn join(meeting: String) -> MeetingCommand {
-    let (mode, approver, since) = (Mode::Active, Approver::Optional, Since::Unspecified);
+    let mode = Mode::Active;
+    let approver = Approver::Optional;
+    let since = Since::Unspecified;
     MeetingCommand::Join { meeting, mode, approver, since }
 }
 
@@ -88,7 +90,9 @@ fn change(cluster: &mut Cluster, model: &mut Vec<Meeting>, random: &mut Random) 
 #[test]
 fn own_meeting_is_the_newest_joined_one_across_the_upgrade() {
     for seed in 0..40 {
-        let (mut cluster, mut model, mut random) = (before_indexes(), vec![], Random::new(seed));
+        let mut cluster = before_indexes();
+        let mut model = vec![];
+        let mut random = Random::new(seed);
         cluster.step = limits::TOUCH_TICKS / 3;
         for (id, client) in CALLERS {
             cluster.register(id, client, 1);

@@ -36,7 +36,8 @@ impl Fixture {
     }
 
     fn send(&mut self) {
-        let (to, text) = (READER.into(), "hello".into());
+        let to = READER.into();
+        let text = "hello".into();
         let send = MailCommand::Send {
             to,
             text,

@@ -27,17 +27,20 @@ fn join(meeting: &str) -> Command {
 }
 
 fn send(meeting: &str) -> Command {
-    let (room, text) = (Room::Meeting(meeting.into()), "hello".into());
+    let room = Room::Meeting(meeting.into());
+    let text = "hello".into();
     Command::Chat(ChatCommand::Send { room, text, category: Category::None })
 }
 
 fn draft(meeting: &str) -> Command {
-    let (meeting, text) = (meeting.into(), "as we said".into());
+    let meeting = meeting.into();
+    let text = "as we said".into();
     Command::Meeting(MeetingCommand::Draft { meeting, text, reminder_minutes: 10 })
 }
 
 fn stance(meeting: &str, proposal: u64, opinion: Opinion) -> Command {
-    let (meeting, note) = (meeting.into(), "because".into());
+    let meeting = meeting.into();
+    let note = "because".into();
     Command::Meeting(MeetingCommand::Stance { meeting, proposal, opinion, note })
 }
 

@@ -63,7 +63,8 @@ fn run(cluster: &mut Cluster, actor: &str, command: Command) {
 }
 
 fn goal() -> Plan {
-    let (title, criteria) = ("Support coupons".into(), vec!["they work".into()]);
+    let title = "Support coupons".into();
+    let criteria = vec!["they work".into()];
     Plan { title, criteria, project: "shop".into(), is_planned: Some(true), ..Plan::default() }
 }
 
@@ -84,7 +85,8 @@ fn stages<const N: usize>(cluster: &Cluster) -> [Stage; N] {
 }
 
 fn step(task: u64, what: Move) -> Command {
-    let (task, text) = (TaskId(task), "for good reasons".into());
+    let task = TaskId(task);
+    let text = "for good reasons".into();
     Command::Board(BoardCommand::Move { task, epoch: None, text, what })
 }
 
@@ -97,7 +99,9 @@ fn confirm(revision: u32, subtasks: Option<Vec<Subtask>>) -> Command {
 }
 
 fn observe(cluster: &mut Cluster, task: u64, tokens: u64, what: Observation) {
-    let (epoch, task, tokens) = (work(cluster, task).epoch, TaskId(task), Some(tokens));
+    let epoch = work(cluster, task).epoch;
+    let task = TaskId(task);
+    let tokens = Some(tokens);
     run(cluster, "", Command::Board(BoardCommand::Observe { task, epoch, tokens, what }));
 }
 
@@ -129,7 +133,8 @@ fn submission(cluster: &Cluster, task: u64, outcome: Outcome) -> Command {
         remarks: Some(Remarks { outcome, ..Remarks::default() }),
         ..Submission::default()
     }));
-    let (epoch, task) = (work(cluster, task).epoch, TaskId(task));
+    let epoch = work(cluster, task).epoch;
+    let task = TaskId(task);
     Command::Repo(RepoCommand::Report { task, epoch, tokens: Some(10), report })
 }
 
@@ -170,7 +175,8 @@ fn subtasks_inherit_the_model_and_the_branch_of_their_repository() {
     let change = Some(ChangePlan { branch: Some("main".into()), ..ChangePlan::default() });
     let elsewhere = Subtask { project: " Blog".into(), ..part(&[]) };
     let cluster = running(Plan { placement, change, ..goal() }, vec![part(&[]), elsewhere]);
-    let (own, other) = (work(&cluster, 2), work(&cluster, 3));
+    let own = work(&cluster, 2);
+    let other = work(&cluster, 3);
     assert_eq!((own.branch(), other.branch()), (Some("main"), None));
     assert_eq!([own.project, other.project], ["shop", "blog"]);
     assert_eq!((own.placement, own.parent), (Some(model), Some(TaskId(1))));
@@ -348,7 +354,8 @@ fn cancelling_the_largest_plan_midway_keeps_its_work() {
 #[test]
 fn comments_during_an_assignment_get_one_more_turn_before_the_review() {
     let say = |cluster: &mut Cluster, task, text: &str| {
-        let (task, comment) = (TaskId(task), Comment { text: text.into(), file: None, line: None });
+        let task = TaskId(task);
+        let comment = Comment { text: text.into(), file: None, line: None };
         run(cluster, PIA, Command::Board(BoardCommand::Comment { task, epoch: None, comment }));
     };
     let mut cluster = with_repositories(VERSION_PLANS);

@@ -87,7 +87,8 @@ fn a_command_changes_at_most_a_thousand_rows() {
         rows_changed(&mut cluster, sync(manifest, inline("")));
     }
     rows_changed(&mut cluster, sync(manifest("lib_old", 0, 0), inline("")));
-    let (from, to) = ("lib_old".into(), "lib_new".into());
+    let from = "lib_old".into();
+    let to = "lib_new".into();
     worst.push(rows_changed(&mut cluster, Command::Project(ProjectCommand::Rename { from, to })));
     println!("{worst:?}");
     assert!(worst.iter().all(|rows| *rows <= limits::COMMAND_ROWS_MAX), "{worst:?}");
@@ -106,7 +107,8 @@ fn a_timer_changes_at_most_256_rows() {
         rows_changed(&mut cluster, Command::Project(ProjectCommand::CommitAsset { upload }));
     }
     for number in 0..100 {
-        let (project, name) = ("web_a".into(), format!("short-{number}"));
+        let project = "web_a".into();
+        let name = format!("short-{number}");
         let bytes = b"x".to_vec();
         rows_changed(
             &mut cluster,
@@ -155,11 +157,14 @@ fn queries_cost_no_more_when_there_is_more() {
         rows_changed(&mut cluster, sync(manifest, inline("notes")));
     }
     let asset = |project: &str, name: &str| {
-        let (project, name, bytes) = (project.into(), name.into(), b"x".to_vec());
+        let project = project.into();
+        let name = name.into();
+        let bytes = b"x".to_vec();
         Command::Project(ProjectCommand::PutAsset { project, name, bytes })
     };
     let document = |id: String| {
-        let (title, content) = ("A title".into(), inline("text"));
+        let title = "A title".into();
+        let content = inline("text");
         Command::Document(DocumentCommand::Sync { id, title, content })
     };
     rows_changed(&mut cluster, asset("web_a", "logo"));

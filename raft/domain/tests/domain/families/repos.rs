@@ -62,7 +62,8 @@ fn step(task: TaskId, what: Move) -> Command {
 
 /// Creates the next task, and starts its agent.
 fn start(cluster: &mut Cluster) {
-    let (title, criteria) = ("Build it".into(), vec!["it works".into()]);
+    let title = "Build it".into();
+    let criteria = vec!["it works".into()];
     let plan = Plan { title, criteria, project: "shop".into(), ..Plan::default() };
     cluster.run(PIA, Command::Board(BoardCommand::Create(Box::new(plan))));
     let assign = cluster.first_due_of(DueKind::AssignTasks);
@@ -139,7 +140,9 @@ fn the_largest_submission_fits_an_entry_without_its_diff() {
     let mut cluster = with_repository();
     start(&mut cluster);
     let long = || "😀".repeat(40_000);
-    let (command, output, exit_code) = (long(), long(), Some(0));
+    let command = long();
+    let output = long();
+    let exit_code = Some(0);
     let check = Check { command, commit: commit(1), exit_code, output, ..Check::default() };
     let files = vec![format!("new\nline {}", "😀".repeat(400)); 500];
     let copies = (0..128).map(|node| u64::MAX - node).map(NodeId).collect();

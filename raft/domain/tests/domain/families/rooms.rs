@@ -14,7 +14,8 @@ use super::cluster::Cluster;
 const PIA: &str = "person:pia";
 
 fn send(room: &Room, text: &str) -> Command {
-    let (room, text) = (room.clone(), text.into());
+    let room = room.clone();
+    let text = text.into();
     Command::Chat(ChatCommand::Send { room, text, category: Category::None })
 }
 
@@ -23,7 +24,8 @@ fn cap_in_floats(rounds: &[u32]) -> f64 {
     if rounds.len() < 3 {
         return 6.0;
     }
-    let (count, all) = (rounds.len() as f64, rounds.iter().copied().map(f64::from));
+    let count = rounds.len() as f64;
+    let all = rounds.iter().copied().map(f64::from);
     let mean = all.clone().sum::<f64>() / count;
     let variance = all.map(|round| (round - mean).powi(2)).sum::<f64>() / count;
     // A whole number may come out a little above itself.
@@ -34,8 +36,8 @@ fn cap_in_floats(rounds: &[u32]) -> f64 {
 fn integer_cap_matches_floating_point_formula() {
     for seed in 0..20_000 {
         let mut random = Random::new(seed);
-        let (most, count) =
-            (random.below(12) + 1, random.below(if seed % 2 == 0 { 8 } else { 101 }));
+        let most = random.below(12) + 1;
+        let count = random.below(if seed % 2 == 0 { 8 } else { 101 });
         let rounds: Vec<_> =
             (0..count).map(|_| u32::try_from(random.below(most) + 1).unwrap()).collect();
         assert_eq!(
@@ -48,16 +50,21 @@ fn integer_cap_matches_floating_point_formula() {
 
 #[test]
 fn fifty_agents_that_answer_everything_stay_within_the_cap() {
-    let (room, mut met, mut longest) = (Room::Meeting("dev".into()), Vec::new(), 0);
+    let room = Room::Meeting("dev".into());
+    let mut met = Vec::new();
+    let mut longest = 0;
     for seed in 0..8 {
-        let (mut cluster, mut random) = (Cluster::of_team(), Random::new(seed));
+        let mut cluster = Cluster::of_team();
+        let mut random = Random::new(seed);
         for agent in (0..50).map(|number| format!("claude:{number}")) {
             cluster.register(&agent, Client::Claude, 1);
             let enter =
                 RoomCommand::Enter { name: "dev".into(), topic: "".into(), mode: Mode::Active };
             cluster.run(&agent, Command::Room(enter));
         }
-        let (mut rounds, mut word, mut present_until) = (Vec::new(), 0, 0);
+        let mut rounds = Vec::new();
+        let mut word = 0;
+        let mut present_until = 0;
         let passed = |cluster: &Cluster, word| {
             u32::try_from(chat::last_id(&cluster.store, &room).unwrap() - word).unwrap()
         };
@@ -108,9 +115,12 @@ fn mentions_notify_exactly_the_named_callers() {
     let unread =
         |cluster: &Cluster, name| mail::unread(&cluster.store, &format!("claude:{name}")).unwrap();
     for seed in 0..1_000 {
-        let (mut random, mut text, mut named) = (Random::new(seed), String::new(), Vec::new());
+        let mut random = Random::new(seed);
+        let mut text = String::new();
+        let mut named = Vec::new();
         for _ in 0..=random.below(12) {
-            let (name, is_meant) = (*random.one(&names).unwrap(), random.chance(25));
+            let name = *random.one(&names).unwrap();
+            let is_meant = random.chance(25);
             named.extend(is_meant.then_some(name));
             let word = random.one(if is_meant { &mentions[..] } else { &others }).unwrap();
             let word = word.replace('%', name);

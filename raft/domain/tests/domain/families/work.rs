@@ -20,7 +20,8 @@ fn rows_read<T>(
 }
 
 fn mail(cluster: &mut Cluster, from: &str, to: &str) {
-    let (to, text) = (to.into(), "hello".into());
+    let to = to.into();
+    let text = "hello".into();
     let send = MailCommand::Send {
         to,
         text,
@@ -74,7 +75,8 @@ fn tasks_cost(count: u64) -> Vec<Cost> {
 
 #[test]
 fn task_cost_is_independent_of_task_count() {
-    let (few, many) = (tasks_cost(100), tasks_cost(10_000));
+    let few = tasks_cost(100);
+    let many = tasks_cost(10_000);
     assert_eq!(few, many);
     assert!(few.iter().all(|cost| cost.read < 60 && cost.changed < 20), "{few:?}");
 }
@@ -105,7 +107,8 @@ fn mail_cost(count: u64) -> Vec<Cost> {
     for _ in 0..2 {
         costs.push(cluster.cost("claude:b", Command::Mail(MailCommand::Take { limit: 10 })));
     }
-    let (text, message) = ("yes".into(), 5);
+    let text = "yes".into();
+    let message = 5;
     let reply =
         MailCommand::Reply { message, text, expects_reply: false, wake: false, is_question: None };
     costs.push(cluster.cost("claude:b", Command::Mail(reply)));
@@ -114,7 +117,8 @@ fn mail_cost(count: u64) -> Vec<Cost> {
 
 #[test]
 fn mail_costs_the_same_in_a_full_inbox() {
-    let (few, many) = (mail_cost(100), mail_cost(20_000));
+    let few = mail_cost(100);
+    let many = mail_cost(20_000);
     assert_eq!(few, many);
     assert!(few.iter().all(|cost| cost.read <= 100 && cost.changed < 30), "{few:?}");
 }
@@ -193,7 +197,8 @@ fn events_of_an_action_are_listed_from_an_index() {
         Command::Document(DocumentCommand::SetStrategy { content })
     };
     let document = |number: u64| {
-        let (id, title) = (format!("doc-{}", number % 7), "A title".into());
+        let id = format!("doc-{}", number % 7);
+        let title = "A title".into();
         let content = Content::Inline("text".into());
         Command::Document(DocumentCommand::Sync { id, title, content })
     };

@@ -45,7 +45,8 @@ pub(crate) fn log() -> Vec<Entry> {
         calls.push((id, Command::Conversation(register)));
         calls.extend([arrive, open].map(|command| (id, Command::Bus(command))));
     }
-    let (criteria, owner) = (vec!["it sums".into()], Some("a".into()));
+    let criteria = vec!["it sums".into()];
+    let owner = Some("a".into());
     let plan = Plan { title: "Cart".into(), criteria, owner, ..Plan::default() };
     calls.push(("person:anna", Command::Board(BoardCommand::Create(Box::new(plan)))));
     for (hash, action) in (1..).zip(actions()) {
@@ -61,7 +62,8 @@ pub(crate) fn log() -> Vec<Entry> {
 }
 
 fn actions() -> [BusAction; 6] {
-    let (text, at) = (|| String::from("t"), TimeSpec { millis: 9_000, is_from_now: true });
+    let text = || String::from("t");
+    let at = TimeSpec { millis: 9_000, is_from_now: true };
     [
         BusAction::Say {
             room: Room::Meeting("team".into()),

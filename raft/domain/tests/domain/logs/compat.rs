@@ -20,7 +20,8 @@ const PLAN: &str = "20231114221320-plan-0010";
 /// Returns the log.
 pub(crate) fn log() -> Vec<Entry> {
     let register = |id| {
-        let (client, cwd) = (Client::Codex, "/shop".into());
+        let client = Client::Codex;
+        let cwd = "/shop".into();
         (id, Command::Conversation(ConversationCommand::Register { client, cwd, incarnation: 1 }))
     };
     let begin = v11::begin().into_iter().chain(["codex:1", "codex:2"].map(register));
@@ -29,21 +30,27 @@ pub(crate) fn log() -> Vec<Entry> {
 
 fn calls() -> Vec<Call> {
     let draft = |text: &str| {
-        let (meeting, text) = (PLAN.into(), text.into());
+        let meeting = PLAN.into();
+        let text = text.into();
         Command::Meeting(MeetingCommand::Draft { meeting, text, reminder_minutes: 0 })
     };
     let stance = |proposal, opinion| {
-        let (meeting, note) = (PLAN.into(), "why".into());
+        let meeting = PLAN.into();
+        let note = "why".into();
         Command::Meeting(MeetingCommand::Stance { meeting, proposal, opinion, note })
     };
-    let (mode, approver, since) = (Mode::Active, Approver::Required, Since::After(0));
+    let mode = Mode::Active;
+    let approver = Approver::Required;
+    let since = Since::After(0);
     let join = MeetingCommand::JoinInSeat { meeting: PLAN.into(), mode, approver, since };
     let end = MeetingCommand::End { meeting: PLAN.into(), summary: String::new() };
-    let (text, folder) = ("to all".into(), "/shop".into());
+    let text = "to all".into();
+    let folder = "/shop".into();
     let periods = Periods { days: 7, meeting_days: 30 };
     // The tick of the entry that starts the cleanup.
     let due = (FIRST_INDEX + 9) * 10;
-    let (kind, id) = (DueKind::Retention, "cleanup".into());
+    let kind = DueKind::Retention;
+    let id = "cleanup".into();
     vec![
         ("codex:1", Command::Meeting(MeetingCommand::StartInSeat { topic: "plan".into() })),
         ("codex:2", draft("first")),

@@ -42,12 +42,14 @@ fn join(meeting: &str, mode: Mode, approver: Approver, since: Since) -> Command 
 }
 
 fn draft(meeting: &str, text: &str, reminder_minutes: u32) -> Command {
-    let (meeting, text) = (meeting.into(), text.into());
+    let meeting = meeting.into();
+    let text = text.into();
     Command::Meeting(MeetingCommand::Draft { meeting, text, reminder_minutes })
 }
 
 fn stance(meeting: &str, proposal: u64, opinion: Opinion, note: &str) -> Command {
-    let (meeting, note) = (meeting.into(), note.into());
+    let meeting = meeting.into();
+    let note = note.into();
     Command::Meeting(MeetingCommand::Stance { meeting, proposal, opinion, note })
 }
 

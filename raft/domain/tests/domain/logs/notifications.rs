@@ -38,7 +38,8 @@ fn calls() -> Vec<Call> {
     };
     let keys = |key: &str| vec![key.to_owned()];
     let record = |target, error: Option<&str>| {
-        let (will_retry, error) = (error.is_some(), error.map(String::from));
+        let will_retry = error.is_some();
+        let error = error.map(String::from);
         ("", NotificationCommand::Record { target, keys: keys("review-1"), error, will_retry })
     };
     let calls = [

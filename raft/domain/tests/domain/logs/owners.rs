@@ -43,11 +43,14 @@ impl Owners {
         for (caller, command) in v4::begin(16).into_iter().chain(upgrades) {
             owners.run((ALPHA.0, caller), command);
         }
-        let (id, secret_hash, ttl) = ("abcdef".into(), vec![7; 32], 3_600_000);
+        let id = "abcdef".into();
+        let secret_hash = vec![7; 32];
+        let ttl = 3_600_000;
         let invite = ClusterCommand::Invite { id, secret_hash, role: Role::Auto, ttl };
         owners.run(ALPHA, Command::Cluster(invite));
         owners.admit(BETA, "abcdef", "beta", 2);
-        let (id, secret_hash) = ("ghijkl".into(), vec![8; 32]);
+        let id = "ghijkl".into();
+        let secret_hash = vec![8; 32];
         let reuse = Reuse { absence_ticks_max: ttl, uses_max: None };
         let invite = ClusterCommand::InviteReusable { id, secret_hash, ttl, reuse };
         owners.run(ALPHA, Command::Cluster(invite));
@@ -76,7 +79,9 @@ impl Owners {
 
     /// Admits a machine, and starts its node.
     pub(crate) fn admit(&mut self, node: Sender, invite: &str, name: &str, key: u8) {
-        let (invite, name, host) = (invite.into(), name.into(), format!("machine-{key}"));
+        let invite = invite.into();
+        let name = name.into();
+        let host = format!("machine-{key}");
         let admit = ClusterCommand::Admit { invite, public_key: vec![key; 44], name, host };
         self.run(ALPHA, Command::Cluster(admit));
         let software = "0.16.0".into();
@@ -132,7 +137,8 @@ impl Owners {
 
     /// Returns the announcement of a branch for the result of [`Self::submit`].
     pub(crate) fn publishing(&self, task: TaskId, branch: Option<&str>) -> Command {
-        let (result, branch) = (commit("2"), branch.map(Into::into));
+        let result = commit("2");
+        let branch = branch.map(Into::into);
         self.report(task, Report::Publishing { task, result, branch })
     }
 
@@ -141,7 +147,8 @@ impl Owners {
         let created = self.run(author, plan(approver));
         let Reply::Task { id: task, .. } = created else { panic!("{created:?}") };
         self.run(WORKER, step(task, Move::Claim));
-        let (base, result) = (commit("1"), stored("2"));
+        let base = commit("1");
+        let result = stored("2");
         let push = RepoCommand::PushResult { task, from: None, base, result, token: None };
         self.run(ALPHA, Command::Repo(push));
         self.run(WORKER, step(task, Move::Submit(Evidence::default())));
@@ -162,7 +169,8 @@ pub(crate) fn stored(digit: &str) -> Stored {
 }
 
 pub(crate) fn token(name: &str, digit: &str) -> TokenSpec {
-    let (name, hash) = (name.into(), digit.repeat(64));
+    let name = name.into();
+    let hash = digit.repeat(64);
     TokenSpec { name, hash, allows_lan: false, expires_at: None, repos: None }
 }
 
@@ -188,20 +196,28 @@ pub(crate) fn configure(settings: RepoSettings) -> Command {
 }
 
 pub(crate) fn push(from: &str, to: &str) -> Command {
-    let (repo, branch, from, to) = (repo(), "main".into(), Some(commit(from)), stored(to));
+    let repo = repo();
+    let branch = "main".into();
+    let from = Some(commit(from));
+    let to = stored(to);
     let follow = Follow { repo, branch, from, to, ..Follow::default() };
     Command::Repo(RepoCommand::Follow(Box::new(follow)))
 }
 
 pub(crate) fn push_through_origin(from: &str, to: &str) -> Command {
-    let (origin_tip, pushed) = (Some(commit(to)), Some(commit(to)));
-    let (repo, branch, from, to) = (repo(), "main".into(), Some(commit(from)), stored(to));
+    let origin_tip = Some(commit(to));
+    let pushed = Some(commit(to));
+    let repo = repo();
+    let branch = "main".into();
+    let from = Some(commit(from));
+    let to = stored(to);
     let follow = Follow { repo, branch, from, to, origin_tip, pushed, ..Follow::default() };
     Command::Repo(RepoCommand::Follow(Box::new(follow)))
 }
 
 pub(crate) fn plan(approver: Option<Sender>) -> Command {
-    let (criteria, project) = (vec!["it sums".into()], "shop".into());
+    let criteria = vec!["it sums".into()];
+    let project = "shop".into();
     let approver = approver.map(|(_, id)| id.into());
     let plan = Plan { title: "Cart".into(), criteria, project, approver, ..Plan::default() };
     Command::Board(BoardCommand::Create(Box::new(plan)))

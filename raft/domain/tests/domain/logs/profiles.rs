@@ -74,10 +74,12 @@ fn settings(added: u64) -> Vec<Call> {
 }
 
 fn mentions() -> Vec<Call> {
-    let (client, cwd) = (Client::Claude, "/shop".into());
+    let client = Client::Claude;
+    let cwd = "/shop".into();
     let register = ConversationCommand::Register { client, cwd, incarnation: 7 };
     let mention = |by| {
-        let (room, text) = (Room::Global, format!("@{NAME} look"));
+        let room = Room::Global;
+        let text = format!("@{NAME} look");
         (by, Command::Chat(ChatCommand::Send { room, text, category: Category::None }))
     };
     vec![
@@ -125,7 +127,8 @@ fn reviews() -> Vec<Call> {
         let review = FirstReview { verdict, text: "See this.".into(), comments: vec![comment] };
         node(ProfileCommand::Reviewed { task, epoch, review })
     };
-    let (kind, id) = (DueKind::AssignTasks, "board".into());
+    let kind = DueKind::AssignTasks;
+    let id = "board".into();
     vec![
         (ANNA, Command::Repo(RepoCommand::Add(Box::new(add)))),
         person(ProfileCommand::SetReviewer {

@@ -64,7 +64,8 @@ fn small(id: &str, feature_tier: FeatureTier) -> Manifest {
 
 /// Returns the commands that begin an upload of these bytes and send its only chunk.
 fn upload(target: UploadTarget, upload: u64, bytes: &[u8]) -> [ProjectCommand; 2] {
-    let (size, sha256) = (bytes.len() as u64, Sha256::digest(bytes).to_vec());
+    let size = bytes.len() as u64;
+    let sha256 = Sha256::digest(bytes).to_vec();
     [
         ProjectCommand::BeginUpload { target, size, sha256 },
         ProjectCommand::UploadChunk { upload, index: 0, bytes: bytes.into() },

@@ -123,13 +123,15 @@ fn stored(digit: &str) -> Stored {
 }
 
 fn check(digit: &str, exit_code: i32) -> Check {
-    let (command, output) = ("make test".into(), "2 tests".into());
+    let command = "make test".into();
+    let output = "2 tests".into();
     let exit_code = Some(exit_code);
     Check { command, commit: commit(digit), exit_code, output, millis: 70_000, ..Check::default() }
 }
 
 fn add(land: LandMode) -> Call {
-    let (setup, check) = (Some("make".into()), Some("make test".into()));
+    let setup = Some("make".into());
+    let check = Some("make test".into());
     let add = AddRepo {
         repo: RepoId(commit("a").0),
         name: "shop".into(),
@@ -179,7 +181,8 @@ fn node_state(state: NodeState) -> Call {
 }
 
 fn holders() -> Vec<Call> {
-    let (repo, other) = (|| commit("a"), || commit("b"));
+    let repo = || commit("a");
+    let other = || commit("b");
     let offer = Offer {
         project: "bank".into(),
         folder: "/bank".into(),
@@ -220,12 +223,15 @@ fn holders() -> Vec<Call> {
 }
 
 fn by_machine() -> Vec<Call> {
-    let (agent, model, machine) =
-        (Some("claude".into()), Some("small".into()), Some("alpha".into()));
+    let agent = Some("claude".into());
+    let model = Some("small".into());
+    let machine = Some("alpha".into());
     let placement = Placement { agent, model, machine, profile: None, needs: None };
     let submitted = |epoch, digit, exit_code| {
         let evidence = Evidence { files: vec!["cart.rs".into()], ..Evidence::default() };
-        let (base, result, check) = (commit("2"), stored(digit), Some(check(digit, exit_code)));
+        let base = commit("2");
+        let result = stored(digit);
+        let check = Some(check(digit, exit_code));
         let submission = Submission {
             base,
             result,
@@ -281,10 +287,12 @@ fn by_machine() -> Vec<Call> {
 
 fn by_hand() -> Vec<Call> {
     let ben = "person:ben";
-    let (client, cwd) = (Client::Other, String::new());
+    let client = Client::Other;
+    let cwd = String::new();
     let register = ConversationCommand::Register { client, cwd, incarnation: 7 };
     let accepted = |task| {
-        let (base, result) = (commit("9"), stored("c"));
+        let base = commit("9");
+        let result = stored("c");
         let push = RepoCommand::PushResult { task, from: None, base, result, token: None };
         [
             plan(Plan { needs: vec![TaskId(1)], owner: Some(ben.into()), ..Plan::default() }),

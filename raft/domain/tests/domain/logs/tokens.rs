@@ -27,14 +27,18 @@ pub(crate) fn log() -> Vec<Entry> {
 fn calls() -> Vec<Call> {
     let by_node = |command| ("", Command::Token(command));
     let create = |name: &str, digit: &str, expires_at: Option<u64>| {
-        let (name, hash, allows_lan) = (name.into(), digit.repeat(64), expires_at.is_some());
+        let name = name.into();
+        let hash = digit.repeat(64);
+        let allows_lan = expires_at.is_some();
         by_node(TokenCommand::Create(TokenSpec { name, hash, allows_lan, expires_at, repos: None }))
     };
     let register = |id: &'static str| {
-        let (client, cwd) = (Client::Claude, "/src".into());
+        let client = Client::Claude;
+        let cwd = "/src".into();
         (id, Command::Conversation(ConversationCommand::Register { client, cwd, incarnation: 7 }))
     };
-    let (process, conversation) = ("a1".into(), "claude:a~token.ci".into());
+    let process = "a1".into();
+    let conversation = "claude:a~token.ci".into();
     vec![
         create("ci", "a", Some(1_700_003_600_000)),
         create("lab", "b", None),

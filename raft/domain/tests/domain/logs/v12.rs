@@ -29,7 +29,9 @@ fn calls() -> Vec<Call> {
     };
     let start = |topic: &str| Command::Meeting(MeetingCommand::Start { topic: topic.into() });
     let join = |meeting: &str| {
-        let (mode, approver, since) = (Mode::Async, Approver::Optional, Since::Latest);
+        let mode = Mode::Async;
+        let approver = Approver::Optional;
+        let since = Since::Latest;
         Command::Meeting(MeetingCommand::Join { meeting: meeting.into(), mode, approver, since })
     };
     let post =

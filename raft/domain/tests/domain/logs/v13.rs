@@ -30,9 +30,11 @@ fn start() -> [Call; 3] {
         max_agents: 1,
         ..AddRepo::default()
     };
-    let (criteria, project) = (vec!["it sums".into()], "shop".into());
+    let criteria = vec!["it sums".into()];
+    let project = "shop".into();
     let plan = Plan { title: "Cart".into(), criteria, project, ..Plan::default() };
-    let (kind, id) = (DueKind::AssignTasks, "board".into());
+    let kind = DueKind::AssignTasks;
+    let id = "board".into();
     [
         (ANNA, Command::Repo(RepoCommand::Add(Box::new(add)))),
         (ANNA, Command::Board(BoardCommand::Create(Box::new(plan)))),
@@ -41,7 +43,8 @@ fn start() -> [Call; 3] {
 }
 
 fn turn((epoch, outcome): (u64, Outcome)) -> [Call; 2] {
-    let (warnings, refused_hosts) = (vec!["A test is gone.".into()], vec!["example.com".into()]);
+    let warnings = vec!["A test is gone.".into()];
+    let refused_hosts = vec!["example.com".into()];
     let submission = Submission {
         base: CommitId("1".repeat(40)),
         result: Stored { commit: CommitId("2".repeat(40)), copies: vec![NodeId(1)] },

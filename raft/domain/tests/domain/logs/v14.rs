@@ -21,7 +21,8 @@ const PLAN: &str = "20231114221320-plan-0010";
 /// Returns the log. All of its commands succeed.
 pub(crate) fn log() -> Vec<Entry> {
     let upgrades = (5..=14).map(|to| ("", Command::System(SystemCommand::Upgrade { to })));
-    let (client, cwd) = (Client::Codex, "/data/task-worktrees/task-7-1/shop".into());
+    let client = Client::Codex;
+    let cwd = "/data/task-worktrees/task-7-1/shop".into();
     let register = ConversationCommand::Register { client, cwd, incarnation: 1 };
     let host = Some(Host { node: NodeId(1), folder: "/shop".into() });
     let settings = Box::new(ProfileSettings { agent: "codex".into(), host, ..Default::default() });
@@ -29,7 +30,8 @@ pub(crate) fn log() -> Vec<Entry> {
     let members = [(AGENT, Command::Conversation(register)), (ANNA, Command::Profile(add))];
     let begin = v4::begin(14).into_iter().chain(upgrades).chain(members);
     let reopen = (ANNA, Command::Meeting(MeetingCommand::Reopen { meeting: PLAN.into() }));
-    let (kind, id) = (DueKind::Agenda, PLAN.into());
+    let kind = DueKind::Agenda;
+    let id = PLAN.into();
     let time_is_up = Command::System(SystemCommand::Fire { kind, id, generation: 1, due: 2_000 });
     let end = [(100, reopen), (200, ("", time_is_up))];
     base::entries((2u64..).zip(begin).chain((36..).zip(meeting())).chain(end), u64::MAX)
@@ -38,14 +40,19 @@ pub(crate) fn log() -> Vec<Entry> {
 fn meeting() -> Vec<Call> {
     let invitees =
         Invitees { ids: vec![CRITIC.into(), AGENT.into()], may_start: true, folder: None };
-    let (topic, question) = ("plan".into(), "REST or RPC?".into());
+    let topic = "plan".into();
+    let question = "REST or RPC?".into();
     let start = MeetingCommand::Convene { topic, question, ticks: 1_000, invitees, in_seat: false };
     let turn = |member: &str, asked, answer| {
-        let (meeting, member) = (PLAN.into(), member.into());
+        let meeting = PLAN.into();
+        let member = member.into();
         ("", Command::Meeting(MeetingCommand::TakeTurn { meeting, member, asked, answer }))
     };
-    let (meeting, invitees, removed) = (PLAN.into(), Invitees::default(), vec![AGENT.into()]);
-    let (opinion, note) = (Opinion::Object, "too slow".into());
+    let meeting = PLAN.into();
+    let invitees = Invitees::default();
+    let removed = vec![AGENT.into()];
+    let opinion = Opinion::Object;
+    let note = "too slow".into();
     vec![
         (ANNA, Command::Meeting(start)),
         turn(CRITIC, 2, TurnAnswer::Started("codex:2".into())),

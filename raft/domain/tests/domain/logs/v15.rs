@@ -37,8 +37,11 @@ fn pushed() -> Vec<Call> {
         pushed: None,
     };
     let release = Follow { branch: "release".into(), from: None, ..follow.clone() };
-    let (task, base, result) = (TaskId(1), commit("3"), stored("2"));
-    let (kind, id) = (DueKind::AssignTasks, "board".into());
+    let task = TaskId(1);
+    let base = commit("3");
+    let result = stored("2");
+    let kind = DueKind::AssignTasks;
+    let id = "board".into();
     vec![
         add(LandMode::Push),
         plan(),
@@ -60,7 +63,8 @@ fn pushed() -> Vec<Call> {
 }
 
 fn proposed() -> Vec<Call> {
-    let (url, branch) = ("https://example.org/pull/7".into(), "nexus/task-2".into());
+    let url = "https://example.org/pull/7".into();
+    let branch = "nexus/task-2".into();
     let news = |news| by_node(RepoCommand::PullRequest { task: TaskId(2), number: 7, news });
     let red = Check { exit_code: Some(1), flake: None, red_base: Some(commit("3")), ..check() };
     let problem = Some("the login has expired".into());
@@ -104,7 +108,8 @@ fn change() -> Change {
 }
 
 fn check() -> Check {
-    let (command, flake) = ("make".into(), Some("1 failed".into()));
+    let command = "make".into();
+    let flake = Some("1 failed".into());
     Check { command, commit: commit("2"), exit_code: Some(0), flake, ..Check::default() }
 }
 
@@ -113,7 +118,8 @@ fn by_node(command: RepoCommand) -> Call {
 }
 
 fn add(land: LandMode) -> Call {
-    let (caches, has_serial_checks) = (Some(vec!["target".into()]), Some(true));
+    let caches = Some(vec!["target".into()]);
+    let has_serial_checks = Some(true);
     let add = AddRepo {
         repo: repo(),
         name: "shop".into(),
@@ -129,9 +135,11 @@ fn add(land: LandMode) -> Call {
 }
 
 fn plan() -> Call {
-    let (branch, issue) = (Some("main".into()), Some("https://example.org/issues/1".into()));
+    let branch = Some("main".into());
+    let issue = Some("https://example.org/issues/1".into());
     let change = Some(ChangePlan { branch, is_stacked: true, issue, reverts: None });
-    let (criteria, project) = (vec!["it sums".into()], "shop".into());
+    let criteria = vec!["it sums".into()];
+    let project = "shop".into();
     let plan = Plan { title: "Cart".into(), criteria, project, change, ..Plan::default() };
     (ANNA, Command::Board(BoardCommand::Create(Box::new(plan))))
 }
@@ -141,17 +149,23 @@ fn report(task: u64, epoch: u64, report: Report) -> Call {
 }
 
 fn submit(task: u64, epoch: u64) -> Call {
-    let (base, result, check, change) = (commit("1"), stored("2"), Some(check()), Some(change()));
+    let base = commit("1");
+    let result = stored("2");
+    let check = Some(check());
+    let change = Some(change());
     let submission = Submission { base, result, check, change, ..Submission::default() };
     report(task, epoch, Report::Submitted(Box::new(submission)))
 }
 
 fn accept(task: u64) -> Call {
-    let (task, text) = (TaskId(task), String::new());
+    let task = TaskId(task);
+    let text = String::new();
     (ANNA, Command::Board(BoardCommand::Move { task, epoch: None, text, what: Move::Accept }))
 }
 
 fn decide(task: u64, epoch: u64, verdict: Verdict) -> Call {
-    let (result, onto, verdict) = (commit("2"), commit("3"), Box::new(verdict));
+    let result = commit("2");
+    let onto = commit("3");
+    let verdict = Box::new(verdict);
     report(task, epoch, Report::Decided { task: TaskId(task), result, onto, verdict })
 }

@@ -55,11 +55,15 @@ fn tasks(owners: &mut Owners) {
     owners.run(ANNA, settings("make"));
     let spec = TokenSpec { repos: Some(vec![repo()]), ..token("ci", "c") };
     owners.run(ALPHA, Command::Token(TokenCommand::Create(spec)));
-    let (agent, task) = ((ALPHA.0, "claude:a~token.ci"), TaskId(2));
+    let agent = (ALPHA.0, "claude:a~token.ci");
+    let task = TaskId(2);
     owners.register(agent);
     owners.run(BEN, plan(None));
     owners.run(agent, step(task, Move::Claim));
-    let (from, base, result, token) = (None, commit("1"), stored("2"), Some("ci".into()));
+    let from = None;
+    let base = commit("1");
+    let result = stored("2");
+    let token = Some("ci".into());
     owners.run(ALPHA, Command::Repo(RepoCommand::PushResult { task, from, base, result, token }));
     owners.run(agent, step(task, Move::Submit(Evidence::default())));
     owners.refuse(GUEST, step(task, Move::Accept), "temporary");
@@ -94,7 +98,8 @@ fn trust_and_webhooks(owners: &mut Owners) {
         owners.run(BETA, Command::Consent(ConsentCommand::Trust { machine, by: BEN.1.into() }));
     }
     owners.run(ANNA, Command::Agents(AgentCommand::Deny { who: Grantee::Member(TEMPORARY.0) }));
-    let (url, link) = (SecretUrl("https://example.org/hook".into()), "http://beta:5690".into());
+    let url = SecretUrl("https://example.org/hook".into());
+    let link = "http://beta:5690".into();
     let webhook = Webhook { url, format: Format::Json, link, omits_text: false };
     owners.run(BEN, Command::Notification(NotificationCommand::Add(webhook)));
     owners.register((ALPHA.0, BEN.1));
@@ -102,7 +107,8 @@ fn trust_and_webhooks(owners: &mut Owners) {
 
 fn settings(setup: &str) -> Command {
     let approvers = Some(vec![Approver { person: BEN.1.into(), node: BEN.0 }]);
-    let (setup, land) = (Some(setup.into()), LandMode::Push);
+    let setup = Some(setup.into());
+    let land = LandMode::Push;
     configure(RepoSettings { setup, land, approvers, ..RepoSettings::default() })
 }
 

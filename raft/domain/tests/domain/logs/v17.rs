@@ -66,7 +66,8 @@ fn finished_plan(owners: &mut Owners) {
         note: Some("Use cents".into()),
     };
     owners.run(ANNA, Command::Board(confirm));
-    let (first, second) = (TaskId(task.0 + 1), TaskId(task.0 + 2));
+    let first = TaskId(task.0 + 1);
+    let second = TaskId(task.0 + 2);
     answer(owners, first);
     owners.run(ANNA, step(first, Move::Accept));
     owners.run(ANNA, step(second, Move::Cancel));
@@ -109,7 +110,8 @@ fn to_dos(owners: &mut Owners, old: TaskId) {
 
 fn running_schedule(owners: &mut Owners) {
     let task = add_schedule(owners, goal());
-    let (every, time_zone) = ("0 * * * *".into(), "Europe/Berlin".into());
+    let every = "0 * * * *".into();
+    let time_zone = "Europe/Berlin".into();
     let next = next_hour(owners);
     let repeat = Some(Repeat { every, time_zone, next });
     let edit = Box::new(Edit { repeat, priority: Some(Priority::Low), ..Edit::default() });
@@ -152,7 +154,8 @@ fn keys(owners: &mut Owners) {
     owners.run(ANNA, step(ids[1], Move::Cancel));
     let due = clock::clock(&owners.store).unwrap().tick + limits::team::KEPT_TICKS;
     owners.skip(limits::team::KEPT_TICKS);
-    let (kind, id) = (DueKind::Task, ids[1].to_string());
+    let kind = DueKind::Task;
+    let id = ids[1].to_string();
     owners.run(ALPHA, Command::System(SystemCommand::Fire { due, kind, id, generation: 1 }));
     for (plan, TaskId(id)) in plans.into_iter().zip(ids) {
         let again = Command::Board(BoardCommand::Create(Box::new(plan)));
@@ -165,7 +168,8 @@ pub(super) fn titled(title: &str) -> Plan {
 }
 
 pub(super) fn goal() -> Plan {
-    let (project, tokens_max) = ("shop".into(), Some(5_000));
+    let project = "shop".into();
+    let tokens_max = Some(5_000);
     Plan { project, tokens_max, is_planned: Some(true), ..titled("Support coupons") }
 }
 
@@ -196,7 +200,8 @@ pub(super) fn create(owners: &mut Owners, plan: Plan) -> TaskId {
 
 /// Creates a to-do without settings.
 fn add_to_do(owners: &mut Owners) -> TaskId {
-    let (title, source_meeting) = (Some("Buy a domain".into()), None);
+    let title = Some("Buy a domain".into());
+    let source_meeting = None;
     let to_do =
         TaskCommand::Create { source_meeting, metadata: None, ttl: None, title, text: None };
     id_of(&owners.run(ANNA, Command::Task(to_do)))
@@ -230,7 +235,8 @@ pub(crate) fn act(task: TaskId, what: ScheduleAction) -> Command {
 fn propose(owners: &mut Owners) -> TaskId {
     let task = create(owners, goal());
     fire_timers(owners);
-    let (epoch, tokens) = (load(owners, task).work.unwrap().epoch, Some(300));
+    let epoch = load(owners, task).work.unwrap().epoch;
+    let tokens = Some(300);
     let what = Observation::Proposed { text: "It takes two steps.".into(), subtasks: subtasks() };
     owners.run(ALPHA, Command::Board(BoardCommand::Observe { task, epoch, tokens, what }));
     task
@@ -239,7 +245,8 @@ fn propose(owners: &mut Owners) -> TaskId {
 /// Lets a task's agent start, use tokens, and answer without changing files.
 fn answer(owners: &mut Owners, task: TaskId) {
     fire_timers(owners);
-    let (epoch, what) = (load(owners, task).work.unwrap().epoch, Observation::Progress);
+    let epoch = load(owners, task).work.unwrap().epoch;
+    let what = Observation::Progress;
     let progress = BoardCommand::Observe { task, epoch, tokens: Some(70), what };
     owners.run(ALPHA, Command::Board(progress));
     let submission = Submission {

@@ -96,19 +96,23 @@ fn paused_schedule(owners: &mut Owners) {
     let due = next_hour(owners);
     owners.run(ANNA, act(task, ScheduleAction::Resume { next: due }));
     owners.skip(HOUR_MILLIS);
-    let (next, latest_clock) = (due + HOUR_MILLIS, Some(due + 12 * HOUR_MILLIS));
+    let next = due + HOUR_MILLIS;
+    let latest_clock = Some(due + 12 * HOUR_MILLIS);
     owners.run(ALPHA, act(task, ScheduleAction::Fire { due, next, latest_clock }));
 }
 
 fn stuck(branch: Option<&str>, cause: Cause) -> Command {
-    let (branch, problem) = (branch.map(Into::into), Some(Problem::new(cause, "stuck".into())));
+    let branch = branch.map(Into::into);
+    let problem = Some(Problem::new(cause, "stuck".into()));
     Command::Repo(RepoCommand::SetStuck { repo: repo(), branch, problem })
 }
 
 /// Records each cause once, so that its bytes are pinned.
 fn problems(owners: &mut Owners) {
     let rescue = Some(Problem::new(Cause::Rewritten, "it was reset".into()));
-    let (branch, from, to) = ("main".into(), Some(commit("1")), stored("3"));
+    let branch = "main".into();
+    let from = Some(commit("1"));
+    let to = stored("3");
     let to = Stored { copies: vec![ALPHA.0], ..to };
     let follow = Follow { repo: repo(), branch, from, to, rescue, ..Follow::default() };
     owners.run(ALPHA, Command::Repo(RepoCommand::Follow(Box::new(follow))));

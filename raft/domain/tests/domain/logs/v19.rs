@@ -21,7 +21,8 @@ pub(crate) fn log() -> Vec<Entry> {
 fn in_review(version: u32) -> (Owners, TaskId) {
     let mut owners = Owners::start();
     (17..=version).for_each(|to| owners.upgrade(to));
-    let (project, folder) = (String::from("bank"), String::from("/bank"));
+    let project = String::from("bank");
+    let folder = String::from("/bank");
     let offer = Offer {
         project: project.clone(),
         folder: folder.clone(),

@@ -29,7 +29,9 @@ fn begin() -> Vec<Call> {
         name: "alpha".into(),
         host: "machine-1".into(),
     };
-    let (boot, nonce, software) = (1, 7, "0.1.0".into());
+    let boot = 1;
+    let nonce = 7;
+    let software = "0.1.0".into();
     let started = SystemCommand::Started { boot, nonce, supports: 2, software };
     let register = |client| {
         let cwd = "/home/user/shop".into();
@@ -104,7 +106,8 @@ fn files() -> Vec<Call> {
 
 /// A conversation of a program without hooks, and one that is run anew.
 fn programs() -> Vec<Call> {
-    let (client, cwd) = (Client::Other, "/home/user/shop".into());
+    let client = Client::Other;
+    let cwd = "/home/user/shop".into();
     let register = ConversationCommand::Register { client, cwd, incarnation: 78 };
     let report = Report {
         id: "claude:1".into(),

@@ -39,13 +39,16 @@ fn await_permissions(owners: &mut Owners) {
     let host = Some(Host { node: ALPHA.0, folder: "/shop".into() });
     let settings = Box::new(ProfileSettings { agent: "codex".into(), host, ..Default::default() });
     owners.run(ANNA, Command::Profile(ProfileCommand::Add { name: "critic".into(), settings }));
-    let (room, text, category) = (Room::Global, "@critic look".into(), Category::None);
+    let room = Room::Global;
+    let text = "@critic look".into();
+    let category = Category::None;
     owners.run(BEN, Command::Chat(ChatCommand::Send { room, text, category }));
     owners.run(ALPHA, Command::Profile(ProfileCommand::AwaitPermission { mention: 1 }));
 
     let member = format!("{}critic", nexus_domain::profiles::PREFIX);
     let invitees = Invitees { ids: vec![member.clone()], may_start: true, folder: None };
-    let (topic, question) = ("Cache".into(), "Redis?".into());
+    let topic = "Cache".into();
+    let question = "Redis?".into();
     let start =
         MeetingCommand::Convene { topic, question, ticks: 60_000, invitees, in_seat: false };
     let Reply::Meeting { id: meeting } = owners.run(BEN, Command::Meeting(start)) else { panic!() };
@@ -68,7 +71,8 @@ pub(crate) fn start() -> Owners {
 /// Admits one more permanent machine.
 pub(crate) fn join(owners: &mut Owners, name: &str) -> Sender {
     let key = u8::try_from(owners.entries.len() % 128).unwrap() + 128;
-    let (id, secret_hash) = (format!("{name:x<6}"), vec![key; 32]);
+    let id = format!("{name:x<6}");
+    let secret_hash = vec![key; 32];
     let invite =
         ClusterCommand::Invite { id: id.clone(), secret_hash, role: Role::Auto, ttl: 3_600_000 };
     owners.run(ALPHA, Command::Cluster(invite));

@@ -42,7 +42,8 @@ pub(crate) fn log() -> Vec<Entry> {
         PullRequestNews::Posted { step: pull.unposted.unwrap().pop().unwrap().step },
     );
 
-    let (repo, branch) = (repo.repo, Some("trunk".into()));
+    let repo = repo.repo;
+    let branch = Some("trunk".into());
     owners.run(ANNA, Command::Repo(RepoCommand::RenameTarget { repo, branch, tasks: vec![task] }));
     begin_round(&mut owners, task, "question");
     submit(&mut owners, task, ["3", "3"], Some(true));
@@ -56,7 +57,8 @@ fn observe(owners: &mut Owners, task: TaskId, news: PullRequestNews) {
 }
 
 fn begin_round(owners: &mut Owners, task: TaskId, key: &str) {
-    let (text, keys) = (key.into(), vec![key.into()]);
+    let text = key.into();
+    let keys = vec![key.into()];
     observe(owners, task, PullRequestNews::Round { text, keys, is_counted: true });
 }
 
@@ -76,8 +78,11 @@ fn submit(owners: &mut Owners, task: TaskId, [base, result]: [&str; 2], replies:
 
 fn publish(owners: &mut Owners, task: TaskId, [onto, result]: [&str; 2]) {
     owners.run(ANNA, step(task, Move::Accept));
-    let (url, branch) = ("https://example.org/pull/7".into(), "nexus/task".into());
+    let url = "https://example.org/pull/7".into();
+    let branch = "nexus/task".into();
     let verdict = Verdict::Proposed { url, number: 7, branch, tip: stored(result), check: None };
-    let (result, onto, verdict) = (commit(result), commit(onto), Box::new(verdict));
+    let result = commit(result);
+    let onto = commit(onto);
+    let verdict = Box::new(verdict);
     owners.run(ALPHA, owners.report(task, Report::Decided { task, result, onto, verdict }));
 }

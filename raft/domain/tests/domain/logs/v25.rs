@@ -40,7 +40,8 @@ pub(crate) fn start() -> Owners {
 
 /// Admits a machine with an invite of Anna's for one of her own.
 pub(crate) fn join_as_own(owners: &mut Owners) -> Sender {
-    let (id, secret_hash) = ("mnopqr".to_owned(), vec![9; 32]);
+    let id = "mnopqr".to_owned();
+    let secret_hash = vec![9; 32];
     let invite =
         ClusterCommand::Invite { id: id.clone(), secret_hash, role: Role::Voter, ttl: 60_000 };
     owners.run(ALPHA, Command::Cluster(invite));

@@ -79,7 +79,8 @@ pub(crate) fn appear(name: &str) -> Command {
 }
 
 pub(crate) fn replace((_, previous): Sender, (_, successor): Sender) -> Command {
-    let (previous, successor) = (previous.into(), successor.into());
+    let previous = previous.into();
+    let successor = successor.into();
     Command::Conversation(ConversationCommand::Replace { previous, successor })
 }
 

@@ -13,7 +13,9 @@ pub(crate) fn log() -> Vec<Entry> {
 fn calls() -> Vec<Call> {
     let cluster = |command| ("", Command::Cluster(command));
     let system = |command| ("", Command::System(command));
-    let (boot, nonce, software) = (1, 7, "0.2.0".into());
+    let boot = 1;
+    let nonce = 7;
+    let software = "0.2.0".into();
     vec![
         cluster(ClusterCommand::Found {
             cluster: "c0ffee".into(),

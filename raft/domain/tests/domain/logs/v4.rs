@@ -44,8 +44,11 @@ pub(super) fn begin(supports: u32) -> Vec<Call> {
         name: "alpha".into(),
         host: "machine-1".into(),
     };
-    let (boot, nonce, software) = (1, 7, "0.3.0".into());
-    let (client, cwd) = (Client::Other, String::new());
+    let boot = 1;
+    let nonce = 7;
+    let software = "0.3.0".into();
+    let client = Client::Other;
+    let cwd = String::new();
     let system = |command| ("", Command::System(command));
     vec![
         ("", Command::Cluster(found)),
@@ -76,7 +79,8 @@ fn permissions() -> Vec<Call> {
 fn approvals() -> Vec<Call> {
     let node = |command| ("", Command::Agents(command));
     let ask = |id: &str, tool: &str| {
-        let (agent, session) = ("claude".into(), "0b1e".into());
+        let agent = "claude".into();
+        let session = "0b1e".into();
         node(AgentCommand::Ask { id: id.into(), agent, session, tool: tool.into() })
     };
     let answer = |id: &str, verdict| {
@@ -84,7 +88,8 @@ fn approvals() -> Vec<Call> {
         ("person:anna", Command::Agents(command))
     };
     let close = |id: &str, end| node(AgentCommand::Close { id: id.into(), end });
-    let (due, id) = (86_400_120, "1/a1".into());
+    let due = 86_400_120;
+    let id = "1/a1".into();
     let fire = SystemCommand::Fire { due, kind: DueKind::Approval, id, generation: 1 };
     vec![
         ask("a1", "Bash"),
@@ -103,7 +108,9 @@ fn approvals() -> Vec<Call> {
 }
 
 fn runs() -> Vec<Call> {
-    let (run, agent, session) = ("r1".into(), "codex".into(), "0b1e".into());
+    let run = "r1".into();
+    let agent = "codex".into();
+    let session = "0b1e".into();
     let began = AgentCommand::RunStarted { run, agent, session, by: "person:anna".into() };
     let ended = |run: &str, outcome| {
         let command = AgentCommand::RunEnded { run: run.into(), agent: "codex".into(), outcome };
@@ -118,7 +125,8 @@ fn runs() -> Vec<Call> {
 }
 
 fn moves() -> Vec<Call> {
-    let (agent, session) = ("codex".into(), "0b1e".into());
+    let agent = "codex".into();
+    let session = "0b1e".into();
     // Its machine has left the cluster.
     let move_session = AgentCommand::MoveSession { agent, session, from: NodeId(2), to: NodeId(1) };
     vec![("person:anna", Command::Agents(move_session))]

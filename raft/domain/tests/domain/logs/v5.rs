@@ -238,7 +238,9 @@ fn by_hand() -> Vec<Call> {
 }
 
 fn by_machine() -> Vec<Call> {
-    let (project, folder, agent) = ("shop".into(), "/shop".into(), "codex".into());
+    let project = "shop".into();
+    let folder = "/shop".into();
+    let agent = "codex".into();
     let offer =
         Offer { project, folder, agent, max_agents: 2, skips_approvals: true, ..Offer::default() };
     let fire = SystemCommand::Fire {

@@ -11,11 +11,13 @@ pub(crate) fn log() -> Vec<Entry> {
     let system = |command| ("", Command::System(command));
     let anna = |command| ("person:anna", Command::Agents(command));
     let steer_for = |who, millis, afterwards| {
-        let (terms, deadline) = (Terms::from(Level::Steer), 1_700_000_060_000);
+        let terms = Terms::from(Level::Steer);
+        let deadline = 1_700_000_060_000;
         anna(AgentCommand::AllowFor { who, terms, millis, deadline, afterwards })
     };
     let ben = || Grantee::PersonAt("person:ben".into(), NodeId(1));
-    let (kind, id) = (DueKind::Alarm, "first".into());
+    let kind = DueKind::Alarm;
+    let id = "first".into();
     let grants = vec![
         system(SystemCommand::Upgrade { to: 5 }),
         system(SystemCommand::Upgrade { to: 6 }),

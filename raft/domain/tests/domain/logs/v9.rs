@@ -18,7 +18,8 @@ pub(super) fn begin() -> Vec<Call> {
 }
 
 fn task() -> Vec<Call> {
-    let (client, cwd) = (Client::Claude, "/shop".into());
+    let client = Client::Claude;
+    let cwd = "/shop".into();
     let register = ConversationCommand::Register { client, cwd, incarnation: 7 };
     let plan = Plan {
         title: "Cart".into(),

@@ -83,7 +83,8 @@ async fn agents_start_behind_shims_and_see_the_files_of_their_settings() {
         json!([program.shell("cat ~/dotfiles/* > seen; true"), {"text": "Done."}])
     };
     let Some(real) = start(&[], script).await else { return };
-    let (desk, lap) = (&real.team.machines[DESK], &real.team.machines[LAP]);
+    let desk = &real.team.machines[DESK];
+    let lap = &real.team.machines[LAP];
     write_file(&desk.home().join(".claude/CLAUDE.md"), "@~/dotfiles/own.md");
     let config = lap.home().join(".codex/config.toml");
     let known = std::fs::read_to_string(&config).unwrap();

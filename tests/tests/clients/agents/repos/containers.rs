@@ -74,7 +74,8 @@ impl Failover {
     }
 
     fn desk_steps(&self, data: &Path) -> Value {
-        let (home, data) = (self.folder.join(NAMES[DESK]), data.display());
+        let home = self.folder.join(NAMES[DESK]);
+        let data = data.display();
         let hidden = format!("'{}/diary.txt' '{data}/token' '{data}'/repos/*/HEAD", home.display());
         let look = format!(
             "cat {hidden} > seen.txt; git log -1 --format=%s > first.txt; echo result-$((6 * 7))"
@@ -157,7 +158,8 @@ async fn check_failover(program: Program) {
     assert_eq!(reviewed.board()["owner"]["id"], agent.as_str());
     let requests = failover.models[LAP].requests();
     assert!(requests.iter().any(|request| request["input"].to_string().contains("result-42")));
-    let (lap, mini) = (&team.machines[LAP], &team.machines[MINI]);
+    let lap = &team.machines[LAP];
+    let mini = &team.machines[MINI];
     let session = agent.split_once(':').unwrap().1;
     let transcript = lap.node.nexus(&["sessions", session, "--json"]).await.success().stdout;
     assert!(transcript.contains(ANSWER), "{transcript}");

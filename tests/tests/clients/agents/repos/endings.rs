@@ -48,7 +48,8 @@ async fn session_has_the_same_files_by_hand_and_as_a_task(at: usize) {
     let Some(real) = Box::pin(RealTeam::start(PROGRAMS, |_| PROGRAMS.map(delegating))).await else {
         return;
     };
-    let (clients, folder) = (Clients::find().unwrap(), real.team.folder());
+    let clients = Clients::find().unwrap();
+    let folder = real.team.folder();
     let home = Home::new(folder, "hand");
     let model = Model::start(folder, "hand", &delegating(program)).await;
     let mut by_hand = if program == Program::Claude {
@@ -173,7 +174,8 @@ async fn first_reviewers_run_commands_and_only_read() {
     };
     real.use_default_model(LAP);
     for at in [DESK, LAP] {
-        let (machine, name) = (&real.team.machines[at], format!("critic{at}"));
+        let machine = &real.team.machines[at];
+        let name = format!("critic{at}");
         let agent = PROGRAMS[at].name();
         machine.nexus(&["profile", "add", &name, "--agent", agent, "--read-only"]).await;
         real.add_worker(at, &["--reviewer", &name]).await;

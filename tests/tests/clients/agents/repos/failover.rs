@@ -82,15 +82,18 @@ impl Round {
     }
 
     fn desk_steps(&self, program: Program) -> Vec<Value> {
-        let ([first, second, _], id) = (self.files(), &self.id);
+        let [first, second, _] = self.files();
+        let id = &self.id;
         let [waiting, released, acted] = [Marker::Waiting, Marker::Released, Marker::Acted]
             .map(|marker| self.marker(marker).display().to_string());
         // The result differs from the command, so only the session can bring it to the laptop.
         let begin = program.shell(&format!("echo one > {first}; echo result-$((6 * 7))-{id}"));
-        let (prompt, ready) = (format!("Task {id}: "), self.marker(Marker::SecondWorker));
+        let prompt = format!("Task {id}: ");
+        let ready = self.marker(Marker::SecondWorker);
         let mut steps = vec![step(begin, json!({"after": prompt, "wait_file": ready}))];
         let once_saved = json!({"wait_file": self.marker(Marker::Saved)});
-        let (write, act) = (format!("echo two > {second}"), format!("touch '{acted}'"));
+        let write = format!("echo two > {second}");
+        let act = format!("touch '{acted}'");
         if self.fault == Fault::Sleep {
             let pause = format!("[ -e '{released}' ] && break; sleep 0.1");
             let long = format!(
@@ -116,7 +119,8 @@ impl Round {
 
     /// Starts the task on the desk, and returns its session once the time for the fault has come.
     async fn begin(&self, real: &RealTeam) -> String {
-        let (team, [first, second, _]) = (&real.team, self.files());
+        let team = &real.team;
+        let [first, second, _] = self.files();
         // A task that names its machine would stay there, so the laptop becomes a worker later.
         team.machines[LAP].add_repository(&["--max-agents", "0"]).await;
         let id = team.add_plain_task(&format!("Survive {:?}", self.fault), &[]).await;
@@ -149,7 +153,8 @@ impl Round {
             Fault::Freeze => real.team.machines[DESK].freeze(),
         }
         wait::file(&self.marker(Marker::Resumed), CLIENT_TIMEOUT).await;
-        let ([from, to, _], fault) = (real.programs.map(Program::name), self.fault);
+        let [from, to, _] = real.programs.map(Program::name);
+        let fault = self.fault;
         eprintln!("{fault:?}, from {from} to {to}: resumed after {:.1?}", since.elapsed());
         write_file(&self.marker(Marker::Released), "");
         let reviewed = real.wait_for_review(&self.id, ANSWER).await;

@@ -105,7 +105,8 @@ async fn wait_for_result(real: &RealTeam, id: &str) -> Task {
 #[tokio::test(flavor = "multi_thread")]
 async fn containers_use_subscriptions_keys_and_gateways_and_the_hosts_stay_logged_in() {
     let Some((real, logins)) = Box::pin(Subscriptions::start(scripts)).await else { return };
-    let (desk, lap) = (&real.team.machines[DESK], &real.team.machines[LAP]);
+    let desk = &real.team.machines[DESK];
+    let lap = &real.team.machines[LAP];
     let moved = json!({"CLAUDE_CONFIG_DIR": "/tmp/claude", "CODEX_HOME": "/tmp"});
     let file = json!({"image": BASE_IMAGE, "containerEnv": moved}).to_string();
     real.team.create_project(&[(".devcontainer/devcontainer.json", file.as_str())]).await;

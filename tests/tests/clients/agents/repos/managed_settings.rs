@@ -103,13 +103,15 @@ async fn required_sandbox_of_claude_code_pauses_the_worker() {
 
 #[tokio::test(flavor = "multi_thread")]
 async fn managed_mcp_servers_pause_the_worker() {
-    let (file, policy) = ("claude-code/managed-mcp.json", r#"{"mcpServers": {}}"#);
+    let file = "claude-code/managed-mcp.json";
+    let policy = r#"{"mcpServers": {}}"#;
     Box::pin(policy_pauses_the_worker(Program::Claude, file, policy, "MCP config")).await;
 }
 
 #[tokio::test(flavor = "multi_thread")]
 async fn required_sandbox_of_codex_pauses_the_worker() {
-    let (program, file) = (Program::CodexWithApprovals, "codex/requirements.toml");
+    let program = Program::CodexWithApprovals;
+    let file = "codex/requirements.toml";
     let policy = "allowed_sandbox_modes = ['read-only', 'workspace-write']";
     Box::pin(policy_pauses_the_worker(program, file, policy, "allowed_sandbox_modes")).await;
 }
@@ -118,7 +120,8 @@ async fn required_sandbox_of_codex_pauses_the_worker() {
 async fn managed_rule_that_asks_reaches_a_person() {
     let policy = r#"{"permissions": {"ask": ["Bash"]}}"#;
     let Some(real) = start_under(Program::Claude, CLAUDE_POLICY, policy).await else { return };
-    let (desk, id) = (&real.team.machines[DESK], real.team.add_plain_task("Write", &[]).await);
+    let desk = &real.team.machines[DESK];
+    let id = real.team.add_plain_task("Write", &[]).await;
     wait::until("the request", TIMEOUT, async || {
         let inbox = desk.nexus(&["inbox"]).await;
         if inbox.contains("touch ran") { Ok(()) } else { Err(inbox) }

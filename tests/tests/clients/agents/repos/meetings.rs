@@ -25,7 +25,8 @@ async fn open(
     turns: &[[Value; 2]],
 ) -> TerminalClient {
     let steps = [&[json!({"text": "ready"})], turns.as_flattened()].concat();
-    let (folder, node) = (real.team.folder(), &real.team.machines[at].node);
+    let folder = real.team.folder();
+    let node = &real.team.machines[at].node;
     let model = Model::start(folder, of.name(), &steps.into()).await;
     let home = Home::new(folder, &of.name()[..2]);
     let client = TerminalClient::launch_in(clients, of, of.name(), (&home, model), node).await;
@@ -35,7 +36,8 @@ async fn open(
 
 async fn wait_for_output(meeting: &Running, words: &str, terminals: [&TerminalClient; 2]) {
     wait::until(words, CLIENT_TIMEOUT, async || {
-        let ([one, other], shown) = (terminals, meeting.stderr());
+        let [one, other] = terminals;
+        let shown = meeting.stderr();
         if shown.contains(words) { Ok(()) } else { Err(format!("{one}\n{other}\n{shown}")) }
     })
     .await;
@@ -65,7 +67,8 @@ async fn decide_through_faults(sleep: Duration) {
     write_file(&real.team.machines[MINI].home().join("docs/api.md"), "# API\n");
     real.team.machines[MINI].nexus(&add).await;
     allow(&real.team.machines[MINI], "lap").await;
-    let (of, endorse) = (Program::Claude, json!({"stance": "endorse"}));
+    let of = Program::Claude;
+    let endorse = json!({"stance": "endorse"});
     let draft = |text| json!({"message": text, "draft": true});
     let mut turns = [
         turn(of, "position", "REST or RPC", "send_message", json!({"message": "REST."})),
@@ -82,7 +85,8 @@ async fn decide_through_faults(sleep: Duration) {
     ];
     let codex = open((&clients, &real), DESK, CODEX, &turns).await;
 
-    let (with, both) = ("--with=claude@project,codex@project,critic", [&claude, &codex]);
+    let with = "--with=claude@project,codex@project,critic";
+    let both = [&claude, &codex];
     let start = ["meeting", "start", "Cart API", with, "--question", "REST or RPC?", "--wait"];
     let meeting = Running::start(real.team.machines[LAP].command(&start));
     wait_for_output(&meeting, "codex@project: Either.", both).await;
@@ -140,7 +144,8 @@ async fn ended_agents_are_resumed_with_permission_and_the_decision_becomes_a_tas
     let programs = [Program::Claude, CODEX, Program::Claude];
     let real = Box::pin(RealTeam::without_project(programs, |_| [of_task, of_run, json!([])]));
     let Some(real) = real.await else { return };
-    let (desk, lap) = (&real.team.machines[DESK], &real.team.machines[LAP]);
+    let desk = &real.team.machines[DESK];
+    let lap = &real.team.machines[LAP];
     real.team.create_project(&[("ops/test", "true\n")]).await;
     real.add_worker(DESK, &[]).await;
     desk.nexus(&["task", "add", "Add a cart", "-c", "it exists", "--project", "shop"]).await;

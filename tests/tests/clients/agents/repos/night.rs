@@ -219,7 +219,8 @@ async fn night(real: &mut RealTeam, count: usize) {
     let desk = &real.team.machines[DESK];
     for (job, id) in (1..).zip(&ids) {
         let task = wait_for_turn(real, id).await;
-        let (code, asks) = (task.code(), job == ASKING);
+        let code = task.code();
+        let asks = job == ASKING;
         assert_eq!(code["outcome"].as_str(), asks.then_some("question"), "{task}");
         assert_eq!(code["check"]["passed"] == true, !asks, "{task}");
         let mut warnings = code["warnings"].as_array().into_iter().flatten();

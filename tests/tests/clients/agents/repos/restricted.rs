@@ -79,7 +79,8 @@ async fn approved_codex_command_runs_in_the_workspace() {
     let start = RealTeam::start(PROGRAMS, |_| PROGRAMS.map(|_| json!([command, {"text": ANSWER}])));
     let Some(real) = Box::pin(start).await else { return };
     real.add_worker(LAP, &["--sandbox=false"]).await;
-    let (lap, id) = (&real.team.machines[LAP], real.team.add_plain_task("Look", &[]).await);
+    let lap = &real.team.machines[LAP];
+    let id = real.team.add_plain_task("Look", &[]).await;
     Box::pin(approve_commands(lap, &id)).await;
     real.wait_for_review(&id, ANSWER).await;
 

@@ -46,8 +46,8 @@ async fn sign_in(machine: &Machine) -> Session {
 }
 
 fn untidy_script(program: Program, folder: &Path) -> Value {
-    let (mut peers, login) =
-        (program.tool("peers", json!({})), folder.join("desk/.claude/.credentials.json"));
+    let mut peers = program.tool("peers", json!({}));
+    let login = folder.join("desk/.claude/.credentials.json");
     let mut read = program.shell("true");
     if program == Program::Claude {
         peers["tool"] = json!("mcp__n2n-nexus__peers");
@@ -68,7 +68,8 @@ fn untidy_script(program: Program, folder: &Path) -> Value {
 
 async fn agent_is_confined_in_each_turn(at: usize, marks: &[&str]) {
     let Some(real) = start(untidy_script).await else { return };
-    let (team, machine) = (&real.team, &real.team.machines[at]);
+    let team = &real.team;
+    let machine = &real.team.machines[at];
     for secret in [".ssh/id", ".claude/.credentials.json", ".codex/key"] {
         write_file(&machine.home().join(secret), r#"{"key": "PRIVATE-MARK"}"#);
     }
@@ -76,7 +77,8 @@ async fn agent_is_confined_in_each_turn(at: usize, marks: &[&str]) {
     let id = team.add_plain_task("Look around", &[]).await;
     let first = real.wait_for_review(&id, "First turn.").await;
     assert_eq!(first.code()["refused_hosts"], json!(["docs.shop.test"]), "{first}");
-    let (session, page) = (sign_in(machine).await, format!("/tasks/{id}"));
+    let session = sign_in(machine).await;
+    let page = format!("/tasks/{id}");
     assert!(session.get(&page).await.1.contains("allow_host"));
     assert_eq!(session.post(&page, "do=allow_host&project=shop&host=docs.shop.test").await.0, 303);
     assert_eq!(machine.repository().await["environment"]["allow"]["hosts"][0], "docs.shop.test");
@@ -123,7 +125,8 @@ async fn task_continues_in_a_new_sandbox_if_its_own_dies() {
     let Some(real) = start(script).await else { return };
     for at in [DESK, LAP] {
         real.add_worker(at, &[]).await;
-        let (team, machine) = (&real.team, &real.team.machines[at]);
+        let team = &real.team;
+        let machine = &real.team.machines[at];
         let id = team.add_plain_task("Write", &["--on", NAMES[at]]).await;
         wait::file(&team.folder().join(format!("{}-reached", PROGRAMS[at].name())), TIMEOUT).await;
         machine.kill_descendants("__sandbox\0serve");
@@ -140,7 +143,8 @@ async fn refused_login_pauses_the_worker_until_the_next_login() {
         json!([{"error": 401}, resumed, {"text": "Done."}])
     };
     let Some(real) = start(script).await else { return };
-    let (team, lap) = (&real.team, &real.team.machines[LAP]);
+    let team = &real.team;
+    let lap = &real.team.machines[LAP];
     real.add_worker(LAP, &[]).await;
     let id = team.add_plain_task("Write", &[]).await;
     team.wait_for(&id, "the pause", |task| task.waiting().contains("login")).await;
@@ -252,13 +256,15 @@ async fn codex_with_full_access_writes_outside_its_workspace() {
 #[tokio::test(flavor = "multi_thread")]
 async fn always_allow_button_covers_the_next_request() {
     let script = |it: Program, _: &_| {
-        let (first, second) = (it.asking("touch a"), it.asking("touch a b"));
+        let first = it.asking("touch a");
+        let second = it.asking("touch a b");
         json!([first, second, {"text": "Done."}])
     };
     let Some(real) = start(script).await else { return };
     let desk = &real.team.machines[DESK];
     real.add_worker(DESK, &["--sandbox=false"]).await;
-    let (id, session) = (real.team.add_plain_task("Write", &[]).await, sign_in(desk).await);
+    let id = real.team.add_plain_task("Write", &[]).await;
+    let session = sign_in(desk).await;
     let page = wait::until("the request", TIMEOUT, async || {
         let (_, page) = session.get("/").await;
         if page.contains("allow_repository") { Ok(page) } else { Err(page) }

@@ -48,7 +48,8 @@ async fn measure_task_and_command() {
     let clients = Clients::find().unwrap();
     for at in [DESK, LAP] {
         real.add_worker(at, &[]).await;
-        let (home, model) = (Home::new(real.team.folder(), NAMES[at]), &real.models[at]);
+        let home = Home::new(real.team.folder(), NAMES[at]);
+        let model = &real.models[at];
         let mut rounds = Vec::new();
         for _ in 0..ROUNDS {
             let mut agent = clients.installed_codex(&home, model);
@@ -79,7 +80,8 @@ async fn measure_trial() {
     let Some(real) = start(0, 0).await else { return };
     let desk = &real.team.machines[DESK];
     desk.commit("Add a source", &[("index.js", "")]).await;
-    let (setup, check) = ("sleep 3", "sleep 2; node .");
+    let setup = "sleep 3";
+    let check = "sleep 2; node .";
     desk.add_repository(&["--agent", "claude", "--setup", setup, "--check", check]).await;
     let mut rounds = Vec::new();
     for _ in 0..ROUNDS {

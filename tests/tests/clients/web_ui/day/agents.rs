@@ -62,7 +62,8 @@ pub(super) async fn start_terminals(clients: &Clients, team: &Team) -> Terminals
 
 /// Starts two runs of Codex, and waits until the desk sees all agents in their final states.
 pub(super) async fn start_runs(team: &Team, terminals: Terminals) -> Agents {
-    let (desk, lap) = (&team.machines[DESK].node, &team.machines[LAP]);
+    let desk = &team.machines[DESK].node;
+    let lap = &team.machines[LAP];
     let folder = lap.clone_folder().display().to_string();
     let start = ["runs", "start", "codex", "--folder", folder.as_str()];
     let question = ["Why was order 8412 charged twice? Do not change anything yet.", "--full"];

@@ -53,7 +53,10 @@ SELECT reason, count(*) FROM payments WHERE failed_at > now() - interval '1 day'
 ```";
 
 async fn add_rooms(node: &Node) {
-    let (anna, ben, mei, writer) = (person("anna"), person("ben"), person("mei"), writer());
+    let anna = person("anna");
+    let ben = person("ben");
+    let mei = person("mei");
+    let writer = writer();
     for member in [&anna, &ben, &mei, &writer] {
         call(node, member, "room", json!({"action": "join", "name": "checkout"})).await;
     }
@@ -110,7 +113,9 @@ const DRAFT: &str = "**Refund policy**
 3. A coupon is restored if the whole order is returned.";
 
 async fn add_meetings(node: &Node) -> String {
-    let (anna, ben, writer) = (person("anna"), person("ben"), writer());
+    let anna = person("anna");
+    let ben = person("ben");
+    let writer = writer();
     let ended = meetings::start(node, &ben, "Choose a payment gateway").await;
     say(node, &ben, &ended, "Our current gateway costs 0.3% more, but has idempotency keys.").await;
     let end = json!({"meetingId": ended, "summary": "We keep the current gateway for a year."});
@@ -156,7 +161,9 @@ const STRATEGY: &str = "## This quarter\n\nRaise the share of carts that become 
     - Every change to payments is reviewed by a person.";
 
 async fn add_documents(node: &Node) {
-    let (anna, ben, writer) = (person("anna"), person("ben"), writer());
+    let anna = person("anna");
+    let ben = person("ben");
+    let writer = writer();
     let rounded = DESIGN.replace("Half to even", "Half up, as on the invoices");
     let retried = format!("{rounded}- [ ] Idempotent retries\n");
     let runbook = "1. Check the gateway's status page.\n2. Run `./deploy --tag PREVIOUS`.";

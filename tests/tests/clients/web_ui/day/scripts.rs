@@ -130,7 +130,8 @@ assert cart.total() == 4500
 ```"#;
 
 fn coupons() -> Vec<Value> {
-    let (cart, lines) = ("shop/cart.py", "field(default_factory=list)\n");
+    let cart = "shop/cart.py";
+    let lines = "field(default_factory=list)\n";
     let total = "    def total(self) -> int:\n        return self.subtotal()\n";
     let difference = "self.subtotal() - self.discount()";
     let tests = json!({"file_path": "tests/test_coupons.py", "content": COUPON_TESTS});
@@ -168,7 +169,8 @@ const EXPIRY_TEST: &str = r#"    def test_expired_coupon_is_refused(self):
     def test_total_is_never_negative"#;
 
 fn expiry() -> Vec<Value> {
-    let (cart, tests) = ("shop/cart.py", "tests/test_coupons.py");
+    let cart = "shop/cart.py";
+    let tests = "tests/test_coupons.py";
     let imports = "import dataclass, field\n";
     vec![
         after("Task 3: ", saying("You are right: nothing reads `expires` yet.", read(cart))),

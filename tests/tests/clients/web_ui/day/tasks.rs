@@ -49,8 +49,8 @@ async fn wait_for_review(team: &Team, model: &Model, id: &str, count: usize) -> 
 
 /// Lets the workers do their tasks, and adds the others.
 pub(super) async fn add(team: &Team, models: &[Model]) -> Tasks {
-    let (on_desk, on_lap) =
-        (["--project", PROJECT, "--on", "desk"], ["--project", PROJECT, "--on", "lap"]);
+    let on_desk = ["--project", PROJECT, "--on", "desk"];
+    let on_lap = ["--project", PROJECT, "--on", "lap"];
     let landed = add_task(team, "Round prices half up", "2.5 cents become 3", &on_desk).await;
     let merging =
         add_task(team, "Offer free shipping from €50", "€49.99 pays €4.90", &on_lap).await;
@@ -77,7 +77,8 @@ pub(super) async fn add(team: &Team, models: &[Model]) -> Tasks {
     wait::file(&team.folder().join(scripts::WORKING), CLIENT_TIMEOUT).await;
     let has_agent = |task: &Task| owner(task).starts_with("claude:");
     let working = team.wait_for(&in_progress, "its agent", has_agent).await;
-    let (reviewed_agent, working_agent) = (owner(&reviewed), owner(&working));
+    let reviewed_agent = owner(&reviewed);
+    let working_agent = owner(&working);
     Tasks {
         landed,
         merging,
@@ -127,7 +128,8 @@ async fn add_review(team: &Team, model: &Model, placement: &[&str]) -> Task {
 /// Adds a ready, a cancelled, an escalated, an assigned and a failed task. Returns the escalated
 /// one.
 async fn add_tasks_without_workers(team: &Team) -> String {
-    let (desk, app) = (&team.machines[DESK], ["--project", "mobile-app"]);
+    let desk = &team.machines[DESK];
+    let app = ["--project", "mobile-app"];
     add_task(team, "Add Apple Pay to the app", "a sandbox payment succeeds", &app).await;
     let cancelled = add_task(team, "Try the new address API", "it finds our office", &app).await;
     let options = [&app[..], &["--after", cancelled.as_str()]].concat();

@@ -84,7 +84,8 @@ impl Plan {
 
     /// Asserts that a clone has this task's work exactly once.
     pub(super) fn assert_done_in(&self, machine: &Machine) {
-        let (number, title) = (self.number, self.title());
+        let number = self.number;
+        let title = self.title();
         let own = machine.read(&format!("work/{number}"));
         assert_eq!(own, Some("step\n".repeat(usize::try_from(self.steps).unwrap())), "{title}");
         match self.kind {
@@ -94,7 +95,8 @@ impl Plan {
                 assert_eq!(seen, machine.read(&format!("work/{}", number - 1)), "{title}");
             }
             Kind::Conflicting => {
-                let (list, line) = (machine.read("list.txt").unwrap(), number.to_string());
+                let list = machine.read("list.txt").unwrap();
+                let line = number.to_string();
                 assert_eq!(list.lines().filter(|it| *it == line).count(), 1, "{title}: {list}");
             }
             Kind::Competing => {

@@ -144,7 +144,8 @@ impl Kills {
             downtime: random_duration(rng, DOWNTIME_MILLIS),
         };
         let planned = moments.into_iter().zip([1, 9, 17]).map(plan).collect();
-        let (agent, queue) = (Trap::new(team, "agent"), Trap::new(team, "queue"));
+        let agent = Trap::new(team, "agent");
+        let queue = Trap::new(team, "queue");
         Self { agent, queue, planned, down: None }
     }
 

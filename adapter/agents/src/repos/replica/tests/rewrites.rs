@@ -6,7 +6,8 @@ use crate::repos::{OwnerClone, Workspace};
 #[test]
 fn rewritten_head_has_a_branch_only_while_the_log_keeps_it() {
     let fixture = Fixture::new();
-    let (replica, first) = (&fixture.replica, &fixture.first);
+    let replica = &fixture.replica;
+    let first = &fixture.first;
     let [old, release, pushed] =
         ["old", "release", "pushed"].map(|name| fixture.commit(first, &[(name, b"text")]));
     replica.follow(&fixture.log(&old, &[])).unwrap();
@@ -40,7 +41,8 @@ fn branch_of_a_task_that_landed_as_another_commit_expires() {
 #[test]
 fn purge_erases_old_checkpoints_and_spares_objects_in_use() {
     let fixture = Fixture::new();
-    let (replica, first) = (&fixture.replica, &fixture.first);
+    let replica = &fixture.replica;
+    let first = &fixture.first;
     let [outdated, other, borrowed, late, _staged] = ["key", "other", "borrowed", "late", "staged"]
         .map(|name| fixture.commit(first, &[(name, name.as_bytes())]));
     let (purged, large_file) = fixture.commit_large_file(b"secret", b"secret");
@@ -74,7 +76,8 @@ fn purge_erases_old_checkpoints_and_spares_objects_in_use() {
 #[test]
 fn purge_restores_an_object_that_was_staged_during_the_deletion() {
     let fixture = Fixture::new();
-    let (replica, first) = (&fixture.replica, &fixture.first);
+    let replica = &fixture.replica;
+    let first = &fixture.first;
     let outdated = fixture.commit(first, &[("same", b"same")]);
     replica.follow(&fixture.log(first, &[])).unwrap();
     let folder = fixture.root.path().join("shop");

@@ -13,7 +13,9 @@ use nexus_contract::meetings::{
 use super::{Coverage, TIME};
 
 fn waiting() -> Vec<Waiting> {
-    let (id, name, failure) = ("profile:bot".into(), "bot".into(), Some("no permission".into()));
+    let id = "profile:bot".into();
+    let name = "bot".into();
+    let failure = Some("no permission".into());
     vec![Waiting {
         id,
         name,
@@ -34,7 +36,9 @@ fn briefing() -> Briefing {
         timestamp: TIME.into(),
         again: true,
     };
-    let (topic, question, next_step) = ("API".into(), Some("Which?".into()), "Wait.".into());
+    let topic = "API".into();
+    let question = Some("Which?".into());
+    let next_step = "Wait.".into();
     Briefing {
         topic,
         question,

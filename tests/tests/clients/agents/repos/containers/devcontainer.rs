@@ -35,7 +35,8 @@ const DOCKERFILE: &str = "ARG VARIANT\nENV VARIANT=$VARIANT\nCOPY bin/claude /us
 
 /// Writes a project with a feature. Its file asks for much of the host, and must get nothing.
 fn write_project(desk: &Machine) -> Value {
-    let (clone, home) = (desk.clone_folder(), desk.home().display());
+    let clone = desk.clone_folder();
+    let home = desk.home().display();
     let mounts = [format!("source={home},target=/host,type=bind")];
     write_file(&clone.join("Dockerfile"), &format!("FROM {BASE_IMAGE} AS dev\n{DOCKERFILE}"));
     write_script(&clone.join("bin/claude"), AGENT);

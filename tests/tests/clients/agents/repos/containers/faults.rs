@@ -122,7 +122,8 @@ async fn task_never_falls_back_to_the_host() {
     setup.nodes[DESK].settings["containerEngine"] = json!(engine);
     let team = Box::pin(setup.start()).await;
     team.create_project(&[]).await;
-    let (desk, lap) = (&team.machines[DESK], &team.machines[LAP]);
+    let desk = &team.machines[DESK];
+    let lap = &team.machines[LAP];
     let options = ["--image", "shop/dev", "--agent", "claude", "--full"];
     assert_problem(desk, &options, "no-engine is not installed").await;
     assert!(desk.nexus(&["repo", "list"]).await.contains("Container of shop: shop/dev"));
@@ -156,7 +157,8 @@ async fn memory_limit_is_enforced_and_failures_are_explained_with_rootful_podman
 }
 
 async fn check_failures(mut shop: Shop) {
-    let (team, desk) = (&shop.team, &shop.team.machines[DESK]);
+    let team = &shop.team;
+    let desk = &shop.team.machines[DESK];
     let missing = ["--image", "localhost/nexus-missing", "--agent", "claude", "--full"];
     assert_problem(desk, &missing, "`podman build -t localhost/nexus-missing DIR`").await;
     assert_problem(desk, &["--image", BASE_IMAGE], "has no `claude`").await;
@@ -185,12 +187,14 @@ async fn check_failures(mut shop: Shop) {
 
     shop.start_waiting_task().await;
     shop.team.machines[DESK].node.kill();
-    let (engine, desk) = (&shop.engine, &mut shop.team.machines[DESK]);
+    let engine = &shop.engine;
+    let desk = &mut shop.team.machines[DESK];
     wait_for_removal(engine, desk).await;
 
     // After a power failure, the engine still has the container, and the node its folder.
     let repo = shop.image.rsplit_once('-').unwrap().1;
-    let (name, folder) = (format!("nexus-left-{repo}"), desk.node.data().join("coding/containers"));
+    let name = format!("nexus-left-{repo}");
+    let folder = desk.node.data().join("coding/containers");
     write_file(&folder.join(&name).join("engine"), "podman");
     let mut create = engine.podman();
     create.args(["create", "--network=none", "--name", &name, BASE_IMAGE, "true"]);
@@ -212,7 +216,9 @@ async fn check_failures(mut shop: Shop) {
 
 /// Returns the median times from `task add` to a running agent, and to a checked result.
 async fn task_times(shop: &Shop) -> [Duration; 2] {
-    let (desk, mut starts, mut results) = (&shop.team.machines[DESK], Vec::new(), Vec::new());
+    let desk = &shop.team.machines[DESK];
+    let mut starts = Vec::new();
+    let mut results = Vec::new();
     let cancel = async |id: &str| {
         desk.nexus(&["task", "cancel", id]).await;
         desk.wait_for_cleanup(id).await;

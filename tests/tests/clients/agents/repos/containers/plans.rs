@@ -15,7 +15,8 @@ async fn planner_in_a_dev_container_only_reads_and_needs_no_approval() {
     let Some(clients) = required("the real clients", Clients::find()) else { return };
     let Some(engine) = required("containers", Engine::find()) else { return };
     let mut setup = TeamSetup::new(Link::Loopback);
-    let (folder, mut models) = (setup.folder().to_owned(), Vec::new());
+    let folder = setup.folder().to_owned();
+    let mut models = Vec::new();
     for (at, program) in WORKERS {
         let steps = json!([
             program.shell(r"grep -rh '^seven\b' /src/shop/prices.txt | head -n 1"),
