@@ -249,7 +249,9 @@ fn next_round(
         return Ok(Ok(format!("state-ok, given: {given}")));
     }
     let mut response = json!({"resultType": "input_required", "inputRequests": requests(next)});
-    if let Some(fields) = response.as_object_mut().filter(|_| rounds.with_state) {
+    if rounds.with_state
+        && let Some(fields) = response.as_object_mut()
+    {
         fields.insert("requestState".to_owned(), sign_round(next).into());
     }
     Ok(Err(parse(response)?))

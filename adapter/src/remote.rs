@@ -145,7 +145,7 @@ impl Remote {
     #[must_use]
     pub fn new(url: ClientUrl, options: Options) -> Self {
         // Without the pin there is only the socket, and nothing to remember.
-        let cache_folder = options.cache_folder.filter(|_| url.authority.is_some());
+        let cache_folder = if url.authority.is_some() { options.cache_folder } else { None };
         let cache = Cache::new(cache_folder.as_deref(), &url);
         let proxy = Proxy { url: options.proxy, exceptions: options.no_proxy };
         Self { dialer: Arc::new(Dialer { url, proxy }), cache, uses_mdns: options.uses_mdns }

@@ -154,8 +154,11 @@ impl Page {
             Self::Meetings(_) => {
                 let found: ListMeetingsOutput = parse(result)?;
                 let last = found.meetings.last().map(|meeting| meeting.id.clone());
-                let next =
-                    last.filter(|_| found.more).map(|last| format!("{OLDER_MEETINGS}{last}"));
+                let next = if found.more {
+                    last.map(|last| format!("{OLDER_MEETINGS}{last}"))
+                } else {
+                    None
+                };
                 let meetings = found.meetings.into_iter().map(|meeting| {
                     let description = format!(
                         "{}, started by {} at {}",

@@ -297,9 +297,9 @@ fn error_result(error: &ApiError) -> CallToolResult {
 /// Renders an error for a model: the code, the sentence, and how to retry.
 fn error_text(error: &ApiError) -> String {
     let hint_has_id = matches!(error.hint(), Some(Hint::Repeat { .. } | Hint::Resume { .. }));
-    let id = error.request_id.as_ref().filter(|_| !hint_has_id);
+    let id = if hint_has_id { None } else { error.request_id.as_ref() };
     let id = id.map(|id| format!(" (request id {id})")).unwrap_or_default();
-    let wait = error.retry_after.filter(|_| !error.is_rate_limit());
+    let wait = if error.is_rate_limit() { None } else { error.retry_after };
     let wait = wait.map(|seconds| format!("; retry after {seconds}s")).unwrap_or_default();
     format!("{}{id}{wait}", error.text_with_code())
 }

@@ -95,7 +95,7 @@ impl StdioBackend {
             return ToolCall { caller: None, conversation: Some(conversation), ..call };
         }
         let is_unnamed = call.caller.is_none() && call.conversation.is_none();
-        let client = call.client_name.as_deref().filter(|_| is_unnamed);
+        let client = if is_unnamed { call.client_name.as_deref() } else { None };
         let Some(hooks) = client.and_then(nexus_vendors::hooks_of_mcp_client) else { return call };
         match hooks.info().identity {
             IdentitySource::ParentProcess => call.client_process.clone_from(&self.parent_process),

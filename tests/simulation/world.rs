@@ -263,9 +263,12 @@ impl World {
     fn observe(&mut self) -> Result<(), Violation> {
         let mut observed = Vec::new();
         for process in self.machines.iter_mut().filter_map(|machine| machine.process.as_mut()) {
-            let Some(node) = process.node.as_ref().filter(|_| process.frozen.is_none()) else {
+            let Some(node) = process.node.as_ref() else {
                 continue;
             };
+            if process.frozen.is_some() {
+                continue;
+            }
             let now = node.cluster.probe();
             let before = std::mem::replace(&mut process.probe, now);
             let seen = Observation { node, before, now };

@@ -65,7 +65,7 @@ impl SessionManager {
         _reason: &str,
         flags: u32,
     ) -> u32 {
-        let sender = header.sender().filter(|_| flags & INHIBIT_SUSPEND != 0);
+        let sender = if flags & INHIBIT_SUSPEND != 0 { header.sender() } else { None };
         self.0.lock().unwrap().extend(sender.map(ToString::to_string));
         1
     }

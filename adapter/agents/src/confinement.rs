@@ -114,7 +114,11 @@ async fn describe(
         has_sandbox: false,
         is_strict,
         is_in_container: false,
-        built_in: protected.filter(|_| is_strict).and_then(|protected| protected.built_in.clone()),
+        built_in: if is_strict {
+            protected.and_then(|protected| protected.built_in.clone())
+        } else {
+            None
+        },
     })
 }
 
@@ -151,7 +155,11 @@ pub(crate) async fn prepare(
     for (program, arguments) in &sandbox.probes {
         has_sandbox = has_sandbox || succeeds(program, arguments, path).await;
     }
-    Ok(Confinement { shell: sandbox.shell.filter(|_| has_sandbox), has_sandbox, ..confinement })
+    Ok(Confinement {
+        shell: if has_sandbox { sandbox.shell } else { None },
+        has_sandbox,
+        ..confinement
+    })
 }
 
 /// Returns the config and the hooks of these clones. No path is inside another.

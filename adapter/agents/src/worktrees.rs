@@ -387,7 +387,9 @@ impl Worktree {
             ![head.get(path), after.get(path)].contains(&Some(entry))
         };
         let mut note = None;
-        if let Some(tree) = staged.filter(|_| before.iter().any(is_lost)) {
+        if let Some(tree) = staged
+            && before.iter().any(is_lost)
+        {
             let commit = git.text(&["commit-tree", &tree, "-p", "HEAD", "-m", "Staged files"])?;
             let kept = preserve::keep_commit(git, &commit)?;
             note = Some(format!("Staged versions that were edited again are kept as {kept}."));

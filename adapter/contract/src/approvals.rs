@@ -110,7 +110,7 @@ impl ApprovalView {
     /// Returns the name of the agent, if nexus itself asks to let it answer a colleague.
     #[must_use]
     pub fn agent_of_action(&self) -> Option<&str> {
-        self.session_id.strip_prefix(ACTION_SESSION).filter(|_| self.tool == ACTION_TOOL)
+        if self.tool == ACTION_TOOL { self.session_id.strip_prefix(ACTION_SESSION) } else { None }
     }
 }
 

@@ -111,7 +111,8 @@ fn from_text(schema: &Map<String, Value>, text: &str) -> Option<Value> {
 
 /// Turns a float such as `10.0` into an integer. JSON does not distinguish the two.
 fn float_to_integer(value: &mut Value) {
-    if let Some(float) = value.as_f64().filter(|_| type_name(value) == "number")
+    if let Some(float) = value.as_f64()
+        && type_name(value) == "number"
         && float.fract() == 0.0
         && float.abs() < 9.0e15
         && let Ok(integer) = format!("{float:.0}").parse::<i64>()

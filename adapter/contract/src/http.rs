@@ -210,7 +210,9 @@ pub trait Body: DeserializeOwned + JsonSchema + 'static {
     fn read(mut body: Value) -> Result<Self, String> {
         let invalid = |problem: &str| format!("{problem}; for example {}", Self::EXAMPLE);
         spelling::apply_aliases(Self::ALIASES, &mut body);
-        if let Some(name) = spelling::unknown(Self::schema(), &body).filter(|_| Self::IS_STRICT) {
+        if Self::IS_STRICT
+            && let Some(name) = spelling::unknown(Self::schema(), &body)
+        {
             return Err(invalid(&format!("unknown field {name:.64}")));
         }
         validate::check_and_clean(ValueKind::Body, Self::schema(), &mut body, "body")

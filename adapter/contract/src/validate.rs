@@ -360,7 +360,8 @@ impl Checker {
         if !is_within(schema, "minLength", "maxLength", count) {
             let problem =
                 if count == 0 { "is empty".into() } else { format!("has {count} characters") };
-            let hint = schema.get(TOO_LONG_HINT).and_then(Value::as_str).filter(|_| count > 0);
+            let hint =
+                if count > 0 { schema.get(TOO_LONG_HINT).and_then(Value::as_str) } else { None };
             let hint = hint.map(|text| format!("; {text}")).unwrap_or_default();
             return self.report(path, &problem, &format!("{}{hint}", expected(schema)));
         }

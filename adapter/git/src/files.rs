@@ -21,7 +21,10 @@ pub fn has_real_parents(root: &Path, name: &Path) -> bool {
 /// # Errors
 /// If the file system refuses.
 pub fn create_parents(root: &Path, name: &Path) -> Result<bool, GitError> {
-    let Some(parent) = name.parent().filter(|_| is_plain(name)) else { return Ok(false) };
+    let Some(parent) = name.parent() else { return Ok(false) };
+    if !is_plain(name) {
+        return Ok(false);
+    }
     let mut folder = root.to_owned();
     for part in parent {
         folder.push(part);

@@ -386,7 +386,8 @@ impl Git {
     /// If git cannot be run, or times out.
     pub fn line(&self, arguments: &[&str]) -> Result<Option<String>, GitError> {
         let result = self.try_run(arguments, &[], u64::MAX)?;
-        let line = String::from_utf8(result.output).ok().filter(|_| result.code == Some(0));
+        let line =
+            if result.code == Some(0) { String::from_utf8(result.output).ok() } else { None };
         Ok(line.map(|line| line.strip_suffix('\n').unwrap_or(&line).to_owned()))
     }
 

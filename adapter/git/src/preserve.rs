@@ -119,7 +119,9 @@ pub fn clear(
             }
         }
     }
-    if let Some(commit) = commit.filter(|_| !differing.is_empty()) {
+    if let Some(commit) = commit
+        && !differing.is_empty()
+    {
         // If git cannot tell, the files count as edited.
         let edited = edited_after_conversion(checkout, folder, commit).ok();
         for name in differing.keys() {

@@ -91,7 +91,7 @@ pub fn read(input: impl Read, hooks: &dyn Hooks, environment: &Environment) -> O
         stop_hook_active: event.stop_hook_active,
         tool_use_id: event.tool_use_id,
         tool_name: event.tool_name,
-        tool_input_hash: event.tool_input.as_ref().filter(|_| has_run).map(fingerprint),
+        tool_input_hash: if has_run { event.tool_input.as_ref().map(fingerprint) } else { None },
         source: event.source,
         reason: event.reason,
         agent_id: event.agent_id,

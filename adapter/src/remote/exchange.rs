@@ -113,8 +113,10 @@ impl Exchange<'_> {
     /// Connects to the socket if it is the current route. This takes no thread and no health check,
     /// so that a hook is as fast as on the node's own machine.
     fn open_socket(&mut self) -> Option<Link> {
-        let path =
-            self.remote.dialer.url.socket.as_ref().filter(|_| self.known.current.is_none())?;
+        let path = self.remote.dialer.url.socket.as_ref()?;
+        if self.known.current.is_some() {
+            return None;
+        }
         let route = Route::Socket(path.clone());
         match Connection::unix(path, self.deadline.at_most(QUICK_CONNECT_TIMEOUT)) {
             Ok(connection) => Some(Link { route, connection }),

@@ -64,7 +64,10 @@ impl Proxy {
     fn select(&self, address: &str) -> Result<Option<Intercept>, ProxyError> {
         let exceptions = self.exceptions.as_deref().unwrap_or_default();
         // The matcher applies the wildcard to names only.
-        let Some(url) = self.url.as_deref().filter(|_| exceptions != "*") else { return Ok(None) };
+        let Some(url) = self.url.as_deref() else { return Ok(None) };
+        if exceptions == "*" {
+            return Ok(None);
+        }
         // Only a link-local address with a zone is not a valid URI, and no proxy reaches those.
         let Ok(target) = format!("https://{address}").parse::<Uri>() else { return Ok(None) };
         let intercept = |url: &str, exceptions: &str| {

@@ -29,7 +29,8 @@ impl Homes {
         let test = set(ENV_HOME).map(PathBuf::from);
         let user = test.as_deref().unwrap_or(home).to_owned();
         let with_folder = |vendor: VendorRef| {
-            let chosen = vendor.info().home_variable.filter(|_| test.is_none()).and_then(set);
+            let chosen =
+                if test.is_none() { vendor.info().home_variable.and_then(set) } else { None };
             (vendor, chosen.map_or_else(|| vendor.default_home(&user), PathBuf::from))
         };
         let vendors = crate::all_and_added().map(with_folder).collect();
@@ -74,7 +75,11 @@ impl Homes {
     /// Returns the folder of an agent's sessions, if nexus records them.
     pub fn transcripts(&self, agent: AgentKind) -> Option<PathBuf> {
         let is_recorded = self.vendor(agent).sessions().is_recorded();
-        self.transcripts.as_ref().filter(|_| is_recorded).map(|folder| folder.join(agent.id()))
+        if is_recorded {
+            self.transcripts.as_ref().map(|folder| folder.join(agent.id()))
+        } else {
+            None
+        }
     }
 
     /// Returns all files of an agent's sessions.

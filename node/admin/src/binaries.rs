@@ -96,7 +96,9 @@ impl Source {
                     let entry = entry?;
                     let path = entry.path()?.into_owned();
                     let name = [MAIN_BINARY, HOOK_BINARY].into_iter().find(|it| path.ends_with(it));
-                    if let Some(name) = name.filter(|_| entry.header().entry_type().is_file()) {
+                    if let Some(name) = name
+                        && entry.header().entry_type().is_file()
+                    {
                         let needed = add(&mut archive, name, (entry.size(), entry))?;
                         if name == MAIN_BINARY {
                             glibc = Some(needed);
@@ -241,7 +243,7 @@ impl<R> GlibcScanner<R> {
 
     fn version(&self) -> String {
         // A binary for macOS contains the prefix too, as the constant of this module.
-        let minor = self.minor.filter(|_| self.start.starts_with(b"\x7fELF"));
+        let minor = if self.start.starts_with(b"\x7fELF") { self.minor } else { None };
         minor.map_or_else(String::new, |minor| format!("2.{minor}"))
     }
 }

@@ -128,8 +128,10 @@ fn queued_warning(count: usize, since: u64, is_cut_off: bool) -> String {
 /// Returns a warning if the certificate could not be renewed and soon expires. No machine could
 /// then join through this one.
 fn certificate_warning(life: &CertificateStatus, node: &str) -> Option<String> {
-    let error =
-        life.renewal_error.as_ref().filter(|_| life.days_left <= CERTIFICATE_WARNING_DAYS)?;
+    let error = life.renewal_error.as_ref()?;
+    if life.days_left > CERTIFICATE_WARNING_DAYS {
+        return None;
+    }
     Some(format!(
         "the certificate of {node} expires in {} days and could not be renewed ({error}). Start a \
          machine that has authority.key, or copy your backup of authority.key and authority.crt \
@@ -243,7 +245,7 @@ fn moved_on(status: &Status) -> impl Iterator<Item = &str> {
 
 /// Returns warnings about membership, the quorum, diverged state and old versions.
 fn warnings(status: &Status, view: &ClusterView) -> Vec<String> {
-    let refused = status.refused.as_ref().filter(|_| status.conflicts.is_empty());
+    let refused = if status.conflicts.is_empty() { status.refused.as_ref() } else { None };
     let mut warnings: Vec<String> = refused
         .map(|text| format!("another machine refuses this one: {text}"))
         .into_iter()

@@ -64,7 +64,7 @@ pub async fn run(mut args: ChatArgs, out: &mut Out) -> Result<Exit, Failure> {
     }
 
     let may_name_room = args.room.is_none() && args.words.len() > 1 && !out.is_json();
-    let first_word = args.words.first().filter(|_| may_name_room).cloned();
+    let first_word = if may_name_room { args.words.first().cloned() } else { None };
     let words = message_words(take(&mut args.words), take(&mut args.literal))?;
     let room = match args.room.take() {
         None => GLOBAL.to_owned(),

@@ -125,7 +125,8 @@ async fn all(caller: &CallerArgs) -> Result<(Vec<DocumentEntry>, Map<String, Val
     let mut input = ListGlobalDocsInput::default();
     loop {
         let (page, result) = caller.person.call::<ListGlobalDocs>(&caller.local, &input).await?;
-        input.before = page.docs.last().filter(|_| page.more).map(|last| last.doc_id.clone());
+        input.before =
+            if page.more { page.docs.last().map(|last| last.doc_id.clone()) } else { None };
         docs.extend(page.docs);
         if input.before.is_none() {
             return Ok((docs, result));

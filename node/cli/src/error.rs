@@ -82,7 +82,9 @@ impl Invocation {
     /// Returns the text of the `hint:` line.
     pub fn hint(&self, error: &ApiError) -> Option<String> {
         use ErrorCode::{DiskFull, InviteEnded, NotHere};
-        if let Some(id) = error.request_id.as_ref().filter(|_| self.is_tool_call) {
+        if self.is_tool_call
+            && let Some(id) = error.request_id.as_ref()
+        {
             return Some(format!("call again with --request-id {id}: it takes effect only once"));
         }
         match error.hint() {

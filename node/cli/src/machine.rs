@@ -118,7 +118,7 @@ impl MachineArgs {
             return Ok(only.clone());
         }
         let lookup = lookup?;
-        let peer = lookup.holders.first().filter(|_| !name.caller_kind().is_conversation());
+        let peer = if name.caller_kind().is_conversation() { None } else { lookup.holders.first() };
         let (id, machine) = match (peer, name.split_once('@')) {
             (Some(peer), _) => (peer.as_str(), self.on.as_deref()),
             (None, Some((id, machine))) => (id, Some(machine)),
@@ -136,7 +136,7 @@ impl MachineArgs {
         match (found.next(), found.next()) {
             (Some(session), None) => Ok(session),
             (None, _) => {
-                let fix = lookup.suggestion(name).filter(|_| peer.is_none());
+                let fix = if peer.is_none() { lookup.suggestion(name) } else { None };
                 let fix = fix.as_deref().unwrap_or("run `nexus sessions` to list them");
                 let text = format!("session {name:?} not found: {fix}");
                 Err(ApiError::new(ErrorCode::NotFound, text).into())

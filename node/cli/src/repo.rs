@@ -176,7 +176,10 @@ fn show_overrides(repository: &RepoView, out: &mut Out) {
 
 /// Like [`show_overrides`], by name. The request that follows reports any error.
 async fn show_overrides_of(name: &str, caller: &CallerArgs, out: &mut Out) {
-    let Some(node) = caller.local.node().ok().filter(|_| !out.is_json()) else { return };
+    let Some(node) = caller.local.node().ok() else { return };
+    if out.is_json() {
+        return;
+    }
     let Ok(list) = node.get::<RepoList>(PATH_REPOS).await else { return };
     if let Some(repository) = list.repositories.iter().find(|it| it.name.eq_ignore_ascii_case(name))
     {

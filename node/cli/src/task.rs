@@ -356,7 +356,7 @@ pub async fn run(args: TaskArgs, out: &mut Out) -> Result<Exit, Failure> {
     } else {
         None
     };
-    let queue_hint = queue_hint.filter(|_| !out.is_json());
+    let queue_hint = if out.is_json() { None } else { queue_hint };
     match Box::pin(dispatch(&caller, verb, out)).await {
         Err(Failure::Refused(error))
             if let Some(hint) = queue_hint
@@ -504,7 +504,7 @@ async fn change(caller: &CallerArgs, input: &BoardInput, out: &mut Out) -> Resul
     caller
         .call::<Board>(input, out, |done, out| {
             out.paragraph(&show::summary(&done.message, done.task.as_ref()), 0);
-            let cancelled = done.task.as_ref().filter(|_| input.action == Action::Cancel);
+            let cancelled = if input.action == Action::Cancel { done.task.as_ref() } else { None };
             if let Some(branch) = cancelled.and_then(|task| task.code()?.saved_branch()) {
                 out.hint(&format!("to get its work, run `git fetch nexus {branch}`"));
             }

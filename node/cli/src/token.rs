@@ -157,7 +157,7 @@ fn show(made: &NewToken, repos: &[String], out: &mut Out) {
 /// Explains how containers and other computers reach the node.
 fn access_notes(made: &NewToken, has_native_containers: bool) -> Vec<String> {
     let mut notes = Vec::new();
-    if let Some(mount) = made.mount.as_ref().filter(|_| has_native_containers) {
+    if has_native_containers && let Some(mount) = made.mount.as_ref() {
         let text =
             "\nFor a container on this machine, pass it on and mount the socket read-only:\n";
         notes.push(text.to_owned());

@@ -227,7 +227,7 @@ impl Grants {
             let known =
                 self.context.cluster.read_local(|view| conversations::caller_row(view, &lower));
             let is_name = !self.writer.has_logged_expiry()? && known.is_ok_and(|row| row.is_some());
-            let bound = self.control.parse_bound_person(&lower).filter(|_| !is_name);
+            let bound = if is_name { None } else { self.control.parse_bound_person(&lower) };
             return Ok(bound.unwrap_or(Grantee::Person(lower)));
         }
         match self.peers.find_remote(Some(word.trim())) {

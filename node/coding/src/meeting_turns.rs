@@ -160,8 +160,7 @@ impl MeetingTurns {
                 Err(Failure::Run(run)) => {
                     // A moderated meeting has a time limit of its own.
                     let may_retry = self.has_agenda(meeting) || since.elapsed() < RETRY_TIME_MAX;
-                    if let Some(delay) = outages::retry_delay(&run, failures).filter(|_| may_retry)
-                    {
+                    if may_retry && let Some(delay) = outages::retry_delay(&run, failures) {
                         if failures == 0 {
                             self.report_pause(meeting, &turn, &run.error).await;
                         }

@@ -170,7 +170,7 @@ impl Move<'_> {
         // An older node does not report which run it interrupted.
         work.interrupted_run = work.interrupted_run.take().or(running);
         // The worker resumes agents that work on tasks.
-        work.turn_mode = work.turn_mode.filter(|_| !has_task);
+        work.turn_mode = if has_task { None } else { work.turn_mode };
         match transferred {
             Ok(moved) => {
                 let (run, trouble) = self.resume_work(to, MOVED_PROMPT, work).await;
@@ -411,7 +411,10 @@ fn repository_task_of(state: &dyn Read, agent: &str) -> Result<Option<TaskId>, F
             let task = task?;
             let active = task.work.as_ref().filter(|work| work.repo().is_some());
             // Those tasks come first.
-            let Some(work) = active.filter(|_| !task.status.is_finished()) else { break };
+            let Some(work) = active else { break };
+            if task.status.is_finished() {
+                break;
+            }
             if work.started.is_some() && work.owner.as_deref() == Some(agent) {
                 return Ok(Some(task.id));
             }

@@ -76,7 +76,7 @@ impl SessionQueries {
         let list = move |all: &Sessions, now| {
             let visible: Visible<'_> =
                 &|agent, folder| permissions.covers(Access::Read, agent, folder);
-            let visible = Some(visible).filter(|_| !permissions.has_unscoped(Access::Read));
+            let visible = if permissions.has_unscoped(Access::Read) { None } else { Some(visible) };
             all.list_by_prefix(without_prefix(id.as_deref()), &wanted, visible, now)
         };
         let mut found = self.store.read(list).await?;

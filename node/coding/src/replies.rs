@@ -240,7 +240,7 @@ impl Replies {
     ) -> Result<(Profile, SendRequest), ApiError> {
         let (profile, folder) = self.usable_profile(name, reply.room, requester)?;
         self.check_other_machines(reply.machines, requester, &profile, &folder)?;
-        let session = self.sessions.find(&profile, reply.room).filter(|_| may_resume);
+        let session = if may_resume { self.sessions.find(&profile, reply.room) } else { None };
         let seen = session.as_ref().map_or(0, |session| session.message);
         let request = SendRequest {
             text: (reply.prompt)(seen)?,

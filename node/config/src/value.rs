@@ -32,7 +32,7 @@ pub fn tokens(text: &str) -> Result<u64, String> {
     let is_grouped = whole.split([',', '_']).skip(1).all(|group| group.len() == 3);
     let whole = whole.replace([',', '_'], "");
     let is_valid = is_grouped && !whole.is_empty() && fraction.len() <= zeros;
-    let parsed = format!("{whole}{fraction:0<zeros$}").parse().ok().filter(|_| is_valid);
+    let parsed = if is_valid { format!("{whole}{fraction:0<zeros$}").parse().ok() } else { None };
     parsed.ok_or_else(|| "give a number of tokens, such as 200000, 200k or 1.5M".to_owned())
 }
 
@@ -84,7 +84,7 @@ pub fn size(text: &str) -> Result<ByteSize, String> {
 pub fn millicores(text: &str) -> Result<u32, String> {
     let (whole, fraction) = text.split_once('.').unwrap_or((text, ""));
     let parsed = format!("{whole}{fraction:0<3}").parse().ok();
-    let parsed = parsed.filter(|_| !whole.is_empty() && fraction.len() <= 3);
+    let parsed = if !whole.is_empty() && fraction.len() <= 3 { parsed } else { None };
     parsed.ok_or_else(|| "give a number of processors, such as 2 or 0.5".to_owned())
 }
 

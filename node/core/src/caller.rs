@@ -116,7 +116,9 @@ pub fn resolve(
     Ok(match (conversation, instance) {
         (Some(id), instance) => {
             // Only a call that depends on a hook's report can lose its conversation later.
-            if let Some(instance) = instance.filter(|_| depends_on_hook(call)) {
+            if let Some(instance) = instance
+                && depends_on_hook(call)
+            {
                 conversations.note_identified(&instance.id);
             }
             let mut caller = Caller::new(call, id);

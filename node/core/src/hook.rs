@@ -216,7 +216,10 @@ impl ParsedHook {
 
     /// Returns the conversation id of the earlier session that this one continues.
     fn continued_conversation(&self) -> Option<String> {
-        let earlier = self.input.continued_session.as_deref().filter(|_| self.starts_run())?;
+        let earlier = self.input.continued_session.as_deref()?;
+        if !self.starts_run() {
+            return None;
+        }
         caller::conversation_id("input.continued_session", self.agent(), earlier).ok()
     }
 
@@ -231,14 +234,18 @@ impl ParsedHook {
         let is_mcp =
             self.input.tool_name.as_deref().is_none_or(|name| name.starts_with(MCP_PREFIX));
         let binds = self.kind == Kind::BeforeTool && self.hooks.identity == IdentitySource::ToolUse;
-        self.input.tool_use_id.as_deref().filter(|_| binds && is_mcp)
+        if binds && is_mcp { self.input.tool_use_id.as_deref() } else { None }
     }
 
     /// Returns the process whose next call belongs to the conversation, if calls name nothing else.
     /// The node may have missed the start and the prompt.
     fn process_to_bind(&self) -> Option<&str> {
         let binds = self.kind == Kind::BeforeTool && !self.is_from_subagent();
-        self.process().filter(|_| binds && self.hooks.identity == IdentitySource::ParentProcess)
+        if binds && self.hooks.identity == IdentitySource::ParentProcess {
+            self.process()
+        } else {
+            None
+        }
     }
 }
 

@@ -162,7 +162,9 @@ async fn send_now(
     post: &Post,
 ) -> Result<Option<Committed>, WriteError> {
     let command = command(post, &post.to);
-    if let Some(id) = call.request_id.filter(|_| context.outbox.is_on()) {
+    if let Some(id) = call.request_id
+        && context.outbox.is_on()
+    {
         let sending = context.try_propose(call, Some(id.to_owned()), &command);
         match tokio::time::timeout(PROPOSE_TIMEOUT, sending).await {
             Err(_elapsed) => return Ok(None),

@@ -109,7 +109,8 @@ fn group_confirmations(all: &mut Vec<(Item, Subject<'_>)>) {
             item.is_risky = group.iter().any(|(item, _)| item.is_risky);
             item.tasks = group.iter().map(|(_, task)| task.id.clone()).collect();
             let author = &oldest.created_by;
-            let name = oldest.updated_by_name.as_deref().filter(|_| oldest.updated_by == *author);
+            let name =
+                if oldest.updated_by == *author { oldest.updated_by_name.as_deref() } else { None };
             item.from = one_line(shown_name(author, name.unwrap_or_default()));
             item.from_id.clone_from(author);
         }
@@ -340,7 +341,8 @@ fn task_item(task: &Task, person: &str) -> Option<Item> {
     let round = work.map(|work| {
         let commit = work.code.as_ref().and_then(|code| code.commit.as_deref()).unwrap_or_default();
         // A parent reaches a raised budget without another assignment.
-        let budget = work.max_tokens.filter(|_| task.plan.iter().any(|plan| plan.over_budget));
+        let budget =
+            if task.plan.iter().any(|plan| plan.over_budget) { work.max_tokens } else { None };
         let budget = budget.map(|tokens| format!(" {tokens}")).unwrap_or_default();
         format!("{} {} {commit}{budget}", work.epoch, work.seconds)
     });

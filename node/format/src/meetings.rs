@@ -58,7 +58,10 @@ pub fn is_metadata_for(meeting: &Meeting, metadata: &str) -> bool {
 
 /// Returns the id of a meeting, if this field of a task's metadata names its decision.
 pub fn deciding_meeting<'a>(key: &str, value: &'a str) -> Option<&'a str> {
-    let (meeting, draft) = value.split_once('#').filter(|_| key == DECISION)?;
+    let (meeting, draft) = value.split_once('#')?;
+    if key != DECISION {
+        return None;
+    }
     (draft.parse::<u64>().is_ok() && !meeting.contains(' ')).then_some(meeting)
 }
 

@@ -158,7 +158,10 @@ pub fn pull_request_phrases(code: &Code) -> Vec<String> {
 /// Returns a warning for the reviewer if no node has checked the submitted commit.
 pub fn unchecked_warning(work: &Work, situation: Situation) -> Option<String> {
     let code = work.code.as_ref().filter(|code| code.has_changes())?;
-    let commit = code.commit.as_ref().filter(|_| work.stage == Stage::Review)?;
+    let commit = code.commit.as_ref()?;
+    if work.stage != Stage::Review {
+        return None;
+    }
     let is_checked = code.check.as_ref().is_some_and(|check| check.commit == *commit);
     let is_pending = matches!(
         work.waiting_for.as_deref(),

@@ -27,7 +27,10 @@ pub fn is_valid(text: &str) -> bool {
 /// Parses a duration such as `20m` into milliseconds.
 pub fn millis(text: &str) -> Option<u64> {
     // With colons, a time of day would be parsed as a duration.
-    let span: Span = text.parse().ok().filter(|_| !text.contains(':'))?;
+    let span: Span = text.parse().ok()?;
+    if text.contains(':') {
+        return None;
+    }
     span.to_duration(SpanRelativeTo::days_are_24_hours()).ok()?.as_millis().try_into().ok()
 }
 

@@ -61,7 +61,9 @@ pub(super) fn answer(
         None => shared.node.delivery.handle_hook(event),
     };
     // A listening hook prints later, and may print only once.
-    if let Some(line) = remark.filter(|_| answer.wait != Some(WaitKind::Listen)) {
+    if let Some(line) = remark
+        && answer.wait != Some(WaitKind::Listen)
+    {
         answer.output = Some(nexus_adapter::hook::with_system_message(answer.output, line));
     }
     metrics::histogram!("nexus_hook_seconds", "event" => name).record(since.elapsed());

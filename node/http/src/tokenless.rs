@@ -48,7 +48,7 @@ pub(super) fn check(call: &ToolCall) -> Result<(), ApiError> {
 pub(super) async fn check_dependents(context: &Context, call: &ToolCall) -> Result<(), ApiError> {
     let finished = if call.tool == Board::NAME {
         let input = validate::input::<Board>(call.args.clone())?.input;
-        input.task_id.filter(|_| input.action == Action::HandIn)
+        if input.action == Action::HandIn { input.task_id } else { None }
     } else if call.tool == UpdateTask::NAME {
         let input = validate::input::<UpdateTask>(call.args.clone())?.input;
         (input.status == Some(TaskStatus::Completed)).then_some(input.task_id)

@@ -74,7 +74,7 @@ impl Shared {
         let tool = catalog::find(&call.tool).map_or("unknown", |spec| spec.name);
         let started = Instant::now();
         // A client without hooks gets its news attached to tool results.
-        let hookless = call.conversation.clone().filter(|_| call.caller.is_none());
+        let hookless = if call.caller.is_none() { call.conversation.clone() } else { None };
         let outcome = if waiting::duration(&call).is_zero() {
             let outcome = self.node.tools.call_as(call, bearer).await;
             let seconds = metrics::histogram!("nexus_tool_call_seconds", "tool" => tool);

@@ -232,7 +232,7 @@ impl<'a> Channel<'a> {
         let notice = Notice::of(items, self.style(target, items));
         let failure = notifier.send(target, &notice).await.err();
         let will_retry = self.schedule.record(items, failure.as_ref(), Instant::now());
-        if let Some(Failure { reason, .. }) = failure.as_ref().filter(|_| !will_retry) {
+        if !will_retry && let Some(Failure { reason, .. }) = failure.as_ref() {
             // A command's errors may repeat the text of a message, which no log may have.
             let reason =
                 if matches!(target, Target::Command(_)) { "it failed" } else { reason.as_str() };

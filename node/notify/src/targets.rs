@@ -207,7 +207,9 @@ impl Notifier {
             Some(id) => target.id().to_string() == id,
             None => has_desktop || target.id() != TargetId::Desktop,
         });
-        if let Some(id) = id.filter(|_| targets.is_empty()) {
+        if let Some(id) = id
+            && targets.is_empty()
+        {
             return Err(no_such_target(id));
         }
         let tests: Vec<_> = targets.iter().map(|target| self.test_one(target)).collect();

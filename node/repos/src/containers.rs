@@ -357,7 +357,10 @@ impl Containers {
 /// Refuses a network from which a container could call the node as any agent, without a token. Only
 /// a plain name is accepted, because options and other namespaces can lead to the host's loopback.
 fn check_network(network: Option<&str>, trust: LocalTrust) -> Result<(), RepoError> {
-    let Some(network) = network.filter(|_| trust == LocalTrust::Open) else { return Ok(()) };
+    let Some(network) = network else { return Ok(()) };
+    if trust != LocalTrust::Open {
+        return Ok(());
+    }
     let is_name =
         network.bytes().all(|byte| byte.is_ascii_alphanumeric() || b"-_.".contains(&byte));
     if is_name && !network.eq_ignore_ascii_case("host") {

@@ -427,8 +427,10 @@ impl Environments {
             Baseline { missing_tool, missing_rules, result, failed_hook, hook_stops_tasks, .. },
         ) = self.read(repo)?.baseline.unwrap_or_default();
         let Check { command, .. } = result.unwrap_or_default();
-        let failed_hook = failed_hook.filter(|_| hook_stops_tasks);
-        if let Some(failure) = failed_hook.as_ref().filter(|_| missing_rules.is_empty()) {
+        let failed_hook = if hook_stops_tasks { failed_hook } else { None };
+        if let Some(failure) = failed_hook.as_ref()
+            && missing_rules.is_empty()
+        {
             return Err(RepoError::Unavailable(format!(
                 "a commit hook fails without any task: fix it, and run `nexus repo check`. Its \
                  error: {:.600}",

@@ -38,7 +38,9 @@ impl Lease {
     fn renew(&mut self, standing: Standing, confirmed_at: Option<u64>) -> Option<u64> {
         if !standing.is_up {
             self.0 = 0;
-        } else if let Some(at) = confirmed_at.filter(|_| standing.is_current) {
+        } else if standing.is_current
+            && let Some(at) = confirmed_at
+        {
             self.0 = after(at, Timings::get().lease);
         }
         (standing.has_other_workers || !standing.is_current).then_some(self.0)

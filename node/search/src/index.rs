@@ -225,7 +225,7 @@ impl Batch {
         }
         // All messages of a session are one result.
         let is_session = entry.kind == Kind::Session;
-        let place = entry.place.filter(|_| !is_session);
+        let place = if is_session { None } else { entry.place };
         document.add_u64(FIELDS.group, hash(&(entry.kind.as_str(), entry.id, place)));
         if is_session {
             document.add_text(FIELDS.stored_text, entry.text);

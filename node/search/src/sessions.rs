@@ -203,7 +203,9 @@ impl Content for SessionFiles {
 }
 
 fn text_with_steps(message: &SessionMessage) -> String {
-    if let Some(heading) = task_heading(&message.text).filter(|_| message.role == Role::User) {
+    if let Some(heading) = task_heading(&message.text)
+        && message.role == Role::User
+    {
         return heading.to_owned();
     }
     let mut text = message.plain_text();

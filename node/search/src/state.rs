@@ -138,7 +138,7 @@ impl State {
             for task in &page.tasks {
                 revisions.insert(key(Kind::Task, task.id), hash(&(task.updated_at, &task.title)));
             }
-            before = page.tasks.last().map(|task| task.id).filter(|_| page.more);
+            before = if page.more { page.tasks.last().map(|task| task.id) } else { None };
             if before.is_none() {
                 break;
             }

@@ -203,7 +203,7 @@ impl<C: Content> Updater<C> {
         let is_suspect = self.is_suspect.swap(false, Ordering::Relaxed);
         let is_intact =
             !is_suspect && trusted.is_some() && fingerprint(&self.folder).ok() == trusted;
-        let open = lock(&self.snapshot).clone().filter(|_| is_intact);
+        let open = if is_intact { lock(&self.snapshot).clone() } else { None };
         if let Some(open) = open {
             return Ok(open);
         }

@@ -171,7 +171,7 @@ pub(super) async fn enter(
         && !config.moved
         && running_mark::is_copy(path, &config.machine).map_err(EntryError::Mark)?
     {
-        let code = config.join.as_ref().filter(|_| config.discard);
+        let code = if config.discard { config.join.as_ref() } else { None };
         let code = code.ok_or_else(|| EntryError::Copied { path: path.to_owned() })?;
         // The copy is never opened, and its queued messages are the original's to send.
         let (entered, _aside) = parts.leave_and_join(cluster, code, lock, out).await?;

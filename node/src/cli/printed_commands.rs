@@ -30,7 +30,7 @@ fn problem(nexus: &Command, line: &str) -> Option<String> {
             has_value = true;
         } else if word == "help" || (command.has_subcommands() && word.starts_with('{')) {
             return None;
-        } else if let Some(below) = command.find_subcommand(word).filter(|_| !has_value) {
+        } else if !has_value && let Some(below) = command.find_subcommand(word) {
             command = below;
         } else if command.has_subcommands()
             && command.get_positionals().next().is_none()

@@ -442,7 +442,9 @@ fn print_recovered(out: &mut Out, recovered: &Recovered, folder: Option<&Path>) 
         });
     }
     let count = recovered.unconfirmed.len();
-    if let Some(folder) = folder.filter(|_| count > 0) {
+    if let Some(folder) = folder
+        && count > 0
+    {
         let tail = folder.join(TAIL_FILE);
         out.line(&format!(
             "Kept {count} recent writes that may never have been acknowledged. They are listed in \

@@ -61,7 +61,10 @@ pub(crate) struct UpArgs {
 impl UpArgs {
     /// Returns the running node for which this command only joins, if there is one.
     pub(crate) fn rejoining_node(&self) -> Option<Holder> {
-        let folder = Folder::find(self.data.as_deref()).ok().filter(|_| self.flags.discard)?;
+        if !self.flags.discard {
+            return None;
+        }
+        let folder = Folder::find(self.data.as_deref()).ok()?;
         folder.holder().filter(|holder| holder.http.is_some())
     }
 }
@@ -86,7 +89,9 @@ pub(crate) async fn run(args: UpArgs, out: &mut Out) -> Result<Exit, Failure> {
     }
     undo_unfinished_join(&folder, out)?;
     let mut flags = args.flags;
-    if let Some(file) = args.join_file.filter(|_| flags.join.is_none()) {
+    if let Some(file) = args.join_file
+        && flags.join.is_none()
+    {
         tokio::select! {
             applied = join_file::apply(&file, &folder, &mut flags, out) => applied?,
             () = signals.next() => return Ok(Exit::Done),

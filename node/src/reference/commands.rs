@@ -96,7 +96,7 @@ fn sections_below(line: &str, parent: &Command, common: &[[String; 2]]) -> Vec<S
 
 /// Returns an argument's spellings, and its help with the default, the variable and the aliases.
 fn row(arg: &Arg) -> [String; 2] {
-    let short = arg.get_short().filter(|_| arg.get_long().is_some());
+    let short = if arg.get_long().is_some() { arg.get_short() } else { None };
     let short = short.map(|short| format!("`-{short}`, ")).unwrap_or_default();
     let help = arg.get_long_help().or(arg.get_help()).map(ToString::to_string);
     let defaults: Vec<_> = arg.get_default_values().iter().map(|it| it.to_string_lossy()).collect();

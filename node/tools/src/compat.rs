@@ -21,7 +21,9 @@ pub(crate) fn mark_plan_steps(task: &Task, steps: &mut [Step]) {
             return;
         }
     }
-    if let Some(proposed) = proposed.filter(|_| work.has_proposal()) {
+    if let Some(proposed) = proposed
+        && work.has_proposal()
+    {
         proposed.detail = Some(StepDetail::Plan);
     }
 }

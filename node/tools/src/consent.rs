@@ -72,7 +72,9 @@ pub async fn trust(context: &Context, by: &str, name: Option<&str>) -> Result<()
     let by = checked_person(by)?;
     let machines = context.read(|view| Machines::load(view)).await?.value;
     let machine = name.map(|name| machines.find(name)).transpose()?;
-    if let Some(name) = name.filter(|_| machine == Some(context.cluster.node())) {
+    if let Some(name) = name
+        && machine == Some(context.cluster.node())
+    {
         return Err(ApiError::invalid(format!("{name} is this machine: name another one")));
     }
     propose(context, ConsentCommand::Trust { machine, by }).await

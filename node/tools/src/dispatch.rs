@@ -169,7 +169,10 @@ impl Tools {
 
     /// Returns the result of a call that has failed because its change went to the outbox.
     fn queued_result(&self, call: &Call<'_>) -> Option<ToolResult> {
-        let caller = call.known_caller().filter(|_| call.may_queue)?;
+        if !call.may_queue {
+            return None;
+        }
+        let caller = call.known_caller()?;
         let action = self.context.actions.find(&caller.id, call.request_id?)?;
         if let Some(why) = action.refusal {
             return Some(Err(ApiError::new(ErrorCode::Conflict, why)));

@@ -77,7 +77,7 @@ impl GivenNames {
             let hint = Hint::text(format!("name it by its id: {}", ids.join(" or ")));
             return error.wrap(format!("{given} is offline")).with_field(field).with_hint(hint);
         }
-        let sender = call.known_caller().filter(|_| call.tool == mail::Send::NAME);
+        let sender = if call.tool == mail::Send::NAME { call.known_caller() } else { None };
         let sender = sender.map(|caller| caller.id.as_str());
         // The call's own error matters more than a failure to read the names.
         let known = context.cluster.read_local(|view| names(view, *kind, sender));

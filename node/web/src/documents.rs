@@ -152,7 +152,7 @@ async fn find(visit: &Visit<'_>, words: &str) -> Result<(Vec<DocumentEntry>, boo
     let mut found = Vec::new();
     loop {
         let page = visit.query::<ListGlobalDocs>(&ListGlobalDocsInput { before }).await?;
-        before = page.docs.last().filter(|_| page.more).map(|last| last.doc_id.clone());
+        before = if page.more { page.docs.last().map(|last| last.doc_id.clone()) } else { None };
         found.extend(page.docs.into_iter().filter(is_match));
         if found.len() > PAGE || before.is_none() {
             let has_more = found.len() > PAGE;

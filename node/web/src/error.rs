@@ -66,10 +66,12 @@ fn describe(error: &ApiError, address: &Address) -> String {
 /// Translates an error. An unknown one gets a sentence for its code, and is quoted.
 fn chinese(error: &ApiError, address: &Address) -> String {
     let translate = |part: &str| {
-        let Some((field, message)) = part.split_once(": ").filter(|_| error.field().is_some())
-        else {
+        let Some((field, message)) = part.split_once(": ") else {
             return in_chinese(part);
         };
+        if error.field().is_none() {
+            return in_chinese(part);
+        }
         let message = in_chinese(message.trim_end_matches("; "))?;
         Some(match pages::field_label(address, field) {
             Some(label) => format!("{label}：{message}"),

@@ -124,7 +124,9 @@ impl Cluster {
                 roles.extend(role.ok().flatten());
             }
             let leader = roles.iter().position(|role| *role == Role::Leader);
-            if let Some(leader) = leader.filter(|_| roles.len() == self.nodes.len()) {
+            if let Some(leader) = leader
+                && roles.len() == self.nodes.len()
+            {
                 return Ok(leader);
             }
             sleep(POLL_INTERVAL).await;

@@ -214,7 +214,9 @@ pub fn redact(text: &str) -> String {
 pub fn redact_json(value: &mut Value) {
     let mut redactor = Redactor::new(Vec::new());
     let mut pending = vec![value];
-    while let Some(value) = pending.pop().filter(|_| !redactor.patterns.is_empty()) {
+    while let Some(value) = pending.pop()
+        && !redactor.patterns.is_empty()
+    {
         match value {
             Value::String(text) => *text = redactor.text(text),
             Value::Array(items) => pending.extend(items.iter_mut()),

@@ -118,7 +118,8 @@ pub(crate) fn block(
     branch: Option<&str>,
     machine: NodeId,
 ) -> Option<Block> {
-    let head = heads::backlog(repo, branch, machine).filter(|_| !repo.is_confined_on(machine));
+    let head =
+        if repo.is_confined_on(machine) { None } else { heads::backlog(repo, branch, machine) };
     let by_settings = settings::backlog(repo, machine).and_then(|it| it.block(trust, machine));
     by_settings.or_else(|| head?.block(trust, machine))
 }

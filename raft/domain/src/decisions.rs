@@ -263,7 +263,7 @@ fn validated(given: &Motion) -> Result<Motion, Rejection> {
         }
         options.push(option.into());
     }
-    let first = options.first().filter(|_| given.default.is_empty());
+    let first = if given.default.is_empty() { options.first() } else { None };
     let default = resolve_option(&options, "default", first.unwrap_or(&given.default))?;
     if !(1_000..=team::TIME_BOX_TICKS_MAX).contains(&given.ticks) {
         return Err(Rejection::invalid("within", "must be between 1 second and 30 days"));

@@ -108,7 +108,7 @@ pub fn expired(state: &dyn Read, periods: Periods, now: Clock) -> Result<Expired
 /// Returns the last time, in milliseconds or ticks, that is `days` old; `None` if the period is off
 /// or reaches back further than the clock.
 fn cutoff(now: u64, days: u32) -> Option<u64> {
-    now.checked_sub(u64::from(days).saturating_mul(limits::DAY_TICKS)).filter(|_| days > 0)
+    if days > 0 { now.checked_sub(u64::from(days).saturating_mul(limits::DAY_TICKS)) } else { None }
 }
 
 fn is_expired_task(state: &dyn Read, task: &Task, cutoff: u64) -> Result<bool, Fault> {

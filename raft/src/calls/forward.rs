@@ -100,7 +100,10 @@ impl Core {
     /// Returns the leader's encoded answers. An error says whether the batch may have arrived.
     async fn send_batch(&self, proposals: Vec<ByteVec>) -> Result<Vec<ByteVec>, bool> {
         let leader = *lock(&self.forwards.batch_leader);
-        let Some(leader) = leader.filter(|_| !proposals.is_empty()) else { return Err(false) };
+        let Some(leader) = leader else { return Err(false) };
+        if proposals.is_empty() {
+            return Err(false);
+        }
         let call = Call::ProposeBatch(proposals);
         let asked = pin!(self.ask_leader_at(leader, &call, WRITE_TIMEOUT));
         let sent = match self.unless_suspended(asked).await {

@@ -33,7 +33,10 @@ impl Core {
     /// Like [`Self::continue_without`], for a caller that holds the membership lock, and limits the
     /// time itself.
     pub(super) async fn continue_without_locked(&self, leaver: NodeId, timeout: Duration) {
-        let Some(mut view) = self.planner_view().ok().filter(|_| self.leads()) else { return };
+        let Some(mut view) = self.planner_view().ok() else { return };
+        if !self.leads() {
+            return;
+        }
         self.survey(&mut view, leaver).await;
         let successors = plan::successors(&view, leaver);
         if successors.is_empty() {

@@ -112,7 +112,7 @@ pub(crate) async fn announce(
         software: this_node.software.clone(),
     });
     let founded = core.state.view(|view| nexus_domain::cluster::info(view));
-    let founding = founding.filter(|_| matches!(founded, Ok(None)));
+    let founding = if matches!(founded, Ok(None)) { founding } else { None };
     let describe = Command::Cluster(describe);
     let commands = [founding.map(Command::Cluster), Some(started), Some(describe)];
     for command in commands.into_iter().flatten() {

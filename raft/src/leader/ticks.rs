@@ -49,7 +49,10 @@ pub(crate) async fn run(core: Arc<Core>) {
             let rest = followed.and(quiet.checked_sub(core.reach.leader_silent_for()));
             rest.filter(|rest| !rest.is_zero()).map(|rest| Instant::now() + rest)
         };
-        if let Some(leader) = followed.filter(|_| had_leader && until.is_none()) {
+        if let Some(leader) = followed
+            && had_leader
+            && until.is_none()
+        {
             core.jobs.spawn("leader probe", replace_if_crashed(core.clone(), leader));
         }
         had_leader = until.is_some();

@@ -161,7 +161,8 @@ impl WireVoteRequest {
     /// leader. That is safe, because no read relies on a lease.
     pub(crate) fn into_request(self, own: Option<WireVote>) -> VoteRequest<TypeConfig> {
         let mut request = VoteRequest::new(self.vote.into(), self.last.map(Into::into));
-        request.leadership_transfer_from = own.filter(|_| self.leadership_transfer).map(Into::into);
+        request.leadership_transfer_from =
+            if self.leadership_transfer { own.map(Into::into) } else { None };
         request
     }
 }

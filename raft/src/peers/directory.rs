@@ -215,7 +215,7 @@ impl PeerDirectory {
     pub(crate) fn authority(&self) -> CertificateDer<'static> {
         let is_admitted = self.applied.load(Ordering::Relaxed) >= self.this_node.node.0;
         let tables = lock(&self.tables);
-        let recorded = tables.authorities.as_ref().filter(|_| is_admitted);
+        let recorded = if is_admitted { tables.authorities.as_ref() } else { None };
         recorded.map_or_else(|| self.this_node.authority.clone(), |it| it.current.clone())
     }
 

@@ -152,7 +152,8 @@ impl SecondCopy {
     /// Returns the members that are waited for, each with the last index on its disk.
     fn included(&self, metrics: &RaftMetrics<TypeConfig>) -> Vec<(NodeId, u64)> {
         let mut members = lock(&self.members);
-        let replication = metrics.replication.as_ref().filter(|_| self.is_sole_voter(metrics));
+        let replication =
+            if self.is_sole_voter(metrics) { metrics.replication.as_ref() } else { None };
         let Some(replication) = replication else {
             members.clear();
             return Vec::new();

@@ -54,7 +54,9 @@ pub(crate) fn record(
         let row = first / ROW_ENTRIES;
         let key = row_key(row);
         let mut value = state.get(&key)?.unwrap_or_default();
-        if let Some(oldest) = row.checked_sub(ROWS_MAX).filter(|_| value.is_empty()) {
+        if let Some(oldest) = row.checked_sub(ROWS_MAX)
+            && value.is_empty()
+        {
             batch.insert(row_key(oldest), None);
         }
         value.resize(offset(*first), 0);

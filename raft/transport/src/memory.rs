@@ -367,7 +367,7 @@ impl MemoryTransport {
         self.admitted(to, lane, &connection, &theirs)?;
         let faults = self.net.draw(self.node, to);
         let (answers, mut answer) = mpsc::channel(2);
-        let again = faults.again.filter(|_| lane != Lane::Rpc);
+        let again = if lane != Lane::Rpc { faults.again } else { None };
         let delays = [(!faults.lost).then_some(faults.delay), again];
         for delay in delays.into_iter().flatten() {
             let delay = delay + self.net.transfer_time(self.node, to, request.len());

@@ -7,9 +7,12 @@ use super::{Latest, Observation};
 use crate::workload::Violation;
 
 pub(super) fn check(seen: &Observation<'_>, latest: &Latest) -> Result<(), Violation> {
-    let Some(ballot) = seen.now.leads.filter(|_| seen.before.leads != seen.now.leads) else {
+    let Some(ballot) = seen.now.leads else {
         return Ok(());
     };
+    if seen.before.leads == seen.now.leads {
+        return Ok(());
+    }
     for voters in seen.node.cluster.voter_sets() {
         let votes = voters.iter().filter_map(|voter| latest.get(voter));
         if votes.filter(|voter| voter.vote >= ballot).count() * 2 <= voters.len() {

@@ -117,7 +117,9 @@ impl Plans {
         while self.is_running() && !Box::pin(become_worker(&host)).await {
             host.pause(200..1_000).await;
         }
-        while let Some(all) = read(&host.node, |view| load(view)).filter(|_| self.is_running()) {
+        while let Some(all) = read(&host.node, |view| load(view))
+            && self.is_running()
+        {
             // Other machines act on the same state meanwhile.
             host.pause(200..2_000).await;
             let turn = Box::pin(self.take_turn(&host, &all)).await;
@@ -171,7 +173,9 @@ impl Plans {
             return Ok(());
         };
         let is_planning = work.phase() == Some(Phase::Planning) && work.stage == Stage::InProgress;
-        if let Some(plan) = work.breakdown.as_ref().filter(|_| work.has_proposal()) {
+        if let Some(plan) = work.breakdown.as_ref()
+            && work.has_proposal()
+        {
             let revision = plan.revision;
             let subtasks = host.chance(50).then(proposal);
             let confirm = BoardCommand::ConfirmPlan { task, revision, subtasks, note: None };

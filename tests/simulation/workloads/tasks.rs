@@ -113,7 +113,10 @@ fn check_board(machine: &Machine, board: &Board, previous_head: &mut Option<Comm
     let mut guard = machine.world();
     let world = &mut *guard;
     world.check(board);
-    let Some(head) = board.head().filter(|_| world.mode == LandMode::Merge) else { return };
+    let Some(head) = board.head() else { return };
+    if world.mode != LandMode::Merge {
+        return;
+    }
     if let Some(previous) = previous_head.replace(head.commit.clone()) {
         world.invariants.check_advance(&world.commits, &previous, &head.commit);
     }

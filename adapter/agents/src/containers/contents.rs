@@ -101,7 +101,10 @@ impl Contents {
         let is_large = numbers(&facts, "size").first().is_some_and(|kib| *kib > COPIED_KIB_MAX);
         let failures = Box::pin(try_tools(container.clone())).await?;
         found.keep_working_tools(&failures);
-        if let Some(home) = found.home.as_mut().filter(|_| is_large && container.engine.is_podman) {
+        if let Some(home) = found.home.as_mut()
+            && is_large
+            && container.engine.is_podman
+        {
             // Not every file system and every version of Podman supports the overlay.
             home.uses_overlay = true;
             container.image_home = Some(home.clone());

@@ -244,7 +244,10 @@ fn environment(container: &Container) -> String {
 /// Returns the engine's error, if it could not start a container. `errors` is its standard error.
 pub(crate) fn engine_error(code: Option<i32>, errors: &str) -> Option<String> {
     let is_error = |line: &&str| line.starts_with("Error") || line.starts_with("docker: ");
-    let line = errors.lines().find(is_error).filter(|_| matches!(code, Some(125..=127)))?;
+    let line = errors.lines().find(is_error)?;
+    if !matches!(code, Some(125..=127)) {
+        return None;
+    }
     Some(format!("the engine cannot start the container: {line}"))
 }
 
@@ -252,7 +255,7 @@ pub(crate) fn engine_error(code: Option<i32>, errors: &str) -> Option<String> {
 pub(crate) fn explain_exit(code: Option<i32>, errors: &str) -> Option<String> {
     let explained = errors.lines().rev().find_map(|line| line.strip_prefix(EXPLANATION));
     let killed = || (code == Some(KILLED)).then_some("the container's program was killed");
-    explained.or_else(killed).filter(|_| code != Some(0)).map(str::to_owned)
+    if code != Some(0) { explained.or_else(killed).map(str::to_owned) } else { None }
 }
 
 /// Returns advice for a failed command whose output shows that it needs root privileges.

@@ -124,7 +124,7 @@ impl PassedLogin {
             }
         }
         let has_login = self.source.is_some() || self.login_file().is_some();
-        if let Some(name) = self.vendor.login_files().first().filter(|_| has_login) {
+        if has_login && let Some(name) = self.vendor.login_files().first() {
             let link = own.join(name);
             std::os::unix::fs::symlink(Path::new(LIVE_FOLDER).join(name), home.join(&link))?;
             written.push(link);
@@ -148,7 +148,10 @@ impl PassedLogin {
             fs::create_dir(&folder)?;
         }
         let may_refresh = now.abs_diff(self.refreshed_at) >= REFRESH_INTERVAL_SECONDS;
-        if let Some(host) = host.filter(|_| may_refresh && self.expires_soon(now)) {
+        if let Some(host) = host
+            && may_refresh
+            && self.expires_soon(now)
+        {
             let _refreshing = lock(&REFRESHING);
             self.refreshed_at = now;
             if self.expires_soon(now) {
@@ -186,7 +189,7 @@ impl PassedLogin {
     /// Names the credentials, without their values.
     fn credentials(&self) -> Vec<String> {
         let kind = if self.expires_at().is_some() { "subscription login" } else { "login" };
-        let file = self.source.as_ref().filter(|_| self.host_login().is_some());
+        let file = if self.host_login().is_some() { self.source.as_ref() } else { None };
         let mut all = Vec::from_iter(file.map(|file| format!("the {kind} in {}", file.display())));
         all.extend(self.key().map(|(name, _)| name.clone()));
         let needed = self.provider.needed.iter();
@@ -283,7 +286,9 @@ pub fn describe_login(homes: &Homes, agent: AgentKind, rules: &Rules) -> Vec<Str
     let key = passed.vendor.login().and_then(|login| login.key_variables().last());
     if !found.is_empty() {
         notes.push(format!("{agent} in containers gets {found}, which every task can use"));
-    } else if let Some(key) = key.filter(|_| rules.logins.contains(&agent)) {
+    } else if let Some(key) = key
+        && rules.logins.contains(&agent)
+    {
         let command = passed.vendor.info().login_command;
         notes.push(format!(
             "found no login of {agent} to pass: run `{command}`, or `nexus secret set {key}`"

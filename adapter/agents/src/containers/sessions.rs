@@ -152,7 +152,10 @@ impl SessionCopy {
     /// Returns whether a file belongs to a session, and lies where the agent would put it.
     fn is_part(&self, session: &str, name: &Path) -> bool {
         // The first line of a compressed file would not be checked.
-        let Some(text) = name.to_str().filter(|_| !is_compressed(name)) else { return false };
+        let Some(text) = name.to_str() else { return false };
+        if is_compressed(name) {
+            return false;
+        }
         let Some(transfer) = self.vendor.transfer() else {
             // With other characters, the container could choose names that mean something.
             let is_hex = |short: &&str| short.bytes().all(|byte| byte.is_ascii_hexdigit());

@@ -81,7 +81,9 @@ pub(super) fn request(source: &Value) -> Value {
         "model": source.get("model"), "messages": messages(source),
         "stream": true, "stream_options": {"include_usage": true},
     });
-    if let Some(fields) = request.as_object_mut().filter(|_| !functions.is_empty()) {
+    if let Some(fields) = request.as_object_mut()
+        && !functions.is_empty()
+    {
         fields.insert("tools".to_owned(), json!(functions));
     }
     request

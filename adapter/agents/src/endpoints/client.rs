@@ -39,7 +39,7 @@ pub(super) fn build(url: &str, variables: Variables<'_>) -> Result<Client, CallE
         false => &["http_proxy", "all_proxy", "ALL_PROXY"],
     };
     let direct_hosts = direct_hosts(variables);
-    let proxy = first_set(variables, names).filter(|_| direct_hosts != "*");
+    let proxy = if direct_hosts != "*" { first_set(variables, names) } else { None };
     let mut builder = if is_https || proxy.as_ref().is_some_and(|it| it.starts_with("https:")) {
         let verifier = Arc::new(Verifier::new(trusted_certificates(variables)?)?);
         let config = nexus_rt::http::tls_config().dangerous();

@@ -273,7 +273,9 @@ impl OwnerClone {
 
     /// Reads the current settings.
     pub(super) fn settings(&self) -> Result<Arc<Settings>, GitError> {
-        if let Some(known) = self.settings.get().filter(|_| self.is_unchanged()) {
+        if let Some(known) = self.settings.get()
+            && self.is_unchanged()
+        {
             return Ok(Arc::clone(known));
         }
         let settings = Arc::new(Settings::read(&self.git(), self.root())?);

@@ -52,7 +52,7 @@ pub(super) async fn run(shared: &Shared, mut task: Task) -> Outcome {
         task: &task,
         until: Instant::now() + shared.limits.total,
         // The relay of an added model has no structured output.
-        schema: task.request.schema.as_ref().filter(|_| task.request.endpoint.is_none()),
+        schema: if task.request.endpoint.is_none() { task.request.schema.as_ref() } else { None },
         is_probe: false,
     };
     let request = &task.request;
@@ -216,7 +216,7 @@ impl Runner<'_> {
             confinement: confinement.as_ref(),
             sandbox: sandboxed.as_ref().map(|sandboxed| &sandboxed.facts),
             is_task,
-            schema: self.schema.filter(|_| driver.takes_schema()),
+            schema: if driver.takes_schema() { self.schema } else { None },
             gate: is_gated.then_some(Gate::COMMAND),
             context: context.as_ref(),
             ..turn(task, &folder, session, text, false)

@@ -179,7 +179,7 @@ impl Record {
             Outcome::Stopped => (RunStatus::Stopped, self.run.error.clone()),
         };
         self.run.status = status;
-        self.run.outage = self.run.outage.filter(|_| status == RunStatus::Failed);
+        self.run.outage = if status == RunStatus::Failed { self.run.outage } else { None };
         self.run.has_unknown_api_error &= status == RunStatus::Failed;
         self.end_unfinished_message();
         let mut last = std::mem::take(&mut self.last_message);
@@ -223,7 +223,9 @@ impl Record {
     /// Takes the deltas so far as the last message, because no complete one will follow.
     fn end_unfinished_message(&mut self) {
         let text = self.message.take().and_then(|start| self.run.output.get(start..));
-        if let Some(text) = text.filter(|_| !self.is_finished) {
+        if !self.is_finished
+            && let Some(text) = text
+        {
             self.last_message = redact(text);
         }
     }

@@ -104,13 +104,16 @@ impl Hosts {
 
     /// Returns the proxy through which this machine reaches a host.
     pub(super) fn upstream_for(&self, host: &str) -> Option<Url> {
-        let (url, exceptions) = self.upstream.as_ref().filter(|_| !is_localhost(host))?;
+        let (url, exceptions) = self.upstream.as_ref()?;
+        if is_localhost(host) {
+            return None;
+        }
         let is_exception = exceptions.split(',').map(str::trim).any(|name| {
             let domain = name.trim_start_matches(['*', '.']);
             name == "*" || host == domain || host.ends_with(&format!(".{domain}"))
         });
         let url = if url.contains("://") { url.clone() } else { format!("http://{url}") };
-        Url::parse(&url).ok().filter(|_| !is_exception)
+        if is_exception { None } else { Url::parse(&url).ok() }
     }
 }
 
@@ -148,7 +151,10 @@ pub fn parse_host(text: &str) -> Result<String, String> {
     let rest = rest.split_once("://").map_or(rest, |(_, rest)| rest);
     let (wildcard, rest) = rest.strip_prefix("*.").map_or(("", rest), |rest| ("*.", rest));
     let parse = || {
-        let url = Url::parse(&format!("http://{rest}")).ok().filter(|_| !rest.starts_with('/'))?;
+        let url = Url::parse(&format!("http://{rest}")).ok()?;
+        if rest.starts_with('/') {
+            return None;
+        }
         let host = host_of(&url).filter(|host| url.domain().is_none() || !ends_in_number(host))?;
         Some(format!("{wildcard}{}", rule_for(host, url.port_or_known_default()?)))
     };

@@ -90,7 +90,8 @@ impl Layout {
             let copy = folder.join(format!("settings-{number}"));
             fs::write(&copy, text)?;
             // bubblewrap cannot follow an absolute link, which NixOS has for each file in /etc.
-            let real = target.canonicalize().ok().filter(|_| layout.access(target).is_some());
+            let real =
+                if layout.access(target).is_some() { target.canonicalize().ok() } else { None };
             layout.bind(copy, real.as_ref().unwrap_or(target), false);
         }
         for (number, file) in toolchains::settings(home, &sandbox.path).iter().enumerate() {

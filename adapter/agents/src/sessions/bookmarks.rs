@@ -170,7 +170,10 @@ impl Sessions {
 /// Hashes the bytes before a position. If another build hashes differently, a session is only read
 /// again.
 fn hash_before(file: &SessionFile, end: u64) -> Option<u64> {
-    let bytes = mark(file, end).ok().filter(|_| !is_compressed(&file.path))?;
+    let bytes = mark(file, end).ok()?;
+    if is_compressed(&file.path) {
+        return None;
+    }
     let mut hasher = DefaultHasher::new();
     hasher.write(&bytes);
     Some(hasher.finish())

@@ -199,7 +199,8 @@ impl Words {
         for place in places.into_iter().rev() {
             let mut found = None;
             scanned.scan.messages(&scanned.file, place..place + 1, |_, message| {
-                let heading = task_heading(&message.text).filter(|_| message.role == Role::User);
+                let heading =
+                    if message.role == Role::User { task_heading(&message.text) } else { None };
                 let excerpt = self.excerpt(heading.unwrap_or(&message.text));
                 found = excerpt.map(|text| SessionMessage { text, ..message });
             })?;

@@ -182,7 +182,7 @@ fn collect(scanned: &Scanned, range: Range<u64>, lookahead: u64) -> io::Result<V
             }
             let Ok(bytes @ 1..) = next(&mut lines, &mut line) else { break };
             // In a damaged line, a message may start after the first byte.
-            let place = scan.outline.place_of(position + bytes - 1).filter(|_| is_inside);
+            let place = if is_inside { scan.outline.place_of(position + bytes - 1) } else { None };
             if collector.add(position, place, &line).is_none() {
                 for (_, object) in objects(&repaired(&line)) {
                     collector.add(position, place, object);

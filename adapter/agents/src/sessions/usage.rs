@@ -57,7 +57,7 @@ impl Sessions {
             let new =
                 ledger.answers.iter().filter(|it| seen.insert(it.key) && it.at >= from_millis);
             spent.entry((file.agent(), payer.clone())).or_default().extend(new.map(|answer| {
-                let duration_ms = answer.cost.duration_ms.filter(|_| !is_subagent);
+                let duration_ms = if *is_subagent { None } else { answer.cost.duration_ms };
                 Answer { cost: Cost { duration_ms, ..answer.cost }, ..answer.clone() }
             }));
         }
@@ -82,7 +82,7 @@ impl Sessions {
         let mut cost = Cost::default();
         let own = ledger.answers.iter().rev().take_while(|answer| answer.at >= ledger.turn_at);
         own.for_each(|answer| cost.add(answer.cost));
-        cost.usage.filter(|_| !cost.incomplete)
+        if cost.incomplete { None } else { cost.usage }
     }
 
     /// Reads the files that were written since a time, and returns the oldest ones first.

@@ -37,7 +37,7 @@ pub(super) fn of(repository: &Repository) -> Result<Vec<String>, GitError> {
         ("remote-tracking branches, which `git fetch` restores", "refs/remotes/"),
     ] {
         let names = git.text(&["for-each-ref", "--format=%(refname:lstrip=2)", prefix])?;
-        let own = repository.branch.as_deref().filter(|_| prefix == "refs/heads/");
+        let own = if prefix == "refs/heads/" { repository.branch.as_deref() } else { None };
         note(what, listed(names.lines().filter(|name| Some(*name) != own)));
     }
     let of_branch =

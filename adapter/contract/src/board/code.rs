@@ -236,7 +236,7 @@ impl Code {
     #[must_use]
     pub fn saved_branch(&self) -> Option<&str> {
         let is_saved = self.checkpoint_at.is_some() || self.has_changes();
-        self.branch.as_deref().filter(|_| is_saved && self.purged_at.is_none())
+        if is_saved && self.purged_at.is_none() { self.branch.as_deref() } else { None }
     }
 }
 

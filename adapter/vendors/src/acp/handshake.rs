@@ -46,7 +46,8 @@ enum Stage {
 impl Handshake {
     /// Creates the state. `session` is the agent's id of the session to load.
     pub(super) fn new(acp: Acp, turn: &Turn<'_>, session: Option<String>) -> Self {
-        let server = turn.context.filter(|_| acp.takes_servers).and_then(|it| it.server_of_run());
+        let server =
+            if acp.takes_servers { turn.context.and_then(|it| it.server_of_run()) } else { None };
         let servers: Vec<Value> = server.iter().map(server_entry).collect();
         Self {
             acp,
@@ -99,7 +100,7 @@ impl Handshake {
     }
 
     fn restrictions(&self) -> Option<Restrictions> {
-        self.acp.restrictions.filter(|_| self.is_strict)
+        if self.is_strict { self.acp.restrictions } else { None }
     }
 
     /// Checks the result of `initialize`, and returns the request that opens the session.

@@ -148,7 +148,9 @@ impl Output {
     pub(super) fn on_result(&mut self, result: &Value) -> Option<Event> {
         let usage = result.get("usage").filter(|it| it.is_object() && !self.has_usage_updates)?;
         let mut usage = parse_usage(usage);
-        if let Some(earlier) = self.usage.filter(|_| self.acp.sums_usage) {
+        if self.acp.sums_usage
+            && let Some(earlier) = self.usage
+        {
             usage.input_tokens = usage.input_tokens.saturating_sub(earlier.input_tokens);
             usage.output_tokens = usage.output_tokens.saturating_sub(earlier.output_tokens);
             usage.cached_input_tokens =

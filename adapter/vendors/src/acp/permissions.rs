@@ -96,7 +96,7 @@ impl Permissions {
         Self {
             policy: Policy::new(turn),
             is_strict,
-            guard: turn.context.filter(|_| is_guarded).cloned(),
+            guard: if is_guarded { turn.context.cloned() } else { None },
             approved_commands: 0,
             approvals: Vec::new(),
             background_approvals: Vec::new(),

@@ -167,7 +167,10 @@ impl AcpTurn {
     }
 
     fn first_prompt(&self) -> String {
-        let Some(restrictions) = self.acp.restrictions.filter(|_| self.is_strict) else {
+        if !self.is_strict {
+            return self.text.clone();
+        }
+        let Some(restrictions) = self.acp.restrictions else {
             return self.text.clone();
         };
         // An agent runs a prompt such as `/extensions install` as its own command, without asking.
@@ -230,7 +233,10 @@ impl AcpTurn {
 
     fn on_update(&mut self, params: &Value) -> Vec<Event> {
         let is_own = text_at(params, "/sessionId") == self.handshake.session;
-        let Some(update) = params.get("update").filter(|_| is_own) else { return Vec::new() };
+        if !is_own {
+            return Vec::new();
+        }
+        let Some(update) = params.get("update") else { return Vec::new() };
         match text_at(update, "/sessionUpdate") {
             "agent_message_chunk" if self.output.text_bytes > TEXT_BYTES_MAX => {
                 self.abort(flooding(&format!("{} MiB of text", TEXT_BYTES_MAX >> 20)))

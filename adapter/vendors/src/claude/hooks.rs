@@ -165,7 +165,10 @@ fn origin(roster: &[u8], session: &str) -> Option<String> {
     let dispatch = all.find(|dispatch| dispatch.session_id == session)?;
     // Any other fork leaves the conversation with the original session.
     let is_moved = dispatch.launch.fork && dispatch.source == TYPED;
-    let record = Path::new(&dispatch.launch.session_id).file_stem().filter(|_| is_moved)?;
+    if !is_moved {
+        return None;
+    }
+    let record = Path::new(&dispatch.launch.session_id).file_stem()?;
     record.to_str().map(str::to_owned)
 }
 

@@ -173,7 +173,9 @@ fn parse_line(metadata: &mut Metadata, object: &[u8]) -> serde_json::Result<Opti
     }
     metadata.init_folder(line.cwd.text());
     metadata.update_branch(line.git_branch.text());
-    if let Some(fork) = line.forked_from.as_ref().filter(|_| metadata.parent.is_none()) {
+    if let Some(fork) = line.forked_from.as_ref()
+        && metadata.parent.is_none()
+    {
         metadata.parent = Some(fork.session_id.text().to_owned()).filter(|id| !id.is_empty());
     }
     let mut is_prompt = false;

@@ -70,7 +70,10 @@ pub(super) fn file(home: &Path, process: u32) -> PathBuf {
 /// Returns whether a status file reports a turn in this session; `None` if it does not say.
 pub(super) fn is_working(contents: &[u8], session: &str) -> Option<bool> {
     let process: StatusFile = serde_json::from_slice(contents).ok()?;
-    let activity = process.activity().filter(|_| process.session_id == session)?;
+    let activity = process.activity()?;
+    if process.session_id != session {
+        return None;
+    }
     Some(activity != Activity::Idle)
 }
 

@@ -58,7 +58,10 @@ impl Hooks for CopilotHooks {
     }
 
     fn transcript(&self, environment: &Environment, session: &str) -> Option<PathBuf> {
-        let home = environment.home(&INFO).filter(|_| is_id(session))?;
+        let home = environment.home(&INFO)?;
+        if !is_id(session) {
+            return None;
+        }
         Some(home.join(INFO.sessions_folder).join(session).join(EVENTS))
     }
 

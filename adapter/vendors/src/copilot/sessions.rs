@@ -130,7 +130,11 @@ fn set_context(metadata: &mut Metadata, line: &Value) {
 fn prompt(line: &Value) -> Option<Record> {
     let is_injected = text(line, "/data/source").starts_with("skill-")
         || line.pointer("/data/isAutopilotContinuation") == Some(&Value::Bool(true));
-    Record::new(Role::User, text(line, "/data/content").trim().to_owned()).filter(|_| !is_injected)
+    if is_injected {
+        None
+    } else {
+        Record::new(Role::User, text(line, "/data/content").trim().to_owned())
+    }
 }
 
 fn answer(metadata: &mut Metadata, line: &Value) -> Option<Record> {

@@ -201,7 +201,7 @@ pub(crate) fn remove_entries(path: &Path, entries: &dyn Entries) -> Result<Remov
     let Some(old) = read(&backup)? else {
         // Without a backup, nexus created the file. A symbolic link still belongs to the user.
         let is_left = !is_same(&rest, "{}") || path.is_symlink();
-        let after = whole(&rest).filter(|_| is_left);
+        let after = if is_left { whole(&rest) } else { None };
         let change = is_changed.then(|| change(after, BackupChange::Leave));
         return Ok(Removal { change, ..Removal::default() });
     };

@@ -317,7 +317,9 @@ pub(crate) fn restore_json(place: &CstObject, old: &CstObject) -> Result<(), Edi
     for (name, _, entry) in before.into_iter().flatten() {
         let servers = json::object(place, JSON_SERVERS)?;
         let copy = entry.value().and_then(|value| json::copied(&value));
-        if let Some(copy) = copy.filter(|_| servers.get(&name).is_none()) {
+        if let Some(copy) = copy
+            && servers.get(&name).is_none()
+        {
             servers.append(&name, copy);
         }
     }

@@ -71,7 +71,7 @@ fn without<'a>(name: &'a str, first: &str) -> Option<&'a str> {
     // Cursor does not keep the case of letters.
     let is_first = !first.is_empty() && start.eq_ignore_ascii_case(first);
     let left = if rest.is_empty() { Some(rest) } else { rest.strip_prefix('-') };
-    left.filter(|_| is_first)
+    if is_first { left } else { None }
 }
 
 /// Returns the project name of a directory. Like Claude Code, cuts a long name and adds a checksum.

@@ -63,7 +63,7 @@ impl Plan {
             may_remove_original: step == Step::Remove && view.stale.is_none(),
             newest_writes: view.newest_writes.clone(),
             machines: names.into_iter().map(|name| machine(view, name)).collect(),
-            behind: outdated.filter(|_| view.stale.is_some()).map(|it| it.other.clone()),
+            behind: if view.stale.is_some() { outdated.map(|it| it.other.clone()) } else { None },
         })
     }
 }

@@ -43,7 +43,10 @@ fn finding(
     report: &LoginReport,
     shell_has: impl Fn(&str) -> bool,
 ) -> Option<Finding> {
-    let login = vendor.login().filter(|_| report.missing.iter().any(|id| id == vendor.id()))?;
+    let login = vendor.login()?;
+    if !report.missing.iter().any(|id| id == vendor.id()) {
+        return None;
+    }
     let agent = vendor.name();
     let keys = login.key_variables();
     if let Some(key) = keys.iter().copied().find(|key| shell_has(key)) {

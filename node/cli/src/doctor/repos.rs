@@ -31,7 +31,9 @@ fn warnings(RepoView { name, environment, .. }: &RepoView) -> impl Iterator<Item
 
 fn findings(RepoView { name, machines, problems, .. }: RepoView) -> Vec<Finding> {
     let own = machines.iter().find(|machine| machine.is_local);
-    if let Some(own) = own.filter(|_| problems.is_empty()) {
+    if let Some(own) = own
+        && problems.is_empty()
+    {
         return vec![Finding::good(format!("repository {name} is in {}", own.folder))];
     }
     let severity = if own.is_some() { Severity::Bad } else { Severity::Warning };

@@ -138,7 +138,9 @@ fn show_task(task: &Task, out: &mut Out) {
         out.line(&format!("{} (schedule {id}) is {why}", task.display_title()));
         return out.hint(&format!("nexus task resume {id}"));
     }
-    if let Some(work) = task.board.as_ref().filter(|_| task.situation() == Situation::CannotStart) {
+    if let Some(work) = task.board.as_ref()
+        && task.situation() == Situation::CannotStart
+    {
         out.line(&heading(task));
         work.waiting.iter().for_each(|why| out.line(&format!("  {why}")));
         if let Some(schedule) = &task.scheduled_by {
@@ -146,7 +148,7 @@ fn show_task(task: &Task, out: &mut Out) {
         }
         return;
     }
-    let ready = task.board.as_ref().filter(|_| task.situation() == Situation::Ready);
+    let ready = if task.situation() == Situation::Ready { task.board.as_ref() } else { None };
     if let Some(work) = ready.filter(|work| work.confirmed) {
         out.line(&format!(
             "{} (task {id}) has no worker, and no agent is open",

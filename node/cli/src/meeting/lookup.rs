@@ -43,7 +43,8 @@ pub(super) async fn find(
     let mut others = Vec::new();
     loop {
         let (page, result) = person.call::<ListMeetings>(local, &input).await?;
-        input.before = page.meetings.last().filter(|_| page.more).map(|last| last.id.clone());
+        input.before =
+            if page.more { page.meetings.last().map(|last| last.id.clone()) } else { None };
         for meeting in page.meetings {
             if meeting.id == given || short_id(&meeting.id).eq_ignore_ascii_case(given) {
                 return Ok(meeting);

@@ -74,7 +74,9 @@ pub(super) async fn meeting(
     if let Some(holder) = &meeting.seat {
         out.line(&format!("User's seat: {}", name_in(&meeting, holder)));
     }
-    if let Some(agenda) = meeting.agenda.as_ref().filter(|_| meeting.end_time.is_none()) {
+    if let Some(agenda) = meeting.agenda.as_ref()
+        && meeting.end_time.is_none()
+    {
         let limit = if agenda.paused { "paused".to_owned() } else { local_text(&agenda.deadline) };
         out.line(&format!("Time limit: {limit}"));
     }
@@ -105,7 +107,7 @@ fn show_messages(meeting: &Meeting, messages: &[Message], drafts: &Drafts, out: 
     }
     let announcement =
         messages.iter().rfind(|it| it.from == CLUSTER && it.category == Some(Category::Decision));
-    let hidden = announcement.filter(|_| is_decided(meeting)).map(|message| message.id);
+    let hidden = if is_decided(meeting) { announcement.map(|message| message.id) } else { None };
     for message in messages.iter().filter(|message| Some(message.id) != hidden) {
         let author = author_label(message, drafts);
         out.line(&format!("{author}, {}", local_text(&message.timestamp)));

@@ -139,7 +139,8 @@ fn origin_parser() -> impl TypedValueParser<Value = OriginChoice> {
 }
 
 pub(super) async fn run(args: AddArgs, caller: &CallerArgs, out: &mut Out) -> Result<(), Failure> {
-    if let Some(word @ ("true" | "false")) = args.folder.to_str().filter(|_| !args.folder.exists())
+    if let Some(word @ ("true" | "false")) = args.folder.to_str()
+        && !args.folder.exists()
     {
         let text =
             format!("there is no folder {word:?}: write a switch with =, as in --sandbox={word}");

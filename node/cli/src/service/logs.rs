@@ -108,7 +108,7 @@ fn show(command: &mut Command, task: Option<u64>, out: &mut Out) -> io::Result<b
             return if error.kind() == io::ErrorKind::BrokenPipe { Ok(true) } else { Err(error) };
         }
     }
-    if let Some(task) = task.filter(|_| !is_found) {
+    if !is_found && let Some(task) = task {
         out.note(&format!("This machine's log has no line about task {task}."));
         out.hint(&format!("`nexus task show {task}` names the machines that worked on it"));
     }

@@ -26,7 +26,7 @@ pub(super) async fn read(
         let page: Timeline = machine.local.node()?.get(&machine.path(&path, &query)).await?;
         let is_enough = page.entries.first().is_some_and(|entry| entry.place < first);
         entries.splice(..0, page.entries.into_iter().filter(|entry| entry.place >= first));
-        before = page.earlier.filter(|_| !is_enough).map(|position| position.to_string());
+        before = if is_enough { None } else { page.earlier.map(|position| position.to_string()) };
         if before.is_none() {
             return Ok(entries);
         }

@@ -74,7 +74,7 @@ impl Report {
             pauses: pauses.iter().map(links::describe_pause).collect(),
             outage: view.outage.as_ref().map(outage_lines).unwrap_or_default(),
             warnings: stale.into_iter().chain(others).collect(),
-            hint: hint.filter(|_| level == HealthLevel::Good),
+            hint: if level == HealthLevel::Good { hint } else { None },
         }
     }
 

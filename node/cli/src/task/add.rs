@@ -159,7 +159,7 @@ pub(super) async fn run(caller: &CallerArgs, new: AddArgs, out: &mut Out) -> Res
     let clone = clone.filter(|(repo, _)| {
         new.project.as_ref().is_none_or(|name| name.eq_ignore_ascii_case(&repo.name))
     });
-    let hint = clone.as_ref().filter(|_| new.branch.is_none());
+    let hint = if new.branch.is_none() { clone.as_ref() } else { None };
     let hint = hint.and_then(|(repo, current)| project::branch_hint(repo, current.as_deref()?));
     let names_project = new.project.is_some();
     let name = match new.project.or(clone.map(|(repo, _)| repo.name)) {
@@ -227,7 +227,10 @@ pub(super) async fn run(caller: &CallerArgs, new: AddArgs, out: &mut Out) -> Res
         show::created(created, out);
         call::show_marks(&json, out);
     }
-    if let Some(hint) = hint.filter(|_| input.starts() && !out.is_json()) {
+    if let Some(hint) = hint
+        && input.starts()
+        && !out.is_json()
+    {
         out.hint(&hint);
     }
     if new.wait { wait::follow(caller, &id, new.timeout, out).await } else { Ok(Exit::Done) }

@@ -52,12 +52,12 @@ pub(crate) async fn ask(
     let shown = |action| BoardInput {
         action,
         task_id: Some(task.id.clone()),
-        epoch: task.board.as_ref().map(|work| work.epoch).filter(|_| names_epoch(action)),
+        epoch: if names_epoch(action) { task.board.as_ref().map(|work| work.epoch) } else { None },
         ..BoardInput::default()
     };
     let input = match answer {
         Answer::Plain(action @ (Action::Confirm | Action::Start)) => {
-            let proposal = task.plan.as_ref().filter(|_| task.has_proposal());
+            let proposal = if task.has_proposal() { task.plan.as_ref() } else { None };
             BoardInput { revision: proposal.map(|plan| plan.revision), ..shown(action) }
         }
         Answer::Plain(Action::Accept) => {
@@ -173,7 +173,9 @@ async fn present(
     }
 
     let mut files = String::new();
-    if let Some(plan) = task.plan.as_ref().filter(|_| task.has_proposal()) {
+    if let Some(plan) = task.plan.as_ref()
+        && task.has_proposal()
+    {
         show::section("Plan", &file::render(&plan.proposed), out);
     } else if task.has_result_in_review() || task.next_step() == Some(NextStep::Requeue) {
         files = show_diff(caller, task, found, out).await?;

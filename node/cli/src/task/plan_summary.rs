@@ -26,7 +26,9 @@ pub(super) fn tokens(task: &Task) -> Option<u64> {
 
 /// Returns the proposed plan, or a line for each subtask. Empty for a task outside any plan.
 pub(super) async fn section(caller: &CallerArgs, task: &Task) -> Result<String, Failure> {
-    if let Some(plan) = task.plan.as_ref().filter(|_| task.has_proposal()) {
+    if let Some(plan) = task.plan.as_ref()
+        && task.has_proposal()
+    {
         return Ok(format!(
             "{}\nTo start these, run `nexus task approve-start {}`. Add --edit to change them.",
             file::render(&plan.proposed),

@@ -41,7 +41,10 @@ pub(super) async fn current_clone(local: &LocalArgs) -> Option<(RepoView, Option
 /// checked nor merged, so the command fails.
 pub(super) async fn offer_to_add(caller: &CallerArgs, out: &mut Out) -> Result<(), Failure> {
     let clone = std::env::current_dir().ok().and_then(|folder| OwnerClone::open(&folder).ok());
-    let Some(clone) = clone.filter(|_| !has_agent_token()) else { return Ok(()) };
+    let Some(clone) = clone else { return Ok(()) };
+    if has_agent_token() {
+        return Ok(());
+    }
     // This reports an unreachable node, which would look like a repository that is not added.
     caller.local.node()?.get::<RepoList>(PATH_REPOS).await?;
     if default_name(&caller.local).await.is_some() {

@@ -29,7 +29,9 @@ pub(super) fn board(found: BoardOutput, out: &mut Out) {
 
 pub(super) fn all(found: ListTasksOutput, out: &mut Out) {
     table(&found.tasks, out);
-    if let Some(Task { id, .. }) = found.tasks.last().filter(|_| found.more) {
+    if found.more
+        && let Some(Task { id, .. }) = found.tasks.last()
+    {
         out.hint(&format!("to see older tasks: nexus call list_tasks '{{\"before\": {id}}}'"));
     }
 }
@@ -91,8 +93,11 @@ fn owner(task: &Task) -> Option<String> {
 /// Returns the name of a person or an agent; the agent's kind, such as `codex`, if it has none.
 fn participant_name(who: &Participant) -> &str {
     let is_unnamed = who.name == who.id && !who.id.caller_kind().is_person();
-    let kind =
-        who.id.caller_kind().conversation().filter(|_| is_unnamed).map(|(kind, _session)| kind);
+    let kind = if is_unnamed {
+        who.id.caller_kind().conversation().map(|(kind, _session)| kind)
+    } else {
+        None
+    };
     shown_name(&who.id, kind.unwrap_or(who.name.as_str()))
 }
 
@@ -111,7 +116,7 @@ fn note(work: &Work, situation: Situation) -> String {
     let problem = work.code.as_ref().and_then(|code| code.pull_request_problem.clone());
     let phrases = work.code.as_ref().map(nexus_node_format::tasks::pull_request_phrases);
     let problem = problem.or(phrases.filter(|it| !it.is_empty()).map(|it| it.join("; ")));
-    let reviewer = work.approver.as_ref().filter(|_| work.stage == Stage::Review);
+    let reviewer = if work.stage == Stage::Review { work.approver.as_ref() } else { None };
     let reviewer = reviewer.map(|who| format!("approver: {}", who.name));
     let waiting = work.waiting.as_deref().map(local_times);
     let reason = work.trouble.clone().or(after).or(reviewer).or(waiting).or(problem);
@@ -260,7 +265,10 @@ pub(crate) fn heading(task: &Task) -> String {
 
 /// Prints what the agent says about its latest turn, and what nexus has observed.
 pub(super) fn outcome(task: &Task, found: &BoardOutput, out: &mut Out) {
-    let Some(work) = task.board.as_ref().filter(|_| !task.has_proposal()) else { return };
+    let Some(work) = task.board.as_ref() else { return };
+    if task.has_proposal() {
+        return;
+    }
     let output = found.evidence.as_ref().map_or("", |evidence| evidence.output.as_str());
     prose(summary_heading(task, work), output, out);
     section("Check (run by nexus)", &check_lines(work, task.situation()), out);

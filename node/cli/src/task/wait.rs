@@ -372,7 +372,11 @@ fn lacks_machine(task: &Task) -> bool {
 fn state_line(task: &Task) -> String {
     let work = task.board.as_ref();
     let machine = work.and_then(|work| work.started_on.as_ref());
-    let place = machine.filter(|_| task.stage() == Stage::InProgress).map(|it| format!(" on {it}"));
+    let place = if task.stage() == Stage::InProgress {
+        machine.map(|it| format!(" on {it}"))
+    } else {
+        None
+    };
     let why = work.and_then(|work| work.waiting.as_deref()).map(local_times).unwrap_or_default();
     let label = task.situation().label();
     format!("Task {}: {label}{}. {why}", task.id, place.unwrap_or_default()).trim_end().to_owned()

@@ -76,7 +76,7 @@ impl Staging {
                 let entry = entry?;
                 let path = entry.path()?.into_owned();
                 let name = [PROGRAM, HOOK].into_iter().find(|name| path == Path::new(name));
-                let name = name.filter(|_| entry.header().entry_type().is_file());
+                let name = if entry.header().entry_type().is_file() { name } else { None };
                 let name = name.with_context(|| format!("unexpected entry {path:?}"))?;
                 let mut entry = Hashed::new(entry);
                 io::copy(&mut entry, &mut File::create_new(self.path(name))?)?;

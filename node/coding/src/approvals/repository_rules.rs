@@ -77,7 +77,7 @@ impl RepositoryRules {
         let work = self.cluster.read_local(|view| tasks::task(view, id)).ok()??.work?;
         let is_own =
             work.owner.as_ref().is_none_or(|owner| owner.ends_with(&format!(":{session}")));
-        work.repo().filter(|_| is_own).cloned()
+        if is_own { work.repo().cloned() } else { None }
     }
 }
 

@@ -43,7 +43,7 @@ impl Scope {
         if let Some(fields) = input.as_object_mut() {
             fields.retain(|name, _| !ignored.contains(&name.as_str()));
         }
-        let changes = input.get_mut("changes").filter(|_| call.tool == "edit");
+        let changes = if call.tool == "edit" { input.get_mut("changes") } else { None };
         for change in changes.and_then(Value::as_array_mut).into_iter().flatten() {
             change.as_object_mut().and_then(|fields| fields.remove("diff"));
         }

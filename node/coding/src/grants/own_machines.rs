@@ -259,7 +259,8 @@ impl OwnMachines {
             Some(invite) if self.exchange(invite.by, true).await? => {
                 // A service repeats its code at every start, which must not undo a later change.
                 let is_first = self.snapshot().confirmed.as_deref() != Some(id);
-                let inherited = owner::recorded(&self.context, invite.by).filter(|_| is_first);
+                let inherited =
+                    if is_first { owner::recorded(&self.context, invite.by) } else { None };
                 if let Some(person) = inherited {
                     owner::set(&self.context, own, person).await?;
                 }

@@ -118,7 +118,7 @@ impl GrantWriter {
         required(Box::pin(self.reconcile(is_logged)).await)?;
         let millis = seconds.map(|seconds| u64::from(seconds) * 1_000);
         let until = millis.map(|millis| self.context.clock.wall_millis() + millis);
-        if let Some((millis, deadline)) = millis.zip(until).filter(|_| is_logged) {
+        if is_logged && let Some((millis, deadline)) = millis.zip(until) {
             let terms = terms_to_log(terms);
             let grant = AgentCommand::AllowFor {
                 who: who.clone(),

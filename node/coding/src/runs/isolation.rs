@@ -76,7 +76,7 @@ impl RunIsolation {
         let recorded = request.prior.as_ref().and_then(|prior| prior.folder.as_deref());
         let session = request.session_id.as_deref().or(request.fork_of.as_deref());
         // A container writes its transcript, so the folder that is recorded there may be any.
-        let last = session.filter(|_| request.workspace.is_none());
+        let last = if request.workspace.is_none() { session } else { None };
         let last = last.and_then(|id| self.store.container_folder(request.agent, id));
         let session = session.map(|id| session_key(request.agent, id));
         let named = request.workspace.as_deref().or(last.as_deref());
@@ -112,7 +112,7 @@ impl RunIsolation {
             return Err(ApiError::because(Reason::NoSession, text));
         }
         let folder = container.folder.clone();
-        let resumes = session.as_deref().filter(|_| request.fork_of.is_none());
+        let resumes = if request.fork_of.is_none() { session.as_deref() } else { None };
         let token =
             agent_tokens::issue_for_run(&self.context, &folder, resumes, TOKEN_VALIDITY).await?;
         self.connect(&mut container.container, token.secret);
@@ -197,7 +197,7 @@ impl RunIsolation {
         let other = self.context.cluster.read_local(|view| {
             let Some(task) = tasks::task(view, id)? else { return Ok(None) };
             let is_idle = task.stage() != Stage::InProgress && !task.status.is_finished();
-            let work = task.work.as_ref().filter(|_| is_idle);
+            let work = if is_idle { task.work.as_ref() } else { None };
             work.map_or(Ok(None), |work| tasks::overlapping_task(view, &task, work))
         });
         let Some(other) = other.map_err(errors::read_failed)? else { return Ok(()) };

@@ -96,7 +96,8 @@ impl RunLauncher {
             if requester.is_person() { request.freedom } else { PermissionMode::ReadOnly };
         // Joining a turn inherits its permission mode, so it requires `steer`.
         let may_join = request.now && requester.is_person() && permissions.has(Access::Steer);
-        if let Some(session) = session_id.as_ref().filter(|_| may_join)
+        if may_join
+            && let Some(session) = session_id.as_ref()
             && let Some(run) = self.runs.add(agent, session, &request.text).await
         {
             return Ok(run);
@@ -120,8 +121,8 @@ impl RunLauncher {
         };
         let lacks_folder = freedom == PermissionMode::Edit && is_restricted && within.is_empty();
         let freedom = if lacks_folder { PermissionMode::ReadOnly } else { freedom };
-        let fork_of = session_id.clone().filter(|_| request.is_fork);
-        let session_id = session_id.filter(|_| !request.is_fork);
+        let fork_of = if request.is_fork { session_id.clone() } else { None };
+        let session_id = if request.is_fork { None } else { session_id };
         let added = self.models.added_for(agent, added, prior.as_ref().map(|it| &it.session))?;
         let run_request = RunRequest {
             protected: self.protected_data(

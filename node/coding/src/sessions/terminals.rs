@@ -67,7 +67,8 @@ impl TerminalState {
             known != session && process::is_running(process) == Some(true)
         });
         let process = event.process().and_then(|process| process.parse().ok());
-        if let Some(process) = process.filter(|_| event.kind() != Kind::End)
+        if let Some(process) = process
+            && event.kind() != Kind::End
             && tracked.len() < TRACKED_MAX
         {
             tracked.insert(session.to_owned(), (event.agent(), process));

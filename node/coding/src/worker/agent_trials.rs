@@ -128,7 +128,10 @@ impl AgentTrials {
     /// Returns the kind of an installed agent that can be tried, and what the result depends on.
     fn inputs(&self, repo: &RepoId, agent: &str) -> Option<(AgentKind, String)> {
         let (kind, _) = self.models.resolve(agent).ok()?;
-        let program = self.programs.cli(kind).filter(|_| nexus_vendors::takes_sandbox(kind))?;
+        let program = self.programs.cli(kind)?;
+        if !nexus_vendors::takes_sandbox(kind) {
+            return None;
+        }
         let isolation = self.environments.isolation(repo, None).ok()?;
         if matches!(isolation, Isolation::Container { .. }) {
             return None;

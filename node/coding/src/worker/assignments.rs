@@ -247,7 +247,7 @@ pub(crate) fn has_outcomes(cluster: &Cluster) -> bool {
 /// Returns the shortfall, if the cluster can store one. A warning says the same in any case.
 pub(crate) fn storable(cluster: &Cluster, shortfall: Option<Shortfall>) -> Option<Shortfall> {
     let holds = cluster.read_local(|view| Rule::UnfinishedWorkIsMarked.holds_in(view));
-    shortfall.filter(|_| holds.unwrap_or(false))
+    if holds.unwrap_or(false) { shortfall } else { None }
 }
 
 /// Returns a delay that doubles with each failure, up to a maximum.

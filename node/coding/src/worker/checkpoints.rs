@@ -171,12 +171,12 @@ impl Checkpoints {
         let record = locked.update(|record| record.base = Some(base.clone())).await?;
         let previous = code.checkpoint.as_ref().map(CheckpointId::of);
         // The session comes first, so that it never reports a change that the files lack.
-        let own = owner.as_deref().filter(|_| record.outdated_session != owner);
+        let own = if record.outdated_session != owner { owner.as_deref() } else { None };
         let earlier = previous.as_ref().and_then(|previous| previous.session.clone());
         let session = self.sessions.snapshot(&code.repo, own, earlier).await?;
         let snapshot = locked.git(move |workspace| workspace.snapshot(&base)).await?;
         let id = CheckpointId { files: snapshot.commit, session };
-        let same = code.checkpoint.filter(|_| previous.as_ref() == Some(&id));
+        let same = if previous.as_ref() == Some(&id) { code.checkpoint } else { None };
         let copies = same.map_or(0, |same| same.files.copies.len());
         if copies < 2 {
             let task = Some(assignment.task.id);
@@ -224,7 +224,7 @@ impl Checkpoints {
             tool_ends.mark_unchanged();
             let begun = Instant::now();
             let error = Box::pin(self.save(assignment, workspace)).await.err();
-            if let Some(error) = error.as_ref().filter(|_| !has_failed) {
+            if !has_failed && let Some(error) = error.as_ref() {
                 tracing::warn!(task = assignment.task.id.0, "cannot save a checkpoint: {error}");
             }
             has_failed = error.is_some();

@@ -71,10 +71,14 @@ pub(crate) fn with_gaps(
         if seen.contains(&id) {
             continue;
         }
-        let Some(task) = tasks::task(state, id)?.filter(|_| seen.len() < DEPENDENCIES_MAX) else {
+        let Some(task) = tasks::task(state, id)? else {
             unread.insert(id);
             continue;
         };
+        if seen.len() >= DEPENDENCIES_MAX {
+            unread.insert(id);
+            continue;
+        }
         seen.insert(id);
         let Some(work) = task.work.clone() else { continue };
         let needs = tasks::needs_with_subtasks(state, &work)?;
@@ -88,7 +92,7 @@ pub(crate) fn with_gaps(
         }
         if has_commit || !evidence.diff.is_empty() || !evidence.files.is_empty() {
             let has_moved = tasks::moved_to(state, &work)?.is_some();
-            let machine = work.started.as_ref().map(|it| it.node).filter(|_| !has_moved);
+            let machine = if has_moved { None } else { work.started.as_ref().map(|it| it.node) };
             found.push(Dependency { task, work, diff: evidence.diff, machine });
         }
     }

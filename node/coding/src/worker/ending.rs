@@ -178,7 +178,10 @@ fn outcome_in(line: &str) -> Option<Statement<'_>> {
         || lead.ends_with(['.', '?', '!', '。', '？', '！']);
     let (_, value) =
         rest.split_once([':', '：']).filter(|(label, _)| letters(label) == "outcome")?;
-    let (claim, has_reason) = claim_of(value).filter(|_| is_own_sentence)?;
+    if !is_own_sentence {
+        return None;
+    }
+    let (claim, has_reason) = claim_of(value)?;
     let before = if letters(lead).is_empty() { "" } else { before };
     Some(Statement { claim, before, has_reason })
 }

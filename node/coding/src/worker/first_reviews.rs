@@ -230,7 +230,8 @@ impl FirstReviews {
                 return Ok(run);
             }
             // The approver waits meanwhile, so the error is reported before the review's deadline.
-            let delay = outages::retry_delay(&run, failures).filter(|_| failures < RETRIES_MAX);
+            let delay =
+                if failures < RETRIES_MAX { outages::retry_delay(&run, failures) } else { None };
             sleep(delay.ok_or_else(|| format!("its agent did not finish: {}", run.error))?).await;
             failures += 1;
         }

@@ -524,7 +524,8 @@ impl OfferTasks {
             format!("The diff is too large to include. The changes are on the branch {place}.")
         }];
         sentences.extend(prepared.notes.iter().cloned());
-        let unpublished = prepared.unpublished.as_ref().filter(|_| !changes.files.is_empty());
+        let unpublished =
+            if changes.files.is_empty() { None } else { prepared.unpublished.as_ref() };
         let shared = if changes.diff.is_some() {
             "only the diff, and not the commit"
         } else {

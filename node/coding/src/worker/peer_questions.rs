@@ -28,9 +28,12 @@ pub(super) struct PeerQuestions {
 
 impl PeerQuestions {
     pub(super) fn load(state: &dyn Read, work: &Workflow) -> Result<Self, Fault> {
-        let Some(agent) = work.owner.as_ref().filter(|_| work.code.is_some()) else {
+        let Some(agent) = work.owner.as_ref() else {
             return Ok(Self::default());
         };
+        if work.code.is_none() {
+            return Ok(Self::default());
+        }
         if !Rule::QuestionsAreTracked.holds_in(state)? {
             return Ok(Self::default());
         }

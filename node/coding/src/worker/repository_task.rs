@@ -122,7 +122,7 @@ impl Policy for RepositoryTasks {
     ) -> Result<Turn<'a>, TaskError> {
         let steps = &self.steps;
         let repo = attempt.repo()?;
-        let session = attempt.session().filter(|_| prepared.has_session);
+        let session = if prepared.has_session { attempt.session() } else { None };
         if attempt.assignment.work.phase().is_some() {
             let current = &*prepared;
             let paragraphs = steps.run(attempt, || self.prepare_parent(attempt, current)).await?;
@@ -285,7 +285,9 @@ impl RepositoryTasks {
             let branch = format!("task/{}", assignment.task.id);
             blocking(&self.context.jobs, move || workspace.create(&branch, &commit)).await?
         };
-        if let Some(base) = self.code(attempt)?.base.filter(|_| !gaps.is_empty()) {
+        if let Some(base) = self.code(attempt)?.base
+            && !gaps.is_empty()
+        {
             let report = Report::Prepared { repo: repo.to_owned(), base, notes: gaps.clone() };
             self.report(attempt, None, report).await?;
         }
@@ -416,7 +418,7 @@ fn instructions(check: Option<&str>) -> Vec<String> {
 
 /// Returns the paragraphs for an agent that continues earlier work.
 fn continuation(attempt: &Attempt, prepared: &Prepared) -> Vec<String> {
-    let code = attempt.assignment.work.code.as_ref().filter(|_| prepared.is_resumed);
+    let code = if prepared.is_resumed { attempt.assignment.work.code.as_ref() } else { None };
     let interruption = code.and_then(|code| code.interruption.as_ref()).map(|why| {
         format!(
             "The work on this task was interrupted: {why}\nThis folder has the files of the last \

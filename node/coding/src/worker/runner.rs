@@ -264,7 +264,10 @@ impl TaskRunner {
     /// happening to this task alone.
     async fn start_error(&self, attempt: &Attempt, run: &Run) -> Option<String> {
         let is_early = run.tools == 0 && run.output.is_empty() && attempt.image().is_none();
-        let repo = attempt.assignment.work.repo().filter(|_| is_early)?;
+        if !is_early {
+            return None;
+        }
+        let repo = attempt.assignment.work.repo()?;
         let trials = &self.settings.trials;
         let agent = attempt.agent();
         if let Some(error) = trials.run(repo, &attempt.offer, agent).await.and_then(|it| it.error) {

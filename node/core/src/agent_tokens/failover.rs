@@ -91,7 +91,7 @@ fn process_to_log(event: &ParsedHook) -> Option<&str> {
     let is_needed =
         matches!(event.hooks().identity, IdentitySource::ToolUse | IdentitySource::ParentProcess);
     let is_current = matches!(event.kind(), Kind::Start | Kind::Prompt | Kind::BeforeTool);
-    event.process().filter(|_| is_needed && is_current && !event.is_from_subagent())
+    if is_needed && is_current && !event.is_from_subagent() { event.process() } else { None }
 }
 
 fn row(context: &Context, id: &str) -> Result<Option<CallerRow>, ApiError> {

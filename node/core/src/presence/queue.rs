@@ -237,8 +237,9 @@ impl Queue {
             Activity::Status(Status::Idle | Status::Listening) | Activity::Ended
         );
         self.add(id, pending);
-        if let Some((revision, report)) =
-            self.reports.get_mut(id).filter(|_| was_working && ends_turn)
+        if let Some((revision, report)) = self.reports.get_mut(id)
+            && was_working
+            && ends_turn
         {
             report.awaited_end = Some(*revision);
         }

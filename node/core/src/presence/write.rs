@@ -249,7 +249,10 @@ impl Presence {
                     return Ok(Step::Register { client, cwd: cwd.to_owned() });
                 }
             }
-            let Some(row) = row.filter(|_| is_here) else { return Ok(Step::Nothing) };
+            if !is_here {
+                return Ok(Step::Nothing);
+            }
+            let Some(row) = row else { return Ok(Step::Nothing) };
             let (is_stale, has_no_calls) = {
                 let liveness = &mut self.lock().liveness;
                 let is_stale = liveness.is_activity_stale(id, now, row.last_active_tick);

@@ -80,7 +80,7 @@ impl Checks {
         let commands = self.commands_at(repo, &target).await?;
         self.require_labels(&commands.needs)?;
         let before = self.environments.read(repo)?;
-        if let Some(known) = commands.current_baseline_in(&before).filter(|_| may_reuse) {
+        if may_reuse && let Some(known) = commands.current_baseline_in(&before) {
             return Ok(known.clone());
         }
         let running = Arc::clone(&self.pool(repo).trial);
@@ -259,7 +259,11 @@ impl Commands {
 
     /// As [`Self::baseline_in`], if that trial also had these variables and services.
     fn current_baseline_in<'a>(&self, local: &'a Local) -> Option<&'a Baseline> {
-        self.baseline_in(local).filter(|_| local.trial_additions == Some(self.additions_text()))
+        if local.trial_additions == Some(self.additions_text()) {
+            self.baseline_in(local)
+        } else {
+            None
+        }
     }
 
     fn additions_text(&self) -> String {

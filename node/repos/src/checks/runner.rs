@@ -222,7 +222,7 @@ impl Runner<'_> {
             checks.baseline(repo, false).await?;
         }
         let ran = self.run(&failed.commit, Mode::Alone).boxed().await?;
-        checks.memory(repo, |it| it.red = red.filter(|_| !ran.passed()));
+        checks.memory(repo, |it| it.red = if ran.passed() { None } else { red });
         Ok(ran)
     }
 

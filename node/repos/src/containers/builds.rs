@@ -64,7 +64,9 @@ impl Stage {
             };
             stages.push(Self::Dockerfile { dockerfile: dockerfile.clone(), text, tree });
         }
-        if let Some(cli) = cli.filter(|_| !file.features.is_empty()) {
+        if let Some(cli) = cli
+            && !file.features.is_empty()
+        {
             let lockfile = replica.read_file(head, TOP_LOCKFILE, FILE_BYTES_MAX)?;
             stages.push(Self::Features { cli, tree: replica.tree_at(head, FOLDER)?, lockfile });
         }

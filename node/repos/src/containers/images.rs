@@ -108,7 +108,9 @@ impl Containers {
         let rules = self.rules().ok()?;
         let target = target(&self.context.cluster, &plan.repo).ok()?;
         let file = Box::pin(self.devcontainer(&plan.repo, &target)).await.ok()?;
-        if let Some(fix) = fix_for_features(&rules).filter(|_| !file.features.is_empty()) {
+        if let Some(fix) = fix_for_features(&rules)
+            && !file.features.is_empty()
+        {
             return Some(format!("to install the features of devcontainer.json, {fix}"));
         }
         let needs_build = !rules.allows_builds && file.build_inputs().is_some();

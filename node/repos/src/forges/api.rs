@@ -153,7 +153,8 @@ fn rate_limit(response: &Response, now_seconds: u64) -> Option<Duration> {
         return None;
     }
     let number = |name: &str| response.number(name).or(response.number(&format!("x-{name}")));
-    let reset = number("ratelimit-reset").filter(|_| number("ratelimit-remaining") == Some(0));
+    let reset =
+        if number("ratelimit-remaining") == Some(0) { number("ratelimit-reset") } else { None };
     let named = number("retry-after").or(reset.map(|at| at.saturating_sub(now_seconds)));
     // Only its message tells GitHub's secondary rate limit from a missing permission.
     let is_limited = response.status == 429 || is_in_body || cause(response).contains("rate limit");

@@ -311,7 +311,10 @@ impl Connector {
         Ok(field("username=").zip(field("password=")).or_else(|| {
             let host = secrets::variable("GITEA_HOST")?;
             let is_its_host = host.eq_ignore_ascii_case(address.authority());
-            let token = secrets::variable("GITEA_TOKEN").filter(|_| is_its_host)?;
+            if !is_its_host {
+                return None;
+            }
+            let token = secrets::variable("GITEA_TOKEN")?;
             Some(("nexus".to_owned(), token.into_string().ok()?))
         }))
     }

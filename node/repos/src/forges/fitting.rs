@@ -56,7 +56,7 @@ fn fit(connector: &Connector, branch: &str, is_chosen: bool) -> ForgeResult<Vec<
             "tasks start from {}, and their pull requests come from your fork {}",
             repository.name, fork.name
         ));
-    } else if let Some(parent) = repository.parent.as_ref().filter(|_| is_undecided) {
+    } else if is_undecided && let Some(parent) = repository.parent.as_ref() {
         notes.push(format!(
             "pull requests are opened inside the fork {}. To open them in {parent}, run `git \
              remote add upstream URL`, and then `nexus repo add --land pr`",
@@ -75,7 +75,7 @@ fn fit(connector: &Connector, branch: &str, is_chosen: bool) -> ForgeResult<Vec<
 fn find_fork(connector: &Connector, of: &Connection, may_follow_parent: bool) -> ForgeResult<bool> {
     let clone = &connector.clone;
     let own = &of.repository;
-    let parent = own.parent.as_ref().filter(|_| may_follow_parent);
+    let parent = if may_follow_parent { own.parent.as_ref() } else { None };
     if parent.is_none() && own.can_push != Some(false) {
         return Ok(false);
     }

@@ -110,7 +110,8 @@ impl Advance<'_> {
             match Box::pin(replay.run(failed)).await? {
                 Ok(commit) => match Box::pin(self.push_own(&commit)).await? {
                     Ok(()) => {
-                        if let Some(rescue) = lost.as_mut().filter(|_| !replay.withheld.is_empty())
+                        if let Some(rescue) = lost.as_mut()
+                            && !replay.withheld.is_empty()
                         {
                             let origins = self.origins;
                             let kept = replay.published();

@@ -106,7 +106,7 @@ impl Relation {
             if take_copy(parent, commit)? {
                 continue;
             }
-            let start = missing.first().filter(|_| is_linear);
+            let start = if is_linear { missing.first() } else { None };
             if start.map_or(Ok(false), |first| take_copy(&first.base, commit))? {
                 missing.clear();
             } else {

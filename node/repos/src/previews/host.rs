@@ -87,7 +87,7 @@ impl Host {
         let work = self.work_with(task, commit)?;
         let is_chosen =
             cluster.read_local(|view| tasks::preview_machines(view, &work))?.contains(&self.node());
-        let code = work.code.clone().filter(|_| is_chosen);
+        let code = if is_chosen { work.code.clone() } else { None };
         let Some((repo, result)) = code.and_then(|it| Some((it.repo, it.result?))) else {
             return Err(RepoError::Unavailable("it may not run this task now".to_owned()));
         };

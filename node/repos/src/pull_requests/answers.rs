@@ -33,7 +33,7 @@ impl Answer {
         let mut is_for_nexus = false;
         for mut line in message.lines() {
             let bare = line.trim_start_matches(is_markup);
-            if let Some((thread, rest)) = reply_in(bare).filter(|_| !is_code) {
+            if !is_code && let Some((thread, rest)) = reply_in(bare) {
                 answer.replies.push((thread, String::new()));
                 line = rest;
                 is_for_nexus = false;

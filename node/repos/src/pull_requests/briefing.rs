@@ -167,7 +167,9 @@ fn place(Place { file, lines, is_old_side, hunk }: &Place) -> String {
     };
     let side = if *is_old_side { ", before the change" } else { "" };
     let mut text = format!(" on {}{range}{side}", one_line(file));
-    if let Some((first, last)) = lines.filter(|_| !hunk.trim().is_empty()) {
+    if let Some((first, last)) = *lines
+        && !hunk.trim().is_empty()
+    {
         let count =
             usize::try_from(last.saturating_sub(first) + 1 + CONTEXT_LINES).unwrap_or(usize::MAX);
         let shown = Vec::from_iter(hunk.lines().skip(hunk.lines().count().saturating_sub(count)));

@@ -80,7 +80,7 @@ pub(super) fn next_step<'a>(state: &State<'a>) -> Next<'a> {
     work.keys.extend(work.checks.iter().map(|check| check.key.clone()));
     if let Some(merge) = state.conflict {
         let key = format!("conflict-{:.12}-{:.12}", merge.tip, merge.head);
-        work.conflict = Some(merge).filter(|_| is_new(&key));
+        work.conflict = if is_new(&key) { Some(merge) } else { None };
         work.keys.extend(work.conflict.map(|_| key));
     }
     // Beyond these limits, feedback would be marked as seen unread, or reach the agent twice.
@@ -142,7 +142,9 @@ fn problem(state: &State<'_>) -> Option<(Problem, u32)> {
         Some((unconfirmed_authors(&unconfirmed), 1))
     } else if let Some(text) = check_problem(state) {
         soon(text)
-    } else if let Some(name) = activity.unanswered().filter(|_| state.was_idle) {
+    } else if state.was_idle
+        && let Some(name) = activity.unanswered()
+    {
         soon(format!(
             "the agent has published no answer to {name:.100}: answer or resolve the thread on the \
              forge, or instruct the agent with `nexus task reopen {task}`"

@@ -304,7 +304,7 @@ impl PullRequests {
         memory: &mut Memory,
     ) -> Result<BTreeSet<String>, Stop> {
         let known = memory.failing.get(branch).filter(|(poll, names)| {
-            let age = memory.polls.checked_sub(*poll).filter(|_| memory.polls > 0);
+            let age = if memory.polls > 0 { memory.polls.checked_sub(*poll) } else { None };
             age == Some(0) || (age.is_some_and(|it| it < TARGET_POLLS) && failing.is_subset(names))
         });
         if known.is_some() || failing.is_empty() {

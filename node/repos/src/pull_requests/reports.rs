@@ -55,7 +55,7 @@ impl PullRequests {
         problem: Option<Problem>,
     ) -> Result<(), RepoError> {
         let Some(known) = pull_of(task) else { return Ok(()) };
-        let problem = problem.filter(|_| has_consent_version(&self.context.cluster));
+        let problem = if has_consent_version(&self.context.cluster) { problem } else { None };
         // The log keeps its own problem until a person reopens the task.
         let has_changed = known.problem != problem && known.rounds <= FEEDBACK_ROUNDS_MAX;
         status.withheld.truncate(WITHHELD_NAMES_MAX);
@@ -107,7 +107,10 @@ impl PullRequests {
         let now = read_confirmed(cluster, |view| tasks::task(view, id)).await?;
         let is_current =
             now.is_some_and(|now| now.stage() == task.stage() && pull_of(&now) == pull_of(task));
-        let Some(known) = pull_of(task).filter(|_| is_current) else { return Ok(()) };
+        if !is_current {
+            return Ok(());
+        }
+        let Some(known) = pull_of(task) else { return Ok(()) };
         propose(cluster, RepoCommand::PullRequest { task: id, number: known.number, news }).await
     }
 }

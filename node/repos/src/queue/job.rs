@@ -210,7 +210,7 @@ impl Job {
             let is_stuck = transfer.is_some_and(|(took, _)| took >= Timings::get().stuck_transfer);
             if is_stuck || has_alerted {
                 let fix = "If this lasts, check the network and origin's hooks";
-                let cause = why.as_ref().filter(|_| is_stuck);
+                let cause = if is_stuck { why.as_ref() } else { None };
                 let text = cause.map(|why| format!("has waited for over a minute: {why}. {fix}"));
                 let problem = text.map(|text| self.problem(&text, false));
                 Box::pin(self.set_problem(cluster, problem)).await;

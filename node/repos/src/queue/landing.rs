@@ -92,7 +92,7 @@ impl Round<'_> {
         for Link { entry, commit } in links {
             tracing::info!(task = entry.task.0, %commit, %onto, "landing");
         }
-        let check = self.memory.check(&tip.commit).filter(|_| tip.commit != onto);
+        let check = if tip.commit != onto { self.memory.check(&tip.commit) } else { None };
         let candidates = links.iter().map(candidate).collect();
         let report = self.protocol.passed(Batch { onto, candidates, tip, check });
         self.report(&first.entry, report).boxed().await

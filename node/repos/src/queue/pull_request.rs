@@ -112,7 +112,7 @@ impl Round<'_> {
             let change = Commits { base: merge.tip, result: entry.result.commit.clone() };
             let message =
                 format!("Merge branch '{}'\n\n{}", self.job.branch, self.message(&entry).await?);
-            let merged = Some(&merge.head).filter(|_| !is_merged);
+            let merged = if is_merged { None } else { Some(&merge.head) };
             applied = checks.merge(repo, tip, &change, merged, &message).boxed().await?;
         }
         match applied {

@@ -63,10 +63,10 @@ impl Registry {
         let approvers = Box::pin(self.choose_approvers(&request)).await?;
         let _change = self.changes.lock().await;
         let is_renamed = Box::pin(self.is_renamed(&request)).await?;
-        let branch = request.branch.clone().filter(|_| !is_renamed);
+        let branch = if is_renamed { None } else { request.branch.clone() };
         let (clone, mut identity) =
             self.identify(&AddRequest { branch, ..request.clone() }).await?;
-        if let Some(new) = request.branch.as_ref().filter(|_| is_renamed) {
+        if is_renamed && let Some(new) = request.branch.as_ref() {
             identity.branch.clone_from(new);
         }
         // The forge's check chooses the remotes that the later steps use.
@@ -234,7 +234,7 @@ impl Registry {
         proposal.setup.take_if(|_| chosen.setup.is_some() || repository.setup.is_some());
         proposal.check.take_if(|_| chosen.check.is_some() || repository.check.is_some());
         let proposal = Some(proposal).filter(|it| it.setup.is_some() || it.check.is_some());
-        let proposal = proposal.filter(|_| repository.pending_settings.is_none());
+        let proposal = if repository.pending_settings.is_none() { proposal } else { None };
         let mut added = Added { repository, notes, proposal, ..Added::default() };
         Box::pin(self.advise_on_container(&mut added)).await;
         Ok(added)
@@ -317,9 +317,12 @@ impl Registry {
     async fn record_start(&self, id: &RepoId, start: Start) {
         let target = repository(&self.context.cluster, id).ok().and_then(|repo| repo.target);
         let is_new = |it: &Target| it.origin_tip.is_none() && it.head.commit == start.head;
-        let Some(target) = target.filter(is_new).filter(|_| start.published.is_some()) else {
+        let Some(target) = target.filter(is_new) else {
             return;
         };
+        if start.published.is_none() {
+            return;
+        }
         let follow = Follow { origin_tip: start.published, ..staying(id, &target) };
         if let Err(error) = self.origins.record_move(follow).await {
             tracing::warn!(%error, "cannot record the tip of origin");

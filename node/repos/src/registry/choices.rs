@@ -63,7 +63,9 @@ pub(super) fn resumed(
     has_container: bool,
 ) -> AddRequest {
     let starts = request.agent.is_some() || request.full == Some(true);
-    if let Some(idle) = idle.filter(|_| request.max_agents.map_or(starts, |count| count > 0)) {
+    if let Some(idle) = idle
+        && request.max_agents.map_or(starts, |count| count > 0)
+    {
         request.agent.get_or_insert_with(|| idle.agent.clone());
         request.full.get_or_insert(idle.full && (has_container || !idle.in_container));
     }

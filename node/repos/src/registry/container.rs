@@ -48,7 +48,7 @@ impl Registry {
             ));
         }
         let full = full.or(wants_sandbox.then_some(false));
-        let idle = idle.filter(|_| holder.is_some() && offer.is_none());
+        let idle = if holder.is_some() && offer.is_none() { idle } else { None };
         let request = AddRequest { full, ..request.clone() };
         let request = choices::resumed(request, idle.as_ref(), has_container);
         let mut agents = choices::agents(&request, offer, holder.is_some(), &check)?;

@@ -59,9 +59,9 @@ impl Registry {
             asked.allow.variables.extend(names.is_empty().then(String::new));
             asked.allow.variables.extend_from_slice(names);
         }
-        let known = self.environments.read(repo).ok().filter(|_| !is_new);
+        let known = if is_new { None } else { self.environments.read(repo).ok() };
         let mut fallback =
-            known.as_ref().and_then(|it| it.fallback).filter(|_| asked.sandbox.is_none());
+            if asked.sandbox.is_none() { known.as_ref().and_then(|it| it.fallback) } else { None };
         if asked.sandbox.unwrap_or(known.is_none()) {
             fallback = match self.sandbox_obstacle(clone.clone()).await? {
                 Some(why) if asked.sandbox.is_some() => return Err(RepoError::Invalid(why)),

@@ -255,7 +255,7 @@ impl Registry {
         self.replicas.fetch_stored(repo, &target.head).await?;
         let replica = self.replicas.open(repo).await?;
         let owner = self.replicas.owner_clone(repo).await.ok();
-        let owner = owner.filter(|_| origin_decides(target.settings.land));
+        let owner = if origin_decides(target.settings.land) { owner } else { None };
         let branch = target.branch.clone();
         let head = target.head.commit.clone();
         let commit = to.clone();

@@ -76,7 +76,10 @@ pub(super) fn check(
             approved.iter().flatten().chain([base, commit]).cloned().collect()
         }
     };
-    let Some(replica) = replica.filter(|_| access != Access::Sessions) else { return Ok(()) };
+    let Some(replica) = replica else { return Ok(()) };
+    if access == Access::Sessions {
+        return Ok(());
+    }
     let logged = cluster.read_local(|view| logged_code(view, &row))?;
     for commit in commits.iter().filter(|commit| !logged.contains(*commit)) {
         // The repository's id is its root commit, from which no session descends.

@@ -89,7 +89,7 @@ impl Plan {
         let is_suspect = task.as_ref().is_some_and(|task| may_have_dropped_commits(task, row));
         let tip = task.as_ref().and_then(|task| tip_of(task.work.as_ref()?).cloned());
         let code = task.and_then(|task| code_in(task, &row.id));
-        let tip = tip.filter(|_| code.is_some()).map(|tip| tip.commit);
+        let tip = if code.is_some() { tip.map(|tip| tip.commit) } else { None };
         let code = code.unwrap_or_default();
         let mut refs = TaskRefs { tip, ..task_refs(&code, is_worker) };
         let shows_unhooked_files = refs.tip != refs.result || !refs.rescued.is_empty();
@@ -151,7 +151,11 @@ pub(super) fn task_refs(code: &CodeChange, is_worker: bool) -> TaskRefs {
     TaskRefs {
         base: code.base.as_ref().map(commit),
         checkpoint: checkpoint.map(|checkpoint| commit(&checkpoint.files)),
-        session: checkpoint.filter(|_| is_worker).and_then(|checkpoint| checkpoint.session.clone()),
+        session: if is_worker {
+            checkpoint.and_then(|checkpoint| checkpoint.session.clone())
+        } else {
+            None
+        },
         result: code.result.as_ref().map(commit),
         tip: None,
         rescued: code.rescued.iter().map(|(name, stored)| (name.clone(), commit(stored))).collect(),

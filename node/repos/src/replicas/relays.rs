@@ -143,9 +143,12 @@ fn is_needed(state: &dyn Read, repo: &RepoId, node: NodeId) -> Result<bool, Faul
 
 /// Returns whether a token works on a task, or the node has a copy of its unfinished work.
 fn needs_copy(task: &Task, node: NodeId) -> bool {
-    let Some(work) = task.work.as_ref().filter(|_| !task.status.is_finished()) else {
+    let Some(work) = task.work.as_ref() else {
         return false;
     };
+    if task.status.is_finished() {
+        return false;
+    }
     let has_token = work.owner.as_deref().and_then(tokens::token_of).is_some();
     let result = work.code.as_ref().and_then(|code| code.result.as_ref());
     (has_token && work.stage == Stage::InProgress)

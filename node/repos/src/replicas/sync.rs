@@ -166,7 +166,9 @@ impl Replicas {
                 }
             }
             // One pass covers all the events that arrived during the previous one.
-            if let Some(wake) = wake.filter(|_| hints.is_empty()) {
+            if let Some(wake) = wake
+                && hints.is_empty()
+            {
                 return wake;
             }
         }

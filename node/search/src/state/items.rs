@@ -76,7 +76,9 @@ pub(super) fn room(id: &str) -> Room {
 fn task(state: &dyn Read, id: TaskId, translate: Translate) -> Result<Option<Item>, Fault> {
     let Some(task) = tasks::task(state, id)? else { return Ok(None) };
     let mut texts: Vec<String> = tasks::text(state, id)?.into_iter().collect();
-    if let Some(text) = texts.first_mut().filter(|_| task.source_meeting.is_some()) {
+    if let Some(text) = texts.first_mut()
+        && task.source_meeting.is_some()
+    {
         *text = translate(TextKind::MeetingTask, text);
     }
     let criteria = task.settings().into_iter().flat_map(|work| &work.criteria);

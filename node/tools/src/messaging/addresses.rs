@@ -123,7 +123,10 @@ pub fn holders(context: &Context, address: &str) -> Result<Vec<String>, ApiError
         .cluster
         .read_local(|view| Ok((conversations::holders(view, address)?, task_at(view, address)?)));
     let (ids, task) = read.map_err(errors::read_failed)?;
-    let Some(task) = task.filter(|_| ids.is_empty()) else { return Ok(ids) };
+    let Some(task) = task else { return Ok(ids) };
+    if !ids.is_empty() {
+        return Ok(ids);
+    }
     // An agent without hooks has a session, although it never registers.
     let owner = task.work.as_ref().and_then(|work| work.owner.clone());
     owner.map(|id| vec![id]).ok_or_else(|| no_agent(&task))

@@ -72,7 +72,10 @@ pub(crate) fn unknown_mention_note(
 ) -> Option<String> {
     let unknown =
         context.cluster.read_local(|view| mentions::first_unknown(view, room, text)).ok()?;
-    let name = unknown.filter(|_| posted.applied_here)?;
+    if !posted.applied_here {
+        return None;
+    }
+    let name = unknown?;
     let known = context.cluster.read_local(|view| suggestions::participants(view, None));
     let known = known.unwrap_or_default();
     let nearest = spelling::nearest(name, known.iter().map(String::as_str));

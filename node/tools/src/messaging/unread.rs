@@ -77,7 +77,7 @@ pub(super) async fn read_unread<T: Future<Output = Taken>>(
         }
         newest = Some(position);
     }
-    if let Some(newest) = newest.filter(|_| is_preview) {
+    if is_preview && let Some(newest) = newest {
         context.presence.record_preview(&key, newest);
     }
     Ok(output)
@@ -118,7 +118,7 @@ impl<F: Fn(Attempt) -> T, T: Future<Output = Taken>> Read<'_, F> {
         if is_unknown(&taken) || (taken.is_err() && !is_inherited) {
             return taken;
         }
-        let returned_by = own.filter(|_| has_messages(&taken));
+        let returned_by = if has_messages(&taken) { own } else { None };
         self.context.presence.change_open_reads(|reads| reads.close(&self.key, returned_by));
         if has_messages(&taken) || !is_inherited {
             return taken;
@@ -139,7 +139,9 @@ impl<F: Fn(Attempt) -> T, T: Future<Output = Taken>> Read<'_, F> {
         if may_repeat {
             taken.iter_mut().flatten().flat_map(messages).for_each(mark_again);
         }
-        if let Some(id) = id.filter(|_| is_unknown(&taken)) {
+        if let Some(id) = id
+            && is_unknown(&taken)
+        {
             self.context.presence.change_open_reads(|reads| reads.open(&self.key, id));
         }
         taken

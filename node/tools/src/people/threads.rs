@@ -122,7 +122,7 @@ impl Threads {
             }
             // If a message has expired, so have all earlier ones.
             let has_earlier = start > 0 && start + messages.len() == end;
-            let earlier = ids.get(start).copied().filter(|_| has_earlier);
+            let earlier = if has_earlier { ids.get(start).copied() } else { None };
             Ok(Some(ThreadPage { thread, messages, earlier }))
         });
         found.map_err(errors::read_failed)

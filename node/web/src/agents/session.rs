@@ -46,7 +46,9 @@ pub(super) async fn view(visit: &Visit<'_>, target: &Target) -> Result<View, Api
         Err(error) => error,
     };
     // An agent writes its session file a moment after it has reported the session.
-    if let Some(run) = run.filter(|_| error.is(Reason::NoSession) || error.is(Reason::NotAllowed)) {
+    if let Some(run) = run
+        && (error.is(Reason::NoSession) || error.is(Reason::NotAllowed))
+    {
         return Box::pin(run_view(visit, &directory, &run, &place.machine)).await;
     }
     let agent = directory.describe_id(&place.key());

@@ -27,8 +27,8 @@ pub(super) fn render(page: &Page<'_>, notes: &[DirectMessageView]) -> Markup {
     let first = found.entries.iter().find_map(millis);
     let last = found.entries.iter().rev().find_map(millis);
     // Neighbouring pages divide the notes at the times in each other's links.
-    let from = visit.address.number("from").or(first).filter(|_| found.earlier.is_some());
-    let until = visit.address.number("until").or(last).filter(|_| found.later.is_some());
+    let from = if found.earlier.is_some() { visit.address.number("from").or(first) } else { None };
+    let until = if found.later.is_some() { visit.address.number("until").or(last) } else { None };
     // Without times, all notes stand at the end of the last page.
     let has_notes = first.is_some() || found.later.is_none();
     let timed = notes.iter().filter_map(|note| Some((time::millis(&note.at)?, note)));
@@ -116,7 +116,7 @@ pub(super) fn bubble(id: &str, text: &str, caption: &Markup) -> Markup {
 /// Splits a long prompt between paragraphs, into a visible and a folded part.
 fn split_prompt(text: &str) -> (&str, &str) {
     let start = truncate_bytes(text, UNFOLDED_BYTES_MAX);
-    let end = start.rfind("\n\n").filter(|_| text.len() > UNFOLDED_BYTES_MAX);
+    let end = if text.len() > UNFOLDED_BYTES_MAX { start.rfind("\n\n") } else { None };
     let (start, rest) = end.and_then(|end| text.split_at_checked(end)).unwrap_or((text, ""));
     (start, rest.trim())
 }

@@ -189,7 +189,8 @@ pub(super) fn machines(meeting: &Meeting, list: &ChatList) -> Option<Markup> {
 
 /// Renders the line that names the holder of the user's seat.
 pub(super) fn seat_notice(visit: &Visit<'_>, meeting: &Meeting) -> Markup {
-    let holder = meeting.seat.as_deref().filter(|_| meeting.status == MeetingStatus::Active);
+    let holder =
+        if meeting.status == MeetingStatus::Active { meeting.seat.as_deref() } else { None };
     html! {
         @if let Some(holder) = holder {
             p #seat.muted.small {

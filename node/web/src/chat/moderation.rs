@@ -155,9 +155,12 @@ pub(crate) async fn inbox_task_form(
     visit: &Visit<'_>,
     message: &DirectMessageView,
 ) -> Result<Markup, ApiError> {
-    let Some(id) = message.room.as_ref().filter(|_| message.with == CLUSTER) else {
+    let Some(id) = message.room.as_ref() else {
         return Ok(html! {});
     };
+    if message.with != CLUSTER {
+        return Ok(html! {});
+    }
     match meetings::meeting(&visit.node().context, id).await {
         Ok((meeting, _marks)) => task_form(visit, &meeting),
         Err(_deleted) => Ok(html! {}),

@@ -315,7 +315,9 @@ async fn ending(
 fn footer(visit: &Visit<'_>, page: &RoomPage, list: &ChatList) -> Markup {
     let path = room_path(&page.id);
     let meeting = as_meeting(page);
-    if let Some(meeting) = meeting.filter(|_| !is_active(page) || !is_member(visit, page)) {
+    if let Some(meeting) = meeting
+        && (!is_active(page) || !is_member(visit, page))
+    {
         return meetings::footer(meeting);
     }
     if !is_active(page) {

@@ -160,7 +160,10 @@ fn take_edit(fields: &mut Vec<(String, String)>, folder: &str) -> Option<Markup>
     let get = |name: &str| fields.iter().find(|it| it.0 == name).map(|it| it.1.as_str());
     let old = get("old_string")?;
     let new = get("new_string")?;
-    let path = get("file_path").filter(|_| fits_diff(old) && fits_diff(new))?;
+    let path = get("file_path")?;
+    if !fits_diff(old) || !fits_diff(new) {
+        return None;
+    }
     let relative = path.strip_prefix(folder).and_then(|it| it.strip_prefix('/'));
     let relative = relative.filter(|it| !folder.is_empty() && !it.starts_with('/'));
     let diff = review::edit(relative.unwrap_or(path), old, new);

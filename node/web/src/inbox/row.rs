@@ -90,7 +90,7 @@ pub(super) fn render(
     };
     let task = if let Content::Pending(Subject::Task(task)) = content { Some(*task) } else { None };
     let reason = task.and_then(|task| reason(item, task));
-    let task = task.filter(|_| item.tasks.is_empty());
+    let task = if item.tasks.is_empty() { task } else { None };
     let leads_with_title = task.is_some() || matches!(item.kind, ItemKind::Vote | ItemKind::Draft);
     html! {
         li.inbox-item.in-plan[item.plan.is_some()] id=(item.key) data-row data-opens {
@@ -128,8 +128,8 @@ fn reason(item: &Item, task: &Task) -> Option<Markup> {
     if item.kind == ItemKind::Escalation {
         return tasks::detail(task);
     }
-    let answer = task.code()?.answer.as_ref().filter(|_| item.outcome.is_some())?;
-    Some(ui::text(&markdown::plain(answer, PREVIEW_CHARS)))
+    let answer = task.code()?.answer.as_ref()?;
+    item.outcome.is_some().then(|| ui::text(&markdown::plain(answer, PREVIEW_CHARS)))
 }
 
 /// Returns the command of an approval, or its file relative to the agent's folder.
@@ -144,7 +144,10 @@ fn approval_preview(request: &ApprovalView) -> Option<String> {
 
 /// Returns the numbers of added and removed lines of a result, if the log has its whole diff.
 fn diff_size(visit: &Visit<'_>, task: &Task) -> Option<(usize, usize)> {
-    let id = task.id.parse::<TaskId>().ok().filter(|_| task.has_result_in_review())?;
+    let id = task.id.parse::<TaskId>().ok()?;
+    if !task.has_result_in_review() {
+        return None;
+    }
     let read = visit.node().cluster.read_local(|it| nexus_domain::tasks::last_submission(it, id));
     // Only a worker takes the diff from the commit.
     task.board.as_ref()?.started_on.as_ref()?;

@@ -99,14 +99,14 @@ fn url(text: &str) -> Option<&str> {
         character.is_whitespace() || is_escaped || URL_ENDS.contains(character)
     });
     let place = rest.get(..end.unwrap_or(rest.len()))?.trim_end_matches(TRAILING_PUNCTUATION);
-    text.get(..text.len() - rest.len() + place.len()).filter(|_| !place.is_empty())
+    if place.is_empty() { None } else { text.get(..text.len() - rest.len() + place.len()) }
 }
 
 /// Returns the mention at the start of a text, as the state machine finds it.
 fn mention(text: &str) -> Option<&str> {
     let rest = text.strip_prefix('@')?;
     let name = rest.split(|character| !is_in_name(character)).next()?.trim_end_matches('.');
-    text.get(..=name.len()).filter(|_| !name.is_empty())
+    if name.is_empty() { None } else { text.get(..=name.len()) }
 }
 
 fn is_in_name(character: char) -> bool {

@@ -166,7 +166,7 @@ pub(super) async fn view(visit: &Visit<'_>) -> Result<View, ApiError> {
     .await?;
     let has_more = entries.len() > PAGE;
     entries.truncate(PAGE);
-    let older = entries.last().filter(|_| has_more).map(|last| last.number.to_string());
+    let older = if has_more { entries.last().map(|last| last.number.to_string()) } else { None };
     let dated: Vec<_> = entries.iter().map(|entry| (day(entry.event.at), entry)).collect();
     let body = html! {
         (tiles(&summary, &waiting, period))

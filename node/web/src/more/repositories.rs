@@ -124,7 +124,7 @@ fn problems(repository: &RepoView) -> Markup {
 }
 
 fn machine_line(machine: &RepoMachine, repository: &RepoView) -> Markup {
-    let environment = repository.environment.as_ref().filter(|_| machine.is_local);
+    let environment = if machine.is_local { repository.environment.as_ref() } else { None };
     let role = match &machine.agent {
         Some(agent) => {
             let kind = AgentKind::ALL.into_iter().find(|kind| kind.id() == agent.as_str());

@@ -98,7 +98,7 @@ pub(super) fn links(
 ) -> BTreeMap<usize, Markup> {
     // A name with escapes is not the file's path.
     let is_readable = page.review.shown.commit().is_some() && !file.name.contains('\\');
-    let chunk = file.chunks.get(chunk).filter(|_| is_readable);
+    let chunk = if is_readable { file.chunks.get(chunk) } else { None };
     let gaps = chunk.into_iter().flat_map(|chunk| gaps(file, chunk));
     gaps.map(|(at, gap)| (at, link(page, index, gap))).collect()
 }

@@ -60,7 +60,8 @@ pub(super) fn one_chunk(page: &Page, selection: &Selection) -> Option<(String, M
     let index = index_in(page, "file")?;
     let number = index_in(page, "chunk").unwrap_or(0);
     let file = selection.diff.files.get(index)?;
-    let editing = page.address.get("comment").and_then(Anchor::parse).filter(|_| page.is_open);
+    let editing =
+        if page.is_open { page.address.get("comment").and_then(Anchor::parse) } else { None };
     let lines = file.chunks.get(number).map(|chunk| {
         let mut options = options(page, selection, (index, file), number);
         options.notes.extend(editing.map(|anchor| (anchor, forms::comment(page, file, anchor))));

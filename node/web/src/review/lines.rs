@@ -60,8 +60,11 @@ fn row(file: &File, line: &Line, spans: &[Span<'_>], options: &Options) -> Marku
         Kind::Removed => "diff-removed",
     };
     let code = html! { @for part in spans { (span(part)) } (remarks(file, line)) };
-    let anchor =
-        Anchor::of(line).filter(|_| line.kind != Kind::Removed || options.has_base_numbers);
+    let anchor = if line.kind != Kind::Removed || options.has_base_numbers {
+        Anchor::of(line)
+    } else {
+        None
+    };
     let has_copy = options.is_split && line.kind == Kind::Context;
     html! {
         @if has_copy {

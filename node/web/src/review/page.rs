@@ -132,7 +132,10 @@ impl Page {
     ) -> Result<Option<Selection>, ApiError> {
         let reviewed = async {
             let is_needed = !self.review.earlier_comments.is_empty();
-            let changes = self.review.reviewed.as_ref().filter(|_| is_needed)?;
+            if !is_needed {
+                return None;
+            }
+            let changes = self.review.reviewed.as_ref()?;
             // Without this diff, the earlier comments appear at the top of their files.
             let diff = cache::get(visit.web, changes, PAGE_PATIENCE).await.ok()?;
             if diff.is_none() {
@@ -155,8 +158,8 @@ impl Page {
         let Some(current) = &self.review.shown.changes else {
             return Ok(Some(Selection::default()));
         };
-        let reviewed = self.review.reviewed.as_ref().filter(|_| self.is_since);
-        let resolution = self.review.resolution.clone().filter(|_| self.is_since);
+        let reviewed = if self.is_since { self.review.reviewed.as_ref() } else { None };
+        let resolution = if self.is_since { self.review.resolution.clone() } else { None };
         let between = resolution.or_else(|| between(reviewed?, current));
         let Some(reviewed) = reviewed.filter(|_| between.is_none()) else {
             let diff = cache::get(visit.web, between.as_ref().unwrap_or(current), patience).await?;

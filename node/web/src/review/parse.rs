@@ -202,7 +202,7 @@ impl Parser {
     }
 
     fn content(&mut self, raw: &RawLine) {
-        let without_return = raw.bytes.strip_suffix(b"\r").filter(|_| raw.left_out == 0);
+        let without_return = if raw.left_out == 0 { raw.bytes.strip_suffix(b"\r") } else { None };
         let ending = if without_return.is_some() { Ending::CrLf } else { Ending::Lf };
         let bytes = without_return.unwrap_or(&raw.bytes);
         if bytes == b"\\ No newline at end of file"
@@ -251,7 +251,10 @@ impl Parser {
         let is_new = matches!(kind, Kind::Context | Kind::Added);
         self.old_left = self.old_left.saturating_sub(u64::from(is_old));
         let take = |next: &mut Option<u64>, is_counted: bool| {
-            let number = next.filter(|_| is_counted)?;
+            let number = (*next)?;
+            if !is_counted {
+                return None;
+            }
             *next = number.checked_add(1);
             Some(number)
         };

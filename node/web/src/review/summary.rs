@@ -122,7 +122,8 @@ fn outcome(page: &Page, code: Option<&Code>) -> Markup {
     // The task's page shows the state of the task itself.
     let shows_state = shown.number == *latest && !page.is_embedded;
     let repeats_state = shown.number == *latest && page.is_embedded && task.stage() == Stage::Done;
-    let landing = code.filter(|_| shows_state).map(|code| tasks::code::landing(task.stage(), code));
+    let landing =
+        if shows_state { code.map(|code| tasks::code::landing(task.stage(), code)) } else { None };
     html! {
         @if shown.number == 0 && shown.changes.is_some() {
             (ui::callout(Tone::Neutral, &html! { (strings::not_submitted()) }))

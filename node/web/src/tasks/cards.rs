@@ -157,7 +157,7 @@ pub(super) fn card(task: &Task, usual: Situation, board: &Surroundings<'_>) -> M
         .into_iter()
         .filter(|it| it.column.is_some() || it.control == Control::Dialog("edit"))
         .collect();
-    let project = plan::project(task).filter(|_| board.names_projects);
+    let project = if board.names_projects { plan::project(task) } else { None };
     let back = Some(board.back);
     html! {
         li.board-card id={ "task-" (task.id) } data-row draggable="true" {

@@ -229,7 +229,7 @@ fn result(task: &Task, work: &Work, steps: &[Step], evidence: Option<&Evidence>)
         || evidence.is_some_and(|evidence| !evidence.diff.is_empty());
     let submitted = steps.iter().rfind(|step| step.did == StepKind::Submitted);
     // The card with the answer shows the same words.
-    let submitted = submitted.filter(|_| task.outcome().is_none());
+    let submitted = if task.outcome().is_none() { submitted } else { None };
     let check = commits.and_then(|commits| code::current_check(work.stage, commits));
     html! {
         @if has_diff || submitted.is_some() || task.result_uri.is_some() {
@@ -260,7 +260,7 @@ fn result(task: &Task, work: &Work, steps: &[Step], evidence: Option<&Evidence>)
 fn properties(task: &Task, work: &Work, container: Option<&str>) -> Markup {
     let owner = cards::owner(task);
     // The agent of a plan only reads, so its branch has no commits.
-    let code = work.code.as_ref().filter(|_| task.plan.is_none());
+    let code = if task.plan.is_none() { work.code.as_ref() } else { None };
     html! {
         aside.task-properties #properties aria-label=(strings::properties()) {
             dl.facts {
@@ -374,7 +374,7 @@ fn schedule(work: &Work) -> Markup {
 
 /// Renders the time and the tokens. A parent's time is left out, because it lacks the subtasks.
 fn costs(task: &Task, work: &Work) -> Markup {
-    let plan = task.plan.as_ref().filter(|_| cards::has_subtasks(task));
+    let plan = if cards::has_subtasks(task) { task.plan.as_ref() } else { None };
     let tokens = match plan {
         Some(plan) => plan.tokens.map(|tokens| strings::with_subtasks(grouped(tokens))),
         None => work.tokens.map(grouped),
@@ -410,7 +410,7 @@ fn duration(seconds: u64) -> String {
 
 fn commits(code: &Code) -> Markup {
     let is_distinct = code.commit != code.landed && code.commit != code.base;
-    let submitted = code.commit.clone().filter(|_| is_distinct);
+    let submitted = if is_distinct { code.commit.clone() } else { None };
     let commits = [
         (strings::base(), &code.base),
         (strings::commit(), &submitted),

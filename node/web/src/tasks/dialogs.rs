@@ -200,7 +200,7 @@ pub(super) fn placement_fields(choices: &Choices, current: &Placement) -> Markup
     let profiles: Vec<_> = choices.profiles.iter().map(|it| (it.as_str(), it.as_str())).collect();
     let profile = current.profile.as_deref();
     // The agent of a profile is not the task's own choice.
-    let agent = current.agent.as_deref().filter(|_| profile.is_none());
+    let agent = if profile.is_none() { current.agent.as_deref() } else { None };
     html! {
         @if profile.is_some() || !profiles.is_empty() {
             (ui::hidden("has_profile", "yes"))

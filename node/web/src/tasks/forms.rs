@@ -63,7 +63,7 @@ pub(super) async fn submit(visit: &Visit<'_>, form: &Form, id: &str) -> Result<(
         time_zone: changed("time_zone"),
         project: placed("project"),
         // A cluster that is too old for profiles would refuse even an empty one.
-        profile: placed("profile").filter(|_| form.is_checked("has_profile")),
+        profile: if form.is_checked("has_profile") { placed("profile") } else { None },
         agent: placed("agent"),
         model: placed("model"),
         machine: placed("machine"),

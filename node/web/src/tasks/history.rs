@@ -33,7 +33,7 @@ pub(super) fn render(visit: &Visit<'_>, task: &Task, steps: &[Step]) -> Markup {
     };
     let read = |id| visit.node().cluster.read_local(|view| overview::author_machine(view, id)).ok();
     let machine = task.id.parse().ok().and_then(read).flatten();
-    let machine = machine.as_deref().filter(|_| task.created_by.caller_kind().is_person());
+    let machine = if task.created_by.caller_kind().is_person() { machine.as_deref() } else { None };
     html! {
         section.section #history {
             h2 { (strings::history()) }

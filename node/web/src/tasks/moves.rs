@@ -150,7 +150,7 @@ impl Move {
     /// on, unless that is the task's own.
     pub(super) fn render(self, task: &Task, class: Option<&str>, back: Option<&str>) -> Markup {
         let page = path(&task.id);
-        let key = self.key.filter(|_| class.is_some());
+        let key = if class.is_some() { self.key } else { None };
         let label = html! { (self.label) @if let Some(key) = key { (ui::key(key)) } };
         let link = |url: String| {
             html! { a class=[class] href=(url) data-to=[self.column] data-key=[key] { (label) } }

@@ -115,9 +115,12 @@ fn subtask(entry: &Entry, parent: &Task) -> Markup {
 
 /// Returns the number of subtasks whose results wait for a review or a merge.
 fn submitted(visit: &Visit<'_>, parent: &Task) -> u32 {
-    let Some(id) = parent.id.parse().ok().filter(|_| parent.stage() != Stage::Done) else {
+    let Some(id) = parent.id.parse().ok() else {
         return 0;
     };
+    if parent.stage() == Stage::Done {
+        return 0;
+    }
     visit.node().cluster.read_local(|view| overview::submitted_subtasks(view, id)).unwrap_or(0)
 }
 

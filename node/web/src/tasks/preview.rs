@@ -50,7 +50,7 @@ pub(super) async fn view(visit: &Visit<'_>) -> Result<View, ApiError> {
         profile: get("profile"),
     };
     let zone = get("time_zone").or_else(|| get("browser_zone")).unwrap_or("UTC");
-    let every = get("every").filter(|_| fields.mode != "todo");
+    let every = if fields.mode != "todo" { get("every") } else { None };
     let times = every.map(|every| next_runs(visit, every, zone));
     let mut body = note(&choices.map_err(read_failed)?, &fields, times);
     if !["", "todo"].contains(&fields.mode)

@@ -23,7 +23,7 @@ pub(crate) fn warnings(commits: &Code) -> Markup {
 
 /// Returns the commits of a task that waits for a person.
 fn waiting(task: &Task) -> Option<&Code> {
-    task.code().filter(|_| matches!(task.stage(), Stage::Review | Stage::Escalated))
+    if matches!(task.stage(), Stage::Review | Stage::Escalated) { task.code() } else { None }
 }
 
 fn may_accept_answer(task: &Task) -> bool {
@@ -42,7 +42,10 @@ pub(super) fn current_warnings(task: &Task) -> Markup {
 /// Renders the agent's question or answer for the task's page, whose message box takes the reply.
 pub(super) fn answer(task: &Task) -> Markup {
     let text = waiting(task).and_then(|commits| commits.answer.as_ref());
-    let Some(text) = text.filter(|_| !task.has_proposal()) else { return html! {} };
+    let Some(text) = text else { return html! {} };
+    if task.has_proposal() {
+        return html! {};
+    }
     let heading = match task.outcome() {
         Some(Outcome::Question) => strings::page::agent_asks(),
         Some(Outcome::GaveUp) => strings::page::agent_gave_up(),

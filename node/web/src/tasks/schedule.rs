@@ -65,7 +65,7 @@ pub(super) fn details(task: &Task, schedule: &Schedule, back: &str) -> Markup {
 
 /// Renders a schedule in one line.
 pub(super) fn brief(schedule: &Schedule) -> Markup {
-    let blocked_by = schedule.blocked_by.as_ref().filter(|_| !schedule.paused);
+    let blocked_by = if schedule.paused { None } else { schedule.blocked_by.as_ref() };
     html! {
         (ui::text(&schedule.every))
         @if let Some(reason) = schedule.reason { " · " (pause_reason(reason)) }

@@ -16,7 +16,7 @@ use crate::visit::Visit;
 pub(super) fn running_agent(task: &Task) -> Option<(&str, &str)> {
     let (id, worker) = conversation::agent(task)?;
     let is_running = matches!(task.situation(), Situation::InProgress | Situation::Planning);
-    worker.filter(|_| is_running).map(|machine| (id, machine))
+    if is_running { worker.map(|machine| (id, machine)) } else { None }
 }
 
 /// Returns whether a task has landed a change on its target branch.

@@ -118,7 +118,7 @@ fn read_stat(id: u32) -> Option<String> {
 fn stat_field(stat: &str, position: usize) -> Option<&str> {
     // The command name is in parentheses, and may itself contain parentheses and spaces.
     let (_, fields) = stat.rsplit_once(") ")?;
-    fields.split(' ').nth(position).filter(|_| !fields.starts_with(['Z', 'X']))
+    if fields.starts_with(['Z', 'X']) { None } else { fields.split(' ').nth(position) }
 }
 
 #[cfg(test)]

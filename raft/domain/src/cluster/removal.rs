@@ -88,7 +88,10 @@ fn warn_if_denied(context: &mut Context<'_>, node: NodeId, name: &str) -> Result
     let trust = consent::Trust::load(context.state)?;
     let sender = context.node;
     let denier = members(context.state)?.into_iter().find(|it| trust.has_denied(it.id, sender));
-    let Some(denier) = denier.filter(|_| node != sender) else { return Ok(()) };
+    let Some(denier) = denier else { return Ok(()) };
+    if node == sender {
+        return Ok(());
+    }
     let denier = denier.name;
     let remover = display_name(context.state, sender)?;
     let text = format!(

@@ -160,7 +160,7 @@ pub(super) fn report(
         return Err(current.has_moved().into());
     }
     let text = text.map(|text| texts::truncate(text, CHANGE_CHARS_MAX));
-    let mut open = backlog(&repo, branch, node).filter(|_| text.is_some()).cloned();
+    let mut open = if text.is_some() { backlog(&repo, branch, node).cloned() } else { None };
     if let Some(open) = open.as_mut().filter(|it| !it.is_declined && it.text != text) {
         open.revise(context);
         open.text = text;
@@ -179,7 +179,7 @@ pub(super) fn answer(
 ) -> Result<(), CommandError> {
     let mut repo = repos::existing(context.state, id)?;
     for machine in machines {
-        let kept = backlog(&repo, branch, *machine).filter(|_| is_declined).cloned();
+        let kept = if is_declined { backlog(&repo, branch, *machine).cloned() } else { None };
         replace(&mut repo, branch, *machine, kept.map(|it| Backlog { is_declined, ..it }));
     }
     Ok(repos::save(context, &repo)?)

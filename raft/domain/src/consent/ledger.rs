@@ -261,8 +261,11 @@ impl TaskSources {
     pub(crate) fn missing_push(&self, trust: &Trust, machine: NodeId) -> Option<NodeId> {
         let (node, index) = self.own.approval?;
         let is_by_agent = self.own.reviews.get(&node) != Some(&index);
-        let authors = self.own.authors().filter(|_| is_by_agent);
-        [node].into_iter().chain(authors).find(|it| !self.own.may_push(trust, machine, *it, index))
+        let mut sources = alloc::vec![node];
+        if is_by_agent {
+            sources.extend(self.own.authors());
+        }
+        sources.into_iter().find(|it| !self.own.may_push(trust, machine, *it, index))
     }
 
     /// Returns the machine of the approval, if that lacks a machine's consent.
@@ -428,7 +431,10 @@ pub(crate) fn record_claim(context: &Context<'_>, work: &mut Workflow, by: &str)
 /// Returns a task's row in the index of sources, if the task may come to wait for consent.
 pub(crate) fn index_key(id: TaskId, work: &Workflow) -> Option<Vec<u8>> {
     let is_active = work.stage != Stage::Waiting && !work.stage.status().is_finished();
-    let ledger = work.consent.as_ref().filter(|_| is_active)?;
+    if !is_active {
+        return None;
+    }
+    let ledger = work.consent.as_ref()?;
     if matches!(work.stage, Stage::Ready | Stage::Merging)
         && ledger.declines.values().any(|index| *index > ledger.revision.0)
     {

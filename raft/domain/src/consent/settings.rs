@@ -329,7 +329,9 @@ pub(super) fn answer(
         let accepts = |node| backlog(&repo, node).is_none_or(|it| it.block(&trust, node).is_none());
         let can_work_continue = context.has(Rule::ConsentStopsOneMachine)
             && working_owners(context.state, &trust, &repo)?.into_iter().any(accepts);
-        if let Some(undo) = undo.filter(|_| trust.is_permanent(context.node) && !can_work_continue)
+        if let Some(undo) = undo
+            && trust.is_permanent(context.node)
+            && !can_work_continue
             && let Some(other) = repo.proposed.replace(Box::new(undo))
         {
             other.report_dropped(context, &repo, "proposed the earlier settings")?;

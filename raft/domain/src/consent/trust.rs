@@ -102,7 +102,13 @@ impl Trust {
 
     pub(super) fn inviter_of_temporary(&self, node: NodeId) -> Option<NodeId> {
         match self.members.get(&node) {
-            Some(member) => member.invited_by.filter(|_| member.temporary.is_some()),
+            Some(member) => {
+                if member.temporary.is_some() {
+                    member.invited_by
+                } else {
+                    None
+                }
+            }
             None => self.departure(node)?.invited_by,
         }
     }

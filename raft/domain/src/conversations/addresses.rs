@@ -86,7 +86,7 @@ fn on_machine(state: &dyn Read, address: &str) -> Result<Option<CallerRow>, Faul
 /// Returns the `NAME` of `NAME@MACHINE`, if the address names this machine.
 fn strip_machine<'a>(address: &'a str, machine: &str) -> Option<&'a str> {
     let (name, suffix) = address.split_at_checked(address.len().checked_sub(machine.len())?)?;
-    name.strip_suffix('@').filter(|_| suffix.eq_ignore_ascii_case(machine))
+    if suffix.eq_ignore_ascii_case(machine) { name.strip_suffix('@') } else { None }
 }
 
 /// Returns the holders of `NAME`, `NAME#2` and so on, in the order of their names.

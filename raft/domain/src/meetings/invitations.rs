@@ -258,7 +258,9 @@ pub(super) fn remove(
         members::remove(context.state, &meeting, who)?;
         seat::release(context, &mut meeting, &Named { id: who.clone(), name })?;
     }
-    if let Some(draft) = meeting.draft.as_mut().filter(|_| !removed.is_empty()) {
+    if let Some(draft) = meeting.draft.as_mut()
+        && !removed.is_empty()
+    {
         draft.approvers_version = draft.approvers_version.saturating_add(1);
         drafts::close_if_agreed(context, &mut meeting, by)?;
         MEETINGS.put(context.state, id, &meeting)?;

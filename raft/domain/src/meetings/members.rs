@@ -415,7 +415,7 @@ fn apply_mark(
             tables::MEETING_MEMBERS.put(context.state, key, &after)?;
         }
     }
-    if let Some(draft) = meeting.draft.as_mut().filter(|_| author) {
+    if author && let Some(draft) = meeting.draft.as_mut() {
         draft.delivered_stances = draft.delivered_stances.max(mark.stances.min(context.index));
         draft.delivered_missing |= draft.reminded_at.is_some() && mark.reminder == number;
     }

@@ -92,11 +92,14 @@ impl Rejection {
         };
         let subject = if field.is_none() { subject(message) } else { None };
         let is_conflict = matches!(self, Self::Conflict { .. });
-        let meeting = MeetingConflict::of(message)
-            .filter(|_| is_conflict && subject == Some(EntityKind::Meeting));
+        let meeting = if is_conflict && subject == Some(EntityKind::Meeting) {
+            MeetingConflict::of(message)
+        } else {
+            None
+        };
         let message = meeting.map_or(message, |(_, rest)| rest);
         let is_stored_text = is_conflict || matches!(self, Self::Full { .. });
-        let sentence = task_sentence(message).filter(|_| is_stored_text);
+        let sentence = if is_stored_text { task_sentence(message) } else { None };
         Parts {
             subject,
             field: field.map(String::from),

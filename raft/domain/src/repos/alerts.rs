@@ -233,7 +233,10 @@ fn refusals(state: &dyn Read, repo: &Repository) -> Result<Vec<Alert>, Fault> {
         let Some(work) = task.work.filter(|work| work.repo() == Some(&repo.id)) else { continue };
         let why =
             work.attention_reason.as_ref().filter(|it| it.cause() == Some(Cause::PushRefused));
-        let Some(why) = why.filter(|_| work.can_be_requeued()) else { continue };
+        let Some(why) = why else { continue };
+        if !work.can_be_requeued() {
+            continue;
+        }
         // Sizes, commit ids, paths and the branches of pull requests differ from push to push.
         let varies = |letter: char| letter.is_ascii_digit() || letter == '/';
         let cause: String = why.split_whitespace().filter(|word| !word.contains(varies)).collect();

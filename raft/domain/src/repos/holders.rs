@@ -336,9 +336,12 @@ pub(crate) fn detach_offer(context: &mut Context<'_>, project: &str) -> Result<(
 /// Removes the holders whose offers were withdrawn, once no kept task needs their commits.
 pub(crate) fn release_unused(context: &mut Context<'_>, id: &RepoId) -> Result<(), Fault> {
     let has_tasks = tasks_of(context.state, id).next().transpose()?.is_some();
-    let Some(mut repo) = repository(context.state, id)?.filter(|_| !has_tasks) else {
+    let Some(mut repo) = repository(context.state, id)? else {
         return Ok(());
     };
+    if has_tasks {
+        return Ok(());
+    }
     repo.holders.retain(|it| it.is_added || it.is_copy.is_some() || !it.offers.is_empty());
     save(context, &repo)
 }

@@ -29,9 +29,12 @@ pub fn other_origin(
 ) -> Result<Option<String>, Fault> {
     let Some(address) = address.filter(|address| !address.is_empty()) else { return Ok(None) };
     let Some(recorded) = &repo.origin else { return disagreement(state, repo) };
-    let Some(first) = recorded.first().filter(|_| recorded.iter().all(|it| it != address)) else {
+    let Some(first) = recorded.first() else {
         return Ok(None);
     };
+    if !recorded.iter().all(|it| it != address) {
+        return Ok(None);
+    }
     Ok(Some(format!(
         "the clone on {} has the origin {address} instead of {first}, so that machine neither \
          follows origin nor pushes to it. In that clone, run `git remote set-url origin URL`, and \

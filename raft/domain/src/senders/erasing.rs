@@ -154,9 +154,12 @@ fn author_machine(state: &dyn Read, task: &Task) -> Result<Option<NodeId>, Fault
 /// Tells a task's author and approvers that another person has purged it. For an agent's task, the
 /// owner of its machine is told.
 pub(crate) fn tell_of_purge(context: &mut Context<'_>, task: &Task) -> Result<(), Fault> {
-    let Some(caller) = context.caller.filter(|_| context.has(Rule::ErasingNeedsTrust)) else {
+    let Some(caller) = context.caller else {
         return Ok(());
     };
+    if !context.has(Rule::ErasingNeedsTrust) {
+        return Ok(());
+    }
     let mut told = Vec::from([task.created_by.clone()]);
     if let Some(node) = author_machine(context.state, task)? {
         told.extend(cluster::owner_of(context.state, node)?);

@@ -187,7 +187,10 @@ pub(super) fn check_retry(state: &dyn Read, update: &TaskUpdate) -> Result<(), C
     let resumes = update.task.work.as_ref().is_some_and(|before| !before.blocks_schedule())
         && (update.work.blocks_schedule() || has_budget_again)
         && update.work.stage != Stage::Merging;
-    let Some(id) = update.task.scheduled_by.filter(|_| resumes) else { return Ok(()) };
+    if !resumes {
+        return Ok(());
+    }
+    let Some(id) = update.task.scheduled_by else { return Ok(()) };
     let task = lookup::task(state, id)?;
     Ok(task.as_ref().and_then(Task::live_schedule).map_or(Ok(()), |it| check_free(id, it))?)
 }

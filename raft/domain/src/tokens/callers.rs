@@ -35,7 +35,7 @@ pub fn token_of(id: &str) -> Option<&str> {
 
 /// Like [`token_of`], for a command: before state version 11, such an id has no special meaning.
 pub(crate) fn token_at_version(version: u32, id: &str) -> Option<&str> {
-    token_of(id).filter(|_| Rule::AgentsHaveTokens.holds_at(version))
+    if Rule::AgentsHaveTokens.holds_at(version) { token_of(id) } else { None }
 }
 
 /// Returns the agents of a token that are not offline. They are named `NAME`, `NAME#2` and so on.

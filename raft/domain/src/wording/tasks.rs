@@ -120,7 +120,9 @@ impl TaskNotification<'_> {
 
     /// Returns a paragraph that sets what nexus has verified apart from the owner's own words.
     fn check_paragraph(&self, check: Option<&Check>) -> String {
-        if let Some(code) = self.work.code.as_ref().filter(|_| self.work.started.is_none()) {
+        if let Some(code) = self.work.code.as_ref()
+            && self.work.started.is_none()
+        {
             return pushed_paragraph(self.task.id, code);
         }
         let outcome = match (check, self.work.repo()) {

@@ -116,7 +116,7 @@ impl Tally {
         for action in for_someone {
             let is_for_owner =
                 [Action::Claim, Action::Renew, Action::Submit, Action::Release].contains(&action);
-            let asked = work.promise.as_ref().filter(|_| action == Action::Decline);
+            let asked = if action == Action::Decline { work.promise.as_ref() } else { None };
             let named = asked.map(|it| &it.by).or(work.owner.as_ref().filter(|_| is_for_owner));
             // An agent's token may lack a permission, which the list does not promise.
             if let Some(by) = named.filter(|id| nexus_domain::tokens::token_of(id).is_none())

@@ -316,9 +316,12 @@ impl Trust {
         // A removed node gets only as far as the refusal that says so. It may have the key of a
         // former authority, so its certificate proves nothing about a node that was never admitted.
         let refusal = directory.admit(subject.node, &subject.spki, Lane::Log).err();
-        let Some(refusal) = refusal.filter(|_| directory.may_have_left(subject.node)) else {
+        let Some(refusal) = refusal else {
             return Err(error);
         };
+        if !directory.may_have_left(subject.node) {
+            return Err(error);
+        }
         match check(&directory.former_roots()) {
             Ok(()) => Ok(subject),
             Err(_too_old) => Err(refuse(refusal.text)),

@@ -90,7 +90,7 @@ impl Client {
         let value = self.records().last_value;
         let (op, command) = self.draw_write(value);
         let has_own_id = self.random.random();
-        let id = Some(format!("w{value}")).filter(|_| has_own_id);
+        let id = if has_own_id { Some(format!("w{value}")) } else { None };
         let request = Request { actor: self.actor(), id, command };
         let pending = self.shared.history.begin(self.number, op);
         let write = Write { value, pending, request: request.clone(), has_own_id, is_retry: false };

@@ -15,7 +15,7 @@ pub(super) async fn attempt(machine: &Machine, assignment: Assignment) -> Result
     // After sleeping, this node may not know yet that the task was reassigned.
     let fresh = Box::pin(machine.host.node.cluster.read(|view| Board::read(view))).await;
     let Ok(fresh) = fresh else { return Ok(()) };
-    let current = fresh.value.work_of(assignment).filter(|_| fresh.stale.is_none());
+    let current = if fresh.stale.is_none() { fresh.value.work_of(assignment) } else { None };
     let (Some(work), Some(head)) = (current, fresh.value.head()) else { return Ok(()) };
     let code = work.code.as_ref().unwrap();
 

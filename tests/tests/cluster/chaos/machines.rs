@@ -156,7 +156,7 @@ impl Machines {
         let leader = wait::until("a leader", TIMEOUT, async || {
             let status = self.node(0).http().get("/api/cluster").await;
             let status = status.map_err(|error| error.to_string())?;
-            let leader = status["leader"].as_str().filter(|_| status["stale"] != true);
+            let leader = if status["stale"] != true { status["leader"].as_str() } else { None };
             leader.map(str::to_owned).ok_or_else(|| format!("{status:#}"))
         })
         .await;

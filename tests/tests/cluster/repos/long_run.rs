@@ -94,7 +94,9 @@ impl Run {
         let request = format!("add-{}", self.entries.len());
         self.team.agent.set_script(&title, &plan.script());
         let mut input = json!({"title": title, "criteria": ["it works"], "project": PROJECT});
-        if let Some(previous) = self.entries.last().filter(|_| plan.needs_previous()) {
+        if let Some(previous) = self.entries.last()
+            && plan.needs_previous()
+        {
             input["depends_on"] = json!([previous.id]);
         }
         let http = self.team.available().node.http();

@@ -175,7 +175,10 @@ impl Replica {
                 branches.push(name.as_str());
             }
         }
-        if let Some((_, head)) = log.target.as_ref().filter(|_| has_heads && !branches.is_empty()) {
+        if let Some((_, head)) = log.target.as_ref()
+            && has_heads
+            && !branches.is_empty()
+        {
             let merged = format!("--merged={head}");
             let list = ["for-each-ref", "--format=%(refname)", &merged, BRANCHES];
             let merged = self.git().text(&list)?;
@@ -242,7 +245,7 @@ fn is_released(log: &LoggedRefs, refs: &Refs, name: &str) -> bool {
         return log.covers(name)
             && refs.get(&format!("{TASK_REFS}{task}/landed")) == refs.get(name);
     }
-    let branch = name.strip_prefix(BRANCHES).filter(|_| log.target.is_some());
+    let branch = if log.target.is_some() { name.strip_prefix(BRANCHES) } else { None };
     branch.is_some_and(|branch| refs.contains_key(&format!("{LOGGED_BRANCHES}{branch}")))
 }
 

@@ -89,7 +89,7 @@ impl Workspace {
     /// that result `is_empty`, because no commit has the message then.
     pub(super) fn finish_draft(&self, tree: &str, is_empty: bool) -> Result<(), GitError> {
         let Draft { message, mut one_sided, .. } = self.draft()?;
-        let message = message.filter(|_| is_empty);
+        let message = if is_empty { message } else { None };
         if one_sided.is_empty() && message.is_none() {
             return self.private.delete(Record::Draft);
         }

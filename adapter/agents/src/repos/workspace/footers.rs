@@ -20,7 +20,7 @@ impl Footers {
         for (at, line) in lines.into_iter().enumerate() {
             // A subject such as "fix: tax" looks like a trailer.
             let begins = at > 0 && (is_breaking(line) || is_credit(line) || closing.contains(&at));
-            let open = found.last_mut().filter(|_| is_in_footer && !begins);
+            let open = if is_in_footer && !begins { found.last_mut() } else { None };
             if let Some(footer) = open.filter(|it| is_breaking(it) || is_indented(line)) {
                 footer.extend(["\n", line]);
                 continue;

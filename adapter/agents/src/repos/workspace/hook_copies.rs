@@ -79,9 +79,15 @@ impl Workspace {
     }
 
     fn same_script(&self, link: &Path, folder: &Path) -> Option<PathBuf> {
-        let real = link.canonicalize().ok().filter(|_| link.is_symlink())?;
+        let real = link.canonicalize().ok()?;
+        if !link.is_symlink() {
+            return None;
+        }
         let name = real.strip_prefix(self.owner.root()).ok()?;
-        let own = Some(folder.join(name)).filter(|_| files::has_real_parents(folder, name))?;
+        let own = Some(folder.join(name))?;
+        if !files::has_real_parents(folder, name) {
+            return None;
+        }
         // git skips a hook that is not executable.
         let read = |path: &Path| {
             let is_executable = path.symlink_metadata().ok()?.permissions().mode() & 0o100 != 0;

@@ -110,7 +110,9 @@ impl Workspace {
         // The owner's checkout may be older than the commit that ignores a file.
         let rest: Vec<&PathBuf> =
             matching.into_iter().filter(|name| !found.contains(*name)).collect();
-        if let Some(tip) = tip.filter(|_| !rest.is_empty()) {
+        if let Some(tip) = tip
+            && !rest.is_empty()
+        {
             found.extend(self.ignored_at(&tip, &rest)?);
         }
         Ok(found)

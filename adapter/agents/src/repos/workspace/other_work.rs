@@ -128,7 +128,7 @@ impl Workspace {
             }
         }
         if let Some(name) = lines(HEAD_LINE).next() {
-            let branch = name.strip_prefix(BRANCHES).filter(|_| is_valid(name));
+            let branch = if is_valid(name) { name.strip_prefix(BRANCHES) } else { None };
             agent
                 .set_head(branch, &history.head)
                 .or_else(|_| agent.set_head(None, &history.head))?;

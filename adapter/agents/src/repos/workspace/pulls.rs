@@ -64,9 +64,12 @@ impl Workspace {
         history: &History,
         base: &CommitId,
     ) -> Result<Option<Pulled>, GitError> {
-        let Some(git) = history.git.as_ref().filter(|_| self.has_fetched()) else {
+        let Some(git) = history.git.as_ref() else {
             return Ok(None);
         };
+        if !self.has_fetched() {
+            return Ok(None);
+        }
         let default = self.replica.target()?.map(|(name, _)| name);
         let Some(target) = self.target.clone().or(default) else { return Ok(None) };
         let name = format!("{FETCHED}/{target}");

@@ -229,7 +229,10 @@ pub(super) fn fingerprints(root: &Path, names: &BTreeSet<PathBuf>) -> Vec<u8> {
 /// Returns a file's size and time, a space, and its name.
 fn fingerprint(root: &Path, name: &Path) -> Option<Vec<u8>> {
     let file = root.join(name).symlink_metadata().ok();
-    let file = file.filter(|_| files::has_real_parents(root, name))?;
+    let file = file?;
+    if !files::has_real_parents(root, name) {
+        return None;
+    }
     let stamp = format!("{}:{}.{} ", file.len(), file.mtime(), file.mtime_nsec());
     Some([stamp.as_bytes(), name.as_os_str().as_bytes()].concat())
 }

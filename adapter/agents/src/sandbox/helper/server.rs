@@ -46,7 +46,7 @@ impl Server {
     /// Returns the failure of a service, if commands fail with it.
     fn service_failure(&self) -> Option<Failure> {
         let mut services = nexus_rt::lock(self.services.wait());
-        services.failure().filter(|_| self.inside.requires_services).cloned()
+        if self.inside.requires_services { services.failure().cloned() } else { None }
     }
 }
 
@@ -182,7 +182,7 @@ fn run_command(
     };
     drop((command, errors));
     // The reader of an agent's command waits for the end of its output.
-    let report = Some(report).filter(|_| server.inside.requires_services);
+    let report = if server.inside.requires_services { Some(report) } else { None };
     let group = Pid::from_child(&child);
     let has_exited = &AtomicBool::new(false);
     thread::scope(|scope| {

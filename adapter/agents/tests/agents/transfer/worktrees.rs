@@ -183,7 +183,7 @@ fn abandoned_work_gives_up_the_name_of_the_branch() {
         let folder = machines.repository("pot");
         let tree = worktree(&machines, "task");
         let accepted = run_task((&machines, &folder), "other", &[], "whole\n").revision;
-        let accepted = accepted.filter(|_| has_commit);
+        let accepted = if has_commit { accepted } else { None };
         tree.prepare(&folder, &[]).unwrap();
         write(&tree.folder.join("cart.txt"), "half\n");
         tree.remove(&FinalTip::Elsewhere(accepted.clone().map(CommitId))).unwrap();

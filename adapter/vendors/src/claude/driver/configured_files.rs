@@ -34,7 +34,9 @@ pub(super) fn of_settings(sandbox: &TaskSandbox) -> Vec<PathBuf> {
 pub(super) fn imported(sandbox: &TaskSandbox) -> Vec<PathBuf> {
     let mut pending = vec![sandbox.agent_home.join("CLAUDE.md")];
     let mut found = Vec::new();
-    while let Some(file) = pending.pop().filter(|_| found.len() < IMPORTS_MAX) {
+    while let Some(file) = pending.pop()
+        && found.len() < IMPORTS_MAX
+    {
         let text = fs::read_to_string(&file).unwrap_or_default();
         let real = file.canonicalize().unwrap_or(file);
         let names = text.split_whitespace().filter_map(|word| word.strip_prefix('@'));

@@ -67,7 +67,9 @@ pub(super) fn subagents(project: &ProjectInstructions) -> Option<String> {
                 .map(|it| it.trim_matches([' ', '-', '"']))
                 .filter(|it| !it.is_empty())
                 .collect();
-            if let Some(fields) = agent.as_object_mut().filter(|_| !tools.is_empty()) {
+            if let Some(fields) = agent.as_object_mut()
+                && !tools.is_empty()
+            {
                 fields.insert("tools".to_owned(), json!(tools));
             }
             agents.insert(name, agent);

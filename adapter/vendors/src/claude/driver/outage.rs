@@ -21,7 +21,7 @@ impl OutageDetector {
             ("rate_limit_event", _) => {
                 let is_rejected = text_at(line, "/rate_limit_info/status") == "rejected";
                 let resets_at = line.pointer("/rate_limit_info/resetsAt").and_then(Value::as_u64);
-                self.resets_at = resets_at.filter(|_| is_rejected);
+                self.resets_at = if is_rejected { resets_at } else { None };
                 None
             }
             _ if is_subagent => None,

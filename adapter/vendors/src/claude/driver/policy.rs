@@ -83,7 +83,7 @@ impl Policy {
     /// Returns deny rules for the data folder. They also cover searches and `@file` mentions.
     fn data_rules(&self) -> Vec<String> {
         let mut paths = self.confinement.hidden_paths();
-        let processes = nexus_rt::platform::PROCESS_FOLDER.filter(|_| !paths.is_empty());
+        let processes = if paths.is_empty() { None } else { nexus_rt::platform::PROCESS_FOLDER };
         paths.splice(..0, processes.map(PathBuf::from));
         paths.extend(self.confinement.built_in.iter().flat_map(|rules| rules.secrets.clone()));
         paths.iter().flat_map(|path| path_rules("Read", path)).collect()

@@ -49,7 +49,7 @@ impl Protocol for OutputParser {
     fn on_line(&mut self, line: &Value) -> Vec<Event> {
         // Codex's field names match those of `Usage`.
         let usage = line.get("usage").and_then(|usage| Usage::deserialize(usage).ok());
-        let error = line.get("error").filter(|_| text_at(line, "/type") == "turn.failed");
+        let error = if text_at(line, "/type") == "turn.failed" { line.get("error") } else { None };
         let outage = error.and_then(|error| outage::event(error, None));
         usage.map(Event::Usage).into_iter().chain(outage).chain(read(line)).collect()
     }

@@ -61,7 +61,8 @@ impl AppServerTurn {
         if method == "turn/completed" && self.waits_for_subagents {
             return self.continue_or_end();
         }
-        let step = tool(params.get("item"), Phase::Note).filter(|_| method == "item/started");
+        let step =
+            if method == "item/started" { tool(params.get("item"), Phase::Note) } else { None };
         match step.filter(|_| !self.is_shared) {
             Some(Event::Tool { phase, text, counts }) => {
                 vec![Event::Tool { phase, text: format!("subagent: {text}"), counts }]
@@ -137,7 +138,10 @@ impl AppServerTurn {
         let tokens = count_at(params, "/tokenUsage/total/totalTokens");
         let is_new = std::mem::replace(&mut self.tokens, tokens) != tokens;
         let is_own = !self.turn.is_empty() && text_at(params, "/turnId") == self.turn;
-        let last = params.pointer("/tokenUsage/last").filter(|_| is_new && is_own)?;
+        let last = params.pointer("/tokenUsage/last")?;
+        if !is_new || !is_own {
+            return None;
+        }
         Some(Event::Usage(Usage {
             input_tokens: count_at(last, "/inputTokens"),
             cached_input_tokens: count_at(last, "/cachedInputTokens"),

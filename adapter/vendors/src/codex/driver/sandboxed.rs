@@ -73,7 +73,10 @@ fn configured_files(sandbox: &TaskSandbox) -> Vec<PathBuf> {
 /// Returns the binary behind npm's launcher, which an agent's `pkill node` would end.
 fn native_binary(program: &Path) -> Option<PathBuf> {
     let launcher = program.canonicalize().ok()?;
-    let package = launcher.ancestors().nth(2).filter(|_| launcher.ends_with("bin/codex.js"))?;
+    let package = launcher.ancestors().nth(2)?;
+    if !launcher.ends_with("bin/codex.js") {
+        return None;
+    }
     let scopes = [package.join("node_modules/@openai"), package.parent()?.to_owned()];
     let targets = scopes.into_iter().flat_map(entries).flat_map(|it| entries(it.join("vendor")));
     targets.map(|target| target.join("bin/codex")).find(|binary| binary.is_file())

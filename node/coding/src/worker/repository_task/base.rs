@@ -109,7 +109,10 @@ impl RepositoryTasks {
         let origins = &self.repos.origins;
         let note = origins.follow(repo, attempt.branch()).await;
         let is_unknown = target_of(cluster, repo, attempt.branch()).is_err();
-        let Some(branch) = attempt.branch().filter(|_| is_unknown) else { return Ok(note) };
+        if !is_unknown {
+            return Ok(note);
+        }
+        let Some(branch) = attempt.branch() else { return Ok(note) };
         // An unreachable origin does not show that the branch is missing.
         if !matches!(origins.fetch_branch(repo, branch).await, Ok(None)) {
             let why = note.unwrap_or_default();
@@ -177,7 +180,7 @@ impl RepositoryTasks {
         let pull = open_pull_request(code).map(|pull| (None, &pull.tip));
         let is_in_pull = pull.is_some() && task.stage() == Stage::Done;
         let own = code.base.as_ref().zip(code.result.as_ref());
-        let own = own.filter(|_| code.has_changes() && !is_in_pull);
+        let own = if code.has_changes() && !is_in_pull { own } else { None };
         let parts = [pull, own.map(|(base, result)| (Some(base.commit.clone()), result))];
         let mut changes = Vec::new();
         for part in parts {

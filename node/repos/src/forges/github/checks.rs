@@ -52,9 +52,12 @@ impl GitHub {
     /// Drops the runs that a later one has replaced. Two workflows may have jobs of the same name.
     fn latest(&self, mut runs: Vec<Value>) -> ForgeResult<Vec<Value>> {
         let names = BTreeSet::from_iter(runs.iter().map(|run| text(run, "/name")));
-        let Some(first) = runs.first().filter(|_| names.len() < runs.len()) else {
+        let Some(first) = runs.first() else {
             return Ok(runs);
         };
+        if names.len() >= runs.len() {
+            return Ok(runs);
+        }
         let query = format!("actions/runs?head_sha={}", encoded(text(first, "/head_sha")));
         let workflows = match self.0.list(&query, "/workflow_runs") {
             Err(ForgeError::Refused { status: 403 | 404, .. }) => Vec::new(),

@@ -136,7 +136,9 @@ impl Folder {
             let mut files = Vec::new();
             let mut seen = 0;
             let mut queue = VecDeque::from([String::new()]);
-            while let Some(parent) = queue.pop_front().filter(|_| seen < ENTRIES_MAX) {
+            while let Some(parent) = queue.pop_front()
+                && seen < ENTRIES_MAX
+            {
                 for (name, is_folder) in self.entries(&parent) {
                     seen += 1;
                     let path = join(&parent, &name);

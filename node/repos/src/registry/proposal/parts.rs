@@ -124,7 +124,7 @@ impl Project<'_> {
             Language::Python => return self.python(&job, is_member),
             Language::JavaScript => {
                 let is_tested = |it: &Folder| is_below(it, folder) && scripts::has_test(it);
-                let members = members.filter(|_| below.iter().any(is_tested));
+                let members = if below.iter().any(is_tested) { members } else { None };
                 let own = scripts::default_test(ecosystem.tool, folder);
                 let default = if scripts::has_test(folder) { own } else { members.or(own) };
                 (scripts::from_workflows(ecosystem.tool, folder, workflows), default)
@@ -174,13 +174,15 @@ impl Project<'_> {
         };
         let default = python::default_test(folder);
         let mut needs_pytest = false;
-        if let Some(default) = default.filter(|_| commands.check.is_empty()) {
+        if let Some(default) = default
+            && commands.check.is_empty()
+        {
             let prefix = if ecosystem.tool == "pip" { ".venv/bin/" } else { &run };
             let used = job.runs.iter().map(|(test, args)| with_arguments(test.command, args));
             let mut tests = Vec::from_iter(used);
-            let target = self.target_command(&run).filter(|_| tests.is_empty());
+            let target = if tests.is_empty() { self.target_command(&run) } else { None };
             tests.extend(tests.is_empty().then_some(default));
-            let recipe = self.target.filter(|_| target.is_some()).map(|it| &it.recipe);
+            let recipe = if target.is_some() { self.target.map(|it| &it.recipe) } else { None };
             needs_pytest = tests.iter().chain(recipe).any(|it| it.contains("pytest"));
             // Otherwise a run of the tests leaves `__pycache__` folders for the commit. The
             // sample names match the usual patterns, whose brackets `ignores` takes literally.
@@ -195,8 +197,12 @@ impl Project<'_> {
         }
         if ecosystem.tool != "pixi" {
             // The job that runs `make test` also shows what to install.
-            let mut jobs = workflows.jobs(folder).filter(|_| job.runs.is_empty());
-            let other = jobs.find(|job| job.iter().any(|it| it.essence().get(1) == Some(&"test")));
+            let other = if job.runs.is_empty() {
+                let mut jobs = workflows.jobs(folder);
+                jobs.find(|job| job.iter().any(|it| it.essence().get(1) == Some(&"test")))
+            } else {
+                None
+            };
             let installs = other.as_ref().unwrap_or(&job.commands);
             let dependencies = Dependencies::select(folder, installs, needs_pytest);
             commands.setup = dependencies.setup(ecosystem, is_member);

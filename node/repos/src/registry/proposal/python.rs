@@ -271,9 +271,13 @@ impl<'a> Dependencies<'a> {
         let mut pending = Vec::from_iter(names);
         let mut seen = BTreeSet::new();
         let mut requirements = Vec::new();
-        while let Some(name) = pending.pop().filter(|_| seen.len() < GROUPS_MAX) {
+        while let Some(name) = pending.pop()
+            && seen.len() < GROUPS_MAX
+        {
             let group = at(&self.manifest, "/dependency-groups").get(name);
-            if let Some(group) = group.filter(|_| seen.insert(name)) {
+            if let Some(group) = group
+                && seen.insert(name)
+            {
                 requirements.extend(strings(group).map(str::to_owned));
                 pending.extend(items(group).filter_map(|it| it.get("include-group")?.as_str()));
             }

@@ -92,7 +92,8 @@ pub(super) fn pixi(pixi: &Ecosystem, folder: &Folder, workflows: &Workflows) -> 
     let lookup = |environment: &Value, table: &str, name: &str| {
         let features = strings(environment).chain(strings(at(environment, "/features")));
         let features = features.filter_map(|it| at(manifest, "/feature").get(it));
-        let base = Some(manifest).filter(|_| at(environment, "/no-default-feature") != true);
+        let base =
+            if at(environment, "/no-default-feature") != true { Some(manifest) } else { None };
         features.chain(base).find_map(|it| it.get(table)?.get(name)).map(Value::to_string)
     };
     let has_task =

@@ -68,7 +68,9 @@ fn full_recipe(find: &dyn Fn(&str) -> Option<Rule>) -> String {
     let mut pending = vec!["test".to_owned()];
     let mut seen = BTreeSet::new();
     let mut recipe = Vec::new();
-    while let Some(name) = pending.pop().filter(|_| seen.len() < TARGETS_MAX) {
+    while let Some(name) = pending.pop()
+        && seen.len() < TARGETS_MAX
+    {
         if let Some((needed, commands)) = seen.insert(name.clone()).then(|| find(&name)).flatten() {
             pending.extend(needed);
             recipe.extend(commands);
@@ -81,7 +83,10 @@ fn full_recipe(find: &dyn Fn(&str) -> Option<Rule>) -> String {
 fn rule(text: &str, name: &str) -> Option<Rule> {
     let mut lines = text.lines();
     let header = lines.find_map(|line| {
-        let (targets, rest) = line.split_once(':').filter(|_| !line.starts_with([' ', '\t']))?;
+        let (targets, rest) = line.split_once(':')?;
+        if line.starts_with([' ', '\t']) {
+            return None;
+        }
         let mut words = targets.trim_start_matches('@').split_whitespace();
         // A recipe of just can be called alone only if its parameters are optional.
         let is_named =

@@ -136,7 +136,7 @@ pub(super) fn parse_script(mut folder: String, script: &str) -> Vec<Command> {
             break;
         }
         let is_simple = !line.contains(['$', '`', '|', ';', '&', '<', '>', '\0']);
-        let words = shlex::split(line).filter(|_| is_simple && !is_refused(line));
+        let words = if is_simple && !is_refused(line) { shlex::split(line) } else { None };
         if first == "cd" {
             let Some(next) = words.and_then(|it| resolve(&folder, it.get(1)?)) else { break };
             folder = next;
@@ -219,7 +219,7 @@ impl Command {
         let values = self.words.iter().zip(next).filter_map(|(word, next)| {
             let (flag, value) =
                 word.split_once('=').map_or((&**word, next), |it| (it.0, Some(it.1)));
-            value.filter(|_| flags.split(' ').any(|it| it == flag))
+            if flags.split(' ').any(|it| it == flag) { value } else { None }
         });
         values.collect()
     }

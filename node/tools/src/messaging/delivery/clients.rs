@@ -147,7 +147,10 @@ impl Delivery {
                 continue;
             }
             let is_silent = now.saturating_sub(client.last_event_at) >= STATUS_CHECK_MILLIS;
-            let Some(file) = client.status.filter(|_| is_working && is_silent) else { continue };
+            let Some(file) = client.status else { continue };
+            if !is_working || !is_silent {
+                continue;
+            }
             if file.is_working().await == Some(false) {
                 self.abort_turn(&id);
                 self.wake(&id);

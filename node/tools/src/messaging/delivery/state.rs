@@ -310,7 +310,7 @@ impl DeliveryState {
 
     /// Returns the kind of the live waiter, if any.
     pub(super) fn waits(&self, now: u64) -> Option<WaitKind> {
-        self.waiter.as_ref().filter(|_| self.has_waiter(now)).map(|waiter| waiter.kind)
+        if self.has_waiter(now) { self.waiter.as_ref().map(|waiter| waiter.kind) } else { None }
     }
 
     /// Removes a waiter that has timed out. Returns whether there was one.

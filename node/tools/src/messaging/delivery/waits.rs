@@ -119,7 +119,7 @@ impl Delivery {
 
     /// Returns the conversation that a waiter currently serves.
     fn conversation_of(&self, call: &WaitCall, given: &str) -> String {
-        let process = call.process.as_ref().filter(|_| call.kind == WaitKind::Monitor);
+        let process = if call.kind == WaitKind::Monitor { call.process.as_ref() } else { None };
         let current = process.and_then(|process| self.presence.conversation_of_process(process));
         current.unwrap_or_else(|| given.to_owned())
     }
@@ -127,7 +127,7 @@ impl Delivery {
     /// Returns whether the waiter's agent has left this conversation for another one.
     fn is_replaced(&self, id: &str, call: &WaitCall) -> bool {
         let is_single = clients::has_one_session_per_process(call.client);
-        let process = call.process.as_deref().filter(|_| is_single);
+        let process = if is_single { call.process.as_deref() } else { None };
         let current = process.and_then(|process| self.presence.conversation_of_process(process));
         current.is_some_and(|current| current != id)
     }

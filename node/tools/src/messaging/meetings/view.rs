@@ -88,7 +88,7 @@ fn waiting(found: &View, turn: &Turn, machines: &Machines) -> Option<Waiting> {
             Step::Stances { .. } => Contribution::Stance,
         },
         why,
-        failure: turn.member.failure.clone().filter(|_| why == Delay::Failed),
+        failure: if why == Delay::Failed { turn.member.failure.clone() } else { None },
         retrying: why == Delay::Thinking && turn.member.paused.is_some(),
     })
 }

@@ -27,7 +27,10 @@ pub(super) fn review(
     let mut below = Below::default();
     let has_result =
         work.stage == Stage::Review && work.code.as_ref().is_some_and(CodeChange::has_changes);
-    let Some(land) = land.filter(|_| has_result) else { return Ok(below) };
+    if !has_result {
+        return Ok(below);
+    }
+    let Some(land) = land else { return Ok(below) };
     let mut unlanded = tasks::unlanded_below(state, work)?;
     if land != LandMode::Branch {
         unlanded.retain(|task| task.stage() == Stage::Done && !task.has_open_pull_request());

@@ -227,7 +227,8 @@ async fn show(context: &Context, worker: &Worker, call: &Call<'_>, id: TaskId) -
     let marks = context.marks(call, &fresh);
     let missing = || errors::not_found_as_of(&marks, "taskId", &format!("task {id}"), LISTING);
     let mut output = fresh.value.ok_or_else(missing)?;
-    if let Some(task) = output.task.as_mut().filter(|_| marks.stale == Some(true))
+    if let Some(task) = output.task.as_mut()
+        && marks.stale == Some(true)
         && let Some(work) = &mut task.board
         && let Some(reason) = waiting::without_quorum(work, worker.has_unsubmitted_result(id))
     {

@@ -104,9 +104,12 @@ impl<'a> BoardView<'a> {
 
     /// Returns whether a task's agent waits for an approval.
     pub(super) fn is_asking(&self, work: &Workflow) -> Result<bool, Fault> {
-        let Some(owner) = work.owner.as_ref().filter(|_| work.stage == Stage::InProgress) else {
+        let Some(owner) = work.owner.as_ref() else {
             return Ok(false);
         };
+        if work.stage != Stage::InProgress {
+            return Ok(false);
+        }
         if let Some(asking) = self.asking.get() {
             return Ok(asking.contains(owner));
         }
@@ -189,7 +192,7 @@ impl StuckTasks {
         let known = self.reasons.iter().find(|(known, _)| *known == settings);
         // A parent or a schedule may hold a task back for a reason that comes first.
         let stands_alone = work.parent.is_none() && task.scheduled_by.is_none();
-        if let Some((_, wait)) = known.filter(|_| stands_alone) {
+        if stands_alone && let Some((_, wait)) = known {
             return Ok(Some(wait.clone()));
         }
         let wait = waiting::reason(state, task, work)?;

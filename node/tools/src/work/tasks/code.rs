@@ -37,7 +37,7 @@ pub(super) fn code(state: &dyn Read, task: &Task, work: &Workflow) -> Result<Opt
     let Some(row) = &work.code else { return Ok(None) };
     let repo = repos::repository(state, &row.repo)?.unwrap_or_default();
     // The task of an offer does not land, even if its history is that of an added repository.
-    let own = repo.target.as_ref().filter(|_| work.repo().is_some());
+    let own = if work.repo().is_some() { repo.target.as_ref() } else { None };
     let target = own.map(|own| work.branch().unwrap_or(&own.branch).to_owned());
     let queue = repo.target_for(work.branch()).map(|target| target.queue).unwrap_or_default();
     let position = if row.hold.is_some() { None } else { tasks_ahead(state, &queue, task.id)? };
@@ -74,8 +74,8 @@ pub(super) fn code(state: &dyn Read, task: &Task, work: &Workflow) -> Result<Opt
         checkpoint_at: row.checkpoint_at.map(time::text),
         check: None,
         queue_position: position.map(|index| to_u64(index).saturating_add(1)),
-        landed: row.landed.clone().filter(|_| !row.is_dropped()).map(String::from),
-        dropped: row.landed.clone().filter(|_| row.is_dropped()).map(String::from),
+        landed: if row.is_dropped() { None } else { row.landed.clone().map(String::from) },
+        dropped: if row.is_dropped() { row.landed.clone().map(String::from) } else { None },
         pull_request: row.pull_request.clone(),
         pull_request_state: row.pull.as_ref().map(|pull| match pull.state {
             tasks::PullRequestState::Open => PullRequestState::Open,

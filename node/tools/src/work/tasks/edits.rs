@@ -24,7 +24,7 @@ pub(super) async fn run(
     mut input: BoardInput,
 ) -> ToolResult {
     let did = if input.action == Action::Edit { "Edited" } else { "Commented on" };
-    let file = input.file.clone().filter(|_| input.action == Action::Comment);
+    let file = if input.action == Action::Comment { input.file.clone() } else { None };
     let known = context.read(|view| tasks::task(view, task)).await?.value;
     let is_start = input.action == Action::Start;
     if is_start && input.owner.is_none() && placement(&input).is_none() {

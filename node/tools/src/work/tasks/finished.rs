@@ -22,7 +22,7 @@ pub(super) struct Recent {
 /// Returns the recently finished tasks of a status.
 pub(super) fn recent(state: &dyn Read, status: TaskStatus) -> Result<Recent, Fault> {
     let Page { mut tasks, more } = tasks::list(state, Some(status), None, TASKS_LIST_MAX)?;
-    let rest_before = tasks.last().filter(|_| more).map(|task| task.id);
+    let rest_before = if more { tasks.last().map(|task| task.id) } else { None };
     if more && status == TaskStatus::Completed {
         // No person has an empty id, so this summary leaves out nothing.
         tasks.extend(visits::summary(state, "", 0)?.tasks);

@@ -65,7 +65,10 @@ impl Filter {
                 Some(Kind::Blocked) => Standing::of(state, row)?.is_blocked(),
                 Some(Kind::Schedule) => row.live_schedule().is_some(),
             };
-        let Some(wanted) = self.owner.as_ref().filter(|_| is_match) else { return Ok(is_match) };
+        if !is_match {
+            return Ok(is_match);
+        }
+        let Some(wanted) = self.owner.as_ref() else { return Ok(is_match) };
         let Some(owner) = owner(row) else { return Ok(false) };
         if owner == *wanted || row.work.is_some() {
             return Ok(owner == *wanted);
@@ -295,7 +298,7 @@ fn list_schedules(
     let has_more = rows.len() > limit;
     rows.truncate(limit);
     let tasks = super::to_tasks(state, &rows)?;
-    Ok(Page { tasks, next: rows.last().filter(|_| has_more).map(|row| row.id) })
+    Ok(Page { tasks, next: if has_more { rows.last().map(|row| row.id) } else { None } })
 }
 
 fn with_check(state: &BoardView<'_>, row: &tasks::Task) -> Result<Task, Fault> {

@@ -225,7 +225,8 @@ fn review(state: &BoardView<'_>, id: TaskId, number: Option<u32>) -> Result<Opti
         let last = code::last_check(state, id)?;
         shown.check = last.filter(|check| Some(check.commit.as_str()) == shown.commit());
     }
-    let resolution = resolution(&work).filter(|_| number == latest && task.has_resolution());
+    let resolution =
+        if number == latest && task.has_resolution() { resolution(&work) } else { None };
     Ok(Some(Review {
         task,
         shown,

@@ -136,7 +136,8 @@ pub fn describe(task: &Task) -> String {
     let id = &task.id;
     let no_work = Work::default();
     let work = task.board.as_ref().unwrap_or(&no_work);
-    let started = work.owner.as_ref().filter(|_| work.started_on.is_some()).map(started_agent_name);
+    let started =
+        if work.started_on.is_some() { work.owner.as_ref().map(started_agent_name) } else { None };
     let owner = started.or_else(|| task.owner_name());
     let approver = work.approver.as_ref().map_or("a person", |approver| &approver.name);
     let stage = task.stage();
@@ -192,7 +193,7 @@ pub fn describe(task: &Task) -> String {
     };
     let trouble = work.trouble.as_deref().map(|why| why.trim_end_matches('.'));
     let trouble = trouble.map(|why| format!(": {why}")).unwrap_or_default();
-    let code = task.code().filter(|_| task.plan.is_none());
+    let code = if task.plan.is_none() { task.code() } else { None };
     let landing = code.map(|it| describe_landing(stage, it)).unwrap_or_default();
     let due_date = work.promise.as_ref().map(describe_due_date).unwrap_or_default();
     let waiting = work.waiting.as_ref().map(|why| format!(" {why}")).unwrap_or_default();

@@ -140,7 +140,8 @@ fn set_placement(
     };
     let profile = part(given.profile, &old.profile);
     // A profile brings its own agent, and takes it along when it is cleared.
-    let own_agent = old.agent.clone().filter(|_| profile.is_none() && old.profile.is_none());
+    let own_agent =
+        if profile.is_none() && old.profile.is_none() { old.agent.clone() } else { None };
     let wanted = Placement {
         agent: part(given.agent, &own_agent),
         model: part(given.model, &old.model),

@@ -74,7 +74,9 @@ fn update(
     let mut after = before.clone();
     drafts::record_update(context, &mut after, change)?;
     // With criteria, `follow_update` has already set the stage.
-    if let Some(status) = change.status.status().filter(|_| after.work.is_none()) {
+    if let Some(status) = change.status.status()
+        && after.work.is_none()
+    {
         after.set_stage(Stage::from_status(status), context.now);
     }
     if let Some(progress) = change.progress {

@@ -246,7 +246,9 @@ fn tasks_above(
     let mut found = BTreeSet::new();
     let was_done = update.work.stage == Stage::Done || code.pull_request.is_some();
     let mut above = lookup::dependents(state, update.task.id)?;
-    if let Some(parent) = update.work.parent.filter(|_| code.has_changes() || code.pull.is_some()) {
+    if let Some(parent) = update.work.parent
+        && (code.has_changes() || code.pull.is_some())
+    {
         above.extend(lookup::dependents(state, parent)?);
     }
     for id in above {

@@ -135,7 +135,7 @@ pub(crate) fn approve_answer(
         pull.approved_step = step;
         return Ok(false);
     }
-    if let Some(step) = step.filter(|_| has_replies) {
+    if has_replies && let Some(step) = step {
         add_unposted(pull, Unposted { step, commit: None });
     }
     return_to_forge(context, update).map(|()| true)
@@ -151,7 +151,9 @@ pub(super) fn record_push(
     if let Some(step) = pull.approved_step.take() {
         add_unposted(pull, Unposted { step, commit: Some(tip.clone()) });
     }
-    if let Some(approved) = approved.filter(|_| onto != tip) {
+    if let Some(approved) = approved
+        && onto != tip
+    {
         let commits = Commits { base: onto.clone(), result: tip.clone() };
         pull.published = Some(Box::new(Approved { commits, ..approved.clone() }));
     }

@@ -30,7 +30,10 @@ pub(crate) fn target_to_land_on(
     update: &TaskUpdate,
 ) -> Result<Option<Target>, CommandError> {
     let has_changes = update.work.code.as_ref().is_some_and(CodeChange::has_changes);
-    let Some(repo) = update.work.repo().filter(|_| has_changes) else { return Ok(None) };
+    if !has_changes {
+        return Ok(None);
+    }
+    let Some(repo) = update.work.repo() else { return Ok(None) };
     let repo = repos::repository(state, repo)?.unwrap_or_default();
     if repo.target.as_ref().is_none_or(|own| own.settings.land == LandMode::Branch) {
         return Ok(None);

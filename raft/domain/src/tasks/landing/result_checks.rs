@@ -74,7 +74,9 @@ pub(crate) fn fail(
     check: &Check,
 ) -> Result<(), CommandError> {
     tally::count(context.state, "checks_failed")?;
-    if let Some(base) = check.red_base.as_ref().filter(|_| update.work.repo().is_some()) {
+    if let Some(base) = check.red_base.as_ref()
+        && update.work.repo().is_some()
+    {
         return fail_on_red_base(context, update, check, base);
     }
     let why = context.render(&RepoText::CheckFailed { check });

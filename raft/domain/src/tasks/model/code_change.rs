@@ -169,7 +169,7 @@ impl Workflow {
         let code = self.code.as_ref()?;
         let checkpoint = code.checkpoint.as_ref().map(|checkpoint| &checkpoint.files);
         let is_submitted = matches!(self.stage, Stage::Review | Stage::Merging | Stage::Done);
-        let newer = checkpoint.filter(|_| code.is_checkpoint_newer && !is_submitted);
+        let newer = if code.is_checkpoint_newer && !is_submitted { checkpoint } else { None };
         newer.or(code.result.as_ref()).or(checkpoint)
     }
 

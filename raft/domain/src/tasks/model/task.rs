@@ -145,7 +145,7 @@ impl Task {
     /// Returns the task's schedule, unless it was removed.
     #[must_use]
     pub fn live_schedule(&self) -> Option<&Schedule> {
-        self.schedule.as_deref().filter(|_| !self.status.is_finished())
+        if self.status.is_finished() { None } else { self.schedule.as_deref() }
     }
 
     /// Returns its key in the index of schedules.

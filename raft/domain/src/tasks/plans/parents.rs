@@ -152,7 +152,7 @@ fn settings(parent: &TaskUpdate, subtask: &Subtask) -> Workflow {
     let work = &parent.work;
     let is_same_repo = subtask.project.is_empty();
     let placement = work.placement.clone().map(|given| Placement { machine: None, ..given });
-    let branch = work.branch().filter(|_| is_same_repo).map(String::from);
+    let branch = if is_same_repo { work.branch().map(String::from) } else { None };
     // A subtask's author is a person, whose choice of an agent as approver lets it land changes.
     let is_chosen =
         |id: &String| people::is_person(id) || people::is_person(&parent.task.created_by);

@@ -67,7 +67,7 @@ pub(crate) fn index_keys(task: &Task) -> Vec<Vec<u8>> {
     keys.extend(priorities::stage_keys(task.id, work));
     keys.extend(work.workers().iter().map(|worker| tables::IN_PROGRESS.key((worker, task.id))));
     keys.extend(consent::index_key(task.id, work));
-    let profile = work.profile().filter(|_| !work.stage.status().is_finished());
+    let profile = if work.stage.status().is_finished() { None } else { work.profile() };
     keys.extend(profile.map(|name| tables::PROFILE_TASKS.key((name, task.id))));
     if let Some(code) = &work.code {
         let is_active = !code.is_offered && !work.stage.status().is_finished();

@@ -144,9 +144,12 @@ pub fn overlaps(state: &dyn Read, task: &Task) -> Result<Vec<(TaskId, Vec<String
     let mut found = Vec::new();
     let own = changed_files(task);
     let repo = task.work.as_ref().and_then(Workflow::repo);
-    let Some(repo) = repo.filter(|_| !own.is_empty() && !task.status.is_finished()) else {
+    let Some(repo) = repo else {
         return Ok(found);
     };
+    if own.is_empty() || task.status.is_finished() {
+        return Ok(found);
+    }
     for id in repos::active_tasks(state, repo).take(team::SCAN_MAX) {
         let other = tables::TASKS.require(state, id?)?;
         let shared: Vec<String> =

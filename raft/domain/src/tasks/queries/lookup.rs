@@ -119,7 +119,11 @@ pub fn deleted_with_key(state: &dyn Read, id: TaskId) -> Result<Option<Task>, Fa
 
 /// Returns whether a finished task has to be kept, because its pull request is being followed.
 pub(crate) fn awaits_pull_request(state: &dyn Read, task: &Task) -> Result<bool, Fault> {
-    let repo = task.work.as_ref().and_then(Workflow::repo).filter(|_| task.has_open_pull_request());
+    let repo = if task.has_open_pull_request() {
+        task.work.as_ref().and_then(Workflow::repo)
+    } else {
+        None
+    };
     let Some(repo) = repo else { return Ok(false) };
     Ok(repos::repository(state, repo)?.is_some_and(|repo| repo.target.is_some()))
 }

@@ -19,7 +19,10 @@ use crate::{NodeId, profiles};
 /// The check runs code that nobody has reviewed. So a worker runs it only for a task that a person
 /// has added or confirmed, and otherwise the machine from which the code was pushed.
 pub fn checker(state: &dyn Read, work: &Workflow) -> Result<Option<NodeId>, Fault> {
-    let Some(code) = work.code.as_ref().filter(|_| work.awaits_check()) else { return Ok(None) };
+    let Some(code) = work.code.as_ref() else { return Ok(None) };
+    if !work.awaits_check() {
+        return Ok(None);
+    }
     let Some(repo) = repos::repository(state, &code.repo)? else { return Ok(None) };
     if Work::Task(work).is_paused(state)? {
         return Ok(None);

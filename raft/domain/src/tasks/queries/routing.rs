@@ -157,7 +157,10 @@ pub(crate) fn needed_hold(state: &dyn Read, work: &Workflow) -> Result<Option<Ho
 /// Returns whether a task is queued, and machines could merge other tasks but not this one.
 pub(crate) fn lacks_consent_to_merge(state: &dyn Read, work: &Workflow) -> Result<bool, Fault> {
     let is_queued = work.consent.is_some() && work.stage == Stage::Merging;
-    let Some(id) = work.repo().filter(|_| is_queued) else { return Ok(false) };
+    if !is_queued {
+        return Ok(false);
+    }
+    let Some(id) = work.repo() else { return Ok(false) };
     let repo = repos::repository(state, id)?.unwrap_or_default();
     let fitting = fitness::fitting(state, mergers::mergers(state, &repo)?, work, &repo)?;
     let all = judge(state, &repo, work, &fitting)?;
@@ -252,11 +255,15 @@ impl Routing {
     ) -> Result<Vec<Candidate>, Fault> {
         let machines = &self.machines;
         let work = gate.work;
-        if let Some(started) = work.started.as_ref().filter(|_| work.repo().is_none()) {
+        if let Some(started) = work.started.as_ref()
+            && work.repo().is_none()
+        {
             let node = whereabouts::moved_to(state, work)?.unwrap_or(started.node);
             return Ok(Vec::from([gate.worker(node, None)]));
         }
-        if let Some(owner) = work.owner.as_ref().filter(|_| work.started.is_none()) {
+        if let Some(owner) = work.owner.as_ref()
+            && work.started.is_none()
+        {
             return Ok(Vec::from_iter(gate.agent(state, owner)?));
         }
         let repo = machines.repo_of(work);

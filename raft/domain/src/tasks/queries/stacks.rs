@@ -140,7 +140,9 @@ pub(crate) fn blocker(state: &dyn Read, work: &Workflow) -> Result<Option<(TaskI
     let mut next = directly_below(state, work)?;
     let mut seen = BTreeSet::new();
     next.sort_by_key(|task| task.stage() == Stage::Cancelled);
-    while let Some(below) = next.pop().filter(|_| seen.len() < SCAN_MAX) {
+    while let Some(below) = next.pop()
+        && seen.len() < SCAN_MAX
+    {
         let Some(other) = &below.work else { continue };
         if other.stage != Stage::Done || below.has_open_pull_request() {
             return Ok(Some((below.id, other.stage)));
@@ -157,7 +159,9 @@ pub(crate) fn blocker(state: &dyn Read, work: &Workflow) -> Result<Option<(TaskI
 pub(crate) fn builds_on(state: &dyn Read, given: &[TaskId], wanted: TaskId) -> Result<bool, Fault> {
     let mut next = given.to_vec();
     let mut seen = BTreeSet::new();
-    while let Some(id) = next.pop().filter(|_| seen.len() < SCAN_MAX) {
+    while let Some(id) = next.pop()
+        && seen.len() < SCAN_MAX
+    {
         if id == wanted {
             return Ok(true);
         }

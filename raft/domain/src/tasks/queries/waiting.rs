@@ -191,7 +191,9 @@ type Refusing<'a> = (&'a Machine, &'a Offer, Obstacle);
 fn assignment(state: &dyn Read, work: &Workflow) -> Result<Option<Waiting>, Fault> {
     let machines = Machines::load(state)?;
     let mut verdicts = Vec::new();
-    if let Some(started) = work.started.as_ref().filter(|_| work.repo().is_none()) {
+    if let Some(started) = work.started.as_ref()
+        && work.repo().is_none()
+    {
         // The task of an offer stays on its machine.
         if let Some(machine) =
             machines.get(whereabouts::moved_to(state, work)?.unwrap_or(started.node))

@@ -24,7 +24,10 @@ use crate::{Epoch, TaskId, chat, consent, profiles, repos, tally, texts, tokens}
 /// Requests the first review of a task that was just submitted. Returns `false` if there is none.
 pub(super) fn request(context: &mut Context<'_>, update: &mut TaskUpdate) -> Result<bool, Fault> {
     let has_changes = update.work.code.as_ref().is_some_and(CodeChange::has_changes);
-    let Some(repo) = update.work.repo().filter(|_| has_changes) else { return Ok(false) };
+    if !has_changes {
+        return Ok(false);
+    }
+    let Some(repo) = update.work.repo() else { return Ok(false) };
     let target = repos::repository(context.state, repo)?.and_then(|repo| repo.target);
     let Some(name) = target.and_then(|target| target.reviewer) else { return Ok(false) };
     update.work.first_reviewer = Some(name.clone());

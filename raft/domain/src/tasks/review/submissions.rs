@@ -53,7 +53,9 @@ pub(crate) fn submit(
         return Ok(());
     }
     update.enter(Stage::Review, context.now.tick);
-    if let Some(agent) = update.work.owner.as_ref().filter(|_| update.work.started.is_some()) {
+    if let Some(agent) = update.work.owner.as_ref()
+        && update.work.started.is_some()
+    {
         questions::end_agent(context, agent)?;
     }
     result_checks::request(&mut update.work, context.version);
@@ -61,8 +63,9 @@ pub(crate) fn submit(
     update.work.submissions = update.work.submissions.saturating_add(1);
     let step = update.step(context, StepKind::Submitted, text)?;
     let commits = update.work.code.as_ref().and_then(CodeChange::commits);
-    let commits = commits.filter(|_| context.has(Rule::StepsHaveCommits));
-    let detail = update.work.outcome().detail().filter(|_| context.has(Rule::StepsHaveDetails));
+    let commits = if context.has(Rule::StepsHaveCommits) { commits } else { None };
+    let detail =
+        if context.has(Rule::StepsHaveDetails) { update.work.outcome().detail() } else { None };
     let step =
         Step { evidence: Some(evidence.clone()), check: check.cloned(), commits, detail, ..step };
     update.push_step(context.state, &step)?;
@@ -163,9 +166,12 @@ fn requeue_unchanged(
     context: &mut Context<'_>,
     update: &mut TaskUpdate,
 ) -> Result<bool, CommandError> {
-    let Some(code) = update.work.code.as_ref().filter(|_| update.work.started.is_some()) else {
+    let Some(code) = update.work.code.as_ref() else {
         return Ok(false);
     };
+    if update.work.started.is_none() {
+        return Ok(false);
+    }
     let approved =
         code.approved.clone().filter(|it| it.change.is_some() && it.change == code.change);
     let (Some(approved), Some(commits)) = (approved, code.commits()) else { return Ok(false) };

@@ -40,7 +40,7 @@ pub(crate) fn accept(
         let node = machine.is_some().then_some(context.node);
         let is_result = update.work.outcome() == Outcome::Result;
         let code = code_of(update)?;
-        let change = code.change.clone().filter(|_| is_result);
+        let change = if is_result { code.change.clone() } else { None };
         code.approved =
             code.commits().map(|commits| Approved { change, commits, by, reason, node, machine });
     }

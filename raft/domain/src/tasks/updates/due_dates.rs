@@ -41,7 +41,7 @@ pub(super) fn settle(context: &mut Context<'_>, update: &mut TaskUpdate) -> Resu
             notify_broken(context, update, &mut promise)?;
         }
     }
-    promise.alarm_at = promise.alarm_at.filter(|_| !stage.status().is_finished());
+    promise.alarm_at = if stage.status().is_finished() { None } else { promise.alarm_at };
     let before = update.task.work.as_ref().and_then(|work| work.promise.as_ref()?.alarm_at);
     alarms::set(context, Alarm::Promise, update.task.id.0, before, promise.alarm_at)?;
     update.work.promise = Some(promise);

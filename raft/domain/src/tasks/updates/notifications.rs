@@ -87,9 +87,12 @@ pub(crate) fn notify_unassigned(
     update: &TaskUpdate,
     why: &str,
 ) -> Result<(), Fault> {
-    let Some(to) = owner(update).filter(|_| update.work.stage == Stage::InProgress) else {
+    let Some(to) = owner(update) else {
         return Ok(());
     };
+    if update.work.stage != Stage::InProgress {
+        return Ok(());
+    }
     send(context, update, to, TaskNews::Unassigned { why })
 }
 

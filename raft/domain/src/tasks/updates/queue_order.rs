@@ -19,7 +19,10 @@ pub(super) fn follow_task(
 ) -> Result<Option<TaskId>, Fault> {
     let was_queued = update.task.stage() == Stage::Merging;
     let is_queued = update.work.stage == Stage::Merging;
-    let Some(id) = update.work.repo().filter(|_| was_queued || is_queued) else { return Ok(None) };
+    let Some(id) = update.work.repo() else { return Ok(None) };
+    if !was_queued && !is_queued {
+        return Ok(None);
+    }
     let mut repo = tables::REPOS.require(context.state, id)?;
     let Ok(Target { queue, .. }) = repo.target_mut(update.work.branch()) else { return Ok(None) };
     let task = update.task.id;
@@ -74,7 +77,9 @@ pub(super) fn advance(
 ) -> Result<(), CommandError> {
     let mut update = TaskUpdate { by: chat::CLUSTER.into(), ..TaskUpdate::load(context, id)? };
     let merger = previous.work.as_ref().and_then(|work| mergers::merger_of(work.code.as_ref()));
-    if let Some(merger) = merger.filter(|_| context.has(Rule::TasksLandAsChanges)) {
+    if let Some(merger) = merger
+        && context.has(Rule::TasksLandAsChanges)
+    {
         // Saving replaces a merger that is no longer fit.
         choose_merger(&mut update, &[merger], context.now.tick);
     }

@@ -54,7 +54,9 @@ pub(crate) fn write(
     before: &Task,
     mut schedule: Schedule,
 ) -> Result<Task, Fault> {
-    if let Some(old) = before.schedule.as_deref().filter(|_| context.has(Rule::PausesAreRecorded)) {
+    if let Some(old) = before.schedule.as_deref()
+        && context.has(Rule::PausesAreRecorded)
+    {
         record_pause_change(context, old, &mut schedule)?;
     }
     let updated_at = model::next_updated_at(before, context.now);
@@ -73,7 +75,8 @@ fn record_pause_change(
     if before == cause {
         return Ok(());
     }
-    let person = context.caller.filter(|_| matches!(cause, None | Some(PauseCause::Person)));
+    let person =
+        if matches!(cause, None | Some(PauseCause::Person)) { context.caller } else { None };
     let cause = cause.map(|cause| match cause {
         PauseCause::Error(why) => PauseCause::Error(texts::truncate(why, team::LINE_CHARS_MAX)),
         PauseCause::Person | PauseCause::Failures => cause.clone(),

@@ -93,7 +93,7 @@ impl TaskUpdate {
         detail: Option<StepDetail>,
         text: &str,
     ) -> Result<(), Fault> {
-        let detail = detail.filter(|_| context.has(Rule::StepsHaveDetails));
+        let detail = if context.has(Rule::StepsHaveDetails) { detail } else { None };
         let step = Step { detail, ..self.step(context, kind, text)? };
         self.push_step(context.state, &step)
     }

@@ -18,7 +18,9 @@ impl Sequence {
             return None;
         }
         let oldest = profiles::unanswered(&self.state).ok()?.into_iter().next();
-        if let Some(mention) = oldest.filter(|_| self.random.chance(70)) {
+        if let Some(mention) = oldest
+            && self.random.chance(70)
+        {
             return self.mention_proposal(&mention);
         }
         let name = format!("bot{}", self.random.below(2));

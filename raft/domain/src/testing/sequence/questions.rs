@@ -33,7 +33,9 @@ impl Sequence {
         }
         let working =
             tasks::on_workers(&self.state).filter_map(|task| task.ok()?.work?.owner).next();
-        if let Some(agent) = working.filter(|_| self.random.chance(50)) {
+        if let Some(agent) = working
+            && self.random.chance(50)
+        {
             return self.as_teammate(agent, send(caller, "Which fee?"));
         }
         let meeting = self.some_meeting();

@@ -150,7 +150,7 @@ impl Sequence {
             return self.advance_plan(task, &work);
         }
         let merger = work.code.as_ref()?.merger;
-        let worker = work.started.as_ref().filter(|_| work.stage == Stage::InProgress);
+        let worker = if work.stage == Stage::InProgress { work.started.as_ref() } else { None };
         let Some(node) = merger.or(worker.map(|started| started.node)) else {
             return self.advance_without_machine(repo, task, &work, holder);
         };

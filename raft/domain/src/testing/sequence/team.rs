@@ -200,7 +200,9 @@ impl Sequence {
     }
 
     fn worker_command(&mut self) -> BoardCommand {
-        if let Some(labels) = self.labels().filter(|_| self.random.chance(40)) {
+        if let Some(labels) = self.labels()
+            && self.random.chance(40)
+        {
             return BoardCommand::SetLabels(labels);
         }
         match self.random.below(6) {
