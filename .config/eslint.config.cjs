@@ -5,8 +5,11 @@ const globals = require("globals");
 
 module.exports = [
   js.configs.recommended,
-  { files: ["node/page/*.js"], languageOptions: { sourceType: "module", globals: globals.browser } },
-  { files: ["node/page/session.js"], languageOptions: { sourceType: "script" } },
+  {
+    files: ["node/web/page/*.js"],
+    languageOptions: { sourceType: "module", globals: globals.browser },
+  },
+  { files: ["node/web/page/session.js"], languageOptions: { sourceType: "script" } },
   { files: ["adapter/vendors/src/*/*.js"], languageOptions: { globals: globals.nodeBuiltin } },
   { files: ["ops/packaging/*.cjs"], languageOptions: { globals: globals.node } },
   { files: ["tests/clients/**/*.mjs"], languageOptions: { globals: globals.nodeBuiltin } },

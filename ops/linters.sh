@@ -9,7 +9,7 @@ skip_linter() {
 }
 
 # ESLint and TypeScript's checker, for the scripts of the web UI and the plugins of agents.
-readonly BROWSER_SCRIPTS=(node/page/*.js) PLUGIN_SCRIPTS=(adapter/vendors/src/*/*.js)
+readonly BROWSER_SCRIPTS=(node/web/page/*.js) PLUGIN_SCRIPTS=(adapter/vendors/src/*/*.js)
 readonly NPM_LAUNCHER=ops/packaging/launcher.cjs
 readonly GITHUB_SERVER_SCRIPTS=(tests/clients/github/*.mjs)
 readonly LINTERS=(node@22.23.3 eslint@10.17.0 @eslint/js@10.0.1 globals@17.15.1 typescript@7.1.2
@@ -64,7 +64,7 @@ check_shell_scripts() {
   step shellcheck shellcheck --external-sources "${SHELL_SCRIPTS[@]}"
 }
 
-readonly PYTHON_SCRIPTS=(node/page/icons/render.py tests/clients/forward.py
+readonly PYTHON_SCRIPTS=(node/web/page/icons/render.py tests/clients/forward.py
   ops/suspend/*.py tests/clients/token_server.py tests/clients/model_schemas.py
   ops/packaging/*.py ops/windows/*.py ops/examples/bot.py tests/clients/sdk_peer.py
   adapter/agents/tests/agents/snapshots/folding_disk.py) RUFF=ruff==0.17.8

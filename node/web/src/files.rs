@@ -9,31 +9,31 @@ use axum::response::{IntoResponse as _, Response};
 use sha2::{Digest as _, Sha256};
 
 const SVG: &str = "image/svg+xml";
-const ICON: &str = include_str!("../../page/icon.svg");
+const ICON: &str = include_str!("../page/icon.svg");
 
 /// The stylesheet: the shared styles, then those of each section.
 const STYLES: &str = concat!(
-    include_str!("../../page/styles/tokens.css"),
-    include_str!("../../page/styles/base.css"),
-    include_str!("../../page/styles/layout.css"),
-    include_str!("../../page/styles/components.css"),
-    include_str!("../../page/styles/markdown.css"),
-    include_str!("../../page/styles/inbox.css"),
-    include_str!("../../page/styles/agents.css"),
-    include_str!("../../page/styles/tasks.css"),
-    include_str!("../../page/styles/plans.css"),
-    include_str!("../../page/styles/review.css"),
-    include_str!("../../page/styles/task_page.css"),
-    include_str!("../../page/styles/chat.css"),
-    include_str!("../../page/styles/search.css"),
-    include_str!("../../page/styles/machines.css"),
-    include_str!("../../page/styles/more.css"),
+    include_str!("../page/styles/tokens.css"),
+    include_str!("../page/styles/base.css"),
+    include_str!("../page/styles/layout.css"),
+    include_str!("../page/styles/components.css"),
+    include_str!("../page/styles/markdown.css"),
+    include_str!("../page/styles/inbox.css"),
+    include_str!("../page/styles/agents.css"),
+    include_str!("../page/styles/tasks.css"),
+    include_str!("../page/styles/plans.css"),
+    include_str!("../page/styles/review.css"),
+    include_str!("../page/styles/task_page.css"),
+    include_str!("../page/styles/chat.css"),
+    include_str!("../page/styles/search.css"),
+    include_str!("../page/styles/machines.css"),
+    include_str!("../page/styles/more.css"),
 );
 
-/// Returns the entry of a script in `node/page`.
+/// Returns the entry of a script in `node/web/page`.
 macro_rules! script {
     ($name:literal) => {
-        ($name, "text/javascript; charset=utf-8", include_str!(concat!("../../page/", $name)))
+        ($name, "text/javascript; charset=utf-8", include_str!(concat!("../page/", $name)))
     };
 }
 
@@ -41,7 +41,7 @@ macro_rules! script {
 const ALL: &[(&str, &str, &str)] = &[
     ("page.css", "text/css; charset=utf-8", STYLES),
     ("icon.svg", SVG, ICON),
-    ("manifest.json", "application/manifest+json", include_str!("../../page/manifest.json")),
+    ("manifest.json", "application/manifest+json", include_str!("../page/manifest.json")),
     script!("alerts.js"),
     script!("board.js"),
     script!("composer.js"),
@@ -65,12 +65,12 @@ const ALL: &[(&str, &str, &str)] = &[
     script!("viewed.js"),
 ];
 
-/// The icons of the installed app, which `node/page/icons/render.py` draws from `icon.svg`.
+/// The icons of the installed app, which `node/web/page/icons/render.py` draws from `icon.svg`.
 const PNGS: &[(&str, &[u8])] = &[
-    ("apple-touch-icon.png", include_bytes!("../../page/icons/apple-touch-icon.png")),
-    ("icon-192.png", include_bytes!("../../page/icons/icon-192.png")),
-    ("icon-512.png", include_bytes!("../../page/icons/icon-512.png")),
-    ("maskable-512.png", include_bytes!("../../page/icons/maskable-512.png")),
+    ("apple-touch-icon.png", include_bytes!("../page/icons/apple-touch-icon.png")),
+    ("icon-192.png", include_bytes!("../page/icons/icon-192.png")),
+    ("icon-512.png", include_bytes!("../page/icons/icon-512.png")),
+    ("maskable-512.png", include_bytes!("../page/icons/maskable-512.png")),
 ];
 
 /// Files can be cached forever, because their URL changes with their contents.

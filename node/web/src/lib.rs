@@ -7,7 +7,7 @@
 //!
 //! To add a page, write a module that returns a `View`, built from the components in `ui.rs` and
 //! the texts in `strings/`. Add it to `pages.rs`, and to `navigation.rs` if it needs an entry.
-//! Styles and scripts are in `node/page`, and listed in `files.rs`.
+//! Styles and scripts are in `node/web/page`, and listed in `files.rs`.
 
 mod address;
 mod agents;

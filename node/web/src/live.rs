@@ -1,7 +1,7 @@
 //! Live updates: sends an open page again whenever its content changes.
 //!
 //! Browsers keep few connections to one address, so all tabs share one stream, which
-//! `node/page/connection.js` opens again whenever the set of tabs changes.
+//! `node/web/page/connection.js` opens again whenever the set of tabs changes.
 //!
 //! The node keeps no state between connections. A browser states its version, also after a lost
 //! connection or a restart of the node, and gets the current one if that differs.

@@ -4,10 +4,10 @@
 //! server on 127.0.0.1. The session cookie is therefore restricted to a random path, and is
 //! accepted only under that path.
 //!
-//! Links and the address bar keep the plain URLs. `node/page/session.js` adds the prefix, which it
-//! keeps in `localStorage`; unlike cookies, that is bound to the port. Without scripts, a request
-//! for a plain URL is redirected to the prefix in its `Referer`. The node never reveals a prefix to
-//! a request that did not bring it, except in exchange for a login link.
+//! Links and the address bar keep the plain URLs. `node/web/page/session.js` adds the prefix, which
+//! it keeps in `localStorage`; unlike cookies, that is bound to the port. Without scripts, a
+//! request for a plain URL is redirected to the prefix in its `Referer`. The node never reveals a
+//! prefix to a request that did not bring it, except in exchange for a login link.
 
 use axum::extract::Request;
 use axum::http::header::REFERER;

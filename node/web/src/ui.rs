@@ -1,5 +1,5 @@
-//! The components that pages are built from. Their styles are in `node/page/styles/components.css`,
-//! which also lists the classes that pages use directly.
+//! The components that pages are built from. Their styles are in
+//! `node/web/page/styles/components.css`, which also lists the classes that pages use directly.
 
 mod forms;
 mod people;

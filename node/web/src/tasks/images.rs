@@ -1,7 +1,7 @@
 //! Images in messages to a task's agent.
 //!
-//! `node/page/images.js` uploads the images when their message is sent. The message then ends with
-//! the lines that attach them, as with `nexus task add --attach`.
+//! `node/web/page/images.js` uploads the images when their message is sent. The message then ends
+//! with the lines that attach them, as with `nexus task add --attach`.
 
 use std::collections::BTreeSet;
 
