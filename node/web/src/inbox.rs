@@ -29,7 +29,7 @@ use crate::strings::tasks::plans;
 use crate::ui::{self, Load, Tone, lucide};
 use crate::view::View;
 use crate::visit::Visit;
-use crate::{chat, more, outbox, reasons, tasks};
+use crate::{chat, outbox, permissions, reasons, tasks};
 
 /// The number of rows that come with their contents. The others load them when they are opened.
 const LOADED_MAX: usize = 20;
@@ -120,7 +120,7 @@ fn actions(for_several: &Markup) -> Markup {
 }
 
 fn more_tasks() -> Markup {
-    let board = html! { a href="/tasks" { (crate::strings::more::open_board()) } };
+    let board = html! { a href="/tasks" { (crate::strings::ui::open_board()) } };
     let text = html! { (strings::more_tasks()) " " (board) };
     html! { div.inbox-more { (ui::callout(Tone::Attention, &text)) } }
 }
@@ -232,7 +232,7 @@ async fn contents(
             @let id = format!("{agent}@{}", request.device);
             a.small.inbox-link href=(ui::profile_link(&id)) { (strings::open_agent()) }
         },
-        Content::Pending(Subject::AccessRequest(it)) => more::access_request_form(visit, it),
+        Content::Pending(Subject::AccessRequest(it)) => permissions::access_request_form(visit, it),
         Content::Pending(Subject::Consent(request)) => consent::card(visit, request),
         Content::Pending(Subject::Draft(it)) => Box::pin(chat::draft_form(visit, it)).await?,
         Content::Pending(Subject::Task(_)) if !item.tasks.is_empty() => {

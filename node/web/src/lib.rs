@@ -9,6 +9,7 @@
 //! the texts in `strings/`. Add it to `pages.rs`, and to `navigation.rs` if it needs an entry.
 //! Styles and scripts are in `node/web/page`, and listed in `files.rs`.
 
+mod activity;
 mod address;
 mod agents;
 mod chat;
@@ -30,9 +31,12 @@ mod notifications;
 mod outbox;
 mod pages;
 mod pause;
+mod permissions;
 mod phone_hosts;
 mod phone_server;
+mod projects;
 mod reasons;
+mod repositories;
 mod review;
 mod search;
 pub mod server;
@@ -41,6 +45,7 @@ mod sessions;
 mod strings;
 mod tasks;
 mod ui;
+mod usage;
 mod view;
 mod visit;
 

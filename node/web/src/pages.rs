@@ -5,12 +5,12 @@ use maud::Markup;
 use nexus_contract::{ApiError, ErrorCode};
 
 use crate::address::{Address, Form, link};
-use crate::strings::errors as strings;
+use crate::strings::{errors as strings, layout};
 use crate::view::View;
 use crate::visit::Visit;
 use crate::{
-    agents, chat, demo, documents, inbox, machines, more, notifications, pause, review, search,
-    tasks, ui,
+    activity, agents, chat, demo, documents, inbox, machines, more, notifications, pause,
+    permissions, projects, repositories, review, search, tasks, ui, usage,
 };
 
 /// The first path segments of all pages. Up to two more segments may follow.
@@ -57,8 +57,20 @@ pub(crate) async fn view(visit: &Visit<'_>) -> Result<View, ApiError> {
         ["machines"] => Box::pin(machines::view(visit)).await,
         ["search"] => Box::pin(search::view(visit)).await,
         ["notifications"] => Box::pin(notifications::view(visit)).await,
-        parts => Box::pin(more::view(visit, parts)).await,
+        ["more"] => Box::pin(more::view(visit)).await,
+        ["activity"] => Box::pin(activity::view(visit)).await.map(under_more),
+        ["projects"] => Box::pin(projects::list(visit)).await.map(under_more),
+        ["projects", id] => Box::pin(projects::one(visit, id)).await,
+        ["repositories"] => Box::pin(repositories::view(visit)).await.map(under_more),
+        ["permissions"] => Box::pin(permissions::view(visit)).await.map(under_more),
+        ["usage"] => Box::pin(usage::view(visit)).await.map(under_more),
+        _ => Err(not_found()),
     }
+}
+
+/// Links a page back to "More", through which a phone reaches it.
+fn under_more(view: View) -> View {
+    view.parent(layout::more(), "/more")
 }
 
 /// Performs the action of a form.
@@ -74,7 +86,9 @@ pub(crate) async fn submit(visit: &Visit<'_>, form: &Form) -> Result<Outcome, Ap
         ["documents", rest @ ..] => Box::pin(documents::submit(visit, form, rest)).await,
         ["machines"] => Box::pin(machines::submit(visit, form)).await,
         ["notifications"] => Box::pin(notifications::submit(visit, form)).await,
-        parts => Box::pin(more::submit(visit, form, parts)).await,
+        ["repositories"] => Box::pin(repositories::submit(visit, form)).await,
+        ["permissions"] => Box::pin(permissions::submit(visit, form)).await,
+        _ => Err(unknown_action(form.get("do"))),
     }
 }
 
@@ -86,7 +100,9 @@ pub(crate) fn field_label(address: &Address, field: &str) -> Option<&'static str
         ["documents", ..] => documents::field_label(field),
         ["machines"] if field == "host" => Some(crate::strings::machines::phone_host()),
         ["notifications"] => notifications::field_label(field),
-        parts => more::field_label(parts, field),
+        ["repositories"] => repositories::field_label(field),
+        ["permissions"] => permissions::field_label(field),
+        _ => None,
     }
 }
 

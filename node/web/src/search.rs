@@ -248,7 +248,7 @@ fn kind_name(kind: Kind) -> &'static str {
 
 fn title(hit: &Hit) -> Markup {
     let heading =
-        if hit.kind == Kind::Session { crate::more::task_heading(&hit.title.text) } else { None };
+        if hit.kind == Kind::Session { crate::usage::task_heading(&hit.title.text) } else { None };
     if let Some(heading) = heading {
         return marked(&Excerpt { text: heading.to_owned(), ..hit.title.clone() }, false);
     }

@@ -70,12 +70,16 @@ pub(crate) mod machines;
 pub(crate) mod more;
 
 pub(crate) mod notifications;
+pub(crate) mod permissions;
+pub(crate) mod projects;
+pub(crate) mod repositories;
 
 pub(crate) mod search;
 
 pub(crate) mod tasks;
 
 pub(crate) mod ui;
+pub(crate) mod usage;
 
 tokio::task_local! {
     static LANGUAGE: Language;

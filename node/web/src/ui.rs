@@ -2,16 +2,19 @@
 //! `node/web/page/styles/components.css`, which also lists the classes that pages use directly.
 
 mod forms;
+mod numbers;
 mod people;
 mod text;
 
 pub(crate) use forms::{
-    Composer, button, dialog, hidden, line_field, menu, name_field, select_field, text_field,
+    Composer, button, dialog, example_field, hidden, line_field, menu, name_field, select_field,
+    text_field,
 };
 pub(crate) use icondata_lu as lucide;
 use maud::{Markup, PreEscaped, html};
+pub(crate) use numbers::{duration, grouped};
 pub(crate) use people::{actor, avatar, name, profile_link};
-pub(crate) use text::{command, isolated, output, sentence, text};
+pub(crate) use text::{clipped, command, isolated, listed, output, sentence, text};
 
 /// The meaning of a status. Each has one colour everywhere.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]

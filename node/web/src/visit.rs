@@ -10,7 +10,7 @@ use nexus_contract::inbox::Item;
 use nexus_contract::outbox::QUEUED_FIELD;
 use nexus_contract::tasks::Task;
 use nexus_contract::{ApiError, CallerId as _, ErrorCode, Tool};
-use nexus_domain::{NodeId, Read};
+use nexus_domain::{Fault, NodeId, Read};
 use nexus_node_coding::WatchTarget;
 use nexus_node_core::caller::display_name;
 use nexus_node_core::errors::read_failed;
@@ -194,6 +194,18 @@ impl<'a> Visit<'a> {
     /// Takes the coding agent activity that the page follows.
     pub(crate) fn follows(&self) -> Option<WatchTarget> {
         nexus_rt::lock(&self.follows).take()
+    }
+
+    /// Reads the replicated state, and marks the page if it is stale.
+    pub(crate) async fn read<T: Send>(
+        &self,
+        query: impl FnOnce(&nexus_raft::View<'_>) -> Result<T, Fault> + Send,
+    ) -> Result<T, ApiError> {
+        let node = self.node();
+        let fresh = Box::pin(node.context.read(query)).await?;
+        let as_of = fresh.stale.map(|stale| nexus_node_core::as_of(&node.cluster, stale.as_of));
+        self.note_stale(as_of);
+        Ok(fresh.value)
     }
 
     /// Calls a read-only tool anonymously, so no read cursor moves.

@@ -4,10 +4,9 @@ use maud::{Markup, html};
 use nexus_contract::inbox::Summary;
 
 use crate::address::link;
-use crate::more::{duration, grouped};
 use crate::reasons::stored_title;
 use crate::strings::inbox as strings;
-use crate::ui::{self, lucide};
+use crate::ui::{self, duration, grouped, lucide};
 
 /// Renders the figures on one line, and the failovers.
 pub(super) fn figures(summary: &Summary) -> Markup {

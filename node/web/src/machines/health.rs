@@ -6,7 +6,6 @@ use nexus_node_format::health::{HealthLevel, other_warnings, summary, waits_for_
 use nexus_node_format::offline::is_unsettled;
 
 use super::offline;
-use crate::more::listed;
 use crate::reasons;
 use crate::strings::machines as strings;
 use crate::ui::{self, Tone};
@@ -38,7 +37,7 @@ pub(super) fn headline(cluster: &ClusterView) -> (Tone, String) {
 
     let silent: Vec<_> = cluster.members.iter().filter(|member| member.is_silent()).collect();
     if !silent.is_empty() {
-        let names = listed(silent.iter().map(|member| member.name.as_str()));
+        let names = ui::listed(silent.iter().map(|member| member.name.as_str()));
         return (Tone::Attention, strings::silent_machines(names));
     }
 

@@ -8,7 +8,7 @@ use nexus_domain::{Fault, Read};
 use nexus_node_core::errors::read_failed;
 use nexus_node_format::{links, time};
 
-use crate::more::Entry;
+use crate::activity::Entry;
 use crate::strings::machines as strings;
 use crate::ui::{self, Tone, lucide};
 use crate::visit::Visit;

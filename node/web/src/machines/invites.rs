@@ -5,7 +5,7 @@ use nexus_contract::http::{InviteView, NewInvite};
 
 use super::PATH;
 use crate::reasons;
-use crate::strings::{machines as strings, more};
+use crate::strings::{machines as strings, ui as words};
 use crate::ui::{self, Tone, lucide};
 
 /// Renders the open invites, if there are any.
@@ -25,11 +25,11 @@ fn row(invite: &InviteView) -> Markup {
         li.row id={ "invite-" (invite.id) } data-row {
             (ui::icon(lucide::LuTicket))
             span.row-title { (ui::text(&invite.id)) }
-            span.row-detail { (more::expires()) " " (ui::time(&invite.expires_at)) }
+            span.row-detail { (words::expires()) " " (ui::time(&invite.expires_at)) }
             form.row-meta method="post" action=(PATH) {
                 @if invite.reusable.is_some() { (ui::badge(Tone::Neutral, strings::reusable())) }
                 (ui::hidden("id", &invite.id))
-                button.small name="do" value="withdraw" { (more::revoke()) }
+                button.small name="do" value="withdraw" { (words::revoke()) }
             }
         }
     }

@@ -5,7 +5,6 @@ use nexus_contract::http::{ClusterView, IfOffline, OfflineOutcome, TaskFate, Tas
 use nexus_node_format::offline::Tolerance;
 
 use crate::address::link;
-use crate::more::listed;
 use crate::strings::machines as strings;
 use crate::{reasons, ui};
 
@@ -20,7 +19,7 @@ pub(super) fn summary(cluster: &ClusterView) -> Markup {
     let writes = if let Some(away) = traveller {
         strings::keeps_the_vote(ui::isolated(away))
     } else if !tolerance.needed.is_empty() {
-        strings::must_stay_online(listed(tolerance.critical()))
+        strings::must_stay_online(ui::listed(tolerance.critical()))
     } else if !tolerance.must_announce.is_empty() {
         strings::must_not_fail(any_of(&tolerance.must_announce))
     } else {

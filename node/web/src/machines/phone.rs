@@ -26,7 +26,7 @@ pub(super) fn form(visit: &Visit<'_>) -> Markup {
                 (ui::select_field("host", strings::phone_host(), "", &options))
             }
             @let example = strings::host_example();
-            (crate::more::example_field("other_host", strings::other_host(), "", example, false))
+            (ui::example_field("other_host", strings::other_host(), "", example, false))
             div.actions.end { button.primary name="do" value="phone" { (strings::show_code()) } }
         }
     }

@@ -8,7 +8,7 @@ use nexus_node_format::{links, versions};
 use super::picture::{Machine, Picture};
 use super::{PATH, offline};
 use crate::machine_list;
-use crate::strings::{layout, machines as strings, more};
+use crate::strings::{layout, machines as strings, ui as words};
 use crate::ui::{self, Tone, lucide};
 
 /// The number of a machine's agents that are named. A link leads to the others.
@@ -51,9 +51,9 @@ fn heading(machine: &Machine, cluster: &ClusterView, newest: Option<&str>) -> Ma
             }
             (ui::badge(tone, state))
             (ui::menu(&html! {
-                button type="button" popovertarget=(details) { (more::details()) }
+                button type="button" popovertarget=(details) { (words::details()) }
                 @if cluster.members.len() > 1 {
-                    button type="button" popovertarget=(removal) { (more::remove()) }
+                    button type="button" popovertarget=(removal) { (words::remove()) }
                 }
             }))
         }
@@ -139,7 +139,7 @@ fn facts(member: &MemberView, cluster: &ClusterView) -> Markup {
 }
 
 fn remove_dialog(id: &str, member: &MemberView) -> Markup {
-    let title = more::remove_named(ui::isolated(&member.name));
+    let title = words::remove_named(ui::isolated(&member.name));
     let form = html! {
         form.stack method="post" action=(PATH) {
             p { (strings::about_removing_machine()) }

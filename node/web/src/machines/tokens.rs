@@ -3,7 +3,7 @@
 use maud::{Markup, html};
 use nexus_contract::tokens::TokenView;
 
-use crate::strings::{machines as strings, more};
+use crate::strings::{machines as strings, ui as words};
 use crate::ui::{self, Tone, lucide};
 
 /// Renders the valid tokens, if there are any. The forms are sent to `action`.
@@ -33,14 +33,14 @@ fn row(token: &TokenView, action: &str) -> Markup {
             (ui::icon(lucide::LuKeyRound))
             span.row-title { (ui::text(&token.name)) }
             span.row-detail {
-                @if let Some(at) = &token.expires_at { (more::expires()) " " (ui::time(at)) }
+                @if let Some(at) = &token.expires_at { (words::expires()) " " (ui::time(at)) }
             }
             div.row-meta {
                 @if !token.agents.is_empty() {
                     (ui::badge(Tone::Success, &strings::token_agents(token.agents.len())))
                 }
                 @if token.lan { (ui::badge(Tone::Neutral, strings::token_for_lan())) }
-                button.small type="button" popovertarget=(dialog) { (more::revoke()) }
+                button.small type="button" popovertarget=(dialog) { (words::revoke()) }
             }
             (ui::dialog(&dialog, &title, &form))
         }

@@ -1,5 +1,34 @@
-//! The sentences of the activity feed.
+//! Texts of the Activity page.
 
+// The filters and the summary.
+catalogue! {
+    twelve_hours = "12 hours", "12 小时";
+    one_day = "24 hours", "24 小时";
+    all_time = "All time", "全部时间";
+    topic = "Topic", "类别";
+    all_topics = "All topics", "全部类别";
+    with_internal = "With system events", "含系统事件";
+    summary = "Summary", "摘要";
+    one_task_done = "Task done", "已完成任务";
+    tasks_done = "Tasks done", "已完成任务";
+    in_review = "In review", "评审中";
+    one_failed_check = "Failed check", "检查失败";
+    failed_checks = "Failed checks", "检查失败";
+    one_needs_person = "Needs a person", "需人工处理";
+    need_person = "Need a person", "需人工处理";
+    one_machine_left = "Machine gone offline", "离线过的机器";
+    machines_left = "Machines gone offline", "离线过的机器";
+    older_events = "Older events", "更早的动态";
+    no_events = "Nothing happened in this period", "这段时间没有动态";
+    about_events = "Changes to tasks, agents, machines and documents appear here.",
+        "任务、智能体、机器和文档的变化会显示在这里。";
+    show_all_time = "Show earlier activity", "查看更早的动态";
+    weekdays = "Sunday Monday Tuesday Wednesday Thursday Friday Saturday",
+        "星期日 星期一 星期二 星期三 星期四 星期五 星期六";
+    day(weekday, date) = "{weekday}, {date}", "{date} {weekday}";
+}
+
+// The sentences of the feed.
 catalogue! {
     chat_and_docs = "Chat and docs", "聊天和文档";
 

@@ -18,9 +18,8 @@ use super::{
 };
 use crate::address::{link, query_link};
 use crate::markdown;
-use crate::more::grouped;
 use crate::strings::tasks as strings;
-use crate::ui::{self, Tone, lucide};
+use crate::ui::{self, Tone, grouped, lucide};
 use crate::view::View;
 use crate::visit::Visit;
 

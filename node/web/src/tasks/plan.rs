@@ -9,9 +9,8 @@ use nexus_node_tools::work::tasks::overview::{self, Choices, Entry};
 
 use super::{cards, path, plan_editor};
 use crate::markdown;
-use crate::more::grouped;
 use crate::strings::tasks::{self as words, plans as strings};
-use crate::ui::{self, Tone, lucide};
+use crate::ui::{self, Tone, grouped, lucide};
 use crate::visit::Visit;
 
 /// Renders the plan of a task, if it has one. `summary` introduces a proposal.

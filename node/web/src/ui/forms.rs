@@ -20,6 +20,23 @@ pub(crate) fn line_field(name: &str, label: &str, value: &str, is_required: bool
     }
 }
 
+/// Renders a field for one line, which shows an example while it is empty.
+pub(crate) fn example_field(
+    name: &str,
+    label: &str,
+    value: &str,
+    example: &str,
+    is_required: bool,
+) -> Markup {
+    html! {
+        label.field {
+            span { (label) }
+            input name=(name) value=(value) placeholder=(example) required[is_required] dir="auto"
+                autocomplete="off" autocapitalize="off" spellcheck="false";
+        }
+    }
+}
+
 /// Renders a field for several lines. Ctrl-Enter submits its form.
 pub(crate) fn text_field(name: &str, label: &str, value: &str, is_required: bool) -> Markup {
     html! {

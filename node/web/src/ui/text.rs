@@ -22,6 +22,21 @@ pub(crate) fn isolated(text: &str) -> String {
     if text.is_ascii() { text.into_owned() } else { format!("\u{2068}{text}\u{2069}") }
 }
 
+/// Joins names for a sentence.
+pub(crate) fn listed<'a>(names: impl IntoIterator<Item = &'a str>) -> String {
+    let names: Vec<String> = names.into_iter().map(isolated).collect();
+    names.join(strings::list_separator())
+}
+
+/// Returns the beginning of a text whose length nothing else limits.
+pub(crate) fn clipped(text: &str) -> String {
+    const CHARS_MAX: usize = 300;
+    let mut characters = text.chars();
+    let mut beginning: String = characters.by_ref().take(CHARS_MAX).collect();
+    beginning.extend(characters.next().map(|_more| '…'));
+    beginning
+}
+
 /// Renders a sentence whose commands are in backticks, with its times in the local zone.
 pub(crate) fn sentence(text: &str) -> Markup {
     let text = local_times(text);

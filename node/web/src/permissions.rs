@@ -11,11 +11,10 @@ use nexus_contract::{ApiError, CallerId as _, ErrorCode, Reason};
 use nexus_node_coding::{AgentRequest, SessionFilter, WatchTarget};
 use nexus_node_config::value;
 
-use super::listed;
 use crate::address::Form;
 use crate::agents::badges::kind_name;
 use crate::pages::{self, Outcome};
-use crate::strings::{layout, more as strings};
+use crate::strings::{layout, permissions as strings, ui as words};
 use crate::ui::{self, Tone, lucide};
 use crate::view::View;
 use crate::visit::Visit;
@@ -28,7 +27,7 @@ const INDIVIDUAL: [Access; 5] =
 const TEMPORARY_GRANT_SECONDS: u32 = 3_600;
 
 /// `/permissions`
-pub(super) async fn view(visit: &Visit<'_>) -> Result<View, ApiError> {
+pub(crate) async fn view(visit: &Visit<'_>) -> Result<View, ApiError> {
     visit.follow(WatchTarget::Runs);
     let agents = &visit.node().agents;
     let here = visit.node().name();
@@ -112,10 +111,10 @@ fn label(access: Access) -> &'static str {
 fn describe(terms: &Terms) -> String {
     let mut parts: Vec<String> = terms.rights.iter().map(|it| label(*it).to_owned()).collect();
     if !terms.agents.is_empty() {
-        parts.push(strings::only_with(listed(terms.agents.iter().map(|it| kind_name(*it)))));
+        parts.push(strings::only_with(ui::listed(terms.agents.iter().map(|it| kind_name(*it)))));
     }
     if !terms.folders.is_empty() {
-        parts.push(strings::only_in(listed(terms.folders.iter().map(String::as_str))));
+        parts.push(strings::only_in(ui::listed(terms.folders.iter().map(String::as_str))));
     }
     parts.join(" · ")
 }
@@ -131,7 +130,7 @@ fn grant_row(grant: &Grant) -> Markup {
             div.row-detail {
                 (describe(&grant.terms))
                 @if let Some(until) = &grant.until {
-                    " · " (strings::expires()) " " (ui::time(until))
+                    " · " (words::expires()) " " (ui::time(until))
                 }
                 @if let Some(terms) = &grant.afterwards {
                     " · " (strings::afterwards()) " " (describe(terms))
@@ -143,7 +142,7 @@ fn grant_row(grant: &Grant) -> Markup {
             } @else {
                 form.row-meta method="post" action=(PATH) {
                     (ui::hidden("who", &grant.who))
-                    button.small.danger name="do" value="deny" { (strings::revoke()) }
+                    button.small.danger name="do" value="deny" { (words::revoke()) }
                 }
             }
         }
@@ -224,8 +223,7 @@ pub(crate) fn access_request_form(visit: &Visit<'_>, request: &AccessRequestView
 
 /// Renders an access request for this machine, or for the machine `on`.
 fn request_form(visit: &Visit<'_>, request: &AccessRequestView, on: Option<&str>) -> Markup {
-    let by =
-        ui::isolated(&super::clipped(request.by.caller_kind().person().unwrap_or(&request.by)));
+    let by = ui::isolated(&ui::clipped(request.by.caller_kind().person().unwrap_or(&request.by)));
     let from = ui::isolated(&request.machine);
     let to = ui::isolated(on.unwrap_or(&visit.node().name()));
     let question = match request.access {
@@ -260,8 +258,19 @@ fn request_form(visit: &Visit<'_>, request: &AccessRequestView, on: Option<&str>
     }
 }
 
+/// Returns the label of the form control that fills a field of a request.
+pub(crate) fn field_label(field: &str) -> Option<&'static str> {
+    Some(match field {
+        "who" => strings::grantee(),
+        "seconds" => strings::duration(),
+        "rights" => strings::custom_permissions(),
+        "folders" => strings::only_folders(),
+        _ => return None,
+    })
+}
+
 /// Changes a grant, requests access, or answers a request.
-pub(super) async fn submit(visit: &Visit<'_>, form: &Form) -> Result<Outcome, ApiError> {
+pub(crate) async fn submit(visit: &Visit<'_>, form: &Form) -> Result<Outcome, ApiError> {
     let agents = &visit.node().agents;
     let done = Outcome::Redirect(visit.address.path());
     let access = form.get("access").parse().unwrap_or(Access::Read);

@@ -17,14 +17,13 @@ use nexus_contract::{ApiError, ErrorCode, Hint};
 use nexus_domain::limits::{SEARCH_LIST_MAX, TASKS_LIST_MAX};
 use nexus_domain::{Fault, Read, projects, repos};
 
-use super::{clipped, repositories};
 use crate::address::{link, query_link};
 use crate::reasons::if_generated;
-use crate::strings::{layout, more as strings, ui as words};
+use crate::strings::{layout, projects as strings, ui as words};
 use crate::ui::{self, lucide};
 use crate::view::View;
 use crate::visit::Visit;
-use crate::{agents, markdown, tasks};
+use crate::{agents, markdown, repositories, tasks};
 
 /// A name under which work is done.
 #[derive(Debug, Clone)]
@@ -60,7 +59,7 @@ fn aliases(id: &str, title: &str) -> [String; 3] {
 
 /// A row of the list.
 #[derive(Debug)]
-pub(super) struct Row {
+pub(crate) struct Row {
     /// The path segment of its page.
     id: String,
     title: String,
@@ -70,15 +69,15 @@ pub(super) struct Row {
 
 /// The projects that match a search.
 #[derive(Debug)]
-pub(super) struct Listing {
-    pub(super) rows: Vec<Row>,
+pub(crate) struct Listing {
+    pub(crate) rows: Vec<Row>,
     /// True if more stored projects may match.
     is_full: bool,
 }
 
 impl Listing {
     /// Lists each project once, by title.
-    pub(super) fn load(state: &dyn Read, query: &str) -> Result<Self, Fault> {
+    pub(crate) fn load(state: &dyn Read, query: &str) -> Result<Self, Fault> {
         let names = work_names(state)?;
         let stored = projects::search(state, query, SEARCH_LIST_MAX)?;
         let is_full = stored.len() >= SEARCH_LIST_MAX;
@@ -107,9 +106,9 @@ impl Listing {
 }
 
 /// `/projects`
-pub(super) async fn list(visit: &Visit<'_>) -> Result<View, ApiError> {
+pub(crate) async fn list(visit: &Visit<'_>) -> Result<View, ApiError> {
     let query = visit.address.get("q").unwrap_or_default();
-    let Listing { rows, is_full } = super::read(visit, |state| Listing::load(state, query)).await?;
+    let Listing { rows, is_full } = visit.read(|state| Listing::load(state, query)).await?;
     let may_add = visit.check_may_grant().is_ok();
     let next = html! {
         @if !query.is_empty() {
@@ -154,7 +153,9 @@ fn row(project: &Row) -> Markup {
             (ui::icon(symbol))
             a.row-title href=(link(&["projects", &project.id])) { (ui::text(&project.title)) }
             span.row-detail {
-                @if !project.description.is_empty() { (ui::text(&clipped(&project.description))) }
+                @if !project.description.is_empty() {
+                    (ui::text(&ui::clipped(&project.description)))
+                }
             }
             @if let Some(branch) = &project.branch {
                 span.row-meta { (ui::chip(lucide::LuGitBranch, branch)) }
@@ -174,9 +175,9 @@ fn stored_id(state: &dyn Read, name: &str) -> Result<Option<String>, Fault> {
 }
 
 /// `/projects/{id}`
-pub(super) async fn one(visit: &Visit<'_>, id: &str) -> Result<View, ApiError> {
+pub(crate) async fn one(visit: &Visit<'_>, id: &str) -> Result<View, ApiError> {
     let (names, stored) =
-        super::read(visit, |state| Ok((work_names(state)?, stored_id(state, id)?))).await?;
+        visit.read(|state| Ok((work_names(state)?, stored_id(state, id)?))).await?;
     let stored = match stored {
         Some(project_id) => {
             let input = GetProjectInput { project_id, include_docs: true };
@@ -195,7 +196,7 @@ pub(super) async fn one(visit: &Visit<'_>, id: &str) -> Result<View, ApiError> {
         Box::pin(agents::rows_in_project(visit, name)),
     )?;
     if stored.is_none() && known.is_none() && task_rows.is_none() && agent_rows.is_none() {
-        let error = ApiError::new(ErrorCode::NotFound, strings::no_such_project(clipped(id)));
+        let error = ApiError::new(ErrorCode::NotFound, strings::no_such_project(ui::clipped(id)));
         return Err(error.with_hint(Hint::List { of: nexus_contract::Listing::Projects }));
     }
     let details = match &stored {
@@ -217,7 +218,7 @@ pub(super) async fn one(visit: &Visit<'_>, id: &str) -> Result<View, ApiError> {
         (details)
     };
     let actions = html! {
-        a.button.desktop-only href=(board) { (strings::open_board()) }
+        a.button.desktop-only href=(board) { (words::open_board()) }
         a.button.primary href={ (board) "#new-task" } data-key="c" {
             (ui::icon(lucide::LuPlus)) (words::new_task())
         }
@@ -264,7 +265,7 @@ async fn details(visit: &Visit<'_>, stored: &GetProjectOutput) -> Result<Markup,
             }
         }
         section.section #about {
-            h2 { (strings::details()) }
+            h2 { (words::details()) }
             div.card.stack { (facts(visit, stored)) (operations(&stored.manifest)) }
         }
         @if !edges.is_empty() {
@@ -286,7 +287,7 @@ fn facts(visit: &Visit<'_>, stored: &GetProjectOutput) -> Markup {
             (fact(strings::project_id(), &manifest.id))
             (fact(strings::built_with(), &manifest.tech_stack.join(", ")))
             (fact(strings::repository(), &manifest.repository_url))
-            (fact(strings::folder(), &manifest.local_path))
+            (fact(crate::strings::repositories::folder(), &manifest.local_path))
             @for endpoint in &manifest.endpoints {
                 (fact(&endpoint.name, &format!("{} {}", endpoint.url, endpoint.description)))
             }

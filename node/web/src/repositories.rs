@@ -3,7 +3,7 @@
 mod forms;
 
 use bytesize::ByteSize;
-pub(super) use forms::submit;
+pub(crate) use forms::{field_label, submit};
 use maud::{Markup, html};
 use nexus_contract::ApiError;
 use nexus_contract::agents::AgentKind;
@@ -12,7 +12,7 @@ use nexus_node_format::tasks::short_commit;
 use nexus_rt::terminal::revealed;
 
 use crate::address::link;
-use crate::strings::{layout, more as strings, ui as words};
+use crate::strings::{layout, repositories as strings, ui as words};
 use crate::ui::{self, Tone, lucide};
 use crate::view::View;
 use crate::visit::Visit;
@@ -21,7 +21,7 @@ use crate::visit::Visit;
 const QUEUED_MAX: usize = 20;
 
 /// `/repositories`
-pub(super) async fn view(visit: &Visit<'_>) -> Result<View, ApiError> {
+pub(crate) async fn view(visit: &Visit<'_>) -> Result<View, ApiError> {
     let registry = &visit.node().agents.repos.registry;
     let (list, agents) = tokio::join!(Box::pin(registry.list()), Box::pin(forms::agents(visit)));
     let list = list?;
@@ -63,7 +63,7 @@ pub(super) async fn view(visit: &Visit<'_>) -> Result<View, ApiError> {
 }
 
 /// Renders a repository, with `actions` beside its name.
-pub(super) fn card(repository: &RepoView, actions: &Markup) -> Markup {
+pub(crate) fn card(repository: &RepoView, actions: &Markup) -> Markup {
     let RepoView { name, id, branch, head, queue, .. } = repository;
     html! {
         div.card.stack.repository id={ "repository-" (id) } {
@@ -159,7 +159,7 @@ fn commands(repository: &RepoView) -> Markup {
         dd {
             @match &repository.check {
                 Some(check) => (exact(check)),
-                None if repository.commands_incomplete => span.muted { (strings::unknown()) },
+                None if repository.commands_incomplete => span.muted { (words::unknown()) },
                 None => span.muted { (strings::no_check()) },
             }
         }

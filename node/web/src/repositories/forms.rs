@@ -12,9 +12,8 @@ use nexus_node_config::value;
 use tokio::sync::oneshot;
 
 use crate::address::{Form, link};
-use crate::more::{example_field, listed};
 use crate::pages::{self, Outcome};
-use crate::strings::{more as strings, ui as words};
+use crate::strings::{repositories as strings, ui as words};
 use crate::ui::{self, Tone};
 use crate::visit::Visit;
 
@@ -51,7 +50,7 @@ pub(super) fn actions(repository: &RepoView, may_add: bool, agents: &[(String, S
         form.stack method="post" action=(PATH) {
             p { (strings::about_removing_repository()) }
             (ui::hidden("name", &repository.id))
-            div.actions.end { button.danger name="do" value="remove" { (strings::remove()) } }
+            div.actions.end { button.danger name="do" value="remove" { (words::remove()) } }
         }
     };
     let is_plain = |byte: u8| byte.is_ascii_alphanumeric() || b"._-".contains(&byte);
@@ -68,13 +67,13 @@ pub(super) fn actions(repository: &RepoView, may_add: bool, agents: &[(String, S
         (ui::menu(&html! {
             @if can_edit { button type="button" popovertarget=(edit) { (strings::settings()) } }
             button type="button" popovertarget=(clone) { (strings::clone_elsewhere()) }
-            @if can_remove { button type="button" popovertarget=(remove) { (strings::remove()) } }
+            @if can_remove { button type="button" popovertarget=(remove) { (words::remove()) } }
         }))
         @if can_edit {
             (ui::dialog(&edit, &strings::settings_of(&name), &settings(Some(repository), agents)))
         }
         (ui::dialog(&clone, strings::clone_elsewhere(), &cloning))
-        @if can_remove { (ui::dialog(&remove, &strings::remove_named(&name), &removal)) }
+        @if can_remove { (ui::dialog(&remove, &words::remove_named(&name), &removal)) }
     }
 }
 
@@ -87,7 +86,8 @@ pub(super) fn settings(repository: Option<&RepoView>, agents: &[(String, String)
     html! {
         form.stack.repository-form method="post" action=(PATH) {
             @if repository.is_none() { p { (strings::about_adding()) } }
-            (example_field("folder", strings::folder(), folder, strings::folder_example(), true))
+            @let example = strings::folder_example();
+            (ui::example_field("folder", strings::folder(), folder, example, true))
             (setting("check", strings::check_command(), check))
             (pickers(repository, agents))
             details.fold {
@@ -155,7 +155,7 @@ fn setting(name: &str, label: &str, value: &str) -> Markup {
     html! {
         // A field for one line would drop the line breaks of a command.
         @if value.contains('\n') { (ui::text_field(name, label, value, false)) }
-        @else { (example_field(name, label, value, example, false)) }
+        @else { (ui::example_field(name, label, value, example, false)) }
         (before(name, value))
     }
 }
@@ -223,8 +223,23 @@ async fn check_exists(folder: &str) -> Result<(), ApiError> {
     Ok(())
 }
 
+/// Returns the label of the form control that fills a field of a request.
+pub(crate) fn field_label(field: &str) -> Option<&'static str> {
+    Some(match field {
+        "folder" => strings::folder(),
+        "name" => strings::name(),
+        "branch" => strings::branch(),
+        "agent" => strings::agent(),
+        "max_agents" | "maxAgents" => strings::agents_at_once(),
+        "check" => strings::check_command(),
+        "setup" => strings::setup_command(),
+        "check_timeout_seconds" => strings::check_timeout(),
+        _ => return None,
+    })
+}
+
 /// Adds, changes or removes a repository.
-pub(in crate::more) async fn submit(visit: &Visit<'_>, form: &Form) -> Result<Outcome, ApiError> {
+pub(crate) async fn submit(visit: &Visit<'_>, form: &Form) -> Result<Outcome, ApiError> {
     let agents = Arc::clone(&visit.node().agents);
     let notice = match form.get("do") {
         "add" => {
@@ -285,7 +300,9 @@ fn removed(Removed { name, machines, kept_in, notes }: &Removed) -> Markup {
     html! {
         p {
             @if machines.is_empty() { (strings::removed_everywhere(&name)) }
-            @else { (strings::removed_here(&name, listed(machines.iter().map(String::as_str)))) }
+            @else {
+                (strings::removed_here(&name, ui::listed(machines.iter().map(String::as_str))))
+            }
         }
         @if let Some(folder) = kept_in { p.small { (strings::commits_kept(ui::isolated(folder))) } }
         @for note in notes { p.muted.small { (crate::reasons::render(note)) } }

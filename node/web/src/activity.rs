@@ -14,7 +14,7 @@ pub(crate) use sentences::Entry;
 use sentences::Topic;
 
 use crate::address::{Address, query_link};
-use crate::strings::{layout, more as strings};
+use crate::strings::{activity as strings, layout, ui as words};
 use crate::tasks::WaitingCards;
 use crate::ui::{self, Tone, lucide};
 use crate::view::View;
@@ -33,7 +33,7 @@ const EVERYTHING: &str = "all";
 
 /// The time that the page looks back.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub(super) enum Period {
+pub(crate) enum Period {
     Night,
     Day,
     Week,
@@ -62,13 +62,13 @@ impl Period {
         match self {
             Self::Night => strings::twelve_hours(),
             Self::Day => strings::one_day(),
-            Self::Week => strings::seven_days(),
+            Self::Week => words::seven_days(),
             Self::All => strings::all_time(),
         }
     }
 
     /// Returns its beginning, in milliseconds since 1970.
-    pub(super) fn start(self, visit: &Visit<'_>) -> u64 {
+    pub(crate) fn start(self, visit: &Visit<'_>) -> u64 {
         let hours = match self {
             Self::Night => 12,
             Self::Day => 24,
@@ -81,16 +81,16 @@ impl Period {
 
 /// The counts of a period.
 #[derive(Debug, Default)]
-pub(super) struct Summary {
+pub(crate) struct Summary {
     /// The tasks that were merged or otherwise finished, and not reopened.
-    pub(super) done: usize,
+    pub(crate) done: usize,
     failed_checks: usize,
     machines_left: usize,
 }
 
 impl Summary {
     /// Counts from a time on. It reads at most the 10,000 events that are kept.
-    pub(super) fn load(state: &dyn Read, since: u64) -> Result<Self, Fault> {
+    pub(crate) fn load(state: &dyn Read, since: u64) -> Result<Self, Fault> {
         let mut done = BTreeSet::new();
         let mut left = BTreeSet::new();
         let mut failed_checks = 0;
@@ -155,15 +155,16 @@ fn load_feed(state: &dyn Read, address: &Address, since: u64) -> Result<Vec<Entr
 }
 
 /// `/activity`
-pub(super) async fn view(visit: &Visit<'_>) -> Result<View, ApiError> {
+pub(crate) async fn view(visit: &Visit<'_>) -> Result<View, ApiError> {
     let address = visit.address;
     let period = Period::of(visit.address);
     let since = period.start(visit);
-    let (summary, waiting, mut entries) = super::read(visit, |state| {
-        let waiting = WaitingCards::count(&visit.board(state))?;
-        Ok((Summary::load(state, since)?, waiting, load_feed(state, address, since)?))
-    })
-    .await?;
+    let (summary, waiting, mut entries) = visit
+        .read(|state| {
+            let waiting = WaitingCards::count(&visit.board(state))?;
+            Ok((Summary::load(state, since)?, waiting, load_feed(state, address, since)?))
+        })
+        .await?;
     let has_more = entries.len() > PAGE;
     entries.truncate(PAGE);
     let older = if has_more { entries.last().map(|last| last.number.to_string()) } else { None };
@@ -202,7 +203,7 @@ fn filters(address: &Address, period: Period) -> Markup {
     // With a filter by action, no topic is current.
     let current = address.get("action").or(address.get("show")).unwrap_or_default();
     html! {
-        (ui::tabs(strings::period(), period.id(), &periods))
+        (ui::tabs(words::period(), period.id(), &periods))
         (ui::tabs(strings::topic(), current, &choices))
     }
 }

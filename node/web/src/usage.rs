@@ -6,8 +6,8 @@ use nexus_contract::{ApiError, CallerId as _};
 use nexus_node_coding::WatchTarget;
 
 use crate::address::link;
-use crate::strings::{layout, more as strings, ui as words};
-use crate::ui::{self, Tone, lucide};
+use crate::strings::{layout, ui as words, usage as strings};
+use crate::ui::{self, Tone, duration, grouped, lucide};
 use crate::view::View;
 use crate::visit::Visit;
 
@@ -15,7 +15,7 @@ use crate::visit::Visit;
 const ROWS_MAX: usize = 500;
 
 /// `/usage`
-pub(super) async fn view(visit: &Visit<'_>) -> Result<View, ApiError> {
+pub(crate) async fn view(visit: &Visit<'_>) -> Result<View, ApiError> {
     visit.follow(WatchTarget::Runs);
     let address = visit.address;
     let per: Grouping = address.get("per").and_then(|per| per.parse().ok()).unwrap_or_default();
@@ -43,10 +43,10 @@ pub(super) async fn view(visit: &Visit<'_>) -> Result<View, ApiError> {
     let groups =
         Grouping::ALL.map(|it| (it.as_str(), address.with(&[("per", it.as_str())]), heading(it)));
     let periods =
-        [("1", strings::today()), ("7", strings::seven_days()), ("30", strings::thirty_days())]
+        [("1", strings::today()), ("7", words::seven_days()), ("30", strings::thirty_days())]
             .map(|(days, title)| (days, address.with(&[("days", days)]), title));
     let toolbar = html! {
-        (ui::tabs(strings::period(), &days.to_string(), &periods))
+        (ui::tabs(words::period(), &days.to_string(), &periods))
         (ui::tabs(strings::group_by(), per.as_str(), &groups))
     };
     Ok(View::new(layout::usage(), body).toolbar(toolbar))
@@ -98,14 +98,14 @@ fn table(report: &UsageReport, per: Grouping) -> Markup {
 
 fn name(row: &UsageRow, per: Grouping) -> Markup {
     let title = if row.title.is_empty() { &row.name } else { &row.title };
-    let title = ui::text(&super::clipped(task_heading(title).unwrap_or(title.as_str())));
+    let title = ui::text(&ui::clipped(task_heading(title).unwrap_or(title.as_str())));
     let to = match per {
         Grouping::Conversation if row.name.caller_kind().is_conversation() => {
             Some(ui::profile_link(&row.name))
         }
         Grouping::Conversation => return html! { (strings::other_sessions()) },
         Grouping::Task => Some(link(&["tasks", &row.name])),
-        Grouping::Model if row.name == UNKNOWN_MODEL => return html! { (strings::unknown()) },
+        Grouping::Model if row.name == UNKNOWN_MODEL => return html! { (words::unknown()) },
         Grouping::Machine | Grouping::Day | Grouping::Model => None,
     };
     html! { @if let Some(to) = to { a.name href=(to) { (title) } } @else { (title) } }
@@ -137,26 +137,9 @@ fn cells(cost: &Cost, per: Grouping) -> Markup {
     html! {
         @for cell in counts.into_iter().map(|it| it.map(count)).chain([time]) {
             td.number {
-                @if let Some(cell) = cell { (cell) } @else { span.muted { (strings::unknown()) } }
+                @if let Some(cell) = cell { (cell) } @else { span.muted { (words::unknown()) } }
             }
         }
-    }
-}
-
-/// Formats a duration in its two largest units.
-pub(crate) fn duration(seconds: u64) -> String {
-    match (seconds / 3_600, seconds / 60 % 60) {
-        (0, 0) => strings::seconds(seconds),
-        (0, minutes) => strings::minutes_and_seconds(minutes, seconds % 60),
-        (hours, minutes) => strings::hours_and_minutes(hours, minutes),
-    }
-}
-
-/// Formats a number with separators between thousands.
-pub(crate) fn grouped(number: u64) -> String {
-    match number / 1_000 {
-        0 => number.to_string(),
-        thousands => format!("{},{:03}", grouped(thousands), number % 1_000),
     }
 }
 
@@ -178,15 +161,5 @@ mod tests {
     fn a_task_session_is_named_by_its_heading() {
         assert_eq!(task_heading("Task 3: Add codes Attempt 1 Accept"), Some("Task 3: Add codes"));
         assert_eq!(task_heading("Explain Attempt 1"), None);
-    }
-
-    #[test]
-    fn durations_show_their_two_largest_units() {
-        assert_eq!([0, 59, 61, 7_380].map(duration), ["0s", "59s", "1m 1s", "2h 3m"]);
-    }
-
-    #[test]
-    fn thousands_are_separated() {
-        assert_eq!([0, 999, 1_000, 12_003_040].map(grouped), ["0", "999", "1,000", "12,003,040"]);
     }
 }

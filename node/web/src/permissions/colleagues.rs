@@ -4,8 +4,7 @@ use maud::{Markup, html};
 use nexus_contract::colleagues::{MachinePermissions, PermissionList};
 
 use super::{PATH, grant_row};
-use crate::more::listed;
-use crate::strings::more as strings;
+use crate::strings::{permissions as strings, ui as words};
 use crate::ui::{self, lucide};
 
 pub(super) fn render(list: &PermissionList) -> Markup {
@@ -22,7 +21,7 @@ pub(super) fn render(list: &PermissionList) -> Markup {
                             div.row-detail { (strings::all_are_trusted()) }
                             form.row-meta method="post" action=(PATH) {
                                 (ui::hidden("who", "all"))
-                                button.small.danger name="do" value="deny" { (strings::revoke()) }
+                                button.small.danger name="do" value="deny" { (words::revoke()) }
                             }
                         }
                     }
@@ -70,7 +69,7 @@ fn machine_block(machine: &MachinePermissions, has_unbound: bool) -> Markup {
 fn consents(machine: &MachinePermissions) -> Vec<String> {
     let mut lines = Vec::from_iter(machine.is_trusted.then(|| strings::is_trusted().to_owned()));
     if !machine.sandboxed_repositories.is_empty() {
-        let names = listed(machine.sandboxed_repositories.iter().map(String::as_str));
+        let names = ui::listed(machine.sandboxed_repositories.iter().map(String::as_str));
         lines.push(strings::runs_in_sandbox(names));
     }
     lines.extend(machine.tasks.iter().map(strings::has_task_consent));

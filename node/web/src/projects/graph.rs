@@ -6,7 +6,7 @@ use maud::{Markup, html};
 use nexus_contract::projects::{ProjectEdge, ProjectNode, RelationKind};
 
 use crate::address::link;
-use crate::strings::more as strings;
+use crate::strings::projects as strings;
 use crate::ui;
 
 /// The maximum number of projects in a graph.
