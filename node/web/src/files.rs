@@ -28,6 +28,11 @@ const STYLES: &str = concat!(
     include_str!("../page/styles/search.css"),
     include_str!("../page/styles/machines.css"),
     include_str!("../page/styles/more.css"),
+    include_str!("../page/styles/activity.css"),
+    include_str!("../page/styles/permissions.css"),
+    include_str!("../page/styles/usage.css"),
+    include_str!("../page/styles/projects.css"),
+    include_str!("../page/styles/repositories.css"),
 );
 
 /// Returns the entry of a script in `node/web/page`.
