@@ -1,19 +1,32 @@
-//! Engines for the coding agents on this machine. They know no vendor.
+//! Engines for the coding agents on this machine, and for the places where they work.
 //!
-//! File formats, flags and protocols come from `nexus_vendors`. The engines never write, lock,
-//! rename or delete an agent's files, except to put a moved session among them.
+//! The engines know no vendor: file formats, flags and protocols come from `nexus_vendors`. They
+//! never write, lock, rename or delete an agent's files, except to put a moved session among them.
 //!
-//! 1. [`sessions`]: lists, transcripts, searches and token counts.
-//! 2. [`programs`]: installed agents, and their running processes.
-//! 3. [`runs`]: prompts that nexus gives to an agent; [`confinement`]: the restrictions of a run.
-//! 4. [`transfer`]: moves a session and its folder to another machine.
-//! 5. [`changes`]: uncommitted changes in a folder; [`worktrees`]: a folder for each task. Files in
-//!    a user's folder are deleted only through [`nexus_git::preserve`].
-//! 6. [`terminals`]: stops agents that run in a user's terminal.
-//! 7. [`endpoints`]: added models, behind a local relay.
-//! 8. [`repos`]: the replicas of repositories, and the workspaces of their tasks.
-//! 9. [`Executor`]: the place of a task's commands, which is the host, a [`sandbox`], or one of the
-//!    [`containers`] of podman and docker.
+//! # Agents
+//!
+//! - [`sessions`]: lists, transcripts, searches and token counts.
+//! - [`programs`]: installed agents, and their running processes.
+//! - [`runs`]: prompts that nexus gives to an agent; [`confinement`]: the restrictions of a run.
+//! - [`transfer`]: moves a session and its folder to another machine.
+//! - [`terminals`]: stops agents that run in a user's terminal.
+//! - [`endpoints`]: added models, behind a local relay.
+//!
+//! # Git
+//!
+//! - [`repos`]: the replicas of repositories, and the workspaces of their tasks.
+//! - [`changes`]: uncommitted changes in a folder; [`worktrees`]: a folder for each task. Files in
+//!   a user's folder are deleted only through [`nexus_git::preserve`].
+//!
+//! # Isolation
+//!
+//! An [`Executor`] is the place of a task's commands: the host, a [`sandbox`], or one of the
+//! [`containers`] of podman and docker.
+//!
+//! The three parts share a crate because they use each other. A workspace runs its hooks through an
+//! executor, and a replica asks its workspaces which objects they need before it erases any. Runs
+//! and containers ask the git part which paths to protect, and an executor takes its environment
+//! from [`runs`].
 
 pub mod changes;
 pub mod confinement;
