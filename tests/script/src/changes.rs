@@ -99,7 +99,7 @@ pub(super) fn command(
             head: commit(args.next_pos().unwrap_or_default()),
             facts: ProjectFacts {
                 needs: Vec::from_iter(args.take_key("labels").map(text)),
-                has_preview: false,
+                has_preview: key(args, "preview")?.unwrap_or(false),
             },
         },
         "keep-copy" => RepoCommand::KeepCopy { repo: repo(args) },

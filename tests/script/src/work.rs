@@ -6,7 +6,7 @@ use goldenscript::ArgumentConsumer;
 use nexus_domain::command::mail::MailCommand;
 use nexus_domain::command::presence::{NodeChange, NodeState, Report};
 use nexus_domain::command::tasks::{Expected, GivenStatus, Metadata, TaskChange, TaskCommand};
-use nexus_domain::command::{ChatCommand, Command, ConversationCommand, Room};
+use nexus_domain::command::{ChatCommand, Command, ConversationCommand, PauseCommand, Room};
 use nexus_domain::reply::IdRange;
 use nexus_domain::{
     Direction, KeyRange, MemoryStore, NodeId, Read, chat, conversations, mail, notices, tasks,
@@ -25,6 +25,11 @@ pub(super) fn command(name: &str, args: &mut ArgumentConsumer<'_>) -> Result<Opt
     }
     if let Some(command) = presence(name, args)? {
         return Ok(Some(Command::Conversation(command)));
+    }
+    match name {
+        "pause-work" => return Ok(Some(Command::Pause(PauseCommand::Pause))),
+        "resume-work" => return Ok(Some(Command::Pause(PauseCommand::Resume))),
+        _ => {}
     }
     Ok(Some(Command::Chat(match name {
         "prune" => ChatCommand::Prune { count: position(args, "count")? },
