@@ -74,8 +74,10 @@ pub(crate) async fn view(visit: &Visit<'_>) -> Result<View, ApiError> {
             }
             button.icon-button.phone-only type="button" popovertarget="phone"
                 aria-label=(strings::add_phone()) { (ui::icon(lucide::LuSmartphone)) }
-            button.primary type="button" popovertarget="invite" data-key="c" {
-                (ui::icon(lucide::LuPlus)) (strings::add_machine())
+            // On a phone, the label would leave no room for the heading.
+            button.primary type="button" popovertarget="invite" data-key="c"
+                aria-label=(strings::add_machine()) {
+                (ui::icon(lucide::LuPlus)) span.desktop-only { (strings::add_machine()) }
             }
         }
     };
