@@ -24,7 +24,8 @@ const NAME_CHARS_MAX: usize = 14;
 pub(super) fn render(picture: &Picture) -> Markup {
     let Picture { cluster, machines, travels, .. } = picture;
     let votes: Vec<_> = machines.iter().map(|it| it.member.role == Role::Voter).collect();
-    let Positions { places, height } = Positions::of(&votes);
+    let positions = Positions::of(&votes);
+    let places = &positions.places;
     let placed = || machines.iter().zip(places.iter().copied());
     let leader = placed().find(|(machine, _)| machine.is_leader).map(|(_, place)| place);
     let followers = || placed().filter(|(machine, _)| !machine.is_leader);
@@ -32,13 +33,16 @@ pub(super) fn render(picture: &Picture) -> Markup {
 
     let description = strings::diagram(health::headline(cluster).1);
     html! {
-        svg #cluster width="100%" height=(pixels(height)) role="img" aria-label=(description) {
+        svg #cluster width="100%" height=(pixels(positions.height)) role="img"
+            aria-label=(description) {
             g #cluster-links {
                 @if let Some(leader) = leader {
-                    @for (machine, place) in followers() { (link(machine, leader, place)) }
+                    @for (machine, place) in followers() {
+                        (link(machine, &positions.route(leader, place)))
+                    }
                 }
             }
-            g #cluster-travels { @for each in travels { (travel(each, &places)) } }
+            g #cluster-travels { @for each in travels { (travel(each, places)) } }
             g #cluster-delays {
                 @if let (Some(leader), false) = (leader, has_columns) {
                     @for (machine, place) in followers() { (delay(machine, leader, place)) }
@@ -51,11 +55,16 @@ pub(super) fn render(picture: &Picture) -> Markup {
     }
 }
 
-fn link(machine: &Machine, from: Place, to: Place) -> Markup {
+/// Renders a link as single lines, because a polyline's points cannot be percentages.
+fn link(machine: &Machine, route: &[Place]) -> Markup {
     html! {
-        line.link.(machine.state().0.class()).broken[!machine.is_answering()]
-            id={ "link-" (machine.member.id) }
-            x1=(percent(from.x)) y1=(pixels(from.y)) x2=(percent(to.x)) y2=(pixels(to.y)) {}
+        g.link.(machine.state().0.class()).broken[!machine.is_answering()]
+            id={ "link-" (machine.member.id) } {
+            @for (from, to) in route.iter().zip(route.iter().skip(1)) {
+                line x1=(percent(from.x)) y1=(pixels(from.y))
+                    x2=(percent(to.x)) y2=(pixels(to.y)) {}
+            }
+        }
     }
 }
 
@@ -118,11 +127,13 @@ fn label(machine: &Machine, place: Place) -> Markup {
     let has_work_line = !work.is_empty() && !place.is_small();
 
     let lines = 2 + i32::from(has_work_line);
+    // A name without a second line stands level with its dot.
+    let beside = if second.is_empty() { 4 } else { -3 };
     let (anchor, x, y) = match place.label {
         Side::Above => ("middle", 0, -16 - lines * LINE_HEIGHT),
         Side::Below => ("middle", 0, 41),
-        Side::Left => ("end", -13, -3),
-        Side::Right => ("start", 13, -3),
+        Side::Left => ("end", -13, beside),
+        Side::Right => ("start", 13, beside),
     };
     html! {
         g.(anchor) {

@@ -13,6 +13,8 @@ const RING_WIDTH: f64 = 33.0;
 const RING_MARGIN: f64 = 88.0;
 /// The distance of the outer columns from the middle, in percent.
 const COLUMN_OFFSET: f64 = 15.0;
+/// The distance at which a link passes a voter in the middle column, in percent.
+const BYPASS_OFFSET: f64 = 9.0;
 /// The height of a row in the outer columns.
 const ROW_HEIGHT: f64 = 36.0;
 /// The least height of a voter in the middle column.
@@ -61,6 +63,22 @@ impl Positions {
             count @ ..=RING_MACHINES_MAX => Self::ring(count),
             _ => Self::columns(votes),
         }
+    }
+
+    /// Returns the points of a link. It bends around the voters between its ends, where it would
+    /// hide their own links.
+    pub(super) fn route(&self, from: Place, to: Place) -> Vec<Place> {
+        let is_between = |place: &&Place| {
+            let is_in_line = place.x == from.x && place.x == to.x;
+            is_in_line && from.y.min(to.y) < place.y && place.y < from.y.max(to.y)
+        };
+        let beside = |place: &Place| Place { x: place.x + BYPASS_OFFSET, ..*place };
+
+        let mut route = vec![from];
+        route.extend(self.places.iter().filter(is_between).map(beside));
+        route.push(to);
+        route.sort_by(|one, other| one.y.total_cmp(&other.y));
+        route
     }
 
     fn row(count: usize) -> Self {
@@ -124,6 +142,18 @@ mod tests {
 
     /// The width of the diagram on a phone.
     const NARROW_PIXELS: f64 = 356.0;
+
+    #[test]
+    fn link_bends_only_around_a_machine_in_its_way() {
+        let votes: Vec<_> = (0..30).map(|index| index < 3).collect();
+        let positions = Positions::of(&votes);
+        let [top, middle, bottom, small, ..] = positions.places[..] else { panic!("too few") };
+
+        assert_eq!(positions.route(top, middle), [top, middle]);
+        assert_eq!(positions.route(top, small).len(), 2);
+        let beside = Place { x: middle.x + BYPASS_OFFSET, ..middle };
+        assert_eq!(positions.route(bottom, top), [top, beside, bottom]);
+    }
 
     #[test]
     fn machines_stay_inside_and_apart_on_a_phone() {

@@ -27,6 +27,6 @@ async fn open_page_shows_a_silent_machine_and_an_election() {
     desk.kill();
     browser.wait_for_text("#history", "became the leader");
     // A link that an update has inserted is drawn only if it is an element of SVG.
-    browser.wait_for("document.querySelector('#link-1.broken')?.getTotalLength() > 0");
+    browser.wait_for("document.querySelector('#link-1.broken line')?.getTotalLength() > 0");
     assert_eq!(browser.errors(), [""; 0]);
 }
