@@ -3,13 +3,15 @@
 
 use std::time::Duration;
 
+use nexus_domain::command::Status;
 use nexus_tests::api::{call, codex};
 use nexus_tests::process::TIMEOUT;
 use nexus_tests::wait;
 use nexus_tests::web::Session;
+use reqwest::Method;
 use serde_json::{Value, json};
 
-use crate::node::{Node, three_voters};
+use crate::node::{Node, converge, three_voters};
 use crate::task_pages::sign_in;
 
 async fn wait_for_page(session: &Session, parts: &[&str]) -> String {
@@ -124,4 +126,63 @@ async fn only_a_message_between_machines_travels_and_its_text_is_not_shown() {
     })
     .await;
     assert!(!page.contains("the fee"), "{page}");
+}
+
+/// Returns the page of a state in which a task has moved, after its clock has passed `millis`.
+async fn page_after_a_move(millis: u64) -> String {
+    let pass = format!("pass {millis}");
+    let script = [
+        "two-workers trusting=true",
+        &pass,
+        "plan one project=shop as=pia",
+        "fire-due",
+        "saw 1 began \"codex:s1\"",
+        "nodes \"1,asleep\"",
+        "fire-due",
+        "task-report 1 prepared 1 node=50",
+    ];
+    // The diagram draws the real members, so they have the names of the script's machines.
+    let [_alpha, _beta, node] = three_voters(["alpha", "beta", "gamma"]).await;
+    let session = sign_in(&node, "pia").await;
+    node.show(&nexus_script::state(script).unwrap());
+    session.get("/machines").await.1
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn only_a_recent_move_of_a_task_travels() {
+    // A script begins in 1970. A move in the future stays recent, however slow the test is.
+    const CENTURY_MILLIS: u64 = 100 * 365 * 24 * 3_600 * 1_000;
+
+    let page = page_after_a_move(CENTURY_MILLIS).await;
+    assert_eq!(page.matches("id=\"move-1-").count(), 1, "{page}");
+    let page = page_after_a_move(0).await;
+    assert!(!page.contains("id=\"move-"), "{page}");
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn open_page_writes_only_that_its_person_is_present() {
+    let [desk, lap, mini] = three_voters(["desk", "lap", "mini"]).await;
+    let session = sign_in(&lap, "ann").await;
+    let request = session.request(Method::GET, "/machines").header("accept", "text/event-stream");
+    let mut stream = request.send().await.unwrap();
+    wait::until("ann is present", TIMEOUT, async || {
+        let status = desk.status_of("person:ann");
+        if status == Some(Status::Listening) { Ok(()) } else { Err(format!("{status:?}")) }
+    })
+    .await;
+    converge(&[&desk, &lap, &mini], TIMEOUT).await;
+    let applied = async || desk.http().get("/api/cluster").await.unwrap()["applied"].clone();
+    let before = applied().await;
+    assert!(before.is_u64());
+
+    // No entry of the log reports a delay, so the page has asked for it.
+    mini.delay_incoming(Duration::from_millis(120));
+    let follow = async {
+        let mut versions = String::new();
+        while !(100..400).any(|millis| versions.contains(&format!("{millis} ms"))) {
+            versions.push_str(&String::from_utf8_lossy(&stream.chunk().await.unwrap().unwrap()));
+        }
+    };
+    tokio::time::timeout(TIMEOUT, follow).await.expect("the page shows the delay");
+    assert_eq!(applied().await, before);
 }

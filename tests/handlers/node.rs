@@ -8,8 +8,8 @@ use std::ops::Deref;
 use std::path::{Path, PathBuf};
 use std::time::Duration;
 
-use nexus_domain::command::Role;
-use nexus_domain::{MemoryStore, SUPPORTED, cluster, system};
+use nexus_domain::command::{Role, Status};
+use nexus_domain::{MemoryStore, SUPPORTED, cluster, conversations, system};
 use nexus_node::InMemoryNode;
 use nexus_tests::api::{self, Endpoint};
 use nexus_tests::call::Http;
@@ -91,6 +91,13 @@ impl Node {
         let running = start(&data, &home).await;
         let endpoint = Endpoint::new(name, Http::at(running.url(), &data, true));
         Self { endpoint, running, data, _folder: folder }
+    }
+
+    /// Returns the status that the log has for a caller.
+    pub(crate) fn status_of(&self, caller: &str) -> Option<Status> {
+        let read =
+            self.running.cluster().read_local(|view| conversations::caller_row(view, caller));
+        read.unwrap().map(|row| row.status)
     }
 
     /// Returns the data folder.
