@@ -54,8 +54,8 @@ use tokio::sync::{Semaphore, watch};
 use tokio::time::Instant;
 
 use self::circuits::{Circuits, address};
-use self::relay::{KIND_RELAY, KIND_RELAYED, RELAYED_MAX};
-use self::route_watch::Watch;
+use self::relay::{CircuitError, KIND_RELAY, KIND_RELAYED, RELAYED_MAX};
+use self::route_watch::{NoRelay, Watch};
 use super::quic::{QuicConfig, QuicTransport, StartError};
 use super::{
     CallError, ChannelBinding, Directory, Duplex, Handler, Hello, Lane, NodeId, Peer, Refusal,
@@ -135,7 +135,7 @@ struct Route {
     detour: bool,
     /// True if a job watches this route.
     watched: bool,
-    /// No relay is searched for before this time, unless some node comes back.
+    /// No relay is searched for before this time, unless a silent node answers again.
     search_after: Option<Instant>,
     /// True if the current relay should be replaced.
     suspect: bool,
@@ -263,7 +263,7 @@ impl Shared {
                 let is_back = silent_for(route.answered, self.silence());
                 route.answered = Some(Instant::now());
                 if is_back {
-                    // It may reach nodes to which there was no route.
+                    // The node that is back may be a relay to others, so end all search pauses.
                     routes.values_mut().for_each(|route| route.search_after = None);
                 }
                 return;
@@ -283,13 +283,15 @@ impl Shared {
             route.carried = Some(Instant::now());
             return;
         }
+
+        // A relay is suspect only after twice the silence that starts a detour.
         if !silent_for(route.carried, self.silence().saturating_mul(2)) {
             return;
         }
-        // The next relay gets as much time.
+        // Restart the timer, or the next relay would be suspect at its first failure.
         route.carried = Some(Instant::now());
         if let Some((_, by)) = newest {
-            // It is kept until there is another one: it may only be busy.
+            // Keep the circuit until another one replaces it: its relay may only be busy.
             route.failed.insert(by, Instant::now());
             route.suspect = true;
             drop(routes);
@@ -310,12 +312,13 @@ impl Shared {
 
     /// Finds a circuit to a node: the current one unless it is suspect, or else the first that a
     /// member opens.
-    async fn find(self: &Arc<Self>, node: NodeId) -> Result<(), String> {
+    async fn find(self: &Arc<Self>, node: NodeId) -> Result<(), NoRelay> {
         let newest = self.circuits.newest(node);
         let members = self.relays(node);
         if newest.is_some() && members.is_none() {
             return Ok(());
         }
+
         let found = self.ask(node, members.unwrap_or_default()).await;
         let Some((old, _)) = newest else { return found };
         // Close the old circuit only if a new one has replaced it.
@@ -331,13 +334,16 @@ impl Shared {
         let has_one = self.circuits.newest(node).is_some();
         let mut members = self.directory.members();
         members.retain(|member| *member != node && *member != self.node);
+
         let mut routes = lock(&self.routes);
         let answered = |member: &NodeId| routes.get(member).and_then(|route| route.answered);
         members.sort_by_key(|member| std::cmp::Reverse(answered(member)));
+
         let route = routes.entry(node).or_default();
         if has_one && !std::mem::take(&mut route.suspect) {
             return None;
         }
+
         route.failed.retain(|_, at| at.elapsed() < FAILED_RELAY_TTL);
         let failed = |member: &NodeId| route.failed.contains_key(member);
         // Failed relays are asked only if there are no others, and no circuit to lose.
@@ -349,7 +355,7 @@ impl Shared {
     }
 
     /// Asks members for a circuit to a node, and takes the first one.
-    async fn ask(self: &Arc<Self>, node: NodeId, members: Vec<NodeId>) -> Result<(), String> {
+    async fn ask(self: &Arc<Self>, node: NodeId, members: Vec<NodeId>) -> Result<(), NoRelay> {
         let mut asking: FuturesUnordered<_> =
             members
                 .into_iter()
@@ -357,6 +363,7 @@ impl Shared {
                     (by, relay::open(self, by, KIND_RELAY, node, self.silence()).await)
                 })
                 .collect();
+
         let mut refusals = Vec::new();
         while let Some((by, opened)) = asking.next().await {
             match opened {
@@ -368,13 +375,13 @@ impl Shared {
                     self.jobs.spawn("detour circuit", circuit.carry(duplex));
                     return Ok(());
                 }
-                Err(text) => refusals.push(format!("node {by}: {text}")),
+                Err(error) => refusals.push((by, error)),
             }
         }
         if refusals.is_empty() {
-            return Err("there is no other member to ask".to_owned());
+            return Err(NoRelay::NoOtherMember);
         }
-        Err(refusals.join("; "))
+        Err(NoRelay::AllFailed(refusals))
     }
 
     /// Records that a node has opened a circuit, so that it is worth searching for a relay to it
@@ -386,7 +393,7 @@ impl Shared {
     }
 
     /// Checks whether a node responds on the direct route.
-    async fn probe(&self, node: NodeId) -> Result<(), String> {
+    async fn probe(&self, node: NodeId) -> Result<(), CircuitError> {
         relay::open(self, node, KIND_RELAY, node, self.silence()).await.map(drop)
     }
 }
@@ -406,10 +413,11 @@ impl Transport for Detours {
                 shared.record_relayed(to, &result);
                 return result.map_err(|error| shared.describe_relay(error));
             }
+
             let result = tokio::select! {
                 biased;
                 result = shared.direct.call(to, lane, request, limit) => result,
-                // A call that still waits on the direct route would wait until its limit.
+                // Without this, a call on the broken direct route would wait until its timeout.
                 () = shared.detour_begins(to) => return Err(switched_to_relay(to, true)),
             };
             shared.record_direct(to, &result);
@@ -437,7 +445,8 @@ impl Transport for Detours {
                     () = shared.detour_begins(to) => Err(switched_to_relay(to, false)),
                 }
             };
-            // An opened stream proves nothing: no answer has arrived yet.
+
+            // Only failures are recorded. An opened stream proves nothing: no answer has arrived.
             if result.is_err() && detour {
                 shared.record_relayed(to, &result);
             } else if result.is_err() {
@@ -451,7 +460,7 @@ impl Transport for Detours {
     fn disconnect(&self, to: NodeId) {
         {
             let mut routes = lock(&self.shared.routes);
-            // A job that watches this route puts it back, and ends when nothing answers.
+            // A running `Watch` may add the entry again. That job ends when no relay is left.
             routes.remove(&to);
         }
         self.shared.tunnel.disconnect(to);
@@ -484,7 +493,7 @@ impl Transport for Detours {
     }
 }
 
-/// Handles what the direct transport accepts: circuits here, all the rest by the node's handler.
+/// The direct transport's handler. It serves circuits, and passes the rest to the node's handler.
 struct CircuitHandler {
     shared: Arc<Shared>,
     handler: Arc<dyn Handler>,
@@ -562,7 +571,7 @@ impl Directory for TunnelDirectory {
         vec![address(node)]
     }
 
-    // The address says nothing about where the node is.
+    // A synthetic address must not be recorded as the node's real one.
     fn reached(&self, _node: NodeId, _at: SocketAddr) {}
 
     fn roots(&self) -> Vec<CertificateDer<'static>> {

@@ -7,6 +7,7 @@ use std::time::Duration;
 use nexus_rt::lock;
 use tokio::time::{Instant, timeout};
 
+use super::relay::CircuitError;
 use super::{Shared, silent_for};
 use crate::{NodeId, Transport as _};
 
@@ -14,6 +15,21 @@ use crate::{NodeId, Transport as _};
 const PROBE_INTERVAL: Duration = Duration::from_secs(1);
 /// A detour that nobody has used for this long is given up.
 const UNUSED_MAX: Duration = Duration::from_secs(600);
+
+/// The reason why a search for a relay failed.
+#[derive(Debug, thiserror::Error)]
+pub(super) enum NoRelay {
+    #[error("there is no other member to ask")]
+    NoOtherMember,
+    /// The members that were asked, each with its error.
+    #[error("{}", list_failures(.0))]
+    AllFailed(Vec<(NodeId, CircuitError)>),
+}
+
+fn list_failures(failures: &[(NodeId, CircuitError)]) -> String {
+    let texts: Vec<_> = failures.iter().map(|(by, error)| format!("node {by}: {error}")).collect();
+    texts.join("; ")
+}
 
 /// The job that watches the route to a node, from the first silence until the node answers directly
 /// again, or nobody calls it any more.
@@ -40,19 +56,21 @@ impl Watch {
     pub(super) async fn run(self) {
         let shared = &self.shared;
         let node = self.node;
-        let (probed, mut found) = futures::join!(shared.probe(node), shared.find(node));
+
+        // Search during the probe, so that a broken link does not cost two waits in a row.
+        let (probed, found) = futures::join!(shared.probe(node), shared.find(node));
         if probed.is_ok() {
             return self.resume_direct();
         }
-        if let Err(text) = &found {
-            tracing::debug!(node = node.0, "no relay was found: {text}");
+        if let Err(error) = found {
+            tracing::debug!(node = node.0, "no relay was found: {error}");
             return self.pause();
         }
+
         self.begin();
-        while found.is_ok() {
+        loop {
             self.next_check().await;
-            let probed;
-            (probed, found) = futures::join!(shared.probe(node), shared.find(node));
+            let (probed, found) = futures::join!(shared.probe(node), shared.find(node));
             if probed.is_ok() {
                 tracing::info!(node = node.0, "answers directly again");
                 return self.resume_direct();
@@ -61,10 +79,12 @@ impl Watch {
                 tracing::debug!(node = node.0, "the detour is not used any more");
                 return self.end();
             }
+            if let Err(error) = found {
+                tracing::info!(node = node.0, "no relay is left: {error}");
+                self.end();
+                return self.pause();
+            }
         }
-        tracing::info!(node = node.0, "no relay is left: {}", found.err().unwrap_or_default());
-        self.end();
-        self.pause();
     }
 
     /// Begins the detour, and cancels the calls that still wait on the direct route.
@@ -76,6 +96,8 @@ impl Watch {
             "does not answer directly: reached through a relay"
         );
         metrics::counter!("nexus_detours_total").increment(1);
+
+        // Set `detour` before the signal: each waiting call checks the flag when it wakes.
         {
             let mut routes = lock(&self.shared.routes);
             let route = routes.entry(self.node).or_default();
@@ -99,6 +121,7 @@ impl Watch {
         self.end();
     }
 
+    /// Ends the detour, and closes the circuits and tunnel connections that this node opened.
     fn end(&self) {
         {
             let mut routes = lock(&self.shared.routes);
@@ -108,6 +131,7 @@ impl Watch {
         self.shared.tunnel.redial(self.node);
     }
 
+    /// Postpones the next search for a relay, with backoff.
     fn pause(&self) {
         let mut routes = lock(&self.shared.routes);
         let route = routes.entry(self.node).or_default();
@@ -125,7 +149,8 @@ impl Watch {
                 }
             }
         };
-        // Either way, it is time to probe.
+
+        // A probe follows both the timeout and the loss of the circuit.
         let _lost = timeout(PROBE_INTERVAL, lost).await;
     }
 
