@@ -1,8 +1,8 @@
 //! Frames: length, CRC32C, bytes; and the two ends of a long stream of them.
 //!
 //! The length is checked against the lane's limit before memory is allocated, and memory grows with
-//! what arrives, so a claimed length alone costs nothing. TLS already keeps strangers out; the
-//! checksum is for everything between the disk of one node and the disk of another.
+//! what arrives, so a claimed length alone costs nothing. TLS protects the bytes on the network.
+//! The checksum also detects damage before they are encrypted and after they are decrypted.
 
 use bytes::{Buf as _, BufMut as _, Bytes, BytesMut};
 
@@ -100,6 +100,8 @@ impl FrameSender {
         for frame in frames {
             check_length(frame.len(), self.limit)?;
         }
+
+        // If this future is dropped during the write, `writing` stays set, and later sends fail.
         if self.writing {
             return Err(StreamError::HalfSent);
         }
@@ -185,6 +187,7 @@ pub(crate) fn pieces(prefix: &[u8], frames: &[Bytes]) -> Vec<Bytes> {
     let copied: usize = frames.iter().map(|frame| frame.len().min(COPY_BYTES_MAX)).sum();
     let mut small = BytesMut::with_capacity(prefix.len() + copied + frames.len() * HEADER_BYTES);
     small.put_slice(prefix);
+
     for frame in frames {
         small.put_u32_le(u32::try_from(frame.len()).unwrap_or(u32::MAX));
         small.put_u32_le(crc32c::crc32c(frame));
@@ -216,7 +219,7 @@ impl Decoder {
         Self { limit, pending: Bytes::new(), partial: BytesMut::new() }
     }
 
-    /// Adds bytes that have arrived; all frames must have been taken before.
+    /// Adds bytes that have arrived. Call [`Self::next`] until it returns `None` first.
     pub(crate) fn push(&mut self, bytes: Bytes) {
         assert!(self.pending.is_empty(), "frames are taken before bytes are added");
         self.pending = bytes;
@@ -239,9 +242,12 @@ impl Decoder {
                 }
             }
         }
+
+        // The frame spans several pieces: collect its header, and then its body.
         self.gather(HEADER_BYTES);
         let Some((length, checksum)) = header(&self.partial) else { return Ok(None) };
         check_length(length, self.limit)?;
+
         let whole = HEADER_BYTES + length;
         if self.partial.capacity() < whole {
             self.partial.reserve(length.min(RESERVE_BYTES_MAX));
@@ -250,6 +256,7 @@ impl Decoder {
         if self.partial.len() < whole {
             return Ok(None);
         }
+
         let mut frame = self.partial.split().freeze();
         frame.advance(HEADER_BYTES);
         verify(frame, checksum).map(Some)

@@ -45,7 +45,7 @@ pub struct Hello {
     #[n(8)]
     #[cbor(default)]
     pub software: String,
-    /// The sender's wall clock, by which clocks that are wrong are noticed.
+    /// The sender's wall clock, to detect clocks that are wrong.
     #[n(9)]
     #[cbor(default)]
     pub wall_millis: u64,

@@ -2,8 +2,8 @@
 //! lanes.
 //!
 //! The contract is deliberately weak. A call may be lost before or after it was handled. A stream
-//! keeps its frames in order until it breaks, and then says nothing about the last ones. The
-//! transport guarantees that:
+//! keeps its frames in order until it breaks, and then the last ones may or may not have arrived.
+//! The transport guarantees that:
 //!
 //! - a call on [`Lane::Rpc`] is handled at most once, so that the answer "nothing was written"
 //!   stays true. QUIC without early data does so on all lanes; the in-process network repeats
@@ -146,7 +146,7 @@ pub mod code {
     pub const NODE: u32 = 5;
     /// Newer connections of the same node and lane have replaced this one.
     pub const SUPERSEDED: u32 = 6;
-    /// The connection was in doubt, or its owner wanted a new one.
+    /// The connection seemed dead, or the transport's owner wanted a new one.
     pub const REDIAL: u32 = 7;
     /// Bytes that violate the protocol.
     pub const MALFORMED: u32 = 8;
@@ -353,7 +353,7 @@ pub trait Directory: Send + Sync + 'static {
     fn admit(&self, node: NodeId, spki: &[u8], lane: Lane) -> Result<(), Refusal>;
 
     /// Checks that a node which connects with a verified certificate is part of this node's
-    /// history. It comes before [`Self::admit`].
+    /// history. It is called before [`Self::admit`].
     ///
     /// # Errors
     ///

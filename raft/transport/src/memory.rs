@@ -1,9 +1,10 @@
 //! An in-process network with faults, for tests and simulation.
 //!
-//! It keeps the contract of the real transport, including the hello, and breaks whatever may break:
-//! messages are lost, delayed, reordered and handled twice, and links are cut one way or both. Each
-//! link has random numbers of its own, derived from the seed, so the same calls in the same order
-//! meet the same faults. Time is tokio's: with a paused clock, a run is fast and repeatable.
+//! It keeps the contract of the real transport, including the hello, and injects every fault that
+//! the contract allows: messages are lost, delayed, reordered and handled twice, and links are cut
+//! one way or both. Each link has its own random numbers, derived from the seed, so the same calls
+//! in the same order get the same faults. It uses tokio's time: with a paused clock, a run is fast
+//! and repeatable.
 
 mod faults;
 mod link;
@@ -263,6 +264,7 @@ impl MemoryTransport {
         if self.stop.is_cancelled() {
             return Err(Self::unreachable(to, "this node is stopping"));
         }
+
         let (ours, theirs, known) = {
             let state = self.net.lock();
             let known = state.connections.get(&(self.node, to, lane)).cloned();
@@ -281,6 +283,7 @@ impl MemoryTransport {
         if let Some(connection) = known {
             return Ok((connection, theirs));
         }
+
         let there = self.net.draw(self.node, to);
         let back = self.net.draw(to, self.node);
         // A lost packet of a handshake is sent again, but a cut lets none through.
@@ -294,11 +297,14 @@ impl MemoryTransport {
         if theirs.stop.is_cancelled() {
             return Err(Self::unreachable(to, "it stopped during the handshake"));
         }
+
         let connection = self.greet(to, lane, &ours, &theirs).map_err(|refusal| {
             tracing::warn!(from = self.node.0, to = to.0, %lane, "connection refused: {refusal}");
             let Refusal { code, text } = refusal;
             CallError::Refused { node: to, code, text, sent: false }
         })?;
+
+        // A cut during the handshake found no connection to break, so check again.
         if self.net.cannot_dial(self.node, &ours, to) {
             self.redial(to);
             return Err(Self::unreachable(to, "the link was cut during the handshake"));
@@ -316,6 +322,7 @@ impl MemoryTransport {
     ) -> Result<Arc<Connection>, Refusal> {
         let hello: Hello = ours.directory.hello();
         let answer: Hello = theirs.directory.hello();
+
         ours.directory.admit(to, &theirs.key, lane)?;
         hello::check(&answer, &hello, self.node)?;
         let report = |refusal: &Refusal| ours.directory.refused_by(to, refusal);
@@ -324,12 +331,14 @@ impl MemoryTransport {
         theirs.directory.check_hello(&hello).inspect_err(report)?;
         hello::check(&hello, &answer, to)?;
         ours.directory.check_hello(&answer)?;
+
         ours.directory.reached(to, self.net.address(to));
         let address = self.net.address(self.node);
         theirs.directory.connected_from(self.node, address);
         let dialler = Peer { node: self.node, hello, address };
         let connection = Arc::new(Connection { over: CancellationToken::new(), dialler });
-        // Dials that overlap share the first one: a cut breaks only what is recorded.
+
+        // Overlapping dials share the first connection, because a cut breaks only recorded ones.
         let mut state = self.net.lock();
         Ok(Arc::clone(state.connections.entry((self.node, to, lane)).or_insert(connection)))
     }
@@ -363,8 +372,10 @@ impl MemoryTransport {
             let bytes = request.len();
             return Err(CallError::TooLarge { node: to, bytes, limit, sent: false });
         }
+
         let (connection, theirs) = self.connect(to, lane, deadline).await?;
         self.admitted(to, lane, &connection, &theirs)?;
+
         let faults = self.net.draw(self.node, to);
         let (answers, mut answer) = mpsc::channel(2);
         let again = if lane != Lane::Rpc { faults.again } else { None };
@@ -380,7 +391,8 @@ impl MemoryTransport {
             };
             theirs.jobs.spawn("memory call", delivery.run(delay, request.clone(), answers.clone()));
         }
-        // The senders of lost answers are dropped, which must count as silence, not as an end.
+
+        // Keep a sender alive, so that a lost answer ends in a timeout, not in a closed channel.
         let _answers = answers;
         let waiting = async {
             tokio::select! {
@@ -417,6 +429,7 @@ impl MemoryTransport {
         let Some(handler) = theirs.handler.clone() else {
             return Err(Self::unreachable(to, "it does not serve"));
         };
+
         let (ours, far) = stream::pair(&self.net, self.node, to, lane, &connection.over);
         let delay = self.net.draw(self.node, to).delay;
         let stop = theirs.stop.clone();
@@ -468,8 +481,9 @@ impl Delivery {
                 answers.send(answer).await.ok();
             }
         };
-        // A node that is gone does nothing more. A broken connection alone does not stop a handler
-        // that has begun, but nobody gets its answer.
+
+        // A stopped node cancels its handler. A broken connection does not stop a handler that has
+        // begun, but its answer is lost.
         tokio::select! {
             biased;
             () = stop.cancelled() => {}

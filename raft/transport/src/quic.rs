@@ -49,12 +49,13 @@ use crate::identity::NodeIdentity;
 pub use self::join::{JoinError, check_address, join};
 pub(crate) use self::stream::{QuicReceiver, QuicSender};
 
-/// Sent when nothing else is, so that both ends know that the other one is alive.
+/// The interval of keep-alive packets on a connection that is otherwise idle.
 const KEEP_ALIVE: Duration = Duration::from_secs(2);
-/// After this silence, a connection is over. Within it, a keep-alive without an answer is repeated
-/// several times.
+/// The silence after which a connection is closed. It leaves time to retransmit an unanswered
+/// keep-alive several times.
 const IDLE_TIMEOUT: Duration = Duration::from_secs(5);
-/// The most that a LAN usually takes. With the library's 333 ms, one lost packet costs a second.
+/// The assumed round-trip time before the first measurement: an upper bound for most LANs. With
+/// quinn's default of 333 ms, one lost handshake packet costs a second.
 const INITIAL_RTT: Duration = Duration::from_millis(50);
 /// The maximum number of open streams per peer: all pending proposals of a node (4,096), with room
 /// for reads and pings. Without that room, a live leader would count as silent.
@@ -85,7 +86,7 @@ const ANSWER_DONE: u8 = 0;
 /// First byte of a refusal.
 const ANSWER_REFUSED: u8 = 1;
 
-/// The time that closing waits for the peers to be notified.
+/// The longest wait for the peers to be notified when the transport closes.
 const CLOSE_TIMEOUT: Duration = Duration::from_secs(1);
 
 /// A failure to start the transport.
@@ -198,6 +199,7 @@ impl QuicTransport {
         server.transport_config(answering_transport());
         let endpoint = bind(ids::endpoint_config(identity.key()), Some(server))
             .map_err(|source| StartError::Bind { address, source })?;
+
         let stop = jobs.token().child_token();
         let shared = Shared {
             endpoint,
@@ -294,7 +296,7 @@ impl Transport for QuicTransport {
 
     fn close(&self, code: u32, reason: &str) -> BoxFuture<'static, ()> {
         let endpoint = self.shared.endpoint.clone();
-        // The reason first: jobs that stop drop their connections without one.
+        // Close before cancelling: cancelled jobs drop their connections without this reason.
         endpoint.close(VarInt::from_u32(code), truncated(reason));
         self.shared.stop.cancel();
         async move {
@@ -320,8 +322,10 @@ async fn call(
         let limit = lane.frame_bytes_max();
         return Err(CallError::TooLarge { node: to, bytes, limit, sent: false });
     }
+
     let (link, sender, receiver) = start(&shared, to, lane, deadline).await?;
     sender.set_priority(PRIORITY_CALL).ok();
+    // A timeout compares this count, to tell a slow handler from a dead connection.
     let packets = link.packets();
     let mut sender = QuicSender::new(sender);
     let mut receiver = QuicReceiver::new(receiver, lane.frame_bytes_max());
@@ -330,6 +334,7 @@ async fn call(
         let kind = receiver.read_byte().await?;
         Ok((kind, receiver.only_frame().await?))
     };
+
     match timeout_at(deadline, exchange).await {
         Err(_elapsed) => {
             link.record_timeout(lane, packets);
@@ -359,7 +364,8 @@ async fn open(
     let deadline = Instant::now() + limit;
     let (link, sender, receiver) = start(&shared, to, lane, deadline).await?;
     let mut sender = QuicSender::new(sender);
-    // The peer learns about a stream only from its first byte.
+
+    // The peer learns of a stream only from its first byte, so send that before any frame.
     let mut first = [Bytes::copy_from_slice(&[STREAM_LONG, kind])];
     match timeout_at(deadline, sender.write(&mut first)).await {
         Err(_elapsed) => Err(CallError::TimedOut { node: to, sent: true }),

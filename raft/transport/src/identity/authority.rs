@@ -140,12 +140,14 @@ impl Authority {
         let key_path = folder.join(KEY_FILE);
         let pem = file::read(&key_path)?;
         let key = KeyPair::from_pem(&pem).map_err(|error| FileError::content(&key_path, error))?;
+
         let certificate_path = folder.join(CERTIFICATE_FILE);
         let chain = file::read_certificates(&certificate_path)?;
         let certificate = chain
             .into_iter()
             .next()
             .ok_or_else(|| FileError::content(&certificate_path, "holds no certificate"))?;
+
         let public = rcgen::PublicKeyData::subject_public_key_info(&key);
         if Fingerprint::of_certificate(&certificate)? != Fingerprint::of(&public) {
             return Err(FileError::content(&certificate_path, "belongs to another key").into());
@@ -165,7 +167,7 @@ impl Authority {
     ///
     /// [`AuthorityError::File`] when a file cannot be written.
     pub fn save(&self, folder: &Path) -> Result<(), AuthorityError> {
-        // The certificate first: a key without it would look like a complete authority.
+        // Write the certificate first: `is_in` takes the key as proof of a complete authority.
         let chain = [self.certificate.clone()];
         file::write(&folder.join(CERTIFICATE_FILE), &file::certificates_pem(&chain))?;
         file::write(&folder.join(KEY_FILE), &self.key_pem)?;
@@ -197,6 +199,7 @@ impl Authority {
         check_cluster(cluster)?;
         let public = SubjectPublicKeyInfo::from_der(public_key)
             .map_err(|error| AuthorityError::PublicKey(error.to_string()))?;
+
         let mut params = CertificateParams::default();
         params.distinguished_name = common_name(&format!("nexus node {node}"));
         let uri = node_uri(cluster, node).try_into().map_err(make("the node's name"))?;
@@ -208,6 +211,7 @@ impl Authority {
         params.use_authority_key_identifier_extension = true;
         params.serial_number = Some(serial()?);
         set_validity(&mut params, wall_millis, NODE_BACKDATE, NODE_LIFETIME);
+
         let certificate =
             params.signed_by(&public, &self.issuer).map_err(make("the certificate"))?;
         Ok(certificate.der().clone())

@@ -69,7 +69,7 @@ pub enum InviteError {
 pub enum InviteRole {
     /// A voter as soon as it has caught up.
     Voter,
-    /// A learner for good.
+    /// A learner that is never promoted automatically.
     Learner,
     /// A learner that is promoted once it has been steady.
     Auto,
@@ -185,6 +185,7 @@ impl InviteCode {
         if version != VERSION {
             return Err(wrong_version(version));
         }
+
         let mut next = |part| match parts.next() {
             None | Some("") => Err(InviteError::Truncated { part }),
             Some(text) => Ok(text),
@@ -196,6 +197,7 @@ impl InviteCode {
         if parts.next().is_some() {
             return Err(InviteError::TooLong { part: "secret" });
         }
+
         let role = InviteRole::parse(role)?;
         let authority = Fingerprint(unbase32("authority", authority, AUTHORITY_LENGTH)?);
         check_characters("id", id, ID_LENGTH)?;

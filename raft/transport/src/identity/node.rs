@@ -20,8 +20,8 @@ use super::pin::{Subject, SubjectError};
 const KEY_FILE: &str = "node.key";
 const CERTIFICATE_FILE: &str = "node.crt";
 
-/// Precedes the channel binding in what a proof of possession signs, so that the signature is good
-/// for nothing else.
+/// The prefix of the message that a join proof signs, so that the signature cannot be reused for
+/// another purpose.
 const JOIN_PROOF_LABEL: &[u8] = b"nexus join proof v1\0";
 
 /// A failure to create, load or save a node's identity.
@@ -148,7 +148,7 @@ fn labelled(label: &[u8], message: &[u8]) -> Vec<u8> {
     [label, message].concat()
 }
 
-/// A node's key with its certificate and what the certificate says.
+/// A node's key, its certificate chain, and the parsed subject.
 #[derive(Debug)]
 pub struct NodeIdentity {
     key: NodeKey,

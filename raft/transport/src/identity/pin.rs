@@ -114,8 +114,8 @@ pub(super) fn node_uri(cluster: &str, node: NodeId) -> String {
 
 /// Returns the time with which to check a certificate, given that it is `now`.
 ///
-/// Within the tolerance that is the nearest moment at which the certificate is valid, so the strict
-/// check that follows accepts it. Outside of it, that is `now` itself, and the check fails.
+/// Until the grace period ends, this is the nearest moment at which the certificate is valid, so
+/// that rustls accepts it. After that it is `now`, and rustls refuses it.
 ///
 /// A certificate is also accepted before its validity begins, since its key is what identifies the
 /// node. Otherwise, one issued while a clock was a month ahead would lock the node out for a month.

@@ -23,8 +23,8 @@ impl MemoryNet {
         state.break_connections(|a, b| (a, b) == (from, to) || (b, a) == (from, to));
     }
 
-    /// Cuts one direction without telling anybody: connections stay open, and their streams wait
-    /// until the link heals. [`Self::cut`] ends them later, as the idle timeout does.
+    /// Cuts one direction silently: connections stay open, and their streams wait until the link
+    /// heals. A later [`Self::cut`] ends them, as the idle timeout would.
     pub fn mute(&self, from: NodeId, to: NodeId) {
         self.net.lock().cuts.insert((from, to));
     }

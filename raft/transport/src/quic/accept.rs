@@ -58,7 +58,7 @@ pub(super) struct Inbound {
     moved_to: BTreeMap<NodeId, SocketAddr>,
 }
 
-/// A connection, and the address from which its peer sends, as far as that was noticed.
+/// An accepted connection, and the last source address that was seen on it.
 #[derive(Debug)]
 struct InboundConnection {
     connection: Connection,
@@ -69,11 +69,13 @@ impl Inbound {
     /// Closes all connections of some nodes.
     pub(super) fn disconnect(&mut self, concerns: impl Fn(NodeId) -> bool, reason: &str) {
         self.connections.retain(|&(node, _), connections| {
-            let ends = concerns(node);
-            for arrived in connections.iter().filter(|_| ends) {
+            if !concerns(node) {
+                return true;
+            }
+            for arrived in connections {
                 close(&arrived.connection, code::REDIAL, reason);
             }
-            !ends
+            false
         });
     }
 
@@ -114,7 +116,7 @@ impl Inbound {
     }
 }
 
-/// The accept loop, and what each accepted connection needs.
+/// The accept loop, and the state that its connections share.
 pub(super) struct Acceptor {
     shared: Arc<Shared>,
     handler: Arc<dyn Handler>,
@@ -134,8 +136,8 @@ impl Acceptor {
         }
     }
 
-    /// Runs until the transport is closed: a stop comes first, then ended connections, then new
-    /// ones.
+    /// Runs until the transport is closed. Ended connections are counted before new ones are
+    /// accepted, so that a stale count does not refuse a connection.
     pub(super) async fn run(self) {
         let acceptor = Arc::new(self);
         let (ended, mut ends) = mpsc::unbounded_channel::<()>();
@@ -156,11 +158,13 @@ impl Acceptor {
                 }
             }
         }
+
         // Has no effect if the owner has closed the endpoint with a reason of its own.
         acceptor.shared.endpoint.close(quinn::VarInt::from_u32(code::SHUTDOWN), b"stopping");
     }
 
-    /// Dials members anew that have moved to another address.
+    /// Records the new addresses of members that have moved, and drops the connections to their old
+    /// ones.
     fn follow_moves(&self) {
         let moved = self.with_inbound(Inbound::moved);
         for (&node, &address) in &moved {
@@ -172,7 +176,7 @@ impl Acceptor {
         }
     }
 
-    /// Starts the job of a connection, unless there are too many.
+    /// Starts the job of a connection, unless there are too many. Returns whether it started one.
     fn take(
         self: &Arc<Self>,
         incoming: Incoming,
@@ -186,12 +190,16 @@ impl Acceptor {
             incoming.refuse();
             return false;
         };
+
+        // Under load, make the source prove its address, so that spoofed packets cannot use up the
+        // handshake permits.
         let waiting = HANDSHAKES_MAX - self.handshakes.available_permits();
         if waiting > UNVALIDATED_HANDSHAKES_MAX && !incoming.remote_address_validated() {
             // This fails only for a source that is validated already.
             incoming.retry().ok();
             return false;
         }
+
         let acceptor = Arc::clone(self);
         let ended = Ended(ended.clone());
         self.shared.jobs.spawn("transport connection", async move {
@@ -224,9 +232,11 @@ impl Acceptor {
                 return;
             }
         };
+
         match protocol(&connection).as_deref() {
             Some(ALPN) => self.member(connection, from, permit).await,
             Some(ALPN_JOIN) => {
+                // Joins have their own limit, so that slow ones cannot keep members out.
                 drop(permit);
                 self.newcomer(connection, from).await;
             }
@@ -245,6 +255,7 @@ impl Acceptor {
             Ok(greeted) => greeted,
             Err(_elapsed) => Err(Refusal::new(code::MALFORMED, "timed out waiting for the hello")),
         };
+        // The permit limits unauthenticated peers, so it is held until the hello is checked.
         drop(permit);
         let (peer, lane, spki) = match greeted {
             Ok(greeted) => greeted,
@@ -255,11 +266,13 @@ impl Acceptor {
                 return;
             }
         };
+
         let key = (peer.node, lane);
         self.with_inbound(|inbound| inbound.add(key, &connection, from));
         self.shared.pool.record_hello(&peer.hello);
         self.shared.directory.connected_from(peer.node, from);
         tracing::debug!(node = peer.node.0, %lane, %from, boot = peer.hello.boot, "peer connected");
+
         let reason = self.streams(&connection, peer, lane, &spki).await;
         tracing::debug!(node = u64::from(key.0), %lane, %from, "peer is gone: {reason}");
         self.with_inbound(|inbound| inbound.remove(key, &connection));
@@ -277,6 +290,7 @@ impl Acceptor {
             let text = "this machine has founded a new cluster: join it with a new invite code";
             return Err(Refusal::new(code::MOVED_ON, text));
         }
+
         // A peer that dials several addresses abandons all connections but one, at any moment.
         let broken = |error: StreamError| {
             let is_abandoned = matches!(error, StreamError::Broken(_) | StreamError::Truncated);
@@ -289,6 +303,8 @@ impl Acceptor {
         let greeting =
             QuicReceiver::new(receiver, HELLO_BYTES_MAX).only_frame().await.map_err(broken)?;
         let (lane, theirs) = hello::decode_greeting(&greeting)?;
+
+        // Send our hello only after all checks: the dialler takes it as acceptance.
         let directory = &self.shared.directory;
         let ours = directory.hello();
         hello::check(&ours, &theirs, subject.node)?;
@@ -298,6 +314,7 @@ impl Acceptor {
         let mut sender = QuicSender::new(sender);
         sender.write(&mut pieces(&[], &[hello::encode_hello(&ours)])).await.map_err(broken)?;
         sender.finish();
+
         let peer = Peer { node: subject.node, hello: theirs, address: from };
         Ok((Arc::new(peer), lane, subject.spki))
     }
@@ -325,16 +342,19 @@ impl Acceptor {
                 Ok(stream) => stream,
                 Err(error) => return describe(&error),
             };
+
             let comes_from = canonical(connection.remote_address());
             if std::mem::replace(&mut from, comes_from) != comes_from {
                 self.follow_moves();
             }
+
             // Membership may have changed since the hello; a removal takes effect at once.
             if let Err(refusal) = self.shared.directory.admit(peer.node, spki, lane) {
                 self.shared.failures.refused_peer(peer.address.ip(), Some(peer.node), &refusal);
                 close(connection, refusal.code, &refusal.text);
                 return refusal.text;
             }
+
             let acceptor = Arc::clone(self);
             let peer = Arc::clone(&peer);
             self.shared.jobs.spawn("transport stream", async move {
@@ -373,6 +393,7 @@ impl Acceptor {
                     }
                     Err(error) => return Err(error),
                 };
+
                 let (kind, answer) = match answer {
                     Ok(answer) if answer.len() > limit => {
                         let text = format!("answer of {} bytes, limit {limit}", answer.len());
@@ -402,6 +423,7 @@ impl Acceptor {
             close(&connection, code::BUSY, "too many machines are joining at once, try again");
             return;
         };
+
         let delay = {
             let mut rate = lock(&self.rate);
             rate.count(from.ip(), Instant::now())
@@ -411,6 +433,7 @@ impl Acceptor {
             close(&connection, code::BUSY, "too many attempts from this address, wait a minute");
             return;
         };
+
         let exchange = async {
             sleep(delay).await;
             self.join(&connection, from).await
@@ -420,9 +443,10 @@ impl Acceptor {
             () = self.shared.stop.cancelled() => return,
             served = timeout(JOIN_TIMEOUT, exchange) => served,
         };
+
         match served {
             Ok(Ok(())) => {
-                // The joiner closes when it has read the answer.
+                // Closing now could discard the answer. The joiner closes when it has read it.
                 timeout(LINGER, connection.closed()).await.ok();
                 close(&connection, code::DONE, "done");
             }
@@ -442,10 +466,12 @@ impl Acceptor {
             .map_err(|error| Refusal::new(code::MALFORMED, describe(&error)))?;
         let request =
             QuicReceiver::new(receiver, JOIN_BYTES_MAX).only_frame().await.map_err(malformed)?;
+
         let mut binding = [0; 32];
         if connection.export_keying_material(&mut binding, BINDING_LABEL, b"").is_err() {
             return Err(Refusal::new(code::MALFORMED, "no channel binding"));
         }
+
         let answer = self.handler.join(from, binding, request).await;
         let mut sender = QuicSender::new(sender);
         sender.write(&mut pieces(&[], &[answer])).await.map_err(malformed)?;

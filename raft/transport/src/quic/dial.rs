@@ -20,8 +20,8 @@ use crate::{CallError, Hello, Lane, NodeId, Refusal, code, hello};
 
 /// The timeout for a whole dial: a few round trips on slow Wi-Fi, with losses.
 const DIAL_TIMEOUT: Duration = Duration::from_secs(2);
-/// The next address is tried this long after the one before, if that has not answered; sooner when
-/// there are so many that the last ones would have no time left.
+/// The delay before the next address is tried, while the previous one has not answered. It is
+/// shortened if the last addresses would otherwise have no time left.
 const STAGGER: Duration = Duration::from_millis(150);
 /// A new round over all addresses begins this long after the last attempt. The timers of a
 /// handshake double with each loss, so a new attempt reaches a node that has just come up much
@@ -99,7 +99,7 @@ pub(super) async fn dial(
 ) -> Result<Link, DialError> {
     let addresses = || {
         let mut addresses = shared.directory.addresses(node);
-        // An address that was given for "some member" may be this node's own.
+        // An address that is not tied to one node may be this node's own.
         let own = shared.endpoint.local_addr().ok().map(canonical);
         addresses.retain(|address| Some(canonical(*address)) != own);
         addresses
@@ -107,6 +107,7 @@ pub(super) async fn dial(
     if addresses().is_empty() {
         return Err(DialError::Failed("its address is not known".to_owned()));
     }
+
     let result =
         race(addresses, DIAL_TIMEOUT, |address| attempt(shared, node, lane, address)).await;
     match result {
@@ -126,9 +127,9 @@ pub(super) async fn dial(
 
 /// Starts an attempt for each address, staggered; the first one that succeeds wins.
 ///
-/// When an attempt fails, the next one starts at once, and so does one for an address that becomes
-/// known meanwhile: a node may come back somewhere else. Further rounds make up for lost packets:
-/// they begin only while an attempt is still waiting.
+/// An attempt also starts for an address that becomes known meanwhile, because a node may come back
+/// at another one. When an attempt fails, the next untried address is tried at once. Further rounds
+/// make up for lost packets, and begin only while an attempt is still waiting.
 pub(super) async fn race<T, E, F>(
     addresses: impl Fn() -> Vec<SocketAddr>,
     limit: Duration,
@@ -144,6 +145,7 @@ where
     // The index in `tried` of the address that a further round tries next.
     let mut again = 0;
     let mut last_start: Option<Instant> = None;
+
     loop {
         let known = addresses();
         let new = known.iter().find(|address| !tried.contains(address)).copied();
@@ -151,11 +153,13 @@ where
         if running.is_empty() && new.is_none() {
             return Err(failures);
         }
-        // The last one of the first round begins when half of the time is left.
+
+        // Start the whole first round within the first half of the time limit.
         let count = u32::try_from(known.len()).unwrap_or(u32::MAX).max(1);
         let stagger = STAGGER.min(limit / 2 / count);
         let pause = if new.is_none() && again == 0 { ROUND_PAUSE } else { stagger };
         let next_start = last_start.map_or_else(Instant::now, |last| last + pause);
+
         tokio::select! {
             biased;
             Some((address, result)) = running.next(), if !running.is_empty() => match result {
@@ -197,11 +201,13 @@ async fn attempt(
         .endpoint
         .connect_with(config, address, server_name(&shared.directory.hello().cluster))
         .map_err(|error| failed(&error))?;
+
     let connection = connecting.await.map_err(|error| match other.get() {
         // The address is out of date, or is this node's own. That is not a refusal.
         Some(other) => failed(&format!("node {other} answered where node {node} was dialled")),
         None => DialError::from_connection(&error),
     })?;
+
     match greet(shared, &connection, node, lane).await {
         Ok(hello) => Ok(Link::new(connection, hello)),
         Err(error) => {
@@ -224,6 +230,7 @@ async fn greet(
     let subject = peer_subject(connection).map_err(DialError::Refused)?;
     shared.directory.admit(node, &subject.spki, lane).map_err(DialError::Refused)?;
     let ours = shared.directory.hello();
+
     let (sender, receiver) =
         connection.open_bi().await.map_err(|error| DialError::from_connection(&error))?;
     sender.set_priority(PRIORITY_CALL).ok();
@@ -249,6 +256,7 @@ async fn greet(
             return Err(error);
         }
     };
+
     let theirs = hello::decode_hello(&frame).map_err(DialError::Refused)?;
     hello::check(&ours, &theirs, subject.node).map_err(DialError::Refused)?;
     shared.directory.check_hello(&theirs).map_err(DialError::Refused)?;
@@ -268,7 +276,7 @@ pub(super) fn peer_subject(connection: &Connection) -> Result<Subject, Refusal> 
     Subject::read(first).map_err(|error| Refusal::new(code::CERTIFICATE, error.to_string()))
 }
 
-/// Returns the failure to report: a refusal says more than silence.
+/// Returns the failure to report. A refusal is preferred, because it gives a reason.
 fn failure_to_report(
     failures: Vec<(SocketAddr, DialError)>,
     addresses: &[SocketAddr],

@@ -1,8 +1,8 @@
 //! Reset tokens that survive a restart.
 //!
-//! They are derived from the node's key and the connection id. A peer that still talks to the
-//! process before this one is told at once that its connection is over, instead of waiting for the
-//! idle limit.
+//! They are derived from the node's key and the connection id. After a restart, a peer that still
+//! uses a connection to the old process gets a stateless reset at once, instead of waiting for the
+//! idle timeout.
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -24,14 +24,14 @@ pub(super) fn endpoint_config(key: &NodeKey) -> EndpointConfig {
     config
 }
 
-/// Makes random connection ids. The library marks its own ones with a key of the process, and drops
-/// packets with the mark of another process; these get an answer.
+/// Generates random connection ids. quinn's default generator signs ids with a key of the process,
+/// and would drop packets for the previous process instead of answering with a reset.
 struct RandomIds;
 
 impl ConnectionIdGenerator for RandomIds {
     fn generate_cid(&mut self) -> ConnectionId {
         let mut bytes = [0; ID_BYTES];
-        // Without randomness, ids repeat and no connection can be made; nothing worse happens.
+        // If the generator fails, ids repeat and connections fail, which is safe.
         SystemRandom::new().fill(&mut bytes).ok();
         ConnectionId::new(&bytes)
     }

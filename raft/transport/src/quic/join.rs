@@ -94,10 +94,12 @@ pub async fn join(
     if addresses.is_empty() {
         return Err(JoinError::NoAddress);
     }
+
     let deadline = Instant::now() + limit;
     let (crypto, foreign) = joining_client(code.authority(), clock).map_err(JoinError::Start)?;
     let endpoint = endpoint(addresses).map_err(JoinError::Start)?;
     let crypto = Arc::new(crypto);
+
     let result = async {
         let dialled = race(
             || addresses.to_vec(),
@@ -109,6 +111,7 @@ pub async fn join(
             Ok((connection, _address)) => connection,
             Err(failures) => return Err(failure_to_report(failures, addresses)),
         };
+
         let mut binding = [0; 32];
         if connection.export_keying_material(&mut binding, BINDING_LABEL, b"").is_err() {
             return Err(JoinError::Broken { cause: "no channel binding".to_owned() });
@@ -116,13 +119,14 @@ pub async fn join(
         exchange(&connection, make_request(binding), deadline).await
     };
     let result = result.await;
+
     endpoint.close(quinn::VarInt::from_u32(code::DONE), b"done");
-    // Tells the member; it does not matter whether that succeeds.
+    // Give the close time to reach the member. The result does not depend on it.
     timeout(CLOSE_TIMEOUT, endpoint.wait_idle()).await.ok();
     result
 }
 
-/// Checks that a node could listen on an address, so that it uses up no invite in vain.
+/// Checks that a node could listen on an address, before a join uses up the invite code.
 ///
 /// # Errors
 /// If the address cannot be bound.
@@ -131,7 +135,7 @@ pub fn check_address(address: SocketAddr) -> Result<(), StartError> {
 }
 
 fn endpoint(addresses: &[SocketAddr]) -> Result<Endpoint, StartError> {
-    // A socket for both IP versions where there are two; for loopback alone, a local one is enough.
+    // A wildcard socket serves both IP versions. IPv4 loopback addresses need only a local one.
     let any = SocketAddr::from((Ipv4Addr::UNSPECIFIED, 0));
     let loopback = addresses.iter().all(|address| address.ip().is_loopback() && address.is_ipv4());
     let bind = if loopback { SocketAddr::from((Ipv4Addr::LOCALHOST, 0)) } else { any };
@@ -156,7 +160,7 @@ async fn dial(
         .map_err(|error| unreachable(format!("{address}: {error}")))?;
     connecting.await.map_err(|error| match DialError::from_connection(&error) {
         DialError::Refused(refusal) if refusal.code == code::CERTIFICATE => {
-            // One cell for all addresses: it only affects the text of the error.
+            // All addresses share this cell, so the error may name another address's authority.
             let found = *foreign.read().unwrap_or_else(PoisonError::into_inner);
             if found.is_some() {
                 JoinError::WrongAuthority { address, found }
@@ -177,6 +181,7 @@ async fn exchange(
     if check_length(request.len(), JOIN_BYTES_MAX).is_err() {
         return Err(JoinError::TooLarge { bytes: request.len() });
     }
+
     let exchange = async {
         let broken = |error: &dyn ToString| StreamError::Broken(error.to_string());
         let (sender, receiver) = connection.open_bi().await.map_err(|error| broken(&error))?;
@@ -185,6 +190,7 @@ async fn exchange(
         sender.finish();
         QuicReceiver::new(receiver, JOIN_BYTES_MAX).only_frame().await
     };
+
     match timeout_at(deadline, exchange).await {
         Ok(Ok(answer)) => {
             close(connection, code::DONE, "done");

@@ -1,8 +1,8 @@
 //! The connections that this node dials: one for each node and lane, made when it is first needed.
 //!
-//! Each has one dial at a time, shared by all who wait for it. A dial goes on when its callers give
-//! up, so that calls with short limits still find a connection in the end. After a failed dial
-//! there is a short pause in which calls fail at once; it ends early when the node is heard.
+//! Each has one dial at a time, shared by all waiting calls. A dial continues when its callers give
+//! up, so that calls with short timeouts still get a connection in the end. After a failed dial
+//! there is a short pause in which calls fail at once. It ends early when the node connects to us.
 
 use std::collections::BTreeMap;
 use std::net::SocketAddr;
@@ -21,7 +21,7 @@ use crate::{CallError, Hello, Lane, NodeId, code};
 
 /// The shortest pause between dials of a node that does not answer: a call during a pause fails.
 const PAUSE_MIN: Duration = Duration::from_millis(50);
-/// The longest pause: a node that returns may have to wait that long for us.
+/// The longest pause, and so the longest delay before a node that is back is dialled again.
 const PAUSE_MAX: Duration = Duration::from_millis(500);
 
 /// After this many timed-out calls, during which nothing at all arrived, a connection is given up.
@@ -54,10 +54,10 @@ impl Link {
         self.silent_timeouts.store(0, Ordering::Relaxed);
     }
 
-    /// Records a call that timed out, and closes the connection if it is in doubt.
+    /// Records a call that timed out, and closes the connection if it seems dead.
     ///
-    /// A slow handler on a living peer is no reason to break the other calls of the connection. So
-    /// only silence counts: a living peer acknowledges packets in time.
+    /// Only timeouts during which no packet arrived count. A live peer acknowledges packets even if
+    /// its handler is slow, and closing would break all other calls on the connection.
     pub(super) fn record_timeout(&self, lane: Lane, packets_before: u64) {
         let max = if lane == Lane::Heartbeat { SILENT_HEARTBEATS_MAX } else { SILENT_TIMEOUTS_MAX };
         if self.packets() != packets_before {
@@ -132,12 +132,14 @@ impl Pool {
                         () = shared.stop.cancelled() => Err(DialError::stopping()),
                         result = dial(&shared, node, lane) => result.map(Arc::new),
                     };
+                    // Update the slot before waking the callers, so that their next lookup sees it.
                     shared.pool.finish(key, number, &result);
                     sender.send_replace(Some(result));
                 });
                 receiver
             }
         };
+
         let outcome = match timeout_at(deadline, receiver.wait_for(Option::is_some)).await {
             Err(_elapsed) => return Err(CallError::TimedOut { node, sent: false }),
             Ok(Ok(outcome)) => outcome.clone(),
@@ -205,7 +207,7 @@ impl Pool {
         let slot = slots.entry(key).or_insert_with(Slot::new);
         match &slot.state {
             State::Up(link) if link.is_usable() => return Lookup::Ready(Arc::clone(link)),
-            // A sender that is gone without a result was stopped with its job.
+            // If the sender is gone, the dial's job has ended without updating this slot.
             State::Dialling(receiver) if receiver.has_changed().is_ok() => {
                 return Lookup::Wait(receiver.clone());
             }
@@ -214,6 +216,7 @@ impl Pool {
             }
             State::Up(_) | State::Dialling(_) | State::Pause { .. } | State::Idle => {}
         }
+
         let (sender, receiver) = watch::channel(None);
         slot.state = State::Dialling(receiver.clone());
         slot.dial = self.dials.fetch_add(1, Ordering::Relaxed) + 1;
@@ -222,6 +225,7 @@ impl Pool {
 
     fn finish(&self, key: (NodeId, Lane), dial: u64, result: &Result<Arc<Link>, DialError>) {
         let mut slots = self.lock();
+        // If the node was disconnected during the dial, its slot is gone or has a newer dial.
         let Some(slot) = slots.get_mut(&key).filter(|slot| slot.dial == dial) else {
             return;
         };
@@ -238,7 +242,7 @@ impl Pool {
     }
 
     fn lock(&self) -> MutexGuard<'_, BTreeMap<(NodeId, Lane), Slot>> {
-        // A poisoned lock still holds a whole map: nothing panics half-way through a change.
+        // A poisoned lock still holds a consistent map: nothing panics in the middle of a change.
         lock(&self.slots)
     }
 }

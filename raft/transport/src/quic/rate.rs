@@ -11,13 +11,13 @@ use tokio::time::Instant;
 
 /// The time over which attempts are counted.
 const WINDOW: Duration = Duration::from_secs(60);
-/// Attempts without a delay: a mistyped code and its repetitions.
+/// The number of attempts without a delay, enough for retries with a mistyped code.
 const FREE_TRIES: u32 = 10;
 /// The maximum number of attempts of one source that are answered.
 const TRIES_MAX: u32 = 30;
 /// The first delay; it doubles with each further attempt.
 const DELAY: Duration = Duration::from_millis(250);
-/// The longest delay: a machine that joins waits longer than that.
+/// The longest delay. It is shorter than the timeout of a joining machine.
 const DELAY_MAX: Duration = Duration::from_secs(8);
 /// The maximum number of tracked sources. The oldest is evicted first.
 const SOURCES_MAX: usize = 1024;
@@ -45,6 +45,7 @@ impl JoinRate {
         {
             self.sources.remove(&oldest);
         }
+
         let tries = self.sources.entry(from).or_insert(Tries { since: now, count: 0 });
         tries.count = tries.count.saturating_add(1);
         match tries.count {

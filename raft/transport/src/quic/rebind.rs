@@ -20,9 +20,12 @@ pub(super) async fn rebind(shared: &Shared, address: SocketAddr) -> Result<Socke
     let endpoint = &shared.endpoint;
     let failed = |source| StartError::Bind { address, source };
     let before = endpoint.local_addr().map(canonical).map_err(failed)?;
-    // Peers do not follow a server that moves, so they are told, over the old socket.
+
+    // QUIC does not let a server migrate, so close the connections while the old socket can still
+    // notify the peers.
     shared.disconnect(|_| true, "this node listens on another address now");
     sleep(BIND_RETRY_DELAY).await;
+
     if address.port() != before.port() {
         endpoint.rebind(bind(address).map_err(failed)?).map_err(failed)?;
     } else {
@@ -37,8 +40,8 @@ pub(super) async fn rebind(shared: &Shared, address: SocketAddr) -> Result<Socke
     endpoint.local_addr().map(canonical).map_err(failed)
 }
 
-/// Releases the socket. The endpoint keeps the previous one until something arrives, so the old one
-/// is released after two changes.
+/// Releases the socket. quinn keeps the previous socket until a packet arrives on the new one, so
+/// it takes two rebinds to drop it.
 fn park(endpoint: &Endpoint) -> io::Result<()> {
     for _ in 0..2 {
         endpoint.rebind(bind(SocketAddr::from((Ipv4Addr::LOCALHOST, 0)))?)?;

@@ -18,7 +18,7 @@ pub(super) fn bind(address: SocketAddr) -> io::Result<UdpSocket> {
     let both = SocketAddr::new(IpAddr::V6(Ipv6Addr::UNSPECIFIED), address.port());
     match bind_as_given(both) {
         Ok(socket) => Ok(socket),
-        // A port in use is for the user to solve; without IPv6, IPv4 is tried.
+        // Report a port that is in use. Any other error may mean that there is no IPv6.
         Err(error) if error.kind() == io::ErrorKind::AddrInUse => Err(error),
         Err(_no_ipv6) => {
             bind_as_given(SocketAddr::new(IpAddr::V4(Ipv4Addr::UNSPECIFIED), address.port()))
@@ -26,7 +26,7 @@ pub(super) fn bind(address: SocketAddr) -> io::Result<UdpSocket> {
     }
 }
 
-/// Returns an address in its own family: IPv4 mapped to IPv6 is IPv4.
+/// Converts an IPv4-mapped IPv6 address to IPv4, and leaves other addresses unchanged.
 pub(super) fn canonical(address: SocketAddr) -> SocketAddr {
     match address {
         SocketAddr::V6(v6) => match v6.ip().to_ipv4_mapped() {
@@ -48,11 +48,12 @@ fn bind_as_given(address: SocketAddr) -> io::Result<UdpSocket> {
     Ok(socket.into())
 }
 
-/// Asks for larger buffers. With smaller ones, packets are lost under load, and nothing worse.
+/// Asks for larger buffers. Smaller ones only lose packets under load, so failure is a warning.
 fn enlarge_buffers(socket: &Socket) {
     let asked =
         [socket.set_recv_buffer_size(BUFFER_BYTES), socket.set_send_buffer_size(BUFFER_BYTES)];
     let refused = asked.into_iter().any(|result| result.is_err());
+
     let factor = nexus_rt::platform::SOCKET_BUFFER_FACTOR;
     let received = socket.recv_buffer_size().unwrap_or(0) / factor;
     let sent = socket.send_buffer_size().unwrap_or(0) / factor;

@@ -95,8 +95,8 @@ impl QuicReceiver {
     /// Returns the only frame, which must be there.
     pub(super) async fn only_frame(&mut self) -> Result<Bytes, StreamError> {
         let frame = self.recv().await?.ok_or(StreamError::Truncated)?;
-        // Its end has usually come with it. If that is not read, the other side is told to stop
-        // sending, which costs three packets more for each call.
+        // The end of the stream has usually arrived with the frame. Dropping the stream without
+        // reading its end sends STOP_SENDING, which costs three more packets for each call.
         let _end = self.stream.read_chunk(1, true).now_or_never();
         Ok(frame)
     }

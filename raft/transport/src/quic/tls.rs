@@ -30,7 +30,7 @@ use crate::{Directory, Lane, NodeId};
 pub(super) const ALPN: &[u8] = b"nexus/1";
 /// The protocol of machines that are not members yet.
 pub(super) const ALPN_JOIN: &[u8] = b"nexus-join/1";
-/// The name that a joining machine asks for: it knows no cluster's id.
+/// The server name that a joining machine asks for, because it does not know the cluster's id.
 pub(super) const SERVER_NAME: &str = "nexus";
 
 /// The prefix and suffix that rustls adds to our own error messages.
@@ -155,8 +155,8 @@ pub(super) fn joining_client(
     Ok((finish_client(builder.with_no_client_auth(), ALPN_JOIN)?, foreign))
 }
 
-/// Returns the name to ask a member for: its cluster's id, so that one that has founded another
-/// cluster since can say so.
+/// Returns the server name to ask a member for: the cluster's id. A member that has since founded
+/// another cluster then presents its former certificate, and can report the recovery.
 pub(super) fn server_name(cluster: &str) -> &str {
     if ServerName::try_from(cluster).is_ok() { cluster } else { SERVER_NAME }
 }
@@ -313,8 +313,9 @@ impl Trust {
         };
         let Err(error) = check(&directory.roots()) else { return Ok(subject) };
 
-        // A removed node gets only as far as the refusal that says so. It may have the key of a
-        // former authority, so its certificate proves nothing about a node that was never admitted.
+        // Let a removed node finish the handshake, so that it gets the refusal that explains its
+        // removal. It may hold the key of a former authority, so such a certificate is accepted
+        // only if `admit` will refuse the node afterwards.
         let refusal = directory.admit(subject.node, &subject.spki, Lane::Log).err();
         let Some(refusal) = refusal else {
             return Err(error);
@@ -354,6 +355,7 @@ fn check_chain(
         algorithms.all,
     );
     let Err(error) = checked else { return Ok(()) };
+
     let is_foreign = matches!(
         error,
         Error::InvalidCertificate(CertificateError::UnknownIssuer | CertificateError::BadSignature)
@@ -522,6 +524,7 @@ impl ServerCertVerifier for JoinVerifier {
         now: UnixTime,
     ) -> Result<ServerCertVerified, Error> {
         let subject = Subject::read(end_entity).map_err(|error| refuse(error.to_string()))?;
+        // The invite code has only a fingerprint, so the authority must be in the presented chain.
         let is_root = |certificate: &&CertificateDer<'_>| {
             Fingerprint::of_certificate(certificate).is_ok_and(|found| found == self.authority)
         };
@@ -534,6 +537,7 @@ impl ServerCertVerifier for JoinVerifier {
                 subject.node, subject.cluster
             )));
         };
+
         let roots = std::slice::from_ref(root);
         check_chain(&subject, end_entity, intermediates, roots, now, &self.algorithms)?;
         Ok(ServerCertVerified::assertion())
