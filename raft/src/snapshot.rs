@@ -126,12 +126,13 @@ impl Snapshots {
                 continue;
             }
             // A name with an extension is that of an unfinished checkpoint, whatever it contains.
-            let whole = !name.contains('.');
-            let Some(manifest) =
-                Manifest::load(&path.join(MANIFEST)).ok().filter(|_manifest| whole)
-            else {
-                remove_folder(&path)?;
-                continue;
+            let is_finished = !name.contains('.');
+            let manifest = match Manifest::load(&path.join(MANIFEST)) {
+                Ok(manifest) if is_finished => manifest,
+                Ok(_) | Err(_) => {
+                    remove_folder(&path)?;
+                    continue;
+                }
             };
             let folder = SnapshotFolder::new(path, manifest);
             match &found {

@@ -56,7 +56,8 @@ impl Core {
         let is_batched = permit.is_err()
             && bytes.len() <= BATCHED_BYTES_MAX
             && *lock(&self.forwards.batch_leader) == Some(leader);
-        let Some(queue) = self.forwards.queue.get().filter(|_| is_batched) else {
+        let queue = if is_batched { self.forwards.queue.get() } else { None };
+        let Some(queue) = queue else {
             return self.forward_singly(leader, bytes, timeout).await;
         };
         let (done, answer) = oneshot::channel();

@@ -176,7 +176,11 @@ impl Core {
         }
         let name = self.state.view(|view| {
             let is_denied = senders::is_denied_by_most(view, node)?;
-            Ok(nexus_domain::cluster::member(view, node)?.filter(|_| !is_denied).map(|it| it.name))
+            let member = nexus_domain::cluster::member(view, node)?;
+            if is_denied {
+                return Ok(None);
+            }
+            Ok(member.map(|it| it.name))
         });
         Some(match name {
             Ok(name) => Rejection::Forbidden {

@@ -44,7 +44,9 @@ pub(crate) async fn run(core: Arc<Core>) {
         core.peers.history.retain_conflicts(&members);
         let has_conflict = !conflicts.is_empty();
         let mut due = unchecked.clone();
-        due.extend(members.into_iter().filter(|_| has_conflict));
+        if has_conflict {
+            due.extend(members);
+        }
         let calls = due.into_iter().map(|node| compare(&core, node, unchecked.contains(&node)));
         join_all(calls).await;
         if has_conflict {

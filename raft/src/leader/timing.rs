@@ -42,10 +42,15 @@ pub(crate) async fn run(core: Arc<Core>) {
         tokio::time::sleep(EVALUATION_INTERVAL).await;
         let mut followers = core.voters();
         followers.retain(|voter| *voter != core.node);
-        let late = core.links.take(&followers).filter(|_| core.leads() && !core.timing.is_own());
-        let Some(late_percent) = late else {
-            steady = 0;
-            continue;
+        // Taken on a follower too, so that each evaluation counts only its own interval.
+        let late = core.links.take(&followers);
+        let decides = core.leads() && !core.timing.is_own();
+        let late_percent = match late {
+            Some(late_percent) if decides => late_percent,
+            Some(_) | None => {
+                steady = 0;
+                continue;
+            }
         };
         let now = core.timing.get();
         let timing = choose_timing(now, late_percent, &mut steady);

@@ -136,7 +136,8 @@ pub fn plan(view: &View) -> Option<Step> {
     if wanted != *voters {
         return Some(Step::SetVoters(wanted));
     }
-    match always_on(view).filter(|_| voters.len() == 1) {
+    let home = if voters.len() == 1 { always_on(view) } else { None };
+    match home {
         Some(home) if voters.contains(&home) => None,
         Some(home) => is_online(view, home).then(|| Step::SetVoters([home].into())),
         None => replace_portable(view, voters),
@@ -173,8 +174,11 @@ pub fn successors(view: &View, leaver: NodeId) -> Vec<NodeId> {
 pub fn always_on(view: &View) -> Option<NodeId> {
     let willing: Vec<&Member> =
         view.members.iter().filter(|member| member.role != Role::Learner).collect();
+    if view.chosen.is_some() || willing.len() != 2 {
+        return view.chosen;
+    }
     let best = willing.iter().min_by_key(|member| (member.portable, member.id));
-    view.chosen.or(best.filter(|_| willing.len() == 2).map(|member| member.id))
+    best.map(|member| member.id)
 }
 
 /// Returns the voters that the machines allow now, with as few changes as possible.
