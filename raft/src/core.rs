@@ -2,10 +2,10 @@
 
 pub(crate) mod ask_handler;
 pub(crate) mod forwards;
+pub(crate) mod requests;
 pub(crate) mod rounds;
 
 use std::collections::BTreeMap;
-use std::sync::atomic::{AtomicU32, AtomicU64};
 use std::sync::{Arc, Mutex, OnceLock};
 use std::time::Duration;
 
@@ -15,11 +15,12 @@ use nexus_rt::{Clock, Jobs, lock};
 use openraft::Instant as _;
 use openraft::async_runtime::WatchReceiver as _;
 use rustls::pki_types::CertificateDer;
-use tokio::sync::{Semaphore, watch};
+use tokio::sync::watch;
 use tokio::time::Instant;
 
 use crate::core::ask_handler::{AskHandler, StreamHandler};
 use crate::core::forwards::Forwards;
+use crate::core::requests::Requests;
 use crate::core::rounds::{Rounds, VoteChecks};
 use crate::identity::Authority;
 use crate::machine::Raft;
@@ -42,10 +43,6 @@ use crate::store::state::StateStore;
 use crate::timing::{CurrentTiming, Profile, profile};
 use crate::transport::{Refusal, Transport};
 
-/// The maximum number of pending proposals in one node.
-pub(crate) const WAITING_MAX: u64 = 4096;
-/// The maximum total size of pending proposals in one node.
-pub(crate) const WAITING_BYTES_MAX: u32 = 16 << 20;
 /// The time for which a leaving node cannot become the successor. It expires because an announced
 /// sleep may not happen.
 const LEAVING_TTL: Duration = Duration::from_secs(10);
@@ -116,42 +113,6 @@ pub(crate) struct Core {
     pub(crate) ask_handler: OnceLock<Arc<dyn AskHandler>>,
     /// The same for application streams.
     pub(crate) stream_handler: OnceLock<Arc<dyn StreamHandler>>,
-}
-
-/// Requests of this node's boot that have not been answered yet, and their limits.
-#[derive(Debug)]
-pub(crate) struct Requests {
-    pub(crate) next: AtomicU64,
-    /// The open requests, by their counters.
-    pub(crate) open: Mutex<BTreeMap<u64, Unanswered>>,
-    pub(crate) slots: Arc<Semaphore>,
-    pub(crate) bytes: Arc<Semaphore>,
-    /// A state version that the cluster is known to have reached. The version never falls.
-    pub(crate) state_version: AtomicU32,
-}
-
-/// The state of an open request.
-#[derive(Debug)]
-pub(crate) struct Unanswered {
-    /// The time at which it began, or was parked.
-    pub(crate) since: Instant,
-    /// True if it was left with an unknown outcome, and may be retried.
-    pub(crate) is_parked: bool,
-}
-
-impl Requests {
-    /// Creates an empty set of requests.
-    pub(crate) fn new() -> Self {
-        let waiting = usize::try_from(WAITING_MAX).unwrap_or(usize::MAX);
-        let bytes = usize::try_from(WAITING_BYTES_MAX).unwrap_or(usize::MAX);
-        Self {
-            next: AtomicU64::new(1),
-            open: Mutex::default(),
-            slots: Arc::new(Semaphore::new(waiting)),
-            bytes: Arc::new(Semaphore::new(bytes)),
-            state_version: AtomicU32::new(0),
-        }
-    }
 }
 
 /// The reference point from which a leader counts ticks with its own clock, for one term.

@@ -10,9 +10,10 @@ use std::sync::{Arc, Mutex, OnceLock};
 use rustls::pki_types::CertificateDer;
 use tokio::sync::watch;
 
+use crate::core::Core;
 use crate::core::forwards::Forwards;
+use crate::core::requests::{Requests, WAITING_MAX};
 use crate::core::rounds::Rounds;
-use crate::core::{Core, Requests, WAITING_MAX};
 use crate::identity::NodeIdentity;
 use crate::machine::Machine;
 use crate::machine::Raft;

@@ -23,9 +23,8 @@ use tokio::sync::oneshot;
 use tokio::time::Instant;
 
 use crate::calls::removal::Removal;
-use crate::calls::request_ids::{
-    OpenRequest, expired_id_message, format_request_id, parse_request_id,
-};
+use crate::calls::request_ids::{expired_id_message, format_request_id, parse_request_id};
+use crate::core::requests::OpenRequest;
 use crate::core::{Core, TickAnchor};
 use crate::messages::{Answer, WireOutcome, failed, failed_permanently};
 use crate::peers::reachability::Leader;
