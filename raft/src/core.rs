@@ -4,6 +4,7 @@ pub(crate) mod ask_handler;
 pub(crate) mod forwards;
 pub(crate) mod requests;
 pub(crate) mod rounds;
+pub(crate) mod tick_counter;
 
 use std::collections::BTreeMap;
 use std::sync::{Arc, Mutex, OnceLock};
@@ -21,7 +22,8 @@ use tokio::time::Instant;
 use crate::core::ask_handler::{AskHandler, StreamHandler};
 use crate::core::forwards::Forwards;
 use crate::core::requests::Requests;
-use crate::core::rounds::{Rounds, VoteChecks};
+use crate::core::rounds::Rounds;
+use crate::core::tick_counter::TickCounter;
 use crate::identity::Authority;
 use crate::machine::Raft;
 use crate::messages::status::Difference;
@@ -77,12 +79,10 @@ pub(crate) struct Core {
     /// The reason and time of another member's refusal of this node's connection, unless a member
     /// has answered since.
     pub(crate) refused: Mutex<Option<(Refusal, Instant)>>,
-    /// The point from which this leader counts ticks.
-    pub(crate) anchor: Mutex<TickAnchor>,
+    pub(crate) ticks: TickCounter,
     pub(crate) requests: Requests,
     pub(crate) forwards: Forwards,
     pub(crate) rounds: Rounds,
-    pub(crate) vote_checks: Mutex<VoteChecks>,
     pub(crate) notices: Arc<Notices>,
     pub(crate) freshness: Arc<Freshness>,
     pub(crate) copies: Arc<SecondCopy>,
@@ -113,16 +113,6 @@ pub(crate) struct Core {
     pub(crate) ask_handler: OnceLock<Arc<dyn AskHandler>>,
     /// The same for application streams.
     pub(crate) stream_handler: OnceLock<Arc<dyn StreamHandler>>,
-}
-
-/// The reference point from which a leader counts ticks with its own clock, for one term.
-///
-/// Counting from each applied entry instead would lose a fraction of a millisecond every time.
-#[derive(Clone, Copy, Debug, Default)]
-pub(crate) struct TickAnchor {
-    pub(crate) term: u64,
-    pub(crate) tick: u64,
-    pub(crate) boot_millis: u64,
 }
 
 /// An announcement that this node is about to go offline.

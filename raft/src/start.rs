@@ -14,6 +14,7 @@ use crate::core::Core;
 use crate::core::forwards::Forwards;
 use crate::core::requests::{Requests, WAITING_MAX};
 use crate::core::rounds::Rounds;
+use crate::core::tick_counter::TickCounter;
 use crate::identity::NodeIdentity;
 use crate::machine::Machine;
 use crate::machine::Raft;
@@ -213,11 +214,10 @@ pub(crate) async fn build_core(
         certified_by: Mutex::new(certified_by),
         raft,
         refused: Mutex::default(),
-        anchor: Mutex::default(),
+        ticks: TickCounter::default(),
         requests: Requests::new(),
         forwards: Forwards::new(),
         rounds: Rounds::default(),
-        vote_checks: Mutex::default(),
         notices: network.notices,
         freshness,
         copies,

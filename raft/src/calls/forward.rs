@@ -12,8 +12,7 @@ use futures::StreamExt as _;
 use futures::stream::FuturesUnordered;
 use minicbor::bytes::ByteVec;
 use nexus_domain::NodeId;
-use nexus_rt::lock;
-use tokio::sync::{mpsc, oneshot};
+use tokio::sync::oneshot;
 
 use crate::calls::propose::WRITE_TIMEOUT;
 use crate::core::Core;
@@ -30,10 +29,7 @@ const IN_FLIGHT_MAX: usize = 2;
 
 /// Sends the queued proposals in batches, until the node stops.
 pub(crate) async fn run(core: Arc<Core>) {
-    let (queue, mut queued) = mpsc::unbounded_channel();
-    if core.forwards.queue.set(queue).is_err() {
-        return;
-    }
+    let Some(mut queued) = core.forwards.open_queue() else { return };
     let mut in_flight = FuturesUnordered::new();
     let mut batch = Vec::new();
     loop {
@@ -52,11 +48,10 @@ pub(crate) async fn run(core: Arc<Core>) {
 impl Core {
     /// Forwards a proposal, in a batch if others are under way.
     pub(super) async fn forward(&self, leader: NodeId, bytes: &Bytes, timeout: Duration) -> Answer {
-        let permit = self.forwards.single.try_acquire();
-        let is_batched = permit.is_err()
-            && bytes.len() <= BATCHED_BYTES_MAX
-            && *lock(&self.forwards.batch_leader) == Some(leader);
-        let queue = if is_batched { self.forwards.queue.get() } else { None };
+        // The permit is held until the answer arrives, so it counts the calls in flight.
+        let permit = self.forwards.permit_single();
+        let may_batch = permit.is_none() && bytes.len() <= BATCHED_BYTES_MAX;
+        let queue = if may_batch { self.forwards.queue_for(leader) } else { None };
         let Some(queue) = queue else {
             return self.forward_singly(leader, bytes, timeout).await;
         };
@@ -78,7 +73,7 @@ impl Core {
         let answer = self.ask_leader_at(leader, &Call::Propose(bytes.clone()), timeout).await;
         let answer = answer.unwrap_or_else(|error| unanswered(error.sent));
         let accepts = matches!(answer, Answer::Proposed { accepts_batches: Some(true), .. });
-        *lock(&self.forwards.batch_leader) = accepts.then_some(leader);
+        self.forwards.set_batch_leader(accepts.then_some(leader));
         answer
     }
 
@@ -100,8 +95,7 @@ impl Core {
 
     /// Returns the leader's encoded answers. An error says whether the batch may have arrived.
     async fn send_batch(&self, proposals: Vec<ByteVec>) -> Result<Vec<ByteVec>, bool> {
-        let leader = *lock(&self.forwards.batch_leader);
-        let Some(leader) = leader else { return Err(false) };
+        let Some(leader) = self.forwards.batch_leader() else { return Err(false) };
         if proposals.is_empty() {
             return Err(false);
         }
@@ -113,7 +107,7 @@ impl Core {
             Some(Err(error)) => error.sent,
         };
         // The leader may have restarted with an older binary.
-        *lock(&self.forwards.batch_leader) = None;
+        self.forwards.set_batch_leader(None);
         Err(sent)
     }
 

@@ -6,7 +6,6 @@
 //! timer (decision 107). After the write timeout its outcome is *unknown*.
 
 use std::pin::pin;
-use std::sync::atomic::Ordering;
 use std::time::Duration;
 
 use bytes::Bytes;
@@ -15,7 +14,7 @@ use nexus_domain::{
     Actor, Answered, Command, FIRST_VERSION, NodeId, Proposal, Rejection, Reply, RequestId,
     SUPPORTED, Stamp, clock, cluster, codec, system,
 };
-use nexus_rt::{Backoff, KnownBug, lock};
+use nexus_rt::{Backoff, KnownBug};
 use openraft::async_runtime::WatchReceiver as _;
 use openraft::errors::{ClientWriteError, RaftError};
 use openraft::raft::ClientWriteResponse;
@@ -24,8 +23,8 @@ use tokio::time::Instant;
 
 use crate::calls::removal::Removal;
 use crate::calls::request_ids::{expired_id_message, format_request_id, parse_request_id};
+use crate::core::Core;
 use crate::core::requests::OpenRequest;
-use crate::core::{Core, TickAnchor};
 use crate::messages::{Answer, WireOutcome, failed, failed_permanently};
 use crate::peers::reachability::Leader;
 use crate::progress::is_disk_full;
@@ -195,14 +194,14 @@ impl Core {
         }
         self.wait_for_version(request.command.needs()).await?;
         let busy = |_full| ProposeError::Busy { retry_after: BUSY_RETRY };
-        let _slot = self.requests.slots.try_acquire().map_err(busy)?;
+        let _slot = self.requests.reserve_slot().map_err(busy)?;
         let mut open = OpenRequest::new(&self.requests);
         let this_node = self.peers.this_node();
         let id = match request.id {
             // An id that was reported with an unknown outcome comes back as it was given.
             Some(text) => self.parse_given_id(text)?,
             None => {
-                RequestId::Node { node: self.node, boot: this_node.boot, counter: open.counter }
+                RequestId::Node { node: self.node, boot: this_node.boot, counter: open.counter() }
             }
         };
         let proposal = Proposal {
@@ -218,8 +217,7 @@ impl Core {
         if let Err(error) = codec::decode_proposal(&bytes) {
             return Err(ProposeError::TooLarge { text: error.to_string() });
         }
-        let weight = u32::try_from(bytes.len()).unwrap_or(u32::MAX);
-        let _bytes = self.requests.bytes.try_acquire_many(weight).map_err(busy)?;
+        let _bytes = self.requests.reserve_bytes(bytes.len()).map_err(busy)?;
         let begun = Instant::now();
         metrics::counter!("nexus_proposals_total").increment(1);
         let result = {
@@ -234,7 +232,9 @@ impl Core {
         let result = result.unwrap_or_else(|| Err(abandoned()));
         metrics::histogram!("nexus_commit_seconds").record(begun.elapsed());
         // The id stays open for a while even after a retry, since that answer may be lost too.
-        open.parked = matches!(result, Err(ProposeError::Unknown { .. }));
+        if matches!(result, Err(ProposeError::Unknown { .. })) {
+            open.park();
+        }
         let (index, outcome) = result?;
         // A commit proves a quorum: reads need no longer assume that there is none.
         self.freshness.clear_failures();
@@ -250,7 +250,7 @@ impl Core {
     /// version shortly after a start or an upgrade. Otherwise refuses the command, because an entry
     /// ahead of its version would stop the members that do not support it (decision 103).
     pub(crate) async fn wait_for_version(&self, needs: u32) -> Result<(), ProposeError> {
-        if needs <= FIRST_VERSION.max(self.requests.state_version.load(Ordering::Relaxed)) {
+        if needs <= FIRST_VERSION.max(self.requests.known_state_version()) {
             return Ok(());
         }
         let mut applied = self.progress.applied.subscribe();
@@ -266,7 +266,7 @@ impl Core {
             let (has, is_coming) =
                 self.state.view(probe).map_err(|fault| ProposeError::Fatal(fault.to_string()))?;
             if has >= needs {
-                self.requests.state_version.fetch_max(has, Ordering::Relaxed);
+                self.requests.record_state_version(has);
                 return Ok(());
             }
             let left = VERSION_WAIT.saturating_sub(begun.elapsed());
@@ -284,7 +284,7 @@ impl Core {
             return Ok(RequestId::Client(text));
         };
         let ours = node == self.node && boot == self.peers.this_node().boot;
-        if ours && lock(&self.requests.open).get(&counter).is_some_and(|it| it.is_parked) {
+        if ours && self.requests.is_parked(counter) {
             return Ok(id);
         }
         // Treating it as a new id could apply the command twice.
@@ -447,17 +447,7 @@ impl Core {
         let now = self.clock.boot_millis();
         let applied = *self.progress.applied.borrow();
         let term = self.raft().server_metrics().borrow_watched().vote.leader_id.term;
-        let tick = {
-            let mut anchor = lock(&self.anchor);
-            let counted = anchor.tick.saturating_add(now.saturating_sub(anchor.boot_millis));
-            // In a new term, or when others have moved the clock further: count from the state.
-            if anchor.term != term || counted < applied.clock.tick {
-                let tick = applied.clock.tick;
-                let boot_millis = applied.boot_millis;
-                *anchor = TickAnchor { term, tick, boot_millis };
-            }
-            anchor.tick.saturating_add(now.saturating_sub(anchor.boot_millis))
-        };
+        let tick = self.ticks.tick_at(now, term, &applied);
         let elapsed = tick.saturating_sub(applied.clock.tick);
         clock::stamp(applied.clock, elapsed, self.clock.wall_millis())
     }

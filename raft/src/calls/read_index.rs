@@ -37,10 +37,9 @@ use std::time::Duration;
 use futures::StreamExt as _;
 use futures::stream::FuturesUnordered;
 use nexus_domain::NodeId;
-use nexus_rt::{KnownBug, lock};
+use nexus_rt::KnownBug;
 use openraft::{RaftState, ReadPolicy, ServerState};
 use tokio::sync::oneshot;
-use tokio::time::Instant;
 
 use crate::core::Core;
 use crate::messages::{Answer, Call, failed};
@@ -146,15 +145,15 @@ impl Core {
 
     /// Returns the read index if this is a settled leader, and a majority's votes confirm it.
     pub(crate) async fn read_index_from_votes(&self) -> Option<u64> {
-        if lock(&self.vote_checks).failed.is_some_and(|at| at.elapsed() < FALLBACK_DURATION) {
+        if self.rounds.lacked_majority_within(FALLBACK_DURATION) {
             return None;
         }
         let settled = self.settled().await?;
         let Some(voters) = self.collect_votes(&settled).await else {
-            lock(&self.vote_checks).failed = Some(Instant::now());
+            self.rounds.record_no_majority();
             return None;
         };
-        lock(&self.vote_checks).preferred = voters;
+        self.rounds.record_majority(voters);
         Some(settled.commit)
     }
 
@@ -175,10 +174,7 @@ impl Core {
     async fn collect_votes(&self, settled: &Settled) -> Option<Vec<NodeId>> {
         let needed = settled.votes_needed();
         let mut voters = settled.other_voters.clone();
-        {
-            let checks = lock(&self.vote_checks);
-            voters.sort_by_key(|voter| !checks.preferred.contains(voter));
-        }
+        self.rounds.sort_preferred_first(&mut voters);
         let mut spare = voters.split_off(needed);
         let mut asking = FuturesUnordered::new();
         let mut confirmed = Vec::new();

@@ -6,7 +6,6 @@ use std::time::Duration;
 
 use futures::FutureExt as _;
 use nexus_domain::{Actor, codec};
-use nexus_rt::lock;
 
 use super::ShiftedClock;
 use super::world::{World, posting};
@@ -17,10 +16,9 @@ use crate::{ProposeError, Request, Role};
 async fn each_batched_proposal_gets_its_own_answer() {
     let (world, two, _three) = World::of_three().await;
     two.register("mcp-first").await.unwrap();
-    assert_eq!(*lock(&two.core.forwards.batch_leader), Some(world.one.id()));
+    assert_eq!(two.core.forwards.batch_leader(), Some(world.one.id()));
     // Without a free permit, every proposal is queued.
-    let single = &two.core.forwards.single;
-    let _taken = single.acquire_many(2).await.unwrap();
+    let _taken = two.core.forwards.take_all_permits().await;
     let callers: Vec<String> = (0..40).map(|number| format!("mcp-{number}")).collect();
     let writes = callers.iter().map(|caller| two.register(caller));
     let mut indexes = BTreeSet::new();

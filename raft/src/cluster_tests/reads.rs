@@ -1,7 +1,6 @@
 //! Reads that are confirmed by the voters' durable votes.
 
 use nexus_domain::NodeId;
-use nexus_rt::lock;
 
 use super::world::{Node, World, number};
 use super::{TIMEOUT, wait_for};
@@ -25,7 +24,7 @@ async fn leader_asks_another_voter_if_the_preferred_one_is_silent() {
     let (world, two, three) = World::of_three().await;
     let written = world.one.register("mcp-one").await.unwrap();
     assert!(confirmed_index(&world.one).await >= written.index);
-    let preferred = || lock(&world.one.core.vote_checks).preferred.clone();
+    let preferred = || world.one.core.rounds.preferred_voters();
     let (silent, other) = if preferred() == [two.id()] { (&two, &three) } else { (&three, &two) };
     // Both links, so that no relay reaches it.
     world.net.mute(silent.id(), world.one.id());
@@ -52,7 +51,7 @@ async fn deposed_leader_serves_no_fresh_read() {
 
     // The voters answer again, but with their votes for the new leader.
     world.net.heal();
-    lock(&old.core.vote_checks).failed = None;
+    old.core.rounds.forget_no_majority();
     let index = old.core.read_index_from_votes().await;
     assert!(index.is_none_or(|index| index >= posted.index), "{index:?}");
     for node in [old, &two, &three] {

@@ -4,7 +4,8 @@ use std::sync::{Mutex, OnceLock};
 
 use bytes::Bytes;
 use nexus_domain::NodeId;
-use tokio::sync::{Semaphore, mpsc, oneshot};
+use nexus_rt::lock;
+use tokio::sync::{Semaphore, SemaphorePermit, mpsc, oneshot};
 
 use crate::messages::Answer;
 
@@ -18,11 +19,11 @@ pub(crate) type Queued = (Bytes, oneshot::Sender<Answer>);
 #[derive(Debug)]
 pub(crate) struct Forwards {
     /// Permits for proposals that bypass the queue.
-    pub(crate) single: Semaphore,
+    single: Semaphore,
     /// The leader whose latest answer said that it accepts batches.
-    pub(crate) batch_leader: Mutex<Option<NodeId>>,
+    batch_leader: Mutex<Option<NodeId>>,
     /// Set when the job that sends the batches starts. The limit of pending proposals bounds it.
-    pub(crate) queue: OnceLock<mpsc::UnboundedSender<Queued>>,
+    queue: OnceLock<mpsc::UnboundedSender<Queued>>,
 }
 
 impl Forwards {
@@ -30,5 +31,38 @@ impl Forwards {
     pub(crate) fn new() -> Self {
         let single = Semaphore::new(SINGLE_MAX);
         Self { single, batch_leader: Mutex::default(), queue: OnceLock::new() }
+    }
+
+    /// Creates the queue, and returns its receiving end; `None` if the queue exists already.
+    pub(crate) fn open_queue(&self) -> Option<mpsc::UnboundedReceiver<Queued>> {
+        let (queue, queued) = mpsc::unbounded_channel();
+        self.queue.set(queue).ok()?;
+        Some(queued)
+    }
+
+    /// Returns a permit to bypass the queue; `None` while [`SINGLE_MAX`] proposals have one.
+    pub(crate) fn permit_single(&self) -> Option<SemaphorePermit<'_>> {
+        self.single.try_acquire().ok()
+    }
+
+    /// Returns the queue, if it is open and `leader` accepts batches.
+    pub(crate) fn queue_for(&self, leader: NodeId) -> Option<&mpsc::UnboundedSender<Queued>> {
+        if self.batch_leader() == Some(leader) { self.queue.get() } else { None }
+    }
+
+    /// Returns the leader to which batches go.
+    pub(crate) fn batch_leader(&self) -> Option<NodeId> {
+        *lock(&self.batch_leader)
+    }
+
+    /// Records the leader that accepts batches. With `None`, proposals are forwarded singly.
+    pub(crate) fn set_batch_leader(&self, leader: Option<NodeId>) {
+        *lock(&self.batch_leader) = leader;
+    }
+
+    /// Takes all permits, so that every proposal is queued.
+    #[cfg(test)]
+    pub(crate) async fn take_all_permits(&self) -> SemaphorePermit<'_> {
+        self.single.acquire_many(u32::try_from(SINGLE_MAX).unwrap()).await.unwrap()
     }
 }

@@ -4,18 +4,18 @@
 //! open for long while others are made.
 
 use std::collections::BTreeMap;
+use std::sync::Mutex;
 use std::sync::atomic::{AtomicU32, AtomicU64, Ordering};
-use std::sync::{Arc, Mutex};
 use std::time::Duration;
 
 use nexus_rt::lock;
-use tokio::sync::Semaphore;
+use tokio::sync::{Semaphore, SemaphorePermit, TryAcquireError};
 use tokio::time::Instant;
 
 /// The maximum number of pending proposals in one node.
 pub(crate) const WAITING_MAX: u64 = 4096;
 /// The maximum total size of pending proposals in one node.
-pub(crate) const WAITING_BYTES_MAX: u32 = 16 << 20;
+const WAITING_BYTES_MAX: u32 = 16 << 20;
 /// The time during which a write with an unknown outcome can be retried.
 const PARKED_MAX: Duration = Duration::from_secs(3600);
 /// The number of newer requests after which an unknown outcome or a stalled write is abandoned.
@@ -27,22 +27,25 @@ const STALLED_AGE: Duration = Duration::from_secs(60);
 /// Requests of this node's boot that have not been answered yet, and their limits.
 #[derive(Debug)]
 pub(crate) struct Requests {
-    pub(crate) next: AtomicU64,
+    next_counter: AtomicU64,
     /// The open requests, by their counters.
-    pub(crate) open: Mutex<BTreeMap<u64, Unanswered>>,
-    pub(crate) slots: Arc<Semaphore>,
-    pub(crate) bytes: Arc<Semaphore>,
-    /// A state version that the cluster is known to have reached. The version never falls.
-    pub(crate) state_version: AtomicU32,
+    open: Mutex<BTreeMap<u64, Unanswered>>,
+    /// One permit for each proposal that may be pending.
+    slots: Semaphore,
+    /// One permit for each byte that may be pending.
+    bytes: Semaphore,
+    /// A state version that the cluster is known to have reached. The version never falls, so most
+    /// writes need not read it from the state.
+    state_version: AtomicU32,
 }
 
 /// The state of an open request.
 #[derive(Debug)]
-pub(crate) struct Unanswered {
-    /// The time at which it began, or was parked.
-    pub(crate) since: Instant,
-    /// True if it was left with an unknown outcome, and may be retried.
-    pub(crate) is_parked: bool,
+struct Unanswered {
+    /// The time at which the request began, or was parked.
+    since: Instant,
+    /// True if the request ended with an unknown outcome, and may be retried.
+    is_parked: bool,
 }
 
 impl Requests {
@@ -51,27 +54,64 @@ impl Requests {
         let waiting = usize::try_from(WAITING_MAX).unwrap_or(usize::MAX);
         let bytes = usize::try_from(WAITING_BYTES_MAX).unwrap_or(usize::MAX);
         Self {
-            next: AtomicU64::new(1),
+            next_counter: AtomicU64::new(1),
             open: Mutex::default(),
-            slots: Arc::new(Semaphore::new(waiting)),
-            bytes: Arc::new(Semaphore::new(bytes)),
+            slots: Semaphore::new(waiting),
+            bytes: Semaphore::new(bytes),
             state_version: AtomicU32::new(0),
         }
+    }
+
+    /// Counts a proposal as pending, until the permit is dropped.
+    ///
+    /// # Errors
+    /// Fails if [`WAITING_MAX`] proposals are pending.
+    pub(crate) fn reserve_slot(&self) -> Result<SemaphorePermit<'_>, TryAcquireError> {
+        self.slots.try_acquire()
+    }
+
+    /// Counts a proposal's size as pending, until the permit is dropped.
+    ///
+    /// # Errors
+    /// Fails if the total would exceed [`WAITING_BYTES_MAX`].
+    pub(crate) fn reserve_bytes(
+        &self,
+        bytes: usize,
+    ) -> Result<SemaphorePermit<'_>, TryAcquireError> {
+        self.bytes.try_acquire_many(u32::try_from(bytes).unwrap_or(u32::MAX))
+    }
+
+    /// Returns whether a request ended with an unknown outcome, and may still be retried.
+    pub(crate) fn is_parked(&self, counter: u64) -> bool {
+        lock(&self.open).get(&counter).is_some_and(|it| it.is_parked)
+    }
+
+    /// Returns the highest state version that a write has found so far; 0 before the first.
+    pub(crate) fn known_state_version(&self) -> u32 {
+        self.state_version.load(Ordering::Relaxed)
+    }
+
+    /// Records that the cluster has reached a state version.
+    pub(crate) fn record_state_version(&self, version: u32) {
+        self.state_version.fetch_max(version, Ordering::Relaxed);
     }
 }
 
 /// A request id of this boot, open until it is dropped.
 pub(crate) struct OpenRequest<'a> {
     requests: &'a Requests,
-    pub(crate) counter: u64,
+    counter: u64,
     /// True if the id stays open because the outcome is unknown and the write may be retried.
-    pub(crate) parked: bool,
+    parked: bool,
 }
 
 impl<'a> OpenRequest<'a> {
+    /// Opens the next id, and abandons the oldest ones if they have been open for too long.
     pub(crate) fn new(requests: &'a Requests) -> Self {
+        // The counter is drawn under the lock. Otherwise a later request could report this one as
+        // answered before it is in the table, and the state would refuse its id.
         let mut open = lock(&requests.open);
-        let counter = requests.next.fetch_add(1, Ordering::Relaxed);
+        let counter = requests.next_counter.fetch_add(1, Ordering::Relaxed);
         open.insert(counter, Unanswered { since: Instant::now(), is_parked: false });
         while open.first_key_value().is_some_and(|(oldest, it)| {
             is_abandoned(it.is_parked, it.since.elapsed(), counter.saturating_sub(*oldest))
@@ -79,6 +119,16 @@ impl<'a> OpenRequest<'a> {
             open.pop_first();
         }
         Self { requests, counter, parked: false }
+    }
+
+    /// Returns the id's counter, which is unique within this boot.
+    pub(crate) fn counter(&self) -> u64 {
+        self.counter
+    }
+
+    /// Keeps the id open after this value is dropped, so that the caller can retry with it.
+    pub(crate) fn park(&mut self) {
+        self.parked = true;
     }
 
     /// Returns the counter below which all requests have been answered.
@@ -126,7 +176,7 @@ mod tests {
         let requests = Requests::new();
         let mut unknown = OpenRequest::new(&requests);
         let first = unknown.counter;
-        unknown.parked = true;
+        unknown.park();
         drop(unknown);
         for _ in 0..DISTANCE_MAX {
             assert_eq!(OpenRequest::new(&requests).below(), first);

@@ -2,6 +2,7 @@
 //! reads that arrived before it (decision 3). `calls/read.rs` runs the rounds.
 
 use std::sync::Mutex;
+use std::time::Duration;
 
 use nexus_domain::NodeId;
 use nexus_rt::lock;
@@ -20,16 +21,19 @@ pub(crate) type Outcome = Result<Round, ()>;
 
 /// The results of this leader's latest attempts to confirm a round by the voters' durable votes.
 #[derive(Debug, Default)]
-pub(crate) struct VoteChecks {
+struct VoteChecks {
     /// The voters that confirmed the last round. They are asked first.
-    pub(crate) preferred: Vec<NodeId>,
+    preferred: Vec<NodeId>,
     /// The time of the last attempt that found no majority.
-    pub(crate) failed: Option<Instant>,
+    failed: Option<Instant>,
 }
 
 /// The rounds of this node.
 #[derive(Debug, Default)]
-pub(crate) struct Rounds(Mutex<Queue>);
+pub(crate) struct Rounds {
+    queue: Mutex<Queue>,
+    vote_checks: Mutex<VoteChecks>,
+}
 
 #[derive(Debug, Default)]
 struct Queue {
@@ -41,7 +45,7 @@ impl Rounds {
     /// Joins the next round. If the flag is true, the caller must start running the rounds.
     pub(crate) fn join(&self) -> (oneshot::Receiver<Outcome>, bool) {
         let (done, wait) = oneshot::channel();
-        let mut queue = lock(&self.0);
+        let mut queue = lock(&self.queue);
         queue.waiting.push(done);
         let was_running = std::mem::replace(&mut queue.running, true);
         (wait, !was_running)
@@ -50,7 +54,7 @@ impl Rounds {
     /// Returns the waiters of the round that begins now; `None` if there are none, which ends the
     /// rounds.
     pub(crate) fn begin(&self) -> Option<Vec<oneshot::Sender<Outcome>>> {
-        let mut queue = lock(&self.0);
+        let mut queue = lock(&self.queue);
         queue.running = !queue.waiting.is_empty();
         queue.running.then(|| std::mem::take(&mut queue.waiting))
     }
@@ -58,6 +62,39 @@ impl Rounds {
     /// Returns a guard for the job that runs the rounds.
     pub(crate) fn panic_guard(&self) -> PanicGuard<'_> {
         PanicGuard(self)
+    }
+
+    /// Moves the voters that confirmed the last round to the front.
+    pub(crate) fn sort_preferred_first(&self, voters: &mut [NodeId]) {
+        let checks = lock(&self.vote_checks);
+        voters.sort_by_key(|voter| !checks.preferred.contains(voter));
+    }
+
+    /// Records the voters whose durable votes have confirmed a round.
+    pub(crate) fn record_majority(&self, voters: Vec<NodeId>) {
+        lock(&self.vote_checks).preferred = voters;
+    }
+
+    /// Records that the durable votes gave no majority.
+    pub(crate) fn record_no_majority(&self) {
+        lock(&self.vote_checks).failed = Some(Instant::now());
+    }
+
+    /// Returns whether the durable votes gave no majority within this time.
+    pub(crate) fn lacked_majority_within(&self, time: Duration) -> bool {
+        lock(&self.vote_checks).failed.is_some_and(|at| at.elapsed() < time)
+    }
+
+    /// Returns the voters that confirmed the last round.
+    #[cfg(test)]
+    pub(crate) fn preferred_voters(&self) -> Vec<NodeId> {
+        lock(&self.vote_checks).preferred.clone()
+    }
+
+    /// Makes the next round ask for the durable votes, even right after a failure.
+    #[cfg(test)]
+    pub(crate) fn forget_no_majority(&self) {
+        lock(&self.vote_checks).failed = None;
     }
 }
 
@@ -68,7 +105,7 @@ pub(crate) struct PanicGuard<'a>(&'a Rounds);
 impl Drop for PanicGuard<'_> {
     fn drop(&mut self) {
         if std::thread::panicking() {
-            *lock(&self.0.0) = Queue::default();
+            *lock(&self.0.queue) = Queue::default();
         }
     }
 }
