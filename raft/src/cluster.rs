@@ -19,15 +19,17 @@ use std::time::Duration;
 use bytes::Bytes;
 use nexus_domain::command::ClusterCommand;
 use nexus_domain::{Actor, Command, Fault, NodeId, digest};
-use nexus_rt::{boxed, lock};
+use nexus_rt::boxed;
 use openraft::async_runtime::WatchReceiver as _;
 use tokio::sync::{broadcast, watch};
 
 use crate::calls::forward;
 use crate::calls::propose::{Committed, ProposeError, Request};
 use crate::calls::read::{Fresh, ReadError};
+use crate::core::Core;
 use crate::core::ask_handler::{AskError, AskHandler};
-use crate::core::{CertificateStatus, Core, LeaveStage};
+use crate::core::condition::LeaveStage;
+use crate::core::credentials::CertificateStatus;
 use crate::jobs::{conflicts, duties, renewal, upkeep};
 use crate::leader::{campaigns, catch_up, compare, disk, ticks, timing};
 use crate::membership::{runner, signers};
@@ -252,7 +254,7 @@ impl Cluster {
     /// Returns the state of this node's certificate.
     #[must_use]
     pub fn certificate(&self) -> CertificateStatus {
-        lock(&self.core.certificate).clone()
+        self.core.credentials.status()
     }
 
     /// Returns the cluster's status: the leader's view, or this node's, marked stale.
@@ -325,8 +327,7 @@ impl Cluster {
 
     /// Sets the handler for other members' [`Self::ask`] calls. Called once.
     pub fn set_ask_handler(&self, ask_handler: Arc<dyn AskHandler>) {
-        // The first handler that was set stays in place.
-        self.core.ask_handler.set(ask_handler).ok();
+        self.core.handlers.set_ask(ask_handler);
     }
 
     /// Makes an application call to another member, bypassing the log.
@@ -428,13 +429,13 @@ impl Cluster {
         let core = &self.core;
         // After a handover, this node may have voted for its successor without hearing it lead yet.
         let had_leader = core.leader().is_some();
-        core.begin_leaving(LeaveStage::HandingOver);
+        core.condition.begin_leaving(LeaveStage::HandingOver);
         self.hand_over_duties(HAND_OVER_TIMEOUT).await;
         if core.leader().map_or(had_leader, |leader| leader != core.node) {
             let goodbye = self.announce_leaving(&Call::Stop, LEAVE_TIMEOUT);
             let _in_time = tokio::time::timeout(LEAVE_TIMEOUT, goodbye).await;
         }
-        core.stopping.send_replace(true);
+        core.condition.begin_stopping();
         // Both wait for the disk, which may never answer.
         self.stop_raft().await;
         match tokio::time::timeout(CLOSE_TIMEOUT, core.log.flusher().all_on_disk()).await {
@@ -494,7 +495,7 @@ pub(crate) fn spawn_jobs(
     let founding = member.founder.then(|| ClusterCommand::Found {
         cluster: member.cluster.clone(),
         authority: member.authority.clone(),
-        public_key: core.public_key.clone(),
+        public_key: core.credentials.public_key().to_vec(),
         name: member.name.clone(),
         host: member.host.clone(),
     });
@@ -525,7 +526,7 @@ fn until_stopped(
     job: impl Future<Output = ()> + Send + 'static,
 ) -> impl Future<Output = ()> + Send + 'static {
     let token = core.jobs.token();
-    let mut stopping = core.stopping.subscribe();
+    let mut stopping = core.condition.watch_stopping();
     async move {
         tokio::select! {
             biased;

@@ -1,160 +1,98 @@
 //! The state shared by all parts of a running node.
+//!
+//! [`Core`] is a list of parts, each with its own locks. An operation that needs several parts is a
+//! method of `Core` in the module of its subject: a write in `calls/propose.rs`, a read in
+//! `calls/read.rs`. This file has the questions about Raft's state that all of them ask.
 
 pub(crate) mod ask_handler;
+pub(crate) mod condition;
+pub(crate) mod credentials;
+pub(crate) mod divergence;
 pub(crate) mod forwards;
+pub(crate) mod liveness;
+pub(crate) mod membership_changes;
 pub(crate) mod requests;
 pub(crate) mod rounds;
 pub(crate) mod tick_counter;
+pub(crate) mod wrong_secrets;
 
 use std::collections::BTreeMap;
-use std::sync::{Arc, Mutex, OnceLock};
+use std::sync::Arc;
 use std::time::Duration;
 
 use nexus_domain::NodeId;
-use nexus_domain::cluster::Availability;
-use nexus_rt::{Clock, Jobs, lock};
+use nexus_rt::{Clock, Jobs};
 use openraft::Instant as _;
 use openraft::async_runtime::WatchReceiver as _;
-use rustls::pki_types::CertificateDer;
-use tokio::sync::watch;
-use tokio::time::Instant;
 
-use crate::core::ask_handler::{AskHandler, StreamHandler};
+use crate::core::ask_handler::Handlers;
+use crate::core::condition::Condition;
+use crate::core::credentials::Credentials;
+use crate::core::divergence::Divergence;
 use crate::core::forwards::Forwards;
+use crate::core::liveness::LivenessTable;
+use crate::core::membership_changes::MembershipChanges;
 use crate::core::requests::Requests;
 use crate::core::rounds::Rounds;
 use crate::core::tick_counter::TickCounter;
-use crate::identity::Authority;
+use crate::core::wrong_secrets::WrongSecrets;
 use crate::machine::Raft;
-use crate::messages::status::Difference;
-use crate::network::commit_notice::Notices;
+use crate::network::followers::Followers;
 use crate::peers::conflicts::Conflicts;
 use crate::peers::directory::PeerDirectory;
 use crate::peers::freshness::Freshness;
-use crate::peers::links::Links;
-use crate::peers::pauses::Pauses;
-use crate::peers::portables::Portables;
 use crate::peers::reachability::Reachability;
-use crate::peers::reconnects::Reconnects;
 use crate::peers::second_copy::SecondCopy;
 use crate::progress::Progress;
 use crate::snapshot::Snapshots;
-use crate::snapshot::receive::{Install, Receiver};
 use crate::store::log::LogStore;
 use crate::store::state::StateStore;
 use crate::timing::{CurrentTiming, Profile, profile};
-use crate::transport::{Refusal, Transport};
+use crate::transport::Transport;
 
-/// The time for which a leaving node cannot become the successor. It expires because an announced
-/// sleep may not happen.
-const LEAVING_TTL: Duration = Duration::from_secs(10);
-
-/// A running node.
+/// A running node. A part in an `Arc` is shared with the transport, or with the state machine or
+/// the network that openraft owns.
 #[derive(Debug)]
 pub(crate) struct Core {
+    // This node, and the other members.
     pub(crate) node: NodeId,
+    pub(crate) credentials: Credentials,
     pub(crate) peers: Arc<PeerDirectory>,
+    pub(crate) reach: Reachability,
+
+    // The data, and how far it is applied.
     pub(crate) log: LogStore,
     pub(crate) state: Arc<StateStore>,
     pub(crate) snapshots: Arc<Snapshots>,
-    pub(crate) receiver: Receiver,
-    /// Locked while a snapshot is installed.
-    pub(crate) last_install: tokio::sync::Mutex<Option<Install>>,
     pub(crate) progress: Arc<Progress>,
+
+    // Raft, and the services that it runs on.
     pub(crate) transport: Arc<dyn Transport>,
     pub(crate) clock: Arc<dyn Clock>,
     pub(crate) jobs: Jobs,
     pub(crate) timing: CurrentTiming,
-    /// Heartbeat statistics of the other members.
-    pub(crate) links: Arc<Links>,
-    /// Members that have reconnected and need the log.
-    pub(crate) reconnects: Arc<Reconnects>,
-    /// The rule by which one of three voters may decide alone, while this node leads.
-    pub(crate) availability: Availability,
-    /// The cluster's authority, on a signer only; it may have been replaced since.
-    pub(crate) authority: Mutex<Option<Arc<Authority>>>,
-    /// The authority that issued this node's certificate, and that its invite codes name.
-    pub(crate) certified_by: Mutex<CertificateDer<'static>>,
     pub(crate) raft: Raft,
-    /// The reason and time of another member's refusal of this node's connection, unless a member
-    /// has answered since.
-    pub(crate) refused: Mutex<Option<(Refusal, Instant)>>,
+
+    // Writes.
     pub(crate) ticks: TickCounter,
     pub(crate) requests: Requests,
     pub(crate) forwards: Forwards,
+
+    // Reads.
     pub(crate) rounds: Rounds,
-    pub(crate) notices: Arc<Notices>,
     pub(crate) freshness: Arc<Freshness>,
+
+    // The duties of a leader.
+    pub(crate) followers: Arc<Followers>,
     pub(crate) copies: Arc<SecondCopy>,
-    pub(crate) portables: Arc<Portables>,
-    pub(crate) reach: Reachability,
-    pub(crate) pauses: Pauses,
-    /// The node's public key (SPKI DER).
-    pub(crate) public_key: Vec<u8>,
-    /// Each member's current state and its start time, as observed by this node as leader.
-    pub(crate) liveness: Mutex<BTreeMap<NodeId, Liveness>>,
-    /// The time and boot number of each shutdown announcement that this node received as leader.
-    pub(crate) shutdown_notices: Mutex<BTreeMap<NodeId, (Instant, u64)>>,
-    /// The members whose state differs, as this node found as leader.
-    pub(crate) difference: Mutex<Option<Difference>>,
-    /// The state of this node's certificate.
-    pub(crate) certificate: Mutex<CertificateStatus>,
-    /// True if this node's disk has blocked the log for as long as a failover takes.
-    pub(crate) disk_hangs: watch::Sender<bool>,
-    /// Held while a member is removed, or while Raft's membership changes: each must see the result
-    /// of the other.
-    pub(crate) membership: Arc<tokio::sync::Mutex<()>>,
-    /// Wrong secrets per invite, counted by this node as leader.
-    pub(crate) wrong_secrets: Mutex<BTreeMap<String, u32>>,
-    pub(crate) stopping: watch::Sender<bool>,
-    /// This node's latest shutdown or sleep announcement.
-    pub(crate) leaving: Mutex<Option<Leave>>,
-    /// The handler for application calls from other members, set once the node has started.
-    pub(crate) ask_handler: OnceLock<Arc<dyn AskHandler>>,
-    /// The same for application streams.
-    pub(crate) stream_handler: OnceLock<Arc<dyn StreamHandler>>,
-}
+    pub(crate) liveness: LivenessTable,
+    pub(crate) divergence: Divergence,
+    pub(crate) membership: MembershipChanges,
+    pub(crate) wrong_secrets: WrongSecrets,
 
-/// An announcement that this node is about to go offline.
-#[derive(Clone, Copy, Debug)]
-pub(crate) struct Leave {
-    pub(crate) since: Instant,
-    pub(crate) stage: LeaveStage,
-}
-
-/// The progress of a node that is about to go offline.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(crate) enum LeaveStage {
-    /// The node declines votes, and still accepts writes.
-    HandingOver,
-    /// The node also rejects its callers' writes.
-    Sleeping,
-}
-
-/// The state of this node's certificate.
-#[derive(Clone, Debug, Default, PartialEq, Eq)]
-pub struct CertificateStatus {
-    /// The whole days until expiry, not counting the grace period.
-    pub days_left: u64,
-    /// The reason why a due renewal has not succeeded.
-    pub renewal_error: Option<String>,
-}
-
-/// The leader's observations of a member.
-#[derive(Clone, Copy, Debug)]
-pub(crate) struct Liveness {
-    pub(crate) up: bool,
-    /// True if the member has been up at any time since this node became leader.
-    pub(crate) heard: bool,
-    /// The time at which the member entered this state.
-    pub(crate) since_wall_millis: u64,
-    pub(crate) since: Instant,
-    /// The end of the member's log.
-    pub(crate) matched: Option<u64>,
-    /// The time at which that log last grew, or was complete.
-    pub(crate) advanced: Instant,
-    /// True if that was long ago.
-    pub(crate) is_stuck: bool,
+    // Serving the application.
+    pub(crate) condition: Condition,
+    pub(crate) handlers: Handlers,
 }
 
 impl Core {
@@ -270,25 +208,5 @@ impl Core {
         // The whole leader id, because one term can have two leaders, one after the other.
         let leader = self.raft().server_metrics().borrow_watched().vote.leader_id;
         self.progress.applied.borrow().id.is_some_and(|id| id.leader_id == leader)
-    }
-
-    /// Records that this node is about to stop or sleep.
-    pub(crate) fn begin_leaving(&self, stage: LeaveStage) {
-        *lock(&self.leaving) = Some(Leave { since: Instant::now(), stage });
-    }
-
-    /// Records that this node stays online.
-    pub(crate) fn end_leaving(&self) {
-        *lock(&self.leaving) = None;
-    }
-
-    /// Returns whether this node is about to stop or to sleep.
-    pub(crate) fn is_leaving(&self) -> bool {
-        lock(&self.leaving).is_some_and(|leave| leave.since.elapsed() < LEAVING_TTL)
-    }
-
-    /// Returns whether this machine is about to sleep.
-    pub(crate) fn is_about_to_sleep(&self) -> bool {
-        self.is_leaving() && lock(&self.leaving).is_some_and(|it| it.stage == LeaveStage::Sleeping)
     }
 }

@@ -52,8 +52,8 @@ pub use calls::request_ids::request_id;
 pub use cluster::invites::Invitation;
 pub use cluster::lag::Slowest;
 pub use cluster::{Cluster, DigestAt, DigestReport, Storage};
-pub use core::CertificateStatus;
 pub use core::ask_handler::{AskError, AskHandler, StreamHandler};
+pub use core::credentials::CertificateStatus;
 pub use identity::{InviteCode, InviteError, InviteRole};
 pub use messages::status::{
     Conflict, Difference, LinkStatus, MemberRole, MemberState, MemberStatus, Status, WritesWithout,

@@ -1,13 +1,14 @@
 //! openraft's network over the transport: one object per target and lane.
 //!
 //! `append_stream` replicates the log, `commit_notice` coalesces messages that only announce a
-//! commit, and `snapshots` sends snapshots.
+//! commit, and `snapshots` sends snapshots. `followers` is the state that they share with the node.
 //!
 //! Every message that claims to come from a leader or candidate is checked where it arrives,
 //! against the certificate of its sender: openraft would let any node claim any vote.
 
 mod append_stream;
-pub(crate) mod commit_notice;
+mod commit_notice;
+pub(crate) mod followers;
 pub(crate) mod snapshots;
 
 use std::future::Future;
@@ -30,14 +31,11 @@ use tokio::time::Instant;
 
 use crate::messages::{Answer, Call, KIND_APPEND, WireAppend};
 use crate::network::append_stream::{ANSWER_TIMEOUT, AppendStream};
-use crate::network::commit_notice::Notices;
+use crate::network::followers::Followers;
 use crate::peers::clocks::Clocks;
 use crate::peers::conflicts::Conflicts;
 use crate::peers::freshness::Freshness;
-use crate::peers::links::Links;
-use crate::peers::portables::Portables;
 use crate::peers::raft_view::RaftView;
-use crate::peers::reconnects::Reconnects;
 use crate::snapshot::{Snapshot, SnapshotFolder};
 use crate::transport::{CallError, Lane, Transport};
 use crate::types::{TypeConfig, Vote};
@@ -52,12 +50,9 @@ pub(crate) struct Factory {
     pub(crate) node: NodeId,
     pub(crate) transport: Arc<dyn Transport>,
     pub(crate) raft: RaftView,
-    pub(crate) notices: Arc<Notices>,
+    pub(crate) followers: Arc<Followers>,
     pub(crate) freshness: Arc<Freshness>,
     pub(crate) clocks: Arc<Clocks>,
-    pub(crate) portables: Arc<Portables>,
-    pub(crate) links: Arc<Links>,
-    pub(crate) reconnects: Arc<Reconnects>,
     pub(crate) conflicts: Arc<Conflicts>,
 }
 
@@ -156,12 +151,12 @@ impl Network {
         let begun = Instant::now();
         let answer = self.call(&call, RPCTypes::AppendEntries, option.soft_ttl()).await;
         match &answer {
-            Ok(_) => self.factory.links.record(self.target, Some(begun.elapsed())),
-            Err(RPCError::Timeout(_)) => self.factory.links.record(self.target, None),
+            Ok(_) => self.factory.followers.record_heartbeat(self.target, Some(begun.elapsed())),
+            Err(RPCError::Timeout(_)) => self.factory.followers.record_heartbeat(self.target, None),
             Err(_) => {}
         }
         let answer = answer?;
-        self.factory.reconnects.record_contact(self.target);
+        self.factory.followers.record_contact(self.target);
         let Answer::Append(result, moment, wall_millis, portable, conflicts) = answer else {
             return Err(unexpected(&answer));
         };
@@ -173,7 +168,7 @@ impl Network {
         }
         self.factory.conflicts.record_relayed(self.target, conflicts);
         if let Some(portable) = portable {
-            self.factory.portables.record(self.target, portable);
+            self.factory.followers.record_portable(self.target, portable);
         }
         result
             .into_result(request)
@@ -199,10 +194,10 @@ impl Network {
         let opened =
             self.factory.transport.open(self.target, self.lane, KIND_APPEND, OPEN_TIMEOUT).await;
         let duplex = opened.map_err(|error| {
-            self.factory.reconnects.record_unreachable(self.target);
+            self.factory.followers.record_unreachable(self.target);
             self.rpc_error(&error, RPCTypes::AppendEntries, OPEN_TIMEOUT)
         })?;
-        let urgent = self.factory.notices.signal_for(self.target);
+        let urgent = self.factory.followers.commit_signal(self.target);
         let stream = AppendStream::new(input, duplex, urgent, self.factory.raft.clone());
         let timeout = Timeout {
             action: RPCTypes::AppendEntries,

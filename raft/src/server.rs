@@ -147,7 +147,7 @@ impl Core {
                 match raft.append_entries(request).await {
                     Ok(answer) => {
                         let shown = (self.freshness.clock_reading(), self.clock.wall_millis());
-                        let portable = self.portables.has(self.node);
+                        let portable = self.followers.is_portable(self.node);
                         let conflicts = Some(self.conflicts().reported(self.node));
                         Answer::Append(
                             answer.into(),
@@ -202,7 +202,7 @@ impl Core {
             self.peers.history.check_append(leader, &request, applied).map_err(|it| it.text)?;
         }
         self.reach.record_append(leader.node);
-        self.pauses.record_leader(request.vote.leader_id, tokio::time::Instant::now());
+        self.reach.pauses().record_leader(request.vote.leader_id, tokio::time::Instant::now());
         if let Some(report) = report {
             self.freshness.take_report(report);
         }
@@ -226,14 +226,14 @@ impl Core {
                 }
                 let own = self.snapshots.newest_folder();
                 let id = manifest.id();
-                let begin = move || core.receiver.begin(manifest, own.as_ref());
+                let begin = move || core.snapshots.receiver().begin(manifest, own.as_ref());
                 match self.blocking("snapshot-begin", begin).await {
                     Ok(missing) => Answer::OfferAccepted { id, missing },
                     Err(error) => failed(error),
                 }
             }
             Call::Chunk { id, file, offset, bytes } => {
-                let write = move || core.receiver.chunk(&id, file, offset, &bytes);
+                let write = move || core.snapshots.receiver().chunk(&id, file, offset, &bytes);
                 match self.blocking("snapshot-chunk", write).await {
                     Ok(()) => Answer::Written,
                     Err(error) => failed(error),
@@ -246,7 +246,7 @@ impl Core {
 
     /// Answers a request to install. A repeated one waits for the first, and gets the same answer.
     async fn answer_install(self: &Arc<Self>, id: String, vote: WireVote) -> Answer {
-        let mut last = self.last_install.lock().await;
+        let mut last = self.snapshots.receiver().lock_install().await;
         if let Some(same) = last.as_ref().filter(|last| last.id == id && last.requested == vote) {
             return Answer::Installed { vote: same.answered };
         }
@@ -263,7 +263,7 @@ impl Core {
         let core = self.clone();
         let id = id.to_owned();
         let finish = move || {
-            let folder = core.receiver.finish(&id)?;
+            let folder = core.snapshots.receiver().finish(&id)?;
             let too_new = folder.verify()?;
             Ok((folder, too_new))
         };
@@ -342,7 +342,7 @@ impl Core {
         reason = "each lane has its own calls; any other is a protocol error"
     )]
     pub(crate) async fn member_call(self: &Arc<Self>, from: NodeId, call: Call) -> Answer {
-        self.reconnects.record_contact(from);
+        self.followers.record_contact(from);
         match call {
             Call::Propose(bytes) => self.propose_forwarded(from, &bytes).await,
             Call::ProposeBatch(proposals) => self.propose_batch(from, &proposals).await,

@@ -31,6 +31,7 @@ pub(crate) use build::Builder;
 use manifest::Manifest;
 use nexus_rt::{Jobs, lock};
 use openraft::type_config::alias::SnapshotOf;
+use receive::Receiver;
 
 use crate::store::failpoint::failpoint;
 use crate::store::folder::sync_files;
@@ -105,6 +106,7 @@ pub(crate) struct Snapshots {
     newest: Mutex<Option<SnapshotFolder>>,
     /// Replaced snapshots that may still have readers.
     replaced: Mutex<Vec<Weak<Inner>>>,
+    receiver: Receiver,
     jobs: Jobs,
 }
 
@@ -148,7 +150,13 @@ impl Snapshots {
         }
         receive::sweep(root)?;
         let replaced = Mutex::default();
-        Ok(Self { root: root.to_owned(), newest: Mutex::new(found), replaced, jobs })
+        let receiver = Receiver::new(root);
+        Ok(Self { root: root.to_owned(), newest: Mutex::new(found), replaced, receiver, jobs })
+    }
+
+    /// Returns the receiver of the snapshots that a leader sends.
+    pub(crate) fn receiver(&self) -> &Receiver {
+        &self.receiver
     }
 
     /// Returns the newest snapshot in the form that openraft expects.

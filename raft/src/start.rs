@@ -5,33 +5,36 @@ pub(crate) mod open;
 pub(crate) mod selftest;
 
 use std::collections::BTreeMap;
-use std::sync::{Arc, Mutex, OnceLock};
+use std::sync::Arc;
 
 use rustls::pki_types::CertificateDer;
-use tokio::sync::watch;
 
 use crate::core::Core;
+use crate::core::ask_handler::Handlers;
+use crate::core::condition::Condition;
+use crate::core::credentials::Credentials;
+use crate::core::divergence::Divergence;
 use crate::core::forwards::Forwards;
+use crate::core::liveness::LivenessTable;
+use crate::core::membership_changes::MembershipChanges;
 use crate::core::requests::{Requests, WAITING_MAX};
 use crate::core::rounds::Rounds;
 use crate::core::tick_counter::TickCounter;
+use crate::core::wrong_secrets::WrongSecrets;
 use crate::identity::NodeIdentity;
-use crate::machine::Machine;
-use crate::machine::Raft;
+use crate::machine::{Machine, Raft};
 use crate::membership::signers::load_authority;
 use crate::network::Factory;
+use crate::network::followers::Followers;
 use crate::peers::clocks::Clocks;
 use crate::peers::directory::{PeerDirectory, ThisNode};
 use crate::peers::freshness::Freshness;
 use crate::peers::history::History;
-use crate::peers::pauses::Pauses;
-use crate::peers::portables::Portables;
 use crate::peers::raft_view::RaftView;
 use crate::peers::reachability::Reachability;
 use crate::peers::second_copy::SecondCopy;
 use crate::progress::Progress;
 use crate::snapshot::Snapshots;
-use crate::snapshot::receive::Receiver;
 use crate::start::former::former_identity;
 use crate::start::open::{Config, MemberFile, OpenError};
 use crate::store::StoreError;
@@ -150,18 +153,15 @@ fn build_network(
     transport: Arc<dyn Transport>,
 ) -> Factory {
     let node = peers.this_node().node;
-    let portables = Portables::default();
-    portables.record(node, config.portable);
+    let followers = Followers::default();
+    followers.record_portable(node, config.portable);
     Factory {
         node,
         transport,
         raft,
-        notices: Arc::default(),
+        followers: Arc::new(followers),
         freshness: freshness.clone(),
         clocks: peers.clocks().clone(),
-        portables: Arc::new(portables),
-        links: Arc::default(),
-        reconnects: Arc::default(),
         conflicts: peers.history.conflicts.clone(),
     }
 }
@@ -196,9 +196,9 @@ pub(crate) async fn build_core(
     let certified_by = certified_by.unwrap_or_else(|| peers.this_node().authority.clone());
     Ok(Arc::new(Core {
         node,
-        receiver: Receiver::new(state.root()),
-        last_install: tokio::sync::Mutex::default(),
+        credentials: Credentials::new(identity.key().public_key(), authority, certified_by),
         peers,
+        reach: Reachability::new(config.clock.clone()),
         log,
         state,
         snapshots,
@@ -207,35 +207,20 @@ pub(crate) async fn build_core(
         clock: config.clock.clone(),
         jobs: config.jobs.clone(),
         timing,
-        availability: config.availability,
-        links: network.links,
-        reconnects: network.reconnects,
-        authority: Mutex::new(authority.map(Arc::new)),
-        certified_by: Mutex::new(certified_by),
         raft,
-        refused: Mutex::default(),
         ticks: TickCounter::default(),
         requests: Requests::new(),
         forwards: Forwards::new(),
         rounds: Rounds::default(),
-        notices: network.notices,
         freshness,
+        followers: network.followers,
         copies,
-        portables: network.portables,
-        reach: Reachability::new(),
-        pauses: Pauses::new(config.clock.clone()),
-        public_key: identity.key().public_key(),
-        liveness: Mutex::default(),
-        shutdown_notices: Mutex::default(),
-        difference: Mutex::default(),
-        certificate: Mutex::default(),
-        disk_hangs: watch::Sender::new(false),
-        membership: Arc::default(),
-        wrong_secrets: Mutex::default(),
-        stopping: watch::Sender::new(false),
-        leaving: Mutex::default(),
-        ask_handler: OnceLock::new(),
-        stream_handler: OnceLock::new(),
+        liveness: LivenessTable::default(),
+        divergence: Divergence::default(),
+        membership: MembershipChanges::new(config.availability),
+        wrong_secrets: WrongSecrets::default(),
+        condition: Condition::default(),
+        handlers: Handlers::default(),
     }))
 }
 

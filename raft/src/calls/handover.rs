@@ -104,7 +104,7 @@ impl Core {
     /// because its machine may only be busy.
     async fn stays_online(&self, node: NodeId, is_recorded_away: bool) -> bool {
         if node == self.node {
-            return !self.is_leaving();
+            return !self.condition.is_leaving();
         }
         let timeout = self.profile().silence_timeout;
         let was_heard = self.silence_of(node).is_some_and(|silence| silence < timeout);

@@ -81,7 +81,7 @@ impl Core {
             match self.ask_intent(node).await {
                 Intent::Stays if self.matched(node) >= Some(index) => return true,
                 // A member that has just reconnected gets a moment to catch up.
-                Intent::Stays => self.reconnects.record_contact(node),
+                Intent::Stays => self.followers.record_contact(node),
                 Intent::Unknown if heard.get(&node) == Some(&true) => {}
                 Intent::Unknown | Intent::Leaves => return false,
             }

@@ -6,7 +6,7 @@
 use std::time::Duration;
 
 use nexus_domain::NodeId;
-use nexus_rt::{Timings, lock};
+use nexus_rt::Timings;
 
 use crate::core::Core;
 use crate::messages::status::LinkStatus;
@@ -28,11 +28,11 @@ impl Core {
             return is_silent.then_some(LinkStatus { is_silent, ..LinkStatus::default() });
         }
 
-        let observed = lock(&self.liveness).get(&node).copied()?;
+        let observed = self.liveness.get(node)?;
         // A member that this leader has never heard is silent since the election.
         let silence = self.silence_of(node).unwrap_or_else(|| observed.since.elapsed());
         if observed.up && silence < silence_max {
-            let round_trip = self.links.round_trip(node);
+            let round_trip = self.followers.round_trip(node);
             let round_trip_micros = round_trip.and_then(|it| u64::try_from(it.as_micros()).ok());
             return Some(LinkStatus { round_trip_micros, ..LinkStatus::default() });
         }

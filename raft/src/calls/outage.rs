@@ -15,7 +15,7 @@ const SILENCE: Duration = Duration::from_secs(2);
 impl Core {
     /// Returns why there is no leader with a quorum, and what to do about it.
     pub(crate) fn outage_reason(&self) -> String {
-        if *self.disk_hangs.borrow() {
+        if self.condition.disk_hangs() {
             return "the disk of this node's data folder is not responding: check the disk, or use \
                     another node"
                 .to_owned();
@@ -23,7 +23,7 @@ impl Core {
         if let Some(conflict) = self.local_status().describe_conflicts().pop() {
             return conflict;
         }
-        if let Some(refusal) = self.refused() {
+        if let Some(refusal) = self.reach.refusal() {
             return format!("another member refuses this node: {}", refusal.text);
         }
         let members = self.state.view(|view| cluster::members(view)).unwrap_or_default();

@@ -189,7 +189,7 @@ impl Core {
         last_tick: u64,
     ) -> Result<Committed, ProposeError> {
         let is_own = request.actor == Actor::Node;
-        if *self.stopping.borrow() || (!is_own && self.is_about_to_sleep()) {
+        if self.condition.is_stopping() || (!is_own && self.condition.is_about_to_sleep()) {
             return Err(ProposeError::Stopping);
         }
         self.wait_for_version(request.command.needs()).await?;
@@ -239,7 +239,7 @@ impl Core {
         // A commit proves a quorum: reads need no longer assume that there is none.
         self.freshness.clear_failures();
         let reply = outcome.map_err(ProposeError::Rejected)?;
-        let hangs = *self.disk_hangs.borrow();
+        let hangs = self.condition.disk_hangs();
         let left = WRITE_TIMEOUT.saturating_sub(begun.elapsed());
         // An entry that is not on this disk is not applied here.
         let applied_here = !hangs && self.wait_applied(index, left).await;
@@ -353,8 +353,8 @@ impl Core {
 
     fn give_up(&self, maybe_written: bool, proposal: &Proposal) -> ProposeError {
         if maybe_written {
-            let hangs = *self.disk_hangs.borrow();
-            let blocked = hangs || !self.has_live_quorum() || self.refused().is_some();
+            let hangs = self.condition.disk_hangs();
+            let blocked = hangs || !self.has_live_quorum() || self.reach.refusal().is_some();
             let missing = blocked.then(|| self.outage_reason());
             return ProposeError::Unknown {
                 request: format_request_id(&proposal.request),
@@ -374,7 +374,7 @@ impl Core {
         let answer = match leader {
             Leader::ThisNode => {
                 let written = self.write_as_leader(self.node, proposal, bytes);
-                let mut hangs = self.disk_hangs.subscribe();
+                let mut hangs = self.condition.watch_disk_hangs();
                 // If the wait is dropped, the entry stays in the log and may still be applied.
                 return tokio::select! {
                     biased;
@@ -461,7 +461,7 @@ impl Core {
         match self.write_as_leader(from, &proposal, bytes).await {
             Attempt::Applied { index, outcome } => {
                 // The forwarding node answers its caller only after it learns of the commit.
-                self.notices.send_now(from);
+                self.followers.send_commit_now(from);
                 Answer::Proposed { index, outcome: outcome.into(), accepts_batches: Some(true) }
             }
             Attempt::NotLeader(leader) => {

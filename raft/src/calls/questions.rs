@@ -1,7 +1,6 @@
 //! Application calls between members, which bypass the log. This crate only carries them, and
 //! authenticates the sender as for any other call.
 
-use std::sync::Arc;
 use std::time::Duration;
 
 use bytes::Bytes;
@@ -16,7 +15,7 @@ use crate::transport::{CallError, code};
 impl Core {
     /// Passes another member's application call to the handler.
     pub(crate) async fn answer_question(&self, from: NodeId, question: Bytes) -> Answer {
-        let Some(ask_handler) = self.ask_handler.get().map(Arc::clone) else {
+        let Some(ask_handler) = self.handlers.ask() else {
             return failed("this node has not started yet");
         };
         ask_handler.answer(from, question).await.map_or_else(to_answer, Answer::AskReply)

@@ -3,13 +3,11 @@
 //! `transport/detour.rs` chooses the route of a call. A call is never resent on a timer (decision
 //! 107). Pings distinguish a dead leader from a slow one.
 
-use std::sync::atomic::Ordering;
 use std::time::Duration;
 
 use futures::StreamExt as _;
 use futures::stream::FuturesUnordered;
 use nexus_domain::NodeId;
-use nexus_rt::lock;
 use openraft::async_runtime::WatchReceiver as _;
 use tokio::time::Instant;
 
@@ -29,10 +27,6 @@ const ATTEMPTS_MAX: usize = 4;
 const LEAVING_CHECK_TIMEOUT: Duration = Duration::from_millis(300);
 /// The reason given when a call is abandoned because the leader changed.
 const REPLACED: &str = "the leader has changed";
-
-/// The lifetime of a received refusal. It covers several rounds of `seek` and the longest wait of a
-/// write, so that the write's error can still give the reason.
-pub(crate) const REFUSAL_TTL: Duration = Duration::from_secs(12);
 
 /// A call without an answer.
 #[derive(Debug)]
@@ -73,7 +67,7 @@ impl Core {
         match &answered {
             Ok(_) => {
                 self.reach.answered(node);
-                *lock(&self.refused) = None;
+                self.reach.clear_refusal();
                 for finding in [Finding::OutdatedHere, Finding::Recovered, Finding::Separated] {
                     self.conflicts().clear(node, finding);
                 }
@@ -86,7 +80,7 @@ impl Core {
                 // A dial also fails with this node's own refusal of the other's history.
                 if Finding::of_refusal(*code).is_none() || self.conflicts().is_outdated() {
                     let refusal = Refusal::new(*code, text.as_str());
-                    *lock(&self.refused) = Some((refusal, Instant::now()));
+                    self.reach.record_refusal(refusal, Instant::now());
                 }
             }
             Err(_) => {}
@@ -294,7 +288,7 @@ impl Core {
     pub(crate) async fn find_leader(&self, suggested: Option<NodeId>) -> Option<Leader> {
         let known = suggested.or_else(|| self.leader());
         // This node cannot serve as leader while its disk hangs.
-        let serves = !*self.disk_hangs.borrow();
+        let serves = !self.condition.disk_hangs();
         match known {
             Some(leader) if leader == self.node && serves => return Some(Leader::ThisNode),
             Some(leader) if leader != self.node && self.reach.lost_leader() != known => {
@@ -364,7 +358,7 @@ impl Core {
         let (mut chosen, mut others): (Vec<NodeId>, Vec<NodeId>) =
             self.peers.others().into_iter().partition(|node| voters.contains(node));
         chosen.truncate(ASKED_MAX);
-        let turn = self.reach.next_asked.fetch_add(ASKED_MAX, Ordering::Relaxed);
+        let turn = self.reach.next_turn(ASKED_MAX);
         let begin = turn.checked_rem(others.len()).unwrap_or(0);
         others.rotate_left(begin);
         chosen.extend(others.into_iter().take(ASKED_MAX.saturating_sub(chosen.len())));
@@ -373,7 +367,7 @@ impl Core {
 
     /// Answers a ping.
     pub(crate) fn answer_ping(&self) -> Answer {
-        if self.is_leaving() {
+        if self.condition.is_leaving() {
             return failed("this node is about to stop or to sleep");
         }
         Answer::Pong { leader: self.leader().unwrap_or(NodeId(0)) }
@@ -390,16 +384,6 @@ impl Core {
             return self.leads_quorum();
         }
         self.reach.leader_seen_within(self.profile().failover)
-    }
-
-    /// Returns why another member refuses this node, while one does.
-    ///
-    /// A refusal expires unless it is repeated. A refused node without a leader polls all members
-    /// each second, but a leader makes no such calls, so no answer would ever clear its refusal.
-    pub(crate) fn refused(&self) -> Option<Refusal> {
-        let refused = lock(&self.refused);
-        let lasting = refused.as_ref().filter(|(_, at)| at.elapsed() < REFUSAL_TTL);
-        lasting.map(|(refusal, _)| refusal.clone())
     }
 }
 

@@ -124,7 +124,7 @@ impl Core {
                 Err(()) => return failed("no quorum has confirmed this leader"),
             },
         };
-        self.notices.send_now(from);
+        self.followers.send_commit_now(from);
         Answer::ReadIndex { index }
     }
 

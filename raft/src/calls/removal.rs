@@ -20,7 +20,8 @@ use openraft::{Instant as _, TokioInstant};
 use tokio::sync::OwnedMutexGuard;
 use tokio::time::Instant;
 
-use crate::core::{Core, LeaveStage};
+use crate::core::Core;
+use crate::core::condition::LeaveStage;
 
 /// The maximum wait for a removal to become safe. The planner needs milliseconds for an earlier
 /// removal, and a new leader needs a few heartbeats to hear from the voters.
@@ -118,7 +119,7 @@ impl Core {
             tracing::debug!("removal: {error}");
         }
         loop {
-            let guard = tokio::time::timeout_at(deadline, self.membership.clone().lock_owned());
+            let guard = tokio::time::timeout_at(deadline, self.membership.lock_owned());
             let Ok(guard) = guard.await else { return Err(unsettled(node)) };
             // Under the same lock, or the planner would give the member its vote back.
             if may_take_vote && node != self.node {
@@ -160,10 +161,10 @@ impl Core {
 
     /// Passes the only vote on, if the others need this leader's. Its successor then removes it.
     async fn give_up_vote(&self) {
-        self.begin_leaving(LeaveStage::HandingOver);
+        self.condition.begin_leaving(LeaveStage::HandingOver);
         self.continue_without(self.node, REMOVAL_TIMEOUT).await;
         if self.voters().contains(&self.node) {
-            self.end_leaving();
+            self.condition.end_leaving();
         } else {
             self.step_down(REMOVAL_TIMEOUT).await;
         }

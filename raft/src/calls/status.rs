@@ -5,7 +5,6 @@ use std::time::Duration;
 
 use nexus_domain::NodeId;
 use nexus_domain::command::presence::NodeState;
-use nexus_rt::lock;
 use openraft::async_runtime::WatchReceiver as _;
 
 use crate::core::Core;
@@ -38,7 +37,7 @@ impl Core {
         }
         // Computed before the state is read, because it holds only for later views.
         let as_of = self.freshness.as_of();
-        let refusal = self.refused();
+        let refusal = self.reach.refusal();
         let is_removed = refusal.as_ref().is_some_and(is_not_a_member);
         let refused = refusal.map(|refusal| refusal.text);
         Status { stale: true, as_of, refused, is_removed, ..self.local_status() }
@@ -98,7 +97,7 @@ impl Core {
                 let is_other = row.id != self.node;
                 // A follower hears only the leader, and a new leader has observed nobody yet. For
                 // the others, they rely on the log.
-                let is_observed = leads && lock(&self.liveness).contains_key(&row.id);
+                let is_observed = leads && self.liveness.get(row.id).is_some();
                 let is_unheard = !is_observed && !self.reach.seen_within(row.id, LIVENESS_TTL);
                 let is_gone = is_other && is_unheard && is_recorded(row.id, NodeState::Down);
                 if is_other && is_recorded(row.id, NodeState::Asleep) {
@@ -144,7 +143,7 @@ impl Core {
             stale: false,
             as_of: None,
             members,
-            differs: lock(&self.difference).clone(),
+            differs: self.divergence.latest(),
             single_copy: self.copies.is_missing().then_some(true),
             moved_on: self.conflicts().moved_on(),
             always_on: None,
@@ -183,9 +182,7 @@ impl Core {
 
     /// Returns the members that answer this leader, but do not store its entries.
     fn stuck_members(&self) -> Vec<NodeId> {
-        let liveness = lock(&self.liveness);
-        let stuck = liveness.iter().filter(|(_, it)| it.up && it.is_stuck);
-        stuck.map(|(node, _)| *node).collect()
+        self.liveness.members_where(|it| it.up && it.is_stuck)
     }
 
     /// Returns by how many milliseconds a member's wall clock is ahead of ours. Only a leader
@@ -198,7 +195,7 @@ impl Core {
         if node == self.node {
             return (MemberState::Up, 0);
         }
-        let observed = lock(&self.liveness).get(&node).copied();
+        let observed = self.liveness.get(node);
         match observed {
             _ if boot == 0 => (MemberState::Joining, 0),
             Some(observed) if leads => {

@@ -33,7 +33,7 @@ impl Core {
         if !matches!(self.state.query(|view| cluster::member(view, from)), Ok(Some(_))) {
             return Err("it does not know this machine yet");
         }
-        self.stream_handler.get().map(Arc::clone).ok_or("it has not started yet")
+        self.handlers.stream().ok_or("it has not started yet")
     }
 
     /// Opens an application stream, and waits until the member has accepted it.

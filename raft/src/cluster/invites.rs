@@ -3,7 +3,7 @@
 use std::time::Duration;
 
 use nexus_domain::command::{ClusterCommand, Reuse, Role};
-use nexus_rt::{boxed, lock};
+use nexus_rt::boxed;
 use rustls::pki_types::CertificateDer;
 
 use crate::calls::propose::ProposeError;
@@ -85,7 +85,7 @@ impl Cluster {
     /// It is that of this node's certificate, so that the machine can join through this node. After
     /// a long absence, no member presents that one any more, and this node is about to renew.
     fn authority_for_invites(&self) -> CertificateDer<'static> {
-        let own = lock(&self.core.certified_by).clone();
+        let own = self.core.credentials.certified_by();
         let key = |certificate| Fingerprint::of_certificate(certificate).ok();
         let is_presented = self.core.peers.former_roots().iter().any(|it| key(it) == key(&own));
         if is_presented { own } else { self.core.peers.authority() }

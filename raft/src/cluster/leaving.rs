@@ -10,7 +10,7 @@ use nexus_rt::boxed;
 use tokio::time::Instant;
 
 use crate::cluster::Cluster;
-use crate::core::LeaveStage;
+use crate::core::condition::LeaveStage;
 use crate::messages::Call;
 
 /// The interval between checks whether the leader or the voters have changed.
@@ -24,7 +24,7 @@ impl Cluster {
     #[boxed]
     pub async fn hand_over_before_sleep(&self, timeout: Duration) {
         let begun = Instant::now();
-        self.core.begin_leaving(LeaveStage::HandingOver);
+        self.core.condition.begin_leaving(LeaveStage::HandingOver);
         if tokio::time::timeout(timeout, self.hand_over_duties(timeout)).await.is_err() {
             tracing::warn!("leadership: not handed over in time");
         }
@@ -39,7 +39,7 @@ impl Cluster {
         let core = &self.core;
         let begun = Instant::now();
         let left = || timeout.saturating_sub(begun.elapsed());
-        core.begin_leaving(LeaveStage::Sleeping);
+        core.condition.begin_leaving(LeaveStage::Sleeping);
         let ready = async {
             loop {
                 self.stop_leading(left()).await;
@@ -50,7 +50,7 @@ impl Cluster {
                     tracing::debug!("the sleep is not announced: {error}");
                 }
                 // Another sleeping machine may have chosen this one just before its own signal.
-                if !core.leads() || !core.is_about_to_sleep() || left() < timeout / 2 {
+                if !core.leads() || !core.condition.is_about_to_sleep() || left() < timeout / 2 {
                     break;
                 }
             }
@@ -65,14 +65,14 @@ impl Cluster {
 
     /// Records that this machine is awake again, so that it accepts writes and can be given a vote.
     pub fn wake_up(&self) {
-        self.core.end_leaving();
+        self.core.condition.end_leaving();
     }
 
     /// Redials the other members. After a sleep, connections look alive here but were closed by the
     /// peers long ago.
     pub fn reconnect(&self) {
         let core = &self.core;
-        core.end_leaving();
+        core.condition.end_leaving();
         core.peers.others().into_iter().for_each(|node| core.transport.redial(node));
         // No majority would stop the only voter, if a copy of it has run during the sleep.
         if core.voters() == [core.node] {

@@ -13,7 +13,7 @@ impl Cluster {
     pub fn unavailable_reason(&self) -> Option<String> {
         let core = &self.core;
         // A leader that we hear may have lost its quorum: then reads have been failing for long.
-        if core.has_live_quorum() && !core.quorum_lost() && core.refused().is_none() {
+        if core.has_live_quorum() && !core.quorum_lost() && core.reach.refusal().is_none() {
             return None;
         }
         Some(core.outage_reason())
@@ -31,7 +31,7 @@ impl Cluster {
     /// Returns the latest times at which this node had no leader, newest first.
     #[must_use]
     pub fn pauses(&self) -> Vec<Pause> {
-        self.core.pauses.newest()
+        self.core.reach.pauses().newest()
     }
 
     /// Checks in the background whether a leader answers again. Otherwise,

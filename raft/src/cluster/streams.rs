@@ -13,8 +13,7 @@ use crate::transport::Duplex;
 impl Cluster {
     /// Sets the handler for the streams that other members open. Called once.
     pub fn set_stream_handler(&self, handler: Arc<dyn StreamHandler>) {
-        // The first handler that was set stays in place.
-        self.core.stream_handler.set(handler).ok();
+        self.core.handlers.set_stream(handler);
     }
 
     /// Opens a stream to another member's [`StreamHandler`]. `timeout` applies only to the opening.

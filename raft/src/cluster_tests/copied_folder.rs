@@ -30,7 +30,7 @@ async fn copied_folder_is_always_refused_and_never_campaigns() {
     for _ in 0..3 {
         let node = Node::start(copy).await.unwrap();
         let core = &node.cluster.core;
-        let refused = || (core.refused().map(|it| it.text), core.conflicts().is_outdated());
+        let refused = || (core.reach.refusal().map(|it| it.text), core.conflicts().is_outdated());
         let is_old = |(text, doubted): &(Option<String>, bool)| {
             *doubted && text.as_ref().is_some_and(|text| text.contains("in use twice"))
         };

@@ -1,16 +1,14 @@
 //! A node's report on the other members when there is no leader.
 
 use nexus_domain::NodeId;
-use nexus_rt::lock;
 use tokio::time::Instant;
 
 use super::wait_for;
 use super::world::{Node, World};
 use crate::calls::propose::ProposeError;
-use crate::calls::reach::REFUSAL_TTL;
 use crate::messages::Call;
 use crate::messages::status::{MemberState, Status};
-use crate::peers::reachability::Leader;
+use crate::peers::reachability::{Leader, REFUSAL_TTL};
 use crate::transport::{CallError, Refusal, code};
 
 fn up(status: &Status) -> Vec<NodeId> {
@@ -61,7 +59,7 @@ async fn a_node_that_becomes_leader_while_it_looks_for_one_does_not_call_itself(
     for (node, found) in [(&two, of_two), (&three, of_three)] {
         assert!(!found.contains(&Some(Leader::Other(node.id()))), "node {}: {found:?}", node.id());
     }
-    assert_eq!((two.core.refused(), three.core.refused()), (None, None));
+    assert_eq!((two.core.reach.refusal(), three.core.reach.refusal()), (None, None));
 }
 
 #[tokio::test(flavor = "multi_thread")]
@@ -69,14 +67,14 @@ async fn refusal_comes_from_another_member_and_expires() {
     let World { one, net: _net, .. } = World::found().await;
     let itself = one.core.ask(one.id(), &Call::Ping, super::TIMEOUT).await;
     assert!(matches!(itself, Err(CallError::Unreachable { .. })), "{itself:?}");
-    assert_eq!(one.core.refused(), None);
+    assert_eq!(one.core.reach.refusal(), None);
 
     let before = |age| Instant::now().checked_sub(age).unwrap();
     let said = Refusal::new(code::NODE, "removed");
-    *lock(&one.core.refused) = Some((said.clone(), before(REFUSAL_TTL / 2)));
-    assert_eq!(one.core.refused(), Some(said.clone()));
-    *lock(&one.core.refused) = Some((said, before(REFUSAL_TTL)));
-    assert_eq!(one.core.refused(), None);
+    one.core.reach.record_refusal(said.clone(), before(REFUSAL_TTL / 2));
+    assert_eq!(one.core.reach.refusal(), Some(said.clone()));
+    one.core.reach.record_refusal(said, before(REFUSAL_TTL));
+    assert_eq!(one.core.reach.refusal(), None);
     assert!(!one.core.outage_reason().contains("refuses"));
 }
 

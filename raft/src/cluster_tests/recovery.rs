@@ -288,7 +288,7 @@ async fn recovery_keeps_all_acknowledged_writes() {
     let as_of = || two.cluster.core.freshness.as_of();
     wait_for("word of a quorum", as_of, Option::is_some).await;
     // The voter stops without handing over.
-    one.cluster.core.stopping.send_replace(true);
+    one.cluster.core.condition.begin_stopping();
     two.stop().await;
     assert!(wait_until_closed(folders[1].path(), TIMEOUT).await);
     let lost = recover(&destination(folders[2].path()), folders[1].path(), false).await.unwrap();

@@ -4,7 +4,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use futures::FutureExt as _;
-use nexus_rt::{SystemClock, lock};
+use nexus_rt::SystemClock;
 
 use super::world::World;
 use super::{Node, TIMEOUT, wait_for};
@@ -38,8 +38,7 @@ async fn leader_says_goodbye_to_its_successor() {
     one.register("ann").await;
     let id = one.cluster.node();
     drop(one.stop().await);
-    let is_told =
-        || [&two, &three].map(|it| lock(&it.cluster.core.shutdown_notices).contains_key(&id));
+    let is_told = || [&two, &three].map(|it| it.cluster.core.liveness.has_shutdown_notice(id));
     wait_for("the goodbye", is_told, |told| told.contains(&true)).await;
 }
 

@@ -33,7 +33,7 @@ async fn stream_reaches_the_handler_once_it_is_set() {
     let early = two.core.open_stream(world.one.id(), TIMEOUT).await.unwrap_err();
     assert_eq!(early, AskError::Failed("it has not started yet".to_owned()));
 
-    world.one.core.stream_handler.set(Arc::new(Echo)).unwrap();
+    world.one.core.handlers.set_stream(Arc::new(Echo));
     let mut stream = two.core.open_stream(world.one.id(), TIMEOUT).await.unwrap();
     assert_eq!(stream.receiver.recv().await, Some(Ok(two.id().to_string().into())));
     stream.sender.send(Bytes::from_static(b"pack")).await.unwrap();

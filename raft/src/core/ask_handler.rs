@@ -1,6 +1,7 @@
 //! The handlers for application calls and streams between members, which bypass the log.
 
 use std::fmt::Debug;
+use std::sync::{Arc, OnceLock};
 
 use bytes::Bytes;
 use futures::future::BoxFuture;
@@ -37,4 +38,33 @@ pub trait AskHandler: Debug + Send + Sync {
 pub trait StreamHandler: Debug + Send + Sync {
     /// Serves a member's stream. The future is dropped when the node stops.
     fn serve(&self, from: NodeId, stream: Duplex) -> BoxFuture<'static, ()>;
+}
+
+/// The application's handlers. Each is set once, after the node has started.
+#[derive(Debug, Default)]
+pub(crate) struct Handlers {
+    ask: OnceLock<Arc<dyn AskHandler>>,
+    stream: OnceLock<Arc<dyn StreamHandler>>,
+}
+
+impl Handlers {
+    /// Sets the handler for calls, unless there is one.
+    pub(crate) fn set_ask(&self, handler: Arc<dyn AskHandler>) {
+        self.ask.set(handler).ok();
+    }
+
+    /// Sets the handler for streams, unless there is one.
+    pub(crate) fn set_stream(&self, handler: Arc<dyn StreamHandler>) {
+        self.stream.set(handler).ok();
+    }
+
+    /// Returns the handler for calls; `None` while the application is starting.
+    pub(crate) fn ask(&self) -> Option<Arc<dyn AskHandler>> {
+        self.ask.get().map(Arc::clone)
+    }
+
+    /// Returns the handler for streams; `None` while the application is starting.
+    pub(crate) fn stream(&self) -> Option<Arc<dyn StreamHandler>> {
+        self.stream.get().map(Arc::clone)
+    }
 }

@@ -8,10 +8,10 @@ use std::time::Duration;
 use futures::StreamExt as _;
 use nexus_domain::command::ClusterCommand;
 use nexus_domain::{Actor, Command, NodeId, Rejection, SUPPORTED, SystemCommand};
-use nexus_rt::{lock, next_aligned_tick};
+use nexus_rt::next_aligned_tick;
 
 use crate::calls::propose::{ProposeError, Request};
-use crate::core::{Core, Liveness};
+use crate::core::Core;
 use crate::messages::{Answer, Call};
 
 /// The leader's longest sleep between checks for due timers.
@@ -180,8 +180,7 @@ impl Core {
 
     /// Returns the members that do not respond to this leader.
     fn silent_members(&self) -> Vec<NodeId> {
-        let liveness = lock(&self.liveness);
-        liveness.iter().filter(|(_, it)| !it.up).map(|(node, _)| *node).collect()
+        self.liveness.members_where(|it| !it.up)
     }
 
     fn refresh_peers(&self) {
@@ -276,13 +275,11 @@ impl Core {
     /// and set the time from a clock that may be wrong.
     fn clocks_agree(&self) -> bool {
         let mut up = self.peers.others();
-        {
-            let liveness = lock(&self.liveness);
-            let is_away = |observed: &Liveness| {
-                !observed.up && (observed.heard || observed.since.elapsed() >= CLOCK_REPORT_TIMEOUT)
-            };
-            up.retain(|node| !liveness.get(node).is_some_and(is_away));
-        }
+        let away = self.liveness.members_where(|observed| {
+            !observed.up && (observed.heard || observed.since.elapsed() >= CLOCK_REPORT_TIMEOUT)
+        });
+        up.retain(|node| !away.contains(node));
+
         let clocks = self.peers.clocks();
         let agree = up.iter().filter(|node| clocks.agrees(**node, CLOCKS_AGREE_MILLIS)).count();
         // Our own clock counts, too.

@@ -13,10 +13,11 @@ use std::path::PathBuf;
 use std::sync::Arc;
 use std::time::Duration;
 
-use nexus_rt::{error_chain, lock};
+use nexus_rt::error_chain;
 use rustls::pki_types::CertificateDer;
 
-use crate::core::{CertificateStatus, Core};
+use crate::core::Core;
+use crate::core::credentials::CertificateStatus;
 use crate::identity::{NodeIdentity, has_signed};
 use crate::transport::quic::QuicTransport;
 
@@ -56,7 +57,7 @@ pub(crate) async fn run(
                 tracing::warn!(days_left, "certificate: renewal failed: {text}");
             }
         }
-        *lock(&core.certificate) = CertificateStatus { days_left, renewal_error };
+        core.credentials.set_status(CertificateStatus { days_left, renewal_error });
         let is_present = is_issued_by(&identity, &core.peers.authority());
         let pause = if is_present { CHECK_INTERVAL } else { AUTHORITY_POLL_INTERVAL };
         let replaced = async {
@@ -90,7 +91,7 @@ impl Core {
             quic.renew(&renewed).map_err(|error| error.to_string())?;
         }
         if let Some(authority) = renewed.chain().get(1) {
-            *lock(&self.certified_by) = authority.clone();
+            self.credentials.set_certified_by(authority.clone());
         }
         tracing::info!(ends = renewed.subject().not_after, "certificate: renewed");
         Ok(renewed)

@@ -10,7 +10,7 @@ use crate::core::Core;
 /// Runs until the node stops.
 pub(crate) async fn run(core: Arc<Core>) {
     loop {
-        let back = core.reconnects.next().await;
+        let back = core.followers.next_reconnected().await;
         if let Err(error) = core.raft().trigger().reset_backoff(back).await {
             tracing::debug!("replication backoff cannot be reset: {error}");
             return;

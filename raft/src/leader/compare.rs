@@ -15,10 +15,8 @@ use std::time::Duration;
 use nexus_domain::digest::{self, Digests};
 use nexus_domain::limits::DIGEST_STRIDE;
 use nexus_domain::{Fault, NodeId};
-use nexus_rt::lock;
 
 use crate::core::Core;
-use crate::machine::gauge;
 use crate::messages::status::Difference;
 use crate::messages::{Answer, Call, WireDigests, failed};
 use crate::transport::Lane;
@@ -94,7 +92,7 @@ pub(crate) async fn run(core: Arc<Core>) {
         tokio::time::sleep(COMPARE_INTERVAL).await;
         if !core.leads() {
             compared = ComparisonState::default();
-            core.publish_difference(None);
+            core.divergence.publish(None);
             continue;
         }
         if let Err(fault) = core.compare(&mut compared).await {
@@ -119,17 +117,14 @@ impl Core {
             compared.reported.iter().map(|(node, (_, digests))| (*node, *digests)).collect();
         let verdict = judge(&reported);
         let split = self.apply_verdict(compared, &verdict, &reach).await;
-        self.publish_difference(split.or_else(|| compared.difference()));
+        self.divergence.publish(split.or_else(|| compared.difference()));
         Ok(())
     }
 
     /// Returns the matched log index of each other live member.
     fn reachable_members(&self) -> BTreeMap<NodeId, u64> {
-        let up: Vec<NodeId> = lock(&self.liveness)
-            .iter()
-            .filter(|(node, observed)| **node != self.node && observed.up)
-            .map(|(node, _)| *node)
-            .collect();
+        let mut up = self.liveness.members_where(|observed| observed.up);
+        up.retain(|node| *node != self.node);
         up.into_iter().filter_map(|node| Some((node, self.matched(node)?))).collect()
     }
 
@@ -244,13 +239,6 @@ impl Core {
             }
             None => tracing::warn!(index, "digests: reported divergence is not confirmed locally"),
         }
-    }
-
-    /// Publishes a difference in the status and as a metric, or that there is none.
-    fn publish_difference(&self, difference: Option<Difference>) {
-        let count = difference.as_ref().map_or(0, |difference| difference.members.len());
-        metrics::gauge!("nexus_members_differing").set(gauge(u64::try_from(count).unwrap_or(0)));
-        *lock(&self.difference) = difference;
     }
 }
 

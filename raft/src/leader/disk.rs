@@ -23,8 +23,7 @@ pub(crate) async fn watch_disk(core: Arc<Core>) {
         tokio::time::sleep_until(next_aligned_tick(DISK_CHECK_INTERVAL)).await;
         let timeout = core.profile().failover;
         let hangs = core.log.flusher().busy_for().is_some_and(|busy| busy >= timeout);
-        let changed =
-            core.disk_hangs.send_if_modified(|hung| std::mem::replace(hung, hangs) != hangs);
+        let changed = core.condition.set_disk_hangs(hangs);
         if changed && hangs {
             tracing::error!("log: the disk has not responded for {} ms", timeout.as_millis());
         } else if changed {

@@ -87,7 +87,7 @@ async fn keep_lease(core: &Core, lease: Duration, next_heartbeat: Instant) {
         let age = acknowledged.map(|time| time.elapsed());
         let left = age.and_then(|age| lease.checked_sub(age));
         if let Some(at) = age.and_then(|age| Instant::now().checked_sub(age)) {
-            core.pauses.record_leader(own_leader_id, at);
+            core.reach.pauses().record_leader(own_leader_id, at);
         }
 
         let lease_end = left.map(|left| Instant::now() + left);

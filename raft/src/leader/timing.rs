@@ -43,7 +43,7 @@ pub(crate) async fn run(core: Arc<Core>) {
         let mut followers = core.voters();
         followers.retain(|voter| *voter != core.node);
         // Taken on a follower too, so that each evaluation counts only its own interval.
-        let late = core.links.take(&followers);
+        let late = core.followers.take_late_percent(&followers);
         let decides = core.leads() && !core.timing.is_own();
         let late_percent = match late {
             Some(late_percent) if decides => late_percent,

@@ -38,7 +38,6 @@ use std::time::Duration;
 
 use nexus_domain::command::ClusterCommand;
 use nexus_domain::{Actor, Command, NodeId, Rejection, Reply};
-use nexus_rt::lock;
 
 use crate::calls::propose::{ProposeError, Request};
 use crate::core::Core;
@@ -124,12 +123,7 @@ impl Core {
     }
 
     async fn count_wrong_secret(self: &Arc<Self>, invite: &str) {
-        let wrong = {
-            let mut counts = lock(&self.wrong_secrets);
-            let count = counts.entry(invite.to_owned()).or_default();
-            *count = count.saturating_add(1);
-            *count
-        };
+        let wrong = self.wrong_secrets.record(invite);
         tracing::warn!(invite, wrong, "wrong secret for an invite");
         if wrong >= WRONG_SECRETS_MAX {
             let command = Command::Cluster(ClusterCommand::Burn { id: invite.to_owned() });

@@ -17,11 +17,11 @@ use nexus_domain::command::presence::{NodeChange, NodeState};
 use nexus_domain::command::{ClusterCommand, ConversationCommand};
 use nexus_domain::conversations::NodeRecord;
 use nexus_domain::{Actor, Command, NodeId};
-use nexus_rt::{Timings, lock};
-use tokio::time::Instant;
+use nexus_rt::Timings;
 
 use crate::calls::propose::Request;
-use crate::core::{Core, Liveness};
+use crate::core::Core;
+use crate::core::liveness::Liveness;
 use crate::messages::Answer;
 
 /// The time for which a member may still be heard after it has announced a sleep or shutdown.
@@ -127,7 +127,7 @@ impl Core {
         // The planner reads the same state right after this, and reports the fault.
         let Ok((members, recorded)) = known else { return };
         let recorded = recorded.into_iter().map(|recorded| (recorded.node, recorded)).collect();
-        let seen = lock(&self.liveness).clone().into_iter();
+        let seen = self.liveness.all().into_iter();
         let seen =
             seen.map(|(node, it)| (node, Observation::new(it, self.silence_of(node)))).collect();
         // A member that has never started is joining, and neither up nor down.
@@ -145,7 +145,7 @@ impl Core {
         let expired = self.state.view(|view| nexus_domain::cluster::expired_members(view, tick));
         // The planner reads the same state right after this, and reports the fault.
         for node in expired.unwrap_or_default() {
-            let observed = lock(&self.liveness).get(&node).copied();
+            let observed = self.liveness.get(node);
             if !observed.is_some_and(|it| Observation::new(it, None).confirms_absence()) {
                 continue;
             }
@@ -169,7 +169,7 @@ impl Core {
             return redirect();
         }
         if state == NodeState::Down {
-            lock(&self.shutdown_notices).insert(node, (Instant::now(), self.boot_of(node)));
+            self.liveness.record_shutdown(node, || self.boot_of(node));
             self.update_liveness();
         }
         self.propose_states(vec![NodeChange { node, state }]).await;

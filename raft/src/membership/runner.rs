@@ -6,7 +6,7 @@ use std::time::Duration;
 
 use nexus_domain::command::ClusterCommand;
 use nexus_domain::{Actor, Command, NodeId};
-use nexus_rt::{lock, next_aligned_tick};
+use nexus_rt::next_aligned_tick;
 use openraft::async_runtime::WatchReceiver as _;
 use openraft::{ChangeMembers, EmptyNode};
 use tokio::time::Instant;
@@ -14,11 +14,9 @@ use tokio::time::Instant;
 use super::nodes::is_gone;
 use crate::calls::propose::Request;
 use crate::calls::reach::Intent;
-use crate::core::{Core, Liveness};
+use crate::core::Core;
 use crate::planner::plan::{Step, plan};
 
-/// The time without a new entry after which a member that lags counts as stuck.
-const STUCK_TIME: Duration = Duration::from_secs(if cfg!(test) { 1 } else { 30 });
 /// The interval between planner runs while no member changes.
 const CHECK_INTERVAL: Duration = Duration::from_millis(500);
 /// The timeout of one change, after which the runner plans again.
@@ -49,7 +47,7 @@ pub(crate) async fn run(core: Arc<Core>) {
             resumed_at = None;
             leads = now_leads;
             metrics::gauge!("nexus_leads").set(if leads { 1.0 } else { 0.0 });
-            lock(&core.liveness).clear();
+            core.liveness.clear();
         }
         if !leads {
             continue;
@@ -87,7 +85,7 @@ impl Core {
         };
         let Some(step) = plan(&view) else { return Ok(()) };
         // The plan counts on this node to stay, and might leave it as the only voter.
-        if matches!(step, Step::SetVoters(_)) && self.is_leaving() {
+        if matches!(step, Step::SetVoters(_)) && self.condition.is_leaving() {
             return Ok(());
         }
         tracing::info!(?step, "membership: next step");
@@ -128,37 +126,17 @@ impl Core {
     pub(super) fn update_liveness(&self) {
         let mut heard = self.acknowledged_within(nexus_rt::Timings::get().down_after);
         // A member that has announced its shutdown is offline immediately, until it restarts.
-        lock(&self.shutdown_notices).retain(|node, (announced, boot)| {
-            let is_same = self.boot_of(*node) == *boot;
-            let is_gone = is_same && is_gone(announced.elapsed(), self.silence_of(*node));
-            if is_gone && let Some(up) = heard.get_mut(node) {
+        self.liveness.retain_shutdowns(|node, notice| {
+            let is_same_boot = self.boot_of(node) == notice.boot;
+            let is_gone = is_same_boot && is_gone(notice.received.elapsed(), self.silence_of(node));
+            if is_gone && let Some(up) = heard.get_mut(&node) {
                 *up = false;
             }
             is_gone
         });
-        let now = Instant::now();
-        let wall = self.clock.wall_millis();
-        let mut liveness = lock(&self.liveness);
-        for (node, up) in heard {
-            let matched = self.matched(node);
-            let first = Liveness {
-                up,
-                heard: up,
-                since_wall_millis: wall,
-                since: now,
-                matched,
-                advanced: now,
-                is_stuck: false,
-            };
-            let entry = liveness.entry(node).or_insert(first);
-            if entry.up != up {
-                *entry = Liveness { heard: true, ..first };
-            } else if entry.matched != matched || self.lag(node).is_none_or(|lag| lag == 0) {
-                entry.matched = matched;
-                entry.advanced = now;
-            }
-            entry.is_stuck = now - entry.advanced > STUCK_TIME;
-        }
+
+        let wall_millis = self.clock.wall_millis();
+        self.liveness.update(heard, wall_millis, |node| self.matched(node), |node| self.lag(node));
     }
 
     /// Records the voters in the state when Raft's settled membership differs. This turns

@@ -13,7 +13,7 @@ use std::time::Duration;
 use nexus_domain::cluster::{ClusterInfo, Signers};
 use nexus_domain::command::{ClusterCommand, Role};
 use nexus_domain::{Actor, Command, NodeId, Rule};
-use nexus_rt::{error_chain, lock, next_aligned_tick};
+use nexus_rt::{error_chain, next_aligned_tick};
 use rustls::pki_types::CertificateDer;
 use tokio::time::timeout_at;
 
@@ -151,7 +151,7 @@ impl Core {
 
     /// Returns this node's authority, if it is the cluster's current one.
     fn current_authority(&self, info: &ClusterInfo) -> Option<Arc<Authority>> {
-        let own = lock(&self.authority).clone();
+        let own = self.credentials.authority();
         own.filter(|own| own.certificate().as_ref() == info.authority)
     }
 
@@ -163,7 +163,7 @@ impl Core {
         let own = match self.signers()? {
             Some((info, _signers)) => self.current_authority(&info),
             // A cluster that is being founded.
-            None => lock(&self.authority).clone(),
+            None => self.credentials.authority(),
         };
         own.ok_or_else(|| "this node does not hold the cluster's key".to_owned())
     }
@@ -288,7 +288,7 @@ impl Core {
         let next = data.join(NEXT_AUTHORITY_FOLDER);
         let authority = self.save_authority(authority, next.clone()).await?;
         let authority = self.save_authority(authority, data.to_owned()).await?;
-        *lock(&self.authority) = Some(Arc::new(authority));
+        self.credentials.set_authority(authority);
         let removed = self.jobs.blocking("remove old", move || std::fs::remove_dir_all(next)).await;
         if !matches!(removed, Ok(Ok(()))) {
             tracing::debug!("signers: {NEXT_AUTHORITY_FOLDER} stays: {removed:?}");

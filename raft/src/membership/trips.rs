@@ -3,7 +3,7 @@
 use nexus_domain::cluster::{self, Trip};
 use nexus_domain::command::{ClusterCommand, Role};
 use nexus_domain::{Actor, Command};
-use nexus_rt::{Timings, lock};
+use nexus_rt::Timings;
 
 use crate::calls::propose::Request;
 use crate::core::Core;
@@ -20,14 +20,14 @@ impl Core {
         let is_due = own.is_some_and(|own| {
             own.trip == Some(Trip::Begun) && own.trip_until.is_none_or(|until| until <= now)
         });
-        if !is_due || self.is_leaving() {
+        if !is_due || self.condition.is_leaving() {
             return;
         }
 
         let members = self.state.view(|view| cluster::members(view)).unwrap_or_default();
         let delay = Timings::get().down_after * RETURN_FACTOR;
         let is_back = |member: &cluster::Member| {
-            let seen = lock(&self.liveness).get(&member.id).copied();
+            let seen = self.liveness.get(member.id);
             seen.is_some_and(|it| it.up && it.since.elapsed() >= delay)
                 && self.copies.keeping_up().contains(&member.id)
         };

@@ -1,27 +1,38 @@
 //! Tracks which members answer, and which one leads. `calls/reach.rs` collects the data.
 
 use std::collections::{BTreeMap, BTreeSet};
-use std::sync::Mutex;
-use std::sync::atomic::AtomicUsize;
+use std::sync::atomic::{AtomicUsize, Ordering};
+use std::sync::{Arc, Mutex};
 use std::time::Duration;
 
 use nexus_domain::NodeId;
-use nexus_rt::lock;
+use nexus_rt::{Clock, lock};
 use tokio::sync::{Notify, watch};
 use tokio::time::Instant;
 
+use crate::peers::pauses::Pauses;
+use crate::transport::Refusal;
+
 /// The shortest gap between two appends at which the leader counts as idle.
 const IDLE_GAP: Duration = Duration::from_millis(200);
+/// The lifetime of a received refusal. It covers several rounds of `seek` and the longest wait of a
+/// write, so that the write's error can still give the reason.
+pub(crate) const REFUSAL_TTL: Duration = Duration::from_secs(12);
 
 /// This node's knowledge of the other members' reachability.
 #[derive(Debug)]
 pub(crate) struct Reachability {
     contacts: Mutex<Contacts>,
     /// The starting position of the next search for the leader.
-    pub(crate) next_asked: AtomicUsize,
+    next_asked: AtomicUsize,
     /// Signals an append that ends a gap of at least [`IDLE_GAP`].
     idle_append: Notify,
+    /// The time at which this node started.
     since: Instant,
+    /// The reason and time of another member's refusal of this node's connection, unless a member
+    /// has answered since.
+    refused: Mutex<Option<(Refusal, Instant)>>,
+    pauses: Pauses,
 }
 
 #[derive(Debug, Default)]
@@ -59,13 +70,46 @@ impl Leader {
 
 impl Reachability {
     /// Creates a record that knows nothing yet.
-    pub(crate) fn new() -> Self {
+    pub(crate) fn new(clock: Arc<dyn Clock>) -> Self {
         Self {
             contacts: Mutex::default(),
             next_asked: AtomicUsize::new(0),
             idle_append: Notify::new(),
             since: Instant::now(),
+            refused: Mutex::default(),
+            pauses: Pauses::new(clock),
         }
+    }
+
+    /// Returns the record of the times at which this node had no leader.
+    pub(crate) fn pauses(&self) -> &Pauses {
+        &self.pauses
+    }
+
+    /// Records that a member has refused this node's connection.
+    pub(crate) fn record_refusal(&self, refusal: Refusal, at: Instant) {
+        *lock(&self.refused) = Some((refusal, at));
+    }
+
+    /// Forgets the refusal, because a member has answered.
+    pub(crate) fn clear_refusal(&self) {
+        *lock(&self.refused) = None;
+    }
+
+    /// Returns why another member refuses this node, while one does.
+    ///
+    /// A refusal expires unless it is repeated. A refused node without a leader polls all members
+    /// each second, but a leader makes no such calls, so no answer would ever clear its refusal.
+    pub(crate) fn refusal(&self) -> Option<Refusal> {
+        let refused = lock(&self.refused);
+        let lasting = refused.as_ref().filter(|(_, at)| at.elapsed() < REFUSAL_TTL);
+        lasting.map(|(refusal, _)| refusal.clone())
+    }
+
+    /// Returns the position at which a search begins to ask members, and advances it by `count`.
+    /// Successive searches thus ask different members.
+    pub(crate) fn next_turn(&self, count: usize) -> usize {
+        self.next_asked.fetch_add(count, Ordering::Relaxed)
     }
 
     /// Records that a leader has sent an append.

@@ -5,7 +5,6 @@ use std::time::Duration;
 use nexus_domain::Fault;
 use nexus_domain::command::Role;
 use nexus_domain::command::presence::NodeState;
-use nexus_rt::lock;
 use openraft::async_runtime::WatchReceiver as _;
 
 use super::forecast::writes_without;
@@ -28,7 +27,7 @@ impl Core {
         let is_recorded = |id, state| recorded.iter().any(|it| it.node == id && it.state == state);
         let metrics = self.raft().server_metrics();
         let membership = metrics.borrow_watched().membership_config.clone();
-        let liveness = lock(&self.liveness).clone();
+        let liveness = self.liveness.all();
         let traveller = rows.iter().find(|row| row.trip.is_some()).map(|row| row.id);
         let chosen = rows.iter().find(|row| row.is_always_on.is_some()).map(|row| row.id);
         let members = rows
@@ -46,7 +45,7 @@ impl Core {
                     has_voted: row.has_voted.is_some(),
                     asleep: is_recorded(row.id, NodeState::Asleep),
                     down: is_recorded(row.id, NodeState::Down),
-                    portable: self.portables.has(row.id),
+                    portable: self.followers.is_portable(row.id),
                 }
             })
             .collect();
@@ -55,7 +54,7 @@ impl Core {
             voters: membership.membership().get_joint_config().clone(),
             learners: membership.membership().non_write_voter_ids().collect(),
             members,
-            availability: self.availability,
+            availability: self.membership.availability(),
             traveller,
             chosen,
         })

@@ -54,6 +54,7 @@ pub(crate) struct Receiver {
     finished: Mutex<Weak<Inner>>,
     /// Checksums of files that were found damaged: they are not taken from this disk again.
     distrusted: Mutex<BTreeSet<Vec<u8>>>,
+    last_install: tokio::sync::Mutex<Option<Install>>,
 }
 
 #[derive(Debug)]
@@ -74,7 +75,14 @@ impl Receiver {
             partial: Mutex::new(None),
             finished: Mutex::default(),
             distrusted: Mutex::default(),
+            last_install: tokio::sync::Mutex::default(),
         }
+    }
+
+    /// Waits until no snapshot is being installed, and returns the last successful request. The
+    /// caller holds the guard during its own installation.
+    pub(crate) async fn lock_install(&self) -> tokio::sync::MutexGuard<'_, Option<Install>> {
+        self.last_install.lock().await
     }
 
     /// Begins or resumes a transfer, and returns the missing parts.

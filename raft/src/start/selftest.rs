@@ -80,18 +80,14 @@ pub(crate) async fn pre_vote_can_be_refused() -> Result<(), String> {
     let freshness = Freshness::new(NodeId(1), 1, clock, progress, RaftView::default());
     let transport = Arc::new(Refusing);
     let freshness = Arc::new(freshness);
-    let notices = Arc::default();
     let clocks = Arc::new(Clocks::new(Arc::new(SystemClock)));
     let mut factory = Factory {
         node: NodeId(1),
         transport,
         raft: RaftView::default(),
-        notices,
+        followers: Arc::default(),
         freshness,
         clocks,
-        portables: Arc::default(),
-        links: Arc::default(),
-        reconnects: Arc::default(),
         conflicts: Arc::new(Conflicts::new(Arc::new(SystemClock))),
     };
     let mut network = factory.new_client(NodeId(2), &EmptyNode::new()).await;
