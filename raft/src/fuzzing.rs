@@ -52,7 +52,7 @@ pub fn check_message(frame: &[u8]) -> bool {
 fn round_trip<T: Encode<()> + for<'b> Decode<'b, ()>>(frame: &[u8]) -> Option<T> {
     let message: T = decode(frame).ok()?;
     let bytes = encode(&message);
-    assert_eq!(decode::<T>(&bytes).map(|again| encode(&again)), Ok(bytes));
+    assert_eq!(decode::<T>(&bytes).ok().map(|again| encode(&again)), Some(bytes));
     Some(message)
 }
 

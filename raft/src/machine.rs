@@ -5,6 +5,7 @@
 //! is ready. A fault discards the batch and stops the node (decision 10).
 
 use std::io;
+use std::path::Path;
 use std::sync::Arc;
 
 use futures::{FutureExt as _, Stream, StreamExt as _};
@@ -61,11 +62,10 @@ impl Machine {
     ) -> Result<Self, StoreError> {
         let generation = state.current();
         let path = generation.path();
-        let damaged = |text: String| StoreError::Damaged { path: path.to_owned(), text };
         let (applied, membership) =
-            generation.position().map_err(|error| damaged(error.to_string()))?;
+            generation.position().map_err(|error| StoreError::damaged(path, error))?;
         let snapshot = snapshots.newest_folder().map(|folder| folder.manifest().index());
-        check_log(applied.map(|id| id.index), &log, snapshot).map_err(damaged)?;
+        check_log(path, applied.map(|id| id.index), &log, snapshot)?;
         if let Some(id) = applied {
             // An installed snapshot may be ahead of the log.
             log.flusher().record_on_disk(id);
@@ -188,8 +188,13 @@ fn reuse_node_id(state: &dyn nexus_domain::Read, entry: &mut nexus_domain::Entry
 }
 
 /// Checks for states that the order of writes rules out: a state ahead of its log, or entries
-/// missing between the two (decision 15). Returns the problem, if any.
-fn check_log(applied: Option<u64>, log: &LogStore, snapshot: Option<u64>) -> Result<(), String> {
+/// missing between the two (decision 15). `path` is the state's folder.
+fn check_log(
+    path: &Path,
+    applied: Option<u64>,
+    log: &LogStore,
+    snapshot: Option<u64>,
+) -> Result<(), StoreError> {
     let purged = log.purged().map(|id| id.index);
     let last = log.last().map(|id| id.index);
     let text = if purged > applied {
@@ -202,7 +207,9 @@ fn check_log(applied: Option<u64>, log: &LogStore, snapshot: Option<u64>) -> Res
     };
     let shown = |index: Option<u64>| index.map_or("none".to_owned(), |index| index.to_string());
     let [applied, purged, last, snapshot] = [applied, purged, last, snapshot].map(shown);
-    Err(format!("{text}: applied {applied}, log after {purged} up to {last}, snapshot {snapshot}"))
+    let positions =
+        format!("applied {applied}, log after {purged} up to {last}, snapshot {snapshot}");
+    Err(StoreError::damaged(path, format!("{text}: {positions}")))
 }
 
 /// Converts an index to a metric's value. Metrics are floats, and exact below 2^53.

@@ -90,7 +90,7 @@ impl Network {
             self.factory.conflicts.record_refusal(self.target, *code);
         }
         let bytes = answer.map_err(|error| self.rpc_error(&error, kind, timeout))?;
-        let answer = decode(&bytes).map_err(|text| network_error(format!("answer: {text}")))?;
+        let answer = decode(&bytes).map_err(|error| network_error(format!("answer: {error}")))?;
         if let Answer::Failed { text, .. } = answer {
             return Err(network_error(text));
         }

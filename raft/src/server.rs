@@ -26,10 +26,31 @@ use crate::transport::{
     ChannelBinding, Duplex, FrameReceiver, FrameSender, Handler, Lane, Peer, Refusal, code,
 };
 use crate::types::{TypeConfig, Vote};
-use crate::wire::{WireVote, decode, encode};
+use crate::wire::{InvalidMembership, WireError, WireVote, decode, encode};
 
 /// The time that a signer waits to apply an admission before it issues the certificate.
 const ADMISSION_TIMEOUT: Duration = Duration::from_secs(2);
+
+/// An append request that is not passed to Raft.
+#[derive(Debug, thiserror::Error)]
+enum AppendRefused {
+    #[error(transparent)]
+    Undecodable(#[from] WireError),
+    #[error(transparent)]
+    Membership(#[from] InvalidMembership),
+    /// The sender's identity or history is not acceptable.
+    #[error("{}", .0.text)]
+    Sender(#[from] Refusal),
+}
+
+/// A snapshot that would make openraft panic.
+#[derive(Debug, thiserror::Error)]
+enum UnfitSnapshot {
+    #[error("snapshot: is newer than its sender's term")]
+    NewerThanSender,
+    #[error("snapshot: contradicts what is committed on this node")]
+    ContradictsCommit,
+}
 
 /// Answers other members.
 #[derive(Clone, Debug)]
@@ -49,7 +70,7 @@ impl Handler for Server {
         let from = from.node;
         Box::pin(async move {
             core.peers.check_connection(sender)?;
-            let call: Call = decode(&request).map_err(|text| malformed(&text))?;
+            let call: Call = decode(&request).map_err(|error| malformed(&error))?;
             check_sender(&call, from)?;
             let answer = match lane {
                 Lane::Log | Lane::Heartbeat => core.raft_call(sender, call).await,
@@ -90,8 +111,8 @@ impl Handler for Server {
     }
 }
 
-fn malformed(text: &str) -> Refusal {
-    Refusal::new(code::MALFORMED, format!("request: {text}"))
+fn malformed(error: &WireError) -> Refusal {
+    Refusal::new(code::MALFORMED, format!("request: {error}"))
 }
 
 /// Refuses a message whose leader or candidate is not the node of the certificate.
@@ -142,7 +163,7 @@ impl Core {
             Call::Append(append) => {
                 let request = match self.accept_append(sender, append) {
                     Ok(request) => request,
-                    Err(text) => return failed(text),
+                    Err(error) => return failed(error),
                 };
                 match raft.append_entries(request).await {
                     Ok(answer) => {
@@ -194,12 +215,12 @@ impl Core {
         &self,
         leader: Sender,
         append: WireAppend,
-    ) -> Result<AppendEntriesRequest<TypeConfig>, String> {
+    ) -> Result<AppendEntriesRequest<TypeConfig>, AppendRefused> {
         let report = append.quorum;
         let request = append.into_request()?;
         let applied = self.progress.applied.borrow().id;
         if let Some(applied) = applied {
-            self.peers.history.check_append(leader, &request, applied).map_err(|it| it.text)?;
+            self.peers.history.check_append(leader, &request, applied)?;
         }
         self.reach.record_append(leader.node);
         self.reach.pauses().record_leader(request.vote.leader_id, tokio::time::Instant::now());
@@ -221,8 +242,8 @@ impl Core {
                 if let Some(higher) = self.higher_vote(vote) {
                     return Answer::Installed { vote: higher };
                 }
-                if let Err(text) = self.snapshot_fits(&manifest, vote) {
-                    return failed_permanently(text);
+                if let Err(error) = self.snapshot_fits(&manifest, vote) {
+                    return failed_permanently(error.to_string());
                 }
                 let own = self.snapshots.newest_folder();
                 let id = manifest.id();
@@ -277,8 +298,8 @@ impl Core {
             }
             Err(error) => return failed(error),
         };
-        if let Err(text) = self.snapshot_fits(folder.manifest(), vote.into()) {
-            return failed_permanently(text);
+        if let Err(error) = self.snapshot_fits(folder.manifest(), vote.into()) {
+            return failed_permanently(error.to_string());
         }
         match self.accept_snapshot(folder, vote).await {
             Ok(vote) => Answer::Installed { vote: vote.into() },
@@ -307,10 +328,10 @@ impl Core {
 
     /// Rejects snapshots that would make openraft panic: one from beyond its sender's leadership,
     /// or one that contradicts the entries committed here.
-    fn snapshot_fits(&self, manifest: &Manifest, vote: WireVote) -> Result<(), String> {
+    fn snapshot_fits(&self, manifest: &Manifest, vote: WireVote) -> Result<(), UnfitSnapshot> {
         let Some(last) = manifest.meta.last else { return Ok(()) };
         if (last.term, last.node) > (vote.term, vote.node) {
-            return Err("snapshot: is newer than its sender's term".to_owned());
+            return Err(UnfitSnapshot::NewerThanSender);
         }
         let metrics = self.raft().metrics();
         let committed = metrics.borrow_watched().local_committed;
@@ -318,7 +339,7 @@ impl Core {
             crate::types::LogId::from(last) > committed && last.index <= committed.index
         });
         if contradicts {
-            return Err("snapshot: contradicts what is committed on this node".to_owned());
+            return Err(UnfitSnapshot::ContradictsCommit);
         }
         Ok(())
     }
@@ -382,7 +403,7 @@ impl Core {
     ) -> JoinAnswer {
         let request: JoinRequest = match decode(request) {
             Ok(request) => request,
-            Err(text) => return JoinAnswer::Refused(format!("join request: {text}")),
+            Err(error) => return JoinAnswer::Refused(format!("join request: {error}")),
         };
         if !crate::identity::join_proof_is_valid(&request.public_key, &binding, &request.proof) {
             return JoinAnswer::Refused(
@@ -427,18 +448,26 @@ async fn next_append(
             return None;
         }
     };
-    let request = decode::<WireAppend>(&frame).and_then(|append| {
-        check_vote(append.vote, from).map_err(|refusal| refusal.text)?;
-        core.peers.check_connection(leader).map_err(|refusal| refusal.text)?;
-        core.accept_append(leader, append)
-    });
-    match request {
+    match accept_append_frame(core, leader, &frame) {
         Ok(request) => Some((request, receiver)),
-        Err(text) => {
-            tracing::warn!(from = from.0, "append stream: {text}");
+        Err(error) => {
+            tracing::warn!(from = from.0, "append stream: {error}");
             None
         }
     }
+}
+
+/// Decodes and checks one request of an append stream. The sender is checked for every request,
+/// because a copy of its node may have started since the stream was opened.
+fn accept_append_frame(
+    core: &Core,
+    leader: Sender,
+    frame: &[u8],
+) -> Result<AppendEntriesRequest<TypeConfig>, AppendRefused> {
+    let append: WireAppend = decode(frame)?;
+    check_vote(append.vote, leader.node)?;
+    core.peers.check_connection(leader)?;
+    core.accept_append(leader, append)
 }
 
 async fn answer_appends<S, E>(answers: S, mut sender: FrameSender, from: NodeId)

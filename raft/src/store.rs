@@ -39,6 +39,8 @@ mod worker;
 use std::io;
 use std::path::{Path, PathBuf};
 
+use crate::wire::WireError;
+
 /// A failure to open a store.
 #[derive(Debug, thiserror::Error)]
 pub enum StoreError {
@@ -112,9 +114,28 @@ impl StoreError {
         }
     }
 
+    /// Returns the error for data that is missing or unreadable.
+    pub(crate) fn damaged(path: &Path, damage: impl ToString) -> Self {
+        Self::Damaged { path: path.to_owned(), text: damage.to_string() }
+    }
+
     /// Returns a function that adds a path to an I/O error.
     pub(crate) fn io(path: &Path) -> impl FnOnce(io::Error) -> Self + use<> {
         let path = path.to_owned();
         move |source| Self::Io { path, source }
     }
+}
+
+/// A row of the log's database that cannot be read.
+#[derive(Debug, thiserror::Error)]
+enum LogRowError {
+    #[error(transparent)]
+    Database(#[from] rocksdb::Error),
+    /// A marker or a milestone does not decode.
+    #[error(transparent)]
+    Value(#[from] WireError),
+    #[error("log entry: {0}")]
+    Entry(WireError),
+    #[error("a log size record has a damaged key")]
+    MilestoneKey,
 }

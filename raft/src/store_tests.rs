@@ -19,6 +19,7 @@ use nexus_domain::codec::encode_entry;
 use nexus_domain::digest::{self, Digests};
 use nexus_domain::{Entry, MemoryStore, NodeId, SUPPORTED, testing};
 use nexus_rt::{Jobs, SystemClock};
+use openraft::StorageError;
 use openraft::entry::RaftEntry as _;
 use openraft::storage::{IOFlushed, RaftLogStorage as _, RaftStateMachine as _, StorageHelper};
 use openraft::type_config::TypeConfigExt as _;
@@ -29,6 +30,7 @@ use crate::peers::raft_view::RaftView;
 use crate::peers::second_copy::SecondCopy;
 use crate::progress::Progress;
 use crate::snapshot::Snapshots;
+use crate::store::StoreError;
 use crate::store::log::LogStore;
 use crate::store::rocks;
 use crate::store::state::StateStore;
@@ -46,27 +48,26 @@ struct Stores {
 }
 
 impl Stores {
-    /// Opens a folder as a node does; errors are returned as text.
-    fn open(data: &Path) -> Result<Self, String> {
+    /// Opens a folder as a node does.
+    fn open(data: &Path) -> Result<Self, StoreError> {
         let cache = rocks::cache();
-        let log = LogStore::open(data, &cache).map_err(|error| error.to_string())?;
-        let state = StateStore::open(data, &cache).map_err(|error| error.to_string())?;
+        let log = LogStore::open(data, &cache)?;
+        let state = StateStore::open(data, &cache)?;
         let state = Arc::new(state);
-        let snapshots = Snapshots::open(&state, Jobs::new()).map_err(|e| e.to_string())?;
+        let snapshots = Snapshots::open(&state, Jobs::new()).map_err(StoreError::io(data))?;
         let snapshots = Arc::new(snapshots);
         let progress = Arc::new(Progress::new());
         let clock = Arc::new(SystemClock);
         let copies = Arc::new(SecondCopy::new(NODE, Duration::ZERO, RaftView::default()));
         let machine =
-            Machine::new(state.clone(), log.clone(), snapshots.clone(), progress, copies, clock)
-                .map_err(|error| error.to_string())?;
+            Machine::new(state.clone(), log.clone(), snapshots.clone(), progress, copies, clock)?;
         Ok(Self { log, state, snapshots, machine })
     }
 
     /// Has openraft read the stores as at a start: it applies what is committed, and checks it.
-    async fn start(&mut self) -> Result<(), String> {
+    async fn start(&mut self) -> Result<(), StorageError<TypeConfig>> {
         let mut helper = StorageHelper::new(&mut self.log, &mut self.machine).with_id(NODE);
-        helper.get_initial_state().await.map(drop).map_err(|error| error.to_string())
+        helper.get_initial_state().await.map(drop)
     }
 
     /// Appends and waits for the disk.

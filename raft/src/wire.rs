@@ -11,10 +11,29 @@ use minicbor::{Decode, Encode};
 use nexus_domain::NodeId;
 use openraft::EmptyNode;
 use openraft::entry::RaftEntry as _;
+use openraft::errors::NodeNotFound;
 
 use crate::types::{
     LogData, LogEntry, LogId, Membership, Payload, SnapshotMeta, StoredMembership, Vote, log_id,
 };
+
+/// A membership with a voter that is not a member.
+pub(crate) type InvalidMembership = NodeNotFound<NodeId>;
+
+/// Bytes that are not a valid value.
+#[derive(Debug, thiserror::Error)]
+pub(crate) enum WireError {
+    #[error("too short")]
+    TooShort,
+    #[error("format version {0}, but this nexus reads {SEAL_VERSION}")]
+    Version(u8),
+    #[error("checksum mismatch: the data is damaged")]
+    Checksum,
+    #[error("{0}")]
+    Cbor(minicbor::decode::Error),
+    #[error("{0}")]
+    Membership(InvalidMembership),
+}
 
 /// A log id.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Encode, Decode)]
@@ -92,8 +111,8 @@ impl WireMembership {
     /// Returns openraft's membership.
     ///
     /// # Errors
-    /// Fails if a voter is not a member, or a voter set is empty.
-    pub(crate) fn to_membership(&self) -> Result<Membership, String> {
+    /// Fails if a voter is not a member.
+    pub(crate) fn to_membership(&self) -> Result<Membership, InvalidMembership> {
         let sets: Vec<BTreeSet<NodeId>> =
             self.voters.iter().map(|set| set.iter().copied().collect()).collect();
         let members: std::collections::BTreeMap<NodeId, EmptyNode> =
@@ -101,7 +120,7 @@ impl WireMembership {
         if sets.is_empty() && members.is_empty() {
             return Ok(Membership::default());
         }
-        Membership::new(sets, members).map_err(|error| error.to_string())
+        Membership::new(sets, members)
     }
 }
 
@@ -125,7 +144,7 @@ impl WireStoredMembership {
     ///
     /// # Errors
     /// As [`WireMembership::to_membership`].
-    pub(crate) fn to_stored(&self) -> Result<StoredMembership, String> {
+    pub(crate) fn to_stored(&self) -> Result<StoredMembership, InvalidMembership> {
         Ok(StoredMembership::new(self.log_id.map(Into::into), self.membership.to_membership()?))
     }
 }
@@ -166,7 +185,7 @@ impl WireEntry {
     ///
     /// # Errors
     /// As [`WireMembership::to_membership`].
-    pub(crate) fn into_entry(self) -> Result<LogEntry, String> {
+    pub(crate) fn into_entry(self) -> Result<LogEntry, InvalidMembership> {
         let payload = match self.payload {
             WirePayload::Blank => Payload::Blank,
             WirePayload::Normal(bytes) => Payload::Normal(LogData(bytes)),
@@ -196,7 +215,7 @@ impl WireSnapshotMeta {
     ///
     /// # Errors
     /// As [`WireMembership::to_membership`].
-    pub(crate) fn to_meta(&self) -> Result<SnapshotMeta, String> {
+    pub(crate) fn to_meta(&self) -> Result<SnapshotMeta, InvalidMembership> {
         Ok(SnapshotMeta {
             last_log_id: self.last.map(Into::into),
             last_membership: self.membership.to_stored()?,
@@ -245,18 +264,18 @@ pub(crate) fn seal<T: Encode<()>>(value: &T) -> Vec<u8> {
 ///
 /// # Errors
 /// Fails if the bytes are too short, have another version or a wrong checksum, or do not decode.
-pub(crate) fn unseal<'b, T: Decode<'b, ()>>(bytes: &'b [u8]) -> Result<T, String> {
-    let (head, body) = bytes.split_at_checked(SEAL_HEAD).ok_or("too short")?;
+pub(crate) fn unseal<'b, T: Decode<'b, ()>>(bytes: &'b [u8]) -> Result<T, WireError> {
+    let (head, body) = bytes.split_at_checked(SEAL_HEAD).ok_or(WireError::TooShort)?;
     let Some((version, checksum)) = head.split_first() else {
-        return Err("too short".into());
+        return Err(WireError::TooShort);
     };
     if *version != SEAL_VERSION {
-        return Err(format!("format version {version}, but this nexus reads {SEAL_VERSION}"));
+        return Err(WireError::Version(*version));
     }
     if crc32c::crc32c(body).to_be_bytes() != checksum {
-        return Err("checksum mismatch: the data is damaged".into());
+        return Err(WireError::Checksum);
     }
-    minicbor::decode(body).map_err(|error| error.to_string())
+    minicbor::decode(body).map_err(WireError::Cbor)
 }
 
 const SEAL_VERSION: u8 = 1;
@@ -275,6 +294,6 @@ pub(crate) fn encode<T: Encode<()>>(value: &T) -> Bytes {
 ///
 /// # Errors
 /// Fails if the bytes do not decode.
-pub(crate) fn decode<'b, T: Decode<'b, ()>>(bytes: &'b [u8]) -> Result<T, String> {
-    minicbor::decode(bytes).map_err(|error| error.to_string())
+pub(crate) fn decode<'b, T: Decode<'b, ()>>(bytes: &'b [u8]) -> Result<T, WireError> {
+    minicbor::decode(bytes).map_err(WireError::Cbor)
 }

@@ -86,8 +86,8 @@ impl Core {
             Err(_) => {}
         }
         answered.map(|bytes| {
-            decode(&bytes).unwrap_or_else(|text| {
-                failed(format!("the answer of node {node} cannot be read: {text}"))
+            decode(&bytes).unwrap_or_else(|error| {
+                failed(format!("the answer of node {node} cannot be read: {error}"))
             })
         })
     }

@@ -9,6 +9,7 @@
 //! The majority is that of the members compared, not of all members, since some may be asleep.
 
 use std::collections::{BTreeMap, BTreeSet};
+use std::fmt::Display;
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -162,17 +163,14 @@ impl Core {
         majority: Option<Digests>,
     ) -> Option<Digests> {
         let call = encode(&Call::Digest { index, majority: majority.map(Into::into) });
+        let log_failure = |error: &dyn Display| {
+            tracing::debug!(node = node.0, index, "digest: request failed: {error}");
+        };
         let answer = self.transport.call(node, Lane::Rpc, call, ANSWER_TIMEOUT).await;
-        let answer =
-            answer.map_err(|error| error.to_string()).and_then(|bytes| decode::<Answer>(&bytes));
-        match answer {
-            Ok(Answer::Digest { kept }) => kept.map(Into::into),
-            Ok(_) => None,
-            Err(error) => {
-                tracing::debug!(node = node.0, index, "digest: request failed: {error}");
-                None
-            }
-        }
+        let bytes = answer.inspect_err(|error| log_failure(error)).ok()?;
+        let answer = decode::<Answer>(&bytes).inspect_err(|error| log_failure(error)).ok()?;
+        let Answer::Digest { kept } = answer else { return None };
+        kept.map(Into::into)
     }
 
     /// Records and notifies the outliers. Returns the difference if there is no majority.

@@ -8,7 +8,7 @@ use openraft::raft::{
 
 use super::{Answer, Call, WireQuorum};
 use crate::types::TypeConfig;
-use crate::wire::{WireEntry, WireLogId, WireVote};
+use crate::wire::{InvalidMembership, WireEntry, WireLogId, WireVote};
 
 /// An append request.
 #[derive(Debug, Encode, Decode)]
@@ -45,8 +45,10 @@ impl WireAppend {
     ///
     /// # Errors
     /// Fails if it contains an invalid membership.
-    pub(crate) fn into_request(self) -> Result<AppendEntriesRequest<TypeConfig>, String> {
-        let entries: Result<Vec<_>, String> =
+    pub(crate) fn into_request(
+        self,
+    ) -> Result<AppendEntriesRequest<TypeConfig>, InvalidMembership> {
+        let entries: Result<Vec<_>, InvalidMembership> =
             self.entries.into_iter().map(WireEntry::into_entry).collect();
         Ok(AppendEntriesRequest {
             vote: self.vote.into(),

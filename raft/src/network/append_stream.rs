@@ -167,7 +167,7 @@ impl Answers {
             }
             return Some(match decode::<WireStreamAnswer>(&frame) {
                 Ok(answer) => Ok(answer.into()),
-                Err(text) => Err(super::network_error(format!("answer: {text}"))),
+                Err(error) => Err(super::network_error(format!("answer: {error}"))),
             });
         }
     }

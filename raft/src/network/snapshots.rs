@@ -13,7 +13,7 @@ use crate::snapshot::SnapshotFolder;
 use crate::snapshot::receive::Missing;
 use crate::transport::{CallError, Lane, Transport};
 use crate::types::Vote;
-use crate::wire::{decode, encode};
+use crate::wire::{WireError, decode, encode};
 
 /// The size of a transfer's first chunk, which takes about five seconds at 0.1 Mbit/s.
 const CHUNK_BYTES_MIN: u64 = 64 << 10;
@@ -42,6 +42,8 @@ pub(crate) enum SendError {
     Read { name: String, source: io::Error },
     #[error("receiver: {0}")]
     Receiver(String),
+    #[error("receiver: {0}")]
+    Undecodable(WireError),
 }
 
 /// Sends a snapshot and has it installed; returns the receiver's vote.
@@ -147,7 +149,7 @@ async fn call(
 ) -> Result<Answer, SendError> {
     let answer = transport.call(to, Lane::Snapshot, encode(call), timeout).await;
     let bytes = answer.map_err(SendError::Call)?;
-    let answer = decode(&bytes).map_err(SendError::Receiver)?;
+    let answer = decode(&bytes).map_err(SendError::Undecodable)?;
     if let Answer::Failed { text, .. } = answer {
         return Err(SendError::Receiver(text));
     }

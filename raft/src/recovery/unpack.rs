@@ -174,11 +174,12 @@ impl<'a, R: Read> Unpacking<'a, R> {
         }
         let bytes = self.content(&mut first, MANIFEST)?;
         self.read = length_of(&bytes);
-        Manifest::from_bytes(&bytes).map_err(|wrong| match wrong {
-            manifest::ManifestError::TooNew(text) => {
-                BackupError::TooNew { path: self.path.into(), text }
+        Manifest::from_bytes(&bytes).map_err(|error| {
+            if error.is_too_new() {
+                BackupError::TooNew { path: self.path.into(), text: error.to_string() }
+            } else {
+                self.damaged(&format!("{MANIFEST} ({error})"))
             }
-            manifest::ManifestError::Damaged(text) => self.damaged(&format!("{MANIFEST} ({text})")),
         })
     }
 

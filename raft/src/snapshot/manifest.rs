@@ -9,7 +9,7 @@ use minicbor::{Decode, Encode};
 use sha2::{Digest as _, Sha256};
 
 use crate::types::SnapshotMeta;
-use crate::wire::{WireSnapshotMeta, seal, unseal};
+use crate::wire::{InvalidMembership, WireError, WireSnapshotMeta, seal, unseal};
 
 /// The snapshot format that this program writes and reads; the handshake carries it.
 pub(crate) const FORMAT: u32 = 1;
@@ -43,12 +43,33 @@ pub(crate) struct FileEntry {
 }
 
 /// An unusable manifest.
-#[derive(Debug)]
+#[derive(Debug, thiserror::Error)]
 pub(crate) enum ManifestError {
-    /// A newer binary wrote the manifest.
-    TooNew(String),
-    /// The manifest is corrupt.
-    Damaged(String),
+    #[error(transparent)]
+    Undecodable(#[from] WireError),
+    #[error("snapshot format {0}: this version reads {FORMAT}")]
+    Format(u32),
+    #[error("snapshot: {0} files, at most {FILES_MAX}")]
+    TooManyFiles(usize),
+    #[error("snapshot: has no log position")]
+    NoPosition,
+    #[error("snapshot membership: {0}")]
+    Membership(InvalidMembership),
+    #[error("snapshot: file name {0:?} is not a plain file name")]
+    UnsafeName(String),
+    #[error("snapshot: file {0} is named twice")]
+    DuplicateName(String),
+    #[error("snapshot: file {0} has no SHA-256")]
+    NoChecksum(String),
+    #[error("snapshot: the total size is impossible")]
+    TotalSize,
+}
+
+impl ManifestError {
+    /// Returns whether a newer binary wrote the manifest, as opposed to it being damaged.
+    pub(crate) fn is_too_new(&self) -> bool {
+        matches!(self, Self::Format(found) if *found > FORMAT)
+    }
 }
 
 impl Manifest {
@@ -76,17 +97,14 @@ impl Manifest {
         Self { format: FORMAT, meta: (&SnapshotMeta::default()).into(), files: Vec::new() }
     }
 
-    /// Decodes a manifest that was kept outside the node.
+    /// Decodes and validates the contents of a manifest's file.
     ///
     /// # Errors
     /// Fails if the manifest is damaged, or has a newer format.
     pub(crate) fn from_bytes(bytes: &[u8]) -> Result<Self, ManifestError> {
-        let manifest: Self = unseal(bytes).map_err(ManifestError::Damaged)?;
-        let checked = manifest.check();
-        if manifest.format > FORMAT {
-            return Err(ManifestError::TooNew(checked.err().unwrap_or_default()));
-        }
-        checked.map_err(ManifestError::Damaged).map(|()| manifest)
+        let manifest: Self = unseal(bytes)?;
+        manifest.check()?;
+        Ok(manifest)
     }
 
     /// Reads a manifest from its file.
@@ -94,9 +112,7 @@ impl Manifest {
     /// # Errors
     /// Fails if it does not exist, is damaged, or names files that it may not.
     pub(crate) fn load(path: &Path) -> io::Result<Self> {
-        let manifest: Self = unseal(&fs::read(path)?).map_err(io::Error::other)?;
-        manifest.check().map_err(io::Error::other)?;
-        Ok(manifest)
+        Self::from_bytes(&fs::read(path)?).map_err(io::Error::other)
     }
 
     /// Encodes the manifest for its file.
@@ -107,31 +123,31 @@ impl Manifest {
     /// Validates an untrusted manifest: format, log position, names and sizes.
     ///
     /// # Errors
-    /// Returns a description of the first problem.
-    pub(crate) fn check(&self) -> Result<(), String> {
+    /// Returns the first problem. The format comes first, since a newer one may have other rules.
+    pub(crate) fn check(&self) -> Result<(), ManifestError> {
         if self.format != FORMAT {
-            return Err(format!("snapshot format {}: this version reads {FORMAT}", self.format));
+            return Err(ManifestError::Format(self.format));
         }
         if self.files.len() > FILES_MAX {
-            return Err(format!("snapshot: {} files, at most {FILES_MAX}", self.files.len()));
+            return Err(ManifestError::TooManyFiles(self.files.len()));
         }
         if self.meta.last.is_none() {
-            return Err("snapshot: has no log position".into());
+            return Err(ManifestError::NoPosition);
         }
-        self.meta.to_meta().map_err(|text| format!("snapshot membership: {text}"))?;
+        self.meta.to_meta().map_err(ManifestError::Membership)?;
         let mut names = BTreeSet::new();
         let mut total = 0_u64;
         for FileEntry { name, bytes, sha256 } in &self.files {
             if !is_plain(name) {
-                return Err(format!("snapshot: file name {name:?} is not a plain file name"));
+                return Err(ManifestError::UnsafeName(name.clone()));
             }
             if !names.insert(name.to_ascii_lowercase()) {
-                return Err(format!("snapshot: file {name} is named twice"));
+                return Err(ManifestError::DuplicateName(name.clone()));
             }
             if sha256.len() != SHA_BYTES {
-                return Err(format!("snapshot: file {name} has no SHA-256"));
+                return Err(ManifestError::NoChecksum(name.clone()));
             }
-            total = total.checked_add(*bytes).ok_or("snapshot: the total size is impossible")?;
+            total = total.checked_add(*bytes).ok_or(ManifestError::TotalSize)?;
         }
         Ok(())
     }

@@ -217,7 +217,7 @@ fn read_file<T: for<'b> Decode<'b, ()>>(path: &Path) -> Result<Option<T>, OpenEr
     };
     match unseal(&bytes) {
         Ok(value) => Ok(Some(value)),
-        Err(text) => Err(StoreError::Damaged { path: path.to_owned(), text }.into()),
+        Err(error) => Err(StoreError::damaged(path, error).into()),
     }
 }
 
@@ -432,7 +432,7 @@ async fn ask_to_join(
     let answered = quic::join(code, seeds, config.clock.clone(), request, JOIN_TIMEOUT).await;
     let bytes = answered.map_err(OpenError::Unreachable)?;
     let answer = decode::<JoinAnswer>(&bytes)
-        .map_err(|text| OpenError::Later(format!("the answer cannot be read: {text}")))?;
+        .map_err(|error| OpenError::Later(format!("the answer cannot be read: {error}")))?;
     let (member, identity) = welcomed(answer, key, &config.host)?;
     identity.save(&config.data)?;
     save_member(&config.data, &member)?;

@@ -48,6 +48,7 @@ mod armed {
 
 #[cfg(test)]
 mod disk {
+    use std::io;
     use std::sync::{Condvar, Mutex, PoisonError};
 
     use nexus_rt::lock;
@@ -78,13 +79,13 @@ mod disk {
         }
 
         /// Blocks while the disk hangs, and returns an error if it fails.
-        pub(crate) fn wait_or_fail(&self) -> Result<(), String> {
+        pub(crate) fn wait_or_fail(&self) -> io::Result<()> {
             let hangs = |fault: &mut DiskFault| *fault == DiskFault::Hangs;
             let now = self.changed.wait_while(lock(&self.now), hangs);
             let fault = *now.unwrap_or_else(PoisonError::into_inner);
             match fault {
                 DiskFault::None | DiskFault::Hangs => Ok(()),
-                DiskFault::Fails => Err("the disk of this test fails".to_owned()),
+                DiskFault::Fails => Err(io::Error::other("the disk of this test fails")),
             }
         }
     }

@@ -28,6 +28,7 @@ use super::StoreError;
 use super::database_guard::DatabaseGuard;
 use super::failpoint::failpoint;
 use super::mark::{MarkFile, MarkUpdate, MarkWaker};
+use super::rocks::io_error;
 use super::worker::Worker;
 use crate::types::{LogId, TypeConfig};
 
@@ -76,10 +77,10 @@ struct Disk {
 }
 
 impl Disk {
-    fn sync(&self, db: &DB) -> Result<(), String> {
+    fn sync(&self, db: &DB) -> io::Result<()> {
         #[cfg(test)]
         self.fault.wait_or_fail()?;
-        db.flush_wal(true).map_err(rocksdb::Error::into_string)
+        db.flush_wal(true).map_err(io_error)
     }
 
     fn record_on_disk(&self, id: LogId) {
@@ -342,8 +343,8 @@ impl Groups {
         while let Some(first) = self.inbox.recv().await {
             if self.begin(first) {
                 let result = match self.db.flush_wal(false) {
-                    Ok(()) => disk.sync().await,
-                    Err(error) => Err(error.into_string()),
+                    Ok(()) => disk.sync().await.map_err(io::Error::other),
+                    Err(error) => Err(io_error(error)),
                 };
                 self.synced(result);
             }
@@ -367,7 +368,7 @@ impl Groups {
     }
 
     /// Records the result of the group's sync.
-    fn synced(&mut self, result: Result<(), String>) {
+    fn synced(&mut self, result: io::Result<()>) {
         let begun = lock(&self.disk.busy_since).take();
         let took = begun.map(|begun| begun.elapsed()).unwrap_or_default();
         metrics::histogram!("nexus_fsync_seconds").record(took);

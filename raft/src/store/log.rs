@@ -18,15 +18,15 @@ use openraft::entry::RaftEntry as _;
 use openraft::storage::{IOFlushed, LogState, RaftLogReader, RaftLogStorage};
 use rocksdb::{Cache, DB, WriteBatch, WriteOptions};
 
-use super::StoreError;
 use super::database_guard::DatabaseGuard;
 use super::failpoint::failpoint;
 use super::flush::Flusher;
 use super::mark::{Mark, MarkUpdate};
 use super::milestones::Milestones;
 use super::rocks::{bounded, io_error, mode};
+use super::{LogRowError, StoreError};
 use crate::types::{LogEntry, LogId, TypeConfig, Vote};
-use crate::wire::{WireEntry, WireLogId, WireVote, seal, unseal};
+use crate::wire::{WireEntry, WireError, WireLogId, WireVote, seal, unseal};
 
 /// Bytes of entries that stay in memory for replication and `apply`.
 const CACHE_BYTES_MAX: usize = 4 << 20;
@@ -77,7 +77,7 @@ impl LogStore {
         let mark = data.join("log.mark");
         let guard = Arc::new(DatabaseGuard::acquire(&path)?);
         let db = Arc::new(super::log_recovery::open(&path, Mark::read(&mark)?, cache)?);
-        let memory = Memory::read(&db).map_err(|text| StoreError::Damaged { path, text })?;
+        let memory = Memory::read(&db).map_err(|error| StoreError::damaged(&path, error))?;
         let flusher = Flusher::start(db.clone(), guard.clone(), &mark)?;
         if let Some(last) = memory.last {
             flusher.record_on_disk(last);
@@ -176,8 +176,8 @@ impl LogStore {
         }
         let range = KeyRange { start: entry_key(start), end: Some(entry_key(end)) };
         let rows = self.inner.db.iterator_opt(mode(Direction::Forward), bounded(&range));
-        let entries =
-            take_bytes(rows.map(|row| decode_entry(&row.map_err(io_error)?.1)), bytes_max)?;
+        let entries = rows.map(|row| decode_entry(&row?.1));
+        let entries = take_bytes(entries.map(|entry| entry.map_err(io::Error::other)), bytes_max)?;
         self.check_contiguous(start, &entries)?;
         Ok(entries)
     }
@@ -219,8 +219,8 @@ fn take_bytes(
 }
 
 impl Memory {
-    fn read(db: &DB) -> Result<Self, String> {
-        let get = |name: &str| db.get(meta_key(name)).map_err(rocksdb::Error::into_string);
+    fn read(db: &DB) -> Result<Self, LogRowError> {
+        let get = |name: &str| db.get(meta_key(name));
         let mut memory = Self::default();
         if let Some(bytes) = get("vote")? {
             memory.vote = Some(unseal::<WireVote>(&bytes)?.into());
@@ -283,35 +283,30 @@ fn meta_key(name: &str) -> Vec<u8> {
     key
 }
 
-fn decode_entry(bytes: &[u8]) -> io::Result<LogEntry> {
-    let entry = unseal::<WireEntry>(bytes).and_then(WireEntry::into_entry);
-    entry.map_err(|text| io::Error::other(format!("log entry: {text}")))
+fn decode_entry(bytes: &[u8]) -> Result<LogEntry, LogRowError> {
+    let entry = unseal::<WireEntry>(bytes).map_err(LogRowError::Entry)?;
+    entry.into_entry().map_err(|error| LogRowError::Entry(WireError::Membership(error)))
 }
 
 /// Returns the id of the last entry in the database.
-pub(super) fn last_entry(db: &DB) -> Result<Option<LogId>, String> {
+pub(super) fn last_entry(db: &DB) -> Result<Option<LogId>, LogRowError> {
     let range = KeyRange::prefix(b"e");
     let mut rows = db.iterator_opt(mode(Direction::Reverse), bounded(&range));
-    match rows.next() {
-        None => Ok(None),
-        Some(Err(error)) => Err(error.into_string()),
-        Some(Ok((_, value))) => {
-            decode_entry(&value).map(|entry| Some(entry.log_id)).map_err(|error| error.to_string())
-        }
-    }
+    let Some(row) = rows.next() else { return Ok(None) };
+    let (_key, value) = row?;
+    Ok(Some(decode_entry(&value)?.log_id))
 }
 
 /// Returns term and node of the vote in the database.
-pub(super) fn voted(db: &DB) -> Result<(u64, u64), String> {
-    match db.get(meta_key("vote")).map_err(rocksdb::Error::into_string)? {
-        Some(bytes) => unseal::<WireVote>(&bytes).map(|vote| (vote.term, vote.node.0)),
-        None => Ok((0, 0)),
-    }
+pub(super) fn voted(db: &DB) -> Result<(u64, u64), LogRowError> {
+    let Some(bytes) = db.get(meta_key("vote"))? else { return Ok((0, 0)) };
+    let vote: WireVote = unseal(&bytes)?;
+    Ok((vote.term, vote.node.0))
 }
 
 /// Returns the index up to which entries have been purged, as the database says.
-pub(super) fn purged_index(db: &DB) -> Result<Option<u64>, String> {
-    match db.get(meta_key("purged")).map_err(rocksdb::Error::into_string)? {
+pub(super) fn purged_index(db: &DB) -> Result<Option<u64>, LogRowError> {
+    match db.get(meta_key("purged"))? {
         Some(bytes) => Ok(Some(unseal::<WireLogId>(&bytes)?.index)),
         None => Ok(None),
     }

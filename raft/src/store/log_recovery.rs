@@ -62,7 +62,7 @@ pub(super) fn open(path: &Path, mark: Mark, cache: &Cache) -> Result<DB, StoreEr
 fn recover(path: &Path, copy: &Path, mark: Mark, cache: &Cache) -> Result<u64, StoreError> {
     copy_folder(path, copy).map_err(StoreError::io(copy))?;
     let db = open_with(copy, DBRecoveryMode::PointInTime, cache)
-        .map_err(|error| damaged(path, error.into_string()))?;
+        .map_err(|error| StoreError::damaged(path, error))?;
     let reaches = check_mark(&db, path, mark)?;
     drop(db);
     sync_files(copy).map_err(StoreError::io(copy))?;
@@ -71,20 +71,20 @@ fn recover(path: &Path, copy: &Path, mark: Mark, cache: &Cache) -> Result<u64, S
 
 /// Checks that the log reaches the durable mark, and returns its last index.
 fn check_mark(db: &DB, path: &Path, mark: Mark) -> Result<u64, StoreError> {
-    let last = last_entry(db).map_err(|text| damaged(path, text))?.map(|id| id.index);
-    let purged = purged_index(db).map_err(|text| damaged(path, text))?;
+    let last = last_entry(db).map_err(|error| StoreError::damaged(path, error))?.map(|id| id.index);
+    let purged = purged_index(db).map_err(|error| StoreError::damaged(path, error))?;
     let reaches = last.max(purged).unwrap_or(0);
     if reaches < mark.index {
         let text = format!("the log ends at entry {reaches}, but entry {} was on disk", mark.index);
-        return Err(damaged(path, text));
+        return Err(StoreError::damaged(path, text));
     }
-    let vote = voted(db).map_err(|text| damaged(path, text))?;
+    let vote = voted(db).map_err(|error| StoreError::damaged(path, error))?;
     if vote < mark.vote {
         let text = format!(
             "the stored vote is for term {}, but a vote was cast in term {}",
             vote.0, mark.vote.0
         );
-        return Err(damaged(path, text));
+        return Err(StoreError::damaged(path, text));
     }
     Ok(reaches)
 }
@@ -93,10 +93,6 @@ fn open_with(path: &Path, recovery: DBRecoveryMode, cache: &Cache) -> Result<DB,
     let mut options = log_options(cache, recovery);
     options.create_if_missing(true);
     DB::open(&options, path)
-}
-
-fn damaged(path: &Path, text: String) -> StoreError {
-    StoreError::Damaged { path: path.to_owned(), text }
 }
 
 fn database(path: &Path, error: rocksdb::Error) -> StoreError {

@@ -14,6 +14,7 @@ use std::collections::BTreeMap;
 use nexus_domain::{Direction, KeyRange};
 use rocksdb::{DB, WriteBatch};
 
+use super::LogRowError;
 use super::log::entry_key;
 use super::rocks::{bounded, mode};
 use crate::wire::{seal, unseal};
@@ -45,13 +46,13 @@ impl Milestones {
     ///
     /// # Errors
     /// Fails if the database cannot be read, or a row is damaged.
-    pub(super) fn read(db: &DB) -> Result<Self, String> {
+    pub(super) fn read(db: &DB) -> Result<Self, LogRowError> {
         let mut found = Self::default();
         let rows = db.iterator_opt(mode(Direction::Forward), bounded(&KeyRange::prefix(&[PREFIX])));
         for row in rows {
-            let (key, value) = row.map_err(rocksdb::Error::into_string)?;
+            let (key, value) = row?;
             let index = key.get(1..).and_then(|rest| rest.try_into().ok()).map(u64::from_be_bytes);
-            let index = index.ok_or("a log size record has a damaged key")?;
+            let index = index.ok_or(LogRowError::MilestoneKey)?;
             found.rows.insert(index, unseal(&value)?);
         }
         found.recount(db)?;
@@ -59,13 +60,13 @@ impl Milestones {
     }
 
     /// Counts the entries after the last row.
-    fn recount(&mut self, db: &DB) -> Result<(), String> {
+    fn recount(&mut self, db: &DB) -> Result<(), LogRowError> {
         let last = self.rows.last_key_value().map(|(index, bytes)| (*index, *bytes));
         let (after, total) = last.map_or((0, 0), |(index, bytes)| (index.saturating_add(1), bytes));
         self.total = total;
         let range = KeyRange { start: entry_key(after), ..KeyRange::prefix(b"e") };
         for row in db.iterator_opt(mode(Direction::Forward), bounded(&range)) {
-            let (_, value) = row.map_err(rocksdb::Error::into_string)?;
+            let (_, value) = row?;
             self.total = self.total.saturating_add(length(&value));
         }
         Ok(())
@@ -102,7 +103,7 @@ impl Milestones {
     ///
     /// # Errors
     /// Fails if the entries that remain after the last row cannot be read.
-    pub(super) fn truncated(&mut self, db: &DB, start: u64) -> Result<(), String> {
+    pub(super) fn truncated(&mut self, db: &DB, start: u64) -> Result<(), LogRowError> {
         drop(self.rows.split_off(&start));
         self.recount(db)
     }

@@ -254,10 +254,7 @@ impl StateStore {
         }
         sweep(&root, number).map_err(StoreError::io(&root))?;
         // A state whose position cannot be read is not used.
-        generation.position().map_err(|error| StoreError::Damaged {
-            path: generation.path.clone(),
-            text: error.to_string(),
-        })?;
+        generation.position().map_err(|error| StoreError::damaged(&generation.path, error))?;
         let current = RwLock::new(Arc::new(generation));
         Ok(Self {
             root,
@@ -366,11 +363,7 @@ impl StateStore {
 /// A folder that already had a state never gets a new one: an empty state on a purged log would
 /// diverge.
 fn named_generation(root: &Path, file: &Path) -> Result<Option<u64>, StoreError> {
-    let damaged = |text: &str| {
-        let path = file.to_owned();
-        let text = text.to_owned();
-        Err(StoreError::Damaged { path, text })
-    };
+    let damaged = |text: &str| Err(StoreError::damaged(file, text));
     match fs::read_to_string(file) {
         Ok(text) => match number_of(text.trim()) {
             Some(number) if root.join(name(number)).is_dir() => Ok(Some(number)),
@@ -438,7 +431,7 @@ impl View<'_> {
             None => Ok(0),
             Some(bytes) => {
                 let position: AppliedPosition =
-                    unseal(&bytes).map_err(|text| Fault::at(POSITION_KEY, text))?;
+                    unseal(&bytes).map_err(|error| Fault::at(POSITION_KEY, error.to_string()))?;
                 Ok(position.applied.map_or(0, |applied| applied.index))
             }
         }

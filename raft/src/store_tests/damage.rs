@@ -280,7 +280,7 @@ async fn a_lost_state_is_never_created_again() {
         stores.apply(entries.clone()).await;
         data
     };
-    let refusal = |data: &TempDir| Stores::open(data.path()).err().unwrap();
+    let refusal = |data: &TempDir| Stores::open(data.path()).err().unwrap().to_string();
 
     let data = make().await;
     fs::write(data.path().join("state/CURRENT"), "g-000007").unwrap();

@@ -432,13 +432,13 @@ async fn open_database_is_not_reopened_or_modified() {
     let logs = |path: &Path| names(path, "LOG");
     let state = stores.state.current().path().to_owned();
     let before = (logs(&data.path().join("log")), logs(&state));
-    let refused = Stores::open(data.path()).err().unwrap_or_default();
+    let refused = Stores::open(data.path()).err().unwrap().to_string();
     assert!(refused.contains("is open in this process already"), "{refused}");
     assert_eq!((logs(&data.path().join("log")), logs(&state)), before);
     // A reader of the state keeps it open; when the reader is gone, it can be opened again.
     let reader = stores.state.current();
     drop(stores);
-    let refused = Stores::open(data.path()).err().unwrap_or_default();
+    let refused = Stores::open(data.path()).err().unwrap().to_string();
     assert!(refused.contains(&format!("{}: is open", state.display())), "{refused}");
     drop(reader);
     Stores::open(data.path()).unwrap();
