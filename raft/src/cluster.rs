@@ -103,7 +103,7 @@ impl Cluster {
     pub async fn open(config: Config, start: Start) -> Result<Self, OpenError> {
         let is_founding = matches!(start, Start::Found);
         let (member, identity) = prepare(&config, start).await?;
-        selftest::pre_vote_can_be_refused().await.map_err(OpenError::Raft)?;
+        selftest::pre_vote_can_be_refused().await?;
         let opened = open_folder(&config, &member).await?;
         let quic = bind_quic(&config, &identity, &opened)?;
         let detours = build_detours(&config, &identity, &opened, Arc::new(quic.clone()))?;

@@ -7,6 +7,7 @@ use std::fmt;
 
 use bytes::Bytes;
 use nexus_domain::{NodeId, Rejection, Reply};
+use openraft::errors::{ClientWriteError, RaftError};
 use openraft::type_config::alias;
 
 openraft::declare_raft_types!(
@@ -54,6 +55,8 @@ pub(crate) type Payload = alias::PayloadOf<TypeConfig>;
 pub(crate) type Membership = openraft::Membership<NodeId, openraft::EmptyNode>;
 pub(crate) type StoredMembership = alias::StoredMembershipOf<TypeConfig>;
 pub(crate) type SnapshotMeta = alias::SnapshotMetaOf<TypeConfig>;
+/// openraft's failure to write an entry, or to change the membership.
+pub(crate) type WriteError = RaftError<TypeConfig, ClientWriteError<TypeConfig>>;
 
 /// Creates a log id from its three numbers.
 pub(crate) fn log_id(term: u64, node: NodeId, index: u64) -> LogId {

@@ -13,6 +13,7 @@ use tokio::time::Instant;
 use super::reach::Intent;
 use crate::core::Core;
 use crate::planner::plan::{self, Member, View};
+use crate::types::WriteError;
 
 /// The interval between attempts while the leader has no lease.
 const LEASE_POLL_INTERVAL: Duration = Duration::from_millis(10);
@@ -66,7 +67,7 @@ impl Core {
     pub(crate) async fn change_membership(
         &self,
         change: ChangeMembers<NodeId, EmptyNode>,
-    ) -> Result<(), String> {
+    ) -> Result<(), WriteError> {
         let deadline = Instant::now() + self.profile().failover;
         loop {
             let Err(error) = self.raft().change_membership(change.clone(), true).await else {
@@ -74,7 +75,7 @@ impl Core {
             };
             let has_no_lease = error.forward_to_leader().is_some() && self.leads();
             if !has_no_lease || Instant::now() >= deadline {
-                return Err(error.to_string());
+                return Err(error);
             }
             tokio::time::sleep(LEASE_POLL_INTERVAL).await;
         }

@@ -29,7 +29,7 @@ use crate::messages::{Answer, WireOutcome, failed, failed_permanently};
 use crate::peers::reachability::Leader;
 use crate::progress::is_disk_full;
 use crate::store::state::View;
-use crate::types::{LogData, Outcome, TypeConfig};
+use crate::types::{LogData, Outcome, TypeConfig, WriteError};
 
 /// After this long without an answer, the outcome of a write is unknown.
 pub(crate) const WRITE_TIMEOUT: Duration = Duration::from_secs(10);
@@ -150,8 +150,7 @@ fn after_restart(request: &str) -> String {
 }
 
 /// The result of a Raft write.
-type Written =
-    Result<ClientWriteResponse<TypeConfig>, RaftError<TypeConfig, ClientWriteError<TypeConfig>>>;
+type Written = Result<ClientWriteResponse<TypeConfig>, WriteError>;
 
 /// The result of one attempt with one leader.
 enum Attempt {

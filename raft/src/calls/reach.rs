@@ -25,16 +25,41 @@ const ATTEMPTS_MAX: usize = 4;
 
 /// The timeout for a member to confirm that it is not about to leave.
 const LEAVING_CHECK_TIMEOUT: Duration = Duration::from_millis(300);
-/// The reason given when a call is abandoned because the leader changed.
-const REPLACED: &str = "the leader has changed";
 
-/// A call without an answer.
-#[derive(Debug)]
+/// A call to a presumed leader that got no answer.
+#[derive(Debug, thiserror::Error)]
+#[error("{cause}")]
 pub(crate) struct NoAnswer {
     /// True if the call may have been handled anyway.
     pub(crate) sent: bool,
-    /// The reason.
-    pub(crate) text: String,
+    cause: NoAnswerCause,
+}
+
+/// The reason for a [`NoAnswer`].
+#[derive(Debug, thiserror::Error)]
+enum NoAnswerCause {
+    /// This node stopped waiting, because it learned of another leader.
+    #[error("the leader has changed")]
+    Replaced,
+    #[error(transparent)]
+    Call(CallError),
+}
+
+/// A failure to find the leader and get its answer.
+#[derive(Debug, thiserror::Error)]
+pub(crate) enum AskLeaderError {
+    #[error("no leader is known")]
+    NoLeader,
+    #[error("this node is the leader")]
+    ThisNodeLeads,
+    /// The member that was asked does not lead.
+    #[error("the leader has just changed")]
+    Redirected,
+    /// The leader's own text for a call that failed there.
+    #[error("{0}")]
+    Failed(String),
+    #[error(transparent)]
+    NoAnswer(NoAnswer),
 }
 
 /// A member's answer to the question whether it stays online.
@@ -112,27 +137,28 @@ impl Core {
         &self,
         call: &Call,
         timeout: Duration,
-    ) -> Result<Answer, String> {
+    ) -> Result<Answer, AskLeaderError> {
         let mut suggested = None;
-        let mut last = "no leader is known".to_owned();
+        let mut last = AskLeaderError::NoLeader;
         for _ in 0..ATTEMPTS_MAX {
             let leader = match self.find_leader(suggested.take()).await {
                 None => return Err(last),
-                Some(Leader::ThisNode) => return Err("this node is the leader".to_owned()),
+                Some(Leader::ThisNode) => return Err(AskLeaderError::ThisNodeLeads),
                 Some(Leader::Other(leader)) => leader,
             };
             match self.ask_leader_at(leader, call, timeout).await {
                 Ok(Answer::NotLeader { leader, maybe_written }) => {
                     suggested = (leader > NodeId(0) && leader != self.node).then_some(leader);
-                    last = "the leader has just changed".to_owned();
+                    last = AskLeaderError::Redirected;
                     if maybe_written && !is_repeatable(call) {
                         return Err(last);
                     }
                 }
-                Ok(Answer::Failed { text, .. }) => return Err(text),
+                Ok(Answer::Failed { text, .. }) => return Err(AskLeaderError::Failed(text)),
                 Ok(answer) => return Ok(answer),
-                Err(NoAnswer { sent, text }) => {
-                    last = text;
+                Err(error) => {
+                    let sent = error.sent;
+                    last = AskLeaderError::NoAnswer(error);
                     if sent && !is_repeatable(call) {
                         return Err(last);
                     }
@@ -167,19 +193,19 @@ impl Core {
                 biased;
                 answered = self.ping(leader, (silence / 2).min(timeout)) => answered,
                 () = self.leader_replaced(leader) => {
-                    return Err(NoAnswer { sent: false, text: REPLACED.to_owned() });
+                    return Err(NoAnswer { sent: false, cause: NoAnswerCause::Replaced });
                 }
             };
             if let Err(error) = answered {
                 self.record_failed_call(leader, &error);
-                return Err(NoAnswer { sent: false, text: error.to_string() });
+                return Err(NoAnswer { sent: false, cause: NoAnswerCause::Call(error) });
             }
         }
         let answered = tokio::select! {
             biased;
             answered = self.ask(leader, call, timeout) => answered,
             () = self.leader_replaced(leader) => {
-                return Err(NoAnswer { sent: true, text: REPLACED.to_owned() });
+                return Err(NoAnswer { sent: true, cause: NoAnswerCause::Replaced });
             }
             () = self.wait_for_silence(leader) => {
                 Err(CallError::TimedOut { node: leader, sent: true })
@@ -187,7 +213,7 @@ impl Core {
         };
         answered.map_err(|error| {
             self.record_failed_call(leader, &error);
-            NoAnswer { sent: !error.certainly_not_sent(), text: error.to_string() }
+            NoAnswer { sent: !error.certainly_not_sent(), cause: NoAnswerCause::Call(error) }
         })
     }
 

@@ -40,6 +40,7 @@ use nexus_domain::Fault;
 use nexus_rt::{Backoff, boxed};
 use tokio::time::Instant;
 
+use crate::calls::read_index::RoundError;
 use crate::core::Core;
 use crate::core::rounds::Round;
 use crate::messages::{Answer, Call};
@@ -180,13 +181,13 @@ impl Core {
             let asked =
                 tokio::time::timeout(self.profile().round_timeout(), self.request_read_index())
                     .await;
-            let round = match asked.unwrap_or_else(|_elapsed| Err("no answer in time".to_owned())) {
+            let round = match asked.unwrap_or(Err(RoundError::TimedOut)) {
                 Ok(index) => {
                     self.freshness.round_confirmed(index, began);
                     Ok(Round { index })
                 }
-                Err(text) => {
-                    tracing::debug!("read index: {text}");
+                Err(error) => {
+                    tracing::debug!("read index: {error}");
                     self.freshness.round_failed(self.profile().quorum_timeout());
                     Err(())
                 }
@@ -198,7 +199,7 @@ impl Core {
         }
     }
 
-    async fn request_read_index(&self) -> Result<u64, String> {
+    async fn request_read_index(&self) -> Result<u64, RoundError> {
         if self.leads() {
             return self.leader_read_index().await;
         }
@@ -206,7 +207,7 @@ impl Core {
         let call = Call::ReadIndex(self.durable_vote());
         let answer = self.ask_leader(&call, self.profile().round_timeout()).await?;
         let Answer::ReadIndex { index } = answer else {
-            return Err("the leader sent an unexpected answer".to_owned());
+            return Err(RoundError::UnexpectedAnswer);
         };
         Ok(index)
     }

@@ -38,9 +38,11 @@ use futures::StreamExt as _;
 use futures::stream::FuturesUnordered;
 use nexus_domain::NodeId;
 use nexus_rt::KnownBug;
+use openraft::errors::{LinearizableReadError, RaftError};
 use openraft::{RaftState, ReadPolicy, ServerState};
 use tokio::sync::oneshot;
 
+use crate::calls::reach::AskLeaderError;
 use crate::core::Core;
 use crate::messages::{Answer, Call, failed};
 use crate::transport::Lane;
@@ -51,6 +53,22 @@ use crate::wire::{WireVote, decode, encode};
 const SLOW_ANSWER: Duration = Duration::from_millis(10);
 /// The time for which only openraft's rounds are used after the votes gave no majority.
 const FALLBACK_DURATION: Duration = Duration::from_secs(1);
+
+/// A round that has not confirmed a read index.
+#[derive(Debug, thiserror::Error)]
+pub(super) enum RoundError {
+    #[error("another member has writes that this node lacks")]
+    Conflict,
+    /// openraft's round has failed on this node.
+    #[error(transparent)]
+    Raft(#[from] Box<RaftError<TypeConfig, LinearizableReadError<TypeConfig>>>),
+    #[error(transparent)]
+    Leader(#[from] AskLeaderError),
+    #[error("the leader sent an unexpected answer")]
+    UnexpectedAnswer,
+    #[error("no answer in time")]
+    TimedOut,
+}
 
 /// The state of a settled leader at one moment.
 #[derive(Debug)]
@@ -92,18 +110,18 @@ impl Core {
     ///
     /// # Errors
     /// Fails if this node does not lead, or no quorum confirms that in time.
-    pub(super) async fn leader_read_index(&self) -> Result<u64, String> {
+    pub(super) async fn leader_read_index(&self) -> Result<u64, RoundError> {
         if KnownBug::ReadWithoutQuorum.is_on() {
             return Ok(self.applied());
         }
         if self.conflicts().blocks_writes() {
-            return Err("another member has writes that this node lacks".to_owned());
+            return Err(RoundError::Conflict);
         }
         if let Some(index) = self.read_index_from_votes().await {
             return Ok(index);
         }
         let linearizer = self.raft().get_read_linearizer(ReadPolicy::ReadIndex).await;
-        let linearizer = linearizer.map_err(|error| error.to_string())?;
+        let linearizer = linearizer.map_err(Box::new)?;
         Ok(linearizer.read_log_id().index())
     }
 

@@ -9,8 +9,10 @@ use std::time::Duration;
 use nexus_rt::boxed;
 use tokio::time::Instant;
 
+use crate::calls::reach::AskLeaderError;
 use crate::cluster::Cluster;
 use crate::core::condition::LeaveStage;
+use crate::membership::signers::SignerError;
 use crate::messages::Call;
 
 /// The interval between checks whether the leader or the voters have changed.
@@ -95,7 +97,8 @@ impl Cluster {
                 let asked = if core.leads() {
                     core.appoint_successor().await
                 } else {
-                    core.ask_leader(&Call::AppointSigner, timeout).await.map(drop)
+                    let answer = core.ask_leader(&Call::AppointSigner, timeout).await;
+                    answer.map(drop).map_err(SignerError::Leader)
                 };
                 if let Err(error) = asked {
                     tracing::debug!("no signer is appointed: {error}");
@@ -134,7 +137,7 @@ impl Cluster {
         &self,
         call: &Call,
         timeout: Duration,
-    ) -> Result<(), String> {
+    ) -> Result<(), AskLeaderError> {
         let until = Instant::now() + timeout / 2;
         loop {
             let told = self.core.ask_leader(call, timeout).await.map(drop);

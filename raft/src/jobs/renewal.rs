@@ -13,13 +13,15 @@ use std::path::PathBuf;
 use std::sync::Arc;
 use std::time::Duration;
 
-use nexus_rt::error_chain;
+use nexus_domain::{Fault, NodeId};
+use nexus_rt::{JobError, error_chain};
 use rustls::pki_types::CertificateDer;
 
 use crate::core::Core;
 use crate::core::credentials::CertificateStatus;
-use crate::identity::{NodeIdentity, has_signed};
-use crate::transport::quic::QuicTransport;
+use crate::identity::{IdentityError, NodeIdentity, has_signed};
+use crate::membership::join::CertifyError;
+use crate::transport::quic::{QuicTransport, StartError};
 
 /// The interval between checks whether the certificate is due for renewal.
 const CHECK_INTERVAL: Duration =
@@ -30,6 +32,31 @@ const AUTHORITY_POLL_INTERVAL: Duration =
     if cfg!(test) { Duration::from_millis(100) } else { Duration::from_secs(5) };
 /// The length of a day; failures are logged once in each.
 const DAY_MILLIS: u64 = 24 * 60 * 60 * 1000;
+
+/// A failure to renew this node's certificate.
+#[derive(Debug, thiserror::Error)]
+enum RenewalError {
+    #[error("the signer uses an authority that this node has yet to learn of")]
+    UnknownAuthority,
+    #[error("the signer named node {node} of {cluster}")]
+    OtherSubject { node: NodeId, cluster: String },
+    #[error("the signer's clock is behind: the new certificate would not expire later")]
+    SignerClockBehind,
+    /// This node's key cannot be copied.
+    #[error(transparent)]
+    Key(IdentityError),
+    /// The new certificate is invalid, or cannot be saved.
+    #[error("{}", error_chain(.0))]
+    Certificate(IdentityError),
+    #[error(transparent)]
+    Certify(#[from] CertifyError),
+    #[error(transparent)]
+    Transport(#[from] StartError),
+    #[error(transparent)]
+    State(#[from] Fault),
+    #[error(transparent)]
+    Job(#[from] JobError),
+}
 
 /// Runs until the node stops.
 pub(crate) async fn run(
@@ -45,7 +72,7 @@ pub(crate) async fn run(
         if is_due || !is_issued_by(&identity, &core.peers.authority()) {
             match core.renew_certificate(&identity, &quic, &data).await {
                 Ok(renewed) => identity = renewed,
-                Err(text) => renewal_error = Some(text),
+                Err(error) => renewal_error = Some(error.to_string()),
             }
         }
         let ends_at = identity.subject().not_after.saturating_mul(1000);
@@ -76,19 +103,17 @@ impl Core {
         old: &NodeIdentity,
         quic: &[QuicTransport],
         data: &std::path::Path,
-    ) -> Result<NodeIdentity, String> {
-        let members = self.state.view(|view| nexus_domain::cluster::members(view));
-        let members = members.map_err(|fault| fault.to_string())?;
+    ) -> Result<NodeIdentity, RenewalError> {
+        let members = self.state.view(|view| nexus_domain::cluster::members(view))?;
         let certificate = self.certificate_for(self.node, &members).await?;
         let authority = self.peers.authority();
         let renewed = renewed_identity(old, CertificateDer::from(certificate), authority)?;
         let folder = data.to_owned();
         let save = move || renewed.save_certificate(&folder).map(|()| renewed);
-        let renewed = self.jobs.blocking("save certificate", save).await;
-        let renewed = renewed.map_err(|error| error.to_string())?;
-        let renewed = renewed.map_err(|error| error_chain(&error))?;
+        let renewed = self.jobs.blocking("save certificate", save).await?;
+        let renewed = renewed.map_err(RenewalError::Certificate)?;
         for quic in quic {
-            quic.renew(&renewed).map_err(|error| error.to_string())?;
+            quic.renew(&renewed)?;
         }
         if let Some(authority) = renewed.chain().get(1) {
             self.credentials.set_certified_by(authority.clone());
@@ -109,25 +134,26 @@ fn renewed_identity(
     old: &NodeIdentity,
     certificate: CertificateDer<'static>,
     authority: CertificateDer<'static>,
-) -> Result<NodeIdentity, String> {
+) -> Result<NodeIdentity, RenewalError> {
     // Invites name the authority in this node's chain, so a wrong one would make them useless.
     if !has_signed(&authority, &certificate) {
-        return Err("the signer uses an authority that this node has yet to learn of".to_owned());
+        return Err(RenewalError::UnknownAuthority);
     }
 
-    let key = old.key().duplicate().map_err(|error| error.to_string())?;
+    let key = old.key().duplicate().map_err(RenewalError::Key)?;
     let is_same = is_issued_by(old, &authority);
     let renewed = NodeIdentity::new(key, vec![certificate, authority]);
-    let renewed = renewed.map_err(|error| error_chain(&error))?;
+    let renewed = renewed.map_err(RenewalError::Certificate)?;
     let before = old.subject();
     let after = renewed.subject();
     if (&before.cluster, before.node) != (&after.cluster, after.node) {
-        return Err(format!("the signer named node {} of {}", after.node, after.cluster));
+        return Err(RenewalError::OtherSubject {
+            node: after.node,
+            cluster: after.cluster.clone(),
+        });
     }
     if is_same && after.not_after <= before.not_after {
-        return Err(
-            "the signer's clock is behind: the new certificate would not expire later".to_owned()
-        );
+        return Err(RenewalError::SignerClockBehind);
     }
     Ok(renewed)
 }
@@ -136,7 +162,6 @@ fn renewed_identity(
 mod tests {
     use super::*;
     use crate::identity::{Authority, NodeKey};
-    use nexus_domain::NodeId;
 
     const NOW: u64 = 1_780_000_000_000;
     const DAY: u64 = 24 * 60 * 60 * 1000;
@@ -154,7 +179,7 @@ mod tests {
         let renewed = renew(issue(NodeId(3), &key, NOW + 200 * DAY)).unwrap();
         assert_eq!(renewed.chain()[1..], old.chain()[1..]);
         assert_eq!(renewed.subject().not_after, old.subject().not_after + 200 * DAY / 1000);
-        let refused = |certificate| renew(certificate).unwrap_err();
+        let refused = |certificate| renew(certificate).unwrap_err().to_string();
         let other = refused(issue(NodeId(4), &key, NOW + DAY));
         assert!(other.contains("node 4"), "{other}");
         let foreign = refused(issue(NodeId(3), &NodeKey::generate().unwrap(), NOW + DAY));

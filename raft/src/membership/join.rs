@@ -37,11 +37,12 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use nexus_domain::command::ClusterCommand;
-use nexus_domain::{Actor, Command, NodeId, Rejection, Reply};
+use nexus_domain::{Actor, Command, Fault, NodeId, Rejection, Reply};
 
 use crate::calls::propose::{ProposeError, Request};
 use crate::core::Core;
-use crate::identity::SecretHash;
+use crate::identity::{AuthorityError, SecretHash};
+use crate::membership::signers::SignerError;
 use crate::messages::{Answer, Call, JoinAnswer, JoinRequest, KnownMember};
 use crate::transport::Lane;
 use crate::wire::{decode, encode};
@@ -50,6 +51,24 @@ use crate::wire::{decode, encode};
 const WRONG_SECRETS_MAX: u32 = 5;
 /// The timeout for forwarding a join to the leader and receiving its answer.
 pub(crate) const FORWARD_TIMEOUT: Duration = Duration::from_secs(12);
+
+/// A failure to get a certificate for a member. A retry may succeed.
+#[derive(Debug, thiserror::Error)]
+pub(crate) enum CertifyError {
+    #[error(
+        "no signer is online: start a machine that holds the cluster's key (asked: {})",
+        asked.join(", ")
+    )]
+    NoSignerOnline { asked: Vec<String> },
+    #[error("node {0} is not a member, as far as this signer knows")]
+    NotAMember(NodeId),
+    #[error(transparent)]
+    Signer(#[from] SignerError),
+    #[error(transparent)]
+    Issue(#[from] AuthorityError),
+    #[error(transparent)]
+    State(#[from] Fault),
+}
 
 impl Core {
     /// Answers a joining machine, as the leader or by asking it.
@@ -60,10 +79,10 @@ impl Core {
         match self.ask_leader(&Call::Admit(request), FORWARD_TIMEOUT).await {
             Ok(Answer::Joined(answer)) => answer,
             Ok(_) => JoinAnswer::Later("the leader sent an unexpected answer".to_owned()),
-            Err(text) if self.leader().is_none() => {
-                JoinAnswer::Later(format!("no leader: {} ({text})", self.outage_reason()))
+            Err(error) if self.leader().is_none() => {
+                JoinAnswer::Later(format!("no leader: {} ({error})", self.outage_reason()))
             }
-            Err(text) => JoinAnswer::Later(text),
+            Err(error) => JoinAnswer::Later(error.to_string()),
         }
     }
 
@@ -141,7 +160,7 @@ impl Core {
         };
         let certificate = match self.certificate_for(node, &rows).await {
             Ok(certificate) => certificate,
-            Err(text) => return JoinAnswer::Later(text),
+            Err(error) => return JoinAnswer::Later(error.to_string()),
         };
         let members = rows
             .into_iter()
@@ -168,16 +187,15 @@ impl Core {
         &self,
         node: NodeId,
         members: &[nexus_domain::cluster::Member],
-    ) -> Result<Vec<u8>, String> {
+    ) -> Result<Vec<u8>, CertifyError> {
         if self.signing_authority().is_ok() {
             return self.certify(node);
         }
-        let signers = self.state.view(|view| nexus_domain::cluster::signers(view));
-        let signers = signers.map_err(|fault| fault.to_string())?.holders;
+        let signers = self.state.view(|view| nexus_domain::cluster::signers(view))?.holders;
         let others = members.iter().filter(|member| member.id != self.node && member.id != node);
         let mut others: Vec<&nexus_domain::cluster::Member> = others.collect();
         others.sort_by_key(|member| !signers.contains(&member.id));
-        let mut tried = Vec::new();
+        let mut asked = Vec::new();
         for member in others {
             let call = encode(&Call::Certify { node });
             let answer =
@@ -187,26 +205,21 @@ impl Core {
             {
                 return Ok(certificate);
             }
-            tried.push(member.name.as_str());
+            asked.push(member.name.clone());
         }
-        Err(format!(
-            "no signer is online: start a machine that holds the cluster's key (asked: {})",
-            tried.join(", ")
-        ))
+        Err(CertifyError::NoSignerOnline { asked })
     }
 
     /// The signer's part: issues a certificate for exactly the (id, key) in the state.
     ///
     /// # Errors
     /// Returns the reason why no certificate can be issued now. A retry may succeed.
-    pub(crate) fn certify(&self, node: NodeId) -> Result<Vec<u8>, String> {
+    pub(crate) fn certify(&self, node: NodeId) -> Result<Vec<u8>, CertifyError> {
         let authority = self.signing_authority()?;
-        let row = self.state.view(|view| nexus_domain::cluster::member(view, node));
-        let row = row
-            .map_err(|fault| fault.to_string())?
-            .ok_or_else(|| format!("node {node} is not a member, as far as this signer knows"))?;
+        let row = self.state.view(|view| nexus_domain::cluster::member(view, node))?;
+        let row = row.ok_or(CertifyError::NotAMember(node))?;
         let cluster = &self.peers.this_node().cluster;
-        let issued = authority.issue(node, cluster, &row.public_key, self.clock.wall_millis());
-        issued.map(|certificate| certificate.to_vec()).map_err(|error| error.to_string())
+        let issued = authority.issue(node, cluster, &row.public_key, self.clock.wall_millis())?;
+        Ok(issued.to_vec())
     }
 }

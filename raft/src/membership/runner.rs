@@ -8,6 +8,7 @@ use nexus_domain::command::ClusterCommand;
 use nexus_domain::{Actor, Command, NodeId};
 use nexus_rt::next_aligned_tick;
 use openraft::async_runtime::WatchReceiver as _;
+use openraft::errors::Fatal;
 use openraft::{ChangeMembers, EmptyNode};
 use tokio::time::Instant;
 
@@ -16,6 +17,7 @@ use crate::calls::propose::Request;
 use crate::calls::reach::Intent;
 use crate::core::Core;
 use crate::planner::plan::{Step, plan};
+use crate::types::{TypeConfig, WriteError};
 
 /// The interval between planner runs while no member changes.
 const CHECK_INTERVAL: Duration = Duration::from_millis(500);
@@ -67,6 +69,19 @@ pub(crate) async fn run(core: Arc<Core>) {
 /// A change of Raft's membership has failed.
 struct Failed;
 
+/// The reason why a step of the planner was not taken.
+#[derive(Debug, thiserror::Error)]
+enum StepError {
+    #[error("one of the new voters is about to stop or sleep")]
+    VoterLeaves,
+    #[error("too few of the new voters have confirmed that they stay online")]
+    TooFewStay,
+    #[error(transparent)]
+    Write(#[from] WriteError),
+    #[error(transparent)]
+    RaftStopped(#[from] Fatal<TypeConfig>),
+}
+
 impl Core {
     /// Plans the next step and takes it, if there is one.
     async fn take_next_step(&self) -> Result<(), Failed> {
@@ -91,9 +106,9 @@ impl Core {
         tracing::info!(?step, "membership: next step");
         match tokio::time::timeout(CHANGE_TIMEOUT, self.take_step(&step)).await {
             Ok(Ok(())) => tracing::info!(?step, "membership: done"),
-            Ok(Err(text)) => {
+            Ok(Err(error)) => {
                 // This is usual while a machine is about to leave.
-                tracing::info!(?step, "membership: postponed: {text}");
+                tracing::info!(?step, "membership: postponed: {error}");
                 return Err(Failed);
             }
             Err(_elapsed) => tracing::warn!(?step, "membership: still under way, replanning"),
@@ -117,7 +132,7 @@ impl Core {
         };
         match tokio::time::timeout(timeout, finishing).await {
             Ok(Ok(())) => {}
-            Ok(Err(text)) => tracing::warn!("membership: the change stays unfinished: {text}"),
+            Ok(Err(error)) => tracing::warn!("membership: the change stays unfinished: {error}"),
             Err(_elapsed) => tracing::warn!("membership: the change was not finished in time"),
         }
     }
@@ -172,32 +187,32 @@ impl Core {
 
     /// Checks that no leaving member is promoted, and that a majority of the new voters stays
     /// online. Without that majority, the change would block all writes.
-    async fn check_voters_stay(&self, voters: &BTreeSet<NodeId>) -> Result<(), String> {
+    async fn check_voters_stay(&self, voters: &BTreeSet<NodeId>) -> Result<(), StepError> {
         let current = self.voters();
         let others = voters.iter().copied().filter(|id| *id != self.node);
         let asking: Vec<_> = others.map(async |id| (id, self.ask_intent(id).await)).collect();
         let intents = futures::future::join_all(asking).await;
 
         if intents.iter().any(|(id, intent)| *intent == Intent::Leaves && !current.contains(id)) {
-            return Err("one of the new voters is about to stop or sleep".to_owned());
+            return Err(StepError::VoterLeaves);
         }
         let staying = intents.iter().filter(|(_, intent)| *intent == Intent::Stays).count();
         if staying + usize::from(voters.contains(&self.node)) <= voters.len() / 2 {
-            return Err("too few of the new voters have confirmed that they stay online".to_owned());
+            return Err(StepError::TooFewStay);
         }
         Ok(())
     }
 
-    async fn take_step(&self, step: &Step) -> Result<(), String> {
+    async fn take_step(&self, step: &Step) -> Result<(), StepError> {
         let raft = self.raft();
         let change = match step {
             Step::HandOver(to) => {
-                let handed = raft.trigger().transfer_leader(*to).await;
-                return handed.map_err(|error| error.to_string());
+                raft.trigger().transfer_leader(*to).await?;
+                return Ok(());
             }
             Step::AddLearner(id) => {
-                let added = raft.add_learner(*id, EmptyNode::new(), false).await;
-                return added.map(drop).map_err(|error| error.to_string());
+                raft.add_learner(*id, EmptyNode::new(), false).await?;
+                return Ok(());
             }
             Step::Finish(voters) | Step::SetVoters(voters) => {
                 if matches!(step, Step::SetVoters(_)) {
@@ -211,6 +226,6 @@ impl Core {
         if let Step::RemoveLearner(id) = step {
             self.transport.disconnect(*id);
         }
-        changed
+        Ok(changed?)
     }
 }

@@ -12,16 +12,18 @@ use std::time::Duration;
 
 use nexus_domain::cluster::{ClusterInfo, Signers};
 use nexus_domain::command::{ClusterCommand, Role};
-use nexus_domain::{Actor, Command, NodeId, Rule};
-use nexus_rt::{error_chain, next_aligned_tick};
+use nexus_domain::{Actor, Command, Fault, NodeId, Rule};
+use nexus_rt::{JobError, error_chain, next_aligned_tick};
 use rustls::pki_types::CertificateDer;
 use tokio::time::timeout_at;
 
-use crate::calls::propose::Request;
+use crate::calls::propose::{ProposeError, Request};
+use crate::calls::reach::AskLeaderError;
 use crate::core::Core;
 use crate::identity::{Authority, AuthorityError};
 use crate::messages::{Answer, AuthorityKey, Call, failed};
 use crate::planner::plan::View;
+use crate::transport::CallError;
 
 /// The number of stationary machines that hold the key.
 const SIGNERS: usize = 3;
@@ -35,6 +37,33 @@ const RETRY_DELAY: Duration = Duration::from_secs(1);
 const KEY_FETCH_TIMEOUT: Duration = Duration::from_secs(3);
 /// The staging folder for a new key, so that a crash leaves either the old key or the new one.
 const NEXT_AUTHORITY_FOLDER: &str = "authority.next";
+
+/// A failure to appoint a signer, or to get, keep or replace the authority's key.
+#[derive(Debug, thiserror::Error)]
+pub(crate) enum SignerError {
+    #[error("this node does not hold the cluster's key")]
+    NoKey,
+    #[error("no known member holds the key")]
+    NoHolder,
+    #[error("node {0} has the key of another authority")]
+    OtherAuthority(NodeId),
+    #[error("node {node}: {text}")]
+    Refused { node: NodeId, text: String },
+    #[error("node {0} gave an unexpected answer")]
+    UnexpectedAnswer(NodeId),
+    #[error("{kind}: {source}")]
+    Propose { kind: &'static str, source: Box<ProposeError> },
+    #[error("{}", error_chain(.0))]
+    Authority(#[from] AuthorityError),
+    #[error(transparent)]
+    Call(CallError),
+    #[error(transparent)]
+    Leader(AskLeaderError),
+    #[error(transparent)]
+    State(#[from] Fault),
+    #[error(transparent)]
+    Job(#[from] JobError),
+}
 
 /// Returns the authority whose key is in a folder, if any.
 ///
@@ -62,8 +91,8 @@ pub(crate) async fn run(core: Arc<Core>, data: PathBuf) {
         members.mark_unchanged();
         let pause = match core.reconcile_signers(&data).await {
             Ok(()) => POLL_INTERVAL,
-            Err(text) => {
-                tracing::debug!("signers: {text}");
+            Err(error) => {
+                tracing::debug!("signers: {error}");
                 RETRY_DELAY
             }
         };
@@ -94,13 +123,13 @@ fn next_signer(view: &View, signers: &Signers) -> Option<NodeId> {
 
 impl Core {
     /// Takes the next step towards having enough signers with the current authority's key.
-    async fn reconcile_signers(&self, data: &Path) -> Result<(), String> {
+    async fn reconcile_signers(&self, data: &Path) -> Result<(), SignerError> {
         let Some((info, signers)) = self.signers()? else { return Ok(()) };
         if !Rule::SignersAreRecorded.holds_at(info.state_version) {
             return Ok(());
         }
         if self.leads() {
-            let view = self.planner_view().map_err(|fault| fault.to_string())?;
+            let view = self.planner_view()?;
             if let Some(node) = next_signer(&view, &signers) {
                 return self.propose_for_signers(ClusterCommand::Appoint { node }).await;
             }
@@ -129,9 +158,9 @@ impl Core {
 
     /// As the leader, appoints a second signer although no machine has been steady for long enough.
     /// The only signer is about to leave the cluster.
-    pub(crate) async fn appoint_successor(&self) -> Result<(), String> {
+    pub(crate) async fn appoint_successor(&self) -> Result<(), SignerError> {
         let Some((_info, signers)) = self.signers()? else { return Ok(()) };
-        let mut view = self.planner_view().map_err(|fault| fault.to_string())?;
+        let mut view = self.planner_view()?;
         view.members.iter_mut().for_each(|member| member.steady = true);
         match next_signer(&view, &signers) {
             Some(node) => self.propose_for_signers(ClusterCommand::Appoint { node }).await,
@@ -140,13 +169,12 @@ impl Core {
     }
 
     /// Returns the cluster and its signers, as the state records them; `None` before it is founded.
-    fn signers(&self) -> Result<Option<(ClusterInfo, Signers)>, String> {
-        let read = self.state.view(|view| {
+    fn signers(&self) -> Result<Option<(ClusterInfo, Signers)>, Fault> {
+        self.state.view(|view| {
             let info = nexus_domain::cluster::info(view)?;
             let signers = nexus_domain::cluster::signers(view)?;
             Ok(info.map(|info| (info, signers)))
-        });
-        read.map_err(|fault| fault.to_string())
+        })
     }
 
     /// Returns this node's authority, if it is the cluster's current one.
@@ -159,20 +187,20 @@ impl Core {
     ///
     /// # Errors
     /// Fails if this node does not hold the current key.
-    pub(super) fn signing_authority(&self) -> Result<Arc<Authority>, String> {
+    pub(super) fn signing_authority(&self) -> Result<Arc<Authority>, SignerError> {
         let own = match self.signers()? {
             Some((info, _signers)) => self.current_authority(&info),
             // A cluster that is being founded.
             None => self.credentials.authority(),
         };
-        own.ok_or_else(|| "this node does not hold the cluster's key".to_owned())
+        own.ok_or(SignerError::NoKey)
     }
 
-    async fn propose_for_signers(&self, command: ClusterCommand) -> Result<(), String> {
+    async fn propose_for_signers(&self, command: ClusterCommand) -> Result<(), SignerError> {
         let command = Command::Cluster(command);
         let kind = command.kind();
         let proposed = self.propose(Request { actor: Actor::Node, id: None, command }).await;
-        proposed.map(drop).map_err(|error| format!("{kind}: {error}"))
+        proposed.map(drop).map_err(|error| SignerError::Propose { kind, source: Box::new(error) })
     }
 
     /// Fetches the current key from a signer.
@@ -180,22 +208,23 @@ impl Core {
         &self,
         info: &ClusterInfo,
         signers: &Signers,
-    ) -> Result<Authority, String> {
-        let mut last_error = "no known member holds the key".to_owned();
+    ) -> Result<Authority, SignerError> {
+        let mut last_error = SignerError::NoHolder;
         for node in signers.holders.iter().copied().filter(|node| *node != self.node) {
             match self.ask(node, &Call::Key, KEY_FETCH_TIMEOUT).await {
                 Ok(Answer::Key(key)) => {
                     let certificate = CertificateDer::from(key.certificate);
-                    let authority = Authority::from_parts(&key.key_pem, certificate);
-                    let authority = authority.map_err(|error| error_chain(&error))?;
+                    let authority = Authority::from_parts(&key.key_pem, certificate)?;
                     if authority.certificate().as_ref() == info.authority {
                         return Ok(authority);
                     }
-                    last_error = format!("node {node} has the key of another authority");
+                    last_error = SignerError::OtherAuthority(node);
                 }
-                Ok(Answer::Failed { text, .. }) => last_error = format!("node {node}: {text}"),
-                Ok(_) => last_error = format!("node {node} gave an unexpected answer"),
-                Err(error) => last_error = error.to_string(),
+                Ok(Answer::Failed { text, .. }) => {
+                    last_error = SignerError::Refused { node, text };
+                }
+                Ok(_) => last_error = SignerError::UnexpectedAnswer(node),
+                Err(error) => last_error = SignerError::Call(error),
             }
         }
         Err(last_error)
@@ -227,7 +256,7 @@ impl Core {
                     certificate: authority.certificate().to_vec(),
                 })
             }
-            Err(text) => failed(text),
+            Err(error) => failed(error),
         }
     }
 
@@ -237,19 +266,18 @@ impl Core {
         info: &ClusterInfo,
         generation: u32,
         data: &Path,
-    ) -> Result<(), String> {
+    ) -> Result<(), SignerError> {
         let present = self.signing_authority()?;
         let now = self.clock.wall_millis();
-        let text = |error: AuthorityError| error_chain(&error);
         // The key must be on disk before any other node learns of it.
         let next = match self.next_authority(data).await? {
             Some(next) => next,
             None => {
-                let next = Authority::generate(&info.cluster, now).map_err(text)?;
+                let next = Authority::generate(&info.cluster, now)?;
                 self.save_authority(next, data.join(NEXT_AUTHORITY_FOLDER)).await?
             }
         };
-        let link = present.certify_successor(&next, now).map_err(text)?;
+        let link = present.certify_successor(&next, now)?;
         let authority = next.certificate().to_vec();
         let link = link.to_vec();
         let replace = ClusterCommand::ReplaceAuthority { generation, authority, link };
@@ -259,32 +287,29 @@ impl Core {
     }
 
     /// Returns the staged next authority, if there is one.
-    async fn next_authority(&self, data: &Path) -> Result<Option<Authority>, String> {
+    async fn next_authority(&self, data: &Path) -> Result<Option<Authority>, SignerError> {
         let folder = data.join(NEXT_AUTHORITY_FOLDER);
         let load = move || {
             let is_there = Authority::is_in(&folder);
             if is_there { Authority::load(&folder).map(Some) } else { Ok(None) }
         };
-        let loaded = self.jobs.blocking("load authority", load).await;
-        let loaded = loaded.map_err(|error| error.to_string())?;
-        loaded.map_err(|error| error_chain(&error))
+        Ok(self.jobs.blocking("load authority", load).await??)
     }
 
     async fn save_authority(
         &self,
         authority: Authority,
         folder: PathBuf,
-    ) -> Result<Authority, String> {
+    ) -> Result<Authority, SignerError> {
         let save = move || -> Result<Authority, AuthorityError> {
             authority.save_in_new(&folder)?;
             Ok(authority)
         };
-        let saved = self.jobs.blocking("save authority", save).await;
-        saved.map_err(|error| error.to_string())?.map_err(|error| error_chain(&error))
+        Ok(self.jobs.blocking("save authority", save).await??)
     }
 
     /// Saves an authority, and signs with it from now on.
-    async fn adopt_authority(&self, authority: Authority, data: &Path) -> Result<(), String> {
+    async fn adopt_authority(&self, authority: Authority, data: &Path) -> Result<(), SignerError> {
         let next = data.join(NEXT_AUTHORITY_FOLDER);
         let authority = self.save_authority(authority, next.clone()).await?;
         let authority = self.save_authority(authority, data.to_owned()).await?;

@@ -323,19 +323,30 @@ fn parse(addresses: &[String]) -> Vec<SocketAddr> {
     addresses.iter().filter_map(|address| address.parse().ok()).collect()
 }
 
+/// The evidence that a peer runs from an old or copied data folder.
+#[derive(Debug, thiserror::Error)]
+enum OldFolder {
+    #[error("its boot number is {boot}, but it reported {before} earlier")]
+    EarlierBoot { boot: u64, before: u64 },
+    #[error("it reported boot {boot} with another nonce earlier")]
+    OtherNonce { boot: u64 },
+    #[error("its log ends before entries that it has acknowledged")]
+    LostEntries,
+}
+
 /// Checks a peer's boot number, nonce and last log id against what was seen of it before.
-fn check_record(seen: &PeerRecord, peer: &Hello) -> Result<(), String> {
+fn check_record(seen: &PeerRecord, peer: &Hello) -> Result<(), OldFolder> {
     let boot = peer.boot;
     let before = seen.boot;
     if boot < before {
-        return Err(format!("its boot number is {boot}, but it reported {before} earlier"));
+        return Err(OldFolder::EarlierBoot { boot, before });
     }
     // A copy may be started any number of times: its nonce for that boot number still differs.
     if peer.nonce_of(before).is_some_and(|nonce| nonce != seen.nonce) {
-        return Err(format!("it reported boot {before} with another nonce earlier"));
+        return Err(OldFolder::OtherNonce { boot: before });
     }
     if peer.last_log < seen.acknowledged {
-        return Err("its log ends before entries that it has acknowledged".to_owned());
+        return Err(OldFolder::LostEntries);
     }
     Ok(())
 }
@@ -410,7 +421,7 @@ impl Directory for PeerDirectory {
         let checks = recorded.iter().chain(std::iter::once(&*seen));
         for known in checks {
             check_record(known, peer)
-                .map_err(|why| self.history.refuse_old_folder(peer.into(), &why))?;
+                .map_err(|why| self.history.refuse_old_folder(peer.into(), &why.to_string()))?;
         }
         let is_new_start = (seen.boot, seen.nonce) != (peer.boot, peer.nonce);
         drop(tables);

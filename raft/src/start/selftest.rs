@@ -22,6 +22,7 @@ use crate::peers::conflicts::Conflicts;
 use crate::peers::freshness::Freshness;
 use crate::peers::raft_view::RaftView;
 use crate::progress::Progress;
+use crate::start::open::OpenError;
 use crate::transport::{CallError, Duplex, Lane, Transport};
 use crate::types::{Vote, log_id};
 use crate::wire::{WireVote, encode};
@@ -74,7 +75,7 @@ impl Transport for Refusing {
 ///
 /// # Errors
 /// Fails if the network reports it as granted.
-pub(crate) async fn pre_vote_can_be_refused() -> Result<(), String> {
+pub(crate) async fn pre_vote_can_be_refused() -> Result<(), OpenError> {
     let clock = Arc::new(SystemClock);
     let progress = Arc::new(Progress::new());
     let freshness = Freshness::new(NodeId(1), 1, clock, progress, RaftView::default());
@@ -95,9 +96,9 @@ pub(crate) async fn pre_vote_can_be_refused() -> Result<(), String> {
     let option = RPCOption::new(Duration::from_secs(1));
     match network.pre_vote(request, option).await {
         Ok(answer) if answer.vote_granted => {
-            Err("self-test: a refused pre-vote came out as granted".to_owned())
+            Err(OpenError::Raft("self-test: a refused pre-vote came out as granted".to_owned()))
         }
         Ok(_) => Ok(()),
-        Err(error) => Err(format!("self-test: pre-vote: {error}")),
+        Err(error) => Err(OpenError::Raft(format!("self-test: pre-vote: {error}"))),
     }
 }
