@@ -64,14 +64,18 @@ impl Machine {
         let path = generation.path();
         let (applied, membership) =
             generation.position().map_err(|error| StoreError::damaged(path, error))?;
+
         let snapshot = snapshots.newest_folder().map(|folder| folder.manifest().index());
         check_log(path, applied.map(|id| id.index), &log, snapshot)?;
         if let Some(id) = applied {
             // An installed snapshot may be ahead of the log.
             log.flusher().record_on_disk(id);
         }
+
+        // A binary that is too old for the state must stop before it applies anything.
         nexus_domain::system::known_version(&*generation)
             .map_err(|fault| StoreError::fault(path, &fault))?;
+
         let machine = Self { state, log, snapshots, progress, copies, clock, membership };
         machine.publish_applied(applied).map_err(|fault| StoreError::fault(path, &fault))?;
         Ok(machine)
@@ -101,11 +105,17 @@ impl Machine {
         else {
             return Ok(());
         };
+
+        // openraft passes on committed entries that may not be on this disk yet. If the state got
+        // ahead of the log, a crash would leave a node that cannot start.
         self.log.flusher().entry_on_disk(last.index).await?;
         #[cfg(test)]
         drop(self.progress.stalled.subscribe().wait_for(|stalled| !stalled).await);
-        // Wait for the second copy before any of the batch becomes visible.
+
+        // Wait for the second copy before any of the batch becomes visible. Holding back only the
+        // answer would not do, because a read or a retry would reveal the entry.
         self.copies.wait(last.index).await;
+
         let mut events = Vec::new();
         let entries = batch.iter().map(|(entry, _)| entry);
         let generation = self.state.current();
@@ -118,6 +128,9 @@ impl Machine {
                 return Err(error);
             }
         };
+
+        // The batch is in the state before anybody hears of it, so a woken caller or listener finds
+        // it there. The position goes first, because an answered write waits for it next.
         metrics::gauge!("nexus_applied_index").set(gauge(last.index));
         self.publish_applied(Some(last)).map_err(|fault| self.fault_error(&fault))?;
         for ((_, responder), outcome) in batch.into_iter().zip(outcomes) {
@@ -141,6 +154,7 @@ pub(crate) fn write_entries<'a>(
     membership: &mut StoredMembership,
     events: &mut Vec<Event>,
 ) -> io::Result<Vec<Outcome>> {
+    // The overlay collects the changes, so each entry sees those of the entries before it.
     let mut overlay = Overlay::new(generation);
     let mut outcomes = Vec::new();
     let mut sums = Vec::new();
@@ -167,6 +181,9 @@ pub(crate) fn write_entries<'a>(
         };
         outcomes.push(outcome);
     }
+
+    // The changes, their digests, the checksums and the position are one atomic write. Otherwise a
+    // crash could leave changes that the log would then apply a second time.
     let Some(last) = last else { return Ok(outcomes) };
     nexus_domain::digest::seal(&mut overlay, last.index)
         .map_err(|fault| fault_error(generation, &fault))?;
@@ -177,7 +194,8 @@ pub(crate) fn write_entries<'a>(
     Ok(outcomes)
 }
 
-/// Puts [`KnownBug::ReusedNodeId`] back: an admission takes the highest member's id plus one.
+/// Gives an admission the highest member's id plus one. Only [`KnownBug::ReusedNodeId`] does that,
+/// to check that the simulator finds a reused id.
 fn reuse_node_id(state: &dyn nexus_domain::Read, entry: &mut nexus_domain::Entry) {
     use nexus_domain::command::{ClusterCommand, Command};
     if matches!(entry.proposal.command, Command::Cluster(ClusterCommand::Admit { .. }))
@@ -205,6 +223,7 @@ fn check_log(
     } else {
         return Ok(());
     };
+
     let shown = |index: Option<u64>| index.map_or("none".to_owned(), |index| index.to_string());
     let [applied, purged, last, snapshot] = [applied, purged, last, snapshot].map(shown);
     let positions =
@@ -253,6 +272,8 @@ impl RaftStateMachine<TypeConfig> for Machine {
         let mut batch: Vec<BatchItem> = Vec::new();
         let mut bytes = 0_usize;
         loop {
+            // Wait for an entry only while the batch is empty. A batch takes the entries that are
+            // ready, so it grows with the load and delays no write.
             let next = if batch.is_empty() {
                 entries.next().await
             } else if let Some(ready) = entries.next().now_or_never() {
@@ -265,6 +286,7 @@ impl RaftStateMachine<TypeConfig> for Machine {
             let Some(item) = next else {
                 return self.apply_batch(batch).await;
             };
+
             let (entry, responder) = item?;
             let index = entry.log_id().index;
             if let EntryPayload::Normal(data) = &entry.payload {
@@ -301,17 +323,22 @@ impl RaftStateMachine<TypeConfig> for Machine {
         meta: &SnapshotMeta,
         snapshot: SnapshotFolder,
     ) -> Result<(), io::Error> {
+        // As for a batch, the log's pending writes reach the disk before the state changes.
         self.log.flusher().all_on_disk().await?;
+
         let state = self.state.clone();
         if let Err(error) = self.snapshots.install(state, meta.clone(), snapshot).await {
             tracing::error!("state: stopped at a snapshot: {error}");
             self.progress.stop_node(&error.to_string());
             return Err(error);
         }
+
         if let Some(id) = meta.last_log_id {
             self.log.flusher().record_on_disk(id);
         }
         self.membership = meta.last_membership.clone();
+
+        // A snapshot brings no events, so every listener has to read the state again.
         self.publish_applied(meta.last_log_id).map_err(|fault| self.fault_error(&fault))?;
         self.progress.publish(Hint::Reset);
         Ok(())

@@ -83,12 +83,14 @@ pub(crate) struct Network {
 type Rpc = RPCError<TypeConfig>;
 
 impl Network {
+    /// Makes a short call. An answer that reports a failure becomes an error.
     async fn call(&self, call: &Call, kind: RPCTypes, timeout: Duration) -> Result<Answer, Rpc> {
         let request = encode(call);
         let answer = self.factory.transport.call(self.target, self.lane, request, timeout).await;
         if let Err(CallError::Refused { code, sent: true, .. }) = &answer {
             self.factory.conflicts.record_refusal(self.target, *code);
         }
+
         let bytes = answer.map_err(|error| self.rpc_error(&error, kind, timeout))?;
         let answer = decode(&bytes).map_err(|error| network_error(format!("answer: {error}")))?;
         if let Answer::Failed { text, .. } = answer {
@@ -97,6 +99,7 @@ impl Network {
         Ok(answer)
     }
 
+    /// Converts a transport error. openraft backs off after `Unreachable`.
     fn rpc_error(&self, error: &CallError, action: RPCTypes, timeout: Duration) -> Rpc {
         match error {
             CallError::Unreachable { .. } | CallError::Refused { sent: false, .. } => {
@@ -141,6 +144,7 @@ impl Network {
         }))
     }
 
+    /// Sends one append request as a short call, and records what its answer says of the follower.
     async fn append_once(
         &self,
         request: &AppendEntriesRequest<TypeConfig>,
@@ -148,6 +152,7 @@ impl Network {
     ) -> Result<AppendResult<TypeConfig>, Rpc> {
         let quorum = self.factory.freshness.report_for(self.target);
         let call = Call::Append(WireAppend::new(request, quorum));
+
         let begun = Instant::now();
         let answer = self.call(&call, RPCTypes::AppendEntries, option.soft_ttl()).await;
         match &answer {
@@ -155,13 +160,16 @@ impl Network {
             Err(RPCError::Timeout(_)) => self.factory.followers.record_heartbeat(self.target, None),
             Err(_) => {}
         }
+
         let answer = answer?;
         self.factory.followers.record_contact(self.target);
-        let Answer::Append(result, moment, wall_millis, portable, conflicts) = answer else {
+        let Answer::Append(result, reading, wall_millis, portable, conflicts) = answer else {
             return Err(unexpected(&answer));
         };
-        if let Some(moment) = moment {
-            self.factory.freshness.record_clock(self.target, moment);
+
+        // Older nodes leave these fields out.
+        if let Some(reading) = reading {
+            self.factory.freshness.record_clock(self.target, reading);
         }
         if let Some(wall_millis) = wall_millis {
             self.factory.clocks.record(self.target, wall_millis);
@@ -170,6 +178,7 @@ impl Network {
         if let Some(portable) = portable {
             self.factory.followers.record_portable(self.target, portable);
         }
+
         result
             .into_result(request)
             .ok_or_else(|| network_error("conflict at the beginning of the log"))
@@ -191,12 +200,14 @@ impl Network {
             return Ok(Box::pin(futures::stream::empty()));
         };
         let input = futures::stream::iter([first]).chain(input);
+
         let opened =
             self.factory.transport.open(self.target, self.lane, KIND_APPEND, OPEN_TIMEOUT).await;
         let duplex = opened.map_err(|error| {
             self.factory.followers.record_unreachable(self.target);
             self.rpc_error(&error, RPCTypes::AppendEntries, OPEN_TIMEOUT)
         })?;
+
         let urgent = self.factory.followers.commit_signal(self.target);
         let stream = AppendStream::new(input, duplex, urgent, self.factory.raft.clone());
         let timeout = Timeout {
@@ -205,6 +216,9 @@ impl Network {
             target: self.target,
             timeout: ANSWER_TIMEOUT,
         };
+
+        // The stream ends after an error, a conflict or a higher vote. openraft then opens another
+        // if it still leads.
         Ok(Box::pin(futures::stream::unfold(Some((stream, timeout)), |state| async move {
             let (mut stream, timeout) = state?;
             let answer = stream.next(&timeout).await?;

@@ -62,6 +62,7 @@ pub(crate) struct Progress {
     pub(crate) members: watch::Sender<()>,
     /// Signals that the leader's next action may have changed.
     pub(crate) duties: watch::Sender<()>,
+    /// The reason why the node must stop, once there is one.
     pub(crate) fatal: watch::Sender<Option<String>>,
     /// True while a test stalls the state machine.
     #[cfg(test)]
@@ -110,12 +111,14 @@ impl Progress {
             }
             Hint::Reset => (true, true),
         };
+
         if members {
             self.members.send_replace(());
         }
         if duties {
             self.duties.send_replace(());
         }
+
         // Having no listeners is not an error.
         if concerns_background_jobs(&hint) {
             drop(self.background_hints.send(hint.clone()));
@@ -123,8 +126,8 @@ impl Progress {
         drop(self.hints.send(hint));
     }
 
-    /// Asks for the node to be stopped because of an error; the first one is kept, with the remedy
-    /// where it is known.
+    /// Asks the application to stop the node. Only the first error is kept, because later ones are
+    /// usually its consequences.
     pub(crate) fn stop_node(&self, error: &str) {
         self.fatal.send_if_modified(|fatal| {
             let first = fatal.is_none();

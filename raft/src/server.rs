@@ -69,9 +69,12 @@ impl Handler for Server {
         let sender = Sender::from(&from.hello);
         let from = from.node;
         Box::pin(async move {
+            // Checked for every call, because a copy of the sender may have started since it
+            // connected.
             core.peers.check_connection(sender)?;
             let call: Call = decode(&request).map_err(|error| malformed(&error))?;
             check_sender(&call, from)?;
+
             let answer = match lane {
                 Lane::Log | Lane::Heartbeat => core.raft_call(sender, call).await,
                 Lane::Snapshot => core.snapshot_call(call).await,
@@ -115,7 +118,8 @@ fn malformed(error: &WireError) -> Refusal {
     Refusal::new(code::MALFORMED, format!("request: {error}"))
 }
 
-/// Refuses a message whose leader or candidate is not the node of the certificate.
+/// Refuses a message whose leader or candidate is not the node of the certificate. openraft
+/// believes any vote, so a member could otherwise pose as the leader.
 fn check_sender(call: &Call, from: NodeId) -> Result<(), Refusal> {
     let claimed = match call {
         Call::Append(append) => append.vote,
@@ -165,15 +169,17 @@ impl Core {
                     Ok(request) => request,
                     Err(error) => return failed(error),
                 };
+
                 match raft.append_entries(request).await {
                     Ok(answer) => {
-                        let shown = (self.freshness.clock_reading(), self.clock.wall_millis());
+                        let reading = self.freshness.clock_reading();
+                        let wall_millis = self.clock.wall_millis();
                         let portable = self.followers.is_portable(self.node);
                         let conflicts = Some(self.conflicts().reported(self.node));
                         Answer::Append(
                             answer.into(),
-                            Some(shown.0),
-                            Some(shown.1),
+                            Some(reading),
+                            Some(wall_millis),
                             Some(portable),
                             conflicts.filter(|all| !all.is_empty()),
                         )
@@ -222,6 +228,8 @@ impl Core {
         if let Some(applied) = applied {
             self.peers.history.check_append(leader, &request, applied)?;
         }
+
+        // Only after the check: a leader with another history must not count as a sign of life.
         self.reach.record_append(leader.node);
         self.reach.pauses().record_leader(request.vote.leader_id, tokio::time::Instant::now());
         if let Some(report) = report {
@@ -245,6 +253,7 @@ impl Core {
                 if let Err(error) = self.snapshot_fits(&manifest, vote) {
                     return failed_permanently(error.to_string());
                 }
+
                 let own = self.snapshots.newest_folder();
                 let id = manifest.id();
                 let begin = move || core.snapshots.receiver().begin(manifest, own.as_ref());
@@ -271,6 +280,7 @@ impl Core {
         if let Some(same) = last.as_ref().filter(|last| last.id == id && last.requested == vote) {
             return Answer::Installed { vote: same.answered };
         }
+
         let answer = self.install(&id, vote.into()).await;
         if let Answer::Installed { vote: answered } = answer {
             *last = Some(Install { id, requested: vote, answered });
@@ -298,6 +308,8 @@ impl Core {
             }
             Err(error) => return failed(error),
         };
+
+        // Checked again, because this node may have committed more entries since the offer.
         if let Err(error) = self.snapshot_fits(folder.manifest(), vote.into()) {
             return failed_permanently(error.to_string());
         }
@@ -320,6 +332,7 @@ impl Core {
         let snapshot = openraft::Snapshot { meta: folder.manifest().meta()?, snapshot: folder };
         let answer = self.raft().install_full_snapshot(vote, snapshot).await;
         let answer = answer.map_err(io::Error::other)?;
+
         // openraft skips a snapshot of entries that it knows to be committed, and answers even if
         // they are not synced yet. The leader would count them as stored.
         self.log.flusher().all_on_disk().await?;
@@ -333,6 +346,7 @@ impl Core {
         if (last.term, last.node) > (vote.term, vote.node) {
             return Err(UnfitSnapshot::NewerThanSender);
         }
+
         let metrics = self.raft().metrics();
         let committed = metrics.borrow_watched().local_committed;
         let contradicts = committed.is_some_and(|committed| {
@@ -344,6 +358,7 @@ impl Core {
         Ok(())
     }
 
+    /// Returns this node's vote if it is above the sender's, which tells the sender to step down.
     fn higher_vote(&self, theirs: WireVote) -> Option<WireVote> {
         let ours = self.raft().metrics().borrow_watched().vote;
         (ours > Vote::from(theirs)).then(|| ours.into())
@@ -410,6 +425,7 @@ impl Core {
                 "join request: does not prove that the sender holds its key".to_owned(),
             );
         }
+
         let invite = &request.invite;
         let name = &request.name;
         tracing::info!(%from, invite, name, "a machine wants to join");
@@ -435,6 +451,7 @@ async fn serve_append(core: &Arc<Core>, leader: Sender, duplex: Duplex) {
     answer_appends(answers, sender, leader.node).await;
 }
 
+/// Returns the stream's next request. `None` ends the stream, also for a request that is refused.
 async fn next_append(
     core: &Core,
     leader: Sender,
@@ -448,6 +465,7 @@ async fn next_append(
             return None;
         }
     };
+
     match accept_append_frame(core, leader, &frame) {
         Ok(request) => Some((request, receiver)),
         Err(error) => {
@@ -470,6 +488,7 @@ fn accept_append_frame(
     core.accept_append(leader, append)
 }
 
+/// Sends Raft's answers to the leader, until either side ends the stream.
 async fn answer_appends<S, E>(answers: S, mut sender: FrameSender, from: NodeId)
 where
     S: futures::Stream<Item = Result<openraft::raft::AppendResult<TypeConfig>, E>>,

@@ -269,6 +269,7 @@ pub(crate) fn unseal<'b, T: Decode<'b, ()>>(bytes: &'b [u8]) -> Result<T, WireEr
     let Some((version, checksum)) = head.split_first() else {
         return Err(WireError::TooShort);
     };
+
     if *version != SEAL_VERSION {
         return Err(WireError::Version(*version));
     }
@@ -278,7 +279,9 @@ pub(crate) fn unseal<'b, T: Decode<'b, ()>>(bytes: &'b [u8]) -> Result<T, WireEr
     minicbor::decode(body).map_err(WireError::Cbor)
 }
 
+/// The first byte of a sealed value.
 const SEAL_VERSION: u8 = 1;
+/// The length of the version byte and the checksum.
 const SEAL_HEAD: usize = 5;
 /// The initial size of a buffer for encoding: a typical entry fits without a reallocation.
 const INITIAL_CAPACITY: usize = 512;

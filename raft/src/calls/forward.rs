@@ -32,7 +32,10 @@ pub(crate) async fn run(core: Arc<Core>) {
     let Some(mut queued) = core.forwards.open_queue() else { return };
     let mut in_flight = FuturesUnordered::new();
     let mut batch = Vec::new();
+
     loop {
+        // While the batches in flight are at their limit, proposals collect in the queue. So the
+        // batches grow with the load, and no timer delays a proposal.
         let has_room = in_flight.len() < IN_FLIGHT_MAX;
         tokio::select! {
             biased;
@@ -55,6 +58,7 @@ impl Core {
         let Some(queue) = queue else {
             return self.forward_singly(leader, bytes, timeout).await;
         };
+
         let (done, answer) = oneshot::channel();
         if queue.send((bytes.clone(), done)).is_err() {
             return unanswered(false);
@@ -79,12 +83,15 @@ impl Core {
 
     /// Sends a batch, and passes each answer to its caller.
     async fn forward_batch(&self, mut batch: Vec<Queued>) {
+        // Callers that have stopped waiting need no entry.
         batch.retain(|(_, done)| !done.is_closed());
         let proposals = batch.iter().map(|(bytes, _)| ByteVec::from(bytes.to_vec())).collect();
         let (answers, sent) = match self.send_batch(proposals).await {
             Ok(answers) => (answers, true),
             Err(sent) => (Vec::new(), sent),
         };
+
+        // The answers are in the order of the proposals.
         let mut answers = answers.iter();
         for (_, done) in batch {
             let answer = answers.next().and_then(|answer| decode::<Answer>(answer).ok());
@@ -99,6 +106,7 @@ impl Core {
         if proposals.is_empty() {
             return Err(false);
         }
+
         let call = Call::ProposeBatch(proposals);
         let asked = pin!(self.ask_leader_at(leader, &call, WRITE_TIMEOUT));
         let sent = match self.unless_suspended(asked).await {
@@ -106,7 +114,9 @@ impl Core {
             Some(Ok(_)) | None => true,
             Some(Err(error)) => error.sent,
         };
-        // The leader may have restarted with an older binary.
+
+        // The leader may have restarted with an older binary, which knows no batches. Proposals go
+        // singly until an answer says otherwise.
         self.forwards.set_batch_leader(None);
         Err(sent)
     }
@@ -116,6 +126,8 @@ impl Core {
         if proposals.len() > BATCH_MAX {
             return failed_permanently(format!("batch: has more than {BATCH_MAX} proposals"));
         }
+
+        // All writes start before any is waited for, so that they can share an append and a sync.
         let mut writes = Vec::with_capacity(proposals.len());
         for bytes in proposals {
             writes.push(self.propose_forwarded(from, bytes));
@@ -125,7 +137,7 @@ impl Core {
     }
 }
 
-/// Returns the answer that stands for a missing one, after which the proposal is retried.
+/// Returns a substitute for a missing answer, which makes the caller retry the proposal.
 fn unanswered(maybe_written: bool) -> Answer {
     Answer::NotLeader { leader: NodeId(0), maybe_written }
 }

@@ -38,6 +38,7 @@ impl Core {
         if !self.leads() {
             return;
         }
+
         self.survey(&mut view, leaver).await;
         let successors = plan::successors(&view, leaver);
         if successors.is_empty() {
@@ -53,6 +54,7 @@ impl Core {
             tracing::info!("membership: no other machine could take the vote");
             return;
         };
+
         let change = ChangeMembers::ReplaceAllVoters([to].into());
         match self.change_membership(change).await {
             Ok(()) => tracing::info!(to = to.0, "membership: the vote was passed on"),
@@ -81,7 +83,7 @@ impl Core {
         }
     }
 
-    /// Replaces the view's knowledge of who is online, which may be ten seconds old.
+    /// Updates which members the view has as online. The recorded states may be ten seconds old.
     async fn survey(&self, view: &mut View, leaver: NodeId) {
         let voters = self.voters();
         if !voters.contains(&leaver) {
@@ -101,8 +103,8 @@ impl Core {
         join_all(asking.collect::<Vec<_>>()).await;
     }
 
-    /// Asks a voter whether it stays online. One that was there a moment ago gets a second chance,
-    /// because its machine may only be busy.
+    /// Asks a voter whether it stays online. A voter that was heard a moment ago is asked twice if
+    /// it does not answer, because its machine may only be busy.
     async fn stays_online(&self, node: NodeId, is_recorded_away: bool) -> bool {
         if node == self.node {
             return !self.condition.is_leaving();

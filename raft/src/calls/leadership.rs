@@ -27,12 +27,14 @@ impl Core {
     /// gives one of them the only vote.
     pub(crate) async fn step_down(&self, timeout: Duration) {
         self.continue_without(self.node, timeout).await;
+
         // A transfer cannot be withdrawn, and is useless while every quorum needs this node.
         if !self.leads() || self.is_sole_voter_of_a_set() {
             return;
         }
+
         let voters = self.voters();
-        // A sole voter has just confirmed that it stays online.
+        // With one voter, that voter is the successor, and has just confirmed that it stays online.
         let confirmed =
             if voters.len() > 1 { self.find_successor(voters, timeout / 4).await } else { None };
         if let Some(to) = confirmed.or_else(|| self.successor()) {

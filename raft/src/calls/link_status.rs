@@ -15,7 +15,8 @@ use crate::messages::status::LinkStatus;
 const SILENCE_MARGIN: Duration = Duration::from_millis(130);
 
 impl Core {
-    /// Returns what this node observes of a member that the log has as online; `None` if nothing.
+    /// Returns the state of the link to a member that the log has as online; `None` if this node
+    /// does not observe that link.
     pub(super) fn link_status(&self, node: NodeId, leader: Option<NodeId>) -> Option<LinkStatus> {
         if node == self.node {
             return None;

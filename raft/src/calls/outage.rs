@@ -15,6 +15,7 @@ const SILENCE: Duration = Duration::from_secs(2);
 impl Core {
     /// Returns why there is no leader with a quorum, and what to do about it.
     pub(crate) fn outage_reason(&self) -> String {
+        // The specific causes come first, because waking other machines would not fix them.
         if self.condition.disk_hangs() {
             return "the disk of this node's data folder is not responding: check the disk, or use \
                     another node"
@@ -26,6 +27,7 @@ impl Core {
         if let Some(refusal) = self.reach.refusal() {
             return format!("another member refuses this node: {}", refusal.text);
         }
+
         let members = self.state.view(|view| cluster::members(view)).unwrap_or_default();
         let moved_on = self.conflicts().moved_on();
         if let Some(member) = members.iter().find(|member| moved_on.contains(&member.id)) {
@@ -35,6 +37,7 @@ impl Core {
                 rejoin_instructions(&member.name)
             );
         }
+
         let voters = self.voters();
         let others: Vec<String> = self
             .missing_voters()
@@ -44,6 +47,7 @@ impl Core {
                 name.map_or_else(|| format!("node {id}"), |member| member.name.clone())
             })
             .collect();
+
         if voters == [self.node] {
             return "this node has not become leader yet; try again in a moment".to_owned();
         }
@@ -110,6 +114,7 @@ impl Status {
                     self.name_of(kept)
                 );
             }
+
             let member = self.name_of(conflict.member);
             let other = self.name_of(conflict.other);
             let is_member = |id| self.members.iter().any(|member| member.id == id);
@@ -122,6 +127,7 @@ impl Status {
                      the machine whose data you want to keep"
                 );
             }
+
             if conflict.is_fork {
                 return format!(
                     "{member} and {other} have different histories, because a data folder was \
@@ -136,6 +142,7 @@ impl Status {
                  refused folder is the one that cannot write"
             )
         };
+
         let mut seen = BTreeSet::new();
         let is_new = |it: &&Conflict| seen.insert((it.member, it.is_fork.then_some(it.other)));
         self.conflicts.iter().filter(is_new).map(describe).collect()

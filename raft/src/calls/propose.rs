@@ -149,28 +149,27 @@ fn after_restart(request: &str) -> String {
     }
 }
 
-/// The result of a Raft write.
+/// The result of writing an entry through openraft.
 type Written = Result<ClientWriteResponse<TypeConfig>, WriteError>;
 
 /// The result of one attempt with one leader.
 enum Attempt {
-    Applied {
-        index: u64,
-        outcome: Result<Reply, Rejection>,
-    },
+    /// The entry was applied on the leader, where the state machine may have rejected it.
+    Applied { index: u64, outcome: Result<Reply, Rejection> },
     /// The write was not proposed. Holds the leader, if the target knows it.
     NotLeader(Option<NodeId>),
-    /// Possibly written; retry when something has changed.
+    /// The entry may be in the log. Only a retry with the same request id can tell.
     MaybeWritten,
     /// Not written, because the leader does not allow it into the log now.
     Declined(Rejection),
+    /// Not written, because the proposal is malformed or not allowed. A retry would not help.
     Refused(String),
     /// This node's Raft has stopped, perhaps after the write.
     Fatal(String),
 }
 
 impl Core {
-    /// Proposes and waits until it is applied here.
+    /// Proposes a command, and waits until it is applied on this node.
     ///
     /// # Errors
     /// See [`ProposeError`]. Only `Unknown`, `Abandoned` and `DiskFull` leave the outcome open.
@@ -187,11 +186,15 @@ impl Core {
         request: Request,
         last_tick: u64,
     ) -> Result<Committed, ProposeError> {
+        // Just before a sleep, a caller's answer might not get out. The node's own writes are still
+        // needed, to hand over its duties.
         let is_own = request.actor == Actor::Node;
         if self.condition.is_stopping() || (!is_own && self.condition.is_about_to_sleep()) {
             return Err(ProposeError::Stopping);
         }
         self.wait_for_version(request.command.needs()).await?;
+
+        // The permits and the open id are held until this call returns, or its caller drops it.
         let busy = |_full| ProposeError::Busy { retry_after: BUSY_RETRY };
         let _slot = self.requests.reserve_slot().map_err(busy)?;
         let mut open = OpenRequest::new(&self.requests);
@@ -203,6 +206,8 @@ impl Core {
                 RequestId::Node { node: self.node, boot: this_node.boot, counter: open.counter() }
             }
         };
+
+        // `answered` lets the state forget the results of this node's earlier requests.
         let proposal = Proposal {
             version: request.command.needs(),
             request: id.clone(),
@@ -212,35 +217,46 @@ impl Core {
             command: request.command,
         };
         assert!(proposal.version <= SUPPORTED);
+
+        // An entry that `apply` cannot decode would stop every node. Decoding checks the size
+        // limits, so it is tried here first.
         let bytes: Bytes = codec::encode_proposal(&proposal).into();
         if let Err(error) = codec::decode_proposal(&bytes) {
             return Err(ProposeError::TooLarge { text: error.to_string() });
         }
         let _bytes = self.requests.reserve_bytes(bytes.len()).map_err(busy)?;
+
         let begun = Instant::now();
         metrics::counter!("nexus_proposals_total").increment(1);
         let result = {
             let driven = pin!(self.drive(&bytes, &proposal, begun));
             match &id {
                 RequestId::Client(_) => self.unless_suspended(driven).await,
-                // The log refuses a node's id that it has forgotten.
+                // This needs no guard against a suspend: the state refuses a node's id that it has
+                // forgotten, whereas it takes a forgotten client id for a new one.
                 RequestId::Node { .. } => Some(driven.await),
             }
         };
         let abandoned = || ProposeError::Abandoned { request: format_request_id(&id) };
         let result = result.unwrap_or_else(|| Err(abandoned()));
         metrics::histogram!("nexus_commit_seconds").record(begun.elapsed());
-        // The id stays open for a while even after a retry, since that answer may be lost too.
+
+        // The caller may retry with this id, so the state must keep its result. A retry does not
+        // close the id, since the retry's answer may be lost too.
         if matches!(result, Err(ProposeError::Unknown { .. })) {
             open.park();
         }
         let (index, outcome) = result?;
+
         // A commit proves a quorum: reads need no longer assume that there is none.
         self.freshness.clear_failures();
         let reply = outcome.map_err(ProposeError::Rejected)?;
+
+        // Wait until the caller can see its write in the local state. The write has succeeded even
+        // if that times out. With a hanging disk the wait is pointless, because an entry is applied
+        // only after it is on this disk.
         let hangs = self.condition.disk_hangs();
         let left = WRITE_TIMEOUT.saturating_sub(begun.elapsed());
-        // An entry that is not on this disk is not applied here.
         let applied_here = !hangs && self.wait_applied(index, left).await;
         Ok(Committed { reply, index, applied_here, request: id })
     }
@@ -252,14 +268,18 @@ impl Core {
         if needs <= FIRST_VERSION.max(self.requests.known_state_version()) {
             return Ok(());
         }
+
         let mut applied = self.progress.applied.subscribe();
         let begun = Instant::now();
         loop {
+            // Before the state is read, so that an upgrade in between ends the wait below.
             applied.mark_unchanged();
             let probe = |view: &View<'_>| {
                 let has = system::state_version(view)?;
                 let own = cluster::member(view, self.node)?.map_or(0, |member| member.supports);
                 let all = system::supported_by_all(view, clock::clock(view)?.tick)?;
+                // The upgrade comes once all members support the version. If this node's own
+                // support is not recorded yet, its start is still on the way to the log.
                 Ok((has, own < needs || all >= needs))
             };
             let (has, is_coming) =
@@ -268,6 +288,7 @@ impl Core {
                 self.requests.record_state_version(has);
                 return Ok(());
             }
+
             let left = VERSION_WAIT.saturating_sub(begun.elapsed());
             if !is_coming || left.is_zero() {
                 return Err(ProposeError::Rejected(Rejection::VersionTooNew { needs, has }));
@@ -282,25 +303,28 @@ impl Core {
         let RequestId::Node { node, boot, counter } = id else {
             return Ok(RequestId::Client(text));
         };
+
         let ours = node == self.node && boot == self.peers.this_node().boot;
         if ours && self.requests.is_parked(counter) {
             return Ok(id);
         }
+
         // Treating it as a new id could apply the command twice.
         let rule = expired_id_message(&text, node, self.node);
         Err(ProposeError::Rejected(Rejection::Invalid { field: "requestId".to_owned(), rule }))
     }
 
-    /// Tries leaders until one answers or the time is up.
+    /// Tries leaders until one answers or the time is up. Returns the log index and the outcome.
     async fn drive(
         &self,
         bytes: &Bytes,
         proposal: &Proposal,
         begun: Instant,
     ) -> Result<(u64, Result<Reply, Rejection>), ProposeError> {
+        // Once true, this stays true: no later failure proves that nothing was written.
         let mut maybe_written = false;
         let mut backoff = Backoff::new(Duration::from_millis(10), Duration::from_millis(250));
-        let mut moment = Backoff::new(Duration::from_millis(1), Duration::from_millis(50));
+        let mut own_backoff = Backoff::new(Duration::from_millis(1), Duration::from_millis(50));
         let mut suggested: Option<NodeId> = None;
         loop {
             let timeout =
@@ -309,19 +333,23 @@ impl Core {
             if left.is_zero() {
                 return Err(self.give_up(maybe_written, proposal));
             }
+
+            // Read before the attempt, so that a change of leader during it ends the pauses below.
             let known = self.leader();
             let Some(leader) = self.find_leader(suggested.take()).await else {
                 self.leader_change(known, backoff.next().min(left)).await;
                 continue;
             };
-            let whole = WRITE_TIMEOUT.saturating_sub(begun.elapsed());
+
+            // An attempt may write the entry, so it gets the longer timeout.
+            let attempt_timeout = WRITE_TIMEOUT.saturating_sub(begun.elapsed());
             let renames = maybe_written && KnownBug::RetryWithNewId.is_on();
             let bytes = if renames { &under_new_id(proposal) } else { bytes };
-            match self.try_leader(leader, bytes, proposal, whole).await {
+            match self.try_leader(leader, bytes, proposal, attempt_timeout).await {
                 Attempt::Applied { index, outcome } => return Ok((index, outcome)),
                 // This node has just won the election, and accepts writes shortly.
                 Attempt::NotLeader(_) if self.leads() => {
-                    tokio::time::sleep(moment.next().min(left)).await;
+                    tokio::time::sleep(own_backoff.next().min(left)).await;
                 }
                 Attempt::NotLeader(other) => {
                     suggested = other.filter(|other| *other != leader.id(self.node));
@@ -350,6 +378,7 @@ impl Core {
         }
     }
 
+    /// Returns the error for a write whose time is up.
     fn give_up(&self, maybe_written: bool, proposal: &Proposal) -> ProposeError {
         if maybe_written {
             let hangs = self.condition.disk_hangs();
@@ -363,6 +392,7 @@ impl Core {
         ProposeError::NoQuorum { missing: self.outage_reason(), retry_after: NO_QUORUM_RETRY }
     }
 
+    /// Makes one attempt: writes the proposal if this node leads, and otherwise forwards it.
     async fn try_leader(
         &self,
         leader: Leader,
@@ -399,6 +429,9 @@ impl Core {
         if from != self.node && proposal.command.origin() == Origin::Leader {
             return Attempt::Refused("command: only the leader itself may propose it".to_owned());
         }
+
+        // After a start or a sleep, this node's folder may be an outdated copy. An entry would then
+        // fork the log, so the members are asked first.
         if self.leads() {
             self.conflicts().checked().await;
         }
@@ -406,19 +439,25 @@ impl Core {
         if proposal.command.removed_member().is_none() && self.conflicts().blocks_writes() {
             return Attempt::NotLeader(self.leader().filter(|leader| *leader != self.node));
         }
+
+        // The time is part of the entry, so that every node applies it with the same time.
         let (tick, at) = self.stamp();
         let stamp = Stamp { tick, at, node: from };
         let data = match codec::stamp_proposal(&stamp, bytes) {
             Ok(entry) => LogData(entry.into()),
             Err(error) => return Attempt::Refused(error.to_string()),
         };
+
         if let Some(node) = proposal.command.removed_member() {
             let is_lost =
                 matches!(proposal.command, Command::Cluster(ClusterCommand::RemoveLost { .. }));
             return self.write_removal(Removal { node, by: from, is_lost }, data).await;
         }
+
+        // `client_write` returns once the entry is committed, and applied on this node.
         let attempt = attempt_from_write(self.raft().client_write(data).await);
-        // The member that was to keep the second copy may have refused it.
+        // If a conflict was found meanwhile, the member that was to keep the second copy may have
+        // refused the entry. The write must not be acknowledged then.
         if self.conflicts().blocks_writes() { Attempt::MaybeWritten } else { attempt }
     }
 
@@ -430,6 +469,7 @@ impl Core {
             Err(_) if !self.leads() => return Attempt::NotLeader(self.leader()),
             Err(rejection) => return Attempt::Declined(rejection),
         };
+
         let raft = self.raft().clone();
         let (done, tried) = oneshot::channel();
         // A job, because the caller may give up, and the next removal must still wait for this one.
@@ -446,6 +486,7 @@ impl Core {
         let now = self.clock.boot_millis();
         let applied = *self.progress.applied.borrow();
         let term = self.raft().server_metrics().borrow_watched().vote.leader_id.term;
+
         let tick = self.ticks.tick_at(now, term, &applied);
         let elapsed = tick.saturating_sub(applied.clock.tick);
         clock::stamp(applied.clock, elapsed, self.clock.wall_millis())
@@ -457,6 +498,7 @@ impl Core {
             Ok(proposal) => proposal,
             Err(error) => return failed_permanently(error.to_string()),
         };
+
         match self.write_as_leader(from, &proposal, bytes).await {
             Attempt::Applied { index, outcome } => {
                 // The forwarding node answers its caller only after it learns of the commit.
@@ -477,12 +519,14 @@ impl Core {
     }
 }
 
-/// Puts [`KnownBug::RetryWithNewId`] back.
+/// Encodes a proposal under another request id. Only [`KnownBug::RetryWithNewId`] does that, to
+/// check that the simulator finds a write that is applied twice.
 fn under_new_id(proposal: &Proposal) -> Bytes {
     let request = RequestId::Client(format!("retry-{}", format_request_id(&proposal.request)));
     codec::encode_proposal(&Proposal { request, ..proposal.clone() }).into()
 }
 
+/// Converts the result of a write on this node.
 fn attempt_from_write(written: Written) -> Attempt {
     match written {
         Ok(written) => match written.data {
@@ -506,6 +550,7 @@ fn stopped_error(why: &str, proposal: &Proposal) -> ProposeError {
     ProposeError::Unknown { request, missing: Some(missing) }
 }
 
+/// Converts the leader's answer to a forwarded proposal. In doubt, the entry may have been written.
 #[expect(
     clippy::wildcard_enum_match_arm,
     reason = "each call expects one kind of answer; any other is a protocol error"

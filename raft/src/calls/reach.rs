@@ -88,8 +88,10 @@ impl Core {
             let cause = "it is the local node".to_owned();
             return Err(CallError::Unreachable { node, cause });
         }
+
         let answered = self.transport.call(node, Lane::Rpc, encode(call), timeout).await;
         match &answered {
+            // A member that answers has accepted this node, so earlier refusals are over.
             Ok(_) => {
                 self.reach.answered(node);
                 self.reach.clear_refusal();
@@ -110,6 +112,7 @@ impl Core {
             }
             Err(_) => {}
         }
+
         answered.map(|bytes| {
             decode(&bytes).unwrap_or_else(|error| {
                 failed(format!("the answer of node {node} cannot be read: {error}"))
@@ -117,13 +120,14 @@ impl Core {
         })
     }
 
-    /// Records that a member has continued alone. Only a machine that this one trusts can stop its
-    /// writes in that way.
+    /// Records that a member has founded another cluster. That blocks this node's writes only if
+    /// this machine trusts the member.
     fn record_moved_on(&self, node: NodeId) {
         if self.conflicts().moved_on().contains(&node) {
             return;
         }
         tracing::warn!(node = node.0, "a member has founded another cluster");
+
         let trusts = self.state.view(|view| nexus_domain::consent::trusts(view, self.node, node));
         let finding = if trusts.unwrap_or(true) { Finding::Recovered } else { Finding::Separated };
         self.conflicts().record(node, finding);
@@ -146,6 +150,7 @@ impl Core {
                 Some(Leader::ThisNode) => return Err(AskLeaderError::ThisNodeLeads),
                 Some(Leader::Other(leader)) => leader,
             };
+
             match self.ask_leader_at(leader, call, timeout).await {
                 Ok(Answer::NotLeader { leader, maybe_written }) => {
                     suggested = (leader > NodeId(0) && leader != self.node).then_some(leader);
@@ -179,16 +184,16 @@ impl Core {
         timeout: Duration,
     ) -> Result<Answer, NoAnswer> {
         let silence = self.profile().silence_timeout;
-        // A node without a recent sign of life is pinged first: a call that cannot arrive is then
-        // certainly not sent.
-        let sign = if is_repeatable(call) {
+        // A leader without a recent sign of life is pinged first. If the ping fails, the call was
+        // certainly not sent, and a write can report that nothing was written.
+        let is_alive = if is_repeatable(call) {
             self.reach.seen_within(leader, silence)
         } else {
             // For a call that must not be repeated, only an answer counts: incoming heartbeats do
             // not prove that this node can reach the leader.
             self.reach.has_answered(leader, silence)
         };
-        if !sign {
+        if !is_alive {
             let answered = tokio::select! {
                 biased;
                 answered = self.ping(leader, (silence / 2).min(timeout)) => answered,
@@ -201,6 +206,8 @@ impl Core {
                 return Err(NoAnswer { sent: false, cause: NoAnswerCause::Call(error) });
             }
         }
+
+        // From here on, the call may have been handled even if no answer arrives.
         let answered = tokio::select! {
             biased;
             answered = self.ask(leader, call, timeout) => answered,
@@ -228,6 +235,8 @@ impl Core {
             if left.is_zero() {
                 return Err(CallError::TimedOut { node, sent: false });
             }
+
+            // If another caller's ping is in flight, its answer shows up in `last_answer`.
             if let Some(_pinging) = self.reach.begin_ping(node) {
                 return self.ask(node, &Call::Ping, left).await.map(drop);
             }
@@ -282,6 +291,8 @@ impl Core {
             if left.is_zero() {
                 return;
             }
+
+            // Half of the time has passed in silence. A ping tells a slow call from a dead member.
             if left <= timeout / 2
                 && let Some(_pinging) = self.reach.begin_ping(node)
                 && self.ask(node, &Call::Ping, left).await.is_ok()
@@ -323,11 +334,14 @@ impl Core {
             // Raft still names a leader that has died: others may know a newer one.
             Some(_) | None => {}
         }
+
+        // Ask the other members, unless Raft learns of a leader first.
         let found = tokio::select! {
             biased;
             found = self.shared_search() => found,
             () = self.leader_change(self.leader(), self.profile().silence_timeout) => None,
         };
+
         // Without better information, try the lost leader again. This node may also lead by now.
         let leader =
             found.or_else(|| suggested.or_else(|| self.leader()).map(|it| self.leader_at(it)));
@@ -384,6 +398,8 @@ impl Core {
         let (mut chosen, mut others): (Vec<NodeId>, Vec<NodeId>) =
             self.peers.others().into_iter().partition(|node| voters.contains(node));
         chosen.truncate(ASKED_MAX);
+
+        // The other places go to members without a vote, to different ones in each search.
         let turn = self.reach.next_turn(ASKED_MAX);
         let begin = turn.checked_rem(others.len()).unwrap_or(0);
         others.rotate_left(begin);
@@ -391,7 +407,8 @@ impl Core {
         chosen
     }
 
-    /// Answers a ping.
+    /// Answers a ping. A leaving node answers with a failure, which [`Self::ask_intent`] reads as
+    /// [`Intent::Leaves`].
     pub(crate) fn answer_ping(&self) -> Answer {
         if self.condition.is_leaving() {
             return failed("this node is about to stop or to sleep");

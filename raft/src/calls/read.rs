@@ -88,7 +88,8 @@ impl Core {
         query: impl FnOnce(&View<'_>) -> Result<T, Fault> + Send,
     ) -> Result<Fresh<T>, ReadError> {
         let confirmed = self.confirm().await;
-        // Computed before the view is opened, because it holds only for later views.
+        // The staleness is computed first. In the other order, entries applied in between would
+        // make the answer look more complete than it is.
         let stale = (!confirmed).then(|| self.staleness());
         let (value, applied) = self.state.query(|view| Ok((query(view)?, view.applied()?)))?;
         Ok(Fresh { value, applied, stale })
@@ -105,11 +106,14 @@ impl Core {
             self.probe_leader();
             return false;
         }
+
+        // A failed round is retried, because an election may be under way.
         let mut pause = Backoff::new(ROUND_RETRY_DELAYS.0, ROUND_RETRY_DELAYS.1);
         while begun.elapsed() < quorum_timeout {
             let leader = self.leader();
             let left = quorum_timeout.saturating_sub(begun.elapsed());
             match tokio::time::timeout(left, self.join_round()).await {
+                // The leader has committed the index, but this node may not have applied it yet.
                 Ok(Ok(round)) => {
                     let left = quorum_timeout.saturating_sub(begun.elapsed());
                     return self.wait_applied(round.index, left).await;
@@ -145,6 +149,7 @@ impl Core {
         }
     }
 
+    /// Describes how old the local state may be.
     fn staleness(&self) -> Stale {
         let as_of = self.freshness.as_of();
         let note = match as_of {
@@ -165,6 +170,7 @@ impl Core {
         self: &std::sync::Arc<Self>,
     ) -> impl Future<Output = Result<Round, ()>> + use<> {
         let (wait, is_first) = self.rounds.join();
+        // The rounds run in a job, so that they continue if the read that started them is dropped.
         if is_first {
             let core = self.clone();
             self.jobs.spawn("read index", async move { core.run_rounds().await });
@@ -177,10 +183,13 @@ impl Core {
     async fn run_rounds(&self) {
         let _guard = self.rounds.panic_guard();
         while let Some(waiting) = self.rounds.begin() {
+            // The round proves completeness only up to its start, so the time is taken before the
+            // request.
             let began = self.clock.boot_millis();
             let asked =
                 tokio::time::timeout(self.profile().round_timeout(), self.request_read_index())
                     .await;
+
             let round = match asked.unwrap_or(Err(RoundError::TimedOut)) {
                 Ok(index) => {
                     self.freshness.round_confirmed(index, began);
@@ -192,6 +201,7 @@ impl Core {
                     Err(())
                 }
             };
+
             for waiter in waiting {
                 // The receiver may have stopped waiting.
                 let _gone = waiter.send(round);
@@ -199,10 +209,12 @@ impl Core {
         }
     }
 
+    /// Runs one round: confirms this node's own leadership, or asks the leader.
     async fn request_read_index(&self) -> Result<u64, RoundError> {
         if self.leads() {
             return self.leader_read_index().await;
         }
+
         // The vote counts for this round because it is read after the round began.
         let call = Call::ReadIndex(self.durable_vote());
         let answer = self.ask_leader(&call, self.profile().round_timeout()).await?;

@@ -85,6 +85,7 @@ impl Settled {
         let commit = *state.local_committed()?;
         let membership = state.membership_state.effective();
         let [voters] = membership.get_joint_config().as_slice() else { return None };
+
         let is_settled = state.server_state == ServerState::Leader
             && leader.node_id == node
             && commit.leader_id == leader
@@ -117,6 +118,8 @@ impl Core {
         if self.conflicts().blocks_writes() {
             return Err(RoundError::Conflict);
         }
+
+        // The durable votes are the cheap proof. openraft's round covers every other case.
         if let Some(index) = self.read_index_from_votes().await {
             return Ok(index);
         }
@@ -134,6 +137,7 @@ impl Core {
         if !self.leads() || self.conflicts().blocks_writes() {
             return failed("this node is not the leader");
         }
+
         let index = match self.read_index_from_vote(from, vote).await {
             Some(index) => index,
             // Joins this node's own rounds, so that many members cost only one confirmation.
@@ -142,6 +146,9 @@ impl Core {
                 Err(()) => return failed("no quorum has confirmed this leader"),
             },
         };
+
+        // The member's read waits until the index is applied there, so the member must learn of the
+        // commit without delay.
         self.followers.send_commit_now(from);
         Answer::ReadIndex { index }
     }
@@ -190,10 +197,13 @@ impl Core {
 
     /// Returns other voters that make a majority for this leader, or `None` if there are too few.
     async fn collect_votes(&self, settled: &Settled) -> Option<Vec<NodeId>> {
+        // Only as many voters as needed are asked at first. The spare ones are all asked as soon as
+        // one of those fails, or is slow.
         let needed = settled.votes_needed();
         let mut voters = settled.other_voters.clone();
         self.rounds.sort_preferred_first(&mut voters);
         let mut spare = voters.split_off(needed);
+
         let mut asking = FuturesUnordered::new();
         let mut confirmed = Vec::new();
         let mut slow = pin!(tokio::time::sleep(SLOW_ANSWER));

@@ -66,6 +66,7 @@ enum Obstacle {
 }
 
 impl RemovalInput {
+    /// Returns the condition that blocks the removal of `node`, if any.
     fn obstacle(&self, node: NodeId) -> Option<Obstacle> {
         let votes = self.voters.iter().any(|set| set.contains(&node));
         let is_only_voter = self.voters == [BTreeSet::from([node])] && self.recorded == [node];
@@ -81,6 +82,7 @@ impl RemovalInput {
         self.voters.iter().find_map(|set| self.obstacle_in(set, node))
     }
 
+    /// Checks that the voters of one set who stay and answer are a majority of the whole set.
     fn obstacle_in(&self, set: &BTreeSet<NodeId>, node: NodeId) -> Option<Obstacle> {
         let majority = set.len() / 2 + 1;
         let staying = set.intersection(&self.members).copied().filter(|id| *id != node);
@@ -113,6 +115,7 @@ impl Core {
             self.give_up_vote().await;
         }
 
+        // Only answers to heartbeats that are sent from now on count, so one is sent at once.
         let begun = TokioInstant::now();
         let deadline = Instant::now() + REMOVAL_TIMEOUT;
         if let Err(error) = self.raft().trigger().heartbeat().await {
@@ -121,11 +124,13 @@ impl Core {
         loop {
             let guard = tokio::time::timeout_at(deadline, self.membership.lock_owned());
             let Ok(guard) = guard.await else { return Err(unsettled(node)) };
+
             // Under the same lock, or the planner would give the member its vote back.
             if may_take_vote && node != self.node {
                 let taking = self.continue_without_locked(node, REMOVAL_TIMEOUT);
                 tokio::time::timeout_at(deadline, taking).await.ok();
             }
+
             let is_online = || is_lost.then(|| self.refuse_if_online(node, begun))?;
             match self.obstacle(node, begun).or_else(is_online) {
                 None => return Ok(guard),
@@ -134,6 +139,7 @@ impl Core {
                 }
                 Some(_) => {}
             }
+
             // The planner needs the lock to finish the earlier change.
             drop(guard);
             tokio::time::sleep(POLL_INTERVAL).await;
@@ -159,7 +165,8 @@ impl Core {
         !is_lost && is_online && is_allowed.unwrap_or(false) && self.leads_quorum()
     }
 
-    /// Passes the only vote on, if the others need this leader's. Its successor then removes it.
+    /// Prepares this leader's own removal: if the others need its vote, gives one of them the only
+    /// vote, and steps down. The successor then writes the removal.
     async fn give_up_vote(&self) {
         self.condition.begin_leaving(LeaveStage::HandingOver);
         self.continue_without(self.node, REMOVAL_TIMEOUT).await;
@@ -170,7 +177,8 @@ impl Core {
         }
     }
 
-    /// Refuses to call a member lost while it answers, unless most machines have denied it.
+    /// Returns a rejection if a supposedly lost member still answers, unless most machines have
+    /// denied it access.
     fn refuse_if_online(&self, node: NodeId, begun: TokioInstant) -> Option<Rejection> {
         if self.silence_of(node).unwrap_or_else(|| begun.elapsed()) >= LOST_SILENCE {
             return None;
@@ -196,11 +204,13 @@ impl Core {
         })
     }
 
+    /// Returns the rejection of a removal that could cost the quorum now.
     fn obstacle(&self, node: NodeId, begun: TokioInstant) -> Option<Rejection> {
         // Until its own first entry is applied, a leader may not know about the latest removal.
         if !self.leads() || !self.first_entry_applied() {
             return Some(unsettled(node));
         }
+
         let known = self.state.view(|view| {
             Ok((nexus_domain::cluster::members(view)?, nexus_domain::cluster::voters(view)?))
         });
@@ -208,6 +218,7 @@ impl Core {
             Ok(known) => known,
             Err(fault) => return Some(Rejection::Impossible { what: fault.to_string() }),
         };
+
         let metrics = self.raft().server_metrics();
         let voters =
             metrics.borrow_watched().membership_config.membership().get_joint_config().clone();
@@ -217,6 +228,7 @@ impl Core {
             members: members.iter().map(|member| member.id).collect(),
             answering: self.answering_since(begun),
         };
+
         Some(match situation.obstacle(node)? {
             Obstacle::Unsettled => unsettled(node),
             Obstacle::Silent(silent) => {

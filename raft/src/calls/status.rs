@@ -23,6 +23,7 @@ impl Core {
         if let Some(status) = self.leader_status() {
             return status;
         }
+
         // The quorum has been lost for longer than the bound: answer now, and probe in the
         // background.
         if self.quorum_lost() {
@@ -35,7 +36,9 @@ impl Core {
                 return Status { node: self.node, ..self.mark_self_up(status) };
             }
         }
-        // Computed before the state is read, because it holds only for later views.
+
+        // No leader has answered. `as_of` comes before the state is read, or it could claim entries
+        // that the status does not show.
         let as_of = self.freshness.as_of();
         let refusal = self.reach.refusal();
         let is_removed = refusal.as_ref().is_some_and(is_not_a_member);
@@ -66,13 +69,14 @@ impl Core {
         if !self.leads() || self.conflicts().blocks_writes() {
             return false;
         }
+
         let metrics = self.raft().metrics();
         let acknowledged = metrics.borrow_watched().last_quorum_acked;
         let quorum_timeout = self.profile().quorum_timeout();
         // A sole voter needs no acknowledgement.
         let alone = metrics.borrow_watched().membership_config.voter_ids().eq([self.node]);
-        // After a sleep, the runtime's clock would take an acknowledgement from hours ago for a new
-        // one.
+        // `age` includes the time asleep. The runtime's clock does not, and would take an
+        // acknowledgement from hours ago for a recent one.
         alone || acknowledged.is_none_or(|at| self.freshness.age(at.into_inner()) < quorum_timeout)
     }
 
@@ -84,10 +88,12 @@ impl Core {
         });
         let (rows, recorded) = known.unwrap_or_default();
         let is_recorded = |id, state| recorded.iter().any(|it| it.node == id && it.state == state);
+
         let metrics = self.raft().metrics().borrow_watched().clone();
         let membership = metrics.membership_config.membership();
         let voters: Vec<NodeId> = membership.voter_ids().collect();
         let leads = metrics.current_leader == Some(self.node);
+
         let members: Vec<MemberStatus> = rows
             .into_iter()
             .map(|row| {
@@ -95,8 +101,9 @@ impl Core {
                     if voters.contains(&row.id) { MemberRole::Voter } else { MemberRole::Learner };
                 let (mut state, since) = self.member_state(row.id, leads, row.boot);
                 let is_other = row.id != self.node;
-                // A follower hears only the leader, and a new leader has observed nobody yet. For
-                // the others, they rely on the log.
+
+                // A follower hears only the leader, and a new leader has observed nobody yet. So
+                // the state recorded in the log applies to a member that this node has not heard.
                 let is_observed = leads && self.liveness.get(row.id).is_some();
                 let is_unheard = !is_observed && !self.reach.seen_within(row.id, LIVENESS_TTL);
                 let is_gone = is_other && is_unheard && is_recorded(row.id, NodeState::Down);
@@ -127,6 +134,7 @@ impl Core {
                 }
             })
             .collect();
+
         let quorum = voters.len() / 2 + 1;
         let up = members
             .iter()
@@ -163,17 +171,20 @@ impl Core {
         conflicts
     }
 
-    /// Returns a member with entries that the voters have lost. Such voters refuse no one, but none
-    /// of them campaigns.
+    /// Returns a member that has applied entries which the voters have lost. No connection is
+    /// refused in that case, so the only symptom is that no voter campaigns.
     fn holder_of_lost_entries(&self) -> Option<NodeId> {
         let ahead = self.peers.history.members_ahead();
         let holder = *ahead.first()?;
+
         let voters = self.voters();
         let mut needed = self.peers.others();
-        // Otherwise the vote may have moved to a member that is offline.
+        // All members must have answered, because the vote may have moved to one that is offline.
+        // The voters are enough if this node is one, and none of them is ahead.
         if voters.contains(&self.node) && !ahead.iter().any(|node| voters.contains(node)) {
             needed.retain(|node| voters.contains(node));
         }
+
         let is_lasting = self.conflicts().is_settled_for(LIVENESS_TTL)
             && self.reach.leader_silent_for() > LIVENESS_TTL
             && needed.iter().all(|node| self.reach.has_answered(*node, LIVENESS_TTL));
@@ -191,6 +202,7 @@ impl Core {
         if node == self.node { Some(0) } else { self.peers.clocks().ahead(node) }
     }
 
+    /// Returns a member's state as this node observes it, and since when it holds (0 if unknown).
     fn member_state(&self, node: NodeId, leads: bool, boot: u64) -> (MemberState, u64) {
         if node == self.node {
             return (MemberState::Up, 0);

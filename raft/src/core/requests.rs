@@ -149,7 +149,8 @@ impl Drop for OpenRequest<'_> {
     }
 }
 
-/// Returns whether an open request has to make room. `distance` counts the newer requests.
+/// Returns whether an open request is given up, so that the state can forget it and the ids after
+/// it. `distance` counts the newer requests.
 fn is_abandoned(is_parked: bool, age: Duration, distance: u64) -> bool {
     if is_parked {
         age > PARKED_MAX || distance > DISTANCE_MAX

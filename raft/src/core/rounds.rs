@@ -42,7 +42,9 @@ struct Queue {
 }
 
 impl Rounds {
-    /// Joins the next round. If the flag is true, the caller must start running the rounds.
+    /// Joins the next round, never the one in flight: that may have got its index before a write
+    /// that this read must see. If the returned flag is true, the caller must start the job that
+    /// runs the rounds.
     pub(crate) fn join(&self) -> (oneshot::Receiver<Outcome>, bool) {
         let (done, wait) = oneshot::channel();
         let mut queue = lock(&self.queue);

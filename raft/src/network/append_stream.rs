@@ -62,6 +62,7 @@ impl<S: Stream<Item = Request> + Unpin> AppendStream<S> {
     /// Sends the next request and returns its answer; `None` if either side has ended the stream.
     /// `timeout` describes the error for a request that stays unanswered.
     pub(super) async fn next(&mut self, timeout: &Timeout<TypeConfig>) -> Option<Answer> {
+        // Pass commit notices on without waiting, until a request comes whose answer matters.
         let request = loop {
             let request = tokio::select! {
                 biased;
@@ -80,6 +81,8 @@ impl<S: Stream<Item = Request> + Unpin> AppendStream<S> {
             }
             self.answers.ignored += 1;
         };
+
+        // A large request gets more time, or a slow link could never deliver it.
         let frame = frame_of(&request);
         let seconds = u64::try_from(frame.len() / BYTES_PER_SECOND_MIN).unwrap_or_default();
         let limit = ANSWER_TIMEOUT.saturating_add(Duration::from_secs(seconds));
@@ -98,6 +101,9 @@ impl<S: Stream<Item = Request> + Unpin> AppendStream<S> {
         if let Err(error) = self.send(frame).await {
             return Some(Err(error));
         }
+
+        // A notice continues where the request ends. The follower answers in order, so the answers
+        // to these notices come after the one that is awaited here.
         let last = request.entries.last().map(|entry| entry.log_id).or(request.prev_log_id);
         let mut notice = Request { prev_log_id: last, entries: Vec::new(), ..request };
         let mut notices = 0;
@@ -110,6 +116,7 @@ impl<S: Stream<Item = Request> + Unpin> AppendStream<S> {
                 }
                 () = self.urgent.notified() => {}
             }
+
             let committed = self.raft.with_metrics(|metrics| metrics.local_committed).flatten();
             // The metrics may describe a later leader already.
             let committed = committed.filter(|id| id.leader_id == notice.vote.leader_id);

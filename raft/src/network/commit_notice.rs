@@ -29,7 +29,7 @@ const WITHHOLD_FACTOR: u32 = 4;
 
 type Request = AppendEntriesRequest<TypeConfig>;
 
-/// The nodes that need their commit notices immediately.
+/// The signal for each node by which its commit notice is sent immediately.
 #[derive(Debug, Default)]
 pub(crate) struct Notices {
     urgent: Mutex<BTreeMap<NodeId, Arc<Notify>>>,
@@ -55,11 +55,15 @@ impl Notices {
 pub(crate) struct Coalesced<S> {
     input: Fuse<S>,
     urgent: Arc<Notify>,
+    /// A request that was taken from `input` and not returned yet. Keeping it here makes
+    /// [`Self::next`] cancel safe.
     next: Option<Request>,
+    /// The delay of a notice; tests change it.
     wait: Duration,
     /// The time since which the stream has been ready for more entries.
     idle_since: Option<Instant>,
-    /// True if the latest entries came within `wait` of that time.
+    /// True if the latest entries came within `wait` of `idle_since`: writes follow each other
+    /// closely.
     is_busy: bool,
     /// The commit that was last passed on unchanged, and the time of that.
     announced: Option<(Option<LogId>, Instant)>,
@@ -106,10 +110,13 @@ impl<S: Stream<Item = Request> + Unpin> Coalesced<S> {
         }
     }
 
+    /// Returns the next request. While writes follow closely, a notice first waits for a request
+    /// that supersedes it.
     async fn coalesce(&mut self) -> Option<Request> {
         if self.next.is_none() {
             self.next = Some(self.input.next().await?);
         }
+
         let until = Instant::now() + self.wait;
         while let Some(request) = &self.next
             && request.entries.is_empty()

@@ -68,10 +68,12 @@ pub(crate) async fn send(
         Answer::Installed { vote } => return Ok(vote.into()),
         other => return Err(unexpected(&other)),
     };
+
     let mut progress = Progress::new(to, missing.iter().map(|part| size(snapshot, *part)).sum());
     for part in missing {
         send_file(transport, to, snapshot, &id, part, &mut progress).await?;
     }
+
     match install(transport, to, &Call::Install { id, vote: vote.into() }).await? {
         Answer::Installed { vote } => Ok(vote.into()),
         other => Err(unexpected(&other)),
@@ -102,6 +104,7 @@ async fn install(
     }
 }
 
+/// Sends the missing part of one file, a chunk at a time.
 async fn send_file(
     transport: &dyn Transport,
     to: NodeId,
@@ -116,17 +119,20 @@ async fn send_file(
         .ok_or_else(|| SendError::Receiver(format!("wants file {}, there is none", part.file)))?;
     let read = |source| SendError::Read { name: entry.name.clone(), source };
     let file = File::open(snapshot.path().join(&entry.name)).map_err(read)?;
+
     let mut offset = part.offset;
     while offset < entry.bytes {
         let length = progress.chunk_bytes.min(entry.bytes.saturating_sub(offset));
         let mut bytes = vec![0; usize::try_from(length).unwrap_or_default()];
         file.read_exact_at(&mut bytes, offset).map_err(read)?;
         let chunk = Call::Chunk { id: id.into(), file: part.file, offset, bytes: bytes.into() };
+
         let begun = Instant::now();
         let answer = call(transport, to, &chunk, CHUNK_TIMEOUT).await?;
         if !matches!(answer, Answer::Written) {
             return Err(unexpected(&answer));
         }
+
         offset = offset.saturating_add(length);
         progress.resize_chunks(length, begun.elapsed());
         progress.advance(length).await;
@@ -134,6 +140,7 @@ async fn send_file(
     Ok(())
 }
 
+/// Returns the size in bytes of a missing part.
 fn size(snapshot: &SnapshotFolder, part: Missing) -> u64 {
     usize::try_from(part.file)
         .ok()
@@ -189,6 +196,7 @@ impl Progress {
         self.chunk_bytes = bytes.clamp(CHUNK_BYTES_MIN, CHUNK_BYTES_MAX);
     }
 
+    /// Counts a chunk as sent, and pauses if the transfer is ahead of [`BYTES_PER_SECOND`].
     async fn advance(&mut self, bytes: u64) {
         self.sent = self.sent.saturating_add(bytes);
         if self.logged_at.elapsed() >= PROGRESS_INTERVAL {

@@ -54,7 +54,8 @@ struct Job {
 /// The handle of the flush thread.
 #[derive(Debug)]
 pub(crate) struct Flusher {
-    /// Held from a write until it has its number. Only writers take it, since a write may stall.
+    /// Held from a database write until that write has its number, so that the numbers are in the
+    /// order of the writes. It is separate from `order`, so that a stalled write blocks no reader.
     writing: Mutex<()>,
     /// Never held during I/O.
     order: Mutex<Order>,
@@ -91,10 +92,12 @@ impl Disk {
     }
 }
 
+/// The numbering of the writes, and their queue to the flush thread.
 #[derive(Debug)]
 struct Order {
     /// `None` once the store is closed.
     jobs: Option<UnboundedSender<Job>>,
+    /// The number of the latest write.
     number: u64,
     /// Last index and number of appends that may not be on disk yet, oldest first.
     unflushed: VecDeque<(u64, u64)>,
@@ -103,6 +106,7 @@ struct Order {
 /// The durable position of the log.
 #[derive(Clone, Debug, Default)]
 pub(crate) struct Flushed {
+    /// The number of the latest write that is on disk.
     number: u64,
     /// The first error of a flush; after it, nothing is durable any more.
     failed: Option<String>,
@@ -135,6 +139,7 @@ impl Flusher {
             failed: None,
         };
         let threads = groups.start().map_err(StoreError::io(mark))?;
+
         let order = Order { jobs: Some(jobs), number: 0, unflushed: VecDeque::new() };
         let writing = Mutex::default();
         let order = Mutex::new(order);
@@ -177,6 +182,8 @@ impl Flusher {
     ) -> io::Result<()> {
         let _writing = lock(&self.writing);
         write()?;
+
+        // The job is submitted after the write, so the sync that answers it includes the write.
         let mut order = lock(&self.order);
         let update = MarkUpdate { last: Some(last.index), vote: None };
         if KnownBug::AnswerBeforeSync.is_on() {
@@ -184,6 +191,8 @@ impl Flusher {
             return order.submit(update, Waiter::Own(oneshot::channel().0)).map(drop);
         }
         let number = order.submit(update, Waiter::Append(last, callback))?;
+
+        // Forget the appends that are on disk by now, and remember this one for `entry_on_disk`.
         let done = self.flushed.borrow().number;
         while order.unflushed.front().is_some_and(|(_, number)| *number <= done) {
             order.unflushed.pop_front();
@@ -221,10 +230,14 @@ impl Flusher {
     ) -> io::Result<()> {
         let (done, _nobody_waits) = oneshot::channel();
         let _writing = lock(&self.writing);
+
+        // The mark is lowered first. After a crash, a mark beyond the end of the log looks like
+        // damage.
         let number = lock(&self.order).number.saturating_add(1);
         self.mark.lower(keep, number)?;
         failpoint("truncate.marked");
         write()?;
+
         let mut order = lock(&self.order);
         // A truncated append must still reach the disk, for the entries that stay.
         for (index, _) in &mut order.unflushed {
@@ -239,6 +252,7 @@ impl Flusher {
     /// # Errors
     /// Fails if a flush failed.
     pub(crate) async fn entry_on_disk(&self, index: u64) -> io::Result<()> {
+        // An index without an unflushed append is on disk already, and 0 needs no wait.
         let number = lock(&self.order)
             .unflushed
             .iter()
@@ -359,9 +373,13 @@ impl Groups {
         while let Ok(job) = self.inbox.try_recv() {
             self.group.push(job);
         }
+
+        // After a failed sync, the kernel may have dropped the data. A later sync could succeed
+        // without it, so none is tried.
         if self.failed.is_some() {
             return false;
         }
+
         failpoint("flush.before");
         *lock(&self.disk.busy_since) = Some(Instant::now());
         true
@@ -375,6 +393,7 @@ impl Groups {
         let size = u32::try_from(self.group.len()).unwrap_or(u32::MAX);
         metrics::histogram!("nexus_fsync_group").record(size);
         failpoint("flush.after");
+
         if let Err(error) = result {
             let text = format!("log: flush to disk failed: {error}");
             tracing::error!("{text}");
@@ -391,6 +410,7 @@ impl Groups {
             None => flushed.number = number,
         });
         failpoint("flush.numbered");
+
         for job in self.group.drain(..) {
             if failed.is_none() {
                 self.mark.record(job.number, job.update);
@@ -398,7 +418,8 @@ impl Groups {
             let result = failed.clone().map_or(Ok(()), |text| Err(io::Error::other(text)));
             match job.waiter {
                 Waiter::Append(last, callback) => {
-                    // Record this before the acknowledgement, which the leader remembers.
+                    // Recorded before the acknowledgement. The leader remembers that, and would
+                    // refuse a hello of this node that reports less.
                     if result.is_ok() {
                         self.disk.record_on_disk(last);
                     }

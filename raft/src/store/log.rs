@@ -78,6 +78,7 @@ impl LogStore {
         let guard = Arc::new(DatabaseGuard::acquire(&path)?);
         let db = Arc::new(super::log_recovery::open(&path, Mark::read(&mark)?, cache)?);
         let memory = Memory::read(&db).map_err(|error| StoreError::damaged(&path, error))?;
+
         let flusher = Flusher::start(db.clone(), guard.clone(), &mark)?;
         if let Some(last) = memory.last {
             flusher.record_on_disk(last);
@@ -112,7 +113,7 @@ impl LogStore {
         lock(&self.inner.memory).milestones.bytes_after(index)
     }
 
-    /// Returns the last index that at least so many bytes of entries follow; 0 if there is none.
+    /// Returns the last index that is followed by at least `bytes` of entries; 0 if there is none.
     pub(crate) fn last_followed_by(&self, bytes: u64) -> u64 {
         lock(&self.inner.memory).milestones.last_followed_by(bytes)
     }
@@ -144,6 +145,7 @@ impl LogStore {
         let mut starts: Vec<(u64, u64)> = self.marker("starts")?.unwrap_or_default();
         starts.push((boot, nonce));
         starts.drain(..starts.len().saturating_sub(STARTS_MAX));
+
         let mut batch = WriteBatch::default();
         batch.put(meta_key("boot"), seal(&boot));
         batch.put(meta_key("starts"), seal(&starts));
@@ -156,6 +158,7 @@ impl LogStore {
         bytes.map(|bytes| unseal(&bytes).map_err(io::Error::other)).transpose()
     }
 
+    /// Writes a batch, and waits until the flush thread has synced it.
     async fn write_durable(&self, batch: WriteBatch, update: MarkUpdate) -> io::Result<()> {
         let write = || self.inner.db.write_opt(batch, &no_sync()).map_err(io_error);
         let wait = self.inner.flusher.write(update, write)?;
@@ -174,6 +177,7 @@ impl LogStore {
                 return take_bytes(entries, bytes_max);
             }
         }
+
         let range = KeyRange { start: entry_key(start), end: Some(entry_key(end)) };
         let rows = self.inner.db.iterator_opt(mode(Direction::Forward), bounded(&range));
         let entries = rows.map(|row| decode_entry(&row?.1));
@@ -189,6 +193,7 @@ impl LogStore {
         // nothing was purged begins with its first entry.
         let begin = if start == 0 { first.log_id.index } else { 0 };
         let kept = self.purged().map_or(begin, |purged| purged.index.saturating_add(1));
+
         let expected = (start.max(kept).min(first.log_id.index)..).zip(entries);
         match expected.into_iter().find(|(index, entry)| entry.log_id.index != *index) {
             None => Ok(()),
@@ -219,6 +224,7 @@ fn take_bytes(
 }
 
 impl Memory {
+    /// Reads the markers, the end of the log and the milestones. The cache starts empty.
     fn read(db: &DB) -> Result<Self, LogRowError> {
         let get = |name: &str| db.get(meta_key(name));
         let mut memory = Self::default();
@@ -236,6 +242,7 @@ impl Memory {
         Ok(memory)
     }
 
+    /// Adds an appended entry to the cache, and evicts the oldest ones beyond its size limit.
     fn push(&mut self, entry: LogEntry) {
         let bytes = entry_bytes(&entry);
         let index = entry.log_id.index;
@@ -243,9 +250,11 @@ impl Memory {
         if self.cache.last_key_value().is_some_and(|(last, _)| last.checked_add(1) != Some(index)) {
             self.clear();
         }
+
         self.last = Some(entry.log_id);
         self.cache_bytes = self.cache_bytes.saturating_add(bytes);
         self.cache.insert(index, entry);
+
         while self.cache_bytes > CACHE_BYTES_MAX && self.cache.len() > 1 {
             if let Some((_, oldest)) = self.cache.pop_first() {
                 self.cache_bytes = self.cache_bytes.saturating_sub(entry_bytes(&oldest));
@@ -404,6 +413,9 @@ impl RaftLogStorage<TypeConfig> for LogStore {
             MarkUpdate { last: None, vote: Some((vote.leader_id.term, vote.leader_id.node_id.0)) };
         let mut batch = WriteBatch::default();
         batch.put(meta_key("vote"), seal(&WireVote::from(*vote)));
+
+        // Memory changes only after the sync. Reads are confirmed by this vote, and rely on it
+        // surviving a crash (`calls/read_index.rs`).
         self.write_durable(batch, update).await?;
         lock(&self.inner.memory).vote = Some(*vote);
         Ok(())
@@ -437,12 +449,17 @@ impl RaftLogStorage<TypeConfig> for LogStore {
             callback.io_completed(Ok(()));
             return Ok(());
         };
+
+        // This returns before the sync. The flush thread runs the callback, and only then does
+        // openraft count the entries as stored.
         let inner = &self.inner;
         inner.flusher.append(last, callback, || {
             failpoint("append.before");
             let added = lock(&inner.memory).milestones.put(&mut batch, &rows);
             inner.db.write_opt(batch, &no_sync()).map_err(io_error)?;
             failpoint("append.written");
+
+            // Memory follows the database, so a failed write leaves it unchanged.
             let mut memory = lock(&inner.memory);
             memory.milestones.add(added);
             for entry in entries {
@@ -457,17 +474,20 @@ impl RaftLogStorage<TypeConfig> for LogStore {
             Some(end) if last.is_none_or(|last| last.index < end.index) => end.index,
             Some(_) | None => return Ok(()),
         };
+
         let start = last.map_or(0, |last| last.index.saturating_add(1));
         let mut batch = WriteBatch::default();
         for index in start..=end {
             batch.delete(entry_key(index));
         }
+
         let inner = &self.inner;
         let keep = last.map_or(0, |last| last.index);
         inner.flusher.truncate(keep, || {
             lock(&inner.memory).milestones.truncate(&mut batch, start);
             inner.db.write_opt(batch, &no_sync()).map_err(io_error)?;
             failpoint("truncate.written");
+
             let mut memory = lock(&inner.memory);
             drop(memory.cache.split_off(&start));
             memory.recount();
@@ -483,6 +503,7 @@ impl RaftLogStorage<TypeConfig> for LogStore {
         if self.purged().is_some_and(|purged| purged.index >= upto.index) {
             return Ok(());
         }
+
         let mut batch = WriteBatch::default();
         batch.put(meta_key("purged"), seal(&WireLogId::from(upto)));
         let first = self.purged().map_or(0, |purged| purged.index.saturating_add(1));
@@ -490,6 +511,8 @@ impl RaftLogStorage<TypeConfig> for LogStore {
         if first < end {
             batch.delete_range(entry_key(first), entry_key(end));
         }
+
+        // Nobody waits for the sync: a purge that is lost in a crash only leaves a longer log.
         let inner = &self.inner;
         let _later = inner.flusher.write(MarkUpdate::default(), || {
             failpoint("purge.before");
@@ -501,11 +524,13 @@ impl RaftLogStorage<TypeConfig> for LogStore {
             };
             inner.db.write_opt(batch, &no_sync()).map_err(io_error)?;
             failpoint("purge.written");
+
             let mut memory = lock(&inner.memory);
             memory.milestones.purged(upto.index, last);
             memory.cache = memory.cache.split_off(&end);
             memory.recount();
             memory.purged = Some(upto);
+            // After a snapshot is installed, the purge may reach beyond the last entry.
             if memory.last.is_none_or(|last| last < upto) {
                 memory.last = Some(upto);
             }

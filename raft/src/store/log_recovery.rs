@@ -26,6 +26,7 @@ pub(super) fn open(path: &Path, mark: Mark, cache: &Cache) -> Result<DB, StoreEr
     let copy = sibling_path(path, "recovered");
     let torn = sibling_path(path, "torn");
     finish_swap(path, &copy, &torn).map_err(StoreError::io(path))?;
+
     let refused = match open_with(path, DBRecoveryMode::TolerateCorruptedTailRecords, cache) {
         Ok(db) => return check_mark(&db, path, mark).map(|_reaches| db),
         Err(error) => error,
@@ -33,6 +34,9 @@ pub(super) fn open(path: &Path, mark: Mark, cache: &Cache) -> Result<DB, StoreEr
     if refused.kind() != ErrorKind::Corruption || !path.is_dir() {
         return Err(database(path, refused));
     }
+
+    // The lenient mode drops everything after the damage. It gets a copy, so that the original is
+    // intact if acknowledged entries turn out to be missing.
     tracing::warn!(
         "{}: the log's tail was torn ({}); reading a copy as far as it goes",
         path.display(),
@@ -45,6 +49,7 @@ pub(super) fn open(path: &Path, mark: Mark, cache: &Cache) -> Result<DB, StoreEr
             return Err(error);
         }
     };
+
     swap(path, &copy, &torn).map_err(StoreError::io(path))?;
     tracing::warn!(
         "{}: kept everything up to entry {reaches}, dropped what came after it; up to entry {} \
@@ -78,6 +83,8 @@ fn check_mark(db: &DB, path: &Path, mark: Mark) -> Result<u64, StoreError> {
         let text = format!("the log ends at entry {reaches}, but entry {} was on disk", mark.index);
         return Err(StoreError::damaged(path, text));
     }
+
+    // A node that has forgotten its vote could vote twice in one term.
     let vote = voted(db).map_err(|error| StoreError::damaged(path, error))?;
     if vote < mark.vote {
         let text = format!(

@@ -1,9 +1,9 @@
 //! The durable mark: how far the log was on disk a moment ago, in a small file of its own.
 //!
-//! It is written next to later groups, does not delay any answer, and trails the log by
-//! [`MARK_INTERVAL`] at most. When a damaged log has been opened as far as it can be read, the mark
-//! tells whether something acknowledged is missing. The mark may be behind the disk but never ahead
-//! of it: it is lowered before entries are removed.
+//! A thread of its own writes the mark, so it delays no answer, and trails the log by about
+//! [`MARK_INTERVAL`]. When a damaged log has been opened as far as it can be read, the mark tells
+//! whether something acknowledged is missing. The mark may be behind the disk but never ahead of
+//! it: it is lowered before entries are removed.
 //!
 //! A mark for every group would double the syncs and slow all writes.
 
@@ -101,7 +101,8 @@ pub(super) struct MarkFile {
 #[derive(Debug)]
 struct Newest {
     mark: Mark,
-    /// Changes by writes below this number are about entries that have been removed.
+    /// The number of the latest truncation. Earlier writes must not raise the mark's index, because
+    /// their entries may have been removed.
     barrier: u64,
 }
 
@@ -137,9 +138,9 @@ impl MarkFile {
 
     fn run(&self, wakeups: &Receiver<()>, closed: &Receiver<Infallible>) {
         while wakeups.recv().is_ok() {
-            // One mark covers all groups of this time. The wait ends early when the store is
-            // closed. It does not wait for the waker: that would wake this thread for each group,
-            // for nothing.
+            // One mark covers all groups that are synced during this pause. The pause ends early
+            // only if the store is closed. Waiting on `wakeups` instead would wake this thread for
+            // each group.
             let _closed = closed.recv_timeout(MARK_INTERVAL);
             self.write_newest();
         }

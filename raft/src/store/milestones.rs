@@ -142,7 +142,7 @@ impl Milestones {
         self.total.saturating_sub(before)
     }
 
-    /// Returns the last index that at least so many bytes follow; 0 if there is none.
+    /// Returns the last index that is followed by at least `bytes` of entries; 0 if there is none.
     pub(super) fn last_followed_by(&self, bytes: u64) -> u64 {
         let far = |before: u64| self.total.saturating_sub(before) >= bytes;
         let row = self.rows.iter().rev().find(|(_, before)| far(**before));

@@ -68,7 +68,9 @@ impl RowCache {
         {
             return Ok(row.value.clone());
         }
+
         let value = load()?;
+        // A reader from before the last write may have loaded a value that is no longer current.
         if fits(key, value.as_deref())
             && let Ok(mut slots) = self.0.try_lock()
             && slots.sequence <= sequence
@@ -88,6 +90,8 @@ impl RowCache {
         changes: Changes,
         store: impl FnOnce() -> Result<u64, E>,
     ) -> Result<(), E> {
+        // Locked across the database write, so that no reader finds the old row in the cache once
+        // the database has the new one.
         let mut slots = lock(&self.0);
         slots.sequence = store()?;
         for (key, value) in changes {

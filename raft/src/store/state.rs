@@ -245,6 +245,7 @@ impl StateStore {
     pub(crate) fn open(data: &Path, cache: &Cache) -> Result<Self, StoreError> {
         let root = data.join("state");
         fs::create_dir_all(&root).map_err(StoreError::io(&root))?;
+
         let file = root.join(CURRENT);
         let named = named_generation(&root, &file)?;
         let number = named.unwrap_or(FIRST_GENERATION);
@@ -252,7 +253,10 @@ impl StateStore {
         if named.is_none() {
             write_file(&file, name(number).as_bytes()).map_err(StoreError::io(&file))?;
         }
+        // Any other generation is left over from an installation that a crash interrupted, or was
+        // replaced by one.
         sweep(&root, number).map_err(StoreError::io(&root))?;
+
         // A state whose position cannot be read is not used.
         generation.position().map_err(|error| StoreError::damaged(&generation.path, error))?;
         let current = RwLock::new(Arc::new(generation));
@@ -294,21 +298,27 @@ impl StateStore {
         failpoint("install.folder");
         fill(&path)?;
         failpoint("install.filled");
+
         let generation =
             Generation::open(&self.root, number, false, &self.cache).map_err(io::Error::other)?;
         if let Err(error) = check(&generation) {
             generation.delete_on_drop.store(true, Ordering::Relaxed);
             return Err(error);
         }
+
+        // Writing `CURRENT` is the switch: a crash before it restarts on the old generation, and
+        // one after it on the new. So the new folder must be durable first.
         sync_folder(&self.root)?;
         failpoint("install.opened");
         write_file(&self.root.join(CURRENT), name(number).as_bytes())?;
         failpoint("install.named");
+
         let old = {
             let mut current = self.current.write().unwrap_or_else(PoisonError::into_inner);
             std::mem::replace(&mut *current, Arc::new(generation))
         };
-        // The folder is deleted after its last reader, in the background.
+        // Queries that are under way finish on the old generation. The last of them deletes its
+        // folder.
         old.delete_on_drop.store(true, Ordering::Relaxed);
         failpoint("install.swapped");
         Ok(())
