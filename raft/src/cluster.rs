@@ -104,12 +104,16 @@ impl Cluster {
         let is_founding = matches!(start, Start::Found);
         let (member, identity) = prepare(&config, start).await?;
         selftest::pre_vote_can_be_refused().await?;
+
         let opened = open_folder(&config, &member).await?;
         let quic = bind_quic(&config, &identity, &opened)?;
         let detours = build_detours(&config, &identity, &opened, Arc::new(quic.clone()))?;
         let core = build_core(&config, &identity, opened, Arc::new(detours.clone())).await?;
+
+        // Raft runs before the first call of another member is served.
         run_raft(&core, &member).await?;
         quic.serve(detours.serve(Arc::new(Server { core: core.clone() })));
+
         let address = core.transport.local_address();
         spawn_jobs(&core, &config, &member, address);
         let renewal = renewal::run(
@@ -119,6 +123,7 @@ impl Cluster {
             identity,
         );
         config.jobs.spawn_core("renew certificate", until_stopped(&core, renewal));
+
         if is_founding {
             core.wait_until_founded().await;
         }
@@ -158,7 +163,7 @@ impl Cluster {
     /// Proposes a command and waits until it is applied here.
     ///
     /// # Errors
-    /// See [`ProposeError`]. Only after `Unknown` and `DiskFull` may the write have been applied.
+    /// See [`ProposeError`]. Only `Unknown`, `Abandoned` and `DiskFull` leave the outcome open.
     #[boxed]
     pub async fn propose(&self, request: Request) -> Result<Committed, ProposeError> {
         self.core.propose(request).await
@@ -238,8 +243,8 @@ impl Cluster {
         self.core.progress.background_hints()
     }
 
-    /// Makes this node's listeners read the state again, because time alone has changed what it
-    /// means.
+    /// Makes this node's listeners read the state again, for results that change with the time
+    /// alone.
     pub fn wake_listeners(&self) {
         self.core.progress.publish(Hint::Reset);
     }
@@ -429,14 +434,18 @@ impl Cluster {
         let core = &self.core;
         // After a handover, this node may have voted for its successor without hearing it lead yet.
         let had_leader = core.leader().is_some();
+
+        // The handover and the announcement need Raft and the connections, so they come first.
         core.condition.begin_leaving(LeaveStage::HandingOver);
         self.hand_over_duties(HAND_OVER_TIMEOUT).await;
         if core.leader().map_or(had_leader, |leader| leader != core.node) {
             let goodbye = self.announce_leaving(&Call::Stop, LEAVE_TIMEOUT);
             let _in_time = tokio::time::timeout(LEAVE_TIMEOUT, goodbye).await;
         }
+
+        // Raft stops before the log is synced, so that nothing is appended after that sync. Both
+        // steps have a timeout, because the disk may never answer.
         core.condition.begin_stopping();
-        // Both wait for the disk, which may never answer.
         self.stop_raft().await;
         match tokio::time::timeout(CLOSE_TIMEOUT, core.log.flusher().all_on_disk()).await {
             Ok(Ok(())) => core.save_freshness().await,
@@ -499,6 +508,7 @@ pub(crate) fn spawn_jobs(
         name: member.name.clone(),
         host: member.host.clone(),
     });
+
     jobs.spawn_core("follow state", until_stopped(core, duties::follow_state(core.clone())));
     jobs.spawn_core("membership", until_stopped(core, runner::run(core.clone())));
     let signing = signers::run(core.clone(), config.data.clone());
@@ -544,14 +554,14 @@ fn until_stopped(
 async fn watch_raft(core: Arc<Core>) {
     let mut metrics = core.raft().server_metrics();
     let mut leader = None;
-    let mut knew = false;
+    let mut has_known_leader = false;
     loop {
         let now = metrics.borrow_and_update().current_leader;
         if let Some(leads) = now.filter(|leads| leader != Some(*leads)) {
             core.reach.leader_changed(leads);
             metrics::counter!("nexus_leader_changes_total").increment(1);
             // The first leader that this node learns of is not a change.
-            if std::mem::replace(&mut knew, true) {
+            if std::mem::replace(&mut has_known_leader, true) {
                 tracing::info!(leader = now.map(u64::from), "leader changed");
             } else {
                 tracing::debug!(leader = now.map(u64::from), "leader known");
@@ -563,6 +573,7 @@ async fn watch_raft(core: Arc<Core>) {
             break;
         }
     }
+
     let state = core.raft().metrics().borrow_watched().running_state.clone();
     let why = state.map_or_else(|error| error.to_string(), |()| "without a reason".to_owned());
     core.progress.stop_node(&format!("raft has stopped: {why}"));

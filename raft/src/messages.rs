@@ -165,7 +165,7 @@ pub(crate) enum Answer {
         #[n(1)]
         missing: Vec<Missing>,
     },
-    /// A chunk is written.
+    /// The call has succeeded and has no result, such as the writing of a chunk.
     #[n(4)]
     Written,
     /// The snapshot is installed, or the receiver has a higher vote.

@@ -120,6 +120,7 @@ impl Snapshots {
         let root = state.root();
         let (applied, _membership) = state.current().position()?;
         receive::demote(root, applied.map_or(0, |id| id.index))?;
+
         let mut found: Option<SnapshotFolder> = None;
         for entry in fs::read_dir(root)? {
             let path = entry?.path();
@@ -127,6 +128,7 @@ impl Snapshots {
             if !name.starts_with("s-") {
                 continue;
             }
+
             // A name with an extension is that of an unfinished checkpoint, whatever it contains.
             let is_finished = !name.contains('.');
             let manifest = match Manifest::load(&path.join(MANIFEST)) {
@@ -136,6 +138,7 @@ impl Snapshots {
                     continue;
                 }
             };
+
             let folder = SnapshotFolder::new(path, manifest);
             match &found {
                 Some(best) if best.manifest().index() >= folder.manifest().index() => {
@@ -148,6 +151,7 @@ impl Snapshots {
                 }
             }
         }
+
         receive::sweep(root)?;
         let replaced = Mutex::default();
         let receiver = Receiver::new(root);
@@ -193,6 +197,8 @@ impl Snapshots {
         if older {
             return;
         }
+
+        // The old snapshot may still be sent or backed up. Its last reader deletes it.
         if let Some(old) = newest.replace(folder.clone())
             && old.path() != folder.path()
         {
@@ -244,11 +250,13 @@ pub(crate) fn verify(folder: &Path, manifest: &Manifest) -> io::Result<Option<St
     options.set_paranoid_checks(true);
     let db = rocksdb::DB::open_for_read_only(&options, folder, false)
         .map_err(crate::store::rocks::io_error)?;
+
     let meta = manifest.meta()?;
     let (applied, membership) = crate::store::state::position(&db)?;
     if applied != meta.last_log_id || membership != meta.last_membership {
         return Err(io::Error::other("snapshot: its state does not match its metadata"));
     }
+
     match nexus_domain::system::known_version(&Direct(&db)) {
         Ok(_known) => Ok(None),
         Err(fault) if fault.is_too_old() => Ok(Some(fault.what)),

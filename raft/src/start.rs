@@ -86,18 +86,23 @@ pub(crate) async fn open_folder(config: &Config, member: &MemberFile) -> Result<
     let state = Arc::new(StateStore::open(&config.data, &cache)?);
     let snapshots = Arc::new(Snapshots::open(&state, config.jobs.clone()).map_err(io)?);
     let local = Local::open(&config.data)?;
+
     let progress = Arc::new(Progress::new());
     let this_node = begin_start(config, member, &log).await.map_err(io)?;
+
     let clock = &config.clock;
     let boot = this_node.boot;
     let raft = RaftView::default();
     let freshness =
         Freshness::new(member.node, boot, clock.clone(), progress.clone(), raft.clone());
     freshness.restore(&local);
+
     let clocks = Arc::new(Clocks::new(clock.clone()));
     let history =
         History::new(member.node, log.clone(), state.clone(), raft.clone(), clock.clone());
     let peers = Arc::new(PeerDirectory::new(this_node, history, clocks, local, &member.known));
+
+    // The members are loaded before the transport starts, which admits connections by them.
     let generation = state.current();
     let fault = |fault| StoreError::fault(generation.path(), &fault);
     peers.refresh(&state).map_err(fault)?;
@@ -176,6 +181,7 @@ pub(crate) async fn build_core(
     let Opened { peers, log, state, snapshots, progress, freshness, raft: view, timing } = opened;
     let node = identity.subject().node;
     let network = build_network(config, &peers, &freshness, view.clone(), transport.clone());
+
     let profile = profile(timing.get());
     let copies = Arc::new(SecondCopy::new(node, profile.heartbeat(), view.clone()));
     let machine = Machine::new(
@@ -186,11 +192,15 @@ pub(crate) async fn build_core(
         copies.clone(),
         config.clock.clone(),
     )?;
-    let numbers = profile.config(&peers.this_node().cluster, WAITING_MAX);
-    let numbers = Arc::new(numbers.map_err(|error| raft_failed(&error))?);
-    let built = Raft::build(node, numbers, network.clone(), log.clone(), machine);
+
+    // The network and the state machine need Raft's metrics, which exist only once Raft is built
+    // from them. `view` closes that cycle.
+    let raft_config = profile.config(&peers.this_node().cluster, WAITING_MAX);
+    let raft_config = Arc::new(raft_config.map_err(|error| raft_failed(&error))?);
+    let built = Raft::build(node, raft_config, network.clone(), log.clone(), machine);
     let raft = built.await.map_err(|error| raft_failed(&error))?;
     view.set(raft.metrics());
+
     let authority = load_authority(&config.data)?;
     let certified_by = identity.chain().get(1).cloned();
     let certified_by = certified_by.unwrap_or_else(|| peers.this_node().authority.clone());
@@ -226,10 +236,12 @@ pub(crate) async fn build_core(
 
 /// Runs Raft, and writes the first membership if this node founded the cluster.
 pub(crate) async fn run_raft(core: &Core, member: &MemberFile) -> Result<(), OpenError> {
+    // Before Raft runs, so that a saved conflict already blocks the first election or write.
     crate::jobs::conflicts::restore(core);
     // `leader/campaigns.rs` enables elections once the other members have been called.
     core.raft().runtime_config().elect(core.peers.others().is_empty());
     core.raft().run();
+
     let initialized = core.raft().is_initialized().await.map_err(|error| raft_failed(&error))?;
     if member.founder && !initialized {
         let alone = BTreeMap::from([(core.node, openraft::EmptyNode::new())]);

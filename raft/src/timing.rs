@@ -35,8 +35,8 @@ pub(crate) struct Profile {
 /// Returns the profile for a timing.
 pub(crate) const fn profile(timing: Timing) -> Profile {
     match timing {
-        // A heartbeat counts only if it is answered within three quarters of its interval. So this
-        // is the longest round trip, not what a wire needs.
+        // A heartbeat counts only if it is answered within three quarters of its interval. So the
+        // interval is set by the longest round trip to support, although a wire is much faster.
         Timing::Wired => Profile {
             heartbeat_millis: 290,
             election_min_millis: 300,
@@ -63,9 +63,9 @@ pub(crate) const fn profile(timing: Timing) -> Profile {
 }
 
 impl Profile {
-    /// Returns the time between two heartbeats, as openraft counts on it. They go out on the next
-    /// [tick](nexus_rt::next_aligned_tick), every 384 ms: they are most of what an idle leader
-    /// does. One that a majority misses is repeated (`leader/ticks.rs`).
+    /// Returns the heartbeat interval that openraft is configured with. Heartbeats actually go out
+    /// on the next [tick](nexus_rt::next_aligned_tick), every 384 ms, because they are most of an
+    /// idle leader's work. A heartbeat that a majority misses is repeated (`leader/ticks.rs`).
     pub(crate) fn heartbeat(&self) -> Duration {
         Duration::from_millis(self.heartbeat_millis)
     }
@@ -131,7 +131,7 @@ pub(crate) struct CurrentTiming {
 }
 
 impl CurrentTiming {
-    /// Begins with a node's own timing if it has one, or with that of the cluster.
+    /// Starts with the node's own timing if it has one, and otherwise with the cluster's.
     pub(crate) fn new(own: Option<Timing>, cluster: Option<Timing>) -> Self {
         let now = own.or(cluster).unwrap_or(Timing::Wired);
         Self {

@@ -23,7 +23,8 @@ pub struct Invitation {
 }
 
 impl Cluster {
-    /// Marks an invite of this node, so that its machine gets this machine's owner.
+    /// Marks an invite of this node, so that the machine that joins with it gets this machine's
+    /// owner.
     ///
     /// # Errors
     /// See [`ProposeError`].
@@ -73,6 +74,7 @@ impl Cluster {
             .map_err(|error| ProposeError::Fatal(error.to_string()))?;
         let code = InviteCode::generate(role, fingerprint)
             .map_err(|error| ProposeError::Fatal(error.to_string()))?;
+
         let id = code.id().to_owned();
         let ttl = u64::try_from(ttl.as_millis()).unwrap_or(u64::MAX);
         self.act(command(id.clone(), code.secret_hash().0.to_vec(), ttl)).await?;
@@ -82,8 +84,9 @@ impl Cluster {
 
     /// Returns the authority that a joining machine is to expect.
     ///
-    /// It is that of this node's certificate, so that the machine can join through this node. After
-    /// a long absence, no member presents that one any more, and this node is about to renew.
+    /// That is normally the issuer of this node's certificate, so that the machine can join through
+    /// this node. After a long absence, members no longer present that authority, and this node is
+    /// about to renew its certificate. The current authority is returned then.
     fn authority_for_invites(&self) -> CertificateDer<'static> {
         let own = self.core.credentials.certified_by();
         let key = |certificate| Fingerprint::of_certificate(certificate).ok();

@@ -42,6 +42,7 @@ impl Cluster {
         let begun = Instant::now();
         let left = || timeout.saturating_sub(begun.elapsed());
         core.condition.begin_leaving(LeaveStage::Sleeping);
+
         let ready = async {
             loop {
                 self.stop_leading(left()).await;
@@ -58,6 +59,7 @@ impl Cluster {
             }
             core.log.flusher().all_on_disk().await
         };
+
         match tokio::time::timeout(timeout, ready).await {
             Ok(Ok(())) => tracing::info!(took = ?begun.elapsed(), "ready for sleep"),
             Ok(Err(error)) => tracing::error!("log: {error}"),
@@ -76,7 +78,9 @@ impl Cluster {
         let core = &self.core;
         core.condition.end_leaving();
         core.peers.others().into_iter().for_each(|node| core.transport.redial(node));
-        // No majority would stop the only voter, if a copy of it has run during the sleep.
+        // A copy of this machine may have run during the sleep. The only voter needs no majority,
+        // so nothing else would stop it from forking the log: its writes wait until the members are
+        // asked.
         if core.voters() == [core.node] {
             core.conflicts().begin_check(core.peers.others());
         }
@@ -92,6 +96,7 @@ impl Cluster {
             let signers = core.state.view(|view| nexus_domain::cluster::signers(view));
             signers.is_ok_and(|signers| signers.holders != [core.node])
         };
+
         let sharing = async {
             while !is_shared() {
                 let asked = if core.leads() {
@@ -109,7 +114,8 @@ impl Cluster {
         tokio::time::timeout(timeout, sharing).await.is_ok()
     }
 
-    /// Leaves the other machines able to write, whichever role this node has.
+    /// Gives up this node's vote and its leadership, as far as the other machines need that to
+    /// write.
     pub(super) async fn hand_over_duties(&self, timeout: Duration) {
         let core = &self.core;
         let begun = Instant::now();
@@ -119,6 +125,7 @@ impl Cluster {
                 tracing::debug!("the leader has not taken this node's vote: {error}");
             }
         }
+
         // Another leaving machine may just have made this one the leader.
         self.stop_leading(timeout.saturating_sub(begun.elapsed())).await;
     }

@@ -12,7 +12,8 @@ impl Cluster {
     #[must_use]
     pub fn unavailable_reason(&self) -> Option<String> {
         let core = &self.core;
-        // A leader that we hear may have lost its quorum: then reads have been failing for long.
+        // A leader that still sends heartbeats may have lost its quorum. Reads have then been
+        // failing for a while, which `quorum_lost` reports.
         if core.has_live_quorum() && !core.quorum_lost() && core.reach.refusal().is_none() {
             return None;
         }

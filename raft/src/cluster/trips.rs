@@ -1,4 +1,5 @@
-//! Takes the only vote along on a trip, and gives it back. Also chooses where it returns to.
+//! Trips, on which a machine takes the only vote along, and the choice of the machine that is
+//! always on.
 
 use std::time::Duration;
 

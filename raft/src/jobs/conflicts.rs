@@ -42,8 +42,10 @@ pub(crate) async fn run(core: Arc<Core>) {
         let members = core.peers.others();
         let unchecked = conflicts.unchecked();
         core.peers.history.retain_conflicts(&members);
+
         let has_conflict = !conflicts.is_empty();
         let mut due = unchecked.clone();
+
         if has_conflict {
             due.extend(members);
         }
@@ -57,7 +59,8 @@ pub(crate) async fn run(core: Arc<Core>) {
     }
 }
 
-/// Calls a member, and ends the findings that no longer hold.
+/// Calls a member, and ends the findings that no longer hold. `is_awaited` is true if writes wait
+/// for this call.
 async fn compare(core: &Core, node: NodeId, is_awaited: bool) {
     let conflicts = core.conflicts();
     if conflicts.is_quiet(node, Finding::Forked) {
@@ -71,6 +74,7 @@ async fn compare(core: &Core, node: NodeId, is_awaited: bool) {
     } else {
         let _recorded = core.ask(node, &Call::Ping, CALL_TIMEOUT).await;
     }
+
     if conflicts.is_quiet(node, Finding::OutdatedThere) {
         conflicts.clear(node, Finding::OutdatedThere);
     }
@@ -78,6 +82,8 @@ async fn compare(core: &Core, node: NodeId, is_awaited: bool) {
     if is_accepted_by_leader && conflicts.is_quiet(node, Finding::OutdatedHere) {
         conflicts.clear(node, Finding::OutdatedHere);
     }
+
+    // Last, so that the waiting writes see any conflict that the call has found.
     if is_awaited {
         conflicts.end_check(node);
     }
@@ -102,12 +108,14 @@ pub(crate) async fn publish(core: Arc<Core>) {
                 failed => tracing::warn!("local/{CONFLICTS_FILE}: cannot be written: {failed:?}"),
             }
         }
+
         let reported = conflicts.reported(core.node);
         if reported != announced {
             announced = reported;
             core.local_status().describe_conflicts().iter().for_each(|it| tracing::error!("{it}"));
             core.progress.publish(Hint::Reset);
         }
+
         tokio::select! {
             _ = changes.changed() => {}
             () = tokio::time::sleep(CALL_INTERVAL), if !conflicts.is_empty() => {}

@@ -85,12 +85,14 @@ pub(crate) async fn seek(core: Arc<Core>) {
             // A member that has founded another cluster reports that in its answer.
             core.ask_all(core.silent_members(), SILENT_POLL_TIMEOUT).await;
         }
+
         let leader = core.leader();
         let lost =
             leader.is_none() || core.reach.lost_leader() == leader || !core.has_leader_contact();
         if !lost && core.freshness.failing_for(core.profile().quorum_timeout()).is_none() {
             continue;
         }
+
         let mut members = core.peers.others();
         members.sort_by_key(|member| Some(*member) != leader);
         core.ask_all(members, SEEK_TIMEOUT).await;
@@ -115,6 +117,7 @@ pub(crate) async fn announce(
     let founding = if matches!(founded, Ok(None)) { founding } else { None };
     let describe = Command::Cluster(describe);
     let commands = [founding.map(Command::Cluster), Some(started), Some(describe)];
+
     for command in commands.into_iter().flatten() {
         let kind = command.kind();
         let mut id = None;
@@ -122,7 +125,8 @@ pub(crate) async fn announce(
             let request = Request { actor: Actor::Node, id: id.clone(), command: command.clone() };
             match core.propose(request).await {
                 Ok(_) => break,
-                // Only the start frees the ids of earlier boots, so it must not need one of them.
+                // The table of this node's ids may be full of those of earlier boots, and only the
+                // start frees them. So the command is retried under a client id.
                 Err(ProposeError::Rejected(Rejection::TooManyRequests { .. })) if id.is_none() => {
                     id = Some(format!("{kind}-{}-{}", this_node.boot, this_node.nonce));
                 }
@@ -195,6 +199,7 @@ impl Core {
             }
             Err(fault) => tracing::error!("members: {fault}"),
         }
+
         match self.state.view(|view| nexus_domain::cluster::info(view)) {
             Ok(info) => info.into_iter().for_each(|info| self.timing.follow(info.timing)),
             Err(fault) => tracing::error!("timing: {fault}"),
@@ -211,6 +216,7 @@ impl Core {
         if !self.first_entry_applied() {
             return Some(Duration::from_millis(20));
         }
+
         match self.next_duty() {
             Ok(LeaderAction::Propose(command)) => {
                 let command = Command::System(command);
@@ -244,6 +250,7 @@ impl Core {
                 nexus_domain::system::state_version(view)?,
             ))
         })?;
+
         let step = nexus_domain::clock::needs_step(now, wall);
         if let Some(at) = step
             && self.clocks_agree()
@@ -251,11 +258,13 @@ impl Core {
             return Ok(LeaderAction::Propose(SystemCommand::ClockStep { at }));
         }
         let idle = if step.is_some() { CLOCK_CHECK_INTERVAL } else { CHECK_INTERVAL_MAX };
+
         // Never beyond this binary's version, whatever an earlier boot announced.
         if supported.min(SUPPORTED) > version {
             let to = version.saturating_add(1);
             return Ok(LeaderAction::Propose(SystemCommand::Upgrade { to }));
         }
+
         let Some(due) = first else { return Ok(LeaderAction::Wait(idle)) };
         if due.due > tick {
             let wait = Duration::from_millis(due.due.saturating_sub(tick));

@@ -75,6 +75,7 @@ pub(crate) async fn run(
                 Err(error) => renewal_error = Some(error.to_string()),
             }
         }
+
         let ends_at = identity.subject().not_after.saturating_mul(1000);
         let days_left = ends_at.saturating_sub(core.clock.wall_millis()) / DAY_MILLIS;
         if let Some(text) = &renewal_error {
@@ -85,10 +86,13 @@ pub(crate) async fn run(
             }
         }
         core.credentials.set_status(CertificateStatus { days_left, renewal_error });
-        let is_present = is_issued_by(&identity, &core.peers.authority());
-        let pause = if is_present { CHECK_INTERVAL } else { AUTHORITY_POLL_INTERVAL };
+
+        // A replaced authority ends the long pause early. While this node lacks a certificate from
+        // the current authority, it retries after the short one.
+        let is_current = is_issued_by(&identity, &core.peers.authority());
+        let pause = if is_current { CHECK_INTERVAL } else { AUTHORITY_POLL_INTERVAL };
         let replaced = async {
-            while !is_present || is_issued_by(&identity, &core.peers.authority()) {
+            while !is_current || is_issued_by(&identity, &core.peers.authority()) {
                 tokio::time::sleep(AUTHORITY_POLL_INTERVAL).await;
             }
         };
@@ -108,6 +112,8 @@ impl Core {
         let certificate = self.certificate_for(self.node, &members).await?;
         let authority = self.peers.authority();
         let renewed = renewed_identity(old, CertificateDer::from(certificate), authority)?;
+
+        // The certificate is saved before it is presented.
         let folder = data.to_owned();
         let save = move || renewed.save_certificate(&folder).map(|()| renewed);
         let renewed = self.jobs.blocking("save certificate", save).await?;
@@ -115,6 +121,7 @@ impl Core {
         for quic in quic {
             quic.renew(&renewed)?;
         }
+
         if let Some(authority) = renewed.chain().get(1) {
             self.credentials.set_certified_by(authority.clone());
         }
@@ -144,6 +151,7 @@ fn renewed_identity(
     let is_same = is_issued_by(old, &authority);
     let renewed = NodeIdentity::new(key, vec![certificate, authority]);
     let renewed = renewed.map_err(RenewalError::Certificate)?;
+
     let before = old.subject();
     let after = renewed.subject();
     if (&before.cluster, before.node) != (&after.cluster, after.node) {

@@ -41,6 +41,7 @@ pub(crate) async fn run(core: Arc<Core>) {
     let mut state = UpkeepState { newest, quiet_since: None, aged: 0, aged_at: None };
     loop {
         tokio::time::sleep_until(next_aligned_tick(CHECK_INTERVAL)).await;
+
         core.peers.record_applied(core.applied());
         core.record_acknowledgements();
         core.record_gauges();
@@ -48,6 +49,7 @@ pub(crate) async fn run(core: Arc<Core>) {
         if let Err(error) = core.jobs.blocking("save peers", move || saver.peers.save()).await {
             tracing::debug!("peers: {error}");
         }
+
         let newest = core.newest_snapshot();
         if newest > state.newest {
             state.newest = newest;
@@ -59,6 +61,7 @@ pub(crate) async fn run(core: Arc<Core>) {
             state.quiet_since = Some(Instant::now());
             core.snapshot().await;
         }
+
         core.purge(&mut state).await;
     }
 }
@@ -86,6 +89,7 @@ impl Core {
             tracing::warn!("state: flush failed: {text}; the snapshot is postponed");
             return;
         }
+
         if let Err(error) = self.raft().trigger().snapshot().await {
             tracing::warn!("snapshot: {error}");
         }
@@ -103,6 +107,7 @@ impl Core {
                 Err(error) => tracing::warn!("log: its age cannot be determined: {error}"),
             }
         }
+
         let input = PurgeInput {
             purged,
             newest_snapshot: state.newest,

@@ -52,6 +52,7 @@ pub(crate) async fn run(core: Arc<Core>) {
         conflicts.mark_unchanged();
         // The set of voters is part of the metrics.
         drop(raft.borrow_and_update());
+
         let campaigns = core.campaigns(&core.profile().quiet_millis, chance, started);
         if campaigns == Campaigns::Now {
             chance = random();
@@ -62,6 +63,8 @@ pub(crate) async fn run(core: Arc<Core>) {
             tracing::debug!(allowed, "leadership: elections enabled or disabled");
             core.raft().runtime_config().elect(allowed);
         }
+
+        // The only voter needs nobody's vote, so it does not wait for openraft's election timeout.
         let with_pre_vote = false;
         let is_overdue = has_waited && core.voters() == [core.node] && !core.leads();
         if allowed
@@ -70,6 +73,7 @@ pub(crate) async fn run(core: Arc<Core>) {
         {
             return;
         }
+
         let again = async {
             match campaigns {
                 Campaigns::Always | Campaigns::Never => std::future::pending().await,
@@ -92,6 +96,8 @@ impl Core {
         self.voters() == [self.node] && self.leader().is_some_and(|leader| leader != self.node)
     }
 
+    /// Decides whether this node may campaign. The random number `chance` picks the required
+    /// silence of the leader from `quiet`, and `started` is the time of this node's start.
     fn campaigns(&self, quiet: &Range<u64>, chance: u64, started: Instant) -> Campaigns {
         if self.conflicts().is_outdated() {
             return Campaigns::Never;
@@ -99,6 +105,7 @@ impl Core {
         if !self.peers.history.members_ahead().is_empty() {
             return Campaigns::After(CATCH_UP_INTERVAL);
         }
+
         let delay = START_DELAY_MAX.saturating_sub(started.elapsed());
         if !delay.is_zero() && !self.conflicts().unchecked().is_empty() {
             return Campaigns::After(delay);
@@ -106,6 +113,7 @@ impl Core {
         if quiet.is_empty() || self.voters().iter().all(|voter| *voter == self.node) {
             return Campaigns::Always;
         }
+
         let width = quiet.end.saturating_sub(quiet.start);
         let more = chance.checked_rem(width).unwrap_or(0);
         let quiet = Duration::from_millis(quiet.start.saturating_add(more));

@@ -60,6 +60,7 @@ fn judge(reported: &BTreeMap<NodeId, Digests>) -> Verdict {
     if groups.len() <= 1 {
         return Verdict::Same;
     }
+
     let majority = groups.iter().find(|(_, nodes)| nodes.len().saturating_mul(2) > reported.len());
     let Some((majority, agreeing)) = majority else { return Verdict::Split };
     let outliers = reported.keys().filter(|node| !agreeing.contains(node)).copied().collect();
@@ -113,6 +114,7 @@ impl Core {
         if compared.index == 0 {
             return Ok(());
         }
+
         self.ask_for_digests(compared, &boots, &reach).await?;
         let reported =
             compared.reported.iter().map(|(node, (_, digests))| (*node, *digests)).collect();
@@ -143,6 +145,7 @@ impl Core {
         {
             compared.reported.insert(self.node, (boot, digests));
         }
+
         let asked = compared.to_ask(reach).into_iter().filter_map(|node| {
             let boot = boot_of(node)?;
             Some(async move { (node, boot, self.ask_digest(node, index, None).await) })
@@ -193,12 +196,14 @@ impl Core {
             }
             Verdict::Outliers { majority, outliers } => (*majority, outliers),
         };
+
         compared.record(outliers);
         tracing::error!(members = ?outliers, index, "states differ from that of most members");
         for node in outliers.iter().filter(|node| reach.contains_key(node)) {
             // The outlier stops, and may not have time to answer.
             let _reported = self.ask_digest(*node, index, Some(majority)).await;
         }
+        // This node stops last, after it has told the other outliers.
         if outliers.contains(&self.node) {
             self.stop_if_different(index, majority);
         }
@@ -218,6 +223,8 @@ impl Core {
             Ok(kept) => kept,
             Err(fault) => return failed(fault),
         };
+
+        // Only the leader's report of the majority can stop this node.
         if let Some(majority) = majority
             && self.leader() == Some(from)
         {

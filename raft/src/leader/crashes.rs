@@ -26,6 +26,7 @@ pub(crate) async fn replace_if_crashed(core: Arc<Core>, leader: NodeId) {
         return;
     }
     tracing::info!(leader = leader.0, "the leader's port is closed");
+
     for pause in [delay, RETRY_DELAY] {
         tokio::time::sleep(pause).await;
         if core.leader() != Some(leader)

@@ -29,6 +29,7 @@ pub(crate) async fn watch_disk(core: Arc<Core>) {
         } else if changed {
             tracing::info!("log: the disk responds again");
         }
+
         if hangs
             && core.leads()
             && let Some(to) = core.successor()

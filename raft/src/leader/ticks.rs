@@ -41,6 +41,9 @@ pub(crate) async fn run(core: Arc<Core>) {
             let followed = leader.filter(|leader| voters.any(|voter| voter == *leader));
             (now.state == ServerState::Leader, followed)
         };
+
+        // A leader waits until its next heartbeat, and a follower until its leader has been silent
+        // for too long. `None` means that this time has passed, or that no voter leads.
         let profile = core.profile();
         let quiet = Duration::from_millis(profile.election_max_millis);
         let until = if leads {
@@ -49,6 +52,8 @@ pub(crate) async fn run(core: Arc<Core>) {
             let rest = followed.and(quiet.checked_sub(core.reach.leader_silent_for()));
             rest.filter(|rest| !rest.is_zero()).map(|rest| Instant::now() + rest)
         };
+
+        // `had_leader` limits the probe to once for each silence.
         if let Some(leader) = followed
             && had_leader
             && until.is_none()

@@ -42,6 +42,7 @@ pub(crate) async fn run(core: Arc<Core>) {
         tokio::time::sleep(EVALUATION_INTERVAL).await;
         let mut followers = core.voters();
         followers.retain(|voter| *voter != core.node);
+
         // Taken on a follower too, so that each evaluation counts only its own interval.
         let late = core.followers.take_late_percent(&followers);
         let decides = core.leads() && !core.timing.is_own();
@@ -52,11 +53,13 @@ pub(crate) async fn run(core: Arc<Core>) {
                 continue;
             }
         };
+
         let now = core.timing.get();
         let timing = choose_timing(now, late_percent, &mut steady);
         if timing == now {
             continue;
         }
+
         tracing::info!(late_percent, ?timing, "heartbeats: switching timing profile");
         let command = Command::Cluster(ClusterCommand::SetTiming { timing });
         let request = Request { actor: Actor::Node, id: None, command };

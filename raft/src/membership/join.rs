@@ -91,9 +91,11 @@ impl Core {
         if !self.leads() {
             return JoinAnswer::Later("the leader has just changed".to_owned());
         }
+        // Without a current state, an invite that was just created could be refused as unknown.
         if !self.confirm().await {
             return JoinAnswer::Later(format!("no quorum: {}", self.outage_reason()));
         }
+
         let found = self.state.view(|view| nexus_domain::cluster::invite(view, &request.invite));
         let invite = match found {
             Ok(Some(invite)) => invite,
@@ -106,6 +108,7 @@ impl Core {
             }
             Err(fault) => return JoinAnswer::Later(fault.to_string()),
         };
+
         let hash: [u8; 32] = invite.secret_hash.as_slice().try_into().unwrap_or_default();
         if !SecretHash(hash).matches(&request.secret) {
             // The id of a reusable invite is public for weeks, so burning it would let anybody on
@@ -119,6 +122,7 @@ impl Core {
                     .to_owned(),
             );
         }
+
         let listens: Vec<SocketAddr> =
             request.addresses.iter().filter_map(|address| address.parse().ok()).collect();
         let command = Command::Cluster(ClusterCommand::Admit {
@@ -141,6 +145,7 @@ impl Core {
         }
     }
 
+    /// Counts a wrong secret, and invalidates the invite after [`WRONG_SECRETS_MAX`] of them.
     async fn count_wrong_secret(self: &Arc<Self>, invite: &str) {
         let wrong = self.wrong_secrets.record(invite);
         tracing::warn!(invite, wrong, "wrong secret for an invite");
@@ -153,6 +158,7 @@ impl Core {
         }
     }
 
+    /// Returns the answer to an admitted machine: its certificate, and the members to dial.
     async fn welcome(self: &Arc<Self>, node: NodeId, name: String) -> JoinAnswer {
         let rows = match self.state.view(|view| nexus_domain::cluster::members(view)) {
             Ok(rows) => rows,
@@ -162,6 +168,7 @@ impl Core {
             Ok(certificate) => certificate,
             Err(error) => return JoinAnswer::Later(error.to_string()),
         };
+
         let members = rows
             .into_iter()
             .map(|row| KnownMember {
@@ -191,10 +198,13 @@ impl Core {
         if self.signing_authority().is_ok() {
             return self.certify(node);
         }
+
+        // The recorded signers are asked first, and then all other members.
         let signers = self.state.view(|view| nexus_domain::cluster::signers(view))?.holders;
         let others = members.iter().filter(|member| member.id != self.node && member.id != node);
         let mut others: Vec<&nexus_domain::cluster::Member> = others.collect();
         others.sort_by_key(|member| !signers.contains(&member.id));
+
         let mut asked = Vec::new();
         for member in others {
             let call = encode(&Call::Certify { node });

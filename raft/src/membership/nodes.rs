@@ -69,13 +69,17 @@ fn state_to_record(
     let state = recorded.map_or(NodeState::Up, |recorded| recorded.state);
     let Timings { down_after, .. } = Timings::get();
     let silent = !seen.up && (seen.heard || seen.since >= down_after);
+
     let recorded_for =
         recorded.map(|recorded| Duration::from_millis(tick.saturating_sub(recorded.since)));
-    let stands = recorded_for.is_none_or(|recorded_for| recorded_for >= down_after);
+    // An unstable link must not cause an entry each time it changes.
+    let is_old_enough = recorded_for.is_none_or(|recorded_for| recorded_for >= down_after);
+    // Only an acknowledgement from well after the announcement shows that the member is awake.
     let woke = recorded_for
         .is_none_or(|recorded_for| recorded_for > seen.silence.saturating_add(ASLEEP_WITHIN));
+
     match state {
-        NodeState::Up => (silent && stands).then_some(NodeState::Down),
+        NodeState::Up => (silent && is_old_enough).then_some(NodeState::Down),
         NodeState::Asleep => (seen.up && woke).then_some(NodeState::Up),
         NodeState::Down => seen.up.then_some(NodeState::Up),
     }
@@ -126,10 +130,12 @@ impl Core {
         });
         // The planner reads the same state right after this, and reports the fault.
         let Ok((members, recorded)) = known else { return };
+
         let recorded = recorded.into_iter().map(|recorded| (recorded.node, recorded)).collect();
         let seen = self.liveness.all().into_iter();
         let seen =
             seen.map(|(node, it)| (node, Observation::new(it, self.silence_of(node)))).collect();
+
         // A member that has never started is joining, and neither up nor down.
         let started = members.into_iter().filter(|member| member.boot > 0).map(|member| member.id);
         let mut changes = changes(started, &seen, &recorded, tick);
@@ -168,11 +174,13 @@ impl Core {
         if !self.leads() {
             return redirect();
         }
+
         if state == NodeState::Down {
             self.liveness.record_shutdown(node, || self.boot_of(node));
             self.update_liveness();
         }
         self.propose_states(vec![NodeChange { node, state }]).await;
+
         // A third voter may have left since the member's handover, and older nodes ask for none.
         self.continue_without(node, HANDOVER_TIMEOUT).await;
         // A leader that was handing over could not write the entry. Repeating it is harmless.

@@ -39,11 +39,13 @@ pub(crate) async fn run(core: Arc<Core>) {
         let waiting_since = core.clock.boot_millis();
         let _earlier =
             tokio::time::timeout_at(next_aligned_tick(CHECK_INTERVAL), members.changed()).await;
+
         // The only voter still leads after a pause, and must not move the tasks of members that
         // it could not hear meanwhile.
         if core.clock.boot_millis().saturating_sub(waiting_since) >= OWN_PAUSE_MILLIS {
             resumed_at = Some(Instant::now());
         }
+
         let now_leads = core.leads();
         if now_leads != leads {
             resumed_at = None;
@@ -54,6 +56,8 @@ pub(crate) async fn run(core: Arc<Core>) {
         if !leads {
             continue;
         }
+
+        // The planner reads the observations and the recorded states, so both are updated first.
         core.update_liveness();
         core.record_voters().await;
         let has_just_resumed = resumed_at.is_some_and(|at| at.elapsed() < RECONNECT_GRACE);
@@ -91,6 +95,7 @@ impl Core {
             tracing::warn!("membership: a removal is still under way, replanning");
             return Ok(());
         };
+
         let view = match self.planner_view() {
             Ok(view) => view,
             Err(fault) => {
@@ -103,6 +108,7 @@ impl Core {
         if matches!(step, Step::SetVoters(_)) && self.condition.is_leaving() {
             return Ok(());
         }
+
         tracing::info!(?step, "membership: next step");
         match tokio::time::timeout(CHANGE_TIMEOUT, self.take_step(&step)).await {
             Ok(Ok(())) => tracing::info!(?step, "membership: done"),
@@ -140,6 +146,7 @@ impl Core {
     /// Records which members acknowledge, as this leader sees it.
     pub(super) fn update_liveness(&self) {
         let mut heard = self.acknowledged_within(nexus_rt::Timings::get().down_after);
+
         // A member that has announced its shutdown is offline immediately, until it restarts.
         self.liveness.retain_shutdowns(|node, notice| {
             let is_same_boot = self.boot_of(node) == notice.boot;
@@ -166,6 +173,7 @@ impl Core {
                 _ => return,
             }
         };
+
         let members = |view: &crate::store::state::View<'_>| {
             let rows = nexus_domain::cluster::members(view)?;
             Ok((nexus_domain::cluster::voters(view)?, rows))
@@ -175,6 +183,7 @@ impl Core {
         if recorded == voters || !all_known {
             return;
         }
+
         let command = Command::Cluster(ClusterCommand::Voters { voters });
         let recorded = self.propose(Request { actor: Actor::Node, id: None, command }).await;
         // After a handover, the new leader records the voters.
@@ -203,6 +212,7 @@ impl Core {
         Ok(())
     }
 
+    /// Takes one step of the planner. The caller holds the membership lock.
     async fn take_step(&self, step: &Step) -> Result<(), StepError> {
         let raft = self.raft();
         let change = match step {
@@ -222,6 +232,7 @@ impl Core {
             }
             Step::RemoveLearner(id) => ChangeMembers::RemoveNodes(BTreeSet::from([*id])),
         };
+
         let changed = self.change_membership(change).await;
         if let Step::RemoveLearner(id) = step {
             self.transport.disconnect(*id);

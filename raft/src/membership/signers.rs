@@ -128,12 +128,16 @@ impl Core {
         if !Rule::SignersAreRecorded.holds_at(info.state_version) {
             return Ok(());
         }
+
         if self.leads() {
             let view = self.planner_view()?;
             if let Some(node) = next_signer(&view, &signers) {
                 return self.propose_for_signers(ClusterCommand::Appoint { node }).await;
             }
         }
+
+        // This node lacks the current key. It has that key staged if it replaced the authority
+        // itself and was interrupted. Otherwise it fetches the key, if it is appointed.
         if self.current_authority(&info).is_none() {
             let is_next = |next: &Authority| next.certificate().as_ref() == info.authority;
             let next = self.next_authority(data).await?;
@@ -146,6 +150,8 @@ impl Core {
                 return Ok(());
             }
         }
+
+        // Only now that the key is on this disk may the log name this node as a holder.
         let generation = signers.generation;
         if !signers.holders.contains(&self.node) {
             return self.propose_for_signers(ClusterCommand::HoldKey { generation }).await;
@@ -248,6 +254,7 @@ impl Core {
             let text = format!("node {node} is not a signer, as far as this node knows");
             return failed(text);
         }
+
         match self.signing_authority() {
             Ok(authority) => {
                 tracing::info!(node = node.0, "signers: sending the authority's key");
@@ -269,7 +276,9 @@ impl Core {
     ) -> Result<(), SignerError> {
         let present = self.signing_authority()?;
         let now = self.clock.wall_millis();
-        // The key must be on disk before any other node learns of it.
+
+        // The key must be on disk before any other node learns of it. Otherwise a crash could leave
+        // the cluster with an authority whose key nobody has.
         let next = match self.next_authority(data).await? {
             Some(next) => next,
             None => {
@@ -277,6 +286,7 @@ impl Core {
                 self.save_authority(next, data.join(NEXT_AUTHORITY_FOLDER)).await?
             }
         };
+
         let link = present.certify_successor(&next, now)?;
         let authority = next.certificate().to_vec();
         let link = link.to_vec();
@@ -296,6 +306,7 @@ impl Core {
         Ok(self.jobs.blocking("load authority", load).await??)
     }
 
+    /// Writes an authority's key and certificate to a folder, and returns the authority.
     async fn save_authority(
         &self,
         authority: Authority,
@@ -310,10 +321,13 @@ impl Core {
 
     /// Saves an authority, and signs with it from now on.
     async fn adopt_authority(&self, authority: Authority, data: &Path) -> Result<(), SignerError> {
+        // The key and the certificate are two files. With the staged copy, `load_authority` repairs
+        // a crash between their replacements.
         let next = data.join(NEXT_AUTHORITY_FOLDER);
         let authority = self.save_authority(authority, next.clone()).await?;
         let authority = self.save_authority(authority, data.to_owned()).await?;
         self.credentials.set_authority(authority);
+
         let removed = self.jobs.blocking("remove old", move || std::fs::remove_dir_all(next)).await;
         if !matches!(removed, Ok(Ok(()))) {
             tracing::debug!("signers: {NEXT_AUTHORITY_FOLDER} stays: {removed:?}");

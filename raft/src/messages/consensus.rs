@@ -141,7 +141,8 @@ pub(crate) struct WireVoteRequest {
     pub(crate) vote: WireVote,
     #[n(1)]
     last: Option<WireLogId>,
-    /// Without this, a planned hand-over waits for the end of the lease, instead of milliseconds.
+    /// True if the leader has handed over to the candidate. Voters then do not wait for the end of
+    /// its lease, so a planned handover takes milliseconds.
     #[n(2)]
     leadership_transfer: bool,
 }

@@ -116,7 +116,7 @@ pub struct LinkStatus {
     pub down_in_millis: Option<u64>,
 }
 
-/// Whether the other members can write after one has gone offline.
+/// The ability of the other members to write after one has gone offline.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Encode, Decode)]
 pub struct WritesWithout {
     /// True if they can after an announced sleep or shutdown.

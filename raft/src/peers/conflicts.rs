@@ -180,8 +180,8 @@ impl Conflicts {
         self.table.send_if_modified(|table| table.found.remove(&(node, finding)).is_some());
     }
 
-    /// Forgets the nodes that are not members, except for the findings that `keep` accepts. It is
-    /// told whether a finding has not been renewed for a while.
+    /// Forgets the nodes that are not members, except for the findings that `keep` accepts. `keep`
+    /// gets the node, and whether the finding has not been renewed for [`QUIET_TIME`].
     pub(crate) fn retain(&self, members: &[NodeId], keep: impl Fn(NodeId, bool) -> bool) {
         self.table.send_if_modified(|table| {
             let before = table.found.len() + table.applied.len();

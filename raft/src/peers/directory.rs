@@ -147,12 +147,14 @@ impl PeerDirectory {
             let signers = nexus_domain::cluster::signers(view)?;
             Ok((view.applied()?, nexus_domain::cluster::members(view)?, info, signers))
         })?;
+
         let former = signers.former.into_iter().flat_map(|it| [it.link, it.authority]);
         lock(&self.tables).authorities = info.map(|info| Authorities {
             generation: signers.generation,
             current: CertificateDer::from(info.authority),
             former: former.map(CertificateDer::from).collect(),
         });
+
         let entries = members.into_iter().map(|member| {
             let entry = Entry {
                 public_key: member.public_key,
@@ -171,6 +173,7 @@ impl PeerDirectory {
         if members.is_empty() {
             return Vec::new();
         }
+
         let mut tables = lock(&self.tables);
         let mut before = std::mem::replace(&mut tables.members, members);
         before.retain(|node, _| !tables.members.contains_key(node));
@@ -387,6 +390,9 @@ impl Directory for PeerDirectory {
             let text = format!("node {node}: its key is not the one that the cluster recorded");
             return Err(Refusal::new(WRONG_KEY, text));
         }
+
+        // An unknown node may have been admitted by an entry that this node has not applied yet. It
+        // may use the lanes that let this node catch up, but make no other calls.
         let newer = node.0 > self.applied.load(Ordering::Relaxed);
         match lane {
             Lane::Log | Lane::Heartbeat | Lane::Snapshot | Lane::Relay if newer => Ok(()),
@@ -425,8 +431,10 @@ impl Directory for PeerDirectory {
         }
         let is_new_start = (seen.boot, seen.nonce) != (peer.boot, peer.nonce);
         drop(tables);
+
         // Before the start is recorded, so that a refused copy does not displace the original.
         self.history.check_hello(peer, is_new_start)?;
+
         let mut tables = lock(&self.tables);
         let seen = tables.records.nodes.entry(peer.node).or_default();
         if seen.boot < peer.boot {

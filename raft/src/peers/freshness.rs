@@ -109,7 +109,8 @@ pub(crate) fn min_replicated_index(metrics: &RaftMetrics<TypeConfig>) -> Option<
     members.map(|matched| matched.map_or(0, |id| id.index)).min()
 }
 
-/// Every write acknowledged before a given time is in the log up to a given index.
+/// The knowledge that every write acknowledged before `millis`, on the suspend-aware clock, is in
+/// the log up to `index`.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 struct Fact {
     index: u64,
@@ -125,6 +126,7 @@ struct Facts {
 }
 
 impl Facts {
+    /// Queues a fact, and drops those that need at least its index but prove no later time.
     fn learn(&mut self, fact: Fact) {
         let is_weaker = |last: &Fact| last.index >= fact.index && last.millis <= fact.millis;
         while self.waiting.back().is_some_and(is_weaker) {
@@ -150,6 +152,7 @@ impl Facts {
 }
 
 impl SleepTracker {
+    /// Detects a sleep, in which only the suspend-aware clock has advanced.
     fn compare(&mut self, now: TokioInstant, boot_millis: u64) {
         let Some((then, millis)) = self.compared.replace((now, boot_millis)) else { return };
         let passed = Duration::from_millis(boot_millis.saturating_sub(millis));
@@ -236,7 +239,8 @@ impl Freshness {
         Some(self.clock.wall_millis().saturating_sub(ago))
     }
 
-    /// Records that a round failed; `lasting` is as for [`Self::failing_for`].
+    /// Records that a round failed. `lasting` is passed to [`Self::failing_for`], which forgets an
+    /// earlier series of failures that is over.
     pub(crate) fn round_failed(&self, lasting: Duration) {
         let _forgets_old_ones = self.failing_for(lasting);
         let now = Instant::now();
@@ -282,12 +286,14 @@ impl Freshness {
 
     /// Records a leader's report.
     pub(crate) fn take_report(&self, report: WireQuorum) {
+        // A clock reading from an earlier boot means nothing on the present clock.
         if report.echo.boot != self.boot {
             return;
         }
         if report.min_replicated.is_some() {
             *lock(&self.min_replicated) = report.min_replicated;
         }
+
         let millis = report.echo.millis.saturating_add(report.after_millis);
         if millis <= self.clock.boot_millis() {
             self.learn(Fact { index: report.commit, millis });
@@ -330,6 +336,8 @@ impl Freshness {
         self.report(member, quorum)
     }
 
+    /// Expresses the time of the quorum's acknowledgement on a member's clock, by the latest
+    /// reading of that clock that had arrived before it.
     fn report(&self, member: NodeId, quorum: Quorum) -> Option<WireQuorum> {
         let Quorum { acknowledged, commit, min_replicated } = quorum;
         let echoes = lock(&self.echoes);

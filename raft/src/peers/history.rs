@@ -90,6 +90,7 @@ impl History {
             return Ok(());
         }
         self.check_not_forked(peer.into())?;
+
         let compared = self.state.view(|view| {
             Ok((view.applied()?, checksums::contradict(view, peer.applied, &peer.checksums)?))
         });
@@ -97,6 +98,9 @@ impl History {
         if is_forked {
             return Err(self.refuse_fork(peer.into()));
         }
+
+        // The only voter must have every entry that this node has applied. Any other peer must have
+        // the committed entries that it has acknowledged to this node.
         let required = if peer.is_sole_voter { applied } else { self.matched(peer.node) };
         if is_new_start && peer.last_log.map_or(0, |(_, index)| index) < required {
             return Err(self.refuse_old_folder(peer.into(), "its log has lost entries"));
@@ -104,6 +108,7 @@ impl History {
         if self.is_sole_voter() && peer.applied > self.last_index().max(applied) {
             return Err(self.refuse_as_outdated(peer.node));
         }
+
         self.conflicts.record_applied(peer.node, peer.applied);
         Ok(())
     }
@@ -119,6 +124,9 @@ impl History {
             Ok((view.applied()?, is_known))
         });
         let (applied, is_known) = seen.map_err(unreadable)?;
+
+        // A node's id is the index of its admission. If this node has applied that index and does
+        // not know the id, another history has admitted the node.
         if is_known || KnownBug::UncomparedHistories.is_on() {
             Ok(())
         } else if node.0 <= applied {
@@ -162,6 +170,7 @@ impl History {
             let ours = checksums::at(&*self.state.current(), entry.log_id.index);
             is_forked |= checksums::differ(ours.map_err(unreadable)?, checksums::of(entry));
         }
+
         // A deposed leader may have other entries, and Raft refuses it.
         let is_current = || self.log.vote().is_none_or(|it| it.leader_id <= request.vote.leader_id);
         if is_forked && is_current() && !KnownBug::UncomparedHistories.is_on() {
@@ -232,7 +241,8 @@ impl History {
     }
 }
 
-/// Returns whether one log can have both ids: its leaders rise with the index.
+/// Returns whether one log can contain both ids. In a log, a later leader's entries have higher
+/// indexes.
 fn fit_one_log(one: LogId, other: LogId) -> bool {
     let leaders = one.leader_id.cmp(&other.leader_id);
     leaders.is_eq() || leaders == one.index.cmp(&other.index)

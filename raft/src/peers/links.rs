@@ -12,7 +12,7 @@ const LATE_THRESHOLD: Duration = Duration::from_millis(100);
 /// The maximum number of consecutive unanswered heartbeats that count as late. More mean that the
 /// machine was offline.
 const UNANSWERED_MAX: u32 = 6;
-/// The latest heartbeat has one part in this many of a link's round trip.
+/// The smoothing of a link's round trip: the latest heartbeat has a weight of one in this many.
 const SMOOTHING: u32 = 4;
 /// The minimum number of heartbeats for an evaluation.
 const HEARTBEATS_MIN: u32 = if cfg!(test) { 3 } else { 60 };

@@ -213,7 +213,9 @@ impl Reachability {
 
 /// A search for the leader, shared by all who need one.
 pub(crate) enum Search {
+    /// The caller searches, and sends the result. The outer `None` means that there is none yet.
     Run(watch::Sender<Option<Option<Leader>>>),
+    /// Another caller is searching.
     Join(watch::Receiver<Option<Option<Leader>>>),
 }
 

@@ -64,6 +64,7 @@ struct MemberProgress {
 }
 
 impl CopyStatus {
+    /// Returns the status after another observation of the member.
     fn after(self, progress: MemberProgress, now: Instant) -> Self {
         match self {
             Self::New if progress.is_responsive && progress.is_near => Self::Included,
@@ -159,6 +160,7 @@ impl SecondCopy {
             return Vec::new();
         };
         members.retain(|node, _| replication.contains_key(node));
+
         let last = metrics.last_log_index.unwrap_or(0);
         let purged = metrics.purged.map_or(0, |id| id.index);
         let mut included = Vec::new();
@@ -173,6 +175,7 @@ impl SecondCopy {
                 is_near: !needs_snapshot && last.saturating_sub(stored) <= BEHIND_MAX,
                 needs_snapshot,
             };
+
             let copy_status = members.entry(node).or_insert(CopyStatus::New);
             let before =
                 std::mem::replace(copy_status, copy_status.after(progress, Instant::now()));
@@ -183,6 +186,7 @@ impl SecondCopy {
                 }
                 (CopyStatus::New | CopyStatus::Included | CopyStatus::Excluded(..), _) => {}
             }
+
             if *copy_status == CopyStatus::Included {
                 included.push((node, progress.stored));
             }
@@ -190,6 +194,7 @@ impl SecondCopy {
         included
     }
 
+    /// Stops waiting for members that have not stored the entry at `index` in time.
     fn exclude(&self, included: &[(NodeId, u64)], index: u64) {
         let mut members = lock(&self.members);
         for (node, _) in included {

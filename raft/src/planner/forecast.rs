@@ -13,7 +13,7 @@ use nexus_domain::{Fault, NodeId, TaskId};
 use super::plan::{self, View};
 use crate::messages::status::WritesWithout;
 
-/// What follows if a machine goes offline.
+/// The consequences of a machine going offline.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Forecast {
     /// Its tasks in progress.

@@ -115,6 +115,7 @@ pub fn plan(view: &View) -> Option<Step> {
         let rest: BTreeSet<NodeId> = voters.difference(&removed).copied().collect();
         return Some(Step::SetVoters(wanted_voters(view, &rest)));
     }
+
     if let Some(id) = view.learners.iter().copied().find(|id| !is_member(id)) {
         return Some(Step::RemoveLearner(id));
     }
@@ -136,6 +137,7 @@ pub fn plan(view: &View) -> Option<Step> {
     if wanted != *voters {
         return Some(Step::SetVoters(wanted));
     }
+
     let home = if voters.len() == 1 { always_on(view) } else { None };
     match home {
         Some(home) if voters.contains(&home) => None,
@@ -144,8 +146,8 @@ pub fn plan(view: &View) -> Option<Step> {
     }
 }
 
-/// Returns the members to one of which a voter gives the only vote, before an announced sleep or
-/// shutdown. There are none if the others can write without that, or if nobody can take the vote.
+/// Returns the candidates for the only vote, before a voter's announced sleep or shutdown. There
+/// are none if the others can write without that voter, or if nobody can take the vote.
 #[must_use]
 pub fn successors(view: &View, leaver: NodeId) -> Vec<NodeId> {
     let [voters] = view.voters.as_slice() else { return Vec::new() };
@@ -160,7 +162,8 @@ pub fn successors(view: &View, leaver: NodeId) -> Vec<NodeId> {
         return willing.map(|member| member.id).collect();
     }
 
-    // The change needs a majority, which only the leaver completes.
+    // The vote has to move only if the voters that stay are exactly one short of a majority. With
+    // more, they can write anyway. With fewer, the change itself would find no majority.
     let staying: Vec<NodeId> =
         staying.map(|member| member.id).filter(|id| voters.contains(id)).collect();
     let needs_leaver = staying.len() == voters.len() / 2;
@@ -229,6 +232,7 @@ fn replace_portable(view: &View, voters: &BTreeSet<NodeId>) -> Option<Step> {
     let mut portable: Vec<NodeId> = voters.iter().copied().filter(is_portable).collect();
     portable.sort_by_key(|id| *id == view.leader);
     let leaves = *portable.first()?;
+
     let mut others = voters.clone();
     others.remove(&leaves);
     let is_host_free = |member: &Member| {
@@ -238,6 +242,7 @@ fn replace_portable(view: &View, voters: &BTreeSet<NodeId>) -> Option<Step> {
         *id != leaves
             && find(view, *id).is_some_and(|member| !member.portable && is_host_free(member))
     })?;
+
     if leaves == view.leader && !others.is_empty() {
         return others.iter().copied().find(|id| ready(view, *id)).map(Step::HandOver);
     }
@@ -281,6 +286,7 @@ fn candidates(view: &View, voters: &BTreeSet<NodeId>) -> Vec<NodeId> {
     let mut shared = Vec::new();
     let mut members: Vec<&Member> = view.members.iter().collect();
     members.sort_by_key(|member| member.portable);
+
     for member in members {
         let eligible = member.is_online()
             && match member.role {
@@ -301,6 +307,7 @@ fn candidates(view: &View, voters: &BTreeSet<NodeId>) -> Vec<NodeId> {
     own
 }
 
+/// Returns whether a member is the leader, or has caught up with it.
 fn ready(view: &View, id: NodeId) -> bool {
     id == view.leader || view.members.iter().any(|member| member.id == id && member.caught_up)
 }

@@ -25,9 +25,11 @@ impl Core {
             Ok((members, nexus_domain::conversations::nodes(view)?))
         })?;
         let is_recorded = |id, state| recorded.iter().any(|it| it.node == id && it.state == state);
+
         let metrics = self.raft().server_metrics();
         let membership = metrics.borrow_watched().membership_config.clone();
         let liveness = self.liveness.all();
+
         let traveller = rows.iter().find(|row| row.trip.is_some()).map(|row| row.id);
         let chosen = rows.iter().find(|row| row.is_always_on.is_some()).map(|row| row.id);
         let members = rows
@@ -49,6 +51,7 @@ impl Core {
                 }
             })
             .collect();
+
         Ok(View {
             leader: self.node,
             voters: membership.membership().get_joint_config().clone(),

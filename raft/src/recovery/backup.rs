@@ -30,8 +30,9 @@ pub(super) const TAR_BLOCK_BYTES: u64 = 512;
 pub(super) const TAR_END_BYTES: u64 = 2 * TAR_BLOCK_BYTES;
 /// The timeout for a snapshot, including the wait for an earlier backup that is still being read.
 const SNAPSHOT_TIMEOUT: Duration = Duration::from_secs(120);
-/// The interval between snapshot requests, and between checks of the newest snapshot.
+/// The interval between snapshot requests.
 const TRIGGER_INTERVAL: Duration = Duration::from_secs(2);
+/// The interval between checks of the newest snapshot.
 const POLL_INTERVAL: Duration = Duration::from_millis(20);
 /// The name of the list of attachments.
 pub(super) const ATTACHMENTS: &str = "attachments";
@@ -150,6 +151,7 @@ impl Backup {
             let file = File::open(self.snapshot.path().join(name))?;
             archive.append_data(&mut header(*bytes), name, file.take(*bytes))?;
         }
+
         if let Some(list) = self.attachment_list() {
             archive.append_data(&mut header(length_of(&list)), ATTACHMENTS, list.as_slice())?;
         }

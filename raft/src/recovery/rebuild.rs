@@ -176,6 +176,7 @@ fn summarize(data: &Path) -> Result<FolderSummary, RebuildError> {
     let generation = state.current();
     let unusable = |source| RebuildError::from(StoreError::io(data)(source));
     let fault = |fault| RebuildError::from(StoreError::fault(generation.path(), &fault));
+
     let voters = voters(&log, &generation).map_err(unusable)?;
     let members = cluster::members(&*generation).map_err(fault)?;
     let name = members.iter().find(|row| row.id == member.node).map(|row| row.name.clone());
@@ -230,6 +231,8 @@ pub fn install_rebuilt(made: &Path, data: &Path) -> Result<(), RebuildError> {
             fs::rename(made.join(&name), data.join(&name)).map_err(unusable)?;
         }
     }
+
+    // All other files are durably in place before `member` is.
     sync_folder(data).map_err(unusable)?;
     fs::rename(made.join(MEMBER), data.join(MEMBER)).map_err(unusable)?;
     sync_folder(data).map_err(unusable)
@@ -250,6 +253,7 @@ pub async fn restore(
     let work = move || unpack(&path, &to, Some(&attachments), &progress);
     let unpacked = destination.jobs.blocking("unpack backup", work);
     let damage = unpacked.await.map_err(|error| RebuildError::Refused(error.to_string()))??;
+
     let state = StateStore::open(&destination.data, &cache())?;
     Ok(Restored { cluster: rebuild(destination, state, "cluster.restore").await?, damage })
 }
@@ -277,11 +281,16 @@ pub async fn recover(
         let (applied, _membership) = generation.position().map_err(unusable)?;
         (applied, voters(&log, &generation).map_err(unusable)?)
     };
+
+    // The log is replayed on the copy. Its tail may hold the newest acknowledged writes, because a
+    // follower learns of a commit only with the leader's next message.
     let state = StateStore::open(&destination.data, &cache())?;
     let committed = log.read_committed().await.map_err(unusable)?.max(applied);
     let last = if drop_unconfirmed { committed } else { log.last().max(committed) };
     let unconfirmed = replay(&mut log, &state, committed, last).await.map_err(unusable)?;
     drop(log);
+
+    // The old members know only the old key, which is needed to tell them of the new cluster.
     match NodeIdentity::load(old) {
         Ok(identity) => {
             let former = destination.data.join(FORMER_FOLDER);
@@ -290,6 +299,7 @@ pub async fn recover(
         }
         Err(error) => tracing::warn!("{MISSING_IDENTITY_EFFECT}: {}", error_chain(&error)),
     }
+
     Ok(Recovered {
         is_complete: voters == BTreeSet::from([member.node])
             && conflicts::saved(&Local::open(old)?).is_empty(),
@@ -311,6 +321,7 @@ async fn replay(
     let mut next = applied.map_or(0, |id| id.index.saturating_add(1));
     let end = last.map_or(0, |id| id.index.saturating_add(1));
     let mut unconfirmed = Vec::new();
+
     while next < end {
         let until = next.next_multiple_of(BATCH_ENTRIES).saturating_add(1).min(end);
         let entries = log.try_get_log_entries(next..until).await?;
@@ -363,6 +374,7 @@ async fn rebuild(
         at: destination.wall_millis,
         action,
     };
+
     let mut overlay = Overlay::new(&*generation);
     let rebuilt = cluster::rebuild(&mut overlay, node, &new).map_err(fault)?;
     rebuilt.map_err(|refusal| RebuildError::Refused(refusal.to_string()))?;
@@ -388,6 +400,7 @@ async fn rebuild(
         host: destination.host.clone(),
     };
     save_member(data, &member)?;
+
     let members = members.into_iter().map(|member| member.name).collect();
     let cluster = founding.cluster;
     let before = before.cluster;

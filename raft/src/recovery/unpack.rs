@@ -48,11 +48,13 @@ pub fn remove_attachments(path: &Path) -> Result<u64, BackupError> {
     let mut archive = Archive::new(Source { file: &file, at_end });
     let entries = archive.entries_with_seek().map_err(unusable)?;
     let mut unpacking = Unpacking { path, entries, at_end, read: 0, total, progress: &|_, _| {} };
+
     // The sizes do not tell where the state ends: another tar program adds headers of its own.
     if let Some(mut last) = unpacking.skip_state()? {
         io::copy(&mut last, &mut io::sink()).map_err(unusable)?;
     }
     let end = (&file).stream_position().map_err(unusable)?.next_multiple_of(TAR_BLOCK_BYTES);
+
     let bytes = end.saturating_add(TAR_END_BYTES);
     if bytes < total {
         // The zeros come first, so that the next call completes an interrupted removal.
@@ -102,6 +104,7 @@ pub(crate) fn unpack(
     let mut archive = Archive::new(Source { file, at_end });
     let entries = archive.entries().map_err(unusable(path))?;
     let mut unpacking = Unpacking { path, entries, at_end, read: 0, total, progress };
+
     let manifest = unpacking.manifest()?;
     for file in &manifest.files {
         unpacking.file(file, to)?;
@@ -110,6 +113,9 @@ pub(crate) fn unpack(
     if let Some(text) = verify(to, &manifest).map_err(unusable(path))? {
         return Err(BackupError::TooNew { path: path.into(), text });
     }
+
+    // The state is intact from here on. Damage after it is returned as a value, so that the restore
+    // can continue.
     let Some(folder) = attachments_to else { return Ok(None) };
     let list = match unpacking.attachment_list() {
         Ok(list) => list,
@@ -234,6 +240,7 @@ impl<'a, R: Read> Unpacking<'a, R> {
         if entry.path_bytes().as_ref() != name.as_bytes() || entry.size() != expected.bytes {
             return Err(self.damaged(name));
         }
+
         let target = to.join(name);
         let unusable = |source| BackupError::Io { path: target.clone(), source };
         let mut file = File::create(&target).map_err(unusable)?;
@@ -249,6 +256,7 @@ impl<'a, R: Read> Unpacking<'a, R> {
             (self.progress)(self.read.saturating_add(length), self.total);
         }
         self.read = self.read.saturating_add(length);
+
         if length != expected.bytes {
             return Err(self.truncated(name));
         }

@@ -61,6 +61,7 @@ impl Snapshots {
         {
             return Ok(SnapshotSource::Newest(newest));
         }
+
         let index = last_log_id.map_or(0, |id| id.index);
         let path = self.root.join(format!("s-{index:020}.new"));
         if path.exists() {
@@ -69,6 +70,7 @@ impl Snapshots {
         if KnownBug::SnapshotWithoutRequests.is_on() {
             return Ok(SnapshotSource::Rows(path, generation));
         }
+
         // This always flushes the memtable (log size 0); with any other size it never would
         // (decision 4).
         let checkpoint = Checkpoint::new(&**generation)
@@ -96,6 +98,7 @@ impl Builder {
                 finish(&path, &copy_rows(&generation, &path)?)
             }
         };
+
         let jobs = &self.snapshots.jobs;
         let folder = jobs.blocking("snapshot-build", finish).await.map_err(io::Error::other)??;
         self.snapshots.adopt(&folder);
@@ -146,6 +149,7 @@ fn copy_rows(generation: &Generation, path: &Path) -> io::Result<SnapshotMeta> {
     let copy = DB::open(&options, path).map_err(io_error)?;
     let mut unlogged = WriteOptions::default();
     unlogged.disable_wal(true);
+
     let view = generation.snapshot();
     let mut batch = WriteBatch::default();
     for row in view.iterator(IteratorMode::Start) {
@@ -159,6 +163,8 @@ fn copy_rows(generation: &Generation, path: &Path) -> io::Result<SnapshotMeta> {
             copy.write_opt(std::mem::take(&mut batch), &unlogged).map_err(io_error)?;
         }
     }
+
+    // The rows bypass the write-ahead log, so only the flush puts them into files.
     copy.write_opt(batch, &unlogged).map_err(io_error)?;
     copy.flush().map_err(io_error)?;
     let (last_log_id, last_membership) = position(&copy)?;
@@ -171,6 +177,9 @@ fn finish(path: &Path, meta: &SnapshotMeta) -> io::Result<SnapshotFolder> {
     write_file(&path.join(MANIFEST), &manifest.to_bytes())?;
     failpoint("build.described");
     sync_files(path)?;
+
+    // The rename comes after the sync. openraft may purge the log once this returns, so a folder
+    // with its final name must survive a power failure.
     let index = manifest.index();
     let root = path.parent().unwrap_or_else(|| Path::new("."));
     let name = root.join(format!("s-{index:020}-{}", manifest.id()));

@@ -135,6 +135,7 @@ impl Manifest {
             return Err(ManifestError::NoPosition);
         }
         self.meta.to_meta().map_err(ManifestError::Membership)?;
+
         let mut names = BTreeSet::new();
         let mut total = 0_u64;
         for FileEntry { name, bytes, sha256 } in &self.files {

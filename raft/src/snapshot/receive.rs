@@ -98,18 +98,22 @@ impl Receiver {
         own: Option<&SnapshotFolder>,
     ) -> io::Result<Vec<Missing>> {
         manifest.check().map_err(io::Error::other)?;
+
         let mut partial = lock(&self.partial);
         let id = manifest.id();
         let path = self.root.join(format!("r-{id}"));
         fs::create_dir_all(&path)?;
         write_file(&path.join(MANIFEST), &manifest.to_bytes())?;
         failpoint("receive.begun");
+
+        // Files from this disk come first, so that they do not count as missing.
         if let Some(own) = own {
             self.link_known_files(&manifest, own.path(), own.manifest(), &path);
         }
         self.take_over(&manifest, &path)?;
         let missing = missing(&manifest, &path)?;
         check_space(&self.root, &manifest, &missing)?;
+
         let own = own.map_or_else(Weak::new, |own| Arc::downgrade(&own.inner));
         *partial = Some(Partial { id, path, manifest, own });
         Ok(missing)
@@ -173,6 +177,7 @@ impl Receiver {
         if end.is_none_or(|end| end > entry.bytes) {
             return Err(io::Error::other("snapshot: chunk lies outside its file"));
         }
+
         let file = File::options().write(true).open(partial.path.join(&entry.name))?;
         // A file's length tells how far it was received. A complete one may be a hard link to a
         // table in use, and nothing can follow its end.
@@ -197,6 +202,7 @@ impl Receiver {
         self.check_files(found)?;
         sync_files(&found.path)?;
         failpoint("receive.checked");
+
         let name = final_name(&self.root, found.manifest.index(), id);
         let mut finished = lock(&self.finished);
         let live = [&found.own, &*finished].into_iter().filter_map(Weak::upgrade);
@@ -207,12 +213,14 @@ impl Receiver {
             *partial = None;
             return Ok(same);
         }
+
         if name.exists() {
             remove_folder(&name)?;
         }
         fs::rename(&found.path, &name)?;
         failpoint("receive.renamed");
         sync_folder(&self.root)?;
+
         let folder = SnapshotFolder::provisional(name, found.manifest.clone());
         *finished = Arc::downgrade(&folder.inner);
         *partial = None;
@@ -301,6 +309,7 @@ fn check_space(root: &Path, manifest: &Manifest, missing: &[Missing]) -> io::Res
             .map_or(0, |file| file.bytes.saturating_sub(part.offset));
         sum.saturating_add(bytes)
     });
+
     let disk = rustix::fs::statvfs(root)?;
     let free = disk.f_bavail.saturating_mul(disk.f_frsize);
     if free < needed.saturating_add(DISK_RESERVE_BYTES) {

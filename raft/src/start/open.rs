@@ -34,7 +34,7 @@ pub struct Config {
     pub data: PathBuf,
     /// The name that the node asks for.
     pub name: String,
-    /// Identifies this machine.
+    /// The id of this machine, by which nodes on one host are recognized.
     pub host: String,
     /// The address on which QUIC listens.
     pub bind: SocketAddr,
@@ -190,6 +190,7 @@ const KEY_FILE: &str = "node.key";
 /// Fails if it cannot be read, or is of a format that this program does not know.
 pub fn inspect(data: &Path) -> Result<Folder, OpenError> {
     let formatted = check_format(data)?;
+
     if let Some(member) = read_file::<MemberFile>(&data.join(MEMBER))? {
         if !formatted {
             let text = "is a member's folder without its format file; restore it from a backup";
@@ -201,6 +202,7 @@ pub fn inspect(data: &Path) -> Result<Folder, OpenError> {
     if let Some(joining) = read_file::<JoiningFile>(&data.join(JOINING))? {
         return Ok(Folder::Joining { invite: joining.invite });
     }
+
     if data.join("log").exists() || data.join("state").exists() {
         let text = "holds databases but no member file; restore it from a backup, or start with an \
                     empty folder";
@@ -292,6 +294,7 @@ fn found(config: &Config) -> Result<(MemberFile, NodeIdentity), OpenError> {
     let node = nexus_domain::cluster::FIRST_NODE;
     let founding = Founding::new(node, config.clock.wall_millis())?;
     founding.save(&config.data)?;
+
     let Founding { cluster, authority, identity } = founding;
     let member = MemberFile {
         node,
@@ -330,6 +333,7 @@ async fn join(
     let joining = joining_file(read_file(&config.data.join(JOINING))?, code.id());
     let before = joining.before.clone();
     let joined = ask_to_join(config, code, seeds, joining).await;
+
     let undone = match &joined {
         Err(OpenError::Refused(_)) => undo_join(&config.data, before).map_err(OpenError::from),
         // Nothing was sent this time, but an earlier try may have sent something.
@@ -400,6 +404,8 @@ async fn ask_to_join(
     seeds: &[SocketAddr],
     file: JoiningFile,
 ) -> Result<(MemberFile, NodeIdentity), OpenError> {
+    // The key is on disk before it is sent, and a repeated join reuses it. The cluster gives the
+    // same key the same id, so a lost answer costs only a repeat.
     let key = match NodeKey::load(&config.data) {
         Ok(key) => key,
         Err(IdentityError::File(error)) if error.is_missing() => NodeKey::generate()?,
@@ -408,6 +414,9 @@ async fn ask_to_join(
     key.save(&config.data)?;
     let joining = config.data.join(JOINING);
     write_file(&joining, &seal(&file)).map_err(StoreError::io(&joining))?;
+
+    // The transport calls `request` just before it sends the secret. From then on the join may have
+    // succeeded, so the file must say so first.
     let proof_key = key.duplicate()?;
     let request = |binding| {
         let told = seal(&JoiningFile { unsent: false, ..file });
@@ -418,8 +427,8 @@ async fn ask_to_join(
             invite: code.id().to_owned(),
             secret: code.secret().to_vec(),
             public_key: proof_key.public_key(),
-            // A proof that cannot be made is empty, and the other side refuses it. So is one for a
-            // join that could not be recorded.
+            // The proof is empty if it cannot be made, or if the file could not be written. The
+            // other side then refuses the join.
             proof: match noted {
                 Ok(()) => proof_key.prove_join(&binding).unwrap_or_default(),
                 Err(_) => Vec::new(),
@@ -429,11 +438,14 @@ async fn ask_to_join(
             addresses: config.advertised(config.bind),
         })
     };
+
     let answered = quic::join(code, seeds, config.clock.clone(), request, JOIN_TIMEOUT).await;
     let bytes = answered.map_err(OpenError::Unreachable)?;
     let answer = decode::<JoinAnswer>(&bytes)
         .map_err(|error| OpenError::Later(format!("the answer cannot be read: {error}")))?;
     let (member, identity) = welcomed(answer, key, &config.host)?;
+
+    // `joining` is deleted last, so that a crash leaves either a member or a join that can resume.
     identity.save(&config.data)?;
     save_member(&config.data, &member)?;
     std::fs::remove_file(&joining).map_err(StoreError::io(&joining))?;
@@ -453,6 +465,7 @@ pub(crate) fn welcomed(
         JoinAnswer::Refused(text) => return Err(OpenError::Refused(text)),
         JoinAnswer::Later(text) => return Err(OpenError::Later(text)),
     };
+
     let chain = vec![CertificateDer::from(certificate), CertificateDer::from(authority.clone())];
     let identity = NodeIdentity::new(key, chain)?;
     let host = host.to_owned();

@@ -91,6 +91,7 @@ pub(crate) async fn pre_vote_can_be_refused() -> Result<(), OpenError> {
         clocks,
         conflicts: Arc::new(Conflicts::new(Arc::new(SystemClock))),
     };
+
     let mut network = factory.new_client(NodeId(2), &EmptyNode::new()).await;
     let request = VoteRequest::new(Vote::new(8, NodeId(1)), Some(log_id(7, NodeId(2), 1)));
     let option = RPCOption::new(Duration::from_secs(1));
