@@ -1,7 +1,8 @@
 //! Every bound of the contract, with its reason.
 //!
 //! The state machine has some of them too. Their comments name its constant in parentheses
-//! (`raft/domain/src/limits.rs`), and `tests/contract/limits.rs` checks that the values match.
+//! (`raft/domain/src/protocol/limits.rs`), and `tests/contract/limits.rs` checks that the values
+//! match.
 
 /// Characters of a chat message or direct message: as much as a model can use at once
 /// (`TEXT_CHARS_MAX`).

@@ -19,8 +19,8 @@
 //! 5. The `presence` job (`presence/write.rs`) saves pending reports in `local/`, registers unknown
 //!    conversations, and proposes the reports that change the state as one entry. It writes at most
 //!    once a second.
-//! 6. `raft/domain/src/conversations/reports.rs` applies a report: it sets the status and title,
-//!    moves the inbox marks, and records ended turns for the agents that wait for them.
+//! 6. `raft/domain/src/conversation/conversations/reports.rs` applies a report: it sets the status
+//!    and title, moves the inbox marks, and records ended turns for the agents that wait for them.
 //! 7. Every 30 seconds, `expire_silent` marks conversations as offline after 30 minutes of silence,
 //!    unless they have a waiter (`presence/liveness.rs`).
 //!

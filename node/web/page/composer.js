@@ -5,7 +5,7 @@ import { all, closest } from "./dom.js";
 const LIST_ID = "mention-list";
 const SUGGESTIONS_MAX = 6;
 const MARK_READ_DELAY_MS = 500;
-// The characters of a name are those of `is_allowed` in raft/domain/src/names.rs.
+// The characters of a name are those of `is_allowed` in raft/domain/src/kernel/names.rs.
 const MENTION_BEFORE_CARET = /(?:^|[^\w.@#-])@([\w.@#-]*)$/;
 const MENTION_CHARS_MAX = 100;
 

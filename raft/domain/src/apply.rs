@@ -19,23 +19,33 @@
 //! request id free, so that the same call can be made again once the reason is gone. So does
 //! "busy", which means that the same call will work a little later.
 
+pub mod system;
+
 use alloc::format;
 use alloc::vec::Vec;
 
-use crate::clock::{self, Clock};
-use crate::command::{ClusterCommand, Command, ConversationCommand, Origin};
-use crate::context::{CommandError, Context};
-use crate::conversations::{self, CallerRow};
-use crate::entry::{Actor, Entry, RequestId};
-use crate::event::Event;
-use crate::rejection::Rejection;
-use crate::reply::Reply;
-use crate::requests::{self, Lookup, Outcome, Record, Watermark};
-use crate::store::{Fault, Overlay, Store};
-use crate::{
-    NodeId, Rule, agents, audit, bus, chat, cluster, codec, consent, decisions, documents, limits,
-    mail, meetings, notifications, pauses, people, principles, profiles, projects, reminders,
-    repos, retention, revisions, rooms, senders, system, tasks, tokens,
+use nexus_ids::NodeId;
+
+use crate::cluster;
+use crate::content::{documents, projects, revisions};
+use crate::conversation::conversations::{self, CallerRow};
+use crate::conversation::{
+    bus, chat, decisions, mail, meetings, people, profiles, reminders, rooms, tokens,
+};
+use crate::kernel::clock::{self, Clock};
+use crate::kernel::codec;
+use crate::kernel::context::{CommandError, Context};
+use crate::kernel::requests::{self, Lookup, Outcome, Record, Watermark};
+use crate::kernel::store::{Fault, Overlay, Store};
+use crate::protocol::command::{ClusterCommand, Command, ConversationCommand, Origin};
+use crate::protocol::compat::Rule;
+use crate::protocol::entry::{Actor, Entry, RequestId};
+use crate::protocol::event::Event;
+use crate::protocol::limits;
+use crate::protocol::rejection::Rejection;
+use crate::protocol::reply::Reply;
+use crate::work::{
+    agents, audit, consent, notifications, pauses, principles, repos, retention, senders, tasks,
 };
 
 /// Applies one entry to the state.
@@ -74,7 +84,7 @@ pub fn apply(
     if let Some(watermark) = &mut watermark {
         requests::advance_watermark(store, entry.stamp.node, entry.proposal.answered, watermark)?;
         if before.as_ref() != Some(&*watermark) {
-            crate::tables::WATERMARKS.put(store, entry.stamp.node, watermark)?;
+            crate::kernel::tables::WATERMARKS.put(store, entry.stamp.node, watermark)?;
         }
     }
     Ok(outcome)

@@ -6,6 +6,7 @@
 
 mod aliases;
 mod always_on;
+pub mod events;
 mod former;
 mod invites;
 mod owners;
@@ -21,13 +22,23 @@ use alloc::string::String;
 use alloc::vec::Vec;
 
 use minicbor::{Decode, Encode};
+use nexus_ids::NodeId;
+
+use crate::apply::system;
+use crate::kernel::context::{CommandError, Context};
+use crate::kernel::store::{Direction, Fault, Read};
+use crate::kernel::{names, requests, tables};
+use crate::protocol::command::{ClusterCommand, Role, Timing};
+use crate::protocol::compat::Rule;
+use crate::protocol::event::Event;
+use crate::protocol::limits;
+use crate::protocol::rejection::{EntityKind, Rejection};
+use crate::protocol::reply::Reply;
 
 pub use crate::cluster::aliases::is_spare_name;
 pub use crate::cluster::former::may_have_left;
 pub(crate) use crate::cluster::former::remember_removals_above;
 pub(crate) use crate::cluster::invites::expire_invite;
-use crate::{NodeId, Rule};
-
 #[cfg(feature = "testing")]
 pub(crate) use crate::cluster::invites::timers;
 pub use crate::cluster::invites::{Invite, InviteState, Reusable, invite, invites};
@@ -43,13 +54,6 @@ pub(crate) use crate::cluster::trips::on_absence;
 pub use crate::cluster::trips::{Trip, traveller};
 pub(crate) use crate::cluster::voters::Voters;
 pub use crate::cluster::voters::{Availability, voters};
-use crate::command::{ClusterCommand, Role, Timing};
-use crate::context::{CommandError, Context};
-use crate::event::Event;
-use crate::rejection::{EntityKind, Rejection};
-use crate::reply::Reply;
-use crate::store::{Direction, Fault, Read};
-use crate::{events, limits, names, requests, system, tables};
 
 /// The node that founds the cluster. Every other id is the index of a later entry.
 pub const FIRST_NODE: NodeId = NodeId(1);
@@ -443,7 +447,7 @@ fn describe(
     }
     if member.name != before.name && context.has(Rule::TasksNameMachines) {
         // A task may wait for a machine with this name.
-        crate::tasks::schedule_assignment(context)?;
+        crate::work::tasks::schedule_assignment(context)?;
     }
     Ok(Reply::Named { name: member.name })
 }

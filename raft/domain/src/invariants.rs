@@ -25,13 +25,16 @@ use alloc::format;
 use alloc::string::{String, ToString};
 use alloc::vec::Vec;
 
-use crate::cluster::{self, InviteState};
-use crate::command::presence::NodeState;
-use crate::command::{DueKind, Role};
-use crate::due::{self, Due};
-use crate::store::{Direction, Fault, KeyRange, Read};
-use crate::tables::{self, Table};
-use crate::{CallerId as _, NodeId, conversations, digest, events};
+use nexus_ids::{CallerId as _, NodeId};
+
+use crate::cluster::{self, InviteState, events};
+use crate::conversation::conversations;
+use crate::kernel::digest;
+use crate::kernel::due::{self, Due};
+use crate::kernel::store::{Direction, Fault, KeyRange, Read};
+use crate::kernel::tables::{self, Table};
+use crate::protocol::command::presence::NodeState;
+use crate::protocol::command::{DueKind, Role};
 
 /// Returns the violated invariants, one sentence each.
 ///
@@ -75,7 +78,10 @@ macro_rules! rows {
 use rows;
 
 /// Returns the number of rows of a table.
-fn count<K: crate::keys::Key, V>(state: &dyn Read, table: &Table<K, V>) -> Result<u64, Fault> {
+fn count<K: crate::kernel::keys::Key, V>(
+    state: &dyn Read,
+    table: &Table<K, V>,
+) -> Result<u64, Fault> {
     let mut count: u64 = 0;
     for row in state.scan(table.all(), Direction::Forward) {
         row?;
@@ -91,7 +97,7 @@ fn digests(state: &dyn Read, found: &mut Vec<String>) -> Result<(), Fault> {
         found.push("digest: the stored sums are not those of the rows".into());
     }
     let marks = state.scan(KeyRange::prefix(&[tables::DIGEST_MARKS]), Direction::Forward).count();
-    if u64::try_from(marks).unwrap_or(u64::MAX) > crate::limits::DIGEST_MARKS_MAX {
+    if u64::try_from(marks).unwrap_or(u64::MAX) > crate::protocol::limits::DIGEST_MARKS_MAX {
         found.push(format!("digest: {marks} marks are kept"));
     }
     Ok(())

@@ -76,77 +76,44 @@
 
 extern crate alloc;
 
-pub mod agents;
-mod alarms;
 pub mod apply;
-pub mod audit;
-pub mod bodies;
-pub mod bus;
-mod calendar;
-pub mod chat;
-pub mod clock;
 pub mod cluster;
-pub mod codec;
-pub mod command;
-mod compat;
-pub mod consent;
-mod context;
-pub mod conversations;
-pub mod decisions;
-pub mod digest;
-pub mod documents;
-pub mod due;
-pub mod entry;
-pub mod event;
-pub mod events;
+mod content;
+mod conversation;
 #[cfg(feature = "testing")]
 pub mod invariants;
-mod keys;
-pub mod labels;
-pub mod limits;
-pub mod mail;
-pub mod meetings;
-pub mod names;
-pub mod notices;
-pub mod notifications;
-pub mod pauses;
-pub mod people;
-pub mod principles;
-pub mod problem;
-pub mod profiles;
-pub mod projects;
-pub mod questions;
-pub mod rejection;
-pub mod reminders;
-pub mod reply;
-pub mod repos;
-pub mod requests;
-pub mod retention;
-mod revisions;
-pub mod rooms;
-pub mod senders;
-pub mod store;
-pub mod system;
-mod tables;
-pub mod tally;
-pub mod tasks;
+mod kernel;
+mod protocol;
 #[cfg(feature = "testing")]
 pub mod testing;
 #[cfg(test)]
 mod tests;
-mod texts;
-pub mod tokens;
-pub mod visits;
-mod wording;
+mod work;
+
+// Other crates name a family without its floor.
+pub use apply::system;
+pub use cluster::events;
+pub use content::{bodies, documents, projects};
+pub use conversation::{
+    bus, chat, conversations, decisions, mail, meetings, notices, people, profiles, questions,
+    reminders, rooms, tokens,
+};
+pub use kernel::{clock, codec, digest, due, names, requests, store, tally};
+pub use protocol::{command, entry, event, labels, limits, problem, rejection, reply};
+pub use work::{
+    agents, audit, consent, notifications, pauses, principles, repos, retention, senders, tasks,
+    visits,
+};
 
 pub use apply::apply;
-pub use clock::Clock;
-pub use command::{
+pub use kernel::clock::Clock;
+pub use nexus_ids::{CallerId, CallerKind, CommitId, Epoch, NodeId, RepoId, TaskId};
+pub use protocol::command::{
     AgentCommand, ChatCommand, ClusterCommand, Command, ConversationCommand, DocumentCommand,
     MailCommand, MeetingCommand, ProjectCommand, SystemCommand, TaskCommand,
 };
-pub use compat::Rule;
-pub use compat::versions::{
+pub use protocol::compat::Rule;
+pub use protocol::compat::versions::{
     FIRST_VERSION, SUPPORTED, VERSION_AGENTS, VERSION_ASSET_NAMES, VERSION_CALLER_INDEXES,
     VERSION_CHANGES, VERSION_CONSENT, VERSION_CONTAINERS, VERSION_HISTORY, VERSION_IDLE_RUNS,
     VERSION_INVITATIONS, VERSION_LABELS, VERSION_NOTIFICATIONS, VERSION_OFFER_FOLLOW_UPS,
@@ -154,13 +121,12 @@ pub use compat::versions::{
     VERSION_PLANS, VERSION_QUESTIONS, VERSION_REPOSITORIES, VERSION_REVIEWS, VERSION_REVISIONS,
     VERSION_SIGNERS, VERSION_TEAMS, VERSION_TEMPORARY_GRANTS, VERSION_VOTES,
 };
-pub use entry::{Actor, Answered, Entry, Proposal, RequestId, Stamp};
-pub use event::Event;
-pub use nexus_ids::{CallerId, CallerKind, CommitId, Epoch, NodeId, RepoId, TaskId};
-pub use problem::{Cause, Problem};
-pub use rejection::Rejection;
-pub use reply::Reply;
+pub use protocol::entry::{Actor, Answered, Entry, Proposal, RequestId, Stamp};
+pub use protocol::event::Event;
+pub use protocol::problem::{Cause, Problem};
+pub use protocol::rejection::Rejection;
+pub use protocol::reply::Reply;
 
 #[cfg(feature = "testing")]
-pub use store::MemoryStore;
-pub use store::{Direction, Fault, KeyRange, Overlay, Read, Rows, Store};
+pub use kernel::store::MemoryStore;
+pub use kernel::store::{Direction, Fault, KeyRange, Overlay, Read, Rows, Store};

@@ -10,13 +10,14 @@ mod sequence;
 
 use alloc::vec::Vec;
 
-use crate::entry::Entry;
-use crate::limits::DIGEST_STRIDE;
-use crate::rejection::Rejection;
-use crate::reply::Reply;
-use crate::store::{Fault, MemoryStore, Overlay};
+use crate::apply::apply;
+use crate::kernel::digest;
+use crate::kernel::store::{Fault, MemoryStore, Overlay};
+use crate::protocol::entry::Entry;
+use crate::protocol::limits::DIGEST_STRIDE;
+use crate::protocol::rejection::Rejection;
+use crate::protocol::reply::Reply;
 pub use crate::testing::sequence::{Random, Sequence};
-use crate::{apply, digest};
 
 /// Returns the first entries of a seed's log, with consecutive indexes.
 #[must_use]

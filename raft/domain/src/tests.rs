@@ -4,23 +4,28 @@ use alloc::string::String;
 use alloc::vec::Vec;
 use alloc::{format, vec};
 
-use crate::bodies::Storage;
+use nexus_ids::NodeId;
+
+use crate::apply::apply;
 use crate::cluster::Member;
-use crate::command::mail::MailCommand;
-use crate::command::meetings::{Approver, MeetingCommand, Mode, Since};
-use crate::command::projects::{Content, Manifest, UploadTarget};
-use crate::command::tasks::TaskCommand;
-use crate::command::{
-    Category, ChatCommand, Client, ClusterCommand, ConversationCommand, DocumentCommand,
+use crate::content::bodies::Storage;
+use crate::conversation::conversations::Totals;
+use crate::conversation::mail::{Inbox, MailTotals};
+use crate::kernel::store::MemoryStore;
+use crate::kernel::tables;
+use crate::protocol::command::mail::MailCommand;
+use crate::protocol::command::meetings::{Approver, MeetingCommand, Mode, Since};
+use crate::protocol::command::projects::{Content, Manifest, UploadTarget};
+use crate::protocol::command::tasks::TaskCommand;
+use crate::protocol::command::{
+    Category, ChatCommand, Client, ClusterCommand, Command, ConversationCommand, DocumentCommand,
     ProjectCommand, Role, Room,
 };
-use crate::conversations::Totals;
-use crate::mail::{Inbox, MailTotals};
-use crate::tasks::TaskTotals;
-use crate::{
-    Actor, Answered, Command, Entry, MemoryStore, NodeId, Proposal, Rejection, Reply, RequestId,
-    Stamp, apply, limits, tables,
-};
+use crate::protocol::entry::{Actor, Answered, Entry, Proposal, RequestId, Stamp};
+use crate::protocol::limits;
+use crate::protocol::rejection::Rejection;
+use crate::protocol::reply::Reply;
+use crate::work::tasks::TaskTotals;
 
 fn run(
     state: &mut MemoryStore,
@@ -283,7 +288,7 @@ fn client_ids_are_limited_and_never_dropped() {
     };
     tables::CLIENT_COUNTS.put(&mut state, "claude:a", &(limits::CLIENT_IDS_MAX - 1)).unwrap();
     assert_eq!(post(&mut state, 5, "last"), Err(Rejection::TooManyRequests { limit: 1_000 }));
-    tables::VERSION.put(&mut state, (), &crate::VERSION_PLANS).unwrap();
+    tables::VERSION.put(&mut state, (), &crate::protocol::compat::versions::VERSION_PLANS).unwrap();
     let last = post(&mut state, 6, "last").unwrap();
     assert!(is_full(&post(&mut state, 7, "more"), "requestId"));
     assert_eq!(post(&mut state, 8, "last"), Ok(last));
@@ -291,7 +296,7 @@ fn client_ids_are_limited_and_never_dropped() {
 
 #[test]
 fn local_read_marks_only_its_own_message() {
-    use crate::mail::ReceiptState::{Accepted, Seen, Taken};
+    use crate::conversation::mail::ReceiptState::{Accepted, Seen, Taken};
 
     let mut state = cluster();
     send(&mut state, 5).unwrap();
@@ -299,27 +304,28 @@ fn local_read_marks_only_its_own_message() {
     let mark =
         |message, is_confirmed| Command::Mail(MailCommand::MarkRead { message, is_confirmed });
     assert!(matches!(run(&mut state, 7, "", mark(2, true)), Err(Rejection::VersionTooNew { .. })));
-    tables::VERSION.put(&mut state, (), &crate::VERSION_PLANS).unwrap();
+    tables::VERSION.put(&mut state, (), &crate::protocol::compat::versions::VERSION_PLANS).unwrap();
     let by_agent = run(&mut state, 8, "claude:a", mark(2, true));
     assert!(matches!(by_agent, Err(Rejection::Forbidden { .. })));
     assert!(matches!(run(&mut state, 9, "", mark(3, true)), Err(Rejection::NotFound { .. })));
     for (index, is_confirmed, expected) in [(10, false, Taken), (11, true, Seen), (12, false, Seen)]
     {
         run(&mut state, index, "", mark(2, is_confirmed)).unwrap();
-        let receipt = |id| crate::mail::receipt(&state, "claude:a", id).unwrap().unwrap().state;
+        let receipt =
+            |id| crate::conversation::mail::receipt(&state, "claude:a", id).unwrap().unwrap().state;
         assert_eq!((receipt(1), receipt(2)), (Accepted, expected));
     }
     run(&mut state, 13, "", mark(1, true)).unwrap();
-    assert_eq!(crate::mail::next(&state, "claude:b", 1).unwrap().again.after, 1);
+    assert_eq!(crate::conversation::mail::next(&state, "claude:b", 1).unwrap().again.after, 1);
 }
 
 #[test]
 fn expiry_of_client_ids_lets_other_timers_run() {
-    use crate::command::{DueKind, SystemCommand};
-    use crate::due::{self, Due};
+    use crate::kernel::due::{self, Due};
+    use crate::protocol::command::{DueKind, SystemCommand};
 
     let mut state = cluster();
-    tables::VERSION.put(&mut state, (), &crate::VERSION_PLANS).unwrap();
+    tables::VERSION.put(&mut state, (), &crate::protocol::compat::versions::VERSION_PLANS).unwrap();
     for number in 0..=limits::FIRE_IDS_MAX {
         let id = format!("id-{number}");
         tables::CLIENT_HOURS.put(&mut state, (0, "claude:a", id.as_str()), &()).unwrap();

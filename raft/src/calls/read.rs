@@ -17,7 +17,8 @@
 //!    `Call::ReadIndex`). The leader answers at once if the two are a majority, and otherwise from
 //!    rounds of its own.
 //! 4. `wait_applied` waits until the local state has reached that index. Then the read takes one
-//!    view of it: `store/state.rs` `StateStore::view`, and `raft/domain/src/chat.rs` `latest`.
+//!    view of it: `store/state.rs` `StateStore::view`, and `raft/domain/src/conversation/chat.rs`
+//!    `latest`.
 //! 5. If no answer comes within the profile's bound plus a second, the same view answers, marked
 //!    with `stale` and `asOf` (`raft/src/peers/freshness.rs`: the last confirmed round, or the last
 //!    heartbeat that a quorum acknowledged). A node that has known for that long that nobody

@@ -16,12 +16,12 @@
 //!
 //! 1. `begin` proposes `BeginUpload` under the call's request id, and gets the upload's number.
 //! 2. `next_chunk` reads which chunk is missing, and `send_chunks` proposes each `UploadChunk`
-//!    (`raft/domain/src/bodies/uploads.rs`). Before each chunk, `wait_for_slowest` waits for the
-//!    slowest online member (`raft/src/cluster/lag.rs`).
+//!    (`raft/domain/src/content/bodies/uploads.rs`). Before each chunk, `wait_for_slowest` waits
+//!    for the slowest online member (`raft/src/cluster/lag.rs`).
 //! 3. The final command commits the upload, under an id derived from the call's (`uploads/ids.rs`).
 //!
 //! A cancelled call aborts its upload (`uploads/open.rs`). A retry, on any node, resumes the upload
-//! or starts over. `content` in `raft/domain/src/documents.rs` reads a document's text.
+//! or starts over. `content` in `raft/domain/src/content/documents.rs` reads a document's text.
 //!
 //! A file arrives as base64 in `upload_project_asset`, or by `PUT` (`node/http/src/assets.rs`).
 //! `node/http/src/spool.rs` writes a `PUT` body to an unnamed file and hashes it, because the log

@@ -3,7 +3,7 @@
 use crate::{Finding, Tree};
 
 /// The file that defines them.
-const VERSIONS: &str = "raft/domain/src/compat/versions.rs";
+const VERSIONS: &str = "raft/domain/src/protocol/compat/versions.rs";
 /// Parts of the paths that may name them.
 const EXEMPT: [&str; 5] = ["/compat/", "domain/src/lib.rs", "tests/", "tests.rs", "/testing/"];
 
@@ -24,7 +24,7 @@ pub(super) fn check(tree: &Tree) -> Vec<Finding> {
                     path,
                     line,
                     format!("{name} is named outside compat"),
-                    "ask for a `Rule` of raft/domain/src/compat/rules.rs",
+                    "ask for a `Rule` of raft/domain/src/protocol/compat/rules.rs",
                 )
             }));
         }

@@ -5,13 +5,16 @@
 
 use alloc::format;
 
+use nexus_ids::NodeId;
+
 use super::{existing, members};
-use crate::context::{CommandError, Context};
-use crate::conversations::{self, CallerRow, caller_row};
-use crate::rejection::{EntityKind, Rejection};
-use crate::reply::Reply;
-use crate::store::{Fault, Read};
-use crate::{NodeId, audit, mail, people};
+use crate::conversation::conversations::{self, CallerRow, caller_row};
+use crate::conversation::{mail, people};
+use crate::kernel::context::{CommandError, Context};
+use crate::kernel::store::{Fault, Read};
+use crate::protocol::rejection::{EntityKind, Rejection};
+use crate::protocol::reply::Reply;
+use crate::work::audit;
 
 /// Returns whether a person has only ever been a name on this machine, and owns no machine.
 ///

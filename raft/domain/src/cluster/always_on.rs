@@ -5,13 +5,16 @@
 
 use alloc::format;
 
+use nexus_ids::NodeId;
+
 use super::{Member, existing, members};
-use crate::command::Role;
-use crate::context::{CommandError, Context};
-use crate::event::Event;
-use crate::rejection::Rejection;
-use crate::reply::Reply;
-use crate::{NodeId, audit, tables};
+use crate::kernel::context::{CommandError, Context};
+use crate::kernel::tables;
+use crate::protocol::command::Role;
+use crate::protocol::event::Event;
+use crate::protocol::rejection::Rejection;
+use crate::protocol::reply::Reply;
+use crate::work::audit;
 
 /// Chooses the machine. One that chooses itself needs the trust of the others.
 pub(super) fn choose(context: &mut Context<'_>, node: NodeId) -> Result<Reply, CommandError> {

@@ -1,9 +1,12 @@
 //! The machines that have been removed.
 
-use crate::context::Context;
-use crate::limits::consent::FORMER_NAMES_MAX;
-use crate::store::{Fault, Read};
-use crate::{NodeId, Rule, tables};
+use nexus_ids::NodeId;
+
+use crate::kernel::context::Context;
+use crate::kernel::store::{Fault, Read};
+use crate::kernel::tables;
+use crate::protocol::compat::Rule;
+use crate::protocol::limits::consent::FORMER_NAMES_MAX;
 
 /// Returns whether a node that is not a member may have been one. If not, and it has a certificate,
 /// it was admitted by an entry that this state lacks.

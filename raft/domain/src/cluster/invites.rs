@@ -7,17 +7,20 @@ use alloc::string::String;
 use alloc::vec::Vec;
 
 use minicbor::{Decode, Encode};
+use nexus_ids::NodeId;
 
 use super::temporary;
-use crate::clock::Clock;
-use crate::command::{DueKind, Reuse, Role};
-use crate::context::{CommandError, Context};
-use crate::due::{self, Due};
-use crate::event::Event;
-use crate::rejection::{EntityKind, Rejection};
-use crate::reply::Reply;
-use crate::store::{Direction, Fault, Read, Store};
-use crate::{NodeId, events, limits, tables};
+use crate::cluster::events;
+use crate::kernel::clock::Clock;
+use crate::kernel::context::{CommandError, Context};
+use crate::kernel::due::{self, Due};
+use crate::kernel::store::{Direction, Fault, Read, Store};
+use crate::kernel::tables;
+use crate::protocol::command::{DueKind, Reuse, Role};
+use crate::protocol::event::Event;
+use crate::protocol::limits;
+use crate::protocol::rejection::{EntityKind, Rejection};
+use crate::protocol::reply::Reply;
 
 /// The state of an invite.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Encode, Decode)]

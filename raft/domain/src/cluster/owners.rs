@@ -7,16 +7,20 @@ use alloc::collections::BTreeSet;
 use alloc::format;
 use alloc::string::String;
 
+use nexus_ids::{CallerId as _, NodeId};
+
 use super::{Member, existing, member, members};
-use crate::context::{CommandError, Context};
-use crate::event::Event;
-use crate::limits::NAME_CHARS_MAX;
-use crate::limits::consent::INFORMED_MAX;
-use crate::people::{self, PERSON};
-use crate::rejection::Rejection;
-use crate::reply::Reply;
-use crate::store::{Fault, Read};
-use crate::{CallerId as _, NodeId, audit, conversations, mail, names, tables};
+use crate::conversation::people::{self, PERSON};
+use crate::conversation::{conversations, mail};
+use crate::kernel::context::{CommandError, Context};
+use crate::kernel::store::{Fault, Read};
+use crate::kernel::{names, tables};
+use crate::protocol::event::Event;
+use crate::protocol::limits::NAME_CHARS_MAX;
+use crate::protocol::limits::consent::INFORMED_MAX;
+use crate::protocol::rejection::Rejection;
+use crate::protocol::reply::Reply;
+use crate::work::audit;
 
 /// Returns the id of the person who owns a member, once that is recorded.
 ///

@@ -9,14 +9,20 @@ use alloc::format;
 use alloc::string::String;
 use alloc::vec::Vec;
 
+use nexus_ids::NodeId;
+
 use super::voters::Voters;
 use super::{ClusterRow, Machine, members, removal};
-use crate::command::Role;
-use crate::context::{CommandError, Context};
-use crate::entry::Actor;
-use crate::rejection::Rejection;
-use crate::store::{Fault, Store};
-use crate::{NodeId, clock, consent, events, limits, names, requests, system, tables};
+use crate::apply::system;
+use crate::cluster::events;
+use crate::kernel::context::{CommandError, Context};
+use crate::kernel::store::{Fault, Store};
+use crate::kernel::{clock, names, requests, tables};
+use crate::protocol::command::Role;
+use crate::protocol::entry::Actor;
+use crate::protocol::limits;
+use crate::protocol::rejection::Rejection;
+use crate::work::consent;
 
 /// The new cluster, and its only member.
 #[derive(Clone, Copy, Debug)]
@@ -79,10 +85,10 @@ fn replace_members(context: &mut Context<'_>, new: &NewCluster<'_>) -> Result<()
     names::check("cluster", new.cluster, limits::MEMBER_NAME_CHARS_MAX)?;
     let machine = Machine { public_key: new.public_key, name: new.name, host: new.host };
     machine.check()?;
-    crate::alarms::arm_timer(context)?;
+    crate::kernel::alarms::arm_timer(context)?;
     let old = members(context.state)?;
     let trusted = consent::inherited_by(context.state, new.name)?;
-    crate::notifications::inherit(context, new.name)?;
+    crate::work::notifications::inherit(context, new.name)?;
     for member in &old {
         removal::forget(context, member.id)?;
     }
@@ -107,9 +113,10 @@ fn replace_members(context: &mut Context<'_>, new: &NewCluster<'_>) -> Result<()
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::store::{MemoryStore, Overlay};
+    use crate::invariants;
+    use crate::kernel::digest;
+    use crate::kernel::store::{MemoryStore, Overlay};
     use crate::testing::{apply_batch, batches, entries};
-    use crate::{digest, invariants};
 
     const NEW: NewCluster<'_> = NewCluster {
         cluster: "new",

@@ -7,23 +7,26 @@ use alloc::format;
 use alloc::vec::Vec;
 use core::cmp::Reverse;
 
+use nexus_ids::NodeId;
+
 use super::{
     Member, display_name, existing, former, invites, members, signers, tell_owners, voters,
 };
-use crate::command::DueKind;
-use crate::context::{CommandError, Context};
-use crate::conversations::nodes::Walk;
-use crate::due::Due;
-use crate::event::Event;
-use crate::limits::consent::INFORMED_MAX;
-use crate::limits::team::SCAN_MAX;
-use crate::rejection::Rejection;
-use crate::reply::Reply;
-use crate::store::{Direction, Fault};
-use crate::{
-    NodeId, Rule, agents, audit, consent, conversations, events, mail, people, repos, requests,
-    tables, tasks, tokens,
-};
+use crate::cluster::events;
+use crate::conversation::conversations::nodes::Walk;
+use crate::conversation::{conversations, mail, people, tokens};
+use crate::kernel::context::{CommandError, Context};
+use crate::kernel::due::Due;
+use crate::kernel::store::{Direction, Fault};
+use crate::kernel::{requests, tables};
+use crate::protocol::command::DueKind;
+use crate::protocol::compat::Rule;
+use crate::protocol::event::Event;
+use crate::protocol::limits::consent::INFORMED_MAX;
+use crate::protocol::limits::team::SCAN_MAX;
+use crate::protocol::rejection::Rejection;
+use crate::protocol::reply::Reply;
+use crate::work::{agents, audit, consent, repos, tasks};
 
 /// Removes a member, and records that as the event `action`.
 pub(super) fn remove(
@@ -63,7 +66,7 @@ pub(super) fn remove(
     }
     forget(context, node)?;
     // This is not part of `forget`, because a restore keeps the webhooks.
-    crate::notifications::forget_member(context, node)?;
+    crate::work::notifications::forget_member(context, node)?;
     Ok(Reply::Done)
 }
 

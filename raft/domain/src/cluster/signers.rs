@@ -10,14 +10,18 @@ use alloc::string::ToString;
 use alloc::vec::Vec;
 
 use minicbor::{Decode, Encode};
+use nexus_ids::NodeId;
 
 use super::{display_name, existing, founder, temporary};
-use crate::context::{CommandError, Context};
-use crate::event::Event;
-use crate::rejection::Rejection;
-use crate::reply::Reply;
-use crate::store::{Fault, Read};
-use crate::{NodeId, Rule, events, limits, tables};
+use crate::cluster::events;
+use crate::kernel::context::{CommandError, Context};
+use crate::kernel::store::{Fault, Read};
+use crate::kernel::tables;
+use crate::protocol::compat::Rule;
+use crate::protocol::event::Event;
+use crate::protocol::limits;
+use crate::protocol::rejection::Rejection;
+use crate::protocol::reply::Reply;
 
 /// The signers of the cluster, and its former authorities.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Encode, Decode)]

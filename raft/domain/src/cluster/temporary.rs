@@ -9,16 +9,17 @@ use alloc::string::String;
 use alloc::vec::Vec;
 
 use minicbor::{Decode, Encode};
+use nexus_ids::NodeId;
 
 use super::{Member, existing, member, members, removal};
-use crate::command::Reuse;
-use crate::command::presence::NodeState;
-use crate::context::{CommandError, Context};
-use crate::conversations::nodes;
-use crate::rejection::Rejection;
-use crate::reply::Reply;
-use crate::store::{Fault, Read};
-use crate::{NodeId, limits};
+use crate::conversation::conversations::nodes;
+use crate::kernel::context::{CommandError, Context};
+use crate::kernel::store::{Fault, Read};
+use crate::protocol::command::Reuse;
+use crate::protocol::command::presence::NodeState;
+use crate::protocol::limits;
+use crate::protocol::rejection::Rejection;
+use crate::protocol::reply::Reply;
 
 /// The terms of a temporary membership. They outlast the invite.
 #[derive(Clone, Debug, PartialEq, Eq, Encode, Decode)]
@@ -64,7 +65,7 @@ pub(super) fn expire(context: &mut Context<'_>, node: NodeId) -> Result<Reply, C
         let what = format!("node {node}: its membership has not expired");
         return Err(Rejection::conflict(what).into());
     }
-    crate::consent::record_departure(context, node)?;
+    crate::work::consent::record_departure(context, node)?;
     removal::remove(context, node, "node.expire")
 }
 

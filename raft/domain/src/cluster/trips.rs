@@ -10,17 +10,21 @@ use alloc::format;
 use alloc::string::String;
 
 use minicbor::{Decode, Encode};
+use nexus_ids::NodeId;
 
 use super::{Member, existing, members};
-use crate::command::Role;
-use crate::command::presence::NodeState;
-use crate::context::{CommandError, Context};
-use crate::conversations::node_state;
-use crate::event::Event;
-use crate::rejection::Rejection;
-use crate::reply::Reply;
-use crate::store::{Fault, Read};
-use crate::{NodeId, consent, events, limits, tables};
+use crate::cluster::events;
+use crate::conversation::conversations::node_state;
+use crate::kernel::context::{CommandError, Context};
+use crate::kernel::store::{Fault, Read};
+use crate::kernel::tables;
+use crate::protocol::command::Role;
+use crate::protocol::command::presence::NodeState;
+use crate::protocol::event::Event;
+use crate::protocol::limits;
+use crate::protocol::rejection::Rejection;
+use crate::protocol::reply::Reply;
+use crate::work::consent;
 
 /// The stage of a machine's trip.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Encode, Decode)]

@@ -7,14 +7,18 @@ use alloc::format;
 use alloc::vec::Vec;
 
 use minicbor::{Decode, Encode};
+use nexus_ids::NodeId;
 
 use super::{Member, display_name, existing};
-use crate::context::{CommandError, Context};
-use crate::event::Event;
-use crate::rejection::Rejection;
-use crate::reply::Reply;
-use crate::store::{Fault, Read, Store};
-use crate::{NodeId, Rule, events, limits, tables};
+use crate::cluster::events;
+use crate::kernel::context::{CommandError, Context};
+use crate::kernel::store::{Fault, Read, Store};
+use crate::kernel::tables;
+use crate::protocol::compat::Rule;
+use crate::protocol::event::Event;
+use crate::protocol::limits;
+use crate::protocol::rejection::Rejection;
+use crate::protocol::reply::Reply;
 
 /// The setting `availability`, which says when one of three voters may decide alone. It is not part
 /// of the state.

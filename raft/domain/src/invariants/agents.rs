@@ -5,11 +5,15 @@ use alloc::format;
 use alloc::string::String;
 use alloc::vec::Vec;
 
+use nexus_ids::NodeId;
+
 use super::rows;
-use crate::command::DueKind;
-use crate::command::agents::Grantee;
-use crate::store::{Direction, Fault, Read};
-use crate::{NodeId, agents, clock, due, limits, tables};
+use crate::kernel::store::{Direction, Fault, Read};
+use crate::kernel::{clock, due, tables};
+use crate::protocol::command::DueKind;
+use crate::protocol::command::agents::Grantee;
+use crate::protocol::limits;
+use crate::work::agents;
 
 pub(super) fn check(state: &dyn Read, found: &mut Vec<String>) -> Result<(), Fault> {
     access_levels(state, found)?;

@@ -5,12 +5,15 @@ use alloc::format;
 use alloc::string::String;
 use alloc::vec::Vec;
 
+use nexus_ids::{Epoch, TaskId};
+
 use super::{rows, timers};
-use crate::command::DueKind;
-use crate::limits::team;
-use crate::store::{Direction, Fault, Read};
-use crate::tasks::{self, PromiseStatus, Stage, Workflow};
-use crate::{Epoch, TaskId, people, tables};
+use crate::conversation::people;
+use crate::kernel::store::{Direction, Fault, Read};
+use crate::kernel::tables;
+use crate::protocol::command::DueKind;
+use crate::protocol::limits::team;
+use crate::work::tasks::{self, PromiseStatus, Stage, Workflow};
 
 pub(super) fn check(state: &dyn Read, found: &mut Vec<String>) -> Result<(), Fault> {
     let mut all = BTreeMap::new();

@@ -4,8 +4,9 @@ use alloc::format;
 use alloc::string::String;
 use alloc::vec::Vec;
 
-use crate::store::{Fault, Read};
-use crate::{repos, tables};
+use crate::kernel::store::{Fault, Read};
+use crate::kernel::tables;
+use crate::work::repos;
 
 pub(super) fn check(state: &dyn Read, found: &mut Vec<String>) -> Result<(), Fault> {
     for (machine, choices) in tables::TRUST.get(state, ())?.unwrap_or_default() {

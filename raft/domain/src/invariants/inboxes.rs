@@ -6,12 +6,14 @@ use alloc::string::String;
 use alloc::vec::Vec;
 
 use super::{count, is_due, rows, timers};
-use crate::command::DueKind;
-use crate::command::presence::NodeState;
-use crate::due::{self, Due};
-use crate::mail::{Inbox, expected_timer, expected_unread_entry};
-use crate::store::{Direction, Fault, Read};
-use crate::{clock, conversations, limits, tables};
+use crate::conversation::conversations;
+use crate::conversation::mail::{Inbox, expected_timer, expected_unread_entry};
+use crate::kernel::due::{self, Due};
+use crate::kernel::store::{Direction, Fault, Read};
+use crate::kernel::{clock, tables};
+use crate::protocol::command::DueKind;
+use crate::protocol::command::presence::NodeState;
+use crate::protocol::limits;
 
 pub(super) fn check(state: &dyn Read, found: &mut Vec<String>) -> Result<(), Fault> {
     inboxes(state, found)?;

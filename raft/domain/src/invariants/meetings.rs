@@ -6,14 +6,13 @@ use alloc::string::String;
 use alloc::vec::Vec;
 
 use super::{count, is_being_deleted, rows, timers};
-use crate::chat;
-use crate::command::{Category, DueKind};
-use crate::due::{self, Due};
-use crate::limits;
-use crate::meetings::{self, Ending, Meeting, Member, Phase};
-use crate::rooms;
-use crate::store::{Direction, Fault, Read};
-use crate::tables;
+use crate::conversation::meetings::{self, Ending, Meeting, Member, Phase};
+use crate::conversation::{chat, rooms};
+use crate::kernel::due::{self, Due};
+use crate::kernel::store::{Direction, Fault, Read};
+use crate::kernel::tables;
+use crate::protocol::command::{Category, DueKind};
+use crate::protocol::limits;
 
 pub(super) fn check(state: &dyn Read, found: &mut Vec<String>) -> Result<(), Fault> {
     let mut all: u64 = 0;

@@ -5,10 +5,10 @@ use alloc::string::String;
 use alloc::vec::Vec;
 
 use super::{count, rows};
-use crate::limits::notifications::MARKS_MAX;
-use crate::store::{Direction, Fault, Read};
-use crate::tables::{NOTIFICATION_TARGETS, SEEN_ITEMS, SENT_ITEMS, VISITS};
-use crate::visits::work_done;
+use crate::kernel::store::{Direction, Fault, Read};
+use crate::kernel::tables::{NOTIFICATION_TARGETS, SEEN_ITEMS, SENT_ITEMS, VISITS};
+use crate::protocol::limits::notifications::MARKS_MAX;
+use crate::work::visits::work_done;
 
 pub(super) fn check(state: &dyn Read, found: &mut Vec<String>) -> Result<(), Fault> {
     if count(state, &NOTIFICATION_TARGETS)? != count(state, &SENT_ITEMS)? {

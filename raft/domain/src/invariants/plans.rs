@@ -5,10 +5,10 @@ use alloc::string::String;
 use alloc::vec::Vec;
 
 use super::{rows, timers};
-use crate::command::DueKind;
-use crate::store::{Direction, Fault, Read};
-use crate::tables;
-use crate::tasks::{self, Phase, Stage};
+use crate::kernel::store::{Direction, Fault, Read};
+use crate::kernel::tables;
+use crate::protocol::command::DueKind;
+use crate::work::tasks::{self, Phase, Stage};
 
 pub(super) fn check(state: &dyn Read, found: &mut Vec<String>) -> Result<(), Fault> {
     let has_timer = !timers(state, DueKind::Failover)?.is_empty();

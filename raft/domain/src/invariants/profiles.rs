@@ -6,11 +6,11 @@ use alloc::string::String;
 use alloc::vec::Vec;
 
 use super::timers;
-use crate::command::DueKind;
-use crate::limits::profiles as limits;
-use crate::profiles::{self, Mention};
-use crate::repos;
-use crate::store::{Fault, Read};
+use crate::conversation::profiles::{self, Mention};
+use crate::kernel::store::{Fault, Read};
+use crate::protocol::command::DueKind;
+use crate::protocol::limits::profiles as limits;
+use crate::work::repos;
 
 pub(super) fn check(state: &dyn Read, found: &mut Vec<String>) -> Result<(), Fault> {
     let all = profiles::all(state)?;

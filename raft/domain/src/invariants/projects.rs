@@ -6,13 +6,13 @@ use alloc::string::{String, ToString};
 use alloc::vec::Vec;
 
 use super::{count, rows, timers};
-use crate::bodies::{Storage, Sweep, UploadFor};
-use crate::command::DueKind;
-use crate::due::{self, Due};
-use crate::limits::{self, CHUNK_BYTES};
-use crate::projects::{Label, ProjectTotals};
-use crate::store::{Direction, Fault, Read};
-use crate::tables;
+use crate::content::bodies::{Storage, Sweep, UploadFor};
+use crate::content::projects::{Label, ProjectTotals};
+use crate::kernel::due::{self, Due};
+use crate::kernel::store::{Direction, Fault, Read};
+use crate::kernel::tables;
+use crate::protocol::command::DueKind;
+use crate::protocol::limits::{self, CHUNK_BYTES};
 
 pub(super) fn check(state: &dyn Read, found: &mut Vec<String>) -> Result<(), Fault> {
     let mut bodies = Bodies::default();
@@ -41,20 +41,21 @@ impl Bodies {
         }
     }
 
-    fn text(&mut self, body: crate::bodies::Body, found: &mut Vec<String>) {
+    fn text(&mut self, body: crate::content::bodies::Body, found: &mut Vec<String>) {
         self.expect(body.number, body.size, found);
         self.storage.text_bytes = self.storage.text_bytes.saturating_add(body.size);
     }
 
     fn check(mut self, state: &dyn Read, found: &mut Vec<String>) -> Result<(), Fault> {
-        let stored = crate::bodies::storage(state)?;
+        let stored = crate::content::bodies::storage(state)?;
         let mut next: BTreeMap<u64, u64> = BTreeMap::new();
         for row in rows!(tables::CHUNKS, state) {
             let ((number, index), chunk) = row?;
             let size = self.bytes.get(&number).copied().unwrap_or_default();
             let at = next.entry(number).or_default();
             let wanted = size.saturating_sub(at.saturating_mul(CHUNK_BYTES)).min(CHUNK_BYTES);
-            if index != *at || crate::bodies::length(&chunk.bytes) != wanted || wanted == 0 {
+            if index != *at || crate::content::bodies::length(&chunk.bytes) != wanted || wanted == 0
+            {
                 found.push(format!("chunk {index} of body {number}: should be {at} of {wanted}"));
             }
             *at = index.saturating_add(1);
@@ -268,7 +269,7 @@ fn check_timers(
             // The last chunk of a body may be short; its row has its length.
             let last = left.saturating_sub(1);
             let chunk = tables::CHUNKS.get(state, (number, last))?;
-            let length = chunk.map_or(0, |chunk| crate::bodies::length(&chunk.bytes));
+            let length = chunk.map_or(0, |chunk| crate::content::bodies::length(&chunk.bytes));
             let size = last.saturating_mul(CHUNK_BYTES).saturating_add(length);
             bodies.expect(number, size, found);
         }

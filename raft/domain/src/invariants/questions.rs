@@ -4,10 +4,11 @@ use alloc::format;
 use alloc::string::String;
 use alloc::vec::Vec;
 
-use crate::limits::questions::OPEN_MAX;
-use crate::store::{Direction, Fault, Read};
-use crate::tables::{ASKERS, QUESTIONS};
-use crate::{due, questions};
+use crate::conversation::questions;
+use crate::kernel::due;
+use crate::kernel::store::{Direction, Fault, Read};
+use crate::kernel::tables::{ASKERS, QUESTIONS};
+use crate::protocol::limits::questions::OPEN_MAX;
 
 /// Checks that each question has its timer, and that both tables list the same ones.
 pub(super) fn check(state: &dyn Read, found: &mut Vec<String>) -> Result<(), Fault> {

@@ -6,13 +6,13 @@ use alloc::string::String;
 use alloc::vec::Vec;
 
 use super::{rows, timers};
-use crate::command::DueKind;
-use crate::command::repos::LandMode;
-use crate::limits::repos::{PUSHES_MAX, QUEUE_MAX, REPOS_MAX, RESCUED_MAX};
-use crate::repos::{self, Repository};
-use crate::store::{Direction, Fault, Read};
-use crate::tables;
-use crate::tasks::{self, Hold, Stage, Workflow};
+use crate::kernel::store::{Direction, Fault, Read};
+use crate::kernel::tables;
+use crate::protocol::command::DueKind;
+use crate::protocol::command::repos::LandMode;
+use crate::protocol::limits::repos::{PUSHES_MAX, QUEUE_MAX, REPOS_MAX, RESCUED_MAX};
+use crate::work::repos::{self, Repository};
+use crate::work::tasks::{self, Hold, Stage, Workflow};
 
 pub(super) fn check(state: &dyn Read, found: &mut Vec<String>) -> Result<(), Fault> {
     let mut all = BTreeMap::new();

@@ -6,9 +6,9 @@ use alloc::string::String;
 use alloc::vec::Vec;
 
 use super::rows;
-use crate::store::{Direction, Fault, Read};
-use crate::tables::{SCHEDULES, TASKS};
-use crate::tasks::{Stage, Workflow};
+use crate::kernel::store::{Direction, Fault, Read};
+use crate::kernel::tables::{SCHEDULES, TASKS};
+use crate::work::tasks::{Stage, Workflow};
 
 pub(super) fn check(state: &dyn Read, found: &mut Vec<String>) -> Result<(), Fault> {
     let mut keys = BTreeSet::new();

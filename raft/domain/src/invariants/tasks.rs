@@ -4,11 +4,14 @@ use alloc::format;
 use alloc::string::String;
 use alloc::vec::Vec;
 
+use nexus_ids::TaskId;
+
 use super::{count, rows};
-use crate::command::DueKind;
-use crate::store::{Direction, Fault, Read};
-use crate::tasks::timer;
-use crate::{TaskId, due, limits, tables};
+use crate::kernel::store::{Direction, Fault, Read};
+use crate::kernel::{due, tables};
+use crate::protocol::command::DueKind;
+use crate::protocol::limits;
+use crate::work::tasks::timer;
 
 pub(super) fn check(state: &dyn Read, found: &mut Vec<String>) -> Result<(), Fault> {
     let mut all: u64 = 0;

@@ -5,14 +5,18 @@ use alloc::format;
 use alloc::string::String;
 use alloc::vec::Vec;
 
+use nexus_ids::CallerId as _;
+
 use super::{is_being_deleted, rows, timers};
-use crate::alarms::{self, Alarm};
-use crate::command::DueKind;
-use crate::decisions::{self, Decision, Phase};
-use crate::limits::team;
-use crate::principles::{self, Rank};
-use crate::store::{Direction, Fault, KeyRange, Read};
-use crate::{CallerId as _, Rule, reminders, tables};
+use crate::conversation::decisions::{self, Decision, Phase};
+use crate::conversation::reminders;
+use crate::kernel::alarms::{self, Alarm};
+use crate::kernel::store::{Direction, Fault, KeyRange, Read};
+use crate::kernel::tables;
+use crate::protocol::command::DueKind;
+use crate::protocol::compat::Rule;
+use crate::protocol::limits::team;
+use crate::work::principles::{self, Rank};
 
 pub(super) fn check(state: &dyn Read, found: &mut Vec<String>) -> Result<(), Fault> {
     let all = KeyRange { start: tables::TALLY.all().start, ..tables::BROADCAST_ORDER.all() };
@@ -29,7 +33,7 @@ pub(super) fn check(state: &dyn Read, found: &mut Vec<String>) -> Result<(), Fau
 }
 
 fn bus(state: &dyn Read, found: &mut Vec<String>) -> Result<(), Fault> {
-    for (id, _) in crate::bus::agents(state)? {
+    for (id, _) in crate::conversation::bus::agents(state)? {
         if !tables::CALLERS.has(state, &id)? {
             found.push(format!("agent {id}: there is no such conversation"));
         }
@@ -118,10 +122,10 @@ fn alarms(state: &dyn Read, found: &mut Vec<String>) -> Result<(), Fault> {
     }
     for row in rows!(tables::TEMPORARY_GRANTS, state) {
         let (machine, grants) = row?;
-        let at = crate::agents::first_expiry(&grants);
+        let at = crate::work::agents::first_expiry(&grants);
         wanted.extend(at.map(|at| (at, Alarm::Grant.number(), machine.0)));
     }
-    for token in crate::tokens::open(state)? {
+    for token in crate::conversation::tokens::open(state)? {
         wanted.extend(token.alarm_at().map(|at| (at, Alarm::Token.number(), token.number)));
     }
     let set = tables::ALARMS.keys(state, tables::ALARMS.all(), Direction::Forward);

@@ -5,10 +5,10 @@ use alloc::string::String;
 use alloc::vec::Vec;
 
 use super::rows;
-use crate::limits::tokens as limits;
-use crate::store::{Direction, Fault, Read};
-use crate::tables::{MEMBERS, TOKEN_LISTENERS, TOKEN_NAMES, TOKEN_PROCESSES};
-use crate::tokens;
+use crate::conversation::tokens;
+use crate::kernel::store::{Direction, Fault, Read};
+use crate::kernel::tables::{MEMBERS, TOKEN_LISTENERS, TOKEN_NAMES, TOKEN_PROCESSES};
+use crate::protocol::limits::tokens as limits;
 
 pub(super) fn check(state: &dyn Read, found: &mut Vec<String>) -> Result<(), Fault> {
     let all = tokens::all(state)?;

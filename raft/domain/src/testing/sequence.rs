@@ -22,13 +22,17 @@ use alloc::string::{String, ToString};
 use alloc::vec::Vec;
 use alloc::{format, vec};
 
-use crate::command::{
+use nexus_ids::NodeId;
+
+use crate::apply::apply;
+use crate::cluster;
+use crate::kernel::due;
+use crate::kernel::store::MemoryStore;
+use crate::protocol::command::{
     Category, Change, ChatCommand, Client, ClusterCommand, Command, ConversationCommand, DueKind,
     Reuse, Role, Room, Status, SystemCommand, Timing,
 };
-use crate::entry::{Actor, Answered, Entry, Proposal, RequestId, Stamp};
-use crate::store::MemoryStore;
-use crate::{NodeId, apply, cluster, due};
+use crate::protocol::entry::{Actor, Answered, Entry, Proposal, RequestId, Stamp};
 
 /// The number of old proposals that a retry can choose from.
 const PAST_MAX: usize = 300;
@@ -127,7 +131,7 @@ impl Sequence {
             tick: 0,
             at: 1_700_000_000_000,
             clients: 0,
-            newest: crate::SUPPORTED,
+            newest: crate::protocol::compat::versions::SUPPORTED,
             is_upgrading: !seed.is_multiple_of(2),
             nodes: vec![first],
             past: Vec::new(),
@@ -253,7 +257,7 @@ impl Sequence {
     /// Makes a command of a caller.
     fn caller_proposal(&mut self) -> (NodeId, Proposal) {
         let (client, id) = self.some_caller();
-        let known = crate::conversations::caller_row(&self.state, &id);
+        let known = crate::conversation::conversations::caller_row(&self.state, &id);
         let command = match known {
             Ok(None) if self.random.chance(80) => self.register(client),
             _ => self.conversation_command(client, &id),
@@ -263,7 +267,7 @@ impl Sequence {
 
     /// Wraps a caller's command, mostly as its home node would.
     fn as_caller(&mut self, id: String, command: Command) -> (NodeId, Proposal) {
-        let row = crate::conversations::caller_row(&self.state, &id).ok().flatten();
+        let row = crate::conversation::conversations::caller_row(&self.state, &id).ok().flatten();
         let home = row.and_then(|row| self.position_of(row.home));
         let node = match home {
             Some(home) if self.random.chance(95) => home,
@@ -481,7 +485,9 @@ impl Sequence {
                 if expired.contains(&node) {
                     return ClusterCommand::Expire { node };
                 }
-                let moves_votes = crate::Rule::PeopleMoveTheVote.holds_in(&self.state) == Ok(true);
+                let moves_votes = crate::protocol::compat::Rule::PeopleMoveTheVote
+                    .holds_in(&self.state)
+                    == Ok(true);
                 if moves_votes && self.random.chance(30) {
                     return match self.random.below(2) {
                         0 => ClusterCommand::BeginTrip { millis: 60_000 },

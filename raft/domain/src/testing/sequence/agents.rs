@@ -3,11 +3,17 @@
 use alloc::string::String;
 use alloc::{format, vec};
 
+use nexus_ids::NodeId;
+
 use super::Sequence;
-use crate::command::agents::{AgentCommand, End, Grantee, Level, Outcome, Right, Terms, Verdict};
-use crate::command::{Command, SystemCommand};
-use crate::entry::Proposal;
-use crate::{NodeId, agents, cluster, system};
+use crate::apply::system;
+use crate::cluster;
+use crate::protocol::command::agents::{
+    AgentCommand, End, Grantee, Level, Outcome, Right, Terms, Verdict,
+};
+use crate::protocol::command::{Command, SystemCommand};
+use crate::protocol::entry::Proposal;
+use crate::work::agents;
 
 impl Sequence {
     /// Returns the next step towards the newest state version, until the cluster has it.

@@ -5,17 +5,20 @@ use alloc::string::String;
 use alloc::vec::Vec;
 use alloc::{format, vec};
 
+use nexus_ids::NodeId;
+
 use super::Sequence;
-use crate::Rule;
-use crate::command::landing::{
+use crate::apply::system;
+use crate::protocol::command::landing::{
     Batch, Candidate, Change, ChangePlan, Follow, PullRequestNews, Verdict,
 };
-use crate::command::repos::{LandMode, Report};
-use crate::command::{Command, RepoCommand};
-use crate::entry::Proposal;
-use crate::repos::{self, Repository};
-use crate::tasks::Workflow;
-use crate::{NodeId, VERSION_CHANGES, system, tasks};
+use crate::protocol::command::repos::{LandMode, Report};
+use crate::protocol::command::{Command, RepoCommand};
+use crate::protocol::compat::Rule;
+use crate::protocol::compat::versions::VERSION_CHANGES;
+use crate::protocol::entry::Proposal;
+use crate::work::repos::{self, Repository};
+use crate::work::tasks::{self, Workflow};
 
 /// The second target branch.
 const RELEASE: &str = "release";

@@ -1,11 +1,16 @@
 //! Commands about consent in a generated log. Most requests are granted, so that tasks progress.
 
+use nexus_ids::NodeId;
+
 use super::Sequence;
-use crate::command::Command;
-use crate::command::consent::{Answer, ConsentCommand};
-use crate::consent::{self, Request};
-use crate::entry::Proposal;
-use crate::{NodeId, VERSION_CONSENT, cluster, repos, system};
+use crate::apply::system;
+use crate::cluster;
+use crate::protocol::command::Command;
+use crate::protocol::command::consent::{Answer, ConsentCommand};
+use crate::protocol::compat::versions::VERSION_CONSENT;
+use crate::protocol::entry::Proposal;
+use crate::work::consent::{self, Request};
+use crate::work::repos;
 
 impl Sequence {
     /// Makes up to three proposals in a hundred, once the state version allows it.

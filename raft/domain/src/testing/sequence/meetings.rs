@@ -4,10 +4,13 @@ use alloc::string::{String, ToString};
 use alloc::vec::Vec;
 
 use super::Sequence;
-use crate::command::meetings::{Approver, DeliveredNews, MeetingCommand, Mode, Opinion, Since};
-use crate::command::{Category, ChatCommand, Command, Room};
-use crate::store::Direction;
-use crate::{chat, meetings, tables};
+use crate::conversation::{chat, meetings};
+use crate::kernel::store::Direction;
+use crate::kernel::tables;
+use crate::protocol::command::meetings::{
+    Approver, DeliveredNews, MeetingCommand, Mode, Opinion, Since,
+};
+use crate::protocol::command::{Category, ChatCommand, Command, Room};
 
 impl Sequence {
     /// Makes a command of a conversation about a meeting.
@@ -70,7 +73,7 @@ impl Sequence {
                 woke,
             });
         }
-        told.truncate(crate::limits::DELIVERED_NEWS_MAX);
+        told.truncate(crate::protocol::limits::DELIVERED_NEWS_MAX);
         Command::Meeting(MeetingCommand::MarkDelivered { told })
     }
 

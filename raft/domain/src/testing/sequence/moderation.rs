@@ -3,12 +3,16 @@
 use alloc::format;
 use alloc::vec::Vec;
 
+use nexus_ids::NodeId;
+
 use super::Sequence;
-use crate::command::Command;
-use crate::command::meetings::{Invitees, MeetingCommand, Opinion, TurnAnswer};
-use crate::entry::{Actor, Proposal};
-use crate::meetings::{self, Step, Turn};
-use crate::{NodeId, VERSION_INVITATIONS, rooms, system};
+use crate::apply::system;
+use crate::conversation::meetings::{self, Step, Turn};
+use crate::conversation::rooms;
+use crate::protocol::command::Command;
+use crate::protocol::command::meetings::{Invitees, MeetingCommand, Opinion, TurnAnswer};
+use crate::protocol::compat::versions::VERSION_INVITATIONS;
+use crate::protocol::entry::{Actor, Proposal};
 
 impl Sequence {
     /// Makes a few proposals in a hundred, once the state version allows it.

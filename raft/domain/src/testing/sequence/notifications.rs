@@ -2,11 +2,15 @@
 
 use alloc::{format, vec};
 
+use nexus_ids::NodeId;
+
 use super::Sequence;
-use crate::command::notifications::{Format, SecretUrl, Webhook};
-use crate::command::{Command, NotificationCommand};
-use crate::entry::{Actor, Proposal};
-use crate::{NodeId, VERSION_NOTIFICATIONS, VERSION_PLANS, notifications, system, visits};
+use crate::apply::system;
+use crate::protocol::command::notifications::{Format, SecretUrl, Webhook};
+use crate::protocol::command::{Command, NotificationCommand};
+use crate::protocol::compat::versions::{VERSION_NOTIFICATIONS, VERSION_PLANS};
+use crate::protocol::entry::{Actor, Proposal};
+use crate::work::{notifications, visits};
 
 impl Sequence {
     /// Makes a few proposals in a hundred, once the state version allows it.

@@ -1,9 +1,11 @@
 //! Commands of state version 27 in a generated log: people pause and resume their work.
 
+use nexus_ids::NodeId;
+
 use super::Sequence;
-use crate::command::{Command, PauseCommand};
-use crate::entry::Proposal;
-use crate::{NodeId, Rule};
+use crate::protocol::command::{Command, PauseCommand};
+use crate::protocol::compat::Rule;
+use crate::protocol::entry::Proposal;
 
 impl Sequence {
     /// Sometimes returns one of these commands, but never before state version 27.

@@ -4,10 +4,13 @@
 use alloc::format;
 use alloc::vec::Vec;
 
+use nexus_ids::NodeId;
+
 use super::Sequence;
-use crate::command::{Command, ConversationCommand, MailCommand};
-use crate::entry::{Actor, Proposal};
-use crate::{NodeId, Rule, conversations, mail};
+use crate::conversation::{conversations, mail};
+use crate::protocol::command::{Command, ConversationCommand, MailCommand};
+use crate::protocol::compat::Rule;
+use crate::protocol::entry::{Actor, Proposal};
 
 impl Sequence {
     /// Sometimes returns one of these commands, but never before state version 26.

@@ -3,12 +3,15 @@
 use alloc::vec::Vec;
 use alloc::{format, vec};
 
+use nexus_ids::{NodeId, TaskId};
+
 use super::Sequence;
-use crate::command::board::{Evidence, Move, Observation, Subtask};
-use crate::command::{BoardCommand, Command};
-use crate::entry::Proposal;
-use crate::tasks::{Phase, Stage, Workflow};
-use crate::{NodeId, TaskId, VERSION_PLANS, system};
+use crate::apply::system;
+use crate::protocol::command::board::{Evidence, Move, Observation, Subtask};
+use crate::protocol::command::{BoardCommand, Command};
+use crate::protocol::compat::versions::VERSION_PLANS;
+use crate::protocol::entry::Proposal;
+use crate::work::tasks::{Phase, Stage, Workflow};
 
 impl Sequence {
     /// Returns `true` with this probability, once the state version has plans.

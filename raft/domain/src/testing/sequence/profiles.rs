@@ -3,12 +3,15 @@
 use alloc::boxed::Box;
 use alloc::format;
 
+use nexus_ids::NodeId;
+
 use super::Sequence;
-use crate::command::profiles::{Host, ProfileSettings};
-use crate::command::{Category, ChatCommand, Command, ProfileCommand, Room};
-use crate::entry::{Actor, Proposal};
-use crate::profiles::{self, Mention};
-use crate::{NodeId, VERSION_CONTAINERS, system};
+use crate::apply::system;
+use crate::conversation::profiles::{self, Mention};
+use crate::protocol::command::profiles::{Host, ProfileSettings};
+use crate::protocol::command::{Category, ChatCommand, Command, ProfileCommand, Room};
+use crate::protocol::compat::versions::VERSION_CONTAINERS;
+use crate::protocol::entry::{Actor, Proposal};
 
 impl Sequence {
     /// Makes a few proposals in a hundred, once the state version allows it.

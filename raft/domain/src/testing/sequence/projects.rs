@@ -1,21 +1,20 @@
 //! Projects, documents and uploads in a seed's log.
 
-use alloc::format;
 use alloc::string::{String, ToString};
-use alloc::vec;
 use alloc::vec::Vec;
+use alloc::{format, vec};
 
 use sha2::{Digest as _, Sha256};
 
 use super::Sequence;
-use crate::bodies::{self, Upload, UploadFor};
-use crate::command::projects::{
+use crate::content::bodies::{self, Upload, UploadFor};
+use crate::content::documents;
+use crate::protocol::command::projects::{
     Billing, Content, Endpoint, FeatureTier, Manifest, Patch, Relation, RelationKind, UploadTarget,
 };
-use crate::command::revisions::{Expected, Revise, Revision};
-use crate::command::{Command, DocumentCommand, ProjectCommand};
-use crate::documents;
-use crate::limits::CHUNK_BYTES;
+use crate::protocol::command::revisions::{Expected, Revise, Revision};
+use crate::protocol::command::{Command, DocumentCommand, ProjectCommand};
+use crate::protocol::limits::CHUNK_BYTES;
 
 impl Sequence {
     /// Makes a command of projects or documents.

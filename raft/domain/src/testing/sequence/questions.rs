@@ -2,10 +2,14 @@
 
 use alloc::string::String;
 
+use nexus_ids::NodeId;
+
 use super::Sequence;
-use crate::command::{Category, ChatCommand, Command, MailCommand, Room};
-use crate::entry::{Actor, Proposal};
-use crate::{NodeId, Rule, conversations, questions, rooms, tasks};
+use crate::conversation::{conversations, questions, rooms};
+use crate::protocol::command::{Category, ChatCommand, Command, MailCommand, Room};
+use crate::protocol::compat::Rule;
+use crate::protocol::entry::{Actor, Proposal};
+use crate::work::tasks;
 
 impl Sequence {
     /// Returns `true` with this chance, but never before state version 21.
@@ -40,7 +44,8 @@ impl Sequence {
         }
         let meeting = self.some_meeting();
         let members = rooms::members(&self.state, &meeting).ok()?;
-        let name = crate::people::name_of(&self.state, self.random.one(&members)?).ok()?;
+        let name =
+            crate::conversation::people::name_of(&self.state, self.random.one(&members)?).ok()?;
         let post = ChatCommand::Send {
             room: Room::Meeting(meeting),
             text: alloc::format!("@{name} why {}?", self.index),

@@ -6,18 +6,20 @@ use alloc::string::String;
 use alloc::vec::Vec;
 use alloc::{format, vec};
 
+use nexus_ids::{CommitId, Epoch, NodeId, RepoId, TaskId};
+
 use super::Sequence;
-use crate::command::board::{Move, Placement, Plan};
-use crate::command::presence::{NodeChange, NodeState};
-use crate::command::repos::{
+use crate::apply::system;
+use crate::protocol::command::board::{Move, Placement, Plan};
+use crate::protocol::command::presence::{NodeChange, NodeState};
+use crate::protocol::command::repos::{
     AddRepo, Check, Checkpoint, LandMode, Landing, Pause, RepoSettings, Report, Stored, Submission,
 };
-use crate::command::{BoardCommand, Command, ConversationCommand, RepoCommand};
-use crate::entry::{Actor, Proposal};
-use crate::repos::{self, Repository};
-use crate::tasks::{Remarks, Shortfall};
-use crate::tasks::{Stage, Workflow};
-use crate::{CommitId, Epoch, NodeId, RepoId, TaskId, VERSION_REPOSITORIES, system, tasks};
+use crate::protocol::command::{BoardCommand, Command, ConversationCommand, RepoCommand};
+use crate::protocol::compat::versions::VERSION_REPOSITORIES;
+use crate::protocol::entry::{Actor, Proposal};
+use crate::work::repos::{self, Repository};
+use crate::work::tasks::{self, Remarks, Shortfall, Stage, Workflow};
 
 /// The name of the added repository. Team commands offer a folder under another name.
 const NAME: &str = "bank";

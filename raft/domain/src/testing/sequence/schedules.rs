@@ -2,12 +2,15 @@
 
 use alloc::boxed::Box;
 
+use nexus_ids::NodeId;
+
 use super::Sequence;
-use crate::command::board::Plan;
-use crate::command::schedules::{Repeat, ScheduleAction};
-use crate::command::{BoardCommand, Command};
-use crate::entry::Proposal;
-use crate::{NodeId, cluster, tasks};
+use crate::cluster;
+use crate::protocol::command::board::Plan;
+use crate::protocol::command::schedules::{Repeat, ScheduleAction};
+use crate::protocol::command::{BoardCommand, Command};
+use crate::protocol::entry::Proposal;
+use crate::work::tasks;
 
 impl Sequence {
     /// Makes up to one proposal in a hundred, once the state version allows it.

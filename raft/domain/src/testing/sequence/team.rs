@@ -6,23 +6,25 @@ use alloc::string::String;
 use alloc::vec::Vec;
 use alloc::{format, vec};
 
+use nexus_ids::{Epoch, NodeId, TaskId};
+
 use super::Sequence;
-use crate::command::board::{
+use crate::apply::system;
+use crate::conversation::{conversations, decisions};
+use crate::kernel::tables;
+use crate::protocol::command::board::{
     Comment, Edit, Evidence, Move, Observation, Offer, Plan, Priority, TimeSpec,
 };
-use crate::command::bus::{BusAction, ReadPositions};
-use crate::command::decisions::Motion;
-use crate::command::meetings::Mode;
-use crate::command::{
+use crate::protocol::command::bus::{BusAction, ReadPositions};
+use crate::protocol::command::decisions::Motion;
+use crate::protocol::command::meetings::Mode;
+use crate::protocol::command::{
     BoardCommand, BusCommand, Category, ChatCommand, Client, Command, DecisionCommand,
     PrincipleCommand, ReminderCommand, Room, RoomCommand,
 };
-use crate::entry::{Actor, Proposal};
-use crate::tasks::{Stage, Workflow};
-use crate::{
-    Epoch, NodeId, TaskId, VERSION_REPOSITORIES, VERSION_TEAMS, conversations, decisions, system,
-    tables, tasks,
-};
+use crate::protocol::compat::versions::{VERSION_REPOSITORIES, VERSION_TEAMS};
+use crate::protocol::entry::{Actor, Proposal};
+use crate::work::tasks::{self, Stage, Workflow};
 
 const PERSON: &str = "person:0";
 
@@ -33,7 +35,8 @@ impl Sequence {
             return None;
         }
         let mut by = self.teammate();
-        if system::state_version(&self.state).ok()? >= crate::VERSION_PLANS
+        if system::state_version(&self.state).ok()?
+            >= crate::protocol::compat::versions::VERSION_PLANS
             && self.random.chance(10)
         {
             let command = self.backlog_command()?;
@@ -195,7 +198,8 @@ impl Sequence {
 
     /// Draws labels, if the cluster has them.
     pub(super) fn labels(&mut self) -> Option<Vec<String>> {
-        let has_labels = crate::Rule::WorkersHaveLabels.holds_in(&self.state) == Ok(true);
+        let has_labels =
+            crate::protocol::compat::Rule::WorkersHaveLabels.holds_in(&self.state) == Ok(true);
         has_labels.then(|| Vec::from_iter(self.random.chance(70).then(|| "gpu".into())))
     }
 

@@ -2,11 +2,16 @@
 
 use alloc::{format, vec};
 
+use nexus_ids::NodeId;
+
 use super::Sequence;
-use crate::command::tokens::TokenSpec;
-use crate::command::{Client, Command, ConversationCommand, TokenCommand};
-use crate::entry::{Actor, Proposal};
-use crate::{NodeId, VERSION_CONTAINERS, clock, system, tokens};
+use crate::apply::system;
+use crate::conversation::tokens;
+use crate::kernel::clock;
+use crate::protocol::command::tokens::TokenSpec;
+use crate::protocol::command::{Client, Command, ConversationCommand, TokenCommand};
+use crate::protocol::compat::versions::VERSION_CONTAINERS;
+use crate::protocol::entry::{Actor, Proposal};
 
 impl Sequence {
     /// Makes two proposals in a hundred, once the state version allows it.

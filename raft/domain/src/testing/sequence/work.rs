@@ -4,14 +4,19 @@ use alloc::format;
 use alloc::string::{String, ToString};
 use alloc::vec::Vec;
 
+use nexus_ids::{NodeId, TaskId};
+
 use super::Sequence;
-use crate::command::mail::MailCommand;
-use crate::command::presence::{NodeChange, NodeState, Report};
-use crate::command::tasks::{Expected, GivenStatus, Metadata, TaskChange, TaskCommand};
-use crate::command::{ChatCommand, Command, ConversationCommand, Status};
-use crate::entry::{Actor, Proposal};
-use crate::store::Direction;
-use crate::{NodeId, TaskId, cluster, conversations, due, tables, tasks};
+use crate::cluster;
+use crate::conversation::conversations;
+use crate::kernel::store::Direction;
+use crate::kernel::{due, tables};
+use crate::protocol::command::mail::MailCommand;
+use crate::protocol::command::presence::{NodeChange, NodeState, Report};
+use crate::protocol::command::tasks::{Expected, GivenStatus, Metadata, TaskChange, TaskCommand};
+use crate::protocol::command::{ChatCommand, Command, ConversationCommand, Status};
+use crate::protocol::entry::{Actor, Proposal};
+use crate::work::tasks;
 
 const GIVEN: [GivenStatus; 6] = [
     GivenStatus::None,
@@ -58,11 +63,13 @@ impl Sequence {
 
     /// Sometimes marks a recent message as read from an outbox.
     pub(super) fn local_read_proposal(&mut self) -> Option<(NodeId, Proposal)> {
-        let version = crate::system::state_version(&self.state).ok()?;
-        if version < crate::VERSION_PLANS || !self.random.chance(1) {
+        let version = crate::apply::system::state_version(&self.state).ok()?;
+        if version < crate::protocol::compat::versions::VERSION_PLANS || !self.random.chance(1) {
             return None;
         }
-        let message = crate::mail::last_id(&self.state).ok()?.saturating_sub(self.random.below(4));
+        let message = crate::conversation::mail::last_id(&self.state)
+            .ok()?
+            .saturating_sub(self.random.below(4));
         let mark = MailCommand::MarkRead { message, is_confirmed: self.random.chance(70) };
         let member = self.some_member();
         Some(self.wrap(member, Actor::Node, Command::Mail(mark)))

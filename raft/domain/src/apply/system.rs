@@ -1,0 +1,239 @@
+//! Boots, clock steps, state versions and timers.
+
+use alloc::format;
+use alloc::string::ToString;
+use alloc::vec::Vec;
+
+use nexus_ids::NodeId;
+
+use crate::cluster::{self, events};
+use crate::content::bodies;
+use crate::conversation::{chat, conversations, decisions, mail, meetings, profiles};
+use crate::kernel::clock::{self, Clock};
+use crate::kernel::context::{CommandError, Context};
+use crate::kernel::due::{self, Due};
+use crate::kernel::store::{Fault, Read};
+use crate::kernel::{alarms, requests, tables};
+use crate::protocol::command::{Command, DueKind, SystemCommand};
+use crate::protocol::compat::versions::{FIRST_VERSION, SUPPORTED};
+use crate::protocol::entry::Entry;
+use crate::protocol::event::Event;
+use crate::protocol::rejection::Rejection;
+use crate::protocol::reply::Reply;
+use crate::protocol::{compat, limits};
+use crate::work::{agents, retention, tasks};
+
+/// The end of the year 9999, in milliseconds since 1970: the latest time in RFC 3339 format.
+pub(crate) const TIME_MAX: u64 = 253_402_300_799_999;
+
+/// Returns the cluster's state version (decision 103).
+///
+/// # Errors
+/// A fault if the state cannot be read.
+pub fn state_version(state: &dyn Read) -> Result<u32, Fault> {
+    Ok(tables::VERSION.get(state, ())?.unwrap_or(FIRST_VERSION))
+}
+
+/// Returns the newest state version that all members support, including sleeping ones, but not
+/// those that were away for more than 30 days (decision 103). Returns 0 if there are no members.
+///
+/// # Errors
+/// A fault if the state cannot be read.
+pub fn supported_by_all(state: &dyn Read, now_tick: u64) -> Result<u32, Fault> {
+    let gone = gone(state, now_tick)?;
+    let members = cluster::members(state)?;
+    let counted = members.iter().filter(|member| !gone.contains(&member.id));
+    Ok(counted.map(|member| member.supports).min().unwrap_or_default())
+}
+
+/// Returns the state version, if this binary supports it.
+///
+/// # Errors
+/// A fault that names the required binary version ([`Fault::is_too_old`]), or a fault if the state
+/// cannot be read.
+pub fn known_version(state: &dyn Read) -> Result<u32, Fault> {
+    let version = state_version(state)?;
+    if version > SUPPORTED { Err(too_old(state, version)?) } else { Ok(version) }
+}
+
+/// Returns the fault for a state version that needs a newer binary.
+fn too_old(state: &dyn Read, version: u32) -> Result<Fault, Fault> {
+    let members = cluster::members(state)?;
+    let newest = members.iter().filter(|member| member.supports >= version);
+    let program = newest.map(|member| member.software.as_str()).max().unwrap_or_default();
+    let to = if program.is_empty() { "a newer program" } else { program };
+    let gone = gone(state, clock::clock(state)?.tick)?;
+    let mut left_out = members.iter().filter(|member| gone.contains(&member.id)).peekable();
+    let mut what = format!(
+        "this node is too old for the cluster: upgrade to {to}, the data stay; state version \
+         {version} is in use and {SUPPORTED} is what this program knows"
+    );
+    if left_out.peek().is_some() {
+        let names: Vec<&str> = left_out.map(|member| member.name.as_str()).collect();
+        what.push_str("; not waited for, being away for more than 30 days: ");
+        what.push_str(&names.join(", "));
+    }
+    Ok(Fault::too_old(what))
+}
+
+/// Returns the nodes for which the others no longer wait.
+fn gone(state: &dyn Read, now_tick: u64) -> Result<Vec<NodeId>, Fault> {
+    let record = conversations::nodes(state)?.into_iter();
+    Ok(record.filter(|record| record.is_gone(now_tick)).map(|record| record.node).collect())
+}
+
+pub(crate) fn run(
+    context: &mut Context<'_>,
+    command: &SystemCommand,
+) -> Result<Reply, CommandError> {
+    match command {
+        SystemCommand::Started { boot, nonce, supports, software } => {
+            let start = Start { boot: *boot, nonce: *nonce, supports: *supports, software };
+            started(context, &start)
+        }
+        SystemCommand::ClockStep { at } => clock_step(context, *at),
+        SystemCommand::Upgrade { to } => upgrade(context, *to),
+        SystemCommand::Fire { due, kind, id, generation } => {
+            let due = Due { due: *due, kind: *kind, id: id.clone(), generation: *generation };
+            fire(context, &due)
+        }
+    }
+}
+
+/// A node's report of its start.
+struct Start<'a> {
+    boot: u64,
+    nonce: u64,
+    supports: u32,
+    software: &'a str,
+}
+
+/// Returns the refusal of a start if the cluster knows a later one, or another one with the same
+/// boot number (decision 60).
+///
+/// This is checked before the request id. An old copy of a folder would reuse request ids, too, and
+/// "expired" would not tell its owner what to do.
+pub(crate) fn refuse_stale_start(
+    state: &dyn Read,
+    entry: &Entry,
+) -> Result<Option<Rejection>, Fault> {
+    let Command::System(SystemCommand::Started { boot, nonce, .. }) = &entry.proposal.command
+    else {
+        return Ok(None);
+    };
+    let Some(member) = cluster::member(state, entry.stamp.node)? else { return Ok(None) };
+    let known = member.boot;
+    let past = *boot < known || (*boot == known && *nonce != member.nonce);
+    Ok(past.then(|| {
+        Rejection::conflict(format!(
+            "boot {boot}: the cluster has already seen boot {known}, so this data folder is an old \
+             copy or is in use twice; remove the node and join again"
+        ))
+    }))
+}
+
+/// Handles a start that [`refuse_stale_start`] did not refuse.
+fn started(context: &mut Context<'_>, start: &Start<'_>) -> Result<Reply, CommandError> {
+    if start.software.len() > limits::SOFTWARE_BYTES_MAX {
+        return Err(Rejection::invalid("software", "must have at most 100 bytes").into());
+    }
+    if start.supports == 0 {
+        return Err(Rejection::invalid("supports", "must be a state version, from 1").into());
+    }
+    let mut member = cluster::existing(context.state, context.node)?;
+    let before = member.clone();
+    member.boot = start.boot;
+    member.nonce = start.nonce;
+    member.supports = start.supports;
+    member.software = start.software.to_string();
+    if member != before {
+        tables::MEMBERS.put(context.state, context.node, &member)?;
+        requests::start(context.state, context.node, start.boot)?;
+        context.events.push(Event::Members { node: context.node });
+    }
+    if start.boot > before.boot {
+        // The agents that waited for these approvals ended with the previous boot.
+        agents::close_all(context, context.node)?;
+    }
+    conversations::nodes::mark_up(context, context.node)?;
+    Ok(Reply::Done)
+}
+
+fn clock_step(context: &mut Context<'_>, at: u64) -> Result<Reply, CommandError> {
+    if at > TIME_MAX {
+        return Err(Rejection::invalid("at", "must be before the year 10000").into());
+    }
+    if at <= context.now.at {
+        let what = "clock: already shows that time; a step can only go forward";
+        return Err(Rejection::conflict(what).into());
+    }
+    context.now = Clock { tick: context.now.tick, at };
+    tables::CLOCK.put(context.state, (), &context.now)?;
+    alarms::arm_timer(context)?;
+    Ok(Reply::Done)
+}
+
+fn upgrade(context: &mut Context<'_>, to: u32) -> Result<Reply, CommandError> {
+    let has = state_version(context.state)?;
+    if has.checked_add(1) != Some(to) {
+        let what = format!("state version: is {has} and can only increase by one, not to {to}");
+        return Err(Rejection::conflict(what).into());
+    }
+    let gone = gone(context.state, context.now.tick)?;
+    for member in cluster::members(context.state)? {
+        // The node that proposes this is up, whatever was recorded, so at least one member is
+        // checked.
+        let asked = member.id == context.node || !gone.contains(&member.id);
+        if member.supports < to && asked {
+            return Err(Rejection::conflict(format!(
+                "state version {to}: node {} ({}) supports {} only; upgrade it first",
+                member.id, member.name, member.supports
+            ))
+            .into());
+        }
+    }
+    if to > SUPPORTED {
+        // That member was away for too long, or had announced a higher version with a newer binary.
+        return Err(too_old(context.state, to)?.into());
+    }
+    tables::VERSION.put(context.state, (), &to)?;
+    compat::on_upgrade(context, to)?;
+    let detail = format!("state version {has} to {to}");
+    events::record(context, "cluster.upgrade", None, Some(detail))?;
+    context.events.push(Event::Version);
+    Ok(Reply::Done)
+}
+
+fn fire(context: &mut Context<'_>, due: &Due) -> Result<Reply, CommandError> {
+    due::take(context.state, context.now, due)?;
+    context.events.push(Event::Due);
+    match due.kind {
+        DueKind::Invite => cluster::expire_invite(context, due),
+        DueKind::Requests => requests::fire(context, due),
+        DueKind::Removal => cluster::continue_removal(context, due),
+        DueKind::Upload => bodies::expire_upload(context, due),
+        DueKind::Sweep => bodies::sweep(context, due),
+        DueKind::Reminder => meetings::remind(context, due),
+        DueKind::Meeting => meetings::expire(context, due),
+        DueKind::MeetingCleanup => meetings::sweep(context, due),
+        DueKind::Task => tasks::expire(context, due),
+        DueKind::Unread => mail::report_unread(context, due),
+        DueKind::Mail => mail::sweep_inbox(context, due),
+        DueKind::Watch => conversations::turns::expire_watch(context.state, due),
+        DueKind::Turns => conversations::turns::notify_watchers(context, due),
+        DueKind::Chat => chat::sweep(context, due),
+        DueKind::Closed => conversations::remove_inactive(context, due),
+        DueKind::Events => events::prune(context, due),
+        DueKind::NodeDown => conversations::turns::end_turns_of_node(context, due),
+        DueKind::Approval => agents::expire(context, due),
+        DueKind::AssignTasks => tasks::assign_ready(context, due),
+        DueKind::Decision => decisions::expire(context, due),
+        DueKind::Alarm => alarms::fire(context),
+        DueKind::Failover => tasks::fire_timer(context, due),
+        DueKind::Retention => retention::step(context),
+        DueKind::Mention => profiles::expire(context, due),
+        DueKind::Agenda => meetings::check_time(context, due),
+        DueKind::Question => crate::conversation::questions::fire(context, due),
+        DueKind::Pause => meetings::check_pauses(context, due),
+    }
+}

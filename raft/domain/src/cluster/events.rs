@@ -1,0 +1,269 @@
+//! The audit log for people, as `list_events` shows it: actor, action and target.
+//!
+//! Not to be confused with [`crate::protocol::event`], which only wakes waiters. Events here are
+//! part of the state: the newest 10,000 of the last 90 days. New events push out the oldest, and
+//! one timer deletes those that are too old.
+
+mod details;
+
+use alloc::string::String;
+use alloc::vec::Vec;
+
+use minicbor::{Decode, Encode};
+use nexus_ids::NodeId;
+
+use crate::cluster;
+use crate::kernel::context::{CommandError, Context};
+use crate::kernel::due::{self, Due};
+use crate::kernel::store::{Direction, Fault, Read, Store};
+use crate::kernel::tables;
+use crate::protocol::command::DueKind;
+use crate::protocol::entry::Actor;
+use crate::protocol::limits;
+use crate::protocol::reply::Reply;
+
+/// One event.
+#[derive(Clone, Debug, PartialEq, Eq, Encode, Decode)]
+pub struct EventRow {
+    /// The time of the event, in milliseconds since 1970.
+    #[n(0)]
+    pub at: u64,
+    /// The same time, as a tick.
+    #[n(1)]
+    pub tick: u64,
+    /// The id of the acting conversation or instance, or a node's name.
+    #[n(2)]
+    pub actor: String,
+    /// The action, such as `node.join`.
+    #[n(3)]
+    pub action: String,
+    /// The target of the action.
+    #[n(4)]
+    pub target: Option<String>,
+    /// Details, in a terse form that [`list_for_display`] rewords.
+    #[n(5)]
+    pub detail: Option<String>,
+    /// The node that proposed the action.
+    #[n(6)]
+    pub node: NodeId,
+}
+
+/// The range of kept event numbers: after `before`, up to and including `last`.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Encode, Decode)]
+pub(crate) struct Window {
+    /// The newest number that was deleted.
+    #[n(0)]
+    pub(crate) before: u64,
+    /// The newest number.
+    #[n(1)]
+    pub(crate) last: u64,
+}
+
+/// Returns events, newest first: all, or only those of an action (`node.join`) or a family of
+/// actions (`node`).
+///
+/// Returns at most `limit` and 500. For a family, it merges its first 64 actions, and reads only
+/// the events that it returns and one more of each action.
+///
+/// # Errors
+/// A fault if the state cannot be read, or an index refers to a missing row.
+pub fn list(state: &dyn Read, action: Option<&str>, limit: usize) -> Result<Vec<EventRow>, Fault> {
+    let limit = limit.min(limits::EVENTS_LIST_MAX);
+    let Some(wanted) = action else {
+        let rows = tables::EVENTS.rows(state, tables::EVENTS.all(), Direction::Reverse);
+        return rows.take(limit).map(|row| Ok(row?.1)).collect();
+    };
+    let mut newest = Vec::new();
+    for action in actions(state, wanted)? {
+        let range = tables::EVENT_ACTIONS.prefix_range::<String>(&action);
+        let mut numbers = tables::EVENT_ACTIONS.keys(state, range, Direction::Reverse);
+        if let Some(first) = numbers.next().transpose()? {
+            newest.push((first.1, numbers));
+        }
+    }
+    let mut found = Vec::new();
+    while found.len() < limit
+        && let Some((number, numbers)) = newest.iter_mut().max_by_key(|(number, _)| *number)
+    {
+        found.push(tables::EVENTS.require(state, *number)?);
+        let taken = *number;
+        match numbers.next().transpose()? {
+            Some((_, next)) => *number = next,
+            None => newest.retain(|(number, _)| *number != taken),
+        }
+    }
+    Ok(found)
+}
+
+/// Returns the same events as [`list`], with their details worded for people.
+///
+/// # Errors
+/// A fault if the state cannot be read, or an index refers to a missing row.
+pub fn list_for_display(
+    state: &dyn Read,
+    action: Option<&str>,
+    limit: usize,
+) -> Result<Vec<EventRow>, Fault> {
+    list(state, action, limit)?.into_iter().map(|event| for_display(state, event)).collect()
+}
+
+/// Returns an event with its details worded for people.
+///
+/// # Errors
+/// A fault if the state cannot be read.
+pub fn for_display(state: &dyn Read, mut event: EventRow) -> Result<EventRow, Fault> {
+    if let Some(detail) = event.detail.take() {
+        event.detail = details::describe(state, &event.action, detail)?;
+    }
+    Ok(event)
+}
+
+/// Returns all events that are kept with their numbers, newest first.
+pub fn newest(state: &dyn Read) -> impl Iterator<Item = Result<(u64, EventRow), Fault>> {
+    tables::EVENTS.rows(state, tables::EVENTS.all(), Direction::Reverse)
+}
+
+/// Returns all events that are kept, oldest first.
+pub fn all(state: &dyn Read) -> impl Iterator<Item = Result<EventRow, Fault>> {
+    let rows = tables::EVENTS.rows(state, tables::EVENTS.all(), Direction::Forward);
+    rows.map(|row| Ok(row?.1))
+}
+
+/// Returns the actions that occur in the list and are the wanted one or belong to the wanted
+/// family.
+fn actions(state: &dyn Read, wanted: &str) -> Result<Vec<String>, Fault> {
+    let mut found = Vec::new();
+    let mut family = String::from(wanted);
+    if !wanted.ends_with('.') {
+        family.push('.');
+        let exact = tables::EVENT_ACTIONS.prefix_range::<String>(wanted);
+        if tables::EVENT_ACTIONS.keys(state, exact, Direction::Forward).next().is_some() {
+            found.push(wanted.into());
+        }
+    }
+    let mut range = tables::EVENT_ACTIONS.text_prefix_range(&family);
+    while found.len() < limits::EVENT_ACTIONS_MAX {
+        // One step for each action, however many events it has.
+        let next = tables::EVENT_ACTIONS.keys(state, range.clone(), Direction::Forward).next();
+        let Some((action, _)) = next.transpose()? else { break };
+        let following = tables::EVENT_ACTIONS.prefix_range::<String>(&action).end;
+        found.push(action);
+        let Some(following) = following else { break };
+        range.start = following;
+    }
+    Ok(found)
+}
+
+/// Records an event. If there are more than 10,000, the oldest are deleted.
+pub(crate) fn record(
+    context: &mut Context<'_>,
+    action: &str,
+    target: Option<String>,
+    detail: Option<String>,
+) -> Result<(), Fault> {
+    let actor = match context.actor {
+        Actor::Node => cluster::display_name(context.state, context.node)?,
+        Actor::Caller(id) => id.clone(),
+    };
+    let event = EventRow {
+        at: context.now.at,
+        tick: context.now.tick,
+        actor,
+        action: action.into(),
+        target: target.map(truncate),
+        detail: detail.map(truncate),
+        node: context.node,
+    };
+    let mut window = tables::EVENT_WINDOW.get(context.state, ())?.unwrap_or_default();
+    if window.before == window.last {
+        due::arm_quietly(context.state, &timer(&event))?;
+    }
+    window.last = window.last.saturating_add(1);
+    tables::EVENTS.put(context.state, window.last, &event)?;
+    tables::EVENT_ACTIONS.put(context.state, (action, window.last), &())?;
+    for _ in 0..limits::EVENTS_PRUNED_MAX {
+        if window.last.saturating_sub(window.before) > limits::EVENTS_MAX {
+            forget_oldest(context.state, &mut window)?;
+        }
+    }
+    tables::EVENT_WINDOW.put(context.state, (), &window)
+}
+
+/// Returns the timer that deletes old events, given the oldest one: at the end of the day in which
+/// that one gets too old. If newer events push it out earlier, the timer finds nothing to do and is
+/// set again.
+pub(crate) fn timer(oldest: &EventRow) -> Due {
+    let days = end_of(oldest).div_ceil(limits::DAY_TICKS);
+    let due = days.saturating_mul(limits::DAY_TICKS);
+    Due { due, kind: DueKind::Events, id: "events".into(), generation: 1 }
+}
+
+/// Returns the tick from which an event is too old.
+fn end_of(event: &EventRow) -> u64 {
+    event.tick.saturating_add(limits::EVENT_TICKS)
+}
+
+fn forget_oldest(state: &mut dyn Store, window: &mut Window) -> Result<(), Fault> {
+    let oldest = window.before.saturating_add(1);
+    let event = tables::EVENTS.require(state, oldest)?;
+    tables::EVENTS.delete(state, oldest)?;
+    tables::EVENT_ACTIONS.delete(state, (&event.action, oldest))?;
+    window.before = oldest;
+    Ok(())
+}
+
+/// Deletes events that are older than 90 days, and schedules another step if any are left.
+pub(crate) fn prune(context: &mut Context<'_>, due: &Due) -> Result<Reply, CommandError> {
+    let mut window = tables::EVENT_WINDOW.get(context.state, ())?.unwrap_or_default();
+    let mut removed: usize = 0;
+    while window.before < window.last {
+        let oldest = tables::EVENTS.require(context.state, window.before.saturating_add(1))?;
+        let stays = end_of(&oldest) > context.now.tick;
+        if stays || removed >= limits::EVENTS_SWEPT_MAX {
+            let next = if stays { timer(&oldest) } else { due.again() };
+            context.arm(&next)?;
+            break;
+        }
+        forget_oldest(context.state, &mut window)?;
+        removed = removed.saturating_add(1);
+    }
+    if removed > 0 {
+        tables::EVENT_WINDOW.put(context.state, (), &window)?;
+    }
+    Ok(Reply::fired(removed))
+}
+
+/// Returns the number of events up to a tick, at most `most`. The newest event is never counted, so
+/// that the timer of the list always has an event to delete.
+pub(crate) fn count_until(state: &dyn Read, tick: u64, most: usize) -> Result<usize, Fault> {
+    let window = tables::EVENT_WINDOW.get(state, ())?.unwrap_or_default();
+    let mut count: usize = 0;
+    for row in tables::EVENTS.rows(state, tables::EVENTS.all(), Direction::Forward).take(most) {
+        let (number, event) = row?;
+        if number >= window.last || event.tick > tick {
+            break;
+        }
+        count = count.saturating_add(1);
+    }
+    Ok(count)
+}
+
+/// Deletes a batch of the events up to a tick; returns their number.
+pub(crate) fn remove_until(state: &mut dyn Store, tick: u64) -> Result<usize, Fault> {
+    let count = count_until(state, tick, limits::EVENTS_SWEPT_MAX)?;
+    if count > 0 {
+        let mut window = tables::EVENT_WINDOW.require(state, ())?;
+        for _ in 0..count {
+            forget_oldest(state, &mut window)?;
+        }
+        tables::EVENT_WINDOW.put(state, (), &window)?;
+    }
+    Ok(count)
+}
+
+fn truncate(text: String) -> String {
+    if text.len() <= limits::EVENT_TEXT_CHARS_MAX {
+        return text;
+    }
+    text.chars().take(limits::EVENT_TEXT_CHARS_MAX).collect()
+}

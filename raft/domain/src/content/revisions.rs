@@ -1,0 +1,84 @@
+//! Revisions of texts and files: the writer and the time of the content that a change replaces.
+//!
+//! Two callers that read the same text and both write it back must not lose the first one's work
+//! unnoticed. So a change can state what it expects to replace, and is refused if that is not what
+//! is there. A change that states nothing replaces anything, and its answer says whose text that
+//! was, unless it was the caller's own. Both need state version 2.
+
+use alloc::string::String;
+
+use crate::content::{documents, projects};
+use crate::kernel::context::{CommandError, Context};
+use crate::protocol::command::revisions::{Expected, Revise, Revision};
+use crate::protocol::compat::Rule;
+use crate::protocol::rejection::Rejection;
+use crate::protocol::reply::Reply;
+
+/// The last write to a text or file.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub(crate) struct Written {
+    /// The time of the write, in milliseconds since 1970. It rises with every change, so it
+    /// identifies the revision.
+    pub(crate) at: u64,
+    /// The writer.
+    pub(crate) by: String,
+    /// The SHA-256 of a file.
+    pub(crate) sha256: Option<[u8; 32]>,
+}
+
+pub(crate) fn run(context: &mut Context<'_>, command: &Revise) -> Result<Reply, CommandError> {
+    let current = match &command.change {
+        Revision::Project(change) => projects::written(context, change)?,
+        Revision::Document(change) => documents::written(context.state, change)?,
+    };
+    let is_expected = match (&command.expected, &current) {
+        (Expected::Nothing, current) => current.is_none(),
+        (_, None) => false,
+        (Expected::Something, Some(_)) => true,
+        (Expected::WrittenAt(at), Some(current)) => current.at == *at,
+        (Expected::Hash(hash), Some(current)) => {
+            current.sha256.is_some_and(|sha256| sha256 == hash.as_slice())
+        }
+    };
+    if !is_expected {
+        return Err(changed(current).into());
+    }
+    match &command.change {
+        Revision::Project(change) => projects::run(context, change),
+        Revision::Document(change) => documents::run(context, change),
+    }
+}
+
+/// Returns the refusal that describes the current revision.
+fn changed(current: Option<Written>) -> Rejection {
+    let at = current.as_ref().map(|current| current.at);
+    Rejection::TextChanged {
+        updated_at: at,
+        by: current.map_or_else(String::new, |current| current.by),
+    }
+}
+
+/// Returns the time of a change, which is always later than that of the text that it replaces.
+pub(crate) fn time(context: &Context<'_>, replaced: Option<u64>) -> u64 {
+    let now = context.now.at;
+    match replaced {
+        Some(at) if context.has(Rule::WritesHaveRevisions) => now.max(at.saturating_add(1)),
+        _ => now,
+    }
+}
+
+/// Returns the answer to a change by `by`, which names the previous writer if that was another
+/// caller.
+pub(crate) fn answer(
+    context: &Context<'_>,
+    replaced: Option<Written>,
+    by: &str,
+    answer: Reply,
+) -> Reply {
+    match replaced {
+        Some(old) if context.has(Rule::WritesHaveRevisions) && old.by != by => {
+            Reply::Replaced { at: old.at, by: old.by }
+        }
+        _ => answer,
+    }
+}

@@ -1,0 +1,319 @@
+//! Decisions: a question with options, which is settled by votes, by a person, or in the end by its
+//! default.
+//!
+//! The voters are fixed when a round begins. When its time is up, people are asked and get the same
+//! time again; votes still count meanwhile. A decision does not affect the drafts of its meeting.
+
+mod rounds;
+
+use alloc::format;
+use alloc::string::{String, ToString};
+use alloc::vec::Vec;
+
+use minicbor::{Decode, Encode};
+
+use crate::conversation::{conversations, people};
+use crate::kernel::context::{CommandError, Context};
+use crate::kernel::due::{self, Due};
+use crate::kernel::store::{Direction, Fault, Read};
+use crate::kernel::tables::{DECISIONS, OPEN_DECISIONS};
+use crate::kernel::tally;
+use crate::protocol::command::decisions::Motion;
+use crate::protocol::command::{DecisionCommand, DueKind};
+use crate::protocol::event::Event;
+use crate::protocol::limits::team;
+use crate::protocol::rejection::{EntityKind, Rejection};
+use crate::protocol::reply::Reply;
+use crate::protocol::texts;
+use crate::work::wording::Refusal;
+
+pub(crate) use crate::conversation::decisions::rounds::expire;
+
+/// The decider of a decision that its voters made.
+pub(crate) const BY_VOTERS: &str = "quorum";
+/// The decider of a decision that ended with its default.
+pub(crate) const BY_DEFAULT: &str = "default";
+
+/// A decision.
+#[derive(Clone, Debug, PartialEq, Eq, Encode, Decode)]
+pub struct Decision {
+    /// Its number.
+    #[n(0)]
+    pub id: u64,
+    /// The question and its voting rules.
+    #[n(1)]
+    pub motion: Motion,
+    /// The caller that began the latest round.
+    #[n(2)]
+    pub by: String,
+    /// The number of the latest round, from 1.
+    #[n(3)]
+    pub round: u32,
+    /// The voters: those present when the round began.
+    #[n(4)]
+    pub voters: Vec<String>,
+    /// The votes cast.
+    #[n(5)]
+    pub votes: Vec<Vote>,
+    /// The current phase.
+    #[n(6)]
+    pub phase: Phase,
+    /// The end of the phase. A decided decision is deleted then.
+    #[n(7)]
+    pub until_tick: u64,
+    /// The start of the phase, in milliseconds since 1970.
+    #[n(8)]
+    pub at: u64,
+    /// The reasons for the additional rounds.
+    #[n(9)]
+    pub reopenings: Vec<Reopening>,
+}
+
+/// The phase of a decision.
+#[derive(Clone, Debug, PartialEq, Eq, Encode, Decode)]
+pub enum Phase {
+    /// The members vote.
+    #[n(0)]
+    Voting,
+    /// Their time is up, and people are asked.
+    #[n(1)]
+    Escalated,
+    /// The decision is made.
+    #[n(2)]
+    Decided {
+        /// The chosen option.
+        #[n(0)]
+        option: String,
+        /// `quorum`, `default`, or the id of a person.
+        #[n(1)]
+        by: String,
+    },
+}
+
+/// A vote.
+#[derive(Clone, Debug, PartialEq, Eq, Encode, Decode)]
+pub struct Vote {
+    /// The voter.
+    #[n(0)]
+    pub by: String,
+    /// The option voted for.
+    #[n(1)]
+    pub option: String,
+    /// The reason; may be empty.
+    #[n(2)]
+    pub why: String,
+}
+
+/// A reopening of a decision.
+#[derive(Clone, Debug, PartialEq, Eq, Encode, Decode)]
+pub struct Reopening {
+    /// The caller that reopened it.
+    #[n(0)]
+    pub by: String,
+    /// The new information.
+    #[n(1)]
+    pub evidence: String,
+    /// The previous result.
+    #[n(2)]
+    pub was: String,
+}
+
+impl Decision {
+    /// Returns the number of votes that an option needs to win.
+    #[must_use]
+    pub fn needed(&self) -> usize {
+        let percent = usize::try_from(self.motion.percent).unwrap_or(100);
+        self.voters.len().saturating_mul(percent).div_ceil(100).max(1)
+    }
+
+    /// Returns how many have voted for an option.
+    #[must_use]
+    pub fn votes_for(&self, option: &str) -> usize {
+        self.votes.iter().filter(|vote| vote.option == option).count()
+    }
+
+    /// Returns the decision's timer.
+    pub(crate) fn timer(&self) -> Due {
+        Due {
+            due: self.until_tick,
+            kind: DueKind::Decision,
+            id: self.id.to_string(),
+            generation: 1,
+        }
+    }
+}
+
+/// Returns a decision.
+///
+/// # Errors
+/// A fault if the state cannot be read.
+pub fn decision(state: &dyn Read, id: u64) -> Result<Option<Decision>, Fault> {
+    DECISIONS.get(state, id)
+}
+
+/// Returns all decisions, newest first.
+pub fn newest(state: &dyn Read) -> impl Iterator<Item = Result<Decision, Fault>> {
+    DECISIONS.rows(state, DECISIONS.all(), Direction::Reverse).map(|row| Ok(row?.1))
+}
+
+/// Returns the undecided decisions, newest first.
+pub fn open(state: &dyn Read) -> impl Iterator<Item = Result<Decision, Fault>> {
+    let ids = OPEN_DECISIONS.keys(state, OPEN_DECISIONS.all(), Direction::Reverse);
+    ids.map(|id| DECISIONS.require(state, id?))
+}
+
+pub(crate) fn run(
+    context: &mut Context<'_>,
+    command: &DecisionCommand,
+) -> Result<Reply, CommandError> {
+    let by = conversations::mark_active(context)?.id.clone();
+    let decision = match command {
+        DecisionCommand::Open(motion) => create(context, motion, by)?,
+        DecisionCommand::Vote { decision, round, option, why } => {
+            let mut decision = undecided(context, *decision)?;
+            texts::check_length("text", why, team::LINE_CHARS_MAX)?;
+            let option = resolve_option(&decision.motion.options, "option", option)?;
+            rounds::vote(
+                context,
+                &mut decision,
+                *round,
+                Vote { by, option, why: why.trim().into() },
+            )?;
+            decision
+        }
+        DecisionCommand::Settle { decision, option } => {
+            people::check_person(context)?;
+            let mut decision = undecided(context, *decision)?;
+            let option = resolve_option(&decision.motion.options, "option", option)?;
+            rounds::decide(context, &mut decision, option, &by)?;
+            decision
+        }
+        DecisionCommand::Reopen { decision, evidence } => reopen(context, *decision, evidence, by)?,
+    };
+    save(context, &decision)?;
+    Ok(Reply::Numbered { id: decision.id })
+}
+
+fn create(
+    context: &mut Context<'_>,
+    motion: &Motion,
+    by: String,
+) -> Result<Decision, CommandError> {
+    let motion = validated(motion)?;
+    let id = tally::count(context.state, "decisions_opened")?;
+    if let Some(old) = decision(context.state, id.saturating_sub(team::DECISIONS_MAX))?
+        && matches!(old.phase, Phase::Decided { .. })
+    {
+        due::disarm(context.state, &old.timer())?;
+        DECISIONS.delete(context.state, old.id)?;
+    }
+    let mut decision = Decision {
+        id,
+        motion,
+        by,
+        round: 0,
+        voters: Vec::new(),
+        votes: Vec::new(),
+        phase: Phase::Voting,
+        until_tick: 0,
+        at: 0,
+        reopenings: Vec::new(),
+    };
+    rounds::begin(context, &mut decision)?;
+    Ok(decision)
+}
+
+fn reopen(
+    context: &mut Context<'_>,
+    id: u64,
+    evidence: &str,
+    by: String,
+) -> Result<Decision, CommandError> {
+    let mut decision = existing(context.state, id)?;
+    let Phase::Decided { option, by: decider } = decision.phase.clone() else {
+        let what = context.render(&Refusal::Vote { id, why: "is still open; vote on it" });
+        return Err(Rejection::conflict(what).into());
+    };
+    if people::is_person(&decider) {
+        people::check_person(context)?;
+    }
+    let evidence = evidence.trim_matches(texts::is_blank);
+    texts::check_length("text", evidence, team::NOTE_CHARS_MAX)?;
+    let is_known = decision.reopenings.iter().any(|it| it.evidence.eq_ignore_ascii_case(evidence));
+    if evidence.is_empty() || is_known {
+        return Err(Rejection::invalid("text", "must give new evidence").into());
+    }
+    if decision.reopenings.len() >= team::DECISION_ROUNDS_MAX {
+        let why = "was reopened 10 times, which is the limit; the result is final";
+        return Err(Rejection::full(context.render(&Refusal::Vote { id, why })).into());
+    }
+    decision.reopenings.push(Reopening { by: by.clone(), evidence: evidence.into(), was: option });
+    decision.by = by;
+    rounds::begin(context, &mut decision)?;
+    Ok(decision)
+}
+
+fn validated(given: &Motion) -> Result<Motion, Rejection> {
+    let question = texts::trimmed_line("question", &given.question, team::LINE_CHARS_MAX)?.into();
+    if !(2..=team::OPTIONS_MAX).contains(&given.options.len()) {
+        return Err(Rejection::invalid("options", "must have 2 to 10 entries"));
+    }
+    let mut options: Vec<String> = Vec::new();
+    for option in &given.options {
+        let option = texts::trimmed_line("options", option, team::LINE_CHARS_MAX)?;
+        if options.iter().any(|other| other.eq_ignore_ascii_case(option)) {
+            return Err(Rejection::invalid("options", "must differ from each other"));
+        }
+        options.push(option.into());
+    }
+    let first = if given.default.is_empty() { options.first() } else { None };
+    let default = resolve_option(&options, "default", first.unwrap_or(&given.default))?;
+    if !(1_000..=team::TIME_BOX_TICKS_MAX).contains(&given.ticks) {
+        return Err(Rejection::invalid("within", "must be between 1 second and 30 days"));
+    }
+    if !(1..=100).contains(&given.percent) {
+        return Err(Rejection::invalid("percent", "must be 1 to 100"));
+    }
+    texts::check_length("text", &given.criterion, team::NOTE_CHARS_MAX)?;
+    Ok(Motion { question, options, default, ..given.clone() })
+}
+
+/// Resolves an option by its text, or else by its number.
+fn resolve_option(options: &[String], field: &str, given: &str) -> Result<String, Rejection> {
+    let given = given.trim();
+    // If an option is itself a number, a number that matches no option is a mistake.
+    let counts = options.iter().all(|option| option.parse::<usize>().is_err());
+    let numbered = || options.get(given.parse::<usize>().ok().filter(|_| counts)?.checked_sub(1)?);
+    let found = options.iter().find(|option| option.eq_ignore_ascii_case(given)).or_else(numbered);
+    let rule = || format!("must be one of: {}", options.join(" | "));
+    found.cloned().ok_or_else(|| Rejection::invalid(field, rule()))
+}
+
+fn existing(state: &dyn Read, id: u64) -> Result<Decision, CommandError> {
+    Ok(decision(state, id)?.ok_or_else(|| Rejection::not_found(EntityKind::Decision, id))?)
+}
+
+fn undecided(context: &Context<'_>, id: u64) -> Result<Decision, CommandError> {
+    let decision = existing(context.state, id)?;
+    if let Phase::Decided { option, .. } = &decision.phase {
+        let why = format!("is already decided ({option:.80}); reopen it if you have new evidence");
+        let what = context.render(&Refusal::Vote { id, why: &why });
+        return Err(Rejection::conflict(what).into());
+    }
+    Ok(decision)
+}
+
+/// Writes a decision with its index row and its timer.
+fn save(context: &mut Context<'_>, after: &Decision) -> Result<(), Fault> {
+    if let Some(before) = decision(context.state, after.id)? {
+        due::disarm(context.state, &before.timer())?;
+    }
+    context.arm(&after.timer())?;
+    if matches!(after.phase, Phase::Decided { .. }) {
+        OPEN_DECISIONS.delete(context.state, after.id)?;
+    } else {
+        OPEN_DECISIONS.put(context.state, after.id, &after.by)?;
+    }
+    context.events.push(Event::Team);
+    DECISIONS.put(context.state, after.id, after)
+}

@@ -1,0 +1,230 @@
+//! A round of a decision: its voters, their votes, and its end.
+
+use alloc::format;
+use alloc::string::String;
+use alloc::vec::Vec;
+use core::cmp::Reverse;
+
+use super::{BY_DEFAULT, BY_VOTERS, Decision, Phase, Vote, existing, save};
+use crate::conversation::chat::{self, Post};
+use crate::conversation::conversations::{self, node_state};
+use crate::conversation::mail::{self, Subject};
+use crate::conversation::rooms::{self, gates};
+use crate::conversation::{meetings, people};
+use crate::kernel::context::{CommandError, Context};
+use crate::kernel::due::Due;
+use crate::kernel::store::{Direction, Read};
+use crate::kernel::tables::{self, OPEN_DECISIONS};
+use crate::kernel::tally;
+use crate::protocol::command::presence::NodeState;
+use crate::protocol::command::{Category, Room, Status};
+use crate::protocol::limits::team;
+use crate::protocol::rejection::Rejection;
+use crate::protocol::reply::Reply;
+use crate::work::tasks;
+use crate::work::wording::{Refusal, VoteText};
+
+/// Begins a round, and asks the members that are present.
+pub(super) fn begin(
+    context: &mut Context<'_>,
+    decision: &mut Decision,
+) -> Result<(), CommandError> {
+    check_capacity(context.state, &decision.by)?;
+    decision.voters =
+        present_members(context.state, context.now.tick, &decision.motion.room, &decision.by)?;
+    if !people::is_person(&decision.by) {
+        gates::check_motion(context, &decision.motion.room)?;
+    }
+    decision.round = decision.round.saturating_add(1);
+    decision.votes.clear();
+    set_phase(context, decision, Phase::Voting);
+    let Decision { id, round, .. } = &*decision;
+    let text = context.render(&VoteText::Opened { vote: decision, is_for_agent: false });
+    announce(context, decision, &text, Category::Update)?;
+    let how = context.render(&VoteText::Opened { vote: decision, is_for_agent: true });
+    for voter in decision.voters.iter().filter(|voter| **voter != decision.by) {
+        let text = if people::is_person(voter) { &text } else { &how };
+        mail::notify(context, voter, &Subject::Vote(*id, *round), text, true)?;
+    }
+    Ok(())
+}
+
+fn check_capacity(state: &dyn Read, by: &str) -> Result<(), CommandError> {
+    let rows = OPEN_DECISIONS.rows(state, OPEN_DECISIONS.all(), Direction::Forward);
+    let open: Vec<_> = rows.collect::<Result<_, _>>()?;
+    let own = open.iter().filter(|(_, opener)| opener == by && !people::is_person(by)).count();
+    if open.len() >= team::OPEN_DECISIONS_MAX || own >= team::OWN_DECISIONS_MAX {
+        let what = "decisions: at most 3 votes can be open per agent, and 100 in total; wait until \
+            one ends";
+        return Err(Rejection::full(what).into());
+    }
+    Ok(())
+}
+
+/// Returns the members of a room that are present: conversations on live machines, people with the
+/// web UI open, and members that were active recently. A person who asks is excluded, and so is an
+/// agent started for a task, which does not wait for mail.
+fn present_members(
+    state: &dyn Read,
+    tick: u64,
+    room: &Room,
+    asker: &str,
+) -> Result<Vec<String>, CommandError> {
+    let mut members = Vec::new();
+    if let Room::Meeting(id) = room {
+        meetings::active_with_capacity(state, id)?;
+        for member in rooms::members(state, id)? {
+            members.extend(conversations::caller_row(state, &member)?);
+        }
+    } else {
+        members = conversations::peers(state, None, usize::MAX)?;
+    }
+    let mut voters = Vec::new();
+    for row in members {
+        let is_there = if people::is_person(&row.id) {
+            let was_here = *room != Room::Global
+                && tick.saturating_sub(row.last_active_tick) < team::PRESENT_TICKS;
+            row.id != asker && (was_here || row.status == Status::Listening)
+        } else {
+            row.status != Status::Offline
+                && !row.name.is_empty()
+                && !tasks::is_in_project(&row.cwd, tasks::WORKTREES)
+        };
+        if is_there && node_state(state, row.home)? == NodeState::Up {
+            voters.push(row.id);
+        }
+    }
+    if voters.len() > team::VOTERS_MAX {
+        return Err(Rejection::invalid(
+            "room",
+            "has more than 64 members present; open the vote in a smaller room",
+        )
+        .into());
+    }
+    voters.sort();
+    Ok(voters)
+}
+
+pub(super) fn vote(
+    context: &mut Context<'_>,
+    decision: &mut Decision,
+    round: u32,
+    vote: Vote,
+) -> Result<(), CommandError> {
+    let refuse = |why: &str| {
+        Err(Rejection::conflict(context.render(&Refusal::Vote { id: decision.id, why })).into())
+    };
+    if round != decision.round {
+        let now = decision.round;
+        return refuse(&format!(
+            "is in round {now}, not {round}; read the new evidence, then vote in that round"
+        ));
+    }
+    if !decision.voters.contains(&vote.by) {
+        return refuse(if people::is_person(&vote.by) {
+            "you cannot vote, because you opened it or were offline at the time; you can settle it \
+             instead"
+        } else {
+            "only members who were present when it was opened can vote"
+        });
+    }
+    if decision.votes.iter().any(|other| other.by == vote.by) {
+        return refuse("you have already voted in this round, and cannot change your vote");
+    }
+    let option = vote.option.clone();
+    decision.votes.push(vote);
+    if decision.votes_for(&option) >= decision.needed() {
+        decide(context, decision, option, BY_VOTERS)?;
+    }
+    Ok(())
+}
+
+/// Ends a round, and notifies the room and the caller that asked.
+pub(super) fn decide(
+    context: &mut Context<'_>,
+    decision: &mut Decision,
+    option: String,
+    by: &str,
+) -> Result<(), CommandError> {
+    let name = if people::is_person(by) { people::name_of(context.state, by)? } else { by.into() };
+    let text =
+        context.render(&VoteText::Decided { vote: decision, option: &option, by, name: &name });
+    set_phase(context, decision, Phase::Decided { option, by: by.into() });
+    tally::count(context.state, "decisions_made")?;
+    announce(context, decision, &text, Category::Decision)?;
+    if context.caller.is_none_or(|caller| caller.id != decision.by) {
+        mail::notify(context, &decision.by, &Subject::Decided(decision.id), &text, true)?;
+    }
+    Ok(())
+}
+
+/// Handles the timer of a decision.
+pub(crate) fn expire(context: &mut Context<'_>, due: &Due) -> Result<Reply, CommandError> {
+    let id = due.id.parse().map_err(|_words| due.misnamed("a decision"))?;
+    let mut decision = existing(context.state, id)?;
+    match decision.phase {
+        Phase::Voting => escalate(context, &mut decision)?,
+        Phase::Escalated => {
+            tally::count(context.state, "decisions_defaulted")?;
+            let default = decision.motion.default.clone();
+            decide(context, &mut decision, default, BY_DEFAULT)?;
+        }
+        Phase::Decided { .. } => {
+            tables::DECISIONS.delete(context.state, id)?;
+            return Ok(Reply::fired(1));
+        }
+    }
+    save(context, &decision)?;
+    Ok(Reply::fired(1))
+}
+
+/// Sends people a summary, and gives them as much time as the members had. If there are
+/// many people, it goes to the asker and the most recently active ones.
+fn escalate(context: &mut Context<'_>, decision: &mut Decision) -> Result<(), CommandError> {
+    set_phase(context, decision, Phase::Escalated);
+    tally::count(context.state, "decisions_escalated")?;
+    let Decision { id, round, .. } = &*decision;
+    let text = context.render(&VoteText::Escalated { vote: decision });
+    let range = tables::CALLERS.text_prefix_range(people::PERSON);
+    let all = tables::CALLERS.rows(context.state, range, Direction::Forward).take(team::SCAN_MAX);
+    let mut all: Vec<_> = all.collect::<Result<_, _>>()?;
+    all.sort_by_key(|(id, row)| (*id != decision.by, Reverse(row.last_active_tick)));
+    for (person, _) in all.into_iter().take(team::ALERTED_MAX) {
+        mail::notify(context, &person, &Subject::Vote(*id, *round), &text, true)?;
+    }
+    Ok(())
+}
+
+fn set_phase(context: &Context<'_>, decision: &mut Decision, phase: Phase) {
+    let is_made = matches!(phase, Phase::Decided { .. });
+    let ticks = if is_made { team::KEPT_TICKS } else { decision.motion.ticks };
+    decision.phase = phase;
+    decision.at = context.now.at;
+    decision.until_tick = context.now.tick.saturating_add(ticks);
+}
+
+/// Posts to a decision's room, unless the room has ended or is full.
+fn announce(
+    context: &mut Context<'_>,
+    decision: &Decision,
+    text: &str,
+    category: Category,
+) -> Result<(), CommandError> {
+    let room = &decision.motion.room;
+    if let Room::Meeting(id) = room {
+        match meetings::active_with_capacity(context.state, id) {
+            Ok(meeting) if category == Category::Decision => {
+                let decisions = meeting.decisions.saturating_add(1);
+                tables::MEETINGS.put(
+                    context.state,
+                    id,
+                    &meetings::Meeting { decisions, ..meeting },
+                )?;
+            }
+            Ok(_) => {}
+            Err(CommandError::Refused(_)) => return Ok(()),
+            Err(fault @ CommandError::Fault(_)) => return Err(fault),
+        }
+    }
+    chat::append(context, room, Post::by_cluster(text, category, &decision.by)).map(drop)
+}

@@ -1,0 +1,505 @@
+//! Commands of direct messages: send, broadcast, reply and take.
+
+use alloc::borrow::ToOwned;
+use alloc::format;
+
+use nexus_ids::CallerId as _;
+
+use super::expiry::sweep;
+use super::inbox::save;
+use super::{
+    Envelope, Inbox, Location, MailTotals, NextMessages, Subject, Text, broadcasts, loops, numbers,
+    shown,
+};
+use crate::conversation::conversations::{self, CallerRow, nodes, turns};
+use crate::conversation::{chat, people, questions};
+use crate::kernel::context::{CommandError, Context};
+use crate::kernel::store::{Direction, Fault, Read};
+use crate::kernel::tables;
+use crate::protocol::command::Status;
+use crate::protocol::command::mail::MailCommand;
+use crate::protocol::compat::Rule;
+use crate::protocol::event::Event;
+use crate::protocol::rejection::{EntityKind, Rejection};
+use crate::protocol::reply::{IdRange, Reply};
+use crate::protocol::{limits, texts};
+use crate::work::tasks;
+use crate::work::wording::Refusal;
+
+pub(crate) fn run(context: &mut Context<'_>, command: &MailCommand) -> Result<Reply, CommandError> {
+    if context.caller.is_some_and(|caller| !caller.is_peer()) {
+        return Err(Rejection::forbidden(context.render(&Refusal::NoInbox)).into());
+    }
+    match command {
+        MailCommand::Send { to, text, expects_reply, wake, notify_when_idle, is_question } => {
+            let is_question = *is_question == Some(true);
+            let outgoing = Outgoing { is_question, ..Outgoing::new(text, *expects_reply, *wake) };
+            send(context, to, *notify_when_idle, &outgoing)
+        }
+        MailCommand::Reply { message, text, expects_reply, wake, is_question } => {
+            let is_question = *is_question == Some(true);
+            let outgoing = Outgoing { is_question, ..Outgoing::new(text, *expects_reply, *wake) };
+            reply(context, *message, &outgoing)
+        }
+        MailCommand::Take { limit } => take(context, *limit),
+        MailCommand::MarkRead { message, is_confirmed } => {
+            super::local_reads::mark_read(context, *message, *is_confirmed)
+        }
+        MailCommand::Unanswered { recipient, asker, message } => {
+            questions::report_unanswered(context, recipient, asker, *message)
+        }
+        MailCommand::MarkShown { reader, messages } => shown::report(context, reader, messages),
+        MailCommand::Prompted { agent } => loops::note_prompt(context, agent),
+        MailCommand::Broadcast { text, folder, expects_reply } => {
+            broadcast(context, folder, &Outgoing::new(text, *expects_reply, false))
+        }
+    }
+}
+
+/// A message to be sent.
+pub(super) struct Outgoing<'a> {
+    pub(super) text: &'a str,
+    pub(super) expects_reply: bool,
+    /// True if the sender says that it asks, whatever the text is.
+    pub(super) is_question: bool,
+    pub(super) wake: bool,
+    pub(super) reply_to: Option<u64>,
+    pub(super) subject: Option<&'a Subject>,
+    pub(super) broadcast: Option<u64>,
+}
+
+impl<'a> Outgoing<'a> {
+    pub(super) fn new(text: &'a str, expects_reply: bool, wake: bool) -> Self {
+        Self {
+            text,
+            expects_reply,
+            is_question: false,
+            wake,
+            reply_to: None,
+            subject: None,
+            broadcast: None,
+        }
+    }
+
+    fn bytes(&self) -> u64 {
+        u64::try_from(self.text.len()).unwrap_or(u64::MAX)
+    }
+}
+
+fn send(
+    context: &mut Context<'_>,
+    to: &str,
+    notify_when_idle: bool,
+    outgoing: &Outgoing<'_>,
+) -> Result<Reply, CommandError> {
+    if !(1..=limits::ACTOR_ID_BYTES_MAX).contains(&to.len()) {
+        let rule = "must be an agent's id or name, of 1 to 200 characters";
+        return Err(Rejection::invalid("to", rule).into());
+    }
+    texts::check_message(outgoing.text)?;
+    let recipient = find_recipient(context.state, to)?;
+    let sender = &context.caller()?.id;
+    if recipient.id == *sender {
+        return Err(
+            Rejection::invalid("to", "must be another agent or person, not yourself").into()
+        );
+    }
+    if notify_when_idle
+        && let Some(refusal) = turns::check_capacity(context.state, &recipient.id, sender)?
+    {
+        return Err(refusal.into());
+    }
+    let capacity = capacity(context.state, &recipient, outgoing)?;
+    let caller = conversations::mark_active(context)?;
+    let id = converse(context, &caller, &recipient, outgoing, capacity)?;
+    if notify_when_idle {
+        turns::watch(context, &recipient.id, &caller.id)?;
+    }
+    Ok(Reply::Sent { id, to: recipient.id })
+}
+
+/// Delivers the message of one peer to another, and returns its id. It closes the question that it
+/// answers, and opens the one that it asks.
+fn converse(
+    context: &mut Context<'_>,
+    sender: &CallerRow,
+    recipient: &CallerRow,
+    outgoing: &Outgoing<'_>,
+    capacity: Capacity,
+) -> Result<u64, Fault> {
+    let answered = questions::between(context.state, &recipient.id, &sender.id)?;
+    let answers = answered.is_some();
+    let asks = asks(context, &sender.id, outgoing, answers);
+    let wake = loops::Wake { sender, recipient, asks, answers };
+    let verdict = outgoing.wake.then(|| loops::judge(context, &wake)).transpose()?;
+
+    let name = context.signature(sender)?;
+    let outgoing = Outgoing { wake: verdict.is_some_and(|it| it.wakes), ..*outgoing };
+    let id = deliver(context, (&sender.id, &name), recipient, &outgoing, capacity)?;
+
+    if let Some(question) = &answered {
+        questions::close(context, question)?;
+    }
+    if let Some(verdict) = verdict {
+        if asks && verdict.may_ask {
+            questions::open(context, &sender.id, &recipient.id, None, id)?;
+        }
+        loops::record(context, &wake, verdict)?;
+    }
+    Ok(id)
+}
+
+/// Returns whether a message is a question. `expects_reply` is true unless the sender says
+/// otherwise, so it is not enough.
+fn asks(context: &Context<'_>, sender: &str, outgoing: &Outgoing<'_>, answers: bool) -> bool {
+    let is_implied = if context.has(Rule::MessagesFollowRooms) {
+        outgoing.is_question
+    } else {
+        !answers && outgoing.reply_to.is_none() && !people::is_person(sender)
+    };
+    outgoing.expects_reply && (is_implied || questions::has_question_mark(outgoing.text))
+}
+
+/// Sends a notification from the cluster itself. A recipient that is gone, has no inbox or has a
+/// full one is skipped, and the command still succeeds.
+pub(crate) fn notify(
+    context: &mut Context<'_>,
+    to: &str,
+    subject: &Subject,
+    text: &str,
+    wake: bool,
+) -> Result<(), Fault> {
+    send_from_cluster(context, to, Some(subject), text, wake)
+}
+
+/// Like [`notify`], for a message that has no subject and wakes no agent.
+pub(crate) fn inform(context: &mut Context<'_>, to: &str, text: &str) -> Result<(), Fault> {
+    send_from_cluster(context, to, None, text, false)
+}
+
+/// Like [`notify`], for a message that has no subject.
+pub(crate) fn tell(
+    context: &mut Context<'_>,
+    to: &str,
+    text: &str,
+    wake: bool,
+) -> Result<(), Fault> {
+    send_from_cluster(context, to, None, text, wake)
+}
+
+fn send_from_cluster(
+    context: &mut Context<'_>,
+    to: &str,
+    subject: Option<&Subject>,
+    text: &str,
+    wake: bool,
+) -> Result<(), Fault> {
+    let found = conversations::caller_row(context.state, to)?;
+    let Some(recipient) = found.filter(CallerRow::is_peer) else { return Ok(()) };
+    let recipient = people::follow_alias(context.state, recipient)?;
+    let text = texts::truncate(text, limits::TEXT_CHARS_MAX.saturating_sub(1));
+    let outgoing = Outgoing { subject, ..Outgoing::new(&text, false, wake) };
+    deliver_unless_full(context, (chat::CLUSTER, chat::CLUSTER), &recipient, &outgoing).map(drop)
+}
+
+/// Copies the oldest unread messages of a second name to its person, and says where the rest are.
+pub(crate) fn forward_unread(
+    context: &mut Context<'_>,
+    alias: &CallerRow,
+    person: &CallerRow,
+) -> Result<(), Fault> {
+    let inbox = tables::INBOXES.get(context.state, &alias.id)?.unwrap_or_default();
+    let after = inbox.cursor.seen;
+    let upto = inbox.last.min(after.saturating_add(limits::FORWARDED_MAX));
+    let mut left = inbox.last.saturating_sub(after);
+
+    for message in super::load(context.state, &alias.id, IdRange { after, upto }, usize::MAX)? {
+        let from = (message.envelope.from.as_str(), message.envelope.from_name.as_str());
+        let copy = Outgoing::new(&message.text, false, false);
+        if deliver_unless_full(context, from, person, &copy)?.is_some() {
+            left = left.saturating_sub(1);
+        }
+    }
+
+    if left > 0 {
+        let name = &alias.name;
+        let text = format!(
+            "{name} was a second name of yours, and has {left} more unread messages. To read them, \
+             run `nexus inbox --as {name}`."
+        );
+        inform(context, &person.id, &text)?;
+    }
+    Ok(())
+}
+
+/// Sends a copy of a message to each recipient whose inbox has room. A copy wakes only an agent
+/// that is waiting for messages.
+fn broadcast(
+    context: &mut Context<'_>,
+    folder: &str,
+    outgoing: &Outgoing<'_>,
+) -> Result<Reply, CommandError> {
+    texts::check_message(outgoing.text)?;
+    let sender = &context.caller()?.id;
+    let all = broadcasts::recipients(context.state, sender, folder, outgoing.text.len())?;
+    let caller = conversations::mark_active(context)?;
+    let id = context.index;
+    let mut recipients = 0_u64;
+    let name = context.signature(&caller)?;
+    for recipient in &all {
+        let wake = recipient.status == Status::Listening;
+        let copy = Outgoing { wake, broadcast: Some(id), ..*outgoing };
+        if deliver_unless_full(context, (&caller.id, &name), recipient, &copy)?.is_some() {
+            recipients = recipients.saturating_add(1);
+        }
+    }
+    Ok(Reply::Broadcast { id, recipients })
+}
+
+/// Delivers one of an entry's many messages, and returns its id; `None` if the inbox has no room.
+pub(super) fn deliver_unless_full(
+    context: &mut Context<'_>,
+    from: (&str, &str),
+    recipient: &CallerRow,
+    outgoing: &Outgoing<'_>,
+) -> Result<Option<u64>, Fault> {
+    match capacity(context.state, recipient, outgoing) {
+        // One entry may reach many recipients, and has no room for sweeping their inboxes.
+        Ok(capacity) if capacity.sweep_upto == capacity.before.unwrap_or_default().swept => {
+            deliver(context, from, recipient, outgoing, capacity).map(Some)
+        }
+        Ok(_) | Err(CommandError::Refused(_)) => Ok(None),
+        Err(CommandError::Fault(fault)) => Err(fault),
+    }
+}
+
+/// Returns the conversation with an id, offline or not, or the one that has an address.
+fn find_recipient(state: &dyn Read, to: &str) -> Result<CallerRow, CommandError> {
+    // Names have no colon, and the ids of all conversations have one.
+    if to.caller_kind().is_conversation() {
+        let found = conversations::caller_row(state, to)?;
+        let found = found.ok_or_else(|| Rejection::not_found(EntityKind::Conversation, to))?;
+        return Ok(people::follow_alias(state, found)?);
+    }
+    if let Some(holder) = conversations::by_address(state, to)? {
+        return Ok(people::follow_alias(state, holder)?);
+    }
+    match conversations::caller_row(state, to)? {
+        Some(instance) if instance.is_peer() => Ok(instance),
+        Some(_) => {
+            let rule = "has no session, so it cannot receive direct messages";
+            Err(Rejection::invalid("to", rule).into())
+        }
+        None => Err(Rejection::not_found(EntityKind::Conversation, to).into()),
+    }
+}
+
+fn reply(
+    context: &mut Context<'_>,
+    message: u64,
+    outgoing: &Outgoing<'_>,
+) -> Result<Reply, CommandError> {
+    texts::check_message(outgoing.text)?;
+    let own = &context.caller()?.id;
+    // Another caller's message looks like a missing one, so that its existence is not revealed.
+    let location =
+        tables::MAIL_IDS.get(context.state, message)?.filter(|location| location.owner == *own);
+    let Some(Location { owner, number }) = location else {
+        return Err(Rejection::not_found(EntityKind::Message, message).into());
+    };
+    let mut answered = tables::ENVELOPES.require(context.state, (&owner, number))?;
+    if answered.subject.is_some()
+        || (context.has(Rule::NoticesTakeNoReplies) && answered.from == chat::CLUSTER)
+    {
+        let rule = "is a notice from nexus, which does not read replies; its text says what to do";
+        return Err(Rejection::invalid("messageId", rule).into());
+    }
+    let asker = answered.answer_to.as_ref().filter(|id| *id != own).unwrap_or(&answered.from);
+    let Some(recipient) = conversations::caller_row(context.state, asker)? else {
+        return Err(Rejection::not_found(EntityKind::Sender, answered.from).into());
+    };
+    let capacity = capacity(context.state, &recipient, outgoing)?;
+    let caller = conversations::mark_active(context)?;
+    let outgoing = Outgoing { reply_to: answered.copy_of.or(Some(message)), ..*outgoing };
+    let id = converse(context, &caller, &recipient, &outgoing, capacity)?;
+    if answered.answered_by.is_none() {
+        answered.answered_by = Some(id);
+        tables::ENVELOPES.put(context.state, (&owner, number), &answered)?;
+    }
+    // The bus acknowledges its messages in order.
+    if context.has(Rule::ShownMessagesAreRead) && !caller.id.caller_kind().is_bus() {
+        shown::mark(context, &caller, number)?;
+    }
+    Ok(Reply::Sent { id, to: recipient.id })
+}
+
+/// The recipient's current inbox and the counters, and the last text to delete to make room for a
+/// message.
+struct Capacity {
+    before: Option<Inbox>,
+    totals: MailTotals,
+    sweep_upto: u64,
+}
+
+/// Checks that there is room for a message. If the inbox is full, texts that were seen are deleted
+/// early.
+fn capacity(
+    state: &dyn Read,
+    recipient: &CallerRow,
+    outgoing: &Outgoing<'_>,
+) -> Result<Capacity, CommandError> {
+    let totals = tables::MAIL_TOTALS.get(state, ())?.unwrap_or_default();
+    let before = tables::INBOXES.get(state, &recipient.id)?;
+    let inbox = before.unwrap_or_default();
+    if inbox.last == u64::MAX || totals.last == u64::MAX {
+        return Err(Rejection::Impossible { what: "the last number of a message".into() }.into());
+    }
+    let cluster_bytes = totals.bytes.saturating_add(outgoing.bytes());
+    if totals.kept >= limits::MAIL_KEPT_MAX || cluster_bytes > limits::MAIL_BYTES_MAX {
+        let what = "mail: the cluster has reached its limit of 1,000,000 messages or 1 GiB of \
+            text; wait until some are read";
+        return Err(Rejection::full(what).into());
+    }
+    let mut sweep_upto = inbox.swept;
+    let mut bytes = inbox.bytes.saturating_add(outgoing.bytes());
+    let is_full = |upto: u64, bytes: u64| {
+        bytes > limits::INBOX_BYTES_MAX
+            || inbox.last.saturating_sub(upto) >= limits::INBOX_MESSAGES_MAX
+    };
+    for _ in 0..limits::MAIL_SWEPT_MAX {
+        if sweep_upto >= inbox.cursor.seen || !is_full(sweep_upto, bytes) {
+            break;
+        }
+        sweep_upto = sweep_upto.saturating_add(1);
+        bytes = bytes
+            .saturating_sub(tables::ENVELOPES.require(state, (&recipient.id, sweep_upto))?.bytes);
+    }
+    if is_full(sweep_upto, bytes) {
+        let what = format!(
+            "to: the inbox of {} is full (200,000 messages or 256 MiB); wait until some are read",
+            recipient.id
+        );
+        return Err(Rejection::full(what).into());
+    }
+    Ok(Capacity { before, totals, sweep_upto })
+}
+
+/// Delivers a message to an inbox that has room; returns its id.
+fn deliver(
+    context: &mut Context<'_>,
+    (from, from_name): (&str, &str),
+    recipient: &CallerRow,
+    outgoing: &Outgoing<'_>,
+    capacity: Capacity,
+) -> Result<u64, Fault> {
+    let tick = context.now.tick;
+    let home = nodes::row(context.state, recipient.home)?;
+    let Capacity { before, mut totals, sweep_upto } = capacity;
+    let new = || Inbox { away_mark: home.away(tick), ..Inbox::default() };
+    let mut inbox = before.unwrap_or_else(new);
+    sweep(context.state, &recipient.id, &mut inbox, &mut totals, sweep_upto, tick)?;
+    let number = inbox.last.saturating_add(1);
+    let id = totals.last.saturating_add(1);
+    let envelope = Envelope {
+        id,
+        from: from.into(),
+        from_name: from_name.into(),
+        reply_to: outgoing.reply_to,
+        at: context.now.at,
+        tick,
+        away: inbox.away(&home, tick),
+        expects_reply: outgoing.expects_reply,
+        wake: outgoing.wake,
+        bytes: outgoing.bytes(),
+        node: context.node,
+        incarnation: recipient.incarnation,
+        answered_by: None,
+        subject: outgoing.subject.cloned(),
+        broadcast: outgoing.broadcast,
+        local_read: None,
+        forwarded_as: None,
+        copy_of: None,
+        answer_to: None,
+    };
+    tables::ENVELOPES.put(context.state, (&recipient.id, number), &envelope)?;
+    let text = Text { text: outgoing.text.to_owned() };
+    tables::TEXTS.put(context.state, (&recipient.id, number), &text)?;
+    tables::MAIL_IDS.put(context.state, id, &Location { owner: recipient.id.clone(), number })?;
+    tables::SENT.put(context.state, (from, id), &())?;
+    totals.last = id;
+    totals.kept = totals.kept.saturating_add(1);
+    totals.bytes = totals.bytes.saturating_add(outgoing.bytes());
+    tables::MAIL_TOTALS.put(context.state, (), &totals)?;
+    inbox.last = number;
+    inbox.bytes = inbox.bytes.saturating_add(outgoing.bytes());
+    if context.has(Rule::PeopleKeepTheirMessages) {
+        if people::is_person(from) || people::is_person(&recipient.id) {
+            inbox.has_person = Some(true);
+        }
+        // The inbox may have outgrown the longer time.
+        inbox.sweep_at = inbox.sweep_at.min(tick.saturating_add(inbox.text_ticks()));
+    }
+    save(context, recipient.into(), before.as_ref(), inbox)?;
+    context.events.push(Event::Inbox { conversation: recipient.id.clone() });
+    // The recipient may be the agent of a task that waits.
+    if outgoing.wake && tables::QUESTIONS.has(context.state, &recipient.id)? {
+        tasks::schedule_release(context)?;
+    }
+    Ok(id)
+}
+
+fn take(context: &mut Context<'_>, limit: u32) -> Result<Reply, CommandError> {
+    if !(1..=limits::MAIL_READ_MAX).contains(&limit) {
+        return Err(Rejection::invalid("limit", "must be 1 to 50").into());
+    }
+    let reader = conversations::mark_active(context)?;
+    let Some(before) = tables::INBOXES.get(context.state, &reader.id)? else {
+        let nothing = IdRange::default();
+        return Ok(Reply::Taken { again: nothing, fresh: nothing, first: false });
+    };
+    let mut after = before;
+    let NextMessages { again, fresh } =
+        next_messages(context.state, &reader.id, reader.incarnation, &before, limit)?;
+    after.cursor.taken = fresh.upto;
+    after.cursor.incarnation = reader.incarnation;
+    after.cursor.offered = before.cursor.offered.max(fresh.upto);
+    if after != before {
+        save(context, (&*reader).into(), Some(&before), after)?;
+    }
+    Ok(Reply::Taken { again, fresh, first: false })
+}
+
+/// Returns the messages that a reader's process gets next, without moving the cursor.
+pub(super) fn next_messages(
+    state: &dyn Read,
+    reader: &str,
+    incarnation: u64,
+    inbox: &Inbox,
+    limit: u32,
+) -> Result<NextMessages, Fault> {
+    let after = chat::resume_point(&inbox.cursor, incarnation);
+    let upto = last_to_take(state, reader, IdRange { after, upto: inbox.last }, limit)?;
+    let middle = inbox.cursor.offered.clamp(after, upto);
+    Ok(NextMessages {
+        again: IdRange { after, upto: middle },
+        fresh: IdRange { after: middle, upto },
+    })
+}
+
+/// Returns the number of the last message that a reader takes, within the limits on count and size.
+/// The reader always gets at least one message.
+fn last_to_take(state: &dyn Read, reader: &str, range: IdRange, limit: u32) -> Result<u64, Fault> {
+    let mut upto = range.after;
+    let mut bytes = 0u64;
+    let most = usize::try_from(limit).unwrap_or(usize::MAX);
+    let rows = numbers(&tables::ENVELOPES, reader, range);
+    for row in tables::ENVELOPES.rows(state, rows, Direction::Forward).take(most) {
+        let ((_, number), envelope) = row?;
+        bytes = bytes.saturating_add(envelope.bytes);
+        if upto > range.after && bytes > limits::MAIL_TAKE_BYTES_MAX {
+            break;
+        }
+        upto = number;
+    }
+    Ok(upto)
+}

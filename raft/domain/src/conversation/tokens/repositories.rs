@@ -1,0 +1,100 @@
+//! A token's access to repositories, from state version 16 on. Its creator names the repositories,
+//! and the token reaches one only through a task that one of its agents has in progress.
+
+use alloc::format;
+
+use nexus_ids::NodeId;
+
+use super::{by_name, token_of};
+use crate::kernel::context::{CommandError, Context};
+use crate::kernel::store::{Fault, Read};
+use crate::protocol::command::tokens::TokenSpec;
+use crate::protocol::compat::Rule;
+use crate::protocol::rejection::Rejection;
+use crate::work::repos::{self, Repository};
+use crate::work::tasks::{Stage, Workflow};
+
+/// The maximum number of repositories of a token.
+const REPOS_MAX: usize = 32;
+
+/// Checks the repositories of a new token.
+pub(super) fn check_list(state: &dyn Read, spec: &TokenSpec) -> Result<(), CommandError> {
+    let Some(listed) = &spec.repos else { return Ok(()) };
+    let all = repos::all(state)?;
+    let are_added =
+        listed.iter().all(|id| all.iter().any(|repo| repo.id == *id && repo.target.is_some()));
+    if are_added && listed.len() <= REPOS_MAX {
+        return Ok(());
+    }
+    Err(Rejection::invalid("repos", "must be at most 32 that `nexus repo list` shows").into())
+}
+
+/// Returns the repository of a task, if a token may fetch and push that task's code now.
+///
+/// # Errors
+/// A fault if the state cannot be read.
+pub fn claimed_repository(
+    state: &dyn Read,
+    token: &str,
+    work: &Workflow,
+) -> Result<Result<Repository, Rejection>, Fault> {
+    let Some(repo) = work.repository(state)? else {
+        return Ok(Err(Rejection::conflict("task: belongs to no repository, so it has no code")));
+    };
+    if let Some(refusal) = refuse_repository(state, token, &repo)? {
+        return Ok(Err(refusal));
+    }
+    if !matches!(work.stage, Stage::Ready | Stage::InProgress) {
+        let stage = work.stage.words();
+        let what = format!("task: {stage}; a token can fetch and push only a task in progress");
+        return Ok(Err(Rejection::forbidden(what)));
+    }
+    if work.stage != Stage::InProgress || work.owner.as_deref().and_then(token_of) != Some(token) {
+        let what = format!("token {token}: does not have this task in progress; claim it first");
+        return Ok(Err(Rejection::forbidden(what)));
+    }
+    Ok(Ok(repo))
+}
+
+/// Checks that a token may push to a task, and returns the machine that created the token.
+pub(crate) fn check_push(
+    context: &Context<'_>,
+    name: &str,
+    work: &Workflow,
+) -> Result<NodeId, CommandError> {
+    super::check_name(name)?;
+    let valid = by_name(context.state, name)?.filter(|token| token.is_valid(context.now.at));
+    let token = valid.ok_or_else(|| super::callers::ended(name))?;
+    claimed_repository(context.state, name, work)??;
+    Ok(token.node)
+}
+
+/// Returns the refusal to give a task to a caller whose token could not deliver the result.
+pub(crate) fn refuse_task(
+    state: &dyn Read,
+    caller: &str,
+    work: &Workflow,
+) -> Result<Option<Rejection>, Fault> {
+    if let Some(token) = token_of(caller)
+        && Rule::SendersAreRestricted.holds_in(state)?
+        && let Some(repo) = work.repository(state)?
+    {
+        return refuse_repository(state, token, &repo);
+    }
+    Ok(None)
+}
+
+fn refuse_repository(
+    state: &dyn Read,
+    token: &str,
+    repo: &Repository,
+) -> Result<Option<Rejection>, Fault> {
+    let listed = by_name(state, token)?.and_then(|token| token.spec.repos).unwrap_or_default();
+    Ok((!listed.contains(&repo.id)).then(|| {
+        Rejection::forbidden(format!(
+            "token {token}: has no access to the repository {0}; ask a person for a token from \
+             `nexus token create NAME --repo {0}`",
+            repo.name
+        ))
+    }))
+}

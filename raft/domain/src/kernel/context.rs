@@ -1,0 +1,95 @@
+//! The context in which a command runs, and its early exits.
+
+use alloc::string::String;
+use alloc::vec::Vec;
+
+use nexus_ids::NodeId;
+
+use crate::conversation::conversations::{CallerRow, shown_address};
+use crate::kernel::clock::Clock;
+use crate::kernel::due::{self, Due};
+use crate::kernel::store::{Fault, Store};
+use crate::protocol::compat::Rule;
+use crate::protocol::entry::Actor;
+use crate::protocol::event::Event;
+use crate::protocol::rejection::Rejection;
+use crate::work::wording::{self, Text};
+
+/// The context in which a command runs. If the command is refused, its writes and events are
+/// discarded.
+pub(crate) struct Context<'a> {
+    /// The state, with the command's own writes on top.
+    pub(crate) state: &'a mut dyn Store,
+    /// The events that wake waiters once the command is done.
+    pub(crate) events: &'a mut Vec<Event>,
+    /// The entry's position in the log.
+    pub(crate) index: u64,
+    /// The cluster's clock at this entry.
+    pub(crate) now: Clock,
+    /// The cluster's state version.
+    pub(crate) version: u32,
+    /// The node that proposed the entry.
+    pub(crate) node: NodeId,
+    /// The command's actor.
+    pub(crate) actor: &'a Actor,
+    /// The actor's row; `None` for a node, and for a caller that registers for the first time.
+    pub(crate) caller: Option<&'a CallerRow>,
+}
+
+impl<'a> Context<'a> {
+    /// Returns the actor's row, which the home check in `apply` has found.
+    pub(crate) fn caller(&self) -> Result<&'a CallerRow, Rejection> {
+        self.caller.ok_or(Rejection::NotHere { home: NodeId(0) })
+    }
+
+    /// Returns whether the cluster's state version has a rule.
+    pub(crate) fn has(&self, rule: Rule) -> bool {
+        rule.holds_at(self.version)
+    }
+
+    /// Returns the name under which the caller appears in a stored text.
+    pub(crate) fn signature(&self, caller: &CallerRow) -> Result<String, Fault> {
+        if !self.has(Rule::AgentsHaveAddresses) || caller.name.is_empty() {
+            return Ok(caller.name.clone());
+        }
+        shown_address(self.state, caller)
+    }
+
+    /// Returns the context for a part of the command that acts for another caller.
+    pub(crate) fn on_behalf_of<'b>(&'b mut self, caller: &'b CallerRow) -> Context<'b> {
+        let Self { index, now, version, node, actor, .. } = *self;
+        let caller = Some(caller);
+        Context { state: self.state, events: self.events, index, now, version, node, actor, caller }
+    }
+
+    /// Words a text for the cluster's state version.
+    pub(crate) fn render(&self, text: &impl Text) -> String {
+        wording::render(self.version, text)
+    }
+
+    /// Sets a timer, and wakes the leader for it.
+    pub(crate) fn arm(&mut self, due: &Due) -> Result<(), Fault> {
+        due::arm(self.state, due, self.events)
+    }
+}
+
+/// An early exit from a command: a refusal or a fault. `?` converts both.
+#[derive(Debug)]
+pub(crate) enum CommandError {
+    /// The command is refused, and its writes are discarded.
+    Refused(Rejection),
+    /// The store cannot be used; the node stops.
+    Fault(Fault),
+}
+
+impl From<Rejection> for CommandError {
+    fn from(rejection: Rejection) -> Self {
+        Self::Refused(rejection)
+    }
+}
+
+impl From<Fault> for CommandError {
+    fn from(fault: Fault) -> Self {
+        Self::Fault(fault)
+    }
+}

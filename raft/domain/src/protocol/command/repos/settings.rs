@@ -1,0 +1,122 @@
+//! The settings that the machines of a repository share.
+
+use alloc::string::String;
+use alloc::vec::Vec;
+
+use minicbor::{Decode, Encode};
+use nexus_ids::NodeId;
+
+/// The way in which accepted work reaches the target branch.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Encode, Decode)]
+#[cbor(index_only)]
+pub enum LandMode {
+    /// The merge queue moves the cluster's branch.
+    #[default]
+    #[n(0)]
+    Merge,
+    /// The merge queue moves the cluster's branch, which is then pushed to origin.
+    #[n(1)]
+    Push,
+    /// The merge queue pushes the task's branch to origin and opens a pull request.
+    #[n(2)]
+    PullRequest,
+    /// The result stays on the task's branch.
+    #[n(3)]
+    Branch,
+}
+
+/// The settings of a repository, which all of its machines share.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Encode, Decode)]
+pub struct RepoSettings {
+    /// The shell command that prepares a workspace.
+    #[n(0)]
+    pub setup: Option<String>,
+    /// The shell command that must pass before work is reviewed and before it lands.
+    #[n(1)]
+    pub check: Option<String>,
+    /// The timeout of these commands.
+    #[n(2)]
+    pub check_timeout_seconds: Option<u32>,
+    /// The way in which accepted work lands.
+    #[n(3)]
+    pub land: LandMode,
+    /// The patterns of ignored files that checks may reuse. State version 15.
+    #[n(4)]
+    pub caches: Option<Vec<String>>,
+    /// True if a machine runs one check at a time. State version 15.
+    #[n(5)]
+    pub has_serial_checks: Option<bool>,
+    /// The only people who may approve tasks, unless the list is empty. State version 16.
+    #[n(6)]
+    pub approvers: Option<Vec<Approver>>,
+}
+
+impl RepoSettings {
+    /// Returns the approvers; none if any person may approve.
+    pub(crate) fn listed_approvers(&self) -> &[Approver] {
+        self.approvers.as_deref().unwrap_or_default()
+    }
+}
+
+/// A person who may approve a repository's tasks from one machine. State version 16.
+#[derive(Clone, Debug, PartialEq, Eq, Encode, Decode)]
+pub struct Approver {
+    /// The person's id, such as `person:anna`.
+    #[n(0)]
+    pub person: String,
+    /// The machine.
+    #[n(1)]
+    pub node: NodeId,
+}
+
+/// The containers in which a repository's agents and commands run. State version 11.
+///
+/// Any machine can change this, so it only takes away from what a machine's owner allows.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Encode, Decode)]
+pub struct Container {
+    /// The image's name. If absent, `devcontainer.json` on the target branch describes the image.
+    #[n(0)]
+    pub image: Option<String>,
+    /// The limit of processor time, in thousandths of a core.
+    #[n(1)]
+    pub millicores: Option<u32>,
+    /// The limit of memory.
+    #[n(2)]
+    pub memory_mib: Option<u32>,
+    /// The limit of processes and threads.
+    #[n(3)]
+    pub processes: Option<u32>,
+    /// The containers that get the machine's container network.
+    #[n(4)]
+    pub network: NetworkAccess,
+}
+
+/// The containers of a repository that have a network.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Encode, Decode)]
+#[cbor(index_only)]
+pub enum NetworkAccess {
+    /// Those of agents, setup, commit hooks and checks.
+    #[default]
+    #[n(0)]
+    All,
+    /// Only those of agents, which have to reach their model.
+    #[n(1)]
+    Agent,
+    /// None.
+    #[n(2)]
+    None,
+}
+
+/// A person's choice about containers, made while adding a repository. State version 11.
+#[derive(Clone, Debug, PartialEq, Eq, Encode, Decode)]
+pub enum ContainerChoice {
+    /// The repository gets this container, and the proposing machine runs nothing outside one.
+    #[n(0)]
+    Set(#[n(0)] Container),
+    /// The repository stays as it is, and the proposing machine runs nothing outside a container.
+    #[n(1)]
+    Keep,
+    /// The repository loses its container, and the proposing machine may do without one.
+    #[n(2)]
+    Remove,
+}

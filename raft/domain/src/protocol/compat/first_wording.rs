@@ -1,0 +1,229 @@
+//! The wording of state versions 1 to 8. Older nodes write the same bytes, so it never changes.
+
+use alloc::format;
+use alloc::string::{String, ToString};
+use alloc::vec::Vec;
+
+use crate::conversation::decisions::Decision;
+use crate::protocol::command::board::Evidence;
+use crate::protocol::limits::team;
+use crate::protocol::{calendar, texts};
+use crate::work::wording::rooms::{counts, deadline};
+use crate::work::wording::{
+    Approval, ApproverChange, Brief, Named, Reason, Refusal, RoomText, TaskNews, TaskNotification,
+    VoteText,
+};
+
+/// A text that may be older than state version 9.
+pub(crate) trait Legacy {
+    /// Returns the old wording; `None` for a text that was added later.
+    fn legacy(&self) -> Option<String>;
+}
+
+impl Legacy for TaskNotification<'_> {
+    fn legacy(&self) -> Option<String> {
+        let id = self.task.id;
+        let epoch = self.work.epoch;
+        let title = self.task.title.as_deref().unwrap_or_default();
+        let heading = format!("Task {id} ({})", texts::truncate(title, 40));
+        let tool = |advice: &str| {
+            if self.is_for_person { String::new() } else { format!("\n\nThe tool {advice}") }
+        };
+        Some(match self.news {
+            TaskNews::Assigned { author, brief } => {
+                let advice = tool(&format!(
+                    "board takes it with action hand_in, taskId {id}, epoch {epoch}, and files, \
+                     diff or output; action release gives it back."
+                ));
+                format!("Task {id} is yours: {title}\nWritten by {author}.\n\n{brief}{advice}")
+            }
+            TaskNews::Unassigned { why } => format!("{heading} is yours no more: {why}"),
+            TaskNews::Submitted { by, comment, evidence, .. } => {
+                let advice = tool(&format!(
+                    "board takes action accept or return, with taskId {id}, epoch {epoch}, and why \
+                     as text."
+                ));
+                let criteria = criteria(&self.work.criteria);
+                let parts = submission(by, comment, evidence);
+                format!("{heading} waits for your review.\n\n{criteria}{parts}{advice}")
+            }
+            TaskNews::Approved => {
+                let advice = tool("principles keeps what it has taught, with action learn.");
+                format!("{heading} is accepted.{advice}")
+            }
+            TaskNews::Escalated { why } => format!("{heading} needs a person: {why}"),
+            TaskNews::DueDateRequested { at } => {
+                let advice = tool("board with action promise says yes, with decline no.");
+                format!("{heading}: can you promise it for {}?{advice}", calendar::text(at))
+            }
+            TaskNews::DueDateNear { at } => {
+                format!("{heading}: you have promised it for {}.", calendar::text(at))
+            }
+            TaskNews::DueDateMissed { at, waiting } => {
+                let mut text =
+                    format!("{heading}: your promise for {} is broken.", calendar::text(at));
+                if !waiting.is_empty() {
+                    let waiting: Vec<_> = waiting.iter().map(ToString::to_string).collect();
+                    text.push_str(&format!(" Tasks that wait for it: {}.", waiting.join(", ")));
+                }
+                text
+            }
+            TaskNews::Edited { .. } | TaskNews::Commented { .. } => return None,
+        })
+    }
+}
+
+fn criteria(lines: &[String]) -> String {
+    format!("It is accepted when:\n- {}", lines.join("\n- "))
+}
+
+fn submission(by: &str, comment: &str, evidence: &Evidence) -> String {
+    let says = format!("{by} says");
+    let files = texts::truncate(&evidence.files.join("\n"), team::NOTE_CHARS_MAX);
+    let parts = [
+        (says.as_str(), comment),
+        ("Files", files.as_str()),
+        ("Output", evidence.output.as_str()),
+        ("Diff", evidence.diff.as_str()),
+    ];
+    let mut text = String::new();
+    for (title, part) in parts.into_iter().filter(|(_, part)| !part.is_empty()) {
+        text.push_str(&format!("\n\n{title}:\n{}", texts::truncate(part, team::OUTPUT_CHARS_MAX)));
+    }
+    text
+}
+
+impl Legacy for Brief<'_> {
+    fn legacy(&self) -> Option<String> {
+        let mut parts = Vec::new();
+        parts.extend(self.rejection.map(|step| format!("It was not accepted: {}", step.text)));
+        parts.extend(self.description.map(|text| texts::truncate(text, team::OUTPUT_CHARS_MAX)));
+        parts.push(criteria(self.criteria));
+        Some(parts.join("\n\n"))
+    }
+}
+
+impl Legacy for Reason<'_> {
+    fn legacy(&self) -> Option<String> {
+        Some(match self {
+            Self::NoEvidence => "nothing shows that it is done: no file, no diff, no output".into(),
+            Self::NoEvidenceThreeTimes => "it was handed in three times without evidence".into(),
+            Self::ChangesRequestedThreeTimes => "it was returned three times".into(),
+            Self::ReleasedTwice("") => "two have not finished it: it was given back".into(),
+            Self::ReleasedTwice(why) => format!("two have not finished it: {why}"),
+            Self::TimedOut => "the lease has ended without progress".into(),
+            Self::ReviewTimedOut => "its approver has not answered".into(),
+            Self::NotTakenOver => {
+                "its owner has not finished it, and nobody else has taken it".into()
+            }
+            Self::NoWorker => "its machine starts no agents for it any more".into(),
+            Self::Reassigned => "it was given to somebody else".into(),
+        })
+    }
+}
+
+impl Legacy for Approval<'_> {
+    fn legacy(&self) -> Option<String> {
+        let Self { task, work, by, why, evidence } = self;
+        Some(format!(
+            "Asked: {} (criteria: {}). Accepted by {by}: {why}. Returned before: {}. Evidence: \
+             {evidence}. Reopened only with new evidence.",
+            task.title.as_deref().unwrap_or_default(),
+            work.criteria.len(),
+            work.submissions.saturating_sub(1),
+        ))
+    }
+}
+
+impl Legacy for RoomText<'_> {
+    fn legacy(&self) -> Option<String> {
+        Some(match *self {
+            Self::Mention { by, room, quote, is_for_person: true } => {
+                format!("{by} in {room}: {quote}")
+            }
+            Self::Mention { by, room, quote, is_for_person: false } => format!(
+                "{by} in {room}: {quote}\n\nsend_message with meetingId {room} answers there."
+            ),
+            Self::Seat(_) | Self::Answer { .. } => return None,
+            Self::Objection { by, proposal, note } => {
+                format!("{} objects to #{proposal}: {note}", name_and_id(by))
+            }
+            Self::ApproversChanged { by, change, draft, revision, required, more } => {
+                let change = match change {
+                    ApproverChange::Required => "is required now",
+                    ApproverChange::Optional => "is optional now",
+                    ApproverChange::Left => "left",
+                };
+                let names: Vec<_> = required.iter().map(name_and_id).collect();
+                let names = if names.is_empty() { "nobody".into() } else { names.join(", ") };
+                let more = if more > 0 { format!(" and {more} more") } else { String::new() };
+                format!(
+                    "{} {change}. Approvers of draft #{draft}, version {revision}: {names}{more}.",
+                    name_and_id(by)
+                )
+            }
+        })
+    }
+}
+
+fn name_and_id(named: &Named) -> String {
+    let Named { id, name } = named;
+    if name.is_empty() { id.clone() } else { format!("{name} ({id})") }
+}
+
+impl Legacy for VoteText<'_> {
+    fn legacy(&self) -> Option<String> {
+        Some(match *self {
+            Self::Opened { vote, is_for_agent } => {
+                let Decision { id, round, motion, .. } = vote;
+                let options = motion.options.join(" | ");
+                let mut text = format!("Decision {id}: {}\nOptions: {options}", motion.question);
+                if !motion.criterion.is_empty() {
+                    text.push_str(&format!("\nChoose by: {}", motion.criterion));
+                }
+                if let Some(reopening) = vote.reopenings.last() {
+                    text.push_str(&format!(
+                        "\nIt was {}. New evidence: {}",
+                        reopening.was, reopening.evidence
+                    ));
+                }
+                if is_for_agent {
+                    text.push_str(&format!(
+                        "\n\nThe tool decide takes action vote, with id {id}, round {round} and \
+                         option, until {}.",
+                        deadline(vote)
+                    ));
+                }
+                text
+            }
+            Self::Escalated { vote } => format!(
+                "Decision {} needs a person: {}\nVotes: {}\nDefault: {}\nIt holds unless somebody \
+                 decides by {}.",
+                vote.id,
+                vote.motion.question,
+                counts(vote),
+                vote.motion.default,
+                deadline(vote),
+            ),
+            Self::Decided { vote, option, name, .. } => {
+                format!(
+                    "Decision {} is made by {name}: {option}\n{}",
+                    vote.id, vote.motion.question
+                )
+            }
+        })
+    }
+}
+
+impl Legacy for Refusal<'_> {
+    fn legacy(&self) -> Option<String> {
+        Some(match self {
+            Self::Vote { id, why } => format!("decision {id}: {why}"),
+            Self::NoInbox => {
+                "caller: an instance has no direct messages; they need a conversation \
+                              with hooks"
+                    .into()
+            }
+        })
+    }
+}

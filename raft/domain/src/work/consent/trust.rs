@@ -1,0 +1,361 @@
+//! Trust between machines: a lasting consent to everything that another machine chooses.
+
+use alloc::collections::{BTreeMap, BTreeSet};
+use alloc::vec::Vec;
+
+use minicbor::{Decode, Encode};
+use nexus_ids::NodeId;
+
+use super::{reroute, settings};
+use crate::cluster::{self, Member};
+use crate::kernel::context::{CommandError, Context};
+use crate::kernel::store::{Fault, Read, Store};
+use crate::kernel::tables::{MEMBERS, TRUST};
+use crate::protocol::command::AgentCommand;
+use crate::protocol::command::agents::Grantee;
+use crate::protocol::compat::Rule;
+use crate::protocol::limits::consent::DEPARTURES_MAX;
+use crate::work::{agents, audit, notifications};
+
+/// The stored choices of one machine's owner.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Encode, Decode)]
+pub(crate) struct Choices {
+    /// True if all permanent machines are trusted, unless they are denied.
+    #[n(0)]
+    trusts_all: bool,
+    /// The machines that are always trusted. These can include former members.
+    #[n(1)]
+    pub(crate) trusted: BTreeSet<NodeId>,
+    /// The machines whose tasks need consent even in a sandbox.
+    #[n(2)]
+    pub(crate) denied: BTreeSet<NodeId>,
+    /// The log index of each machine's last denial, which ended all earlier consents.
+    #[n(3)]
+    pub(crate) withdrawn: BTreeMap<NodeId, u64>,
+    /// Set instead of the fields above once a temporary machine has expired or left.
+    #[n(4)]
+    pub(crate) departure: Option<Departure>,
+}
+
+/// The trust in a temporary machine when it expired or left. It stays in force for that machine's
+/// unfinished work, because no owner has withdrawn it.
+#[derive(Clone, Debug, PartialEq, Eq, Encode, Decode)]
+pub(crate) struct Departure {
+    /// The log index of the departure.
+    #[n(0)]
+    index: u64,
+    #[n(1)]
+    invited_by: Option<NodeId>,
+    #[n(2)]
+    trusted_by: BTreeSet<NodeId>,
+    /// The machines that had denied it at some time, and did not trust it.
+    #[n(3)]
+    denied_by: BTreeSet<NodeId>,
+}
+
+/// The trust between all machines, read once for many decisions.
+#[derive(Default)]
+pub(crate) struct Trust {
+    /// False before state version 16, when every machine trusts every other.
+    pub(crate) is_enforced: bool,
+    members: BTreeMap<NodeId, Member>,
+    choices: BTreeMap<NodeId, Choices>,
+    /// The grantees that have `steer` on each machine.
+    steering: BTreeMap<NodeId, Vec<Grantee>>,
+}
+
+impl Trust {
+    pub(crate) fn load(state: &dyn Read) -> Result<Self, Fault> {
+        if !Rule::MachinesConsent.holds_in(state)? {
+            return Ok(Self::default());
+        }
+        let choices = TRUST.get(state, ())?.unwrap_or_default();
+        let mut trust = Self { is_enforced: true, choices, ..Self::default() };
+        for member in cluster::members(state)? {
+            trust.steering.insert(member.id, agents::steering_grantees(state, member.id)?);
+            trust.members.insert(member.id, member);
+        }
+        Ok(trust)
+    }
+
+    pub(super) fn trusts(&self, machine: NodeId, other: NodeId) -> bool {
+        if !self.is_enforced || self.trusts_directly(machine, other) {
+            return true;
+        }
+        let Some(member) = self.members.get(&machine) else { return false };
+        if member.temporary.is_none() || self.has_denied(machine, other) {
+            return false;
+        }
+        if let Some(inviter) = member.invited_by
+            && self.inviter_of_temporary(other) == Some(inviter)
+            && !self.has_denied(inviter, other)
+        {
+            return true;
+        }
+        match member.invited_by.filter(|inviter| self.is_member(*inviter)) {
+            Some(inviter) => self.trusts_directly(inviter, other),
+            None => self.is_permanent(other),
+        }
+    }
+
+    fn departure(&self, node: NodeId) -> Option<&Departure> {
+        self.choices.get(&node)?.departure.as_ref()
+    }
+
+    pub(super) fn inviter_of_temporary(&self, node: NodeId) -> Option<NodeId> {
+        match self.members.get(&node) {
+            Some(member) => {
+                if member.temporary.is_some() {
+                    member.invited_by
+                } else {
+                    None
+                }
+            }
+            None => self.departure(node)?.invited_by,
+        }
+    }
+
+    fn trusts_directly(&self, machine: NodeId, other: NodeId) -> bool {
+        if self.departure(other).is_some_and(|it| it.trusted_by.contains(&machine)) {
+            return true;
+        }
+        let is_chosen = self.choices.get(&machine).is_some_and(|it| {
+            it.trusted.contains(&other) || (it.trusts_all && self.is_permanent(other))
+        });
+        self.answers_for(other, machine) || (is_chosen && !self.has_denied(machine, other))
+    }
+
+    /// Returns whether `other` is `machine`, or has `steer` on it.
+    fn answers_for(&self, other: NodeId, machine: NodeId) -> bool {
+        let mut grantees = self.steering.get(&machine).into_iter().flatten();
+        let has_steer = self.is_member(other) && grantees.any(|who| who.includes(other, None));
+        other == machine || (has_steer && !self.has_denied(machine, other))
+    }
+
+    /// Returns the machines for which an answer on `machine` counts, including itself.
+    pub(super) fn represented_by(&self, machine: NodeId) -> Vec<NodeId> {
+        self.members.keys().copied().filter(|it| self.answers_for(machine, *it)).collect()
+    }
+
+    pub(crate) fn has_denied(&self, machine: NodeId, other: NodeId) -> bool {
+        self.choices.get(&machine).is_some_and(|it| it.denied.contains(&other))
+            || self.departure(other).is_some_and(|it| it.denied_by.contains(&machine))
+    }
+
+    /// Returns whether `other` has left in a way that ends the earlier consents of `machine`.
+    pub(super) fn is_removed(&self, machine: NodeId, other: NodeId) -> bool {
+        !self.is_member(other)
+            && (self.departure(other).is_none() || self.has_denied(machine, other))
+    }
+
+    /// Returns the log index at which `machine` last denied `other`, or 0.
+    pub(super) fn withdrawn_at(&self, machine: NodeId, other: NodeId) -> u64 {
+        self.choices.get(&machine).and_then(|it| it.withdrawn.get(&other)).copied().unwrap_or(0)
+    }
+
+    pub(super) fn is_member(&self, node: NodeId) -> bool {
+        self.members.contains_key(&node)
+    }
+
+    pub(super) fn is_permanent(&self, node: NodeId) -> bool {
+        self.members.get(&node).is_some_and(|member| member.temporary.is_none())
+    }
+}
+
+/// The trust of one machine in the others.
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
+pub struct Standing {
+    /// True if it trusts all permanent machines that it has not denied.
+    pub trusts_all: bool,
+    /// The other members that it trusts, for any reason.
+    pub trusted: Vec<NodeId>,
+    /// The members that it has denied.
+    pub denied: Vec<NodeId>,
+}
+
+/// Returns whether `machine` trusts `other`. Before state version 16, it always does.
+///
+/// # Errors
+/// A fault if the state cannot be read.
+pub fn trusts(state: &dyn Read, machine: NodeId, other: NodeId) -> Result<bool, Fault> {
+    Ok(machine == other || Trust::load(state)?.trusts(machine, other))
+}
+
+/// Returns the machines that a machine trusts or has denied.
+///
+/// # Errors
+/// A fault if the state cannot be read.
+pub fn standing(state: &dyn Read, machine: NodeId) -> Result<Standing, Fault> {
+    let trust = Trust::load(state)?;
+    let others = || trust.members.keys().copied().filter(move |other| *other != machine);
+    Ok(Standing {
+        trusts_all: trust.choices.get(&machine).is_some_and(|it| it.trusts_all),
+        trusted: others().filter(|other| trust.trusts(machine, *other)).collect(),
+        denied: others().filter(|other| trust.has_denied(machine, *other)).collect(),
+    })
+}
+
+/// Edits the choices of all machines. Writes nothing if they stay the same.
+fn change_all(
+    state: &mut dyn Store,
+    edit: impl FnOnce(&mut BTreeMap<NodeId, Choices>),
+) -> Result<(), Fault> {
+    let before = TRUST.get(state, ())?.unwrap_or_default();
+    let mut after = before.clone();
+    edit(&mut after);
+    after.retain(|_, choices| *choices != Choices::default());
+    if after == before { Ok(()) } else { TRUST.put(state, (), &after) }
+}
+
+/// Edits the choices of the proposing machine.
+fn change(context: &mut Context<'_>, edit: impl FnOnce(&mut Choices)) -> Result<(), Fault> {
+    let machine = context.node;
+    change_all(context.state, |all| edit(all.entry(machine).or_default()))
+}
+
+/// Makes each of `machines` trust each of `others`.
+pub(super) fn extend(
+    state: &mut dyn Store,
+    machines: &[NodeId],
+    others: &[NodeId],
+) -> Result<(), Fault> {
+    change_all(state, |all| {
+        for machine in machines {
+            let choices = all.entry(*machine).or_default();
+            choices.trusted.extend(others.iter().filter(|other| *other != machine));
+            choices.denied.retain(|other| !others.contains(other));
+        }
+        for other in others {
+            if let Some(departure) = all.get_mut(other).and_then(|it| it.departure.as_mut()) {
+                departure.denied_by.retain(|machine| !machines.contains(machine));
+            }
+        }
+    })
+}
+
+/// Makes the proposing machine trust another, or all permanent ones.
+pub(super) fn add(
+    context: &mut Context<'_>,
+    other: Option<NodeId>,
+    by: &str,
+) -> Result<(), CommandError> {
+    let name = if let Some(other) = other {
+        let member = cluster::existing(context.state, other)?;
+        extend(context.state, &[context.node], &[other])?;
+        member.name
+    } else {
+        change(context, |choices| choices.trusts_all = true)?;
+        "all permanent machines".into()
+    };
+    Ok(audit::record_by(context, by, "consent.always", &name, "")?)
+}
+
+/// Applies the effect that a successful grant or denial has on consent.
+pub(crate) fn on_grant(context: &mut Context<'_>, command: &AgentCommand) -> Result<(), Fault> {
+    let (AgentCommand::Allow { who, .. }
+    | AgentCommand::Permit { who, .. }
+    | AgentCommand::AllowFor { who, .. }
+    | AgentCommand::Deny { who }) = command
+    else {
+        return Ok(());
+    };
+    if !context.has(Rule::MachinesConsent) {
+        return Ok(());
+    }
+    match (who, matches!(command, AgentCommand::Deny { .. })) {
+        (Grantee::Member(other), true) => deny(context, *other)?,
+        (Grantee::Member(other), false) => {
+            change(context, |choices| choices.denied.retain(|denied| denied != other))?;
+        }
+        (Grantee::Everybody, true) => change(context, |choices| choices.trusts_all = false)?,
+        (Grantee::Everybody, false) => {}
+        (Grantee::Person(_) | Grantee::PersonAt(..), _) => return Ok(()),
+    }
+    if matches!(command, AgentCommand::Deny { .. }) {
+        let machine = context.node;
+        notifications::forget_denied(context, machine, who.member())?;
+    }
+    settings::accept_trusted(context)?;
+    reroute(context)
+}
+
+/// Withdraws consent on all machines that an "always" answer on the proposing machine reaches.
+fn deny(context: &mut Context<'_>, other: NodeId) -> Result<(), Fault> {
+    let machine = context.node;
+    let index = context.index;
+    if other == machine || !MEMBERS.has(context.state, other)? {
+        return Ok(());
+    }
+    let trust = Trust::load(context.state)?;
+    let mut reached = trust.represented_by(machine);
+    reached.retain(|it| *it != other);
+    // A `steer` grant on another machine stays in force until it is revoked on that machine.
+    let mut deniers = reached.clone();
+    deniers.retain(|it| *it == machine || !trust.answers_for(other, *it));
+    change_all(context.state, |all| {
+        for node in reached {
+            let choices = all.entry(node).or_default();
+            choices.trusted.remove(&other);
+            choices.withdrawn.insert(other, index);
+            if deniers.contains(&node) {
+                choices.denied.insert(other);
+            }
+        }
+    })?;
+    settings::withdraw(context, other, Some(deniers.as_slice()))?;
+    let name = cluster::display_name(context.state, other)?;
+    audit::record(context, "consent.withdraw", &name, "")
+}
+
+/// Keeps the trust in a temporary member that is about to expire or leave.
+pub(crate) fn record_departure(context: &mut Context<'_>, node: NodeId) -> Result<(), Fault> {
+    let trust = Trust::load(context.state)?;
+    if !trust.is_member(node) || trust.is_permanent(node) {
+        return Ok(());
+    }
+    let others = || trust.members.keys().copied().filter(move |other| *other != node);
+    let has_denied = |it: &NodeId| trust.withdrawn_at(*it, node) > 0 && !trust.trusts(*it, node);
+    let departure = Some(Departure {
+        index: context.index,
+        invited_by: trust.inviter_of_temporary(node),
+        trusted_by: others().filter(|it| trust.trusts_directly(*it, node)).collect(),
+        denied_by: others().filter(has_denied).collect(),
+    });
+    change_all(context.state, |all| {
+        all.insert(node, Choices { departure, ..Choices::default() });
+        let by_age: BTreeSet<(u64, NodeId)> =
+            all.iter().filter_map(|(id, it)| Some((it.departure.as_ref()?.index, *id))).collect();
+        for (_, oldest) in by_age.iter().rev().skip(DEPARTURES_MAX) {
+            all.remove(oldest);
+        }
+    })
+}
+
+pub(super) fn forget(state: &mut dyn Store, node: NodeId) -> Result<(), Fault> {
+    change_all(state, |all| {
+        all.retain(|machine, choices| *machine != node || choices.departure.is_some());
+        for choices in all.values_mut() {
+            choices.trusted.remove(&node);
+            choices.denied.remove(&node);
+            choices.withdrawn.remove(&node);
+        }
+    })
+}
+
+/// Returns the members whose tasks need no new consent after a restore on the machine `name`: those
+/// that its namesake trusts, or without one, those that all permanent machines trust.
+pub(crate) fn inherited_by(state: &dyn Read, name: &str) -> Result<Vec<NodeId>, Fault> {
+    let trust = Trust::load(state)?;
+    let mut owners: Vec<&Member> =
+        trust.members.values().filter(|member| member.temporary.is_none()).collect();
+    if owners.iter().any(|member| member.name == name) {
+        owners.retain(|member| member.name == name);
+    }
+    let is_trusted = |other: &NodeId| owners.iter().all(|member| trust.trusts(member.id, *other));
+    Ok(trust.members.keys().copied().filter(is_trusted).collect())
+}
+
+/// Makes the only member of a restored cluster trust these former members.
+pub(crate) fn inherit(context: &mut Context<'_>, former: &[NodeId]) -> Result<(), Fault> {
+    extend(context.state, &[context.node], former)
+}

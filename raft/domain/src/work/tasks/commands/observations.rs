@@ -1,0 +1,123 @@
+//! Observations of a task's agent by its node: progress, cost, and the end of its turn.
+
+use nexus_ids::{Epoch, TaskId};
+
+use crate::conversation::conversations;
+use crate::kernel::context::{CommandError, Context};
+use crate::kernel::store::Fault;
+use crate::protocol::command::board::Observation;
+use crate::protocol::compat::Rule;
+use crate::protocol::limits::team;
+use crate::protocol::rejection::Rejection;
+use crate::protocol::reply::Reply;
+use crate::protocol::texts;
+use crate::work::tasks::landing::result_checks;
+use crate::work::tasks::model::{self, Action, Stage, Task};
+use crate::work::tasks::plans::parents;
+use crate::work::tasks::review::submissions;
+use crate::work::tasks::scheduling::releases;
+use crate::work::tasks::updates::task_update::{self, TaskUpdate};
+use crate::work::tasks::updates::{lifecycle, notifications, rows, saving};
+use crate::work::tasks::validation::settings;
+
+/// Applies an observation from the node on which a task is worked on.
+pub(super) fn observe(
+    context: &mut Context<'_>,
+    task: TaskId,
+    epoch: Epoch,
+    tokens: Option<u64>,
+    what: &Observation,
+) -> Result<Reply, CommandError> {
+    let mut update = TaskUpdate::load(context, task)?;
+    task_update::check_epoch(&update, epoch)?;
+    if context.has(Rule::FinalCostsCount)
+        && matches!(what, Observation::Cost)
+        && update.work.stage != Stage::InProgress
+        && update.work.started.is_some()
+    {
+        check_observer(context, &update, what)?;
+        return Ok(record_final_cost(context, &mut update, tokens)?);
+    }
+    update.check_stage(Action::Renew, "nobody is working on it")?;
+    check_observer(context, &update, what)?;
+    update.work.latest_tokens = update.work.latest_tokens.max(tokens);
+    match what {
+        Observation::Cost => {}
+        Observation::Progress => match model::over_limit(&update.work) {
+            Some(why) => {
+                notifications::notify_unassigned(context, &update, &why)?;
+                update.escalate(context, &why)?;
+            }
+            None => lifecycle::renew(&mut update, context.now.tick),
+        },
+        Observation::Prepared(commit) => {
+            let is_hex = commit.bytes().all(|byte| byte.is_ascii_hexdigit());
+            if !is_hex || !matches!(commit.len(), 40 | 64) {
+                return Err(Rejection::invalid("base", "must be the id of a commit").into());
+            }
+            update.work.base = Some(commit.clone());
+        }
+        Observation::Began(conversation) => {
+            conversations::check_id(conversation)?;
+            settings::check_owner(&update.work, Some(conversation))?;
+            update.work.owner = Some(conversation.clone());
+        }
+        Observation::Ended { text, evidence } => {
+            update.by = update.work.owner.clone().unwrap_or(update.by);
+            let text = texts::truncate(text, team::NOTE_CHARS_MAX);
+            if let Some(code) = &mut update.work.code {
+                // This submission has no commit, so an earlier one must not pass for it.
+                code.result = None;
+            }
+            submissions::submit(context, &mut update, &text, evidence, None)?;
+        }
+        Observation::Proposed { text, subtasks } => {
+            if !result_checks::deliver_comments(context, &mut update)? {
+                parents::propose(context, &mut update, text, subtasks)?;
+            }
+        }
+        Observation::Failed { why, was_stopped } => {
+            let why = texts::truncate(why, team::NOTE_CHARS_MAX);
+            if *was_stopped {
+                update.escalate(context, &why)?;
+            } else {
+                releases::release(context, &mut update, &why)?;
+            }
+        }
+    }
+    update.save(context)
+}
+
+/// Counts the tokens that a stopped agent has used since its last report. State version 17.
+fn record_final_cost(
+    context: &mut Context<'_>,
+    update: &mut TaskUpdate,
+    tokens: Option<u64>,
+) -> Result<Reply, Fault> {
+    update.work.latest_tokens = update.work.latest_tokens.max(tokens);
+    let updated_at = model::next_updated_at(&update.task, context.now);
+    let after = Task { work: Some(update.work.clone()), updated_at, ..update.task.clone() };
+    rows::save(context, Some(&update.task), &after)?;
+    saving::update_parent(context, update)?;
+    Ok(Reply::Moved { stage: update.work.stage, epoch: update.work.epoch })
+}
+
+/// Checks that a node is in a position to make the observation.
+fn check_observer(
+    context: &Context<'_>,
+    update: &TaskUpdate,
+    what: &Observation,
+) -> Result<(), CommandError> {
+    let node = match (&update.work.started, &update.work.owner, what) {
+        (Some(started), _, _) => Some(started.node),
+        (None, Some(owner), Observation::Progress | Observation::Cost) => {
+            conversations::caller_row(context.state, owner)?.map(|row| row.home)
+        }
+        (None, _, _) => None,
+    };
+    if node == Some(context.node) {
+        Ok(())
+    } else {
+        Err(update.conflict("its agent is not on this machine").into())
+    }
+}

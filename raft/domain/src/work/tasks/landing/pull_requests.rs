@@ -1,0 +1,195 @@
+//! A task's pull request, from its opening until it is merged or closed. State version 15.
+//!
+//! The task is done once its pull request is open, and has landed once that is merged.
+
+use alloc::string::String;
+use alloc::vec::Vec;
+
+use nexus_ids::{CommitId, TaskId};
+
+use crate::kernel::context::{CommandError, Context};
+use crate::kernel::tally;
+use crate::protocol::command::landing::PullRequestNews;
+use crate::protocol::command::repos::{Check, Stored};
+use crate::protocol::compat::Rule;
+use crate::protocol::limits::TASK_URI_BYTES_MAX;
+use crate::protocol::limits::repos::FEEDBACK_ROUNDS_MAX;
+use crate::protocol::problem::Problem;
+use crate::protocol::rejection::Rejection;
+use crate::protocol::reply::Reply;
+use crate::protocol::texts;
+use crate::work::repos;
+use crate::work::tasks::landing::{batches, feedback};
+use crate::work::tasks::model::{PullRequest, PullRequestState, Stage, StepKind, Workflow};
+use crate::work::tasks::updates::task_update::{TaskUpdate, code_of};
+use crate::work::tasks::updates::{lifecycle, notifications};
+use crate::work::wording::RepoText;
+
+/// A pull request, and the commit that the merger has pushed to its branch.
+#[derive(Clone, Copy)]
+pub(super) struct Pushed<'a> {
+    pub(super) url: &'a str,
+    pub(super) number: u64,
+    pub(super) branch: &'a str,
+    pub(super) tip: &'a Stored,
+    /// The commit to which the change was applied.
+    pub(super) onto: &'a CommitId,
+}
+
+/// Finishes a queued task whose change is in a pull request.
+pub(super) fn open(
+    context: &mut Context<'_>,
+    update: &mut TaskUpdate,
+    pushed: Pushed<'_>,
+    check: Option<&Check>,
+) -> Result<(), CommandError> {
+    let Pushed { url, number, branch, tip, onto } = pushed;
+    texts::check_line("url", url, TASK_URI_BYTES_MAX)?;
+    repos::check_branch(branch)?;
+    batches::check_passed(check)?;
+    let code = code_of(update)?;
+    // Origin has the second copy.
+    let repo = repos::existing(context.state, &code.repo)?;
+    repos::check_stored(context.state, &repo, tip, &[tip.commit.as_str()])?;
+    let known = code.pull.take().filter(|pull| pull.number == number);
+    if known.is_none() {
+        tally::count(context.state, "tasks_landed")?;
+    }
+    code.unrecorded_branch.take_if(|name| name.as_str() == branch);
+    let mut known = known.unwrap_or_default();
+    if context.has(Rule::PullRequestsAreAnswered) {
+        feedback::record_push(&mut known, code.approved.as_ref(), onto, &tip.commit);
+    }
+    let branch = branch.into();
+    let tip = tip.clone();
+    let state = PullRequestState::Open;
+    code.pull = Some(PullRequest { number, branch, tip, state, problem: None, ..known });
+    code.pull_request = Some(url.into());
+    code.tracking.get_or_insert_default().proposed = code.commits().map(|it| it.result);
+    let reason = code.approval_reason().unwrap_or_default();
+    let text = context.render(&RepoText::PullRequest { url });
+    update.add_check_step(context, StepKind::Landed, &text, check)?;
+    Ok(lifecycle::finish(context, update, reason)?)
+}
+
+/// Applies an observation of a pull request. Repeating one changes nothing.
+pub(crate) fn observe_pull_request(
+    context: &mut Context<'_>,
+    task: TaskId,
+    number: u64,
+    news: &PullRequestNews,
+) -> Result<Reply, CommandError> {
+    let mut update = TaskUpdate::load(context, task)?;
+    let repo = repos::existing(context.state, &code_of(&mut update)?.repo)?;
+    repos::check_holder(&repo, context.node)?;
+    let own = repo.target.as_ref().ok_or_else(|| repo.no_target(None))?;
+    let before = pull(&mut update)?.clone();
+    if before.number != number {
+        return Err(update.conflict("it has another pull request").into());
+    }
+    match news {
+        _ if before.state == PullRequestState::Merged => {}
+        PullRequestNews::Merged(commit) => {
+            let commit = commit.as_ref().unwrap_or(&before.tip.commit);
+            repos::check_commit("commit", commit)?;
+            let pull = pull(&mut update)?;
+            pull.state = PullRequestState::Merged;
+            pull.problem = None;
+            pull.seen = Vec::new();
+            pull.status = None;
+            pull.unposted = None;
+            let branch = String::from(update.work.branch().unwrap_or(&own.branch));
+            let has_only_replies =
+                update.work.stage == Stage::Review && feedback::is_idle_turn(context, &update)?;
+            let is_complete = update.work.stage == Stage::Done
+                || is_all_proposed(&update.work)
+                || has_only_replies;
+            batches::record(context, &mut update, &branch, commit, is_complete, None)?;
+        }
+        PullRequestNews::Closed(why) => close(context, &mut update, why)?,
+        PullRequestNews::Open(problem) => keep_open(context, &mut update, problem.clone())?,
+        PullRequestNews::Status { status, problem } => {
+            keep_open(context, &mut update, problem.clone())?;
+            pull(&mut update)?.status = Some(status.clone());
+        }
+        PullRequestNews::Feedback { text, keys } => {
+            feedback::begin_round(context, &mut update, text, keys, true)?;
+        }
+        PullRequestNews::Round { text, keys, is_counted } => {
+            feedback::begin_round(context, &mut update, text, keys, *is_counted)?;
+        }
+        PullRequestNews::Posted { step } => {
+            let unposted = &mut pull(&mut update)?.unposted;
+            unposted.iter_mut().for_each(|all| all.retain(|it| it.step != *step));
+            unposted.take_if(|all| all.is_empty());
+        }
+    }
+    if pull(&mut update)?.problem != before.problem {
+        pull(&mut update)?.problem_index = Some(context.index);
+    }
+    if update.task.work.as_ref() == Some(&update.work) {
+        return Ok(Reply::Moved { stage: update.work.stage, epoch: update.work.epoch });
+    }
+    update.save(context)
+}
+
+pub(super) fn pull(update: &mut TaskUpdate) -> Result<&mut PullRequest, Rejection> {
+    let refusal = update.conflict("it has no pull request");
+    code_of(update)?.pull.as_mut().ok_or(refusal)
+}
+
+/// Returns whether the pull request has all of a task's work, and no more work is under way.
+fn is_all_proposed(work: &Workflow) -> bool {
+    let proposed = work.code.as_ref().and_then(|code| code.tracking.as_ref()?.proposed.as_ref());
+    matches!(work.stage, Stage::Escalated | Stage::Cancelled | Stage::Merging)
+        && proposed.is_some_and(|result| work.has_only(result))
+}
+
+fn close(
+    context: &mut Context<'_>,
+    update: &mut TaskUpdate,
+    why: &str,
+) -> Result<(), CommandError> {
+    let pull = pull(update)?;
+    let was_open = pull.state == PullRequestState::Open;
+    pull.state = PullRequestState::Closed;
+    pull.problem = None;
+    pull.rounds = 0;
+    pull.status = None;
+    if was_open && update.work.stage != Stage::Cancelled && code_of(update)?.landed.is_none() {
+        code_of(update)?.must_merge_head = true;
+        notifications::notify_unassigned(context, update, why)?;
+        update.escalate(context, why)?;
+    }
+    Ok(())
+}
+
+/// Records the problem of an open pull request. One that was reopened finishes its task again.
+fn keep_open(
+    context: &mut Context<'_>,
+    update: &mut TaskUpdate,
+    problem: Option<Problem>,
+) -> Result<(), CommandError> {
+    let pull = pull(update)?;
+    let was_closed = pull.state == PullRequestState::Closed;
+    pull.state = PullRequestState::Open;
+    // Unanswered feedback stays the problem until a person reopens the task.
+    if pull.rounds <= FEEDBACK_ROUNDS_MAX {
+        pull.problem = problem;
+    }
+    if was_closed {
+        let branch = pull.branch.clone();
+        code_of(update)?.unrecorded_branch.take_if(|name| *name == branch);
+    }
+    if was_closed
+        && update.work.stage == Stage::Escalated
+        && is_all_proposed(&update.work)
+        && let Some(reason) = code_of(update)?.approval_reason()
+    {
+        let url = code_of(update)?.pull_request.clone().unwrap_or_default();
+        let text = context.render(&RepoText::PullRequest { url: &url });
+        update.add_step(context, StepKind::Landed, &text, None)?;
+        lifecycle::finish(context, update, reason)?;
+    }
+    Ok(())
+}

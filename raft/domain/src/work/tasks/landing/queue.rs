@@ -1,0 +1,214 @@
+//! The merge queue: the accepted tasks of a target branch land first in, first out.
+//!
+//! A task is in the queue exactly while its stage is [`Stage::Merging`]. Tasks with a hold are
+//! skipped. Only the first other task has a merger, with an epoch and a lease, and the reports on a
+//! batch go to that task. Landing moves the head and finishes the tasks in one entry, so nothing
+//! lands twice.
+
+use alloc::string::String;
+
+use crate::kernel::context::{CommandError, Context};
+use crate::kernel::store::Read;
+use crate::kernel::tally;
+use crate::protocol::command::repos::{Check, LandMode, Landing, Report};
+use crate::protocol::compat::Rule;
+use crate::protocol::limits::TASK_URI_BYTES_MAX;
+use crate::protocol::limits::repos::{MERGE_TIMEOUTS_MAX, QUEUE_MAX, QUEUE_RETURNS_MAX};
+use crate::protocol::rejection::Rejection;
+use crate::protocol::texts;
+use crate::work::consent::Mover;
+use crate::work::repos::{self, Repository, Target};
+use crate::work::tasks::landing::{batches, holds};
+use crate::work::tasks::model::{CodeChange, Stage, StepKind};
+use crate::work::tasks::queries::routing;
+use crate::work::tasks::scheduling::scheduler;
+use crate::work::tasks::updates::task_update::{TaskUpdate, code_of};
+use crate::work::tasks::updates::{lifecycle, queue_order};
+use crate::work::wording::RepoText;
+
+/// Returns the target on which a task has to land before it is done, if there is one.
+pub(crate) fn target_to_land_on(
+    state: &dyn Read,
+    update: &TaskUpdate,
+) -> Result<Option<Target>, CommandError> {
+    let has_changes = update.work.code.as_ref().is_some_and(CodeChange::has_changes);
+    if !has_changes {
+        return Ok(None);
+    }
+    let Some(repo) = update.work.repo() else { return Ok(None) };
+    let repo = repos::repository(state, repo)?.unwrap_or_default();
+    if repo.target.as_ref().is_none_or(|own| own.settings.land == LandMode::Branch) {
+        return Ok(None);
+    }
+    let branch = update.work.branch();
+    Ok(Some(repo.target_for(branch).ok_or_else(|| repo.no_target(branch))?))
+}
+
+/// Checks that a target's queue can take another task.
+pub(crate) fn check_room(target: &Target) -> Result<(), Rejection> {
+    if target.queue.len() >= QUEUE_MAX {
+        let what = "queue: has 1,000 tasks, which is the limit; wait until some have landed";
+        return Err(Rejection::full(what));
+    }
+    Ok(())
+}
+
+/// Moves an accepted task to the end of the queue, with a text for its history.
+pub(crate) fn enqueue(
+    context: &mut Context<'_>,
+    update: &mut TaskUpdate,
+    target: &Target,
+    approval: String,
+    text: &str,
+) -> Result<(), CommandError> {
+    check_room(target)?;
+    update.enter(Stage::Merging, context.now.tick);
+    let code = code_of(update)?;
+    code.approval = Some(approval);
+    code.merge_timeouts = 0;
+    update.add_step(context, StepKind::Queued, text, None)?;
+    if context.has(Rule::TasksLandAsChanges) {
+        holds::hold_for_dependency(context, update)?;
+    }
+    Ok(())
+}
+
+/// Takes the merge from its machine. The task keeps its place in the queue.
+fn replace_merger(
+    context: &mut Context<'_>,
+    update: &mut TaskUpdate,
+    why: &str,
+) -> Result<(), CommandError> {
+    let repo = repos::existing(context.state, &code_of(update)?.repo)?;
+    let candidates = routing::mergers(context.state, &repo, &update.work)?;
+    queue_order::choose_merger(update, &candidates, context.now.tick);
+    Ok(update.add_step(context, StepKind::Interrupted, why, None)?)
+}
+
+/// Handles the end of a merger's lease.
+pub(crate) fn expire(
+    context: &mut Context<'_>,
+    update: &mut TaskUpdate,
+) -> Result<(), CommandError> {
+    let code = code_of(update)?;
+    code.merge_timeouts = code.merge_timeouts.saturating_add(1);
+    if code.merge_timeouts > MERGE_TIMEOUTS_MAX {
+        let why = context.render(&RepoText::MergeTimedOutTooOften);
+        return Ok(update.escalate(context, &why)?);
+    }
+    let why = context.render(&RepoText::MergeTimedOut);
+    replace_merger(context, update, &why)
+}
+
+/// Returns the repository and target of a task, or the refusal if this machine does not merge it.
+pub(super) fn merged_here(
+    context: &Context<'_>,
+    update: &TaskUpdate,
+) -> Result<(Repository, Target), CommandError> {
+    let code = update.work.code.as_ref().filter(|code| code.merger == Some(context.node));
+    let code = code.ok_or_else(|| update.conflict("this machine does not merge it"))?;
+    let repo = repos::existing(context.state, &code.repo)?;
+    let target = repo.target_for(update.work.branch()).unwrap_or_default();
+    Ok((repo, target))
+}
+
+/// Applies a report from the merger that concerns only the first task.
+pub(crate) fn report(
+    context: &mut Context<'_>,
+    update: &mut TaskUpdate,
+    report: &Report,
+) -> Result<(), CommandError> {
+    let (_, Target { branch, settings, .. }) = merged_here(context, update)?;
+    match report {
+        Report::Landed { landing, check } => {
+            let text = land(context, update, &branch, settings.land, landing, check.as_ref())?;
+            update.add_check_step(context, StepKind::Landed, &text, check.as_ref())?;
+            let approval = code_of(update)?.approval.take().unwrap_or_default();
+            tally::count(context.state, "tasks_landed")?;
+            Ok(lifecycle::finish(context, update, approval)?)
+        }
+        Report::Conflict { head, files } => {
+            repos::check_commit("head", head)?;
+            let text = context.render(&RepoText::Conflict { branch: &branch, head, files });
+            update.add_step(context, StepKind::Conflicted, &text, None)?;
+            send_back(context, update)
+        }
+        Report::MergeCheckFailed { head, check } => {
+            repos::check_commit("head", head)?;
+            repos::check_commit("check", &check.commit)?;
+            let text = context.render(&RepoText::MergeCheckFailed { branch: &branch, head, check });
+            update.add_check_step(context, StepKind::CheckFailed, &text, Some(check))?;
+            send_back(context, update)
+        }
+        Report::Blocked { why } => {
+            code_of(update)?.blocked.clone_from(why);
+            lifecycle::renew(update, context.now.tick);
+            Ok(())
+        }
+        Report::Interrupted { why } => replace_merger(context, update, why),
+        Report::NeedsPerson { why } => Ok(update.escalate(context, why)?),
+        Report::Prepared { .. }
+        | Report::Checkpoint(_)
+        | Report::Submitted(_)
+        | Report::Checked { .. }
+        | Report::Passed(_)
+        | Report::Publishing { .. }
+        | Report::Decided { .. }
+        | Report::FollowedUp { .. }
+        | Report::AwaitsAnswer { .. }
+        | Report::NotCommitted { .. } => Err(update.conflict("no agent works on it").into()),
+    }
+}
+
+/// Moves the head or records the pull request, and returns the text for the task's history.
+fn land(
+    context: &mut Context<'_>,
+    update: &mut TaskUpdate,
+    branch: &str,
+    mode: LandMode,
+    landing: &Landing,
+    check: Option<&Check>,
+) -> Result<String, CommandError> {
+    batches::check_passed(check)?;
+    let movers = [Mover::Task(update.task.id), Mover::Merger(context.node)];
+    let code = code_of(update)?;
+    // Only a task that was approved before state version 15 can have pushed without logging it.
+    if mode == LandMode::Push
+        && code.approved.is_some()
+        && matches!(landing, Landing::Head { from, to } if to.commit != *from)
+    {
+        return Err(update.conflict("it lands only once origin has accepted its push").into());
+    }
+    match (landing, mode == LandMode::PullRequest) {
+        // A result that the head already contains needs no pull request.
+        (Landing::Head { from, to }, is_pull_request) if !is_pull_request || to.commit == *from => {
+            repos::move_head(context, &code.repo, Some(branch), from, to, &movers)?;
+            code.landed = Some(to.commit.clone());
+            Ok(context.render(&RepoText::Landed { branch, commit: &to.commit }))
+        }
+        (Landing::PullRequest { url }, true) => {
+            texts::check_line("url", url, TASK_URI_BYTES_MAX)?;
+            code.pull_request = Some(url.clone());
+            Ok(context.render(&RepoText::PullRequest { url }))
+        }
+        (Landing::Head { .. } | Landing::PullRequest { .. }, _) => {
+            Err(batches::other_mode(branch).into())
+        }
+    }
+}
+
+/// Returns a task to its owner, who has to merge the head, or else asks a person.
+pub(super) fn send_back(
+    context: &mut Context<'_>,
+    update: &mut TaskUpdate,
+) -> Result<(), CommandError> {
+    let code = code_of(update)?;
+    code.must_merge_head = true;
+    code.queue_returns = code.queue_returns.saturating_add(1);
+    if code.queue_returns <= QUEUE_RETURNS_MAX {
+        return Ok(scheduler::give_back(context, update)?);
+    }
+    code.queue_returns = 0;
+    let why = context.render(&RepoText::ReturnedTooOften);
+    Ok(update.escalate(context, &why)?)
+}

@@ -1,0 +1,162 @@
+//! The check of a task's result. A worker checks its agent's result before it submits it. From
+//! state version 10 on, a result that a person or open agent has pushed is checked during its
+//! review. Either failure goes back to the task's owner.
+
+use nexus_ids::{CommitId, TaskId};
+
+use crate::kernel::context::{CommandError, Context};
+use crate::kernel::store::{Direction, Fault, Store};
+use crate::kernel::{tables, tally};
+use crate::protocol::command::repos::{Check, Report};
+use crate::protocol::compat::Rule;
+use crate::protocol::limits::repos::CHECK_FAILURES_MAX;
+use crate::protocol::rejection::Rejection;
+use crate::work::repos;
+use crate::work::tasks::landing::holds;
+use crate::work::tasks::model::{self, Stage, StepKind, Workflow};
+use crate::work::tasks::queries::reviewers;
+use crate::work::tasks::scheduling::scheduler;
+use crate::work::tasks::updates::task_update::{TaskUpdate, code_of};
+use crate::work::wording::{ChangeText, RepoText};
+
+/// Requests the check of a result that is being submitted, unless a worker has made it.
+pub(crate) fn request(work: &mut Workflow, version: u32) {
+    if Rule::PushedResultsAreChecked.holds_at(version)
+        && work.started.is_none()
+        && let Some(code) = work.code.as_mut().filter(|it| !it.is_offered && it.has_changes())
+    {
+        code.is_check_pending = Some(true);
+    }
+}
+
+/// Applies a report on a task that awaits its check.
+pub(crate) fn report(
+    context: &mut Context<'_>,
+    update: &mut TaskUpdate,
+    report: &Report,
+) -> Result<(), CommandError> {
+    if reviewers::checker(context.state, &update.work)? != Some(context.node) {
+        return Err(update.conflict("this machine does not check it").into());
+    }
+    if let Report::Blocked { why } = report {
+        code_of(update)?.blocked.clone_from(why);
+        return Ok(());
+    }
+    let Report::Checked { check } = report else {
+        return Err(update.conflict("nobody is working on it").into());
+    };
+    let code = code_of(update)?;
+    code.is_check_pending = None;
+    code.blocked = None;
+    let Some(check) = check else { return Ok(()) };
+    if code.result.as_ref().is_none_or(|result| result.commit != check.commit) {
+        return Err(Rejection::invalid("check", "must be of the task's result").into());
+    }
+    if !check.passed() {
+        return fail(context, update, check);
+    }
+    update.work.check_failures = None;
+    Ok(add_to_submission(context.state, update.task.id, check)?)
+}
+
+/// Stores a check with the latest submission, where a worker's check is too.
+fn add_to_submission(state: &mut dyn Store, task: TaskId, check: &Check) -> Result<(), Fault> {
+    let range = tables::STEPS.prefix_range::<TaskId>(task);
+    let latest = tables::STEPS
+        .rows(&*state, range, Direction::Reverse)
+        .find(|row| !row.as_ref().is_ok_and(|(_, step)| step.kind != StepKind::Submitted))
+        .transpose()?;
+    let Some(((_, number), mut step)) = latest else { return Ok(()) };
+    step.check = Some(check.clone());
+    tables::STEPS.put(state, (task, number), &step)
+}
+
+/// Records a failed check, and returns the task to its owner.
+pub(crate) fn fail(
+    context: &mut Context<'_>,
+    update: &mut TaskUpdate,
+    check: &Check,
+) -> Result<(), CommandError> {
+    tally::count(context.state, "checks_failed")?;
+    if let Some(base) = check.red_base.as_ref()
+        && update.work.repo().is_some()
+    {
+        return fail_on_red_base(context, update, check, base);
+    }
+    let why = context.render(&RepoText::CheckFailed { check });
+    update.add_check_step(context, StepKind::CheckFailed, &why, Some(check))?;
+    try_again(context, update)
+}
+
+/// Records a check that fails on the base too, without counting it. The owner is told once, since
+/// the task may be the fix. After that the task waits.
+pub(super) fn fail_on_red_base(
+    context: &mut Context<'_>,
+    update: &mut TaskUpdate,
+    check: &Check,
+    base: &CommitId,
+) -> Result<(), CommandError> {
+    repos::check_commit("red_base", base)?;
+    let tracking = code_of(update)?.tracking.get_or_insert_default();
+    let was_told = core::mem::replace(&mut tracking.knows_red_base, true);
+    let text = if was_told {
+        context.render(&ChangeText::StillRedBase { check, base })
+    } else {
+        context.render(&ChangeText::RedBase { check, base })
+    };
+    update.add_check_step(context, StepKind::CheckFailed, &text, Some(check))?;
+    if was_told && update.work.stage == Stage::Review {
+        // No worker updates the base of a pushed result, so the merge queue's check decides.
+        Ok(add_to_submission(context.state, update.task.id, check)?)
+    } else if was_told {
+        holds::hold_on_red_base(context, update, base)
+    } else if update.work.stage == Stage::Merging {
+        code_of(update)?.must_merge_head = true;
+        Ok(scheduler::give_back(context, update)?)
+    } else {
+        next_turn(context, update)
+    }
+}
+
+/// Gives the owner another turn after a failed check or commit, or else asks a person.
+pub(crate) fn try_again(
+    context: &mut Context<'_>,
+    update: &mut TaskUpdate,
+) -> Result<(), CommandError> {
+    let failures = update.work.check_failures.unwrap_or_default().saturating_add(1);
+    update.work.check_failures = Some(failures);
+    if failures > CHECK_FAILURES_MAX {
+        update.work.check_failures = None;
+        update.record_outcome(context.state, false)?;
+        let why = context.render(&RepoText::CheckFailedTooOften);
+        return Ok(update.escalate(context, &why)?);
+    }
+    next_turn(context, update)
+}
+
+/// Gives a started agent another turn instead of a review, if a person has commented during its
+/// assignment. Only a prompt is sure to reach the agent. Returns whether the review has to wait.
+pub(crate) fn deliver_comments(
+    context: &mut Context<'_>,
+    update: &mut TaskUpdate,
+) -> Result<bool, CommandError> {
+    if update.work.has_new_comment.take().is_none() || update.work.started.is_none() {
+        return Ok(false);
+    }
+    if let Some(code) = &mut update.work.code {
+        code.remarks = None;
+        code.interruption = None;
+    }
+    next_turn(context, update).map(|()| true)
+}
+
+fn next_turn(context: &mut Context<'_>, update: &mut TaskUpdate) -> Result<(), CommandError> {
+    if let Some(code) = &mut update.work.code {
+        code.is_recheck = None;
+    }
+    match model::over_limit(&update.work) {
+        Some(why) => update.escalate(context, &why)?,
+        None => update.begin(context)?,
+    }
+    Ok(())
+}

@@ -1,0 +1,46 @@
+//! The open agents that a task can go to.
+
+use alloc::string::String;
+
+use crate::conversation::conversations::CallerRow;
+use crate::conversation::people;
+use crate::kernel::store::{Fault, Read};
+use crate::kernel::tables;
+use crate::protocol::command::Status;
+use crate::work::tasks::model::{Task, Workflow};
+
+/// The folder in which machines keep the worktrees of tasks. An agent that works there was started
+/// for one task, and gets no other.
+pub const WORKTREES: &str = "task-worktrees";
+
+/// Returns whether a path leads through a folder with the name of a project; any does if that is
+/// empty.
+#[must_use]
+pub fn is_in_project(path: &str, project: &str) -> bool {
+    project.is_empty() || path.split(['/', '\\']).any(|part| part.eq_ignore_ascii_case(project))
+}
+
+pub(crate) fn is_idle(row: &CallerRow) -> bool {
+    row.status == Status::Listening
+        && !people::is_person(&row.id)
+        && !is_in_project(&row.cwd, WORKTREES)
+}
+
+/// Returns whether a task without an owner suits a conversation, apart from load and consent.
+pub(crate) fn suits(
+    state: &dyn Read,
+    task: &Task,
+    work: &Workflow,
+    row: &CallerRow,
+) -> Result<bool, Fault> {
+    let judges = work.approver.as_ref().unwrap_or(&task.created_by) == &row.id;
+    if judges
+        || work.former.contains(&row.id)
+        || !is_in_project(&row.cwd, &work.project)
+        || crate::conversation::tokens::refuse_task(state, &row.id, work)?.is_some()
+    {
+        return Ok(false);
+    }
+    let joined = |room: &String| tables::MEETING_MEMBERS.has(state, (room, &row.id));
+    task.source_meeting.as_ref().map_or(Ok(true), joined)
+}

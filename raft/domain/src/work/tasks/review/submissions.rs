@@ -1,0 +1,191 @@
+//! Submission of a task, and the choice of its reviewer.
+
+use nexus_ids::CallerId as _;
+
+use crate::conversation::{chat, people, questions, tokens};
+use crate::kernel::context::{CommandError, Context};
+use crate::kernel::store::Fault;
+use crate::kernel::tally;
+use crate::protocol::command::board::Evidence;
+use crate::protocol::command::repos::Check;
+use crate::protocol::compat::Rule;
+use crate::protocol::limits::repos::QUEUE_MAX;
+use crate::protocol::limits::team;
+use crate::work::tasks::landing::{feedback, queue, result_checks};
+use crate::work::tasks::model::{
+    self, Approved, CodeChange, Outcome, Shortfall, Stage, Step, StepKind,
+};
+use crate::work::tasks::plans::parents;
+use crate::work::tasks::queries::lookup;
+use crate::work::tasks::review::first_review;
+use crate::work::tasks::updates::task_update::{TaskUpdate, code_of};
+use crate::work::tasks::updates::{lifecycle, notifications};
+use crate::work::tasks::validation::evidence;
+use crate::work::wording::{self, ChangeText, Reason};
+
+/// Submits a task for review. The first two submissions without evidence leave it in progress; the
+/// third goes to a person.
+pub(crate) fn submit(
+    context: &mut Context<'_>,
+    update: &mut TaskUpdate,
+    text: &str,
+    evidence: &Evidence,
+    check: Option<&Check>,
+) -> Result<(), CommandError> {
+    evidence::check(evidence)?;
+    if parents::take_answer(context, update, text, evidence)?
+        || result_checks::deliver_comments(context, update)?
+    {
+        return Ok(());
+    }
+    let is_idle = feedback::needs_no_approval(context, update)?;
+    let is_shown = is_idle
+        || evidence::shows_something(evidence, context.version)
+        || update.work.code.as_ref().is_some_and(CodeChange::has_changes)
+        || matches!(update.work.outcome(), Outcome::Question | Outcome::GaveUp)
+        || update.work.shortfall().is_some();
+    if !is_shown && update.work.refusals < team::STRIKES_MAX {
+        update.work.refusals = update.work.refusals.saturating_add(1);
+        tally::count(context.state, "evidence_refused")?;
+        let why = context.render(&Reason::NoEvidence);
+        update.add_step(context, StepKind::Refused, &why, None)?;
+        if update.work.started.is_some() {
+            // The started agent has ended its turn, so it needs a new assignment.
+            match model::over_limit(&update.work) {
+                Some(why) => update.escalate(context, &why)?,
+                None => update.begin(context)?,
+            }
+        }
+        return Ok(());
+    }
+    update.enter(Stage::Review, context.now.tick);
+    if let Some(agent) = update.work.owner.as_ref()
+        && update.work.started.is_some()
+    {
+        questions::end_agent(context, agent)?;
+    }
+    result_checks::request(&mut update.work, context.version);
+    update.work.refusals = 0;
+    update.work.submissions = update.work.submissions.saturating_add(1);
+    let step = update.step(context, StepKind::Submitted, text)?;
+    let commits = update.work.code.as_ref().and_then(CodeChange::commits);
+    let commits = if context.has(Rule::StepsHaveCommits) { commits } else { None };
+    let detail =
+        if context.has(Rule::StepsHaveDetails) { update.work.outcome().detail() } else { None };
+    let step =
+        Step { evidence: Some(evidence.clone()), check: check.cloned(), commits, detail, ..step };
+    update.push_step(context.state, &step)?;
+    if is_idle {
+        return feedback::end_idle_turn(context, update);
+    }
+    if !is_shown {
+        let why = context.render(&Reason::NoEvidenceThreeTimes);
+        return Ok(open_review_to_people(context, update, &why)?);
+    }
+    if is_idle_run(context, update)? {
+        update.by = chat::CLUSTER.into();
+        update.add_step(context, StepKind::Finished, "", None)?;
+        return Ok(lifecycle::finish(context, update, wording::plans::nothing_to_do())?);
+    }
+    if update.work.outcome() == Outcome::Result
+        && update.work.shortfall() != Some(Shortfall::Partial)
+        && update.work.breakdown.is_none()
+        && (requeue_unchanged(context, update)? || first_review::request(context, update)?)
+    {
+        return Ok(());
+    }
+    Ok(ask_approver(context, update, text, evidence, check)?)
+}
+
+/// Returns whether the agent of a schedule's task has found nothing to do, and no person has had a
+/// say in that task. Such a person would wait for the answer.
+fn is_idle_run(context: &Context<'_>, update: &TaskUpdate) -> Result<bool, Fault> {
+    let TaskUpdate { task, work, .. } = update;
+    let Some(code) = &work.code else { return Ok(false) };
+    // With a refused host, the agent may have been unable to look.
+    let is_plain_answer = code.remarks.as_ref().is_some_and(|it| {
+        it.outcome == Outcome::Answer
+            && it.shortfall.is_none()
+            && it.warnings.is_empty()
+            && it.refused_hosts.is_empty()
+    });
+    let is_candidate = context.has(Rule::IdleRunsNeedNoReview)
+        && task.scheduled_by.is_some()
+        && work.started.is_some()
+        && is_plain_answer
+        && !code.has_changes()
+        && !code.has_open_pull_request()
+        // A longer history has lost its first steps.
+        && work.steps <= team::STEPS_MAX;
+    if !is_candidate {
+        return Ok(false);
+    }
+    for step in lookup::steps(context.state, task.id) {
+        let step = step?;
+        // Steps from before the task are copies of the schedule's comments.
+        let is_own = step.at >= task.created_at;
+        if is_own && (people::is_person(&step.by) || step.kind.is_rejection()) {
+            return Ok(false);
+        }
+    }
+    Ok(true)
+}
+
+/// Asks the approver, or else the author, to review the caller's submission.
+pub(super) fn ask_approver(
+    context: &mut Context<'_>,
+    update: &mut TaskUpdate,
+    text: &str,
+    evidence: &Evidence,
+    check: Option<&Check>,
+) -> Result<(), Fault> {
+    let author = Some(&update.task.created_by)
+        .filter(|id| id.caller_kind().is_conversation() && **id != update.by);
+    let author = author.filter(|id| tokens::token_at_version(context.version, id).is_none());
+    update.work.reviewer = update.work.approver.as_ref().or(author).cloned();
+    if context.has(Rule::SendersAreRestricted)
+        && let Some(reviewer) = &update.work.reviewer
+        && !crate::work::senders::can_review(context.state, &update.task, &update.work, reviewer)?
+    {
+        // Without a reviewer, the review appears in every person's Inbox.
+        update.work.reviewer = None;
+    }
+    if update.work.reviewer.as_ref().is_some_and(|id| !people::is_person(id)) {
+        update.set_deadline(context.now.tick);
+    }
+    notifications::notify_submitted(context, update, text, evidence, check)
+}
+
+/// Opens the review to any person.
+pub(crate) fn open_review_to_people(
+    context: &mut Context<'_>,
+    update: &mut TaskUpdate,
+    why: &str,
+) -> Result<(), Fault> {
+    update.enter(Stage::Review, context.now.tick);
+    update.work.attention_reason = Some(why.into());
+    notifications::notify_escalated(context, update, why)
+}
+
+/// Queues a worker's result if its change is the approved one, and returns whether it did.
+fn requeue_unchanged(
+    context: &mut Context<'_>,
+    update: &mut TaskUpdate,
+) -> Result<bool, CommandError> {
+    let Some(code) = update.work.code.as_ref() else {
+        return Ok(false);
+    };
+    if update.work.started.is_none() {
+        return Ok(false);
+    }
+    let approved =
+        code.approved.clone().filter(|it| it.change.is_some() && it.change == code.change);
+    let (Some(approved), Some(commits)) = (approved, code.commits()) else { return Ok(false) };
+    let target = queue::target_to_land_on(context.state, update)?;
+    let Some(target) = target.filter(|it| it.queue.len() < QUEUE_MAX) else { return Ok(false) };
+    let text =
+        context.render(&ChangeText::StillApproved { branch: &target.branch, by: &approved.by });
+    let approval = approved.reason.clone();
+    code_of(update)?.approved = Some(Approved { commits, ..approved });
+    queue::enqueue(context, update, &target, approval, &text).map(|()| true)
+}

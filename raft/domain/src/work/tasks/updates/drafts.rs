@@ -1,0 +1,68 @@
+//! The drafts of to-dos. State version 17.
+//!
+//! A to-do keeps its settings, sources and history in a draft, which is a [`Workflow`] that the
+//! scheduler does not see. Edits, comments and dependencies therefore use the same code for every
+//! task. Starting the to-do makes the draft its work.
+
+use alloc::boxed::Box;
+
+use crate::conversation::{chat, people, tokens};
+use crate::kernel::context::Context;
+use crate::kernel::store::Fault;
+use crate::kernel::tables;
+use crate::protocol::command::tasks::TaskChange;
+use crate::protocol::compat::Rule;
+use crate::protocol::limits::team;
+use crate::work::consent;
+use crate::work::tasks::model::{Task, Workflow};
+
+/// Returns the draft of a to-do that was created without settings.
+fn empty_draft(task: &Task) -> Workflow {
+    Workflow {
+        is_confirmed: people::is_person(&task.created_by),
+        // A token can edit its to-do, so a person confirms the text once it is final.
+        is_risky: tokens::token_of(&task.created_by).is_some(),
+        lease_ticks: team::LEASE_TICKS,
+        ..Workflow::default()
+    }
+}
+
+/// Returns a task's settings. An old to-do has none, and names only its first and last author.
+pub(super) fn settings(context: &Context<'_>, task: &Task) -> Result<Workflow, Fault> {
+    if let Some(work) = task.settings() {
+        return Ok(work.clone());
+    }
+    let mut draft = empty_draft(task);
+    for by in [&task.created_by, &task.updated_by].into_iter().filter(|by| *by != chat::CLUSTER) {
+        consent::record_author(context, &mut draft, by)?;
+    }
+    Ok(draft)
+}
+
+/// Records the source of a to-do that has just been created without settings.
+pub(crate) fn add_draft(context: &mut Context<'_>, task: &Task) -> Result<(), Fault> {
+    if !context.has(Rule::ToDosHaveSettings) {
+        return Ok(());
+    }
+    let mut draft = empty_draft(task);
+    consent::record_creation(context, &mut draft)?;
+    let task = Task { draft: Some(Box::new(draft)), ..task.clone() };
+    tables::TASKS.put(context.state, task.id, &task)
+}
+
+/// Records the source of a to-do's new title, text or metadata, which anyone may change.
+pub(crate) fn record_update(
+    context: &Context<'_>,
+    task: &mut Task,
+    change: &TaskChange,
+) -> Result<(), Fault> {
+    if !context.has(Rule::ToDosHaveSettings) || task.work.is_some() {
+        return Ok(());
+    }
+    let mut draft = settings(context, task)?;
+    if change.title.is_some() || change.text.is_some() || change.metadata.is_some() {
+        consent::record_instructions(context, &mut draft)?;
+    }
+    task.draft = Some(Box::new(draft));
+    Ok(())
+}

@@ -1,0 +1,213 @@
+//! A task that a command is changing: loading it, checking the caller, and adding to its history.
+
+use alloc::format;
+use alloc::string::String;
+
+use nexus_ids::{Epoch, TaskId};
+
+use crate::conversation::{chat, people};
+use crate::kernel::context::{CommandError, Context};
+use crate::kernel::store::{Fault, Read, Store};
+use crate::kernel::tables;
+use crate::protocol::command::board::Evidence;
+use crate::protocol::command::repos::Check;
+use crate::protocol::compat::Rule;
+use crate::protocol::limits::team;
+use crate::protocol::rejection::{EntityKind, Rejection};
+use crate::work::tasks::model::{Action, CodeChange, Step, StepDetail, StepKind, Task, Workflow};
+use crate::work::tasks::queries::{lookup, occurrences};
+use crate::work::tasks::updates::drafts;
+
+/// A task with criteria.
+pub(crate) struct TaskUpdate {
+    /// The task as it is stored.
+    pub(crate) task: Task,
+    /// The task's new criteria, assignment and review.
+    pub(crate) work: Workflow,
+    /// The id of the caller.
+    pub(crate) by: String,
+}
+
+impl TaskUpdate {
+    /// Loads a task, or returns the refusal if it has no criteria.
+    pub(crate) fn load(context: &Context<'_>, id: TaskId) -> Result<Self, CommandError> {
+        let task = lookup::task(context.state, id)?;
+        let task = task.ok_or_else(|| Rejection::not_found(EntityKind::Task, id))?;
+        let what = || {
+            format!(
+                "task {id}: has no acceptance criteria, which this action needs; use update_task"
+            )
+        };
+        let work = task.work.clone().ok_or_else(|| Rejection::conflict(what()))?;
+        let by = context.caller.map_or(chat::CLUSTER, |caller| &caller.id).into();
+        Ok(Self { task, work, by })
+    }
+
+    /// Returns whether the caller is a person.
+    pub(crate) fn is_by_person(&self) -> bool {
+        people::is_person(&self.by)
+    }
+
+    /// Returns the refusal of an action that is not possible in the task's current state.
+    pub(crate) fn conflict(&self, why: &str) -> Rejection {
+        Rejection::conflict(format!("task {}: {}; {why}", self.task.id, self.work.words()))
+    }
+
+    /// Checks that the task's stage allows an action.
+    pub(crate) fn check_stage(&self, action: Action, why: &str) -> Result<(), Rejection> {
+        let is_allowed = action.stages(true).contains(&self.work.stage);
+        let refusal = if is_allowed { self.work.plan_refusal(action) } else { Some(why) };
+        refusal.map_or(Ok(()), |why| Err(self.conflict(why)))
+    }
+
+    /// Checks that the caller is a person, the task's author or its approver.
+    pub(crate) fn check_can_manage(&self) -> Result<(), Rejection> {
+        let is_named =
+            self.by == self.task.created_by || self.work.approver.as_ref() == Some(&self.by);
+        if self.is_by_person() || is_named {
+            return Ok(());
+        }
+        Err(Rejection::forbidden(
+            "caller: only a person, the task's author or its approver may do this",
+        ))
+    }
+
+    /// Returns the task of the same schedule whose turn has to end before this one may begin.
+    pub(crate) fn overlapping_task(&self, state: &dyn Read) -> Result<Option<TaskId>, Fault> {
+        occurrences::overlapping_task(state, &self.task, &self.work)
+    }
+
+    /// Adds a step to the task's history.
+    pub(crate) fn add_step(
+        &mut self,
+        context: &mut Context<'_>,
+        kind: StepKind,
+        text: &str,
+        evidence: Option<&Evidence>,
+    ) -> Result<(), Fault> {
+        let step = Step { evidence: evidence.cloned(), ..self.step(context, kind, text)? };
+        self.push_step(context.state, &step)
+    }
+
+    /// Adds a step whose kind has several meanings.
+    pub(crate) fn add_detailed_step(
+        &mut self,
+        context: &mut Context<'_>,
+        kind: StepKind,
+        detail: Option<StepDetail>,
+        text: &str,
+    ) -> Result<(), Fault> {
+        let detail = if context.has(Rule::StepsHaveDetails) { detail } else { None };
+        let step = Step { detail, ..self.step(context, kind, text)? };
+        self.push_step(context.state, &step)
+    }
+
+    /// Adds a step for which nexus may have run a check.
+    pub(crate) fn add_check_step(
+        &mut self,
+        context: &mut Context<'_>,
+        kind: StepKind,
+        text: &str,
+        check: Option<&Check>,
+    ) -> Result<(), Fault> {
+        let step = Step { check: check.cloned(), ..self.step(context, kind, text)? };
+        self.push_step(context.state, &step)
+    }
+
+    /// Returns a step of the caller that has only a text.
+    pub(crate) fn step(
+        &self,
+        context: &Context<'_>,
+        kind: StepKind,
+        text: &str,
+    ) -> Result<Step, Fault> {
+        let by = self.by.clone();
+        let text = text.into();
+        Ok(Step {
+            at: context.now.at,
+            by,
+            kind,
+            text,
+            evidence: None,
+            file: None,
+            line: None,
+            check: None,
+            commits: None,
+            machine: self.machine(context)?,
+            detail: None,
+        })
+    }
+
+    /// Returns the name of the caller's machine; `None` if nexus acts, or before state version 16.
+    pub(crate) fn machine(&self, context: &Context<'_>) -> Result<Option<String>, Fault> {
+        let is_recorded = context.has(Rule::ActionsAreAudited)
+            && context.caller.is_some_and(|caller| caller.id == self.by);
+        is_recorded.then(|| crate::cluster::display_name(context.state, context.node)).transpose()
+    }
+
+    /// Appends a step to the history, and deletes the oldest one if there are too many.
+    pub(crate) fn push_step(&mut self, state: &mut dyn Store, step: &Step) -> Result<(), Fault> {
+        self.work.steps = self.work.steps.saturating_add(1);
+        if let Some(oldest) = self.work.steps.checked_sub(team::STEPS_MAX) {
+            tables::STEPS.delete_if_present(state, (self.task.id, oldest))?;
+        }
+        tables::STEPS.put(state, (self.task.id, self.work.steps), step)
+    }
+
+    /// Records a success or failure in the owner's history.
+    pub(crate) fn record_outcome(&self, state: &mut dyn Store, is_done: bool) -> Result<(), Fault> {
+        let Some(owner) = &self.work.owner else { return Ok(()) };
+        if self.work.epoch == Epoch(0) || !tables::CALLERS.has(state, owner)? {
+            return Ok(());
+        }
+        let mut history = tables::HISTORIES.get(state, owner)?.unwrap_or_default();
+        let count = if is_done { &mut history.done } else { &mut history.failed };
+        *count = count.saturating_add(1);
+        tables::HISTORIES.put(state, owner, &history)
+    }
+
+    /// Like [`TaskUpdate::load`], but from state version 17 on also loads a to-do with its draft.
+    pub(crate) fn load_any(context: &Context<'_>, id: TaskId) -> Result<Self, CommandError> {
+        if !context.has(Rule::ToDosHaveSettings) {
+            return Self::load(context, id);
+        }
+        let task = lookup::task(context.state, id)?;
+        let task = task.ok_or_else(|| Rejection::not_found(EntityKind::Task, id))?;
+        let work = Workflow { stage: task.stage(), ..drafts::settings(context, &task)? };
+        let by = context.caller.map_or(chat::CLUSTER, |caller| &caller.id).into();
+        Ok(Self { task, work, by })
+    }
+
+    /// Returns whether the stored task was not started.
+    pub(crate) fn is_to_do(&self) -> bool {
+        self.task.work.is_none()
+    }
+}
+
+/// Returns a task's commits, or the refusal if it has no repository.
+pub(crate) fn code_of(update: &mut TaskUpdate) -> Result<&mut CodeChange, Rejection> {
+    let id = update.task.id;
+    update.work.code.as_mut().ok_or_else(|| {
+        Rejection::conflict(format!("task {id}: belongs to no repository, so it has no commits"))
+    })
+}
+
+/// Checks that an assignment is the latest.
+pub(crate) fn check_epoch(update: &TaskUpdate, epoch: Epoch) -> Result<(), Rejection> {
+    if epoch == update.work.epoch {
+        return Ok(());
+    }
+    let now = update.work.epoch;
+    Err(update.conflict(&format!(
+        "the assignment has changed (its epoch is {now}, not {epoch}): read the task again"
+    )))
+}
+
+/// Checks that a task's goal may change. The prompts of subtasks quote their parent's goal, and
+/// their sources would not include its editor.
+pub(crate) fn check_goal_is_editable(update: &TaskUpdate) -> Result<(), Rejection> {
+    if update.work.subtask_ids().is_empty() {
+        return Ok(());
+    }
+    Err(update.conflict("its plan is confirmed, so edit its subtasks instead"))
+}

@@ -1,0 +1,180 @@
+//! The work that was done since a person last looked at their Inbox, from state version 17 on.
+//!
+//! One row counts the work of all tasks, and each visit stores the counters that the person saw. A
+//! summary is their difference, so it scans no tasks, and includes those that were deleted since.
+
+use alloc::vec::Vec;
+
+use minicbor::{Decode, Encode};
+use nexus_ids::TaskId;
+
+use crate::kernel::context::{CommandError, Context};
+use crate::kernel::store::{Direction, Fault, Read};
+use crate::kernel::tables::{TASKS, VISITS, WORK_DONE};
+use crate::protocol::command::notifications::WorkTotals;
+use crate::protocol::compat::Rule;
+use crate::protocol::limits::notifications::{FINISHED_LISTED_MAX, PEOPLE_MAX, VISIT_MILLIS};
+use crate::protocol::rejection::Rejection;
+use crate::work::tasks::{Stage, Task};
+
+/// The work of all tasks.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Encode, Decode)]
+pub(crate) struct WorkDone {
+    #[n(0)]
+    pub(crate) totals: WorkTotals,
+    /// The tasks that were done last, newest first, each with the count of done tasks before it.
+    #[n(1)]
+    latest: Vec<(u64, TaskId)>,
+}
+
+/// A person's last two visits. The earlier one keeps the summary in place during the later one.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Encode, Decode)]
+pub(crate) struct Visits {
+    #[n(0)]
+    previous: Visit,
+    #[n(1)]
+    pub(crate) last: Visit,
+}
+
+/// The start of a visit.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Encode, Decode)]
+pub(crate) struct Visit {
+    /// The time, in milliseconds since 1970; `None` if there was no visit.
+    #[n(0)]
+    at: Option<u64>,
+    #[n(1)]
+    pub(crate) seen: WorkTotals,
+}
+
+impl Visit {
+    fn is_ongoing(&self, now: u64) -> bool {
+        self.at.is_some_and(|at| now < at.saturating_add(VISIT_MILLIS))
+    }
+}
+
+/// The work since a person's previous visit.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct Summary {
+    /// The time of that visit, if there was one.
+    pub since: Option<u64>,
+    /// The amount of work.
+    pub work: WorkTotals,
+    /// The tasks that were done last and are still kept, newest first.
+    pub tasks: Vec<Task>,
+}
+
+/// Returns a person's summary at a time in milliseconds since 1970.
+///
+/// # Errors
+/// A fault if the state cannot be read.
+pub fn summary(state: &dyn Read, person: &str, now: u64) -> Result<Summary, Fault> {
+    let WorkDone { totals, latest } = work_done(state)?;
+    let Visits { previous, last } = VISITS.get(state, person)?.unwrap_or_default();
+    let Visit { at, seen } = if last.is_ongoing(now) { previous } else { last };
+    let mut tasks = Vec::new();
+    for (_, id) in latest.into_iter().filter(|(before, _)| *before >= seen.done) {
+        let is_finished =
+            |task: &Task| task.stage() == Stage::Done && !task.has_open_pull_request();
+        tasks.extend(TASKS.get(state, id)?.filter(is_finished));
+    }
+    Ok(Summary { since: at, work: totals.minus(seen), tasks })
+}
+
+/// Returns the counters to record for a person who looks now. Returns `None` during a visit, and if
+/// no work was done since the last one.
+///
+/// # Errors
+/// A fault if the state cannot be read.
+pub fn to_record(state: &dyn Read, person: &str, now: u64) -> Result<Option<WorkTotals>, Fault> {
+    let totals = work_done(state)?.totals;
+    let last = VISITS.get(state, person)?.unwrap_or_default().last;
+    Ok((!last.is_ongoing(now) && totals != last.seen).then_some(totals))
+}
+
+pub(crate) fn work_done(state: &dyn Read) -> Result<WorkDone, Fault> {
+    Ok(WORK_DONE.get(state, ())?.unwrap_or_default())
+}
+
+/// Starts a visit, unless one is ongoing.
+pub(crate) fn record(
+    context: &mut Context<'_>,
+    person: &str,
+    seen: WorkTotals,
+) -> Result<(), CommandError> {
+    if seen.exceeds(work_done(context.state)?.totals) {
+        return Err(Rejection::invalid("seen", "must not exceed the work that was done").into());
+    }
+    let previous = VISITS.get(context.state, person)?.unwrap_or_default().last;
+    // Two machines may report one visit, and either may be behind.
+    if previous.is_ongoing(context.now.at) || previous.seen.exceeds(seen) {
+        return Ok(());
+    }
+    if previous.at.is_none() {
+        make_room(context)?;
+    }
+    let last = Visit { at: Some(context.now.at), seen };
+    Ok(VISITS.put(context.state, person, &Visits { previous, last })?)
+}
+
+/// Deletes the visits of the person who has been away the longest, if the table is full.
+fn make_room(context: &mut Context<'_>) -> Result<(), Fault> {
+    let rows = VISITS.rows(context.state, VISITS.all(), Direction::Forward);
+    let rows = rows.collect::<Result<Vec<_>, _>>()?;
+    let oldest = rows.iter().min_by_key(|row| row.1.last.at).filter(|_| rows.len() >= PEOPLE_MAX);
+    oldest.map_or(Ok(()), |(person, _)| VISITS.delete(context.state, person))
+}
+
+/// Counts the work in a change of a task; `before` is absent for a new task.
+pub(crate) fn count(
+    context: &mut Context<'_>,
+    before: Option<&Task>,
+    after: &Task,
+) -> Result<(), Fault> {
+    let totals = |task: &Task| {
+        let is_open =
+            context.has(Rule::OpenPullRequestsAreUnfinished) && task.has_open_pull_request();
+        let totals = totals_of(task);
+        WorkTotals { done: if is_open { 0 } else { totals.done }, ..totals }
+    };
+    let added = totals(after).minus(before.map(totals).unwrap_or_default());
+    if !context.has(Rule::WorkIsCounted) || added == WorkTotals::default() {
+        return Ok(());
+    }
+    let mut row = work_done(context.state)?;
+    if added.done > 0 {
+        row.latest.retain(|(_, id)| *id != after.id);
+        row.latest.insert(0, (row.totals.done, after.id));
+        row.latest.truncate(FINISHED_LISTED_MAX);
+    }
+    row.totals = row.totals.combine(added, u64::saturating_add);
+    WORK_DONE.put(context.state, (), &row)
+}
+
+fn totals_of(task: &Task) -> WorkTotals {
+    WorkTotals {
+        done: u64::from(task.stage() == Stage::Done),
+        failed: u64::from(task.stage() == Stage::Failed),
+        tokens: task.work.as_ref().and_then(|work| work.tokens()).unwrap_or(0),
+        worked_ticks: task.work.as_ref().map_or(0, |work| work.worked_ticks),
+    }
+}
+
+impl WorkTotals {
+    /// Returns whether any counter is above that of `other`.
+    pub(crate) fn exceeds(self, other: Self) -> bool {
+        self.minus(other) != Self::default()
+    }
+
+    fn minus(self, other: Self) -> Self {
+        self.combine(other, u64::saturating_sub)
+    }
+
+    fn combine(self, other: Self, operation: fn(u64, u64) -> u64) -> Self {
+        Self {
+            done: operation(self.done, other.done),
+            failed: operation(self.failed, other.failed),
+            tokens: operation(self.tokens, other.tokens),
+            worked_ticks: operation(self.worked_ticks, other.worked_ticks),
+        }
+    }
+}

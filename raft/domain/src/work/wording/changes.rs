@@ -1,0 +1,87 @@
+//! The texts about holds, pull requests, reverts and purges, from state version 15 on.
+
+use alloc::format;
+use alloc::string::String;
+
+use nexus_ids::TaskId;
+
+use super::repos::check_outcome;
+use super::{Legacy, Text};
+use crate::protocol::command::repos::Check;
+
+/// A text about a task's change.
+pub(crate) enum ChangeText<'a> {
+    RedBase { check: &'a Check, base: &'a str },
+    StillRedBase { check: &'a Check, base: &'a str },
+    BehindConflict(TaskId),
+    DependencyCancelled(TaskId),
+    StillApproved { branch: &'a str, by: &'a str },
+    LandedInPart { branch: &'a str, commit: &'a str },
+    LandedDespiteCancel { branch: &'a str, commit: &'a str },
+    TooMuchFeedback(TaskId),
+    RevertCriterion(TaskId),
+    Dropped { branch: &'a str, commit: &'a str },
+    RevertsDropped(TaskId),
+    UnrecordedBranch { task: TaskId, branch: &'a str },
+    WithdrawBranch(&'a str),
+    Purged,
+}
+
+impl Legacy for ChangeText<'_> {
+    fn legacy(&self) -> Option<String> {
+        None
+    }
+}
+
+impl Text for ChangeText<'_> {
+    fn current(&self) -> String {
+        match self {
+            Self::RedBase { check, base } => format!(
+                "{}. It also fails on {base:.7}, without this task's changes. Fix that only if it \
+                 is part of this task; otherwise submit the work as it is",
+                check_outcome(check)
+            ),
+            Self::StillRedBase { check, base } => format!(
+                "{}. It also fails on {base:.7}, without this task's changes",
+                check_outcome(check)
+            ),
+            Self::BehindConflict(task) => {
+                format!("behind task {task}, which resolves a conflict in the same files first")
+            }
+            Self::DependencyCancelled(task) => {
+                format!("it depends on task {task}, which is cancelled")
+            }
+            Self::StillApproved { branch, by } => {
+                format!("for {branch}, unchanged since {by} approved it")
+            }
+            Self::LandedInPart { branch, commit } => {
+                format!("on {branch} as {commit:.7}, without the work since its approval")
+            }
+            Self::LandedDespiteCancel { branch, commit } => {
+                format!("on {branch} as {commit:.7}; it was cancelled too late to stop that")
+            }
+            Self::TooMuchFeedback(task) => format!(
+                "it has new feedback after three rounds of fixes; fix it by hand, or continue with \
+                 `nexus task reopen {task}`"
+            ),
+            Self::RevertCriterion(task) => {
+                format!("The changes of task {task} are undone, and later work is kept")
+            }
+            Self::Dropped { branch, commit } => {
+                format!("{branch} has dropped this task's commit {commit:.7}")
+            }
+            Self::RevertsDropped(task) => {
+                format!("it reverts task {task}, whose commit the target branch has dropped")
+            }
+            Self::UnrecordedBranch { task, branch } => format!(
+                "Task {task} may have left the branch {branch} on origin, and a pull request that \
+                 nexus does not follow: the push had already begun, and can take 10 minutes."
+            ),
+            Self::WithdrawBranch(branch) => format!(
+                "To withdraw the change, close that pull request, and run `git push origin \
+                 --delete {branch}`."
+            ),
+            Self::Purged => "its work was purged".into(),
+        }
+    }
+}
