@@ -272,7 +272,15 @@ fn random_plan_is_valid_exactly_if_it_has_no_cycle() {
     let cluster = with_repositories(VERSION_PLANS);
     for seed in 0..300 {
         let mut random = Random::new(seed);
-        let mut after = || (1..=6).filter(|_| random.chance(12)).collect::<Vec<u32>>();
+        let mut after = || {
+            let mut needed: Vec<u32> = Vec::new();
+            for number in 1..=6 {
+                if random.chance(12) {
+                    needed.push(number);
+                }
+            }
+            needed
+        };
         let plan: Vec<_> = (0..6).map(|_| part(&after())).collect();
         let mut done: Vec<u32> = Vec::new();
         for _ in 0..6 {
