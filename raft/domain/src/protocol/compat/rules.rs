@@ -1,5 +1,8 @@
 //! The rules that state versions have added, and the one table of their versions.
 
+#[cfg(feature = "testing")]
+use core::sync::atomic::{AtomicBool, Ordering};
+
 use super::versions::{
     VERSION_ASSET_NAMES, VERSION_CALLER_INDEXES, VERSION_CHANGES, VERSION_CONSENT,
     VERSION_CONTAINERS, VERSION_HISTORY, VERSION_IDLE_RUNS, VERSION_INVITATIONS, VERSION_LABELS,
@@ -266,6 +269,10 @@ impl Rule {
     /// Returns whether a state version has the rule.
     #[must_use]
     pub fn holds_at(self, version: u32) -> bool {
+        #[cfg(feature = "testing")]
+        if self.off_switch().is_some_and(|is_off| is_off.load(Ordering::Relaxed)) {
+            return false;
+        }
         version >= self.version()
     }
 
@@ -275,5 +282,22 @@ impl Rule {
     /// A fault if the state cannot be read.
     pub fn holds_in(self, state: &dyn Read) -> Result<bool, Fault> {
         Ok(self.holds_at(system::state_version(state)?))
+    }
+}
+
+#[cfg(feature = "testing")]
+impl Rule {
+    /// Switches the rule off at every version, or on again, to show that a test depends on it.
+    ///
+    /// This affects the whole process, so only a test with a binary of its own may call it.
+    pub fn set_switched_off(self, is_off: bool) {
+        if let Some(switch) = self.off_switch() {
+            switch.store(is_off, Ordering::Relaxed);
+        }
+    }
+
+    fn off_switch(self) -> Option<&'static AtomicBool> {
+        static SWITCHES: [AtomicBool; 256] = [const { AtomicBool::new(false) }; 256];
+        SWITCHES.get(self as usize)
     }
 }
