@@ -99,7 +99,11 @@ fn system(
         "started" => SystemCommand::Started {
             boot: position(args, "boot")?,
             nonce: position(args, "nonce")?,
-            supports: key(args, "supports")?.unwrap_or(1),
+            supports: match args.take_key("supports") {
+                Some("current") => nexus_domain::system::state_version(state)?,
+                Some(version) => version.parse()?,
+                None => 1,
+            },
             software: text(args.take_key("software").unwrap_or("0.1.0")),
         },
         "clock-step" => SystemCommand::ClockStep { at: position(args, "time")? },

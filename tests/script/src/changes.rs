@@ -1,4 +1,4 @@
-//! The language of the scripts: batches, origin, pull requests and undoing, from state version 15.
+//! The language of the scripts: batches, origin, pull requests and undoing.
 //!
 //! `passed "1:3|2:4"` reports a batch in which task 1 became commit 3, and task 2 commit 4.
 //! `decided TASK VERDICT` reports on one task. Both go to the first task of the queue, and use the
@@ -19,10 +19,10 @@ use super::team::{given, list, words};
 use super::{Result, Runner, key, position, text};
 
 impl Runner {
-    /// Creates a team with state version 15 (or `version=`), in which only alpha has shop, with the
-    /// mode `land=`. It works on `tasks=` tasks.
+    /// Creates a team in which only alpha has shop, with the mode `land=`. It works on `tasks=`
+    /// tasks.
     pub(super) fn one_worker(&mut self, args: &mut ArgumentConsumer<'_>) -> Result<String> {
-        self.two_workers(key(args, "version")?.unwrap_or(15))?;
+        self.two_workers()?;
         self.line("repo-remove node=50 as=pat")?;
         self.line(&format!("repo-add shop most=4 land={} as=pia", given(args, "land", "merge")))?;
         for _ in 0..key(args, "tasks")?.unwrap_or(1_u32) {

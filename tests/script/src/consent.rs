@@ -1,4 +1,4 @@
-//! The language of the scripts: consent, from state version 16.
+//! The language of the scripts: consent.
 //!
 //! `consent ANSWER` answers the oldest request of the machine `for=` (1). `asks MACHINE` lists the
 //! requests, and `shown MACHINE` the change of the oldest one.

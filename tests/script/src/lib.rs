@@ -6,6 +6,7 @@ mod changes;
 mod consent;
 mod meetings;
 mod notifications;
+mod openings;
 mod profiles;
 mod project_queries;
 mod projects;
@@ -25,8 +26,8 @@ use std::path::Path;
 use goldenscript::ArgumentConsumer;
 use nexus_domain::command::{ClusterCommand, Command, SystemCommand};
 use nexus_domain::{
-    Actor, Answered, Clock, Entry, Event, MemoryStore, NodeId, Overlay, Proposal, RequestId, Stamp,
-    apply, cluster, codec, digest, due, invariants, limits,
+    Actor, Answered, Clock, Entry, Event, MemoryStore, NodeId, Overlay, Proposal, RequestId,
+    SUPPORTED, Stamp, apply, cluster, codec, digest, due, invariants, limits,
 };
 
 type Result<T> = std::result::Result<T, Box<dyn Error>>;
@@ -44,12 +45,35 @@ const HINTS_MAX: usize = 3;
 /// global chat unless `in=` names a meeting. After each command the invariants must hold, and a
 /// refusal must not have changed the content.
 ///
-/// A script that begins with `team` has state version 5 (or `version=`), the person pia, and the
-/// conversations ada, bob and cy in `/shop`. There `as=` takes names too, each answer follows its
-/// command's word, and in the place of hints (unless `hints` asks for them) come the first lines of
-/// the cluster's notifications. `two-workers` adds a second machine and a repository to that.
+/// # The first line
+///
+/// | Word | Creates |
+/// | --- | --- |
+/// | `no-cluster` | nothing, for scripts about `found` |
+/// | `cluster` | a cluster of the machine alpha (node 1) |
+/// | `team` | that, with the person pia, and the conversations ada, bob and cy in `/shop` |
+/// | `two-workers` | that, with the machine beta (node 50), its person pat, and the repository shop on both machines |
+/// | `one-worker` | that, with shop only on alpha, and `tasks=` (1) started tasks |
+///
+/// From `team` on, `as=` takes names too, each answer follows its command's word, and in the place
+/// of hints (unless `hints` asks for them) come the first lines of the cluster's notifications.
+///
+/// The cluster has the current state version, [`SUPPORTED`], which queries show as `current`. A new
+/// script needs none of these keys:
+///
+/// | Key | Meaning |
+/// | --- | --- |
+/// | `trusting=true` | Every permanent machine trusts all others, so no task waits for consent. |
+/// | `replay=N` | The script was written for version N, and the replay hashes it there. It keeps the boot number and the log indexes of that version. |
+/// | `version=N` | The script is pinned to version N. |
 #[derive(Debug)]
 pub struct Runner {
+    mode: Mode,
+    /// The state version of a script that is not pinned.
+    current: u32,
+    /// The state version at which the first line has pinned the script.
+    pinned: Option<u32>,
+    is_trusting: bool,
     store: MemoryStore,
     index: u64,
     tick: u64,
@@ -64,9 +88,28 @@ pub struct Runner {
     refusal: Option<String>,
 }
 
+/// The treatment of a version in a script's first line.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+enum Mode {
+    /// `version=` pins the script.
+    Compat,
+    /// `replay=` pins it too.
+    Replay,
+}
+
 impl Default for Runner {
     fn default() -> Self {
+        Self::new(Mode::Compat)
+    }
+}
+
+impl Runner {
+    fn new(mode: Mode) -> Self {
         Self {
+            mode,
+            current: SUPPORTED,
+            pinned: None,
+            is_trusting: false,
             store: MemoryStore::default(),
             index: 2,
             tick: 0,
@@ -117,20 +160,9 @@ impl goldenscript::Runner for Runner {
                 self.at = self.at.saturating_sub(1_000);
                 String::new()
             }
-            "cluster" => self.cluster()?,
-            "cluster-2" => self.upgraded(2)?,
-            "cluster-3" => self.upgraded(3)?,
-            "cluster-4" => self.upgraded(4)?,
-            "cluster-5" => self.upgraded(5)?,
-            "cluster-6" => self.upgraded(6)?,
-            "cluster-7" => self.upgraded(7)?,
-            "cluster-8" => self.upgraded(8)?,
-            "cluster-9" => self.upgraded(9)?,
-            "cluster-10" => self.upgraded(10)?,
-            "cluster-11" => self.upgraded(11)?,
-            "team" => self.team(key(&mut args, "version")?.unwrap_or(5))?,
-            "two-workers" => self.two_workers(key(&mut args, "version")?.unwrap_or(9))?,
-            "one-worker" => self.one_worker(&mut args)?,
+            word @ ("no-cluster" | "cluster" | "team" | "two-workers" | "one-worker") => {
+                self.open(word, &mut args)?
+            }
             "deliver" => self.deliver(&mut args)?,
             "hints" => {
                 self.shows_hints = true;
@@ -154,12 +186,12 @@ impl goldenscript::Runner for Runner {
     }
 }
 
-/// Returns the entries of each script below a folder, by the script's relative path.
+/// Returns the text of each script below a folder, by the script's relative path.
 ///
 /// # Errors
-/// If a script cannot be read, or a line is no valid command.
-pub fn logs(folder: &Path) -> Result<BTreeMap<String, Vec<Entry>>> {
-    let mut logs = BTreeMap::new();
+/// If a script cannot be read.
+pub fn scripts(folder: &Path) -> Result<BTreeMap<String, String>> {
+    let mut scripts = BTreeMap::new();
     let mut paths = vec![folder.to_owned()];
     while let Some(path) = paths.pop() {
         if path.is_dir() {
@@ -168,16 +200,41 @@ pub fn logs(folder: &Path) -> Result<BTreeMap<String, Vec<Entry>>> {
             }
         } else {
             let name = path.strip_prefix(folder)?.display().to_string();
-            logs.insert(name, entries(&std::fs::read_to_string(&path)?)?);
+            scripts.insert(name, std::fs::read_to_string(&path)?);
         }
     }
-    Ok(logs)
+    Ok(scripts)
 }
 
-fn entries(script: &str) -> Result<Vec<Entry>> {
-    let mut runner = Runner { recorded: Some(Vec::new()), ..Runner::default() };
+/// The entries that a script applies.
+#[derive(Debug)]
+pub struct Log {
+    /// The entries, in their order.
+    pub entries: Vec<Entry>,
+    /// True if the state version came from the script's first line.
+    pub is_pinned: bool,
+}
+
+/// Returns a script's entries at the state version for which its output is written.
+///
+/// # Errors
+/// If a line is no valid command.
+pub fn log(script: &str) -> Result<Log> {
+    record(Runner::new(Mode::Compat), script)
+}
+
+/// Returns a script's entries at the state version in its first line, or else at `fallback`.
+///
+/// # Errors
+/// If a line is no valid command.
+pub fn replay_log(script: &str, fallback: u32) -> Result<Log> {
+    record(Runner { current: fallback, ..Runner::new(Mode::Replay) }, script)
+}
+
+fn record(mut runner: Runner, script: &str) -> Result<Log> {
+    runner.recorded = Some(Vec::new());
     goldenscript::generate(&mut runner, script)?;
-    Ok(runner.recorded.unwrap_or_default())
+    Ok(Log { entries: runner.recorded.unwrap_or_default(), is_pinned: runner.pinned.is_some() })
 }
 
 /// Returns the state after some lines of a script.
@@ -185,7 +242,7 @@ fn entries(script: &str) -> Result<Vec<Entry>> {
 /// # Errors
 /// If a line is no valid command, or is refused.
 pub fn state<'a>(lines: impl IntoIterator<Item = &'a str>) -> Result<MemoryStore> {
-    let mut runner = Runner::default();
+    let mut runner = Runner::new(Mode::Compat);
     for line in lines {
         goldenscript::generate(&mut runner, &format!("{line}\n---\n"))?;
         if let Some(refusal) = runner.refusal {
@@ -196,26 +253,6 @@ pub fn state<'a>(lines: impl IntoIterator<Item = &'a str>) -> Result<MemoryStore
 }
 
 impl Runner {
-    /// Creates a cluster of node 1, with which most scripts begin.
-    fn cluster(&mut self) -> Result<String> {
-        let entry = self.propose(found("c1", "alpha"))?;
-        self.apply(&entry)?;
-        let entry = self.propose(started(1, 11))?;
-        self.apply(&entry)
-    }
-
-    /// Does the same, with a later state version.
-    fn upgraded(&mut self, version: u32) -> Result<String> {
-        let mut output = self.cluster()?;
-        let upgrades = (2..=version).map(|to| format!("upgrade {to}"));
-        for command in
-            [format!("started 2 22 boot=2 supports={version}")].into_iter().chain(upgrades)
-        {
-            output.push_str(&self.line(&command)?);
-        }
-        Ok(output)
-    }
-
     /// Applies a command that is generated here.
     fn line(&mut self, line: &str) -> Result<String> {
         let parsed = parse(line)?;
@@ -322,7 +359,7 @@ impl Runner {
     /// Applies an entry as a batch of its own, after encoding and decoding it.
     fn apply(&mut self, entry: &Entry) -> Result<String> {
         let bytes = codec::encode_entry(&entry.stamp, &entry.proposal);
-        if entry.proposal.version <= nexus_domain::SUPPORTED {
+        if entry.proposal.version <= SUPPORTED {
             assert_eq!(&codec::decode_entry(entry.index, &bytes)?, entry);
         }
         let before = digest::read(&self.store)?;
@@ -344,7 +381,7 @@ impl Runner {
         }
         let same = digest::read(&self.store)?.content == before.content;
         let mut output = String::new();
-        match outcome {
+        match &outcome {
             Ok(reply) => {
                 write!(output, "{reply:?}")?;
                 if same {
@@ -368,6 +405,9 @@ impl Runner {
             write!(output, "\n  and {} hints more", events.len() - HINTS_MAX)?;
         }
         output.push('\n');
+        if outcome.is_ok() {
+            self.follow_up(entry)?;
+        }
         Ok(output)
     }
 }
@@ -447,8 +487,4 @@ fn found(cluster: &str, name: &str) -> Command {
         name: name.into(),
         host: "machine".into(),
     })
-}
-
-fn started(boot: u64, nonce: u64) -> Command {
-    Command::System(SystemCommand::Started { boot, nonce, supports: 1, software: "0.1.0".into() })
 }

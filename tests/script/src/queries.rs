@@ -12,6 +12,18 @@ use nexus_domain::{
 
 use super::{Result, agents, key, meetings, position, project_queries, work};
 
+/// A state version, shown so that a script's output stays the same when a version is added.
+struct Version(u32);
+
+impl std::fmt::Debug for Version {
+    fn fmt(&self, formatter: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
+        match self.0 {
+            nexus_domain::SUPPORTED => write!(formatter, "current"),
+            number => write!(formatter, "{number}"),
+        }
+    }
+}
+
 /// Answers a query; `None` if the word is not one.
 pub(super) fn run(
     state: &MemoryStore,
@@ -21,9 +33,9 @@ pub(super) fn run(
     let mut out = String::new();
     match name {
         "info" => {
-            let info = cluster::info(state)?;
-            let shown =
-                info.map(|info| (info.cluster, info.timing, info.state_version, info.founded_at));
+            let shown = cluster::info(state)?.map(|info| {
+                (info.cluster, info.timing, Version(info.state_version), info.founded_at)
+            });
             writeln!(out, "{shown:?}")?;
         }
         "clock" => writeln!(out, "{:?}", clock::clock(state)?)?,
@@ -33,11 +45,11 @@ pub(super) fn run(
                 let public_key = String::from_utf8_lossy(&member.public_key);
                 writeln!(
                     out,
-                    "{} {} {:?} key={public_key} supports={} boot={}/{} by={:?} {:?}",
+                    "{} {} {:?} key={public_key} supports={:?} boot={}/{} by={:?} {:?}",
                     member.id,
                     member.name,
                     member.role,
-                    member.supports,
+                    Version(member.supports),
                     member.boot,
                     member.nonce,
                     member.invited_by,
@@ -61,7 +73,7 @@ pub(super) fn run(
         }
         "supported" => {
             let tick = clock::clock(state)?.tick;
-            writeln!(out, "{}", system::supported_by_all(state, tick)?)?;
+            writeln!(out, "{:?}", Version(system::supported_by_all(state, tick)?))?;
         }
         "who-votes" => writeln!(out, "{:?}", cluster::voters(state)?)?,
         "who-signs" => writeln!(out, "{}", who_signs(state)?)?,

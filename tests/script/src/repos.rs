@@ -2,7 +2,9 @@
 //!
 //! A commit is written as one hexadecimal digit, which stands for forty of them. The repository is
 //! `id=` (a), its first head is 1, and a commit has the `copies=` of nodes 1 and 50. `task-report
-//! TASK WHAT` sends a report, by default for the task's current epoch.
+//! TASK WHAT` sends a report, by default for the task's current epoch. The reports `landed`,
+//! `pull-request`, `conflict` and `merge-failed` are for `compat/`: today's mergers send the ones
+//! in `changes`.
 
 use goldenscript::ArgumentConsumer;
 use nexus_domain::command::RepoCommand;
@@ -19,8 +21,8 @@ use super::{Result, Runner, changes, key, position, text};
 impl Runner {
     /// Creates a team whose machines alpha (1) and beta (50) are workers of the repository shop.
     /// The person pia is on alpha, and pat on beta.
-    pub(super) fn two_workers(&mut self, version: u32) -> Result<String> {
-        self.team(version)?;
+    pub(super) fn two_workers(&mut self) -> Result<String> {
+        self.team()?;
         for line in [
             "invite code1",
             "admit code1 key=second index=50",
@@ -42,7 +44,9 @@ impl Runner {
         let node = work(&self.store, task)?.1.started.ok_or("no agent is started")?.node;
         let answer =
             self.line(&format!("task-report {task} submitted {commit} exit=0 node={node}"))?;
-        assert!(answer.starts_with("Moved { stage: Review"), "{answer}");
+        if !answer.starts_with("Moved { stage: Review") {
+            return Err(format!("task {task} is not in review: {answer}").into());
+        }
         self.line(&format!("accept {task} as=pia"))
     }
 }

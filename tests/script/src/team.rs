@@ -19,8 +19,7 @@ use super::{Result, Runner, key, meetings, position, text};
 
 impl Runner {
     /// Creates the team with which its scripts begin.
-    pub(super) fn team(&mut self, version: u32) -> Result<String> {
-        self.upgraded(version)?;
+    pub(super) fn team(&mut self) -> Result<String> {
         for (program, name) in
             [("person", "pia"), ("claude", "ada"), ("claude", "bob"), ("claude", "cy")]
         {

@@ -212,8 +212,11 @@ pub(super) fn query(
             }
         }
         "task" => {
-            let shown = tasks::task(state, position(args, "task")?)?;
-            writeln!(out, "{shown:#?}")?;
+            let mut task = tasks::task(state, position(args, "task")?)?;
+            // A to-do's draft would add sixty lines of defaults.
+            let draft = task.as_mut().and_then(|task| task.draft.take());
+            let shown = if draft.is_some() { "draft: Some(..)" } else { "draft: None" };
+            writeln!(out, "{}", format!("{task:#?}").replace("draft: None", shown))?;
         }
         "task-text" => {
             let shown = tasks::text(state, position(args, "task")?)?;

@@ -7,8 +7,8 @@ use nexus_domain::command::{BoardCommand, Command};
 use nexus_domain::tasks::{self, Action, Person, Task, Workflow};
 use nexus_domain::testing::{self, Sequence};
 use nexus_domain::{
-    Actor, Entry, Event, MemoryStore, NodeId, Overlay, Rejection, RequestId, apply, cluster,
-    conversations, people,
+    Actor, Entry, Event, MemoryStore, NodeId, Overlay, Rejection, RequestId, SUPPORTED, apply,
+    cluster, conversations, people,
 };
 
 use crate::replay::tests_folder;
@@ -117,7 +117,8 @@ impl Tally {
             let is_for_owner =
                 [Action::Claim, Action::Renew, Action::Submit, Action::Release].contains(&action);
             let asked = if action == Action::Decline { work.promise.as_ref() } else { None };
-            let named = asked.map(|it| &it.by).or(work.owner.as_ref().filter(|_| is_for_owner));
+            let owner = if is_for_owner { work.owner.as_ref() } else { None };
+            let named = asked.map(|it| &it.by).or(owner);
             // An agent's token may lack a permission, which the list does not promise.
             if let Some(by) = named.filter(|id| nexus_domain::tokens::token_of(id).is_none())
                 && let Some(node) = at.home(by)
@@ -149,11 +150,18 @@ fn every_offered_action_succeeds() {
     for seed in 1..=12 {
         tally.try_log(&format!("seed {seed}"), Sequence::new(seed).take(2_000));
     }
-    for family in ["board", "changes", "consent", "profiles", "promises", "repos"] {
-        let logs = nexus_script::logs(&tests_folder().join("scripts").join(family)).unwrap();
-        for (name, log) in logs {
-            tally.try_log(&format!("{family}/{name}"), log.into_iter().take(SCRIPT_ENTRIES_MAX));
+    for (name, script) in nexus_script::scripts(&tests_folder().join("scripts")).unwrap() {
+        let (family, _) = name.trim_start_matches("compat/").split_once('/').unwrap();
+        if !["board", "changes", "consent", "profiles", "promises", "repos"].contains(&family) {
+            continue;
         }
+        let log = nexus_script::log(&script).unwrap().entries;
+        let old_log = nexus_script::replay_log(&script, SUPPORTED).unwrap().entries;
+        if old_log != log {
+            let place = format!("{name}, at its old version");
+            tally.try_log(&place, old_log.into_iter().take(SCRIPT_ENTRIES_MAX));
+        }
+        tally.try_log(&name, log.into_iter().take(SCRIPT_ENTRIES_MAX));
     }
     tally.check();
 }

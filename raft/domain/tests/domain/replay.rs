@@ -4,6 +4,9 @@
 //! entries and one of their effects. `UPDATE_GOLDENFILES=1` adds lines, and follows an edited
 //! script, but never accepts other effects for the same entries.
 //!
+//! A script is replayed at the version in its first line. A script without one stays at the version
+//! that was current when its line was added, and is listed as `NAME@VERSION`.
+//!
 //! To find the first entry that differs, run `NEXUS_TEST_REPLAY=NAME ops/test replay::` at two
 //! commits, and compare `tmp/replay.txt` in the build folder.
 
@@ -85,6 +88,24 @@ fn seeded_log(version: u32, seed: u64) -> Vec<Entry> {
     log
 }
 
+/// Returns a script's name in the golden file, whose text is `recorded`, and its log.
+fn script_log(name: &str, script: &str, recorded: &str) -> (String, Vec<Entry>) {
+    let first_version = recorded.lines().find_map(|line| {
+        let (version, _) = line.strip_prefix(name)?.strip_prefix('@')?.split_once(' ')?;
+        version.parse().ok()
+    });
+    // After an edit, the script may no longer run at its first version.
+    if let Some(version) = first_version
+        && let Ok(log) = nexus_script::replay_log(script, version)
+        && !log.is_pinned
+    {
+        return (format!("{name}@{version}"), log.entries);
+    }
+    let log = nexus_script::replay_log(script, SUPPORTED).unwrap();
+    let name = if log.is_pinned { name.to_owned() } else { format!("{name}@{SUPPORTED}") };
+    (name, log.entries)
+}
+
 /// Compares records with a golden file. `are_editable` is true if people change the logs.
 fn compare(file: &str, found: &BTreeMap<String, Record>, are_editable: bool) {
     let path = tests_folder().join("golden/replay").join(file);
@@ -127,8 +148,15 @@ fn every_state_version_keeps_its_effects() {
         }
     }
     compare("seeds.txt", &seeded, false);
-    let logs = nexus_script::logs(&tests_folder().join("scripts")).unwrap().into_iter();
-    let scripts = logs.map(|(name, log)| (name.clone(), Record::of(&name, &log, &mut observed)));
-    compare("scripts.txt", &scripts.collect(), true);
+
+    let recorded = std::fs::read_to_string(tests_folder().join("golden/replay/scripts.txt"));
+    let recorded = recorded.unwrap_or_default();
+    let mut scripted = BTreeMap::new();
+    for (name, script) in nexus_script::scripts(&tests_folder().join("scripts")).unwrap() {
+        let (name, log) = script_log(&name, &script, &recorded);
+        let record = Record::of(&name, &log, &mut observed);
+        scripted.insert(name, record);
+    }
+    compare("scripts.txt", &scripted, true);
     observed.check();
 }
