@@ -246,6 +246,7 @@ fn conversation(
             changes.extend(vec![one; fill]);
             ConversationCommand::Transition { changes }
         }
+        "appear" => ConversationCommand::Appear { name: text(args.next_pos().unwrap_or_default()) },
         "profile" => ConversationCommand::SetProfile {
             name: args.take_key("name").map(text),
             note: args.take_key("note").map(text),

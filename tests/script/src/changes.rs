@@ -1,8 +1,9 @@
 //! The language of the scripts: batches, origin, pull requests and undoing.
 //!
 //! `passed "1:3|2:4"` reports a batch in which task 1 became commit 3, and task 2 commit 4.
-//! `decided TASK VERDICT` reports on one task. Both go to the first task of the queue, and use the
-//! head and the tasks' results unless `onto=` or `result=` is given.
+//! `decided TASK VERDICT` reports on one task. Both go to the first task of the queue, in its
+//! current epoch, and use the head and the tasks' results. `to=`, `epoch=`, `onto=` and `result=`
+//! change that.
 
 use goldenscript::ArgumentConsumer;
 use nexus_domain::command::RepoCommand;
@@ -12,9 +13,9 @@ use nexus_domain::command::landing::{
 use nexus_domain::command::repos::{Report, Stored};
 use nexus_domain::command::workers::ProjectFacts;
 use nexus_domain::repos::{self, Target};
-use nexus_domain::{CommitId, MemoryStore, NodeId, TaskId, tasks};
+use nexus_domain::{CommitId, MemoryStore, TaskId, tasks};
 
-use super::repos::{check, commit, repo, stored, work};
+use super::repos::{check, commit, copies, repo, stored, work};
 use super::team::{given, list, words};
 use super::{Result, Runner, key, position, text};
 
@@ -127,7 +128,11 @@ fn merge_report(
 ) -> Result<RepoCommand> {
     let repository = repos::repository(state, &repo(args))?.ok_or("no repository")?;
     let target = repository.target_for(args.take_key("branch")).ok_or("no target")?;
-    let first = tasks::first_in_queue(state, &target)?.ok_or("no task is being merged")?;
+    let recipient = match key(args, "to")? {
+        Some(task) => task,
+        None => tasks::first_in_queue(state, &target)?.ok_or("no task is being merged")?,
+    };
+    let epoch = key(args, "epoch")?.unwrap_or(work(state, recipient)?.1.epoch);
     let onto = args.take_key("onto").map_or(target.head.commit, commit);
     let given_result = args.take_key("result").map(commit);
     let result_of = |task: TaskId| -> Result<CommitId> {
@@ -145,15 +150,10 @@ fn merge_report(
         }
         let last = candidates.last().map(|last| last.commit.clone()).unwrap_or_default();
         let check = check(args, &last)?;
-        let tip = Stored { commit: last, copies: vec![NodeId(1), NodeId(50)] };
+        let tip = Stored { commit: last, copies: copies(args)? };
         Report::Passed(Box::new(Batch { onto, candidates, tip, check }))
     };
-    Ok(RepoCommand::Report {
-        task: first,
-        epoch: work(state, first)?.1.epoch,
-        tokens: None,
-        report,
-    })
+    Ok(RepoCommand::Report { task: recipient, epoch, tokens: None, report })
 }
 
 fn verdict(args: &mut ArgumentConsumer<'_>) -> Result<Verdict> {

@@ -4,6 +4,7 @@ mod agents;
 mod base;
 mod changes;
 mod consent;
+mod histories;
 mod meetings;
 mod notifications;
 mod openings;
@@ -137,6 +138,7 @@ impl goldenscript::Runner for Runner {
             repos::query,
             changes::query,
             consent::query,
+            histories::query,
             notifications::query,
             profiles::query,
             tokens::query,

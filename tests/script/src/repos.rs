@@ -265,9 +265,12 @@ pub(super) fn repo(args: &mut ArgumentConsumer<'_>) -> RepoId {
     RepoId(commit(&given(args, "id", "a")).0)
 }
 
+pub(super) fn copies(args: &mut ArgumentConsumer<'_>) -> Result<Vec<NodeId>> {
+    list(args, "copies", "1|50").iter().map(|node| Ok(node.parse()?)).collect()
+}
+
 pub(super) fn stored(args: &mut ArgumentConsumer<'_>) -> Result<Stored> {
-    let copies = list(args, "copies", "1|50");
-    let copies = copies.iter().map(|node| Ok(node.parse()?)).collect::<Result<_>>()?;
+    let copies = copies(args)?;
     Ok(Stored { commit: commit(&words(args)), copies })
 }
 

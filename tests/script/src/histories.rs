@@ -1,0 +1,56 @@
+//! Queries of what the state remembers: earlier texts, finished work, pauses and former machines.
+
+use goldenscript::ArgumentConsumer;
+use nexus_domain::documents::history;
+use nexus_domain::{MemoryStore, NodeId, clock, cluster, tasks, visits};
+
+use super::team::{id_of, words};
+use super::{Result, position};
+
+/// Answers a query; `None` if the word is not one of these.
+pub(super) fn query(
+    state: &MemoryStore,
+    name: &str,
+    args: &mut ArgumentConsumer<'_>,
+) -> Result<Option<String>> {
+    let mut lines = Vec::new();
+    match name {
+        "revisions" => {
+            for revision in history::list(state, &words(args))? {
+                lines.push(format!("{:?} by {}", revision.text, revision.by));
+            }
+        }
+        "work-done" => {
+            let person = id_of(state, &words(args))?;
+            let summary = visits::summary(state, &person, clock::clock(state)?.at)?;
+            lines.push(format!("{:?}", summary.work));
+        }
+        "step-details" => {
+            for step in tasks::steps(state, position(args, "task")?) {
+                let step = step?;
+                lines.extend(step.detail.map(|detail| format!("{:?} {detail:?}", step.kind)));
+            }
+        }
+        "schedule-pauses" => {
+            let task = tasks::task(state, position(args, "task")?)?;
+            let schedule = task.and_then(|task| task.schedule).ok_or("the task is no schedule")?;
+            for change in schedule.pause_changes.unwrap_or_default() {
+                lines.push(format!("{:?} by {}", change.cause, change.by));
+            }
+        }
+        "who-has-voted" => {
+            let mut members = cluster::members(state)?;
+            members.retain(|member| member.has_voted == Some(true));
+            lines.extend(members.into_iter().map(|member| member.name));
+        }
+        "may-have-left" => {
+            let node: NodeId = position(args, "node")?;
+            lines.push(format!("{node} {}", cluster::may_have_left(state, node)?));
+        }
+        _ => return Ok(None),
+    }
+    if lines.is_empty() {
+        lines.push("none".into());
+    }
+    Ok(Some(lines.iter().map(|line| format!("{name}: {line}\n")).collect()))
+}
