@@ -27,6 +27,16 @@
 //! executor, and a replica asks its workspaces which objects they need before it erases any. Runs
 //! and containers ask the git part which paths to protect, and an executor takes its environment
 //! from [`runs`].
+//!
+//! # A sandboxed run
+//!
+//! A run has two sandboxes: one for the agent, and one for its commands. `setup`, commit hooks and
+//! checks need only the second. Claude Code sends its commands there through a shell prefix, and
+//! Codex through an `exec-server`. The helpers inside are `nexus-hook`, which loads faster than
+//! `nexus`.
+//!
+//! A run's folder decides its `Place`, so a person's prompt to a task's session is confined too.
+//! The node decides the run's `Purpose`, and no request carries one.
 
 pub mod changes;
 pub mod confinement;
