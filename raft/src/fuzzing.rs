@@ -34,6 +34,7 @@ pub fn check_message(frame: &[u8]) -> bool {
         round_trip::<JoinRequest>(frame).is_some(),
         round_trip::<JoinAnswer>(frame).is_some(),
     ];
+
     if let Some(Call::Offer { manifest, .. }) = &call {
         assert!(manifest.check().is_err() || manifest.meta().is_ok());
     }
@@ -75,6 +76,7 @@ pub fn sample_messages(entry: &[u8], manifest: &[u8]) -> Vec<Bytes> {
     let proposal = codec::decode_entry(1, entry).expect("the sample is an entry").proposal;
     let manifest: Manifest = decode(manifest).expect("the sample is a manifest");
     let meta = manifest.meta().expect("the sample has a membership");
+
     let vote = Vote::new_committed(1, NodeId(1));
     let bytes = Bytes::copy_from_slice(entry);
     let entries = vec![
@@ -86,6 +88,7 @@ pub fn sample_messages(entry: &[u8], manifest: &[u8]) -> Vec<Bytes> {
     ];
     let last = Some(log_id(1, NodeId(1), 1));
     let request = AppendEntriesRequest { vote, prev_log_id: last, entries, leader_commit: last };
+
     vec![
         encode(&WireAppend::new(&request, None)),
         encode(&Call::Append(WireAppend::new(&request, None))),

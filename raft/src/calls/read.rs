@@ -179,7 +179,7 @@ impl Core {
         async move { wait.await.map_err(|_gone| ()).and_then(|index| index) }
     }
 
-    /// Runs rounds while any read waits for one.
+    /// Runs one round after the other, while any read waits for one.
     #[boxed]
     async fn run_rounds(&self) {
         let _guard = self.rounds.panic_guard();

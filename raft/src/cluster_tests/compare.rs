@@ -41,6 +41,7 @@ async fn diverged_member_is_reported_and_stops() {
     let three = Node::join(&folders[2], "three", &one, Role::Voter).await;
     wait_for("three voters", || one.voters(), |voters| *voters == 3).await;
     one.register("mcp-a").await;
+
     let before = totals(&one);
     one.register("mcp-b").await;
     let applied = one.cluster.local_status().applied;
@@ -49,20 +50,24 @@ async fn diverged_member_is_reported_and_stops() {
     }
     let differs = || one.cluster.local_status().differs;
     assert_eq!(differs(), None);
+
     corrupt(&three, &before);
     write_on(&one).await;
     let found = wait_for("a difference", differs, Option::is_some).await.unwrap();
     let odd = three.cluster.node();
     assert_eq!((found.majority, found.members.as_slice()), (true, [odd].as_slice()));
     assert!(found.index > applied && found.index.is_multiple_of(64), "{found:?}");
+
     let text = wait_for("its end", || fatal(&three), Option::is_some).await.unwrap();
     assert!(text.contains("replace this member") && text.contains("(content)"), "{text}");
     assert!(text.contains(&format!("entry {}", found.index)), "{text}");
     assert_eq!((fatal(&one), fatal(&two)), (None, None));
+
     // Any node reports it, since it asks the leader; even after the outlier has stopped.
     three.stop().await;
     assert_eq!(two.cluster.status().await.differs, Some(found));
     one.post("mcp-a", 80, 10).await;
+
     // Once removed, it is no longer named.
     one.cluster.remove_lost(odd).await.unwrap();
     wait_for("no difference", differs, Option::is_none).await;
@@ -120,12 +125,14 @@ async fn false_divergence_claim_stops_no_node() {
     one.post("mcp-a", 80, 10).await;
     let applied = one.cluster.local_status().applied;
     assert!(two.cluster.wait_applied(applied, TIMEOUT).await);
+
     let index = applied - applied % 64;
     let kept = |node: &Node, index| {
         node.cluster.read_local(|view| nexus_domain::digest::kept(view, index)).unwrap()
     };
     let same = kept(&one, index).unwrap();
     assert_eq!(kept(&two, index), Some(same));
+
     let other = nexus_domain::digest::Digests { content: [9; 32], bookkeeping: [9; 32] };
     let one_id = one.cluster.node();
     let core = &two.cluster.core;
@@ -139,6 +146,7 @@ async fn false_divergence_claim_stops_no_node() {
         core.answer_digest(from, index, Some(claim.into())).await;
         assert_eq!(fatal(&two), None, "{from} {index}");
     }
+
     core.answer_digest(one_id, index, Some(other.into())).await;
     assert!(fatal(&two).is_some_and(|text| text.contains("replace this member")));
 }

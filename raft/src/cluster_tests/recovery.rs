@@ -51,16 +51,19 @@ async fn assert_resumes(folder: &TempDir, made: &Rebuilt, count: u64) {
     assert!(matches!(held, Folder::Member { cluster, .. } if cluster == made.cluster));
     let config = config(folder.path(), "new", Arc::new(SystemClock));
     let node = Node::open(config, Start::Resume).await.unwrap();
+
     assert!(node.cluster.ready(TIMEOUT).await, "{:?}", node.cluster.local_status());
     assert_eq!(node.cluster.node(), NodeId(made.index + 1), "ids are never used again");
     assert_eq!(messages(&node), count);
     node.register("mcp-a").await;
     node.post("mcp-a", 3, 10).await;
+
     let folder = tempfile::tempdir().unwrap();
     let two = Node::join(&folder, "two", &node, Role::Learner).await;
     let applied = node.cluster.local_status().applied;
     assert!(two.cluster.wait_applied(applied, TIMEOUT).await);
     assert_eq!(messages(&two), count + 3);
+
     let probe = |node: &Node| {
         let read = node.cluster.read_local(|view| {
             assert_eq!(digest::recompute(view)?, digest::read(view)?);
@@ -217,11 +220,13 @@ async fn damaged_backup_is_reported() {
     backup(&node, &file).await;
     node.stop().await;
     let whole = fs::read(&file).unwrap();
+
     let last_byte = layout(&whole)[1].end - 1;
     let mut flipped = whole.clone();
     flipped[last_byte] ^= 1;
     let short = "is truncated in";
     let other = "is not a nexus backup";
+
     for (bytes, said) in [
         (&whole[..whole.len() / 2], short),
         (&whole[..600], short),
@@ -287,16 +292,19 @@ async fn recovery_keeps_all_acknowledged_writes() {
     one.post("mcp-a", 60, 100).await;
     let as_of = || two.cluster.core.freshness.as_of();
     wait_for("word of a quorum", as_of, Option::is_some).await;
+
     // The voter stops without handing over.
     one.cluster.core.condition.begin_stopping();
     two.stop().await;
     assert!(wait_until_closed(folders[1].path(), TIMEOUT).await);
+
     let lost = recover(&destination(folders[2].path()), folders[1].path(), false).await.unwrap();
     assert_eq!(lost.cluster.members, ["one", "two"]);
     assert!(!lost.is_complete, "another machine may have answered alone");
     assert!(lost.complete_until.is_some());
     assert_resumes(&folders[2], &lost.cluster, 60).await;
     one.stop().await;
+
     // The old folder is unchanged.
     let config = config(folders[0].path(), "one", Arc::new(SystemClock));
     let one = Node::start(config).await.unwrap();

@@ -24,16 +24,19 @@ async fn nodes_outlive_their_first_certificates() {
     let two = Node::join(&folders[1], "two", &one, Role::Learner).await;
     let both = || [ends(&one.config), ends(&two.config)];
     let first = both();
+
     // A learner, which does not hold the authority's key, asks the node that does.
     clock.advance(DAY * 170);
     one.post("mcp-a", 1, 10).await;
     assert_eq!(both(), first, "renewed before half of its life");
+
     clock.advance(DAY * 30);
     let second = wait_for("renewed certificates", both, |ends| {
         ends.iter().zip(first).all(|(now, before)| *now >= before + 199)
     })
     .await;
-    // The first ones would no longer be accepted; all connections are dialled again.
+
+    // The first certificates would no longer be accepted; all connections are dialled again.
     clock.advance(DAY * 300);
     let config = two.stop().await;
     let two = Node::start(config).await.unwrap();

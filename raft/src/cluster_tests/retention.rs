@@ -69,15 +69,18 @@ async fn a_member_that_sleeps_for_over_a_week_does_not_hold_the_log() {
     let newest = || one.cluster.storage().snapshot;
     wait_for("a snapshot", newest, |index| *index > 1_500).await;
     let purged = || one.cluster.storage().purged;
+
     // A day less than a week: it can still continue from the log.
     clock.advance(Duration::from_millis(KEEP_TICKS) - Duration::from_secs(24 * 60 * 60));
     one.post("mcp-a", 1, 100).await;
     let aged = one.cluster.core.aged_log(0, newest()).await.unwrap();
     assert_eq!((aged, purged()), (0, 0), "log that is wanted is gone");
+
     // Nothing is written from here on: the log of an idle cluster ages, too.
     clock.advance(Duration::from_secs(25 * 60 * 60));
     let gone = wait_for("a purged log", purged, |purged| *purged > 1_000).await;
     assert!(gone <= newest(), "{gone}");
+
     // The member returns, and gets a snapshot.
     let two = Node::start(asleep).await.unwrap();
     let applied = one.cluster.local_status().applied;
@@ -96,6 +99,7 @@ async fn log_for_sleeping_member_survives_leader_changes_and_restarts() {
     let applied = one.cluster.local_status().applied;
     assert!(three.cluster.wait_applied(applied, TIMEOUT).await);
     let asleep = three.stop().await;
+
     // Each of these snapshots would allow a purge if no member were lagging.
     let mut two = two;
     let mut before = 0;
@@ -112,6 +116,7 @@ async fn log_for_sleeping_member_survives_leader_changes_and_restarts() {
         assert_eq!(two.cluster.storage().purged, 0, "round {round}");
     }
     assert_eq!(one.cluster.storage().purged, 0);
+
     // Once the sleeping member has caught up, every node can purge its log.
     let three = Node::start(asleep).await.unwrap();
     let applied = one.cluster.local_status().applied;

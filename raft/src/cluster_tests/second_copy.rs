@@ -89,10 +89,12 @@ async fn remaining_machine_of_two_has_the_vote_until_the_other_returns() {
             assert!(Instant::now() < deadline, "round {round}");
             tokio::time::sleep(Duration::from_millis(20)).await;
         }
+
         let stopped = here.stop().await;
         assert!(there.cluster.ready(TIMEOUT).await, "round {round}");
         there.register("mcp-a").await;
         there.post("mcp-a", 5, 10).await;
+
         here = Node::start(stopped).await.unwrap();
         let applied = there.cluster.local_status().applied;
         assert!(here.cluster.wait_applied(applied, TIMEOUT).await, "round {round}");

@@ -31,6 +31,7 @@ async fn unadmitted_node(folder: &TempDir, stolen: &Authority, member: &Node) ->
         .unwrap()
         .save(folder.path())
         .unwrap();
+
     let known = member.cluster.core.state.view(|view| nexus_domain::cluster::members(view));
     let known = known.unwrap().into_iter().map(|row| KnownMember {
         node: row.id,
@@ -48,6 +49,7 @@ async fn unadmitted_node(folder: &TempDir, stolen: &Authority, member: &Node) ->
         host: "elsewhere".into(),
     };
     save_member(folder.path(), &member).unwrap();
+
     let config = config(folder.path(), "intruder", Arc::new(SystemClock));
     Node::open(config, Start::Resume).await.unwrap()
 }

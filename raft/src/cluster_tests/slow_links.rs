@@ -42,10 +42,12 @@ async fn unstable_links_lengthen_the_election_timeout() {
             wait_for("the timing", || node.core.timing.get(), |now| *now == timing).await;
         }
     };
+
     let before = world.one.core.local_status();
     world.net.set_rule(LinkRule::delayed(Duration::from_millis(50), Duration::from_millis(90)));
     all_follow(Timing::Wifi).await;
-    // Twice as long as it takes to replace a leader on wires.
+
+    // The leader survives a cut for which the `wired` profile would replace it.
     for node in [&two, &three] {
         world.cut(&world.one, node);
     }
@@ -55,8 +57,10 @@ async fn unstable_links_lengthen_the_election_timeout() {
     assert_eq!(two.last_message().await.stale, None);
     let status = world.one.core.local_status();
     assert_eq!((status.term, status.leader), (before.term, before.leader));
+
     world.net.set_rule(LinkRule::default());
     all_follow(Timing::Wired).await;
+
     // A leader that is gone for good is still replaced.
     for node in [&two, &three] {
         world.cut(&world.one, node);

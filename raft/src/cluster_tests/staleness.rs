@@ -16,6 +16,7 @@ async fn partitioned_node_reports_its_staleness() {
     let (world, two, three) = World::of_three().await;
     three.register("mcp-three").await.unwrap();
     let nodes = [&world.one, &two, &three];
+
     // Nothing is read or written from here on: only heartbeats show that time passes.
     let begun = SystemClock.wall_millis();
     for node in nodes {
@@ -24,12 +25,14 @@ async fn partitioned_node_reports_its_staleness() {
             .await;
         assert!(node.core.freshness.as_of() <= Some(SystemClock.wall_millis()));
     }
+
     // All links are cut: the leader is left without a quorum, too.
     let cut = SystemClock.wall_millis();
     for (one, other) in [(&world.one, &two), (&two, &three), (&three, &world.one)] {
         world.cut(one, other);
     }
     let cut_off = SystemClock.wall_millis();
+
     let probe = async |node: &Node| {
         let read = node.last_message().await;
         let as_of = read.stale.as_ref().and_then(|stale| stale.as_of);
@@ -41,6 +44,7 @@ async fn partitioned_node_reports_its_staleness() {
         assert!(status.stale && status.as_of.is_some_and(|it| within.contains(&it)), "{status:?}");
     };
     futures::future::join_all(nodes.map(probe)).await;
+
     // No node has newer information than at the cut.
     for node in nodes {
         assert!(node.core.freshness.as_of() <= Some(cut_off));

@@ -68,10 +68,12 @@ async fn responsive_member_is_recorded_as_up() {
     let two = Node::join(&folders[1], "two", &one, Role::Learner).await;
     let applied = one.cluster.local_status().applied;
     assert!(two.cluster.wait_applied(applied, TIMEOUT).await);
+
     let mut hints = one.cluster.hints();
     let nodes = [one.cluster.node(), two.cluster.node()];
     let changes = nodes.map(|node| NodeChange { node, state: NodeState::Down }).to_vec();
     propose(&one, Command::Conversation(ConversationCommand::Nodes { changes })).await;
+
     // Both are heard, so the leader corrects the records: there are two changes for each.
     let mut changes = Vec::new();
     let all_back = async {
@@ -87,6 +89,7 @@ async fn responsive_member_is_recorded_as_up() {
     };
     let in_time = tokio::time::timeout(TIMEOUT, all_back).await;
     assert!(in_time.is_ok(), "changes of {changes:?}");
+
     let states =
         || one.cluster.read_local(|view| nexus_domain::conversations::nodes(view)).unwrap();
     let all_up = |noted: &Vec<NodeRecord>| noted.iter().all(|noted| noted.state == NodeState::Up);

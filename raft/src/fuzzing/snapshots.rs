@@ -22,12 +22,15 @@ pub fn check_receiver(root: &Path, manifest: &[u8], script: &[u8], contents: &[&
     for (file, content) in manifest.files.iter_mut().zip(contents) {
         *file = file_entry(&file.name, content);
     }
+
     let stored = Manifest::from_bytes(&manifest.to_bytes()).ok();
     let mut receiver = Receiver::new(root);
     if receiver.begin(manifest.clone(), None).is_err() {
         return false;
     }
     assert_eq!(stored.as_ref(), Some(&manifest));
+
+    // The faulty sender: each step sends a valid or invalid chunk, finishes, offers, or restarts.
     let id = manifest.id();
     let mut held = None;
     for &[step, file, number] in script.as_chunks().0.iter().take(STEPS_MAX) {
@@ -53,6 +56,7 @@ pub fn check_receiver(root: &Path, manifest: &[u8], script: &[u8], contents: &[&
     if contents.len() < manifest.files.len() {
         return true;
     }
+
     // Each attempt discards one damaged file.
     let mut attempts = (0..=manifest.files.len()).map(|_| send(&receiver, &manifest, contents));
     let folder = attempts.find_map(Result::ok).expect("a correct sender finishes the transfer");

@@ -403,9 +403,11 @@ mod tests {
             Some(Difference { index, majority: true, members: members.to_vec() })
         };
         assert_eq!(compared.difference(), odd(&[NodeId(3)], 128));
+
         // A member that has restarted reports its state again, at the same index.
         compared.renew(128, &BTreeMap::from([(NodeId(1), 4), (NodeId(2), 10), (NodeId(3), 5)]));
         assert_eq!(compared.to_ask(&reach), [NodeId(2)]);
+
         // At the next index, all are asked. A member that is not compared there stays named.
         compared.renew(192, &boots);
         let reach = BTreeMap::from([(NodeId(2), 200)]);
@@ -414,6 +416,7 @@ mod tests {
             BTreeMap::from([(NodeId(1), (4, digests(1, 0))), (NodeId(2), (9, digests(1, 0)))]);
         compared.record(&BTreeSet::new());
         assert_eq!(compared.difference(), odd(&[NodeId(3)], 128));
+
         // It was compared as equal, or removed.
         let mut removed = BTreeMap::clone(&boots);
         removed.remove(&NodeId(3));

@@ -91,9 +91,11 @@ mod tests {
             [Some(100), Some(3_600_000), None]
         );
         assert_eq!(clocks.latest_wall_millis(), WALL + HOUR_MILLIS);
+
         // A connection may last for weeks without another hello.
         own.advance(24 * 30 * HOUR);
         assert_eq!(agree(), [true, false]);
+
         let right = own.wall_millis();
         own.set_wall_millis(right + HOUR_MILLIS);
         assert_eq!(agree(), [false, true]);
@@ -103,6 +105,7 @@ mod tests {
         assert_eq!(agree(), [false, false]);
         own.set_wall_millis(right);
         assert_eq!(agree(), [true, false]);
+
         // The other clock was corrected too, and has reported its new time.
         clocks.record(NodeId(3), right);
         assert_eq!(agree(), [true, true]);

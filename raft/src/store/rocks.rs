@@ -41,6 +41,7 @@ fn common(cache: &Cache) -> Options {
     // The index or filter of a large file exceeds a shard of the cache, and would be read from disk
     // for every lookup.
     tables.set_cache_index_and_filter_blocks(false);
+
     let mut options = Options::default();
     options.set_block_based_table_factory(&tables);
     options.set_compression_type(DBCompressionType::Lz4);
@@ -49,15 +50,19 @@ fn common(cache: &Cache) -> Options {
     options.set_max_background_jobs(2);
     options.set_target_file_size_base(FILE_BYTES);
     options.set_max_bytes_for_level_base(BASE_LEVEL_BYTES);
+
     options.set_max_open_files(64);
     // With the default of 64 shards, two open files in one shard would keep evicting each other.
     options.set_table_cache_num_shard_bits(0);
+
     options.set_stats_dump_period_sec(0);
     options.set_stats_persist_period_sec(0);
     options.set_keep_log_file_num(2);
     options.set_max_log_file_size(1 << 20);
+
     options.set_paranoid_checks(true);
     options.set_track_and_verify_wals_in_manifest(true);
+
     #[cfg(feature = "testing")]
     if nexus_rt::simulation::Host::current().is_some() {
         // The files of a simulated machine must not depend on the speed of a background thread.

@@ -217,6 +217,7 @@ async fn run_workload(task: &Task) {
         term: 1,
         terms: Vec::new(),
     };
+
     workload.vote(1).await;
     for round in 0..24 {
         let count = 1 + workload.random.below(9);
@@ -233,6 +234,7 @@ async fn run_workload(task: &Task) {
             workload.purge(index - 3).await;
         }
     }
+
     if task.truncation {
         let beyond = DONOR_LAST_INDEX + 5 - workload.next;
         workload.tail(beyond).await;
@@ -241,6 +243,7 @@ async fn run_workload(task: &Task) {
     for _ in 0..4 {
         workload.write(3).await;
     }
+
     let index = workload.stores.build().await;
     workload.acks.record("built", index, 0);
     workload.purge(index).await;
@@ -368,6 +371,7 @@ impl World {
         let seen = format!(
             "{task:?}: applied {applied}, log {purged}..={last}, snapshot {snapshot}, {expected:?}"
         );
+
         // The state is never ahead of the log, unless a snapshot took it there.
         assert!(
             applied <= last || applied == DONOR_LAST_INDEX && snapshot == DONOR_LAST_INDEX,
@@ -377,6 +381,7 @@ impl World {
         assert!(purged <= expected.purged, "{seen}");
         assert!(snapshot <= applied, "{seen}");
         assert_eq!(stores.digests(), self.digests[usize::try_from(applied).unwrap()], "{seen}");
+
         let vote = stores.log.read_vote().await.unwrap();
         assert!(vote.map_or(0, |vote| vote.leader_id.term) >= expected.vote, "{seen}: {vote:?}");
         for (index, term, ours) in &expected.entries {
@@ -390,6 +395,7 @@ impl World {
                 assert_eq!(found.payload, self.script.entry(*term, *index).payload, "{seen}");
             }
         }
+
         self.check_snapshots(&stores, &seen);
         stores.start().await.unwrap_or_else(|error| panic!("{seen}: {error}"));
         self.finish(stores, &seen).await;

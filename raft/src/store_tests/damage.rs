@@ -212,6 +212,7 @@ async fn a_torn_state_is_replayed_from_the_log() {
     stores.log.save_committed(Some(log_id(1, NODE, end - 1))).await.unwrap();
     let expected = stores.digests();
     drop(stores);
+
     let damages: [fn(&mut Vec<u8>); 4] = [
         |bytes| bytes.truncate(bytes.len() - 100),
         |bytes| bytes.truncate(bytes.len() / 2),
@@ -221,6 +222,7 @@ async fn a_torn_state_is_replayed_from_the_log() {
         },
         |bytes| bytes.fill(0),
     ];
+
     for (number, how) in damages.into_iter().enumerate() {
         let copy = tempfile::tempdir().unwrap();
         copy_all(data.path(), copy.path());
@@ -228,6 +230,7 @@ async fn a_torn_state_is_replayed_from_the_log() {
         let mut bytes = fs::read(&path).unwrap();
         how(&mut bytes);
         fs::write(path, bytes).unwrap();
+
         let mut stores = Stores::open(copy.path()).unwrap();
         let applied = stores.applied().map_or(0, |id| id.index);
         assert!(applied < end - 1, "damage {number}: nothing was lost, so nothing is shown");
@@ -319,6 +322,7 @@ async fn mark_is_never_ahead_of_the_log() {
     let mut stores = Stores::open(data.path()).unwrap();
     let blank = |term, index| LogEntry::new(log_id(term, NODE, index), Payload::Blank);
     stores.append((0..40).map(|index| blank(1, index)).collect()).await;
+
     let mut last = log_id(1, NODE, 39);
     for round in 2..14 {
         let next = last.index + 1;
@@ -333,12 +337,14 @@ async fn mark_is_never_ahead_of_the_log() {
                 tokio::task::yield_now().await;
             }
         }
+
         stores.log.truncate_after(Some(last)).await.unwrap();
         assert!(Mark::read(&path).unwrap().index <= last.index, "round {round}");
         last = log_id(round, NODE, next);
         stores.append(vec![blank(round, next)]).await;
         assert!(Mark::read(&path).unwrap().index <= last.index, "round {round}");
-        // As a kill at this moment would leave it: what was synced is there, and it opens.
+
+        // The copy is the folder as a kill would leave it now. It opens, with all synced entries.
         let copy = tempfile::tempdir().unwrap();
         copy_all(data.path(), copy.path());
         assert_eq!(reopen(copy.path()).await.unwrap(), last.index, "round {round}");

@@ -66,7 +66,7 @@ async fn batch_boundaries_snapshots_and_restarts_do_not_affect_digests() {
         assert_eq!(one.build().await, middle - 1);
         feed(&mut one, &script, &mut random, middle, end).await;
 
-        // Another folder that had less, and gets the rest as a snapshot.
+        // A second folder has fewer entries, and gets the rest as a snapshot.
         let mut two = Stores::open(second.path()).unwrap();
         feed(&mut two, &script, &mut random, 0, middle / 3).await;
         let old = two.state.current();
@@ -79,7 +79,7 @@ async fn batch_boundaries_snapshots_and_restarts_do_not_affect_digests() {
         assert!(!old_path.exists(), "{} stays behind", old_path.display());
         feed(&mut two, &script, &mut random, middle, end).await;
 
-        // After a purge and a restart, it is what it was.
+        // The state is unchanged after a purge and a restart.
         one.log.purge(log_id(1, super::NODE, middle - 1)).await.unwrap();
         drop(one);
         let mut one = Stores::open(first.path()).unwrap();

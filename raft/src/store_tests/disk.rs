@@ -27,6 +27,7 @@ async fn many_snapshots_leave_at_most_two_folders() {
     let data = tempfile::tempdir().unwrap();
     let mut stores = Stores::open(data.path()).unwrap();
     let root = stores.state.root().to_owned();
+
     let mut reader: Option<SnapshotFolder> = None;
     let mut postponed = 0;
     for round in 0..30_u64 {
@@ -38,7 +39,8 @@ async fn many_snapshots_leave_at_most_two_folders() {
             }
             None => postponed += 1,
         }
-        // Every sixth one is read for four rounds.
+
+        // Every sixth snapshot is read for four rounds.
         if round % 6 == 0 {
             reader = stores.snapshots.newest_folder();
         } else if round % 6 == 4 {
@@ -52,10 +54,12 @@ async fn many_snapshots_leave_at_most_two_folders() {
     }
     assert!(postponed > 0, "nothing was put off, though one was read");
     drop(reader);
+
     // The same state again gives the same snapshot again.
     let index = stores.build().await;
     assert_eq!(stores.build().await, index);
     assert_eq!(names(&root, "s-").len(), 1);
+
     // Leftovers of a crash: a partial checkpoint, one that was not renamed, and one without a
     // manifest.
     let newest = stores.snapshots.newest_folder().unwrap().path().to_owned();

@@ -25,7 +25,7 @@ async fn only_flushed_entries_are_reported_to_peers() {
     log.flusher().set_fault(DiskFault::None);
     waiting.await.unwrap().unwrap();
     assert_eq!(highest(), Some(4));
-    // Between a truncation and the entries that follow it, nobody may take this for an old folder.
+    // Between a truncation and the next entries, the log must not look like an old folder's.
     stores.log.truncate_after(Some(log_id(1, NODE, 1))).await.unwrap();
     assert_eq!((log.last().map(|id| id.index), highest()), (Some(1), Some(4)));
 }

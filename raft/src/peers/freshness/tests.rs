@@ -127,15 +127,18 @@ fn leader_reports_relative_to_last_acknowledgement_before_quorum() {
     let word =
         WireQuorum { commit: 8, echo: said(1000), after_millis: 30, min_replicated: Some(5) };
     assert_eq!(told(at(40)), Some(word));
+
     // No clock reading is from before that time, or there is none at all: nothing can be reported.
     assert_eq!(told(at(9)), None);
     assert_eq!(leader.report(NodeId(5), quorum(at(40))), None);
+
     // Old readings are evicted; earlier reports covered them.
     for count in 0..u64::try_from(ECHOES_MAX).unwrap() {
         leader.record_clock_at(NodeId(4), said(2000 + count), at(100 + count));
     }
     assert_eq!(told(at(40)), None);
     assert!(told(at(500)).is_some());
+
     leader.forget(&[NodeId(4)]);
     assert_eq!(told(at(500)), None);
 }
