@@ -44,7 +44,7 @@ pub use previews::Position;
 use previews::Previews;
 pub use queue::Activity;
 use queue::{PendingReport, Queue};
-use sessions::{PastMappings, SessionHistory, Sessions};
+use sessions::{PastMappings, Sessions};
 use tokio::sync::Notify;
 
 /// The maximum number of tracked client processes. An evicted one returns with its next prompt.
@@ -361,47 +361,6 @@ impl Presence {
         drop(inner);
         self.unsaved.notify_one();
         before
-    }
-
-    /// Returns the conversation that a client session is mapped to. `session` has the form of a
-    /// conversation id.
-    pub fn conversation_of_session(&self, session: &str) -> String {
-        self.lock().sessions.conversation(session).to_owned()
-    }
-
-    /// Returns the conversations that a session has been mapped to over time.
-    pub fn session_history(&self, session: &str) -> SessionHistory {
-        let inner = self.lock();
-        inner.past.of(&inner.sessions, session)
-    }
-
-    /// Returns the session that is mapped to a conversation.
-    pub fn session_of(&self, conversation: &str) -> String {
-        self.lock().sessions.session(conversation).to_owned()
-    }
-
-    /// Maps a session to a conversation, in place of its current session.
-    pub fn assign(&self, session: &str, conversation: &str) {
-        let earlier = self.session_of(conversation);
-        if earlier != session {
-            self.lock().continue_session(session, &earlier, self.clock.wall_millis());
-            self.unsaved.notify_one();
-            self.save_now.notify_one();
-        }
-    }
-
-    /// Lets a new session continue the conversation of an earlier one, whose end event may arrive
-    /// later.
-    pub fn continue_session(&self, session: &str, earlier: &str) {
-        let known = self.cluster.read_local(|view| caller_row(view, session));
-        let mut inner = self.lock();
-        let is_new = matches!(known, Ok(None)) && inner.sessions.conversation(session) == session;
-        if is_new {
-            inner.continue_session(session, earlier, self.clock.wall_millis());
-            drop(inner);
-            self.unsaved.notify_one();
-            self.save_now.notify_one();
-        }
     }
 
     /// Returns the current conversation of a client process, if a hook reported it.

@@ -8,7 +8,8 @@ use nexus_raft::ProposeError;
 use nexus_rt::boxed;
 use tokio_util::sync::CancellationToken;
 
-use super::{QUORUM_TIMEOUT, RETRY_DELAY, outcome_of, outcome_of_error, wait_for_tick};
+use super::flush::{outcome_of, outcome_of_error};
+use super::{QUORUM_TIMEOUT, RETRY_DELAY, wait_for_tick};
 use crate::caller::{Caller, CallerState};
 use crate::clients;
 use crate::context::{Call, Context};
