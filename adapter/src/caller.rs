@@ -55,6 +55,7 @@ pub fn claim(meta: &Map<String, Value>) -> Claim {
             && u32::try_from(text.chars().count()).is_ok_and(|count| count <= ID_CHARS_MAX);
         fits.then(|| text.to_owned())
     };
+
     let identified = nexus_vendors::all_hooks()
         .find_map(|hooks| Some((hooks.info().agent, hooks.identify_call(&text)?)));
     let Some((agent, CallIdentity { origin, call_id })) = identified else {
@@ -64,6 +65,7 @@ pub fn claim(meta: &Map<String, Value>) -> Claim {
             conversation: conversation_without_hooks(meta),
         };
     };
+
     let (caller, conversation) = match origin {
         CallOrigin::ToolUse(tool_use_id) => (Some(Caller::ToolUse { tool_use_id }), None),
         CallOrigin::Session(session_id) if agent == Caller::SESSION_AGENT => {
@@ -112,7 +114,7 @@ pub(crate) fn request_id(
     Ok(Some(id.to_owned()))
 }
 
-/// This process, as the node knows it, and as the source of request ids.
+/// The identity of this process towards the node, and the source of its request ids.
 #[derive(Debug)]
 pub struct Process {
     id: String,
@@ -139,7 +141,8 @@ impl Process {
         }
     }
 
-    /// Gives the process another id.
+    /// Changes the process's id, so that the node takes it for a new process and delivers
+    /// unconfirmed messages again.
     pub fn renew(&self) {
         self.renewals.fetch_add(1, Ordering::Relaxed);
     }

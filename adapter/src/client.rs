@@ -127,8 +127,8 @@ impl ClientError {
     fn is_worth_retrying(&self, maybe_executed: bool) -> bool {
         match self {
             ClientError::NotReachable { .. } => true,
-            // The node will serve calls in a moment; or it does not know how the call ended, and
-            // repeating the request id will tell.
+            // Either the node will serve calls in a moment, or it does not know the outcome, which
+            // a retry under the same request id reveals.
             ClientError::Refused(error) => {
                 use ErrorCode::{NodeUnreachable, Starting, Stopping, UnknownOutcome};
                 matches!(error.code, NodeUnreachable | Starting | Stopping | UnknownOutcome)
@@ -211,6 +211,7 @@ impl LocalNode {
             self.not_reachable(self.source.location(), with_causes(error), false)
         };
         let endpoint = self.source.resolve().map_err(|error| failed(&error))?;
+
         let mut pool = nexus_rt::lock(&self.pool);
         if let Some(pool) = pool.as_ref().filter(|pool| pool.endpoint == endpoint) {
             return Ok(pool.clone());
@@ -281,11 +282,13 @@ impl LocalNode {
         let began_at = SystemClock.boot_millis();
         let age = || SystemClock.boot_millis().saturating_sub(began_at);
         let elapsed = || Duration::from_millis(age());
+
         loop {
             let mut error = match self.call(&waiting::retry(call, elapsed())).await {
                 Ok(result) => return Ok(result),
                 Err(error) => error,
             };
+
             match &mut error {
                 // An earlier attempt may have been executed, even if the last one reached no node.
                 ClientError::NotReachable { maybe_executed: now, .. } => {
@@ -299,17 +302,19 @@ impl LocalNode {
                     maybe_executed |= refusal.code == ErrorCode::UnknownOutcome;
                 }
             }
+
             let since = *first_failure.get_or_insert_with(Instant::now);
             let is_safe = || !maybe_executed || is_repeatable(call, age());
             let has_time = since.elapsed() < retry_for || elapsed() < waiting::duration(call);
             if is_safe() && error.is_worth_retrying(maybe_executed) && has_time {
                 tracing::warn!(tool = call.tool, %error, "no answer yet, retrying");
                 tokio::time::sleep(backoff.next()).await;
-                // The machine may have been suspended meanwhile.
+                // The machine may have slept during the pause, and the request id may have expired.
                 if is_safe() {
                     continue;
                 }
             }
+
             let error: ClientError = match error {
                 ClientError::Refused(refusal)
                     if maybe_executed && refusal.code != ErrorCode::UnknownOutcome =>
@@ -447,6 +452,7 @@ impl LocalNode {
         if let Some(body) = body {
             request = request.header("content-type", "application/json").body(body);
         }
+
         let no_response = |error: reqwest::Error| self.no_response(&url, &error, is_write);
         let response = request.send().await.map_err(no_response)?;
         let status = response.status();

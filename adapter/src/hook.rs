@@ -67,7 +67,7 @@ impl Hook {
     /// Runs until there is nothing more to do. Never fails: without a node, nothing happens.
     pub fn run(&self, mode: Mode, input: impl Read, output: &mut impl Write) -> Outcome {
         if let Some(file) = (self.environment.variable)(ENV_PROBE) {
-            // The caller takes a missing file for a hook that does not work.
+            // This is only a probe. Its caller checks for the file to see whether the hook runs.
             std::fs::File::create_new(file).ok();
             return Outcome::Done;
         }
@@ -84,6 +84,7 @@ impl Hook {
         let Some(input) = event::read(input, self.hooks, &self.environment) else {
             return Outcome::Done;
         };
+
         let timeout =
             if input.hook_event_name == SESSION_END { SESSION_END_TIMEOUT } else { TIMEOUT };
         let call = HookCall { client: self.hooks.info().agent, input };
@@ -92,6 +93,8 @@ impl Hook {
             // A write fails only if the client has exited.
             writeln!(output, "{text}").and_then(|()| output.flush()).ok();
         }
+
+        // Wait only after the answer is printed and flushed, because a wait may last long.
         let event = &call.input.hook_event_name;
         let session = &call.input.session_id;
         match answer.wait {
@@ -111,6 +114,7 @@ impl Hook {
         let Some(remote) = &self.node.remote else {
             return post().ok().or_else(|| closed::answer(&self.node.data, &call.input));
         };
+
         if call.input.hook_event_name != SESSION_START {
             return post().ok();
         }
@@ -118,7 +122,8 @@ impl Hook {
         if call.input.source.as_deref() != Some("compact") {
             remote.return_to_socket();
         }
-        // Nothing else would tell the user that the agent gets no messages.
+
+        // Show the error, because nothing else would tell the user that the agent gets no messages.
         Some(post().unwrap_or_else(|error| HookAnswer {
             output: Some(with_system_message(None, format!("nexus: {error}"))),
             wait: None,

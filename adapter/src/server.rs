@@ -29,7 +29,8 @@ use tokio::sync::watch;
 use crate::resources::{self, Page, ToolRequest};
 use crate::{prompts, waiting};
 
-/// The time that a waiting read gets after the end of the input, to return what is there already.
+/// The time that a waiting read gets after the end of the input, to return messages that have
+/// already arrived.
 const LAST_READ_TIMEOUT: Duration = Duration::from_millis(100);
 
 /// The server instructions for models. Clients show them from the start, but load tools only on
@@ -76,8 +77,8 @@ pub(crate) trait Backend: Send + Sync + 'static {
         context: &RequestContext<RoleServer>,
     ) -> impl Future<Output = Result<Map<String, Value>, ApiError>> + Send;
 
-    /// Tells the node that a call was cancelled, so that the messages in its result are
-    /// undelivered.
+    /// Tells the node that a call was cancelled, so that it delivers the messages in the call's
+    /// result again.
     fn report_cancelled(&self, call: ToolCall) -> impl Future<Output = ()> + Send;
 }
 
@@ -125,8 +126,9 @@ impl<B: Backend> Server<B> {
         Self { input: Some(input), ..self }
     }
 
-    /// Returns when the client no longer wants the result of a call. A process that kept waiting
-    /// for a client that has gone would keep that client's name from its successor.
+    /// Returns when the client no longer wants the result of a call. A waiting read also ends with
+    /// the client's input, because this process would otherwise outlive the client and keep its
+    /// name from the next one.
     async fn abandonment(&self, is_waiting: bool, context: &RequestContext<RoleServer>) {
         let mut input = match &self.input {
             Some(input) if is_waiting => input.clone(),
@@ -141,7 +143,7 @@ impl<B: Backend> Server<B> {
 
     /// Calls a tool, until it answers or the client cancels the request.
     ///
-    /// The outer error is one of the protocol, the inner one the node's.
+    /// The outer error is an MCP protocol error. The inner one is the tool's error.
     async fn call(
         &self,
         tool: &str,
@@ -157,6 +159,9 @@ impl<B: Backend> Server<B> {
             }
             Err(error) => return Ok(Err(error)),
         };
+
+        // A cancelled read may already have moved the cursor. Keep the call to report that, or its
+        // messages would be lost.
         let reading = marks_as_read(tool).then(|| call.clone());
         let is_waiting = !waiting::duration(&call).is_zero();
         tokio::select! {
@@ -223,6 +228,7 @@ impl<B: Backend> ServerHandler for Server<B> {
             let error = ApiError::unknown_tool_of(self.tool_set, &request.name);
             return Err(ErrorData::invalid_params(error.to_string(), None));
         }
+
         let arguments = request.arguments.unwrap_or_default();
         Ok(match self.call(&request.name, arguments, Purpose::Model, &context).await? {
             // rmcp adds the same JSON as text, for clients that read only that.

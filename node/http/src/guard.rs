@@ -98,6 +98,7 @@ impl Guard {
         phone_hosts: Option<&[String]>,
     ) -> Result<(), ApiError> {
         self.check_host(headers, phone_hosts.unwrap_or_default())?;
+
         let host = header_text(headers, &HOST).unwrap_or_default();
         let Some(origin) = headers.get(ORIGIN) else { return Ok(()) };
         let scheme = if phone_hosts.is_some() { "https://" } else { "http://" };
@@ -119,6 +120,7 @@ impl Guard {
                 ),
             )
         };
+
         let given = header_text(headers, &HOST).ok_or_else(|| refused("is missing".to_owned()))?;
         let host = host_of(given).to_lowercase();
         let known = host.parse::<IpAddr>().is_ok()
@@ -138,10 +140,11 @@ impl Guard {
         headers: &HeaderMap,
         peer: SocketAddr,
     ) -> Result<(), ApiError> {
-        // A socket gives the token in its first message.
+        // Health checks and the proof need no token. A WebSocket sends it in its first message.
         if [PATH_HEALTH, PATH_READY, proof::PATH, PATH_SOCKET].contains(&path) {
             return Ok(());
         }
+
         let refused = |what: &str| {
             ApiError::new(
                 ErrorCode::Unauthorized,
@@ -151,12 +154,14 @@ impl Guard {
                 ),
             )
         };
+
         let Some(given) = headers.get(AUTHORIZATION) else {
             let local = peer.ip().to_canonical().is_loopback();
             let tools = [PATH_CALL, PATH_HOOK, PATH_TOOLS].contains(&path);
             let open = self.local_trust == LocalTrust::Open && local && tools;
             return if open { Ok(()) } else { Err(refused("is missing")) };
         };
+
         let token = given.to_str().ok().and_then(bearer_token);
         match token {
             Some(token) if self.is_valid_token(token) => Ok(()),
@@ -226,6 +231,7 @@ fn check_content_type(method: &Method, headers: &HeaderMap) -> Result<(), ApiErr
         let kind = kind.split(';').next().unwrap_or_default().trim();
         kind.eq_ignore_ascii_case("application/json")
     };
+
     match kind {
         Some(kind) if is_json(kind) => Ok(()),
         None if !has_body => Ok(()),

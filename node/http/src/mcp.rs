@@ -69,6 +69,7 @@ pub(super) async fn post(
         Err(error) => return ErrorResponse(error).into_response(),
     };
     let sender = Sender { address: client.address.ip(), instance };
+
     let (parts, body) = request.into_parts();
     let whole = Request::from_parts(parts.clone(), body);
     let body: Result<Bytes, BytesRejection> = Bytes::from_request(whole, &()).await;
@@ -82,6 +83,8 @@ pub(super) async fn post(
         }
         Err(_incomplete) => (streamable::body_incomplete(), None),
     };
+
+    // If the response is dropped before it is written to the socket, its guard records it as lost.
     response.map(|body| Body::new(ResponseBody { body, delivery, unwritten: client.unwritten }))
 }
 

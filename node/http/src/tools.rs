@@ -66,15 +66,19 @@ impl Shared {
         if let Some(bearer) = bearer {
             call = bearer.scope_call(&self.node.context, call)?;
         }
+
+        // An agent token's scope is applied first, so that the limit counts the token's own caller.
         let key = caller::rate_limit_key(&call, from, &*self.node.presence);
         self.limiter.take(&key, from)?;
         if !catalog::depends_on_caller(&call.tool) {
             caller::assign_instance_id(&mut call, from);
         }
+
         let tool = catalog::find(&call.tool).map_or("unknown", |spec| spec.name);
         let started = Instant::now();
         // A client without hooks gets its news attached to tool results.
         let hookless = if call.caller.is_none() { call.conversation.clone() } else { None };
+        // A waiting read is not timed: its duration says nothing about the node's speed.
         let outcome = if waiting::duration(&call).is_zero() {
             let outcome = self.node.tools.call_as(call, bearer).await;
             let seconds = metrics::histogram!("nexus_tool_call_seconds", "tool" => tool);
@@ -84,6 +88,7 @@ impl Shared {
             Box::pin(self.call_and_wait(call, bearer)).await
         };
         count_call(tool, &outcome);
+
         let Some(conversation) = hookless else { return outcome };
         outcome.map(|result| self.node.delivery.add_news(&conversation, result))
     }

@@ -97,6 +97,8 @@ impl Tools {
         let Some(spec) = catalog::find(&request.tool) else {
             return Err(ApiError::unknown_tool(&request.tool));
         };
+
+        // These two flags make the request a report about its caller. No tool runs.
         if request.undelivered {
             self.note_undelivered(&request);
             return Ok(Map::new());
@@ -105,6 +107,7 @@ impl Tools {
             instances::note_exit(&self.context, &request);
             return Ok(Map::new());
         }
+
         let invalid = |what| ApiError::invalid_arguments(spec.name, what);
         if let Some(id) = &request.request_id {
             ids::check_request("requestId", id).map_err(invalid)?;
@@ -114,7 +117,9 @@ impl Tools {
         let caller = caller::resolve(&request, node, presence).map_err(invalid)?;
         let caller =
             if catalog::depends_on_caller(spec.name) { caller } else { caller.or_instance() };
+
         let peer_name = instances::wanted_name(&request, bearer);
+        // A queued change is found and retried by its request id, so it must have one.
         let may_queue = request.queue && bearer.is_none();
         let new_id = || format!("queue-{:032x}", u128::from_le_bytes(nexus_rt::unique_bytes()));
         let request_id = request.request_id.or_else(|| may_queue.then(new_id));
@@ -129,6 +134,8 @@ impl Tools {
             has_agent_token: bearer.is_some(),
             ..Call::new(spec.name, caller)
         };
+
+        // Check the token first: admitting an instance as a peer may write to the log.
         if let Some(bearer) = bearer {
             Box::pin(token_rules::check(&self.context, bearer, &call, &request.args)).await?;
         }
@@ -140,18 +147,25 @@ impl Tools {
         }
 
         let offset = pagination::offset(&request.args);
+        // Look before the call, so that a conversation that ends during it is not revived below.
         let was_watched =
             call.known_caller().is_some_and(|caller| self.context.presence.is_watched(&caller.id));
         let names = GivenNames::of(&request.args);
         let mut args = request.args;
+        // Redact secrets here, before any handler can write them to the log.
         nexus_rt::secrets::redact_json(&mut args);
         meetings::short_ids::expand_arguments(&self.context, &mut args).await;
+
         let result = run(self, &call, args).await;
-        if let Some(queued) = result.as_ref().err().and_then(|_| self.queued_result(&call)) {
+        if result.is_err()
+            && let Some(queued) = self.queued_result(&call)
+        {
             return queued;
         }
         let result = result.map_err(|error| names.suggest(&self.context, &call, error));
-        // After the call, which may have registered its caller. A refused call is activity too.
+
+        // Record this after the call, which may have registered its caller. A refused call counts
+        // as activity too.
         if let Some(caller) = call.known_caller() {
             self.context.presence.record_call(
                 &caller.id,
@@ -159,8 +173,9 @@ impl Tools {
                 was_watched,
             );
         }
+
         let result = pagination::part(spec, result?, offset, bytes_max);
-        // Nothing else tells an instance of its news.
+        // An instance has no hooks, so its news is attached to tool results.
         Ok(match peer {
             Some(peer) => self.delivery.add_news(&peer.id, result),
             None => result,
