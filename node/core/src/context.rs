@@ -45,7 +45,7 @@ pub struct Context {
     pub presence: Arc<Presence>,
     /// The messages that are queued until there is a quorum.
     pub outbox: Outbox,
-    /// The changes to tasks that are queued until then.
+    /// The changes to tasks that are queued until there is a quorum.
     pub actions: Actions,
     /// Recent writes and processes of each caller.
     pub recent: Arc<RecentCallers>,
@@ -57,7 +57,7 @@ pub struct Context {
     pub local_trust: LocalTrust,
     /// True if this machine often sleeps or leaves.
     pub is_portable: bool,
-    /// True once a post has found this node's start in the state.
+    /// True once this node has applied its own start, so that its estimate of the tick is usable.
     pub(crate) has_started: Arc<AtomicBool>,
 }
 
@@ -225,6 +225,7 @@ impl Context {
     ) -> Result<Result<Committed, ProposeError>, ApiError> {
         let caller = call.require_caller()?;
         self.ensure_registered(call, caller).await?;
+
         let propose = || {
             let actor = Actor::Caller(caller.id.clone());
             let request = Request { actor, id: id.clone(), command: command.clone() };
@@ -232,9 +233,11 @@ impl Context {
             Box::pin(self.cluster.propose_until(request, call.last_tick))
         };
         let mut outcome = propose().await;
-        // The caller's home moved to another node after the check, so nothing was written: move it
-        // back and retry. A caller that uses several nodes at once moves with each call, so the
-        // nodes back off, and the command is proposed directly after the registration.
+
+        // A `NotHere` rejection means that the caller's home moved to another node after the check,
+        // and nothing was written: move it back and retry. A caller that uses several nodes at once
+        // moves with each call. So the nodes back off, and the command is proposed together with
+        // the registration, which leaves little time for another move.
         let since = Instant::now();
         let mut pause = Backoff::new(REHOME_DELAY, REHOME_DELAY_MAX);
         for _ in 0..REHOME_ATTEMPTS_MAX {
@@ -245,10 +248,13 @@ impl Context {
             let registration = Box::pin(self.register(call, caller));
             let (registered, proposed) = tokio::join!(registration, propose());
             outcome = proposed;
+            // A failed registration matters only if the command was rejected too.
             if is_homed_elsewhere(&outcome) {
                 registered?;
             }
         }
+
+        // Remember the index, so that a later stale read can say that it lacks this write.
         if let Ok(committed) = &outcome {
             self.recent.note_write(&caller.id, committed.index);
         }
@@ -316,6 +322,7 @@ impl Context {
             },
             incarnation,
         });
+
         let actor = Actor::Caller(caller.id.clone());
         let outcome = self.cluster.propose(Request { actor, id: None, command }).await;
         let committed = outcome
@@ -404,6 +411,7 @@ impl Context {
         if committed.applied_here {
             return self.cluster.read_local(query).map(complete).map_err(errors::read_failed);
         }
+
         let fresh = self.read(query).await?;
         if fresh.applied >= committed.index {
             return Ok(complete(fresh.value));
@@ -429,6 +437,7 @@ impl Context {
             let fresh = self.read(|view| query(view, &Reply::Done)).await?;
             return self.marks(call, &fresh).stamp(&fresh.value?);
         };
+
         let committed = self.propose(call, command).await.map_err(errors::explain_missing)?;
         let query_with_reply = |view: &View<'_>| query(view, &committed.reply);
         let after = self.read_after_write(call, &committed, query_with_reply).await?;

@@ -305,11 +305,14 @@ pub fn handle(
     mut event: ParsedHook,
     react: impl FnOnce(&ParsedHook) -> (HookAnswer, Option<Status>),
 ) -> HookAnswer {
+    // Map the session first, because everything below uses the conversation's id.
     if let Some(earlier) = event.continued_conversation() {
         presence.continue_session(&event.id, &earlier);
     }
     event.id = presence.conversation_of_session(&event.id);
-    // The next start ends the session. Until then, its askers must not be told that it has stopped.
+
+    // The next start event ends this session. If it ended now, the agents that wait for its answer
+    // would be told that it has stopped.
     if event.announces_successor(presence) {
         return HookAnswer::default();
     }
@@ -317,6 +320,7 @@ pub fn handle(
         tracing::debug!("hook for an unknown event");
         return HookAnswer::default();
     };
+
     if let Some(tool_use) = event.tool_use_to_bind() {
         presence.bind(tool_use, event.process(), &event.id);
     }
@@ -328,6 +332,8 @@ pub fn handle(
     {
         presence.finish_use(tool_use, event.process());
     }
+
+    // React before recording the event: the answer may continue a turn, which changes the status.
     let (answer, status) = react(&event);
     let activity = status.map_or(activity, Activity::Status);
     let starts_run = event.starts_run();
@@ -335,6 +341,7 @@ pub fn handle(
     if let Some(is_attended) = event.is_attended() {
         presence.record_attendance(&event.id, is_attended);
     }
+
     let ParsedHook { id, input, .. } = event;
     let cwd = caller::displayable_cwd(input.cwd);
     let title = input.title.as_deref().map(title).unwrap_or_default();

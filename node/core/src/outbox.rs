@@ -6,11 +6,11 @@
 //!
 //! # Rationale (decision 86)
 //!
-//! A message is still useful an hour later, when a task or document may be someone else's. So other
-//! changes are queued only on request, and only a few kinds (`actions`). Messages are sent in
-//! order, under their original request ids, and `apply` refuses them after 24 hours.
-//! The recipient is resolved when the message is queued,
-//! because a name can pass to another agent.
+//! A message is still useful an hour later, whereas a task or document may by then have been
+//! changed by someone else. So other changes are queued only on request, and only a few kinds
+//! (`actions`). Messages are sent in order, under their original request ids, and `apply` refuses
+//! them after 24 hours. The recipient is resolved when the message is queued, because a name can
+//! pass to another agent.
 
 mod actions;
 mod local;
@@ -235,6 +235,7 @@ impl Outbox {
                 unnotified.push(message.clone());
             }
         }
+
         for message in &unnotified {
             let shared = Arc::clone(&self.shared);
             let number = message.number;
@@ -266,6 +267,8 @@ impl Shared {
             let last = messages.last_key_value().map_or(0, |(number, _)| *number);
             message.queued_at.max(last.saturating_add(1))
         };
+
+        // Write the file first, so that nothing sends or reads a message that a crash would lose.
         self.write(&message)?;
         lock(&self.messages).insert(message.number, message.clone());
         self.changed.send_replace(());
@@ -313,6 +316,7 @@ impl Shared {
             stays
         });
         drop(messages);
+
         for number in removed {
             let path = self.path(number);
             if let Err(error) = std::fs::remove_file(&path) {
@@ -348,6 +352,7 @@ pub fn copy(from: &Path, to: &Path) -> std::io::Result<()> {
         Err(error) if error.kind() == std::io::ErrorKind::NotFound => return Ok(()),
         Err(error) => return Err(error),
     };
+
     std::fs::create_dir_all(&to)?;
     for file in files {
         let name = file?.file_name();

@@ -53,7 +53,7 @@ pub enum Posted {
     Queued(Box<QueuedMessage>),
 }
 
-/// The outcome of the first attempt to send a message that is now queued.
+/// The outcome of the first attempt to send a message, which decides how it is queued.
 enum FirstAttempt {
     /// It was certainly not sent.
     NotSent,
@@ -77,6 +77,8 @@ pub fn queued_count(context: &Context) -> usize {
 #[boxed]
 pub async fn post(context: &Context, call: &Call<'_>, post: Post) -> Result<Posted, WriteError> {
     let caller = call.require_caller()?;
+
+    // A retry of a call whose message is in the outbox must not queue it again.
     let earlier = call.request_id.and_then(|id| context.outbox.find_by_request_id(&caller.id, id));
     if let Some(queued) = earlier {
         if queued.is_queued() && queued.post != post {
@@ -86,9 +88,12 @@ pub async fn post(context: &Context, call: &Call<'_>, post: Post) -> Result<Post
         if queued.is_queued() && !wait_for_earlier(context, &caller.id).await {
             return Ok(Posted::Queued(Box::new(queued)));
         }
+        // The message has left the queue. If it was sent, its request id gets the same answer.
         let sent = propose_post(context, call, &post, [&post.to, &queued.to]).await?;
         return sent.map(Posted::Sent).map_err(|error| WriteError::new(call.tool, error));
     }
+
+    // Queue behind the sender's earlier messages, or this one would overtake them.
     let began_at = context.clock.boot_millis();
     if context.outbox.is_on()
         && !(wait_for_earlier(context, &caller.id).await && wait_for_tick(context).await)
@@ -98,6 +103,7 @@ pub async fn post(context: &Context, call: &Call<'_>, post: Post) -> Result<Post
             return Ok(Posted::Queued(Box::new(queued)));
         }
     }
+
     let (failed, attempt) = match send_now(context, call, &post).await {
         Ok(Some(committed)) => return Ok(Posted::Sent(committed)),
         Ok(None) => (None, FirstAttempt::AsGiven),
@@ -106,6 +112,9 @@ pub async fn post(context: &Context, call: &Call<'_>, post: Post) -> Result<Post
             Some(_) | None => return Err(error),
         },
     };
+
+    // No majority has answered. If the message cannot be queued either, return the attempt's error,
+    // or after a timeout wait for the log again.
     match (queue(context, call, caller, &post, attempt, began_at).await?, failed) {
         (Some(queued), _) => Ok(Posted::Queued(Box::new(queued))),
         (None, Some(error)) => Err(error),
@@ -167,7 +176,7 @@ async fn send_now(
         let sending = context.try_propose(call, Some(id.to_owned()), &command);
         match tokio::time::timeout(PROPOSE_TIMEOUT, sending).await {
             Err(_elapsed) => return Ok(None),
-            // Without an id, it may still be sent.
+            // The sender has used up its request ids, so send the message without one below.
             Ok(Ok(Err(ProposeError::Rejected(Rejection::TooManyRequests { .. }))))
                 if call.id_is_optional => {}
             Ok(outcome) => {
@@ -195,13 +204,14 @@ async fn wait_for_earlier(context: &Context, sender: &str) -> bool {
 
 /// Waits until this node has applied its own start. Returns `false` on timeout.
 ///
-/// Until then, its estimate of the cluster's tick lacks the time for which it was stopped. No
-/// message is tried that early, because the deadline of a tried message cannot be extended.
+/// Until then, its estimate of the cluster's tick lacks the time for which it was stopped. A
+/// message tried that early could get too short a deadline, which cannot be extended later.
 async fn wait_for_tick(context: &Context) -> bool {
     let cluster = &context.cluster;
     if context.has_started.load(Ordering::Relaxed) {
         return true;
     }
+
     let is_starting = || {
         let Ok(Some(own)) = cluster.read_local(|view| member(view, cluster.node())) else {
             return false;
@@ -210,6 +220,7 @@ async fn wait_for_tick(context: &Context) -> bool {
         context.has_started.fetch_or(has_started, Ordering::Relaxed);
         !has_started
     };
+
     let started = async {
         while is_starting() {
             tokio::time::sleep(START_POLL_INTERVAL).await;
@@ -231,6 +242,7 @@ async fn queue(
     let known =
         context.cluster.read_local(|view| resolve_for_queue(context, view, &caller.id, &post.to));
     let Some((known, reader)) = known.map_err(errors::read_failed)? else { return Ok(None) };
+
     let queued_at = context.clock.wall_millis();
     let new_id = || {
         let unique: [u8; 8] = nexus_rt::unique_bytes();
@@ -242,6 +254,7 @@ async fn queue(
         FirstAttempt::AsGiven => (true, None, None),
         FirstAttempt::UnderGeneratedId(id) => (true, Some(id), None),
     };
+
     // The machine may have slept since the first attempt, and a retry must not outlive the log's
     // record of that attempt.
     let age = if was_tried { context.clock.boot_millis().saturating_sub(began_at) } else { 0 };
@@ -266,6 +279,7 @@ async fn queue(
             ..LocalDelivery::default()
         }),
     };
+
     match context.outbox.add(message).await {
         Ok(queued) => Ok(Some(queued)),
         Err(error) => {

@@ -180,11 +180,13 @@ impl Presence {
     pub fn record_event(&self, event: HookEvent) {
         let HookEvent { id, client, cwd, title, activity, starts_run } = event;
         let now = self.clock.boot_millis();
-        // A read error is ignored here; other readers of the state report it.
+
+        // Read the state before taking the lock. An error is ignored; other readers report it.
         let query =
             |view: &View<'_>| Ok((mail::unconfirmed(view, &id)?, caller_row(view, &id)?.is_some()));
         let (unconfirmed, is_known) = self.cluster.read_local(query).unwrap_or((None, true));
         let awaited = self.awaited_status(&id);
+
         let mut inner = self.lock();
         inner.liveness.touch(&id, now);
         if starts_run {
@@ -198,9 +200,10 @@ impl Presence {
         if activity == Activity::Ended {
             inner.liveness.forget(&id);
         }
+
         let report = PendingReport {
-            // The conversation of a token is registered before its hook is answered. A report that
-            // is written later must not take it back from the node to which its client has moved.
+            // The conversation of an agent token is registered before its hook is answered. Without
+            // `client`, a late report cannot take it back from the node to which it has moved.
             client: tokens::token_of(&id).is_none().then_some(client),
             cwd,
             title,
@@ -211,6 +214,7 @@ impl Presence {
         };
         inner.add_status(&id, report, awaited);
         drop(inner);
+
         if !is_known {
             self.new_conversation.notify_one();
         }
@@ -343,7 +347,7 @@ impl Presence {
         self.lock().open_reads.id_for(key, own_id)
     }
 
-    /// Changes the open reads, and has them saved.
+    /// Changes the open reads, and saves them in the background.
     pub fn change_open_reads(&self, change: impl FnOnce(&mut OpenReads)) {
         change(&mut self.lock().open_reads);
         self.unsaved.notify_one();
@@ -481,6 +485,7 @@ impl Presence {
             inner = self.lock();
             inner.liveness.touch(id, now);
         }
+
         inner.liveness.note_call(id, incarnation);
         // A write updates the caller's activity in the state; a read does not.
         if !inner.ignores_calls && inner.liveness.should_report_call(id, now) {
@@ -547,7 +552,7 @@ impl Presence {
     }
 
     fn lock(&self) -> MutexGuard<'_, Inner> {
-        // Nothing panics while it holds the lock, so the data is consistent.
+        // Nothing panics while holding the lock, so the data is consistent.
         nexus_rt::lock(&self.inner)
     }
 }

@@ -1,7 +1,8 @@
 //! Queues a change to a task while no majority is reachable, if its caller has asked for that.
 //!
-//! The log forgets a request id after a day, and an absence may last for weeks. So a command is
-//! proposed only right after a quorum has answered, and almost every queued one was never tried.
+//! The log forgets a request id after a day, but a machine may be offline for weeks. So a command
+//! is proposed only right after a quorum has answered. Almost every queued command was then never
+//! tried, and is safe to send however late.
 
 use std::time::Duration;
 
@@ -19,10 +20,11 @@ use super::{Call, Context};
 use crate::errors::WriteError;
 use crate::outbox::StoredAction;
 
-/// The time to wait for a quorum: that of an election, or less if this node is known to lack one.
+/// The time to wait for a quorum, long enough for an election.
 const QUORUM_TIMEOUT: Duration = Duration::from_secs(4);
+/// The same while this node already knows that it has no quorum.
 const OUTAGE_TIMEOUT: Duration = Duration::from_millis(500);
-/// The ticks for which an attempt may be repeated: half of the time that the log keeps its id.
+/// The time in which an attempt may be repeated, in ticks: half the life of its request id.
 const RETRY_TICKS: u64 = nexus_domain::limits::CLIENT_ID_TICKS / 2;
 
 impl Context {
@@ -41,15 +43,17 @@ impl Context {
         else {
             return self.propose_now(call, command).await;
         };
+
         let by = call.require_caller()?.id.clone();
         let queued = || ApiError::new(ErrorCode::NoQuorum, "the change is queued on this machine");
         if self.actions.find(&by, request_id).is_some() {
             return Err(queued().into());
         }
+
         let mut last_tick = None;
         let is_cut_off = self.cluster.unavailable_reason().is_some();
         let timeout = if is_cut_off { OUTAGE_TIMEOUT } else { QUORUM_TIMEOUT };
-        // Earlier actions go first.
+        // With earlier actions still queued, this one must queue too, or it would overtake them.
         if self.actions.next().is_none() && self.cluster.ready(timeout).await {
             let call = Call { last_tick: self.action_deadline(), ..call.clone() };
             match self.propose_now(&call, command.clone()).await {
@@ -60,12 +64,15 @@ impl Context {
                 outcome => return outcome,
             }
         }
+
+        // Pin the epoch that this machine knows, so that the move cannot apply to a later
+        // submission. A command that was tried must not change.
         if let Command::Board(BoardCommand::Move { task, epoch: epoch @ None, .. }) = &mut command
             && last_tick.is_none()
         {
-            // A reply is meant for the submission that this machine knows.
             *epoch = self.work_of(*task).map(|work| work.epoch);
         }
+
         let queued_at = time::text(self.clock.wall_millis());
         let action = StoredAction {
             shown: QueuedAction { id: 0, by, kind, text, queued_at, refusal: None },
@@ -91,6 +98,7 @@ impl Context {
         if let Command::Task(TaskCommand::Create { title, text, .. }) = command {
             return Some((ActionKind::Add, joined(title.iter().chain(text).collect())));
         }
+
         let Command::Board(command) = command else { return None };
         if let BoardCommand::Create(plan) = command {
             let parts = [&plan.title].into_iter().chain(&plan.text).chain(&plan.criteria);
@@ -102,11 +110,12 @@ impl Context {
             let text = place.unwrap_or_default() + &comment.text;
             return Some((ActionKind::Comment { task: task.to_string() }, text));
         }
+
         let BoardCommand::Move { task, epoch, text, what } = command else { return None };
         if *what == Move::Return {
             return Some((ActionKind::Reply { task: task.to_string() }, text.clone()));
         }
-        // Another commit can be submitted only in a later epoch.
+        // An approval is queued only for the current epoch, which identifies the submitted commit.
         let work =
             self.work_of(*task).filter(|it| *what == Move::Accept && Some(it.epoch) == *epoch);
         let commit = work?.code?.result?.commit.0;

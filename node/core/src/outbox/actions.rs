@@ -41,7 +41,7 @@ struct Shared {
     folder: PathBuf,
     /// The actions by number, which is the order in which they were queued.
     all: Mutex<BTreeMap<u64, StoredAction>>,
-    /// Serializes file writes, and has the highest number so far.
+    /// Serializes file writes, and holds the highest action number so far.
     writing: Mutex<u64>,
     changed: watch::Sender<()>,
 }

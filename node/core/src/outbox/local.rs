@@ -102,7 +102,7 @@ impl Outbox {
         );
     }
 
-    /// Records that the messages which a reader's active process has read have arrived.
+    /// Confirms delivery of the messages that a reader's active process has read.
     pub fn confirm_reads(&self, reader: &str, is_active: impl Fn(&LocalRead) -> bool) {
         let is_due = |read: &LocalRead| !read.is_confirmed && is_active(read);
         self.change_in_background(
@@ -111,8 +111,8 @@ impl Outbox {
         );
     }
 
-    /// Changes deliveries without waiting for the disk, which hooks cannot do. If the write fails,
-    /// the reader may be told of a message again.
+    /// Changes deliveries in memory and writes them in the background, because hooks must not wait
+    /// for the disk. If the write fails, a message may be announced again.
     fn change_in_background(
         &self,
         is_match: impl Fn(u64, &LocalDelivery) -> bool,
@@ -129,6 +129,7 @@ impl Outbox {
             }
         }
         drop(messages);
+
         if numbers.is_empty() {
             return;
         }

@@ -155,8 +155,9 @@ impl QueuedMessage {
 
     /// Returns the last tick for an attempt, given the cluster's current tick and time.
     ///
-    /// A node that started offline has underestimated the tick, so an untried message gets the rest
-    /// of its day. A retry must not outlive the log's record of the first attempt.
+    /// A node that started offline has underestimated the tick, so an untried message gets whatever
+    /// is left of its 24 hours. A tried message keeps its deadline: a retry after the log has
+    /// forgotten the first attempt could send it twice.
     pub(crate) fn deadline(&self, tick: u64, now: u64) -> u64 {
         if self.was_tried {
             return self.last_tick;

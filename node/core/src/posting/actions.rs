@@ -65,10 +65,13 @@ async fn send(context: &Context, action: StoredAction) -> Result<bool, OutboxErr
     let earlier = action.last_tick;
     let last_tick = earlier.unwrap_or_else(|| context.action_deadline());
     let with = |last_tick| move |it| Some(StoredAction { last_tick, ..it });
-    // From now on, only the log can say that it was not applied. It may have been discarded.
+
+    // Save the deadline before proposing, because the action may then be in the log and must not be
+    // discarded. If it has been discarded already, there is nothing to send.
     if earlier.is_none() && !actions.change(id, with(Some(last_tick))).await? {
         return Ok(true);
     }
+
     match attempt(context, &action, last_tick).await {
         Outcome::Applied => actions.change(id, |_| None).await,
         Outcome::Refused(why) => {
@@ -90,10 +93,12 @@ async fn attempt(context: &Context, action: &StoredAction, last_tick: u64) -> Ou
     let Ok(command) = codec::decode_value::<Command>(&[], &bytes) else {
         return Outcome::Refused("its file in the outbox is damaged".to_owned());
     };
+
     let id = action.shown.by.clone();
     let caller =
         Caller { client: clients::client_of(&id), id, incarnation: None, cwd: String::new() };
     let call = Call { last_tick, ..Call::new("task", CallerState::Known(caller)) };
+
     let rejection =
         match context.try_propose(&call, Some(action.request_id.clone()), &command).await {
             Ok(Ok(_)) => return Outcome::Applied,
@@ -105,16 +110,19 @@ async fn attempt(context: &Context, action: &StoredAction, last_tick: u64) -> Ou
                 return Outcome::Refused(error.to_string());
             }
             Ok(Err(_)) => return Outcome::Unknown,
-            // The caller's registration has failed.
+            // Errors of this level come from registering the caller, before the command is
+            // proposed.
             Err(error) if error.code == ErrorCode::UnknownOutcome => return Outcome::NotSent,
             Err(error) if outcome_of_error(&error).is_none() => return Outcome::NotSent,
             Err(error) => return Outcome::Refused(error.to_string()),
         };
+
+    // After an earlier attempt the outcome is unknown. A first one is retried with a new deadline.
     if rejection == Rejection::TooLate {
         let in_doubt = |_| Outcome::Refused(IN_DOUBT.to_owned());
         return action.last_tick.map_or(Outcome::NotSent, in_doubt);
     }
-    // An upgrade may never come, and the later actions must not wait for it.
+    // `VersionTooNew` is final here: an upgrade may never come, and would block later actions.
     if outcome_of(&rejection).is_none() && !matches!(rejection, Rejection::VersionTooNew { .. }) {
         return Outcome::NotSent;
     }

@@ -30,6 +30,7 @@ pub async fn send_queued(context: Context, token: CancellationToken) {
                 }
                 continue;
             }
+
             let has_quorum = context.cluster.ready(QUORUM_TIMEOUT).await;
             context.outbox.set_cut_off(!has_quorum);
             expire(&context).await;
@@ -90,12 +91,13 @@ async fn prepare(context: &Context, message: &QueuedMessage) -> Option<QueuedMes
         prepared.to = Address::Answer(id);
         context.outbox.set_address(message.number, Address::Answer(id)).await.ok()?;
     }
+
     if context.cluster.read_local(|view| caller_row(view, &local.reader)).ok()?.is_none() {
         let id = local.reader.clone();
         let client = clients::client_of(&local.reader);
         let reader = Caller { id, client, incarnation: None, cwd: String::new() };
         let call = Call::new("send", CallerState::Anonymous);
-        // After a refusal, the log refuses the message too, which notifies its sender.
+        // If the log refuses the reader, it refuses the message too, and the sender is notified.
         if context.register(&call, &reader).await.is_err_and(|error| error.code.is_retryable()) {
             return None;
         }
@@ -108,13 +110,16 @@ async fn send_one(context: &Context, message: &QueuedMessage) -> Option<End> {
     let message = &prepare(context, message).await?;
     let now = context.clock.wall_millis().saturating_add(context.cluster.time_ahead_millis());
     let last_tick = message.deadline(context.cluster.tick(), now);
-    // From now on, only the log can say that it was not sent.
+
+    // Save this before proposing. Once the message may be in the log, only the log can decide that
+    // it has expired, also after a crash.
     if !message.was_tried
         && let Err(error) = context.outbox.set_tried(message.number, last_tick).await
     {
         tracing::warn!("outbox: {}", nexus_rt::error_chain(&error));
         return None;
     }
+
     let caller = Caller {
         id: message.from.id.clone(),
         client: clients::client_of(&message.from.id),
@@ -131,6 +136,7 @@ async fn send_one(context: &Context, message: &QueuedMessage) -> Option<End> {
         Some(id) => send_under_generated_id(context, &call, message, id.clone()).await,
         None => send_as_given(context, &call, message).await,
     };
+
     match outcome {
         Ok(Ok(Committed { reply: Reply::Held { gate, .. }, .. })) => {
             Some(End::Refused { why: gates::advice(gate) })
@@ -154,6 +160,7 @@ async fn send_as_given(
     let given = &message.post.to;
     let exact = &message.to;
     let addresses = if resolved.as_ref() == Some(exact) { [given, exact] } else { [exact, given] };
+
     let outcome = propose_post(context, call, &message.post, addresses).await?;
     match outcome {
         Err(ProposeError::Rejected(Rejection::TooManyRequests { .. })) => {
@@ -176,6 +183,8 @@ async fn send_under_generated_id(
         let what = "this machine stopped while sending the message: check whether it arrived";
         return Err(ApiError::new(ErrorCode::Conflict, what));
     }
+
+    // Save the nonce before proposing, so that a restart does not send the message again.
     save_generated_id(context, message.number, id.clone()).await?;
     let command = command(&message.post, &message.to);
     let outcome = context.try_propose(call, id.open.clone(), &command).await?;

@@ -48,6 +48,7 @@ async fn report(context: &Context, queued: &QueuedMessage, is_confirmed: bool) -
     let (Some(End::Sent { message }), Some(local)) = (queued.end.clone(), &queued.local) else {
         return true;
     };
+
     let found = context.read(|view| mail::envelope(view, message)).await;
     let Some(fresh) = found.ok().filter(|fresh| fresh.stale.is_none()) else { return false };
     // A recovered cluster can give the id to another message.
@@ -61,6 +62,7 @@ async fn report(context: &Context, queued: &QueuedMessage, is_confirmed: bool) -
     if !is_due {
         return true;
     }
+
     let command = Command::Mail(MailCommand::MarkRead { message, is_confirmed });
     match context.cluster.propose(Request { actor: Actor::Node, id: None, command }).await {
         Ok(_) | Err(ProposeError::Rejected(Rejection::Forbidden { .. })) => true,

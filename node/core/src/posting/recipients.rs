@@ -20,10 +20,12 @@ pub(super) fn resolve_for_queue(
     if cluster::member(view, context.cluster.node())?.is_none() {
         return Ok(None);
     }
+
     let unregistered = || {
         matches!(to, Address::Conversation(id) if is_active_here(context, id)).then(|| to.clone())
     };
     let Some(address) = recipient(view, sender, to)?.or_else(unregistered) else { return Ok(None) };
+
     let reader = match &address {
         Address::Conversation(id) => Some(id.clone()),
         Address::Answer(id) => {
@@ -32,8 +34,9 @@ pub(super) fn resolve_for_queue(
         }
         Address::Global | Address::Meeting(_) | Address::Default => None,
     };
-    // The log refuses messages to oneself and to an instance that is no peer. Agents of the bus
-    // poll only the log.
+
+    // Deliver locally only what the log would accept: it refuses messages to oneself, and to an
+    // instance that is not a peer. Bus agents poll only the log.
     let is_peer = reader.as_ref().map_or(Ok(false), |id| conversations::is_peer(view, id))?;
     let can_read = |id: &String| is_peer && id != sender && !id.caller_kind().is_bus();
     Ok(Some((address, reader.filter(can_read))))

@@ -61,6 +61,7 @@ impl Bindings {
                 self.bound.remove(&oldest);
             }
         }
+
         let key = (tool_use.to_owned(), process.unwrap_or_default().to_owned());
         let binding = Binding { id: id.to_owned(), at: now, is_done: false };
         if self.bound.insert(key.clone(), binding).is_none() {

@@ -16,7 +16,7 @@ impl Presence {
         let is_variant = |id: &str| {
             id.strip_prefix(wanted).is_some_and(|rest| rest.is_empty() || rest.starts_with('#'))
         };
-        // Nothing says when a process in a container exits, so it could never free its id.
+        // The exit of a process in a container is not observable, so it would never free its id.
         if !is_running(own) {
             return wanted.to_owned();
         }
@@ -42,7 +42,7 @@ impl Presence {
         id
     }
 
-    /// Records that a process of an instance says that it exits. The instance stays online if
+    /// Records that a process of an instance has announced its exit. The instance stays online if
     /// another process has made its latest call.
     pub fn record_exit(&self, id: &str, incarnation: u64) {
         let has_other_caller = self.lock().liveness.has_other_caller(id, incarnation);

@@ -165,8 +165,8 @@ impl Liveness {
         self.0.get(id).is_some_and(|entry| entry.is_silent(now))
     }
 
-    /// Returns whether to report a call of a conversation, in case the state does not show its
-    /// activity by then. Once a minute is enough.
+    /// Returns whether to queue a report of a conversation's call, which is due once a minute. The
+    /// report is skipped later if the state already shows recent activity.
     pub(super) fn should_report_call(&mut self, id: &str, now: u64) -> bool {
         self.0.get_mut(id).is_some_and(|entry| {
             let is_due = entry
@@ -186,8 +186,8 @@ impl Liveness {
         }
     }
 
-    /// Returns whether the state has had the same tick as the last activity of a watched
-    /// conversation for a minute. The conversation's own commands move that tick too.
+    /// Returns whether a watched conversation's last activity in the state, `tick`, has not changed
+    /// for a minute. The conversation's own commands update it too.
     pub(super) fn is_activity_stale(&mut self, id: &str, now: u64, tick: u64) -> bool {
         let Some(entry) = self.0.get_mut(id) else { return false };
         match entry.recorded {

@@ -123,8 +123,8 @@ impl PendingReport {
         }
     }
 
-    /// Returns the statuses to write before this report, so that the log sees a turn end that
-    /// began or ended between two writes. `logged` is the status that the state has.
+    /// Returns the statuses to write before this report, so that the log sees the end of an awaited
+    /// turn even if its statuses were merged away. `logged` is the status in the state.
     fn skipped_statuses(&self, logged: Status) -> &'static [Status] {
         if self.awaited_end.is_none() {
             return &[];
@@ -176,6 +176,7 @@ impl PendingReport {
             Activity::Ended => (Status::Offline, true, 0),
             Activity::Silent { since } => (Status::Offline, false, since),
         };
+
         let title: String = self.title.chars().take(limits::TITLE_CHARS_MAX).collect();
         let is_resumed = (self.is_resumed && row.incarnation != 0).then_some(true);
         let is_new = status != row.status
@@ -186,6 +187,7 @@ impl PendingReport {
             || self.noticed > 0
             || (ended && row.listens.is_some())
             || (is_stale && status != Status::Offline);
+
         is_new.then(|| Report {
             id: row.id.clone(),
             status,
@@ -223,8 +225,8 @@ impl Queue {
         }
     }
 
-    /// Adds a report, and keeps the end of a turn in it from being replaced. `logged` is the status
-    /// that the state has.
+    /// Adds a report, and remembers if it ends a turn, which a later report must not hide. `logged`
+    /// is the status in the state.
     pub(super) fn add_awaited(&mut self, id: &str, pending: PendingReport, logged: Status) {
         let queued = self.reports.get(id).map(|(_, before)| before.activity);
         let was_working = if let Some(Activity::Status(status)) = queued {
@@ -236,6 +238,7 @@ impl Queue {
             pending.activity,
             Activity::Status(Status::Idle | Status::Listening) | Activity::Ended
         );
+
         self.add(id, pending);
         if let Some((revision, report)) = self.reports.get_mut(id)
             && was_working

@@ -66,8 +66,8 @@ impl Presence {
                     let _notified = tokio::time::timeout(WRITE_INTERVAL, new_conversation).await;
                     self.reports_added.notify_one();
                 }
-                // Usually there is no majority. If the proposal is written after all, reporting the
-                // same again does no harm.
+                // Usually there is no majority. If the proposal is committed after all, repeating
+                // its reports does no harm.
                 Err(error) => {
                     tracing::debug!("presence: not written: {error}");
                     // An outage must not delay the reports for long after the network returns.
@@ -112,6 +112,7 @@ impl Presence {
                     return;
                 }
             };
+
             let Some(last) = found.last() else { return };
             after.clone_from(&last.id);
             let here = |row: &&CallerRow| row.home == node && row.status != Status::Offline;
@@ -128,16 +129,18 @@ impl Presence {
         while token.run_until_cancelled(self.unsaved.notified()).await.is_some() {
             let file = self.file.clone();
             let state = Self::saved_state(&self.lock());
-            // This is not cancelled, since two writers at the same time would mix their output.
+            // Do not cancel this write: the final one below would run concurrently with it.
             if let Err(error) = jobs.blocking("save presence", move || file.write(&state)).await {
                 tracing::warn!(%error, "presence: not saved");
             }
+
             // A tool use is bound just before its call arrives, so bindings are saved at once.
             // Otherwise a crash in between would attribute the call to the wrong caller.
             let pause = tokio::time::timeout(WRITE_INTERVAL, self.save_now.notified());
             token.run_until_cancelled(pause).await;
         }
-        // The latest reports are written to the log after the next start.
+
+        // Save once more, so that the latest reports reach the log after the next start.
         let state = Self::saved_state(&self.lock());
         self.file.write(&state);
     }
@@ -148,15 +151,15 @@ impl Presence {
         Ok(self.write_meeting_marks().await? || reported)
     }
 
-    /// Writes the meeting marks now, so that the log knows what the author of the next post or
-    /// stance was shown. After an error, that command only counts as less informed.
+    /// Writes the meeting marks now, so that the log knows which posts the author of the next post
+    /// or stance has seen. After an error, that command counts as written without having seen them.
     #[boxed]
     pub async fn flush_meeting_marks(&self) {
         let told = self.lock().meeting_marks.take();
         if told.is_empty() {
             return;
         }
-        // They stay queued, because this call may be cancelled. Repeating them is harmless.
+        // Keep the marks queued, because this call may be cancelled. Repeating them is harmless.
         self.lock().meeting_marks.requeue(told.clone());
         let command = Command::Meeting(MeetingCommand::MarkDelivered { told });
         let proposal = self.cluster.propose(Request { actor: Actor::Node, id: None, command });
@@ -195,6 +198,7 @@ impl Presence {
             if is_full || registered >= REGISTERED_MAX {
                 break;
             }
+
             let mut step = self.step(&id, &pending)?;
             if let Step::Register { client, cwd } = step {
                 let accepted = self.register(&id, client, cwd).await?;
@@ -212,9 +216,11 @@ impl Presence {
                 }
             }
         }
+
         if reports.is_empty() {
             return Ok(registered > 0);
         }
+
         let count = reports.len();
         let command = Command::Conversation(ConversationCommand::Report { reports });
         let request = Request { actor: Actor::Node, id: None, command };
@@ -227,6 +233,8 @@ impl Presence {
             Err(error) => return Err(error),
         }
         tracing::debug!(count, "presence: written");
+
+        // Remove reports only now, and by revision: one that changed during the write stays queued.
         let mut inner = self.lock();
         for (id, revision) in written {
             inner.queue.mark_written(&id, revision);
@@ -253,6 +261,7 @@ impl Presence {
                 return Ok(Step::Nothing);
             }
             let Some(row) = row else { return Ok(Step::Nothing) };
+
             let (is_stale, has_no_calls) = {
                 let liveness = &mut self.lock().liveness;
                 let is_stale = liveness.is_activity_stale(id, now, row.last_active_tick);
@@ -264,6 +273,7 @@ impl Presence {
             let reports = pending.to_reports(&row, is_stale, has_unconfirmed_mail);
             Ok(if reports.is_empty() { Step::Nothing } else { Step::Report(reports) })
         };
+
         self.cluster
             .read_local(query)
             .map_err(|error| ProposeError::Fatal(nexus_rt::error_chain(&error)))
