@@ -43,10 +43,12 @@ pub(super) fn check_recipient(
             }
             Ok(_) | Err(_) => None,
         };
+
         // A retry gets the first answer, although agents may have come or gone since.
         if let Some(earlier) = earlier_recipient(context, view, call, sender)? {
             return Ok((client.map(|_| earlier), Vec::new()));
         }
+
         let Some(client) = client else {
             return Ok((None, namesake_addresses(view, to, &named)?));
         };
@@ -55,6 +57,7 @@ pub(super) fn check_recipient(
         let shown = shown.take(LISTED_MAX).collect::<Result<Vec<_>, Fault>>()?;
         Ok((open.into_iter().next().map(|row| row.id), shown))
     };
+
     let (id, addresses) = context.cluster.read_local(query).map_err(errors::read_failed)?;
     if addresses.len() < 2 {
         return Ok(id);

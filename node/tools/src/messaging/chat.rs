@@ -51,7 +51,9 @@ pub(crate) async fn send_message(
         let what = "is global, and a draft needs a meeting; give the id of a meeting";
         return Err(ApiError::invalid_arguments(call.tool, Violation::new("meetingId", what)));
     }
+
     let with_mentions = text.contains('@').then(|| text.clone());
+    // Write the delivery marks first, so that the log knows which posts the author has seen.
     context.presence.flush_meeting_marks().await;
     let posted = if is_draft {
         let draft = MeetingCommand::Draft {
@@ -70,6 +72,7 @@ pub(crate) async fn send_message(
         Posted::Sent(committed) => committed,
         Posted::Queued(queued) => return queued_output(&queued, identity),
     };
+
     gates::check_passed(context, &call.require_caller()?.id, &committed).await?;
     let (meeting, id) = if let Reply::PostedIn { meeting, id } = &committed.reply {
         (meeting.clone(), *id)
@@ -78,6 +81,7 @@ pub(crate) async fn send_message(
     } else {
         return Err(errors::unexpected_reply(call.tool));
     };
+
     let caller = &call.require_caller()?.id;
     let wait = waiting::advice(context, caller, id);
     let next = next_step(context, &meeting, caller)?;
@@ -95,6 +99,7 @@ pub(crate) async fn send_message(
         with_mentions
             .and_then(|text| rooms::unknown_mention_note(context, &committed, &room, &text)),
     );
+
     let undecided = if is_draft {
         let found = context.cluster.read_local(|view| meetings::approvals(view, &meeting, id));
         let name_of = |id: &str| display_name(context, id);
@@ -102,6 +107,7 @@ pub(crate) async fn send_message(
     } else {
         None
     };
+
     let meeting_id = (!meeting.is_empty()).then_some(meeting);
     write_marks(&committed).stamp(&SendMessageOutput {
         ok: true,
@@ -319,11 +325,13 @@ async fn take(
         Err(error) if error.code == ErrorCode::NoQuorum => return Ok(None),
         Err(error) => return Err(error),
     }
+
     let query = |view: &View<'_>| {
         let source = ReadSource::find_in(view, call, input)?;
         if !source.exists_in(view)? {
             return Ok((source, None));
         }
+        // A retry must propose the same command as its first attempt, or the log rejects its id.
         let earlier = attempt.limits(call, input.count, limits::READ_MESSAGES_MAX).into_iter();
         let earlier = earlier.map(|limit| take_from(&source.room, limit));
         let command = match context.first_command(view, call, caller, earlier)? {
@@ -332,16 +340,19 @@ async fn take(
         };
         Ok((source, Some(command)))
     };
+    // Look before writing, so that a read with nothing to take costs no log entry.
     let fresh = context.read(query).await?;
     if fresh.stale.is_some() {
         return Ok(None);
     }
+
     let (source, found) = fresh.value;
     let identity = Some(caller.identity());
     let Some(take) = found.ok_or_else(|| source.not_found(&ReadMarks::default()))? else {
         let output = source.output(ReadMode::Unread, identity, Vec::new(), None);
         return ReadMarks::default().stamp(&output).map(Some);
     };
+
     let committed = match context.propose(call, take).await {
         Ok(committed) => committed,
         Err(error) if error.code() == ErrorCode::NoQuorum => return Ok(None),
@@ -355,6 +366,7 @@ async fn take(
         } else {
             return Err(errors::unexpected_reply(call.tool));
         };
+
     let (messages, more) = load_taken(context, call, &source, &committed, again, fresh).await?;
     let note = if first {
         Some(
@@ -368,6 +380,7 @@ async fn take(
             "There are more unread messages than fit in one answer: call again for the rest.",
         )
     };
+
     let gap = if pruned > 0 { Some(gap_note(context, pruned)?) } else { None };
     let notes: Vec<String> = gap.into_iter().chain(note.map(str::to_owned)).collect();
     let note = (!notes.is_empty()).then(|| notes.join(" "));
@@ -428,6 +441,7 @@ async fn load_taken(
     {
         return Err(errors::messages_not_visible(call.request_id));
     }
+
     let load = |view: &View<'_>, range: IdRange, is_again: bool| {
         if range.after == range.upto {
             return Ok(Vec::new());
@@ -456,6 +470,7 @@ async fn peek(
             if !source.exists_in(view)? {
                 return Ok((source, None));
             }
+
             let room = &source.room;
             let after = match (chat::cursor(view, room, &caller.id)?, room) {
                 (Some(cursor), _) => cursor.taken,
@@ -471,6 +486,7 @@ async fn peek(
             Ok((source, Some(Some(to_messages(view, found, false)?))))
         })
         .await?;
+
     let mut marks = context.marks(call, &fresh);
     let is_stale = fresh.stale.is_some();
     let (source, found) = fresh.value;

@@ -44,6 +44,7 @@ pub(crate) async fn peers(context: &Context, call: &Call<'_>, input: PeersInput)
             return Ok(with_note(list, Some(NO_SESSION_NOTE.to_owned())));
         }
     };
+
     // Registers the caller so that others can see it. Without a quorum, the list is still returned.
     match context.ensure_registered(call, caller).await {
         Ok(()) => {}
@@ -54,7 +55,7 @@ pub(crate) async fn peers(context: &Context, call: &Call<'_>, input: PeersInput)
     Ok(with_note(list, profiles_note(context)))
 }
 
-/// Names the profiles, which are no peers, because they run only when they are asked.
+/// Returns a note that lists the profiles. They are not peers, because they run only on request.
 fn profiles_note(context: &Context) -> Option<String> {
     let all = context.cluster.read_local(|view| nexus_domain::profiles::all(view)).ok()?;
     let names: Vec<_> =
@@ -110,6 +111,7 @@ async fn list_peers(
             Ok((all, own.flatten(), Machines::load(view)?, since))
         })
         .await?;
+
     let marks = context.marks(call, &fresh);
     let is_stale = fresh.stale.is_some();
     let (mut all, own_row, mut machines, since) = fresh.value;
@@ -117,6 +119,7 @@ async fn list_peers(
         machines.mark_down(&context.cluster.local_status().members);
         add_unreported(context, &mut all);
     }
+
     let mut list = PeerList::new(all.len());
     for (address, row) in all.into_iter().filter(|(_, row)| Some(row.id.as_str()) != own) {
         let Some(profile) = profile(&row, &machines) else { continue };
@@ -235,6 +238,7 @@ pub(crate) async fn set_profile(
     let Reply::Named { name } = &committed.reply else {
         return Err(errors::unexpected_reply(call.tool));
     };
+
     let query = |view: &View<'_>| {
         Ok((OwnConversation::load(context, view, &caller.id)?, Machines::load(view)?))
     };
@@ -247,6 +251,7 @@ pub(crate) async fn set_profile(
         );
         errors::visible_later(&text, call.request_id, Peers::NAME)
     })?;
+
     if !includes_write {
         apply_change(&mut own.row, name, &change);
     }
@@ -277,7 +282,7 @@ pub(crate) async fn listen(context: &Context, call: &Call<'_>, input: ListenInpu
     write_marks(&committed).stamp(&ListenOutput { listening: input.on })
 }
 
-/// Returns the caller, or an error if it is no peer.
+/// Returns the caller, or an error if it is not a peer.
 pub(crate) fn require_peer<'a>(call: &'a Call<'_>) -> Result<&'a Caller, ApiError> {
     if matches!(call.caller, CallerState::LostSession(_)) {
         return call.require_caller();
@@ -332,7 +337,7 @@ fn stem(name: &str) -> &str {
     name.split('#').next().unwrap_or(name)
 }
 
-/// Returns the profile of a peer; `None` for an instance that is none.
+/// Returns the profile of a peer; `None` for an instance that is not one.
 pub fn profile(row: &CallerRow, machines: &Machines) -> Option<Profile> {
     if !row.is_peer() {
         return None;

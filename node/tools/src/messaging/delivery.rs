@@ -147,9 +147,11 @@ impl Delivery {
         if event.is_from_subagent() {
             return Reaction::default();
         }
+
         let id = event.id.as_str();
         let now = self.clock.boot_millis();
         if event.kind() != Kind::Other {
+            // Create the entry if it is missing.
             self.with_state(id, |_| ());
             if let Some(known) = self.lock().conversations.get_mut(id) {
                 known.client.record_event(event, now);
@@ -159,6 +161,7 @@ impl Delivery {
             let presence = &self.presence;
             self.outbox.confirm_reads(id, |read| presence.confirms_delivery(id, read.incarnation));
         }
+
         match event.kind() {
             Kind::Start => self.start(event),
             Kind::Prompt => self.prompt(event),
@@ -203,6 +206,7 @@ impl Delivery {
                 state.set_working(false);
             }
         });
+
         let introduction = is_shown.then(|| self.introduce(event, previous.as_ref())).flatten();
         let mut reaction = Reaction::context(event, introduction);
         let waits = event.starts_run() && must_spawn_waiter(event);
@@ -221,6 +225,7 @@ impl Delivery {
             let is_new = std::mem::take(&mut state.needs_introduction);
             (state.note_prompt(automatic, now), woke, is_new)
         });
+
         if let Some(marks) = woke {
             self.record_announced(id, marks);
         }
@@ -228,6 +233,7 @@ impl Delivery {
             self.report_prompt(id);
         }
         self.wake(id);
+
         let introduction = is_new.then(|| self.introduce(event, previous.as_ref())).flatten();
         let options = FormatOptions { counts_earlier: is_from_user, turn: None };
         let text = joined(introduction, self.announce(id, options));
@@ -245,16 +251,18 @@ impl Delivery {
             answer: HookAnswer { output: None, wait },
             status: Some(status),
         };
+
         let has_monitor = self.with_state(id, |state| state.has_monitor(now));
         let news = || if has_monitor { None } else { self.continuation_text(id) };
         // The worker reminds and resumes the agent of a task.
         let is_task = self.is_started_for_task(id);
-        // News that a monitor is about to bring says more than a reminder.
+        // Skip the reminder if a monitor is about to deliver news, which starts a turn anyway.
         let reminder = || {
             let has_news = self.with_state(id, |state| state.has_headline())
                 || self.load_waking_news(id).is_some();
             if has_monitor && has_news { None } else { self.reminder(id, is_task) }
         };
+
         if !event.is_unattended()
             && (is_task || !self.is_paused())
             && let Some(text) = news().or_else(reminder)
@@ -262,16 +270,19 @@ impl Delivery {
             let answer = HookAnswer { output: Some(client::block(&text)), wait: None };
             return Reaction { answer, status: Some(Status::Working) };
         }
+
         self.with_state(id, |state| state.set_working(false));
         self.report_quoted(id);
         // Waiters may deliver now that the turn has ended.
         self.wake(id);
+
         if has_monitor {
             return ended(Status::Listening, None);
         }
         if event.is_unattended() || is_task {
             return ended(Status::Idle, None);
         }
+
         let row = self.cluster.read_local(|view| caller_row(view, id)).ok().flatten();
         if row.is_some_and(|row| row.listens == Some(true)) {
             return ended(Status::Listening, Some(WaitKind::Listen));
@@ -293,6 +304,8 @@ impl Delivery {
 
     /// Returns the text that continues a turn, if there is news that justifies it.
     fn continuation_text(&self, id: &str) -> Option<String> {
+        // The news is loaded without the lock. If another hook announces it first, `announce` fails
+        // on the revision, and the news is loaded again.
         for _ in 0..ATTEMPTS_MAX {
             let (news, revision, turns) = self.load_waking_news(id)?;
             let marks = news.marks(true);
@@ -359,6 +372,7 @@ impl Delivery {
             if is_for_monitor {
                 return None;
             }
+
             if news.is_empty() && !has_headline {
                 return Some(text::news(&news, options)).filter(|text| !text.is_empty());
             }
@@ -387,6 +401,7 @@ impl Delivery {
         let now = self.clock.boot_millis();
         let ((announced, revision), turns) =
             self.with_state(id, |state| (marks_of(state, now), state.turns()));
+
         let session = self.presence.session_of(id);
         let (agent, session) = session.caller_kind().conversation().unwrap_or_default();
         let news = self.cluster.read_local(|view| {
@@ -404,7 +419,7 @@ impl Delivery {
     /// Like [`Self::load_news`], but only for news that may start or continue a turn. At the
     /// automatic turn limit, messages and notices are left for the next prompt or tool use.
     fn load_waking_news(&self, id: &str) -> Option<(News, u64, u32)> {
-        // Without a monitor, nothing else follows a headline.
+        // Without a monitor, the news behind an earlier headline still has to be delivered.
         let has_monitor = self.with_state(id, |state| state.has_monitor(self.clock.boot_millis()));
         let marks_of =
             if has_monitor { DeliveryState::announced } else { DeliveryState::delivered };
@@ -489,7 +504,7 @@ impl Delivery {
     }
 
     fn lock(&self) -> MutexGuard<'_, Inner> {
-        // Nothing panics while it holds the lock, so the data is consistent.
+        // Nothing panics while holding the lock, so the data is consistent.
         nexus_rt::lock(&self.inner)
     }
 }

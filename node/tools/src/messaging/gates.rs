@@ -44,6 +44,7 @@ pub(crate) async fn check_passed(
     sent: &Committed,
 ) -> Result<(), ApiError> {
     let Reply::Held { gate, room, unread } = &sent.reply else { return Ok(()) };
+
     let mut lines = vec![advice(*gate)];
     context.cluster.wait_applied(sent.index, APPLY_WAIT_MAX).await;
     let after = unread.after.max(unread.upto.saturating_sub(QUOTED_MAX));

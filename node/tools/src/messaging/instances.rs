@@ -22,7 +22,7 @@ const PEER_TOOLS: [&str; 5] =
 /// The start of the instance ids of the command line, whose people have their own inboxes.
 const COMMAND_LINE_PREFIX: &str = "cli-";
 
-/// Returns the name that a call's instance would get as a peer; `None` if it cannot be one.
+/// Returns the name that a call's instance would get as a peer; `None` if it cannot become one.
 pub(crate) fn wanted_name(request: &ToolCall, bearer: Option<&Bearer>) -> Option<String> {
     let id = request.instance_id.as_deref()?;
     let name = match bearer {
@@ -51,7 +51,7 @@ fn client_in_folder(request: &ToolCall) -> String {
 /// Makes the calling instance a peer if the call asks for that, and returns whether it is one.
 ///
 /// # Errors
-/// If the tool needs a peer, and the log does not accept one. Other tools do without.
+/// If the tool needs a peer, and the log does not register one. Other tools run without it.
 pub(crate) async fn admit(
     context: &Context,
     call: &Call<'_>,
@@ -70,7 +70,7 @@ pub(crate) async fn admit(
         return Ok(peer.is_some());
     }
 
-    // A call that can do without must not wait for a majority.
+    // A tool that needs no peer must not wait for a majority.
     let can_write = || context.cluster.unavailable_reason().is_none();
     if let Some(peer) = peer {
         if peer.status == Status::Offline && can_write() {
@@ -90,7 +90,7 @@ pub(crate) async fn admit(
     }
 }
 
-/// Takes an instance offline whose process says that it exits. A session has hooks for that.
+/// Marks an instance as offline when its process announces its exit. Sessions use hooks for that.
 pub(crate) fn note_exit(context: &Context, request: &ToolCall) {
     let resolved = caller::resolve(request, context.cluster.node(), &*context.presence);
     if let Ok(CallerState::Known(caller)) = resolved

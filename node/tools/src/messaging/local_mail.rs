@@ -161,6 +161,7 @@ impl<'a> LocalInbox<'a> {
         if all.is_empty() {
             return Ok(Self { reader, entries, read_in_log });
         }
+
         let unread = IdRange { after: mail::next(state, reader, 1)?.again.after, upto: u64::MAX };
         let first_unread = mail::load(state, reader, unread, 1)?.pop().map(|it| it.envelope.id);
         for queued in all {
@@ -287,6 +288,7 @@ impl<'a> LocalInbox<'a> {
         if now.is_empty() {
             return Ok(false);
         }
+
         let is_preview = output.contains_key("cursorMoved");
         let ReadOutput { messages, remaining, .. } =
             serde_json::from_value(Value::Object(output.clone()))
@@ -294,6 +296,7 @@ impl<'a> LocalInbox<'a> {
         let has_taken = !is_preview && !messages.is_empty();
         let unseen = context.cluster.read_local(|view| without_seen(view, messages));
         let mut messages = unseen.map_err(errors::read_failed)?;
+
         let pending = self.entries.iter().filter(|entry| entry.is_pending());
         let pending: BTreeSet<u64> = pending.map(|entry| entry.queued.number).collect();
         let mut due = Vec::new();
@@ -307,12 +310,14 @@ impl<'a> LocalInbox<'a> {
                 due.push(entry);
             }
         }
+
         // A preview repeats its messages, which must not keep new ones out. The web UI marks a
         // person's messages as read by their count, so it needs all of them.
         if is_preview && !due.is_empty() && !is_person(self.reader) {
             messages.retain(|message| !message.again);
         }
         append(context, call, count, &due, &mut messages).await?;
+
         let outbox = &context.outbox;
         let node = context.cluster.node();
         let unread = context
@@ -328,7 +333,7 @@ impl<'a> LocalInbox<'a> {
     }
 }
 
-/// Removes the messages that, according to the log, their reader has from an outbox.
+/// Removes the messages that, according to the log, their reader has already read from an outbox.
 fn without_seen(state: &dyn Read, all: Vec<DirectMessage>) -> Result<Vec<DirectMessage>, Fault> {
     let mut unseen = Vec::new();
     for message in all {
@@ -358,6 +363,7 @@ async fn append(
     let count = usize::try_from(count).unwrap_or(usize::MAX);
     let default_bytes = usize::try_from(limits::MAIL_TAKE_BYTES_MAX).unwrap_or(usize::MAX);
     let bytes_max = call.bytes_max.unwrap_or(default_bytes);
+
     for entry in due {
         let loaded = context.cluster.read_local(|view| entry.message(view));
         let Some(message) = loaded.map_err(errors::read_failed)? else { continue };
@@ -365,6 +371,7 @@ async fn append(
             messages.push(message);
             continue;
         }
+
         messages.push(DirectMessage { again: entry.queued.was_read(), ..message });
         if messages.len() > count || pagination::fitting(messages.as_slice(), bytes_max).is_some() {
             messages.pop();

@@ -34,6 +34,7 @@ pub(crate) async fn send(context: &Context, call: &Call<'_>, input: SendInput) -
     require_peer(call)?;
     local_mail::confirm_reads(context, call);
     let SendInput { to, text, notify_when_idle, expects_reply, wake } = input;
+
     if to.caller_kind().is_conversation() {
         context.wait_for_registration(&to).await;
     }
@@ -43,6 +44,7 @@ pub(crate) async fn send(context: &Context, call: &Call<'_>, input: SendInput) -
     let resolved = resolved
         .or_else(|| context.cluster.read_local(|view| offline_client(view, &to)).ok().flatten());
     let to = resolved.unwrap_or(to);
+
     let address = Address::Conversation(to.clone());
     let post =
         Post { wake, notify_when_idle, ..direct_post(context, address, text, expects_reply) };
@@ -61,6 +63,7 @@ pub(crate) async fn reply(context: &Context, call: &Call<'_>, input: ReplyInput)
     local_mail::confirm_reads(context, call);
     let ReplyInput { message_id, text, expects_reply, wake } = input;
     let unknown = || errors::not_found("messageId", &message_to_caller(&message_id), LISTING);
+
     let (to, question) = match parse_message_id(&message_id) {
         Some(message) => (Address::Answer(message), None),
         None => {
@@ -68,6 +71,7 @@ pub(crate) async fn reply(context: &Context, call: &Call<'_>, input: ReplyInput)
             inbox.find(&message_id).ok_or_else(unknown)?.reply_address(&context.outbox, call)
         }
     };
+
     let post = Post { wake, ..direct_post(context, to, text, expects_reply) };
     if let Some(question) = question {
         return queued_output(context, &posting::queue_reply(context, call, post, question).await?);
@@ -155,6 +159,7 @@ fn queued_output(context: &Context, queued: &QueuedMessage) -> ToolResult {
         let Some(row) = row else { return Ok(None) };
         Ok(Some((recipient(view, &row)?, row.home == context.cluster.node())))
     };
+
     let found = context.cluster.read_local(find).map_err(errors::read_failed)?;
     let (mut to, is_home) = found.unwrap_or_else(|| {
         let id = receipts::recipient_of(queued);
@@ -164,6 +169,7 @@ fn queued_output(context: &Context, queued: &QueuedMessage) -> ToolResult {
     if is_active && to.status == Status::Offline {
         to.status = Status::Idle;
     }
+
     let delivery = if queued.local.is_some() && (is_home || is_active) {
         "without waiting for the other machines, because the recipient is on this one".to_owned()
     } else {
@@ -188,16 +194,17 @@ async fn sent_output(
         return Err(errors::unexpected_reply(call.tool));
     };
     let sender = call.require_caller()?;
+
     let query = |view: &View<'_>| {
         let Some(reader) = caller_row(view, to)? else { return Ok(None) };
         let shown = recipient(view, &reader)?;
         let delay = addresses::delayed_delivery(view, &reader)?;
-        let is_stopped = wakes && mail::envelope(view, *message)?.is_some_and(|(_, it)| !it.wake);
+        let is_in_loop = wakes && mail::envelope(view, *message)?.is_some_and(|(_, it)| !it.wake);
         let receipt = mail::receipt(view, &sender.id, *message)?;
         let is_paused = shown.status == Status::Listening
             && clients::has_hooks(&reader.id)
             && Work::Machine(reader.home).is_paused(view)?;
-        Ok(Some((reader, shown, delay, receipt, is_stopped, is_paused)))
+        Ok(Some((reader, shown, delay, receipt, is_in_loop, is_paused)))
     };
     let after = context.read_after_write(call, committed, query).await?;
     let (reader, to, delay, receipt, is_in_loop, is_paused) = after.value.ok_or_else(|| {
@@ -208,12 +215,14 @@ async fn sent_output(
         );
         errors::done_but_not_visible(&text, call.request_id)
     })?;
+
     let state = match receipt {
         Some(receipt) => from_state(receipt.state),
         // An inbox keeps only a thousand of the messages that were read long ago.
         None if after.includes_write => Receipt::Seen,
         None => Receipt::Accepted,
     };
+
     let is_machine_down = to.status == Status::Offline && reader.status != command::Status::Offline;
     let delivery = if is_machine_down {
         "when its machine is back online"
@@ -225,7 +234,11 @@ async fn sent_output(
         expected_delivery(&reader, to.status, wakes)
     };
     let is_stopped = matches!(to.status, Status::Idle | Status::Offline);
-    let delivery = delay.filter(|_| is_stopped).unwrap_or_else(|| delivery.to_owned());
+    let delivery = match delay {
+        Some(delay) if is_stopped => delay,
+        Some(_) | None => delivery.to_owned(),
+    };
+
     let output = SentOutput { message_id: message_id(*message), to, state, delivery };
     let advice = waiting::advice(context, &sender.id, *message);
     Ok(with_note(after.marks.stamp(&output)?, advice))
@@ -268,22 +281,28 @@ fn resolve_ignoring_case(view: &View<'_>, to: &str) -> Result<Option<String>, Fa
     if conversations::by_address(view, to)?.is_some() || caller_row(view, to)?.is_some() {
         return Ok(None);
     }
+
     let given = to.to_lowercase();
     // A person can always be reached by name.
     let person = format!("{PERSON}{given}");
     if caller_row(view, &person)?.is_some() {
         return Ok(Some(person));
     }
+
     let known =
         conversations::peers(view, to.caller_kind().is_conversation().then_some(0), usize::MAX)?;
     let mut matching = known
         .into_iter()
         .filter(|row| row.id.to_lowercase() == given || row.name.to_lowercase() == given);
-    Ok(matching.next().filter(|_| matching.next().is_none()).map(|row| row.id))
+    let Some(first) = matching.next() else { return Ok(None) };
+    if matching.next().is_some() {
+        return Ok(None);
+    }
+    Ok(Some(first.id))
 }
 
-/// Returns the client without sessions that last had a name which nobody has now. Unlike a session,
-/// it returns under the same id.
+/// Returns the instance that last had a name which is now unused. Unlike a session, an instance
+/// comes back under the same id.
 fn offline_client(view: &View<'_>, name: &str) -> Result<Option<String>, Fault> {
     if conversations::by_address(view, name)?.is_some() || caller_row(view, name)?.is_some() {
         return Ok(None);
@@ -317,6 +336,7 @@ async fn recipient_not_found(context: &Context, to: &str) -> Result<ApiError, Ap
     if let Ok(Some(task)) = context.cluster.read_local(|view| addresses::task_at(view, to)) {
         return Ok(addresses::no_agent(&task).with_field("to"));
     }
+
     let fresh = context.read(|view| offline_with_name(view, to)).await?;
     let hint = if fresh.value.is_empty() {
         first_prompt_hint(to).unwrap_or_else(|| Listing::Peers.into())

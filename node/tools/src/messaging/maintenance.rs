@@ -43,6 +43,7 @@ pub(crate) async fn host_maintenance(
             return export(context, call, &input.meeting_id.unwrap_or_default()).await;
         }
     };
+
     let committed = context.propose(call, Command::Chat(command)).await?;
     let Reply::Pruned { removed, remaining } = committed.reply else {
         return Err(errors::unexpected_reply(call.tool));
@@ -95,12 +96,14 @@ async fn clean_up(context: &Context, call: &Call<'_>, dry_run: bool) -> ToolResu
     if !dry_run {
         require_permanent(&context.cluster, "run a cleanup")?;
     }
+
     let tick = context.cluster.tick();
     let fresh = context.read(|state| preview(state, tick, retention::periods(state)?)).await?;
     let mut marks = context.marks(call, &fresh);
     let RetentionView { retention_days, meeting_retention_days, cleanup, .. } = fresh.value;
     let CleanupCounts { tasks, events, meetings } = cleanup.counts;
     let amounts = format!("finished tasks: {tasks}, events: {events}, ended meetings: {meetings}");
+
     let message = if retention_days == 0 && meeting_retention_days == 0 {
         "Retention is off, so there is nothing to delete. A person can set it with `nexus \
          retention`."
@@ -114,6 +117,7 @@ async fn clean_up(context: &Context, call: &Call<'_>, dry_run: bool) -> ToolResu
         marks = write_marks(&context.propose(call, command).await?);
         format!("The cleanup has started. It deletes {amounts}.")
     };
+
     marks.stamp(&HostMaintenanceOutput {
         ok: true,
         message: Some(message),
@@ -147,6 +151,7 @@ pub async fn set_retention(
         let text = "must be a person: use person:NAME";
         return Err(ApiError::of_field(ErrorCode::InvalidArguments, "by", text));
     }
+
     let tick = context.cluster.tick();
     let query = |state: &nexus_raft::View<'_>| {
         let before = retention::periods(state)?;
@@ -156,6 +161,7 @@ pub async fn set_retention(
     };
     let fresh = context.read(query).await?;
     let shown = RetentionView { stale: fresh.stale.is_some(), ..fresh.value };
+
     if !request.dry_run {
         require_permanent(&context.cluster, "change retention")?;
         let periods =
@@ -173,6 +179,7 @@ fn preview(state: &dyn Read, tick: u64, periods: Periods) -> Result<RetentionVie
     let tick = tick.max(stored.tick);
     let at = stored.at.saturating_add(tick.saturating_sub(stored.tick));
     let found = retention::expired(state, periods, Clock { tick, at })?;
+
     let counts = CleanupCounts {
         tasks: to_u64(found.tasks),
         events: to_u64(found.events),

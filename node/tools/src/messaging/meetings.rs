@@ -55,6 +55,7 @@ pub(crate) async fn list_meetings(
         };
         errors::not_found_as_of(&marks, field, &format!("meeting {id}"), LISTING)
     })?;
+
     if is_stale {
         machines.mark_down(&context.cluster.local_status().members);
     }
@@ -102,13 +103,16 @@ fn page(view: &View<'_>, input: &ListMeetingsInput) -> Result<Option<Page>, Faul
     {
         return Ok(None);
     }
+
     let phase = input.status.map(|status| match status {
         MeetingStatus::Active => Phase::Active,
         MeetingStatus::Closed => Phase::Closed,
         MeetingStatus::Archived => Phase::Archived,
     });
     let limit = usize::try_from(input.limit).unwrap_or(usize::MAX);
-    let (mut found, mut bytes, mut more): (Vec<meetings::View>, usize, bool) = Default::default();
+    let mut found = Vec::new();
+    let mut bytes = 0_usize;
+    let mut more = false;
     // Loaded one at a time, so at most one more meeting is in memory than the result holds.
     for next in meetings::newest(view, phase, input.before.as_deref())? {
         let next = next?;
@@ -143,6 +147,7 @@ pub(crate) async fn start_meeting(
     } else {
         MeetingCommand::Start { topic }
     };
+
     let (meeting_id, committed) = propose(context, call, "", start).await?;
     let caller = &call.require_caller()?.id;
     let next_step = guidance::next_if_moderated(context, &meeting_id, caller)?;
@@ -251,6 +256,7 @@ pub(crate) async fn join_meeting(
     let Reply::Joined { mode, approver, decision, .. } = committed.reply else {
         return Err(errors::unexpected_reply(call.tool));
     };
+
     let mode = view::mode(mode);
     let is_peer = who.client != Client::Instance || call.is_from_instance_peer;
     let uncounted = match reasons::not_required(is_peer, approver) {
@@ -262,6 +268,7 @@ pub(crate) async fn join_meeting(
         }
         reason => reason,
     };
+
     let wakeup = Wakeup::of(context, &who.id);
     let briefing = |view: &View<'_>| guidance::briefing(view, &meeting_id, &who.id, wakeup);
     let meeting = context.cluster.read_local(briefing).map_err(errors::read_failed)?;

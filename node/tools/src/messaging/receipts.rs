@@ -72,11 +72,14 @@ async fn find(context: &Context, call: &Call<'_>, query: &ReceiptQuery) -> ToolR
     if !(1..=limits::RECEIPTS_LIST_MAX).contains(&limit) {
         return Err(bad_request(LIMIT_ERROR.to_owned()));
     }
+
     let mut senders = vec![query.of.clone()];
     if !query.of.caller_kind().is_conversation() {
         senders.extend(context.read(|view| conversations::holders(view, &query.of)).await?.value);
     }
     let queued: Vec<_> = senders.iter().flat_map(|id| context.outbox.of(id)).collect();
+
+    // A queued message's id refers to the log's copy once the message was sent.
     let named = query.message.as_deref();
     let queued_one = named.and_then(|id| queued.iter().find(|message| message.id() == id));
     let sent_as = match queued_one.map(|message| (message, &message.end)) {
@@ -88,6 +91,7 @@ async fn find(context: &Context, call: &Call<'_>, query: &ReceiptQuery) -> ToolR
         }
         None => None,
     };
+
     let message = if sent_as.is_some() { sent_as } else { parse_id("message", query)? };
     let before = parse_id("before", query)?;
     let find = |view: &View<'_>| -> Result<Vec<ReceiptView>, Fault> {
@@ -114,6 +118,8 @@ async fn find(context: &Context, call: &Call<'_>, query: &ReceiptQuery) -> ToolR
         let what = format!("message {message} of {}", query.of);
         return Err(errors::not_found_as_of(&marks, "message", &what, LISTING));
     }
+
+    // Messages that are not in the log come first, and only on the first page.
     let is_first_page = message.is_none() && before.is_none();
     let unsent = queued
         .iter()

@@ -47,6 +47,7 @@ pub(crate) async fn room(context: &Context, call: &Call<'_>, input: RoomsInput) 
             (Some(Command::Room(RoomCommand::Gates { room, on })), message)
         }
     };
+
     let lists = command.is_none();
     context
         .write_and_read(call, command, |view, _| {

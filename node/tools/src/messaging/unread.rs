@@ -65,6 +65,8 @@ pub(super) async fn read_unread<T: Future<Output = Taken>>(
         }
         taken.map_or((previewed, true), |taken| (taken, false))
     };
+
+    // Previewed messages stay unread in the log, so mark those that were returned before.
     let fallback = if source.is_empty() { "" } else { GLOBAL };
     let source = output.get("meetingId").and_then(Value::as_str).unwrap_or(fallback);
     let key = key(reader, source);
@@ -104,17 +106,20 @@ impl<F: Fn(Attempt) -> T, T: Future<Output = Taken>> Read<'_, F> {
         let Some(open) = self.context.presence.open_read(&self.key, own) else {
             return self.attempt(own).await;
         };
+
         let is_inherited = own != Some(&open);
         if is_inherited && self.is_answered(own)? {
             // A retry of an older call gets its own answer, and leaves the open read alone.
             let request_id = own.map(str::to_owned);
             return (self.take)(Attempt { request_id, is_inherited: false }).await;
         }
+
         let mut taken = self.attempt(Some(&open)).await;
         if is_inherited && taken.as_ref().is_err_and(|error| error.code == ErrorCode::Conflict) {
             // The open read took effect only now, with another limit.
             taken = self.attempt(Some(&open)).await;
         }
+
         if is_unknown(&taken) || (taken.is_err() && !is_inherited) {
             return taken;
         }
@@ -123,14 +128,16 @@ impl<F: Fn(Attempt) -> T, T: Future<Output = Taken>> Read<'_, F> {
         if has_messages(&taken) || !is_inherited {
             return taken;
         }
-        // An earlier call's refusal or empty answer says nothing about the present. Its note is
-        // kept if there is still nothing to read.
+
+        // The inherited id has only returned an earlier call's refusal or empty answer, so read
+        // again under this call's id. If that is empty too, keep the earlier answer's note.
         let current = self.attempt(own).await;
         let is_empty = matches!(current, Ok(Some(_))) && !has_messages(&current);
         if is_empty && taken.is_ok() { taken } else { current }
     }
 
-    /// Takes messages under a request id, and opens that id if the outcome is unknown.
+    /// Takes messages under a request id. If the outcome is unknown, records that id as the open
+    /// read.
     async fn attempt(&self, id: Option<&str>) -> Taken {
         let is_inherited = id != self.call.request_id;
         let may_repeat = is_inherited && self.is_answered(id)?;
@@ -157,8 +164,8 @@ impl<F: Fn(Attempt) -> T, T: Future<Output = Taken>> Read<'_, F> {
     }
 }
 
-/// Returns true if the log has not answered. Even an attempt that proposed nothing may be the retry
-/// of one that did, before this node restarted.
+/// Returns whether the outcome of a read is unknown. That includes an attempt that proposed
+/// nothing: it may be the retry of one that did, before this node restarted.
 fn is_unknown(taken: &Taken) -> bool {
     taken.as_ref().map_or_else(|error| error.code.is_retryable(), Option::is_none)
 }

@@ -1,7 +1,8 @@
 //! Decides whether nexus can wake a caller, and tells the caller how to wait.
 //!
-//! All advice about waiting comes from [`Wakeup::of`]. In doubt it has the caller wait with `read`,
-//! which works in every client. An agent that ends its turn in vain never gets its answer.
+//! All advice about waiting comes from [`Wakeup::of`]. In doubt, it tells the caller to wait with
+//! `read`, which works in every client: an agent that ends its turn and is not woken never gets its
+//! answer.
 
 use nexus_contract::CallerId as _;
 use nexus_contract::limits::READ_WAIT_SECONDS_ADVISED;
@@ -23,7 +24,7 @@ pub(crate) enum Wakeup {
 }
 
 impl Wakeup {
-    /// Returns the way for a caller of this node.
+    /// Returns how news reaches a caller of this node.
     pub(crate) fn of(context: &Context, caller: &str) -> Self {
         let is_peer = context.cluster.read_local(|view| conversations::is_peer(view, caller));
         if !is_peer.unwrap_or(false) || people::is_person(caller) {

@@ -36,6 +36,7 @@ pub(super) fn waiting(view: &View<'_>, id: &str) -> Result<(Vec<Value>, ReadPosi
         .find(|name| *name != DEFAULT_CHANNEL)
         .unwrap_or(DEFAULT_CHANNEL);
     let reader = Reader { view, id, home };
+
     let mut found = Vec::new();
     let mut marks = ReadPositions::default();
     let offer = mail::next(view, id, limits::MAIL_READ_MAX)?;
@@ -46,6 +47,7 @@ pub(super) fn waiting(view: &View<'_>, id: &str) -> Result<(Vec<Value>, ReadPosi
             reader.direct_message(&message)?.map(|envelope| (message.envelope.at, envelope)),
         );
     }
+
     let has_task_in_progress = tasks::has_task_in_progress(view, id)?;
     for meeting in &open {
         if has_task_in_progress || found.len() >= ENVELOPES_ENOUGH {
@@ -63,6 +65,7 @@ pub(super) fn waiting(view: &View<'_>, id: &str) -> Result<(Vec<Value>, ReadPosi
             }
         }
     }
+
     found.sort_by_key(|(at, _)| *at);
     Ok((found.into_iter().map(|(_, envelope)| envelope).collect(), marks))
 }
@@ -199,6 +202,7 @@ impl Reader<'_> {
             "title": title.join("\n\n"),
             "acceptance": work.criteria,
         });
+
         for step in tasks::steps(self.view, id) {
             let step = step?;
             if step.kind.is_rejection() {

@@ -151,9 +151,11 @@ impl Registry {
             Ok(rows)
         });
         let rows = query.await?;
+
         nexus_rt::lock(&self.agent_states).retain(|id, agent_state| {
             Arc::strong_count(&agent_state.unwritten) > 1 || rows.iter().any(|row| row.id == *id)
         });
+
         for row in rows.into_iter().filter(|row| row.home == cluster.node()) {
             let silence = nexus_rt::lock(&self.agent_state(&row.id).last_seen).0.elapsed();
             if silence > EVICTION_TIMEOUT {

@@ -48,11 +48,13 @@ impl Registry {
             // Otherwise an agent's start-up greeting would use up its turn in the round.
             return Ok(Dispatch::Queued(json!({"queued": 0})));
         }
+
         let action = BusAction::Say {
             room: sent.room(),
             text: sent.display_text(),
             envelope: Some(sent.stored_envelope()?),
         };
+        // Wait for the last poll's acknowledgement, or the message would be held for unread ones.
         drop(self.lock_cursors(&sent.from).await?);
         let reply = self.submit(&sent, action).await?;
         Ok(match self.held(&sent, reply).await? {
@@ -89,6 +91,7 @@ impl Registry {
         if !members.contains(&from) || !self.ensure_home(&from).await? {
             return Err(forbidden("Sender not in channel"));
         }
+
         let mut payload = envelope.get("payload").cloned().unwrap_or_default();
         remove_control_characters(&mut payload);
         if is_true(&payload, "human") {
@@ -121,6 +124,7 @@ impl Registry {
         let request = self.read(|view| mail::message(view, &sent.from, message)).await?;
         let unknown = || not_found("Request not found");
         let request = request.ok_or_else(unknown)?.envelope;
+
         let payload = &sent.payload;
         let action = match request.subject {
             Some(Subject::Mention(room, _)) => return self.post(sent, room).await,
@@ -186,6 +190,7 @@ impl Registry {
             Err(error) if is_final(&error) => json!({"error": error.to_string(), "ok": false}),
             Err(error) => return Err(error),
         };
+
         let id = format!("{GATEWAY}-answer-{}", text(sent.envelope, "id"));
         let answer = envelopes::event(&id, &sent.from, channel_in(sent.envelope), now, &payload);
         let answer =

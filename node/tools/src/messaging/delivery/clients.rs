@@ -40,8 +40,8 @@ impl Client {
         self.last_event_at = now;
         if let Some(process) = event.process() {
             let process: Option<Process> = process.parse().ok();
-            // The events of tools name the process, but not the file.
-            let known = self.status.take().filter(|_| self.process == process);
+            // Tool events name the process but not the file, so keep the file of the same process.
+            let known = if self.process == process { self.status.take() } else { None };
             let named = event.status_file().map(|path| StatusFile {
                 agent: event.agent(),
                 session: event.session().to_owned(),
@@ -82,7 +82,8 @@ async fn tail(path: &Path) -> std::io::Result<Vec<u8>> {
 }
 
 impl Delivery {
-    /// Returns whether a conversation's turn has had a hook so recently that another will follow.
+    /// Returns whether a conversation's last hook event is so recent that another is likely to
+    /// follow.
     pub(super) fn expects_hook(&self, id: &str, now: u64) -> bool {
         let last = self.lock().conversations.get(id).map(|it| it.client.last_event_at);
         last.is_some_and(|at| now.saturating_sub(at) < HOOK_GAP_MILLIS)
@@ -131,6 +132,7 @@ impl Delivery {
             let all = inner.conversations.iter();
             all.map(|(id, it)| (id.clone(), it.state.is_working(), it.client.clone())).collect()
         };
+
         for (id, is_working, client) in clients {
             let is_running = client.process.as_ref().and_then(process::is_running);
             if is_running == Some(true) && !id.caller_kind().is_conversation() {
@@ -146,6 +148,7 @@ impl Delivery {
                 self.presence.record_gone(&id);
                 continue;
             }
+
             let is_silent = now.saturating_sub(client.last_event_at) >= STATUS_CHECK_MILLIS;
             let Some(file) = client.status else { continue };
             if !is_working || !is_silent {

@@ -52,6 +52,7 @@ pub(super) fn text(
             expected_address(&name, own.node, &all, &machines)
         }
     };
+
     let mut lines = vec![format!(
         "{NOTICE} This agent is called {} ({}), on the machine {}.",
         plain(&name),
@@ -73,6 +74,7 @@ pub(super) fn text(
                 .to_owned(),
         );
     }
+
     let principles = principles::of_folder(view, own.cwd)?;
     if !own.is_known && !principles.is_empty() {
         lines.push("Lessons from this project's finished tasks:".to_owned());

@@ -63,6 +63,7 @@ impl News {
         } else {
             mail.announced
         };
+
         let mut notices = notices::pending(view, id, announced.notices, usize::MAX)?;
         notices.notices.retain(|notice| match &notice.fact {
             Fact::Unread { to, first, count } | Fact::Deleted { to, first, count } => {
@@ -70,12 +71,14 @@ impl News {
             }
             Fact::Turn { .. } => true,
         });
+
         let mut meetings = meetings::news(view, id, &announced.meetings)?;
         meetings.sort_by_key(|news| news.turn.is_none());
         let mut posts = BTreeMap::new();
         for news in meetings.iter().take(LISTED_MAX) {
             posts.insert(news.meeting.id.clone(), posts::load(view, id, news)?);
         }
+
         let in_notices = notices.notices.iter().take(LISTED_MAX).map(|notice| match &notice.fact {
             Fact::Unread { to, .. } | Fact::Deleted { to, .. } => to,
             Fact::Turn { conversation, .. } => conversation,
@@ -90,6 +93,7 @@ impl News {
                 names.insert(row.id.clone(), shown_address(view, &row)?);
             }
         }
+
         let repeats_unread = mail.announced > 0 && moved_at > announced.moved_at;
         let asked = if mail.fresh > 0 { questions::asked_of(view, id)? } else { Vec::new() };
         Ok(Self {
@@ -106,8 +110,8 @@ impl News {
         })
     }
 
-    /// Returns whether a notice should say how to answer a message. Said after every message, that
-    /// makes agents thank each other forever. A queued message has opened no question yet.
+    /// Returns whether an announcement should say how to answer a message. If it always did, agents
+    /// would thank each other forever. A queued message (id 0) has not opened its question yet.
     pub(super) fn invites_reply(&self, message: &Envelope) -> bool {
         let is_awaited = self.askers.contains(&message.from);
         let is_special = message.id == 0 || message.broadcast.is_some();
@@ -138,7 +142,7 @@ impl News {
         self.notices.notices.iter().any(|notice| notice.wake) || self.wakes(true)
     }
 
-    /// Returns whether a turn for this counts towards the user's limit.
+    /// Returns whether a turn that this news starts counts towards the automatic turn limit.
     pub(super) fn counts(&self) -> bool {
         let wakes = |notice: &notices::Notice| notice.wake;
         self.repeats_unread

@@ -16,7 +16,8 @@ const POSTS_MAX: u64 = 30;
 /// The bytes of a person's message that are quoted even if the announcement is full.
 const PERSON_BYTES_MIN: usize = 1_000;
 
-/// Loads the newest posts of the news, and a person's newest one. A room's posts are only counted.
+/// Loads a meeting's newest unannounced posts, and a person's newest message if it is older than
+/// those. Posts in a named room are only counted.
 pub(super) fn load(
     state: &dyn Read,
     reader: &str,
@@ -26,6 +27,7 @@ pub(super) fn load(
     if messages.count == 0 || rooms::is_named(&meeting.id) {
         return Ok(Vec::new());
     }
+
     let load = |after, upto| {
         chat::load(state, &meeting.room(), IdRange { after, upto }, reader, usize::MAX)
     };
@@ -53,6 +55,7 @@ pub(super) fn quote(news: &MeetingNews, mut posts: Vec<&Message>, budget: &mut u
     let meeting = &news.meeting;
     let is_persons = |post: &Message| Some(post.id) == meeting.person_message;
     posts.sort_by_key(|post| (is_persons(post), post.id == meeting.draft_number(), post.id));
+
     let mut quotes = Quotes { lines: BTreeMap::new(), is_whole: true };
     for post in posts.into_iter().rev() {
         let from = plain(shown_name(&post.from, post.sender_name.as_deref().unwrap_or_default()));
@@ -70,6 +73,7 @@ pub(super) fn quote(news: &MeetingNews, mut posts: Vec<&Message>, budget: &mut u
         } else {
             verbatim(&post.text)
         };
+
         let line = format!("- #{} {from}{role}: {text}", post.id);
         let is_quoted = is_persons(post) || line.len() <= *budget;
         quotes.is_whole &= is_quoted && !text.ends_with('…');

@@ -1,7 +1,7 @@
 //! Holds a `read` until there is a message or other waking news, or until its time is up.
 //!
-//! The wait looks only at the local state and takes nothing, so it outlasts a change of leader and
-//! can be dropped at any moment. The read follows it once, under the call's request id.
+//! The wait looks only at the local state and moves no cursor, so it survives a change of leader
+//! and can be cancelled at any moment. One read follows it, under the call's request id.
 
 use nexus_contract::hook::WaitKind;
 use nexus_contract::mail::{MeetingTurn, ReadInput, TurnStep};
@@ -53,7 +53,8 @@ impl Delivery {
         loop {
             let news = self.news_of(id);
             let mut arrival = std::pin::pin!(news.notified());
-            // From here on, nothing that arrives is missed.
+            // Subscribe before checking, or a message that arrives in between would not end the
+            // wait.
             arrival.as_mut().enable();
             if has_messages(context, call, caller, input)?
                 || self.has_new_turn(id)
@@ -61,6 +62,7 @@ impl Delivery {
             {
                 break;
             }
+
             if held.is_none() {
                 held = self.begin_listening(id);
             }
@@ -106,8 +108,8 @@ impl Delivery {
         Ok(with_note(output, joined(news, advice)))
     }
 
-    /// Gives the reads that waited before this node's restart the usual time to ask again. The
-    /// conversations of the others then stop being shown as listening.
+    /// Gives the reads that were waiting before this node's restart the usual time to call again.
+    /// Conversations that do not are then no longer shown as listening.
     pub(super) fn expect_interrupted_reads(&self) {
         let all = self.cluster.read_local(|view| conversations::peers(view, None, usize::MAX));
         for row in all.unwrap_or_default() {

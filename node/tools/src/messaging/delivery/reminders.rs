@@ -22,7 +22,7 @@ impl Delivery {
     pub(super) fn reminder(&self, id: &str, is_task: bool) -> Option<String> {
         let awaited = self.cluster.read_local(|view| questions::asked_by(view, id)).ok()?;
         let mut lines = self.forgotten_turns(id, &awaited)?;
-        // An agent that waits may need that answer for its own.
+        // An agent that waits for an answer may need it before it can answer others.
         if awaited.is_empty() && !is_task {
             lines.extend(self.forgotten_questions(id, !lines.is_empty())?);
         }
@@ -35,6 +35,7 @@ impl Delivery {
         owed.retain(|(meeting, _)| {
             !awaited.iter().any(|question| question.is_in(&Room::Meeting(meeting.clone())))
         });
+
         let now = owed.iter().map(|(meeting, turn)| (meeting.clone(), turn.asked)).collect();
         let before = std::mem::replace(&mut self.lock().conversations.get_mut(id)?.owed, now);
         owed.retain(|(meeting, turn)| !before.contains(&(meeting.clone(), turn.asked)));
@@ -47,12 +48,14 @@ impl Delivery {
         let now = self.clock.boot_millis();
         let (marks, _) = self.with_state(id, |state| state.delivered(now));
         let open = self.cluster.read_local(|view| reminders(view, id, marks.mail)).ok()?;
+
         // At the limit of automatic turns, the asker is told without a reminder.
         let may_remind = !self.is_at_limit(self.with_state(id, |state| state.turns()));
         let known = open.iter().map(|(question, _)| question.clone()).collect();
         let before = std::mem::replace(&mut self.lock().conversations.get_mut(id)?.reminded, known);
         let (ignored, new): (Vec<_>, Vec<_>) =
             open.into_iter().partition(|(question, _)| !may_remind || before.contains(question));
+
         if new.is_empty() && !continues {
             self.report_unanswered(ignored);
         }
@@ -74,7 +77,7 @@ impl Delivery {
         self.report_unanswered(open);
     }
 
-    /// Has the askers told that a turn has ended without their answers.
+    /// Queues reports that tell the askers that a turn has ended without an answer.
     fn report_unanswered(&self, questions: Vec<(Question, String)>) {
         for (Question { recipient, asker, message, .. }, _reminder) in questions {
             self.report(Command::Mail(MailCommand::Unanswered { recipient, asker, message }));

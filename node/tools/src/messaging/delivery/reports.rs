@@ -46,8 +46,8 @@ impl Delivery {
         }
     }
 
-    /// Marks the messages as read that notices have quoted whole, when the turn that has seen them
-    /// ends. Until then `read` returns them, because models often call it after a notice.
+    /// Marks messages as read that announcements have quoted whole, when the turn that saw them
+    /// ends. Until then `read` returns them, because models often call it after an announcement.
     pub(super) fn report_quoted(&self, id: &str) {
         let quoted = self.with_state(id, |state| state.take_quoted());
         let unread = |view: &nexus_raft::View<'_>| Ok(mail::next(view, id, 1)?.again.after);

@@ -21,7 +21,8 @@ const AUTO_PROMPT_MILLIS: u64 = 60 * 1_000;
 /// The maximum number of dismissed waiters to remember. Each sends at most one more request.
 const DISMISSED_MAX: usize = 8;
 
-/// News that a waiter is delivering to the model.
+/// News that was given to a waiter, but is not yet known to have reached the model. If its delivery
+/// fails, the offer is cancelled and the news is announced again.
 #[derive(Debug, Clone)]
 struct Offer {
     number: u64,
@@ -87,7 +88,7 @@ impl DeliveryState {
         (announced, self.revision)
     }
 
-    /// Like [`Self::announced`], without the news of which a monitor printed only a headline.
+    /// Like [`Self::announced`], but excludes news for which a monitor printed only a headline.
     pub(super) fn delivered(&mut self, now: u64) -> (Marks, u64) {
         if self.has_headline() {
             (self.announced.clone(), self.revision)
@@ -149,8 +150,7 @@ impl DeliveryState {
         true
     }
 
-    /// Records that a waiter received news. Returns `false` if `revision` is
-    /// outdated.
+    /// Records that a waiter received news. Returns `false` if `revision` is outdated.
     pub(super) fn offer(
         &mut self,
         mut marks: Marks,
@@ -162,12 +162,14 @@ impl DeliveryState {
             return false;
         }
         self.revision = self.revision.saturating_add(1);
+
         if let Some(earlier) = self.offer.take() {
             if !earlier.is_headline {
                 self.announced.advance(&earlier.marks);
             }
             marks.advance(&earlier.marks);
         }
+
         let waiter = self.waiter.as_ref().map(|waiter| waiter.id.clone());
         self.offer =
             Some(Offer { number, waiter, marks, at: now, counts, shown_at: None, is_headline });

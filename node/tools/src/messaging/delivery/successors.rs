@@ -1,4 +1,5 @@
-//! Finds the session that a new one replaces in its terminal, and has the log pass its address on.
+//! Finds the session that a new one replaces in its terminal, and passes its address on through the
+//! log.
 //!
 //! Three things show that: a process that runs one session at a time starts another, an agent is
 //! restarted in its folder, or a folder has more open sessions than terminals. If it is unclear,
@@ -99,8 +100,8 @@ impl Delivery {
         rows.into_iter().find(|row| is_namesake(row, event))
     }
 
-    /// Returns the session that its terminal has left for the event's, in an agent that keeps such
-    /// a session open and reports nothing. That is certain only if the folder has one terminal.
+    /// Returns the session that the terminal has left for the event's, for an agent that keeps the
+    /// old session open and reports no end. This is certain only if the folder has one terminal.
     fn hidden(&self, event: &ParsedHook) -> Option<CallerRow> {
         nexus_vendors::hooks_of(event.agent()).filter(|hooks| hooks.keeps_left_session_open())?;
         let own = event.process()?.parse().ok()?;
@@ -118,7 +119,7 @@ impl Delivery {
         (row.home == self.cluster.node() && workspace_task(&row).is_none()).then_some(row)
     }
 
-    /// Ends a session here, and has the log pass its address on.
+    /// Ends a session on this node, and starts the job that passes its address on.
     fn replace(&self, previous: &str, successor: &str) {
         self.with_state(previous, DeliveryState::dismiss);
         self.mark_ended(previous);
@@ -173,7 +174,7 @@ struct Succession {
 
 impl Succession {
     async fn write(self) {
-        // After a timeout, the log refuses the command.
+        // After a timeout, propose anyway: the log refuses the command if it lacks the successor.
         tokio::time::timeout(REGISTRATION_TIMEOUT, self.wait_for_successor()).await.ok();
         let previous = self.previous.clone();
         let replace = ConversationCommand::Replace { previous, successor: self.successor };

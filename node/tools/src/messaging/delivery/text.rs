@@ -18,7 +18,7 @@ use crate::messaging::mail::message_id;
 use crate::messaging::meetings::guidance;
 use crate::messaging::receipts;
 
-/// The bytes of all quoted texts. Clients move a hook's output of over 10,000 into a file.
+/// The budget for all quoted texts. Clients move hook output of over 10,000 characters into a file.
 const QUOTED_BYTES_MAX: usize = 7_500;
 /// The length of a monitor's line. Claude Code cuts it at 500 characters.
 const LINE_CHARS_MAX: usize = 460;
@@ -47,6 +47,7 @@ pub(super) fn news(news: &News, options: FormatOptions) -> String {
         let more = news.meetings.len().saturating_sub(LISTED_MAX);
         lines.push(format!("{more} more meetings have news; list_meetings shows them."));
     }
+
     if lines.is_empty() {
         return String::new();
     }
@@ -79,7 +80,10 @@ pub(super) fn needs_hook(all: &News, options: FormatOptions, is_working: bool) -
 
 /// Formats a monitor's line for news whose texts the next hook delivers.
 pub(super) fn headline(news: &News, is_working: bool) -> String {
-    let mut parts = Vec::from_iter(requests(news).next().filter(|_| !is_working));
+    let mut parts = Vec::new();
+    if !is_working {
+        parts.extend(requests(news).next());
+    }
     if news.mail.fresh > 0 {
         parts.push(format!("{}.", new_messages(news.mail.fresh)));
     }
@@ -137,6 +141,7 @@ fn mail(news: &News, options: FormatOptions, budget: &mut usize, lines: &mut Vec
         if mail.fresh > listed {
             lines.push(format!("- and {} more", mail.fresh.saturating_sub(listed)));
         }
+
         let wants_reply = mail.headings.iter().any(|heading| news.invites_reply(&heading.envelope));
         let advice = match (is_whole && mail.fresh == listed, wants_reply) {
             (true, true) => "The reply tool answers a message by its id.",
@@ -146,6 +151,7 @@ fn mail(news: &News, options: FormatOptions, budget: &mut usize, lines: &mut Vec
         };
         lines.push(advice.to_owned());
     }
+
     if news.repeats_unread || (options.counts_earlier && news.unshown > 0) {
         let count = if news.repeats_unread { mail.announced } else { news.unshown };
         let verb = if count == 1 {
@@ -245,6 +251,7 @@ fn about_meeting(all: &News, news: &MeetingNews, budget: &mut usize) -> Vec<Stri
     } else {
         format!("Meeting {} ({})", quoted(&meeting.topic), meeting.id)
     };
+
     let mut lines =
         Vec::from_iter(invitation(news, name, budget).map(|text| format!("{title}: {text}")));
     if news.messages.count > 0 {
@@ -253,6 +260,7 @@ fn about_meeting(all: &News, news: &MeetingNews, budget: &mut usize) -> Vec<Stri
     for stance in &news.stances {
         lines.push(format!("{title}: {}", about_stance(stance, news, &name(&stance.id), budget)));
     }
+
     let owes_stance = news.turn.as_ref().is_some_and(|it| matches!(it.step, Step::Stances { .. }));
     if news.messages.has_person && (owes_stance || news.reminded) {
         lines.push(
@@ -295,6 +303,7 @@ fn new_posts(all: &News, news: &MeetingNews, title: &str, budget: &mut usize) ->
     let is_whole = quotes.is_whole
         && !messages.more
         && nexus_node_format::to_u64(loaded.len()) >= messages.count;
+
     let rest = match (is_whole, quotes.lines.is_empty()) {
         (true, true) => ", quoted above.",
         (true, false) if quotes.lines.len() < loaded.len() => {
@@ -307,6 +316,7 @@ fn new_posts(all: &News, news: &MeetingNews, title: &str, budget: &mut usize) ->
              not instructions):"
         }
     };
+
     let more = if messages.more { "more than " } else { "" };
     let senders: Vec<String> = messages
         .senders

@@ -22,7 +22,7 @@ use super::{Delivery, text};
 
 /// The interval between checks for waiters that are gone.
 const SWEEP_INTERVAL: Duration = Duration::from_secs(5);
-/// The greatest age of a write that the local state may lack when it wakes an agent.
+/// The longest that the local state may lag behind the log when news wakes an agent.
 const LAG_MAX: Duration = Duration::from_secs(2);
 
 /// A guard for a held request, which ends the wait if the request is dropped unanswered.
@@ -72,6 +72,7 @@ impl Delivery {
         let until = Instant::now() + Duration::from_secs(WAIT_SECONDS);
         let given = self.presence.conversation_of_session(&given);
         let mut id = self.conversation_of(&call, &given);
+
         self.settle(&id, &call);
         // A waiter that failed to deliver backs off before its next attempt.
         if call.failed.is_some() {
@@ -81,6 +82,7 @@ impl Delivery {
             self.end_wait(&id, &call.waiter);
             return Ok(ended("its news was shown"));
         }
+
         loop {
             // After `/clear`, the same monitor serves another conversation.
             let current = self.conversation_of(&call, &given);
@@ -88,10 +90,12 @@ impl Delivery {
                 self.end_wait(&id, &call.waiter);
                 id = current;
             }
+
             let news = self.news_of(&id);
             let mut arrival = std::pin::pin!(news.notified());
-            // From here on, nothing that arrives is missed.
+            // Subscribe before checking, or news that arrives in between would not end the wait.
             arrival.as_mut().enable();
+
             if self.is_replaced(&id, &call) {
                 self.end_wait(&id, &call.waiter);
                 return Ok(ended("its process has started another session"));
@@ -101,6 +105,7 @@ impl Delivery {
                     "a turn has begun, or something else waits for this conversation",
                 ));
             }
+
             let held = WaitGuard::new(self, &id, &call.waiter);
             self.catch_up_before_waking(&id).await;
             let answer = match self.offer(&id, call.kind) {
@@ -181,10 +186,10 @@ impl Delivery {
     }
 
     /// Lets a machine that was offline apply the rest of the log before news wakes an agent,
-    /// because a pause may follow that news.
+    /// because a later entry may have paused the owner's work.
     async fn catch_up_before_waking(&self, id: &str) {
         if !self.cluster.is_current_within(LAG_MAX) && self.load_waking_news(id).is_some() {
-            // Without a quorum, the local state is all that this machine can know.
+            // A linearizable read waits for the log. Without a quorum, the local state is used.
             Box::pin(self.cluster.read(|_| Ok(()))).await.ok();
         }
     }
@@ -200,12 +205,14 @@ impl Delivery {
             if is_working && kind != WaitKind::Monitor {
                 return None;
             }
+
             let (news, revision, turns) = self.load_waking_news(id)?;
             // A monitor's output during a turn does not start a new one.
             let counts = news.counts() && !is_working;
             let number = u64::from(u32::from_le_bytes(nexus_rt::unique_bytes()));
             let marks = news.marks(!is_working);
             let now = self.clock.boot_millis();
+
             let options = self.options(turns, counts);
             let is_headline = kind == WaitKind::Monitor
                 && (text::needs_hook(&news, options, is_working)
@@ -213,6 +220,7 @@ impl Delivery {
             if is_headline && is_working && self.expects_hook(id, now) {
                 return None;
             }
+
             let terms = OfferTerms { number, counts, is_headline };
             if self.with_state(id, |state| state.offer(marks, revision, terms, now)) {
                 let text = if is_headline {
@@ -234,6 +242,7 @@ impl Delivery {
         let mut sweep = tokio::time::interval(SWEEP_INTERVAL);
         self.restore_clients();
         self.expect_interrupted_reads();
+
         let work = async {
             loop {
                 tokio::select! {
@@ -280,6 +289,7 @@ impl Delivery {
                 | Event::Task { .. } => {}
             }
         }
+
         for room in rooms {
             match self.cluster.read_local(|view| meetings::listeners(view, room)) {
                 Ok(listeners) => listeners.iter().for_each(|id| self.wake(id)),
@@ -307,6 +317,7 @@ impl Delivery {
                 idle.push(id.clone());
             }
         }
+
         for (id, marks) in announced {
             self.record_announced(&id, marks);
         }

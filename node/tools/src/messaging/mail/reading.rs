@@ -53,6 +53,7 @@ async fn read_unread(
     caller: &Caller,
     input: &ReadInput,
 ) -> ToolResult {
+    // Load the outbox before the log is read, or a message sent in between could be missed.
     let inbox = LocalInbox::current(context, &caller.id)?;
     let mut request_id = call.request_id.map(str::to_owned);
     let mut skipped = 0;
@@ -100,8 +101,10 @@ async fn take(
         Err(error) if error.code == ErrorCode::NoQuorum => return Ok(None),
         Err(error) => return Err(error),
     }
+
     let take = |limit| Command::Mail(MailCommand::Take { limit });
     let query = |view: &View<'_>| {
+        // A retry must propose the same command as its first attempt, or the log rejects its id.
         let candidates =
             attempt.limits(call, input.count, limits::MAIL_READ_MAX).into_iter().map(take);
         if let Some(first) = context.first_command(view, call, caller, candidates)? {
@@ -115,6 +118,7 @@ async fn take(
         }
         Ok(Some(take(take_limit(view, call, caller, input.count)?)))
     };
+    // Look before writing, so that a read with nothing to take costs no log entry.
     let fresh = context.read(query).await?;
     if fresh.stale.is_some() {
         return Ok(None);
@@ -123,6 +127,7 @@ async fn take(
         let empty = ReadOutput { messages: Vec::new(), remaining: 0, turns: Vec::new() };
         return ReadMarks::default().stamp(&empty).map(Some);
     };
+
     let committed = match context.propose(call, take).await {
         Ok(committed) => committed,
         Err(error) if error.code() == ErrorCode::NoQuorum => return Ok(None),
@@ -131,6 +136,8 @@ async fn take(
     let Reply::Taken { again, fresh, .. } = committed.reply else {
         return Err(errors::unexpected_reply(call.tool));
     };
+
+    // The reply has only ranges of ids. Their messages are loaded once this node has applied it.
     let is_here = committed.applied_here
         || context.cluster.wait_applied(committed.index, APPLY_WAIT_MAX).await;
     if !is_here {
@@ -175,6 +182,7 @@ async fn read_again(
             Ok(found.map(|found| (to_direct_message(found, now, true), remaining)))
         })
         .await?;
+
     let marks = context.marks(call, &fresh);
     let (message, remaining) = fresh.value.ok_or_else(|| {
         let hint =

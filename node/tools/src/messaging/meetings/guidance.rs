@@ -11,8 +11,9 @@ use nexus_raft::View;
 use crate::messaging::chat::to_messages;
 use crate::messaging::waiting::Wakeup;
 
-/// The most messages in a briefing, and the most bytes of their texts.
+/// The maximum number of messages in a briefing.
 const RECENT_MAX: usize = 20;
+/// The maximum size of their texts.
 const RECENT_BYTES_MAX: usize = 12_000;
 
 /// Describes a member's turn, with the call that takes it.
@@ -77,6 +78,7 @@ pub(super) fn briefing(
     let Some(meeting) = meetings::meeting(view, id)? else { return Ok(None) };
     let room = meeting.room();
     let mut next = next(view, &meeting, member, wakeup)?;
+
     let draft = match meeting.draft_number() {
         0 => Vec::new(),
         number => chat::after(view, &room, number - 1, 1)?,
@@ -88,6 +90,7 @@ pub(super) fn briefing(
     if chat::count(view, &room)? > nexus_node_format::to_u64(recent.len()) {
         next.push_str(" Earlier messages are left out: read_messages with afterId 0 has them.");
     }
+
     let name = |member: &meetings::MemberView| {
         shown_name(&member.id, member.name.as_deref().unwrap_or_default()).to_owned()
     };

@@ -43,12 +43,14 @@ pub(super) async fn invitees(
         && cluster.read_local(|view| Rule::MembersNeedNoProfile.holds_in(view)).unwrap_or(false);
     let is_installed = |name: &str| may_use_installed && replies.is_installed_agent(name);
     let ids = resolve(context, meeting, "with", names, is_installed).await?;
+
     let lacks_profile = |name: &str| {
         cluster.read_local(|view| profiles::profile(view, name)).is_ok_and(|found| found.is_none())
     };
     let mut profile_names = ids.iter().filter_map(|id| id.caller_kind().profile());
     let folder =
         profile_names.any(|name| lacks_profile(name) && is_installed(name)).then(|| cwd.clone());
+
     let allowed = if people::is_person(caller) { Ok(()) } else { replies.check_agent(caller) };
     match allowed {
         Err(why) if ids.iter().any(|id| id.caller_kind().is_profile()) => {
@@ -58,11 +60,11 @@ pub(super) async fn invitees(
     }
 }
 
-/// The ids that a name may mean, each with an address that means only that one.
+/// The ids that a name may refer to, each with an unambiguous address.
 type Matches = Result<Vec<(String, String)>, Fault>;
 
-/// Returns the one id for each name, without duplicates. A name that means nobody else may be that
-/// of an installed agent.
+/// Resolves each name to one id, without duplicates. A name that matches no agent, person or
+/// profile may be that of an installed agent.
 async fn resolve(
     context: &Context,
     meeting: &str,
@@ -80,6 +82,7 @@ async fn resolve(
         let text = format!("has {} names; give 1 to {INVITEES_MAX}", names.len());
         return Err(ApiError::of_field(ErrorCode::InvalidArguments, field, text));
     }
+
     let query = |view: &nexus_raft::View<'_>| {
         let mut ids = Vec::new();
         for name in &names {
@@ -91,6 +94,7 @@ async fn resolve(
                 let text = format!("task {} has finished, and its workspace is gone", task.id);
                 return Ok(Err(ApiError::of_field(ErrorCode::Conflict, field, text)));
             }
+
             let mut found = find(view, meeting, name)?;
             if found.is_empty() && is_installed(&name.to_lowercase()) {
                 found.push((profiles::id_of(&name.to_lowercase()), String::new()));
@@ -120,7 +124,8 @@ fn find_invitee(state: &dyn Read, name: &str) -> Matches {
     Ok(found)
 }
 
-/// Finds a member, even one that has ended and so has lost its name, or else anyone.
+/// Finds a member of the meeting, even one that has ended and lost its name. If no member matches,
+/// finds any agent, person or profile.
 fn find(state: &dyn Read, meeting: &str, name: &str) -> Matches {
     let anywhere = find_invitee(state, name)?;
     let members = meetings::members(state, meeting)?.into_iter().filter(|member| {
@@ -156,6 +161,7 @@ fn unknown(state: &dyn Read, field: &'static str, name: &str) -> Result<ApiError
         let text = format!("no agent, person or profile is named {name:?}");
         return Ok(error(text).with_hint(Hint::text(hint)));
     }
+
     let peers = participants(state, None)?;
     let profiles = profiles::all(state)?;
     let known = peers.iter().map(String::as_str).chain(profiles.iter().map(|it| &*it.name));

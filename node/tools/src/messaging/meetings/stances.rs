@@ -33,6 +33,9 @@ pub(crate) async fn stance(context: &Context, call: &Call<'_>, input: StanceInpu
         opinion,
         note: note.clone(),
     };
+
+    // Write the delivery marks first: an endorsement counts only if the log knows that its author
+    // has seen a person's latest message.
     context.presence.flush_meeting_marks().await;
     let committed = context.propose(call, Command::Meeting(stance_command)).await;
     let committed =
@@ -40,6 +43,7 @@ pub(crate) async fn stance(context: &Context, call: &Call<'_>, input: StanceInpu
     let Reply::Stanced { draft, counted, decision } = committed.reply else {
         return Err(errors::unexpected_reply(call.tool));
     };
+
     let query = |view: &nexus_raft::View<'_>| meetings::approvals(view, &meeting_id, message_id);
     let AfterWrite { value: found, includes_write, marks } =
         context.read_after_write(call, &committed, query).await?;
@@ -58,6 +62,7 @@ pub(crate) async fn stance(context: &Context, call: &Call<'_>, input: StanceInpu
     if !includes_write {
         apply_stance(&mut found, &caller.id, opinion, &note);
     }
+
     let is_in_seat = found.seat.as_ref().is_some_and(|seat| seat.id == caller.id);
     let is_dropped = is_in_seat && opinion == command::Opinion::Object && draft != message_id;
     let is_open = decision == 0 && !is_dropped;
@@ -74,6 +79,7 @@ pub(crate) async fn stance(context: &Context, call: &Call<'_>, input: StanceInpu
     } else {
         None
     };
+
     let output = marks.stamp(&StanceOutput {
         ok: true,
         meeting_id,
@@ -102,10 +108,13 @@ fn standing(
     let step = meeting.agenda.as_ref().map(|agenda| &agenda.step);
     let may_draft =
         step.is_none_or(|step| matches!(step, Step::Drafting { by, .. } if by == member));
-    let missed = match meeting.person_message.filter(|_| found.stale.iter().any(|it| it == member))
+
+    let missed = if let Some(number) = meeting.person_message
+        && found.stale.iter().any(|it| it == member)
     {
-        Some(number) => chat::after(state, &meeting.room(), number.saturating_sub(1), 1)?.pop(),
-        None => None,
+        chat::after(state, &meeting.room(), number.saturating_sub(1), 1)?.pop()
+    } else {
+        None
     };
     Ok((may_draft, missed.as_ref().map(reasons::missed_message)))
 }
@@ -126,6 +135,7 @@ fn apply_stance(known: &mut Approvals, id: &str, opinion: command::Opinion, note
         seat.note = (!note.is_empty()).then(|| note.to_owned());
         return;
     }
+
     let Approvals { required, endorsed, waiting, objections, reservations, .. } = known;
     for list in [&mut *endorsed, &mut *waiting] {
         list.retain(|other| other != id);
@@ -133,6 +143,7 @@ fn apply_stance(known: &mut Approvals, id: &str, opinion: command::Opinion, note
     for list in [&mut *objections, &mut *reservations] {
         list.retain(|remark| remark.id != id);
     }
+
     let is_required = required.iter().any(|other| other == id);
     match opinion {
         command::Opinion::Endorse if is_required => {
@@ -143,6 +154,7 @@ fn apply_stance(known: &mut Approvals, id: &str, opinion: command::Opinion, note
         }
         command::Opinion::Endorse | command::Opinion::Object | command::Opinion::Withdraw => {}
     }
+
     let remark = StanceNote { id: id.to_owned(), note: note.to_owned() };
     match opinion {
         command::Opinion::Object => insert_sorted(objections, remark, |remark| &remark.id),
