@@ -104,7 +104,8 @@ fn group_confirmations(all: &mut Vec<(Item, Subject<'_>)>) {
         let Some((mut item, oldest)) = group.first().cloned() else { continue };
         if group.len() > 1 {
             let titles: Vec<_> = group.iter().map(|(item, _)| item.title.as_str()).collect();
-            (item.title, item.link) = (one_line(&titles.join("; ")), format!("/#{}", item.key));
+            item.title = one_line(&titles.join("; "));
+            item.link = format!("/#{}", item.key);
             item.plan = None;
             item.is_risky = group.iter().any(|(item, _)| item.is_risky);
             item.tasks = group.iter().map(|(_, task)| task.id.clone()).collect();

@@ -136,7 +136,8 @@ impl Recorder {
 
     pub(super) fn call(&mut self, id: &str, step: &str, mut call: ToolUse) {
         call.is_partial = call.input.len() > DETAIL_BYTES_MAX;
-        (call.input, call.edits) = (cut(&call.input), within_limit(call.edits));
+        call.input = cut(&call.input);
+        call.edits = within_limit(call.edits);
         self.write(Item::Call { id: id.to_owned(), step: step.to_owned(), call: Box::new(call) });
     }
 
