@@ -106,10 +106,17 @@ fn hooks(client: VendorRef, folder: &Path, setup: &Setup) -> Option<Finding> {
     agent.stdin(Stdio::piped()).stdout(File::create(&output).ok()?).stderr(Stdio::null());
     let mut agent = agent.spawn().ok()?;
     // An agent may exit at the end of its input, before it has answered.
-    let mut pipe = agent.stdin.take().filter(|_| !input.is_empty());
+    let mut pipe = agent.stdin.take();
+    if input.is_empty() {
+        drop(pipe.take());
+    }
     pipe.as_mut().and_then(|pipe| pipe.write_all(input.as_bytes()).ok());
     let answer = || std::fs::read_to_string(&output).ok()?.lines().find_map(read);
-    let ended = wait(&mut agent, || drop(pipe.take_if(|_| answer().is_some())));
+    let ended = wait(&mut agent, || {
+        if pipe.is_some() && answer().is_some() {
+            drop(pipe.take());
+        }
+    });
     let has_ended = answer().is_some() || (input.is_empty() && ended.is_ok_and(|it| it.success()));
     let title = client.name();
     if marker.exists() || answer() == Some(true) {

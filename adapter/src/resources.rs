@@ -133,9 +133,9 @@ impl Page {
                         .with_mime_type(MARKDOWN)
                 });
                 let strategy = before.is_none().then(strategy);
-                let next = match last.filter(|_| found.more) {
-                    Some(last) => format!("{MORE_DOCUMENTS}{last}"),
-                    None => PROJECTS_CURSOR.to_owned(),
+                let next = match last {
+                    Some(last) if found.more => format!("{MORE_DOCUMENTS}{last}"),
+                    Some(_) | None => PROJECTS_CURSOR.to_owned(),
                 };
                 (strategy.into_iter().chain(documents).collect(), Some(next))
             }

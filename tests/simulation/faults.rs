@@ -130,7 +130,7 @@ fn unclaimed(director: &Director) -> Vec<usize> {
 fn victim(director: &Director) -> Option<usize> {
     let machines = unclaimed(director);
     let leader = director.world().leader().filter(|leader| machines.contains(leader));
-    leader.filter(|_| director.chance(0.4)).or_else(|| director.choose(&machines))
+    if leader.is_some() && director.chance(0.4) { leader } else { director.choose(&machines) }
 }
 
 /// Keeps other faults away from a machine's process, from this call until the script ends.

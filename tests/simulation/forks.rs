@@ -30,8 +30,10 @@ pub(crate) async fn check(director: &Director) -> Result<(), Violation> {
     director.world().is_forking = true;
     let all: Vec<usize> = director.world().nodes().iter().map(|node| node.machine).collect();
     let leader = director.world().leader();
-    let leader = leader.filter(|_| director.chance(0.7));
-    let first = leader.or_else(|| director.choose(&all)).unwrap();
+    let first = match leader {
+        Some(leader) if director.chance(0.7) => leader,
+        Some(_) | None => director.choose(&all).unwrap(),
+    };
     let (victims, mut others): (Vec<usize>, Vec<usize>) =
         all.iter().partition(|it| **it == first || director.chance(0.3));
     let mut folders: Vec<_> = victims.iter().map(|it| director.world().copy_folder(*it)).collect();
@@ -51,8 +53,10 @@ pub(crate) async fn check(director: &Director) -> Result<(), Violation> {
         director.wait(COMMIT_MILLIS).await;
         let kept = applied(director, &others);
         let is_cut = director.chance(0.5);
-        let away = others.iter().filter(|_| is_cut);
-        let links: Vec<_> = away.flat_map(|it| network::unplug(director, *it)).collect();
+        let mut links = Vec::new();
+        if is_cut {
+            links.extend(others.iter().flat_map(|it| network::unplug(director, *it)));
+        }
         for (machine, folder) in victims.iter().zip(&mut folders) {
             let mut world = director.world();
             world.crash(*machine, false);

@@ -71,8 +71,10 @@ pub(crate) async fn check(director: &Director) -> Result<(), Violation> {
 pub(crate) async fn check_cut(director: &Director) -> Result<(), Violation> {
     let mut awake: Vec<usize> = director.world().nodes().iter().map(|node| node.machine).collect();
     let leader = director.world().leader();
-    let leader = leader.filter(|_| director.chance(0.7));
-    let sleeper = leader.or_else(|| director.choose(&awake)).unwrap();
+    let sleeper = match leader {
+        Some(leader) if director.chance(0.7) => leader,
+        Some(_) | None => director.choose(&awake).unwrap(),
+    };
     awake.retain(|machine| *machine != sleeper);
     let Some(other) = director.choose(&awake) else { return Ok(()) };
     let scenario = director.world().scenario.clone();

@@ -79,9 +79,12 @@ pub(crate) async fn check(director: &Director) -> Result<(), Violation> {
 
     for _ in 0..director.draw(3..=7) {
         let leaver = director.choose(&routine.online);
-        match leaver.filter(|_| routine.away.is_empty() || director.chance(0.6)) {
-            Some(machine) => routine.leave(machine).await?,
-            None => routine.bring_one_back().await?,
+        if let Some(machine) = leaver
+            && (routine.away.is_empty() || director.chance(0.6))
+        {
+            routine.leave(machine).await?;
+        } else {
+            routine.bring_one_back().await?;
         }
     }
     while !routine.away.is_empty() {

@@ -171,8 +171,10 @@ fn search() {
     println!("{seeds} seeds from {first} in {seconds} s, {} failed", failures.len());
     assert!(failures.is_empty(), "{}", failures[0]);
     let covers_all = bug.is_none() && step == 1 && seeds >= COVERAGE_SEEDS_MIN;
-    for name in REQUIRED_COUNTERS.iter().filter(|_| covers_all) {
-        assert!(counters.contains_key(*name), "no seed has reached {name:?}");
+    if covers_all {
+        for name in REQUIRED_COUNTERS {
+            assert!(counters.contains_key(name), "no seed has reached {name:?}");
+        }
     }
 }
 

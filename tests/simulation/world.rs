@@ -253,8 +253,10 @@ impl World {
             data: machine.data.clone(),
             trace: self.trace.of(&machine.name),
         };
-        for workload in self.workloads.iter().filter(|_| !self.is_forking) {
-            process.enter(|| workload.boot(&node, self.random.random()));
+        if !self.is_forking {
+            for workload in &self.workloads {
+                process.enter(|| workload.boot(&node, self.random.random()));
+            }
         }
         process.node = Some(node);
         Ok(())

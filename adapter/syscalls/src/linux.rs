@@ -71,7 +71,8 @@ impl Watcher {
     /// # Errors
     /// Before Linux 5.7, or if another watcher has these calls already. Nothing is held then.
     pub fn install(with_files: bool) -> io::Result<Self> {
-        let calls = SOCKET_CALLS.iter().chain(FILE_CALLS.iter().filter(|_| with_files));
+        let file_calls = if with_files { FILE_CALLS } else { &[] };
+        let calls = SOCKET_CALLS.iter().chain(file_calls);
         let mut program = filter(&Vec::from_iter(calls.map(|(number, _)| *number as u32)));
         let program = libc::sock_fprog { len: program.len() as u16, filter: program.as_mut_ptr() };
         let install = |version_flag: c_ulong| {

@@ -117,7 +117,7 @@ impl LocalArgs {
     /// Returns the process that holds the data folder, if a call failed because it does not answer.
     pub(crate) fn unresponsive_holder(&self, error: &ClientError) -> Option<Holder> {
         let is_silent = matches!(error, ClientError::NotReachable { address_given: false, .. });
-        self.folder().ok()?.holder().filter(|_| is_silent)
+        if is_silent { self.folder().ok()?.holder() } else { None }
     }
 
     /// Returns the source of the node's address and token.

@@ -262,10 +262,12 @@ pub(crate) fn age_cell(timestamp: &str) -> String {
 
 /// Formats a past or future timestamp for a table: briefly on a terminal, and in full in a pipe.
 pub(crate) fn date_cell(timestamp: &str) -> String {
-    match time::millis(timestamp).filter(|_| terminal_width(std::io::stdout()).is_some()) {
-        Some(millis) => time::short_time(millis, SystemClock.wall_millis()),
-        None => time::local_text(timestamp),
+    if let Some(millis) = time::millis(timestamp)
+        && terminal_width(std::io::stdout()).is_some()
+    {
+        return time::short_time(millis, SystemClock.wall_millis());
     }
+    time::local_text(timestamp)
 }
 
 /// Wraps prose if the stream is a terminal.

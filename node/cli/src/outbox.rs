@@ -26,9 +26,9 @@ impl QueueArgs {
 
 /// Prints the result of a call whose change went to the outbox.
 pub(crate) fn show_queued(result: &Map<String, Value>, out: &mut Out) {
-    match result.get("message").and_then(Value::as_str).filter(|_| !out.is_json()) {
-        Some(message) => out.line(message),
-        None => out.value(result),
+    match result.get("message").and_then(Value::as_str) {
+        Some(message) if !out.is_json() => out.line(message),
+        Some(_) | None => out.value(result),
     }
 }
 

@@ -133,8 +133,9 @@ async fn install(args: Install, out: &mut Out) -> Result<Exit, Failure> {
     manager.install(&unit)?;
     hint_dropped_logins(&unit, &folder, out);
     let file = manager.file().display().to_string();
-    let other = folder.holder().filter(|_| !manager.is_running());
-    if let Some(other) = other {
+    if let Some(other) = folder.holder()
+        && !manager.is_running()
+    {
         out.warning(&format!(
             "{other} was started manually and keeps running. To switch to the service now, run \
              `nexus setup`"

@@ -74,8 +74,8 @@ impl ClusterSearch {
         let limit = request.limit.min(HITS_MAX);
         // One more hit shows that there are more.
         let request = SearchRequest { words: &words, limit: limit + 1, ..*request };
-        let mut machines = self.peers.machines();
-        machines.retain(|_| request.kind.is_none_or(|kind| kind == Kind::Session));
+        let wants_sessions = request.kind.is_none_or(|kind| kind == Kind::Session);
+        let machines = if wants_sessions { self.peers.machines() } else { Vec::new() };
         let sessions = join_all(machines.iter().map(|it| self.search_sessions(by, it, request)));
         let ((mut state, as_of), mut sessions) =
             tokio::join!(self.search_state(request, &[], translate), sessions);

@@ -104,11 +104,12 @@ impl Flags {
         let known = settings.seeds.iter().map(|given| &given.seed);
         let added = self.seeds.iter().filter(|seed| !known.clone().any(|it| it == *seed));
         let seeds: Vec<String> = added.chain(known.clone()).map(ToString::to_string).collect();
+        // The cluster keeps the name, unless the settings ask for another one.
+        let name = if settings.name.is_some() { self.name.as_deref() } else { None };
         let changes = [
             ("http", self.http.map(|address| Value::from(address.to_string()))),
             ("cluster", self.cluster.map(|address| Value::from(address.to_string()))),
-            // The cluster keeps the name, unless the settings ask for another one.
-            ("name", self.name.as_deref().filter(|_| settings.name.is_some()).map(Value::from)),
+            ("name", name.map(Value::from)),
             ("mdns", self.no_mdns.then_some(Value::Bool(false))),
             ("seeds", (!self.seeds.is_empty()).then(|| Value::from(seeds))),
         ];

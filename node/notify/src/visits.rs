@@ -22,8 +22,10 @@ impl NewVisits {
     /// Queues a visit, if the log needs it.
     pub(crate) fn add(&self, context: &Context, person: &str) {
         let seen = context.cluster.read_local(|view| {
-            let is_allowed = !senders::is_restricted(view, context.cluster.node())?;
-            Ok(visits::to_record(view, person, context.clock.wall_millis())?.filter(|_| is_allowed))
+            if senders::is_restricted(view, context.cluster.node())? {
+                return Ok(None);
+            }
+            visits::to_record(view, person, context.clock.wall_millis())
         });
         let Ok(Some(seen)) = seen else { return };
         let mut by_person = nexus_rt::lock(&self.by_person);

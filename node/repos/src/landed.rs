@@ -89,8 +89,9 @@ impl Landed<'_> {
         }
         let Some(base) = replica.merge_base(head, tip)? else { return Ok(None) };
         if base == *tip {
+            let described = self.describe(tip)?;
             // A fast-forward hides where the first of several rounds began.
-            return Ok(self.describe(tip)?.as_ref().filter(|_| !was_reopened).and_then(change_of));
+            return Ok(if was_reopened { None } else { described.as_ref().and_then(change_of) });
         }
         let whole = Commits { base, result: tip.clone() };
         let Some(landed) = landed.filter(|it| it.id != *tip) else {

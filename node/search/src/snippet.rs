@@ -29,7 +29,7 @@ pub(crate) fn snippet(query: &Query, text: &str) -> Excerpt {
     let first = densest(&matches);
     let earliest = text.ceil_char_boundary(first.saturating_sub(BEFORE_BYTES));
     let space = text.get(earliest..first).and_then(|before| before.find(char::is_whitespace));
-    let start = earliest + space.filter(|_| earliest > 0).unwrap_or(0);
+    let start = if earliest > 0 { earliest + space.unwrap_or(0) } else { 0 };
     cut(text, start, &matches)
 }
 

@@ -108,5 +108,7 @@ fn room_label(id: &str) -> String {
 
 /// Notes on the page if a read was stale.
 fn note_marks(visit: &Visit<'_>, marks: ReadMarks) {
-    visit.note_stale(marks.as_of.filter(|_| marks.stale == Some(true)));
+    if marks.stale == Some(true) {
+        visit.note_stale(marks.as_of);
+    }
 }

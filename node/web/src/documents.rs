@@ -173,7 +173,7 @@ async fn list(visit: &Visit<'_>) -> Result<View, ApiError> {
         @if !found.is_empty() {
             ul #documents.rows { @for document in &found { (row(visit, document)) } }
             div.actions.document-more {
-                @if let Some(last) = found.last().filter(|_| has_more) {
+                @if has_more && let Some(last) = found.last() {
                     a.button href=(visit.address.with(&[("before", last.doc_id.as_str())])) {
                         (strings::older())
                     }

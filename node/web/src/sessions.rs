@@ -264,7 +264,7 @@ impl SessionStore {
             }
             inner.browsers.push(browser.clone());
             let active = || inner.browsers.iter().filter(|known| known.is_active(now));
-            let oldest = active().next().filter(|_| active().count() > BROWSERS_MAX);
+            let oldest = if active().count() > BROWSERS_MAX { active().next() } else { None };
             if let Some(oldest) = oldest.map(|oldest| oldest.id.clone()) {
                 inner.revoke(&oldest);
             }

@@ -29,7 +29,10 @@ impl Space {
     /// Returns `None` for a pipe or a terminal too.
     fn of_file(file: &impl AsFd) -> Option<Self> {
         let kind = FileType::from_raw_mode(rustix::fs::fstat(file).ok()?.st_mode);
-        Self::new(&rustix::fs::fstatvfs(file).ok().filter(|_| kind == FileType::RegularFile)?)
+        if kind != FileType::RegularFile {
+            return None;
+        }
+        Self::new(&rustix::fs::fstatvfs(file).ok()?)
     }
 
     fn new(disk: &StatVfs) -> Option<Self> {

@@ -125,8 +125,12 @@ pub const LOADER: &str = "ld.so";
 /// If the system cannot report the path.
 pub fn own_command() -> io::Result<PathBuf> {
     let path = std::env::current_exe()?;
-    let script = std::env::args_os().next().filter(|_| path.ends_with(LOADER));
-    Ok(script.map_or(path, PathBuf::from))
+    if path.ends_with(LOADER)
+        && let Some(script) = std::env::args_os().next()
+    {
+        return Ok(PathBuf::from(script));
+    }
+    Ok(path)
 }
 
 /// Returns a path at which this process's binary can be read. If the file has been replaced, that

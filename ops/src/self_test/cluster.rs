@@ -152,11 +152,10 @@ impl<'a> Cluster<'a> {
     }
 
     fn binary(&self, name: &str) -> &Path {
-        self.options
-            .peer
-            .as_deref()
-            .filter(|_| name == self.names[1])
-            .unwrap_or(&self.options.program)
+        match &self.options.peer {
+            Some(peer) if name == self.names[1] => peer,
+            Some(_) | None => &self.options.program,
+        }
     }
 
     async fn start_node(

@@ -278,8 +278,10 @@ async fn refusal(node: &Node, by: &Caller, tool: &str, row: &Row, context: &str)
     let expected = (code.status(), Some(code.as_str()), &json!(false));
     assert_eq!((*status, body["code"].as_str(), &body["ok"]), expected, "{context}: {body}");
     let text = body["error"].as_str().unwrap_or_default();
-    for word in row.words.iter().filter(|_| !is_too_large) {
-        assert!(text.contains(word), "{context}: {word:?} is not in {text:?}");
+    if !is_too_large {
+        for word in &row.words {
+            assert!(text.contains(word), "{context}: {word:?} is not in {text:?}");
+        }
     }
     let data = node.data().display().to_string();
     for word in FORBIDDEN_WORDS.into_iter().chain([data.as_str(), http.token().as_str()]) {

@@ -29,7 +29,7 @@ pub(crate) async fn admit(director: &Director, inviter: usize) -> bool {
     let role =
         if director.chance(0.85) { None } else { director.choose(&[Role::Auto, Role::Learner]) };
     let is_for_journeys = director.world().scenario.has_journeys && !director.world().has_travelled;
-    let role = role.filter(|_| !is_for_journeys).unwrap_or(Role::Voter);
+    let role = if is_for_journeys { Role::Voter } else { role.unwrap_or(Role::Voter) };
     let machine = director.world().add_machine(role);
     let config = director.world().config(machine, Jobs::new());
     let admitted = director.call(inviter, async move |it| it.admit_in_memory(&config, role).await);

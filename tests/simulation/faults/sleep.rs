@@ -153,7 +153,9 @@ fn skip(director: &Director, millis: u64) {
     }
     let nodes = world.nodes();
     drop(guard);
-    nodes.iter().filter(|_| others_sleep).for_each(|node| detect_wake(director, node.machine));
+    if others_sleep {
+        nodes.iter().for_each(|node| detect_wake(director, node.machine));
+    }
 }
 
 /// Reconnects a node when it would notice that it has slept.

@@ -40,7 +40,10 @@ pub(super) async fn start_tasks(director: &Director, machines: &[usize]) -> Resu
 
     for _ in 0..director.draw(1..=4) {
         let Some(author) = director.choose(&workers) else { break };
-        let pinned = director.choose(&workers).filter(|_| director.chance(0.25));
+        let pinned = match director.choose(&workers) {
+            Some(worker) if director.chance(0.25) => Some(worker),
+            Some(_) | None => None,
+        };
         propose(director, author, Some(author), add_task(pinned)).await?;
     }
     Ok(())

@@ -109,7 +109,7 @@ impl Receipts {
         let known = lock(&self.0).ranks.get(&id).and_then(|ranks| ranks.values().max().copied());
         let fresh = node.cluster.read(|view| rank(view, &sender, id)).await?;
         node.trace.count("receipts read");
-        let required = known.filter(|_| fresh.stale.is_none()).unwrap_or(0);
+        let required = if fresh.stale.is_none() { known.unwrap_or(0) } else { 0 };
         self.record(id, fresh.applied, fresh.value, required)
     }
 

@@ -243,7 +243,9 @@ fn protect_tokens(login: &Value) {
     for (key, value) in login.as_object().into_iter().flatten() {
         let is_secret =
             ["token", "key", "access"].iter().any(|it| key.to_lowercase().ends_with(it));
-        value.as_str().filter(|_| is_secret).into_iter().for_each(secrets::protect);
+        if is_secret && let Some(secret) = value.as_str() {
+            secrets::protect(secret);
+        }
         protect_tokens(value);
     }
 }

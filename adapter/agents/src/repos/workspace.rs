@@ -143,11 +143,15 @@ impl Workspace {
 
     /// Locks an existing workspace, and repairs what a crash has left.
     fn open(&self) -> Result<File, GitError> {
-        let lock = if self.exists() { Some(self.lock()?) } else { None };
+        let missing = || self.refused("the workspace does not exist");
+        if !self.exists() {
+            return Err(missing());
+        }
+        let lock = self.lock()?;
         // It may have been removed during the wait.
-        let Some(lock) = lock.filter(|_| self.exists()) else {
-            return Err(self.refused("the workspace does not exist"));
-        };
+        if !self.exists() {
+            return Err(missing());
+        }
         if !self.private.has_head() {
             self.configure(&self.private.commit(Record::Base)?)?;
         }

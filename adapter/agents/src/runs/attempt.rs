@@ -147,14 +147,14 @@ impl Runner<'_> {
             first = self.start(driver, session, text).await;
         }
         // Such an old version may ignore the endpoint, and use its own model.
-        match driver
-            .fallback()
-            .filter(|_| !first.supports_protocol() && self.task.request.endpoint.is_none())
-            .filter(|_| self.task.request.place.sandbox().is_none())
+        if let Some(other) = driver.fallback()
+            && !first.supports_protocol()
+            && self.task.request.endpoint.is_none()
+            && self.task.request.place.sandbox().is_none()
         {
-            Some(other) => self.start(other, session, text).await,
-            None => first,
+            return self.start(other, session, text).await;
         }
+        first
     }
 
     async fn run_shared(

@@ -72,7 +72,9 @@ pub(super) async fn run_process(
         Some(folder) => Some(Gate::create_in(&folder).await?),
         None => Some(Gate::create().await?),
     };
-    launch.environment.extend(gate.as_ref().filter(|_| launch.place.is_none()).map(Gate::variable));
+    if launch.place.is_none() {
+        launch.environment.extend(gate.as_ref().map(Gate::variable));
+    }
     let mut child = start(launch, input.is_some())?;
     let group = child.id().and_then(|id| Pid::from_raw(i32::try_from(id).ok()?));
     let _guard = group.and_then(guard);

@@ -118,7 +118,9 @@ impl Record {
             Event::Tool { phase, text, counts } => {
                 if phase == Phase::Started {
                     self.end_unfinished_message();
-                    self.run.ending.take_if(|_| !self.is_finished);
+                    if !self.is_finished {
+                        self.run.ending = None;
+                    }
                 }
                 self.run.tools = self.run.tools.saturating_add(u32::from(counts));
                 self.tool(phase, text);
@@ -185,7 +187,9 @@ impl Record {
         let mut last = std::mem::take(&mut self.last_message);
         last.drain(..excess(&last));
         self.run.final_message = (status == RunStatus::Done).then_some(last);
-        self.run.ending.take_if(|_| status != RunStatus::Done);
+        if status != RunStatus::Done {
+            self.run.ending = None;
+        }
         // A secret can span the deltas of an unfinished message.
         self.run.output = redact(&self.run.output);
         self.message = None;

@@ -81,7 +81,8 @@ pub(super) fn find(home: &Path, path: &OsStr) -> BTreeSet<PathBuf> {
     found.extend(links(path).filter_map(|link| of_program(&link, home)));
     for folder in std::env::split_paths(path) {
         // A system's folder may lead out of the system, as /usr/local does on Fedora Silverblue.
-        let folder = folder.canonicalize().ok().filter(|_| is_system(&folder)).unwrap_or(folder);
+        let folder =
+            if is_system(&folder) { folder.canonicalize().unwrap_or(folder) } else { folder };
         found.insert(installation(&folder, home).unwrap_or(&folder).to_owned());
         if folder.ends_with("bin") && folder.parent() != Some(home) {
             found.extend(LIBRARIES.map(|name| folder.with_file_name(name)));

@@ -107,7 +107,8 @@ impl Outline {
             *last = one_line(&format!("{last} {}", record.text), MESSAGE_CHARS);
         } else {
             *last = record.text;
-            let at = self.steps.take().filter(|_| record.role == Role::Assistant).unwrap_or(at);
+            let steps = self.steps.take();
+            let at = if record.role == Role::Assistant { steps.unwrap_or(at) } else { at };
             let previous = self.path.last().copied();
             self.path.push(self.nodes.len());
             let is_prompt = record.role == Role::User && record.position != Position::Uncounted;

@@ -68,7 +68,7 @@ fn before(scanned: &Scanned, end: u64) -> io::Result<(Vec<Entry>, Range<u64>)> {
     let outline = &scanned.scan.outline;
     let first = outline.messages_before(end).saturating_sub(PAGE_MESSAGES);
     let first = first - first % PAGE_MESSAGES;
-    let limit = outline.start_of(first).filter(|_| first > 0).unwrap_or(0).min(end);
+    let limit = if first > 0 { outline.start_of(first).unwrap_or(0).min(end) } else { 0 };
     let mut entries = Vec::new();
     let mut start = limit;
     for bytes in PAGE_BYTES {

@@ -43,7 +43,8 @@ impl Policy {
         if named.is_empty() && kind == "search" {
             named.push(".");
         }
-        let resolved = |path: &str| resolve(&self.folder, path).filter(|_| !path.is_empty());
+        let resolved =
+            |path: &str| if path.is_empty() { None } else { resolve(&self.folder, path) };
         let paths: Vec<_> = named.into_iter().map(resolved).collect();
         if paths.iter().flatten().any(|path| self.is_hidden(path)) {
             return Verdict::Deny;

@@ -72,7 +72,10 @@ enum Item {
 }
 
 fn file_of(context: &RunContext, id: &str) -> Option<PathBuf> {
-    Some(context.transcripts.as_ref().filter(|_| is_id(id))?.join(format!("{id}.jsonl")))
+    if !is_id(id) {
+        return None;
+    }
+    Some(context.transcripts.as_ref()?.join(format!("{id}.jsonl")))
 }
 
 /// Returns the agent's own id of a recorded session.

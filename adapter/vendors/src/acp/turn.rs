@@ -175,10 +175,12 @@ impl AcpTurn {
         };
         // An agent runs a prompt such as `/extensions install` as its own command, without asking.
         let prefix = if self.text.starts_with(char::is_alphanumeric) { "" } else { "Prompt: " };
-        match restrictions.instructions.filter(|_| self.resumed.is_none()) {
-            Some(instructions) => format!("{prefix}{}\n\n{instructions}", self.text),
-            None => format!("{prefix}{}", self.text),
+        if self.resumed.is_none()
+            && let Some(instructions) = restrictions.instructions
+        {
+            return format!("{prefix}{}\n\n{instructions}", self.text);
         }
+        format!("{prefix}{}", self.text)
     }
 
     fn on_prompt_result(&mut self, result: &Value) -> Vec<Event> {

@@ -93,7 +93,7 @@ pub(super) fn open_sessions(home: &Path) -> Vec<OpenSession> {
 /// Parses `procStart` into the unit of [`platform::process_start`].
 fn recorded_start(text: &str) -> Option<u64> {
     // On Linux, a date cannot be compared with the clock ticks of the process.
-    let date = || parse_date(text).filter(|_| platform::PROCESS_START_IS_UNIX_TIME);
+    let date = || if platform::PROCESS_START_IS_UNIX_TIME { parse_date(text) } else { None };
     text.parse().ok().or_else(date)
 }
 

@@ -66,8 +66,11 @@ impl Server {
 
     /// Returns this entry with the tool set of the installed one in `found`, unless it has its own.
     pub(crate) fn with_earlier_tools(&self, found: &[(String, Self)]) -> Self {
+        if self.tools().is_some() {
+            return self.clone();
+        }
         let earlier = found.iter().find(|(name, _)| name == NAME).and_then(|(_, it)| it.tools());
-        match earlier.filter(|_| self.tools().is_none()) {
+        match earlier {
             Some(tools) => Self { args: arguments(Some(tools)), ..self.clone() },
             None => self.clone(),
         }

@@ -162,7 +162,8 @@ fn without_between(text: &str, inside: Range<usize>, (key, value): Entry<'_, '_>
     }
     let others = before.trim_end();
     let is_first = others.len() <= inside.start;
-    format!("{}{after}", others.strip_suffix(',').filter(|_| !is_first).unwrap_or(others))
+    let others = if is_first { others } else { others.strip_suffix(',').unwrap_or(others) };
+    format!("{others}{after}")
 }
 
 fn without_lines(text: &str, entry: Entry<'_, '_>) -> String {

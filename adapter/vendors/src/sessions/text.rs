@@ -136,7 +136,8 @@ fn without_context_tags(
             kept.push_str(whole);
             continue;
         };
-        if let Some(began) = open.or_else(|| opened_at_end(&kept, closed).filter(|_| drops_empty)) {
+        let began = if open.is_none() && drops_empty { opened_at_end(&kept, closed) } else { open };
+        if let Some(began) = began {
             kept.truncate(began);
             added.retain(|(_, at)| *at < began);
         } else {

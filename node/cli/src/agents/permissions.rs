@@ -105,7 +105,10 @@ pub(super) fn show(list: &GrantList, location: &str, out: &mut Out) {
              person:NAME@MACHINE"
         ));
     }
-    for question in list.requests.iter().filter(|_| location == "here") {
+    if location != "here" {
+        return;
+    }
+    for question in &list.requests {
         let by = &question.by;
         let machine = &question.machine;
         let word = question.access.as_str();

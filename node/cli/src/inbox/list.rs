@@ -166,8 +166,8 @@ fn show_task(task: &Task, out: &mut Out) {
         return out.hint(&next_commands(task));
     }
     if let Some(work) = &task.board {
-        let reasons =
-            work.trouble.iter().chain(work.waiting.iter().filter(|_| task.is_superseded()));
+        let waiting = if task.is_superseded() { work.waiting.as_ref() } else { None };
+        let reasons = work.trouble.iter().chain(waiting);
         reasons.flat_map(|why| why.lines()).for_each(|line| out.line(&format!("  {line}")));
     }
     if let Some(url) = task.code().and_then(|code| code.pull_request.as_ref()) {

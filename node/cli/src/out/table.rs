@@ -49,11 +49,13 @@ pub(super) fn fit<'a>(table: &mut Table, header: &[&'a str], width: u16) -> Vec<
         shown.map(|column| usize::from(column.padded_width(limit))).sum::<usize>()
             <= usize::from(width)
     };
-    for heading in MINOR_HEADINGS.into_iter().filter(|_| header.contains(&"STAGE")) {
-        if !fits(&columns, TITLE_WIDTH_MIN)
-            && let Some(minor) = columns.iter_mut().find(|column| column.heading == heading)
-        {
-            minor.is_hidden = true;
+    if header.contains(&"STAGE") {
+        for heading in MINOR_HEADINGS {
+            if !fits(&columns, TITLE_WIDTH_MIN)
+                && let Some(minor) = columns.iter_mut().find(|column| column.heading == heading)
+            {
+                minor.is_hidden = true;
+            }
         }
     }
     while !fits(&columns, SHORTENED_WIDTH_MIN) {

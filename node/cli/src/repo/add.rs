@@ -179,7 +179,8 @@ pub(super) async fn run(args: AddArgs, caller: &CallerArgs, out: &mut Out) -> Re
     };
     let node = caller.local.node()?;
     let mut added = Box::pin(send_confirmed(&node, request.clone(), out)).await?;
-    if let Some(proposal) = added.proposal.take_if(|_| prompt::is_interactive(out))
+    if prompt::is_interactive(out)
+        && let Some(proposal) = added.proposal.take()
         && prompt::confirm(&format!("Use{}?", flags(&proposal)), true, out)?
     {
         let AddRequest { by, folder, .. } = request.clone();

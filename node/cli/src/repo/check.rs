@@ -215,5 +215,7 @@ fn show_consequences(found: &Baseline, out: &mut Out) {
 
 fn show_command(place: &str, ran: &Check, out: &mut Out) {
     out.line(&format!("{place}`{}` {}.", ran.command, check_text(ran)));
-    ran.output.lines().filter(|_| !ran.passed).for_each(|line| out.line(&format!("  {line}")));
+    if !ran.passed {
+        ran.output.lines().for_each(|line| out.line(&format!("  {line}")));
+    }
 }

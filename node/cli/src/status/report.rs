@@ -175,7 +175,10 @@ fn outage_lines(outage: &OutageView) -> Vec<String> {
 
 fn details(view: &ClusterView) -> String {
     // In a stale view, the last known leader may be gone.
-    let leader = view.leader.as_deref().filter(|_| view.stale != Some(true)).unwrap_or("none");
+    let leader = match view.leader.as_deref() {
+        Some(leader) if view.stale != Some(true) => leader,
+        Some(_) | None => "none",
+    };
     // A removed node has no name.
     let own = view.node.strip_prefix("node ").unwrap_or(&view.node);
     let ClusterView { cluster, term, applied, .. } = view;

@@ -66,7 +66,8 @@ pub(super) async fn run(
     if args.wait && args.ids.len() > 1 {
         return Err(Failure::Usage("--wait follows one task: give one id".to_owned()));
     }
-    let clone = project::default_name(&caller.local).await.filter(|_| args.project.is_none());
+    let clone =
+        if args.project.is_none() { project::default_name(&caller.local).await } else { None };
     let shared = BoardInput {
         action: Action::Start,
         criteria: Some(args.criterion).filter(|criteria| !criteria.is_empty()),

@@ -228,8 +228,10 @@ impl Follower<'_> {
             let exit = self.ask(&task, comment, out).await?;
             return Ok(exit.map(|it| self.goal.exit(it, task.stage())));
         }
-        let subtasks = task.plan.iter().flat_map(|plan| &plan.subtasks);
-        for id in subtasks.filter(|_| task.situation() == Situation::SubtasksRunning) {
+        if task.situation() != Situation::SubtasksRunning {
+            return Ok(None);
+        }
+        for id in task.plan.iter().flat_map(|plan| &plan.subtasks) {
             let subtask = match approve::get(self.caller, id).await {
                 Err(Failure::Refused(error)) if error.code == ErrorCode::NotFound => continue,
                 read => read?,
@@ -326,9 +328,12 @@ impl Follower<'_> {
         let task_id = Some(id.to_owned());
         let input = BoardInput { action: Action::Show, task_id, ..BoardInput::default() };
         let (found, json) = caller.person.call::<Board>(&caller.local, &input).await?;
-        let Some(task) = found.task.as_ref().filter(|_| !out.is_json()) else {
-            out.value(&json);
-            return Ok(());
+        let task = match &found.task {
+            Some(task) if !out.is_json() => task,
+            Some(_) | None => {
+                out.value(&json);
+                return Ok(());
+            }
         };
         if task.stage() != Stage::Done {
             if !self.is_interactive || task.stage() == Stage::Cancelled {

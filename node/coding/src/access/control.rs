@@ -105,7 +105,11 @@ impl AccessControl {
             let configured = self.configured.iter().filter(|(who, _)| applies(who));
             all.extend(configured.map(|(_, terms)| terms.clone()));
         }
-        all.extend(requester.allowed.filter(|_| !self.has_denied(requester.node)).cloned());
+        if let Some(allowed) = requester.allowed
+            && !self.has_denied(requester.node)
+        {
+            all.push(allowed.clone());
+        }
         all.retain(|terms| !terms.rights.is_empty());
         Ok(Permissions(all))
     }
@@ -150,6 +154,9 @@ impl AccessControl {
 
     /// Parses `person:NAME@MACHINE`; `None` unless MACHINE is a member. Names can contain `@`.
     pub(crate) fn parse_bound_person(&self, word: &str) -> Option<Grantee> {
+        if !word.caller_kind().is_person() {
+            return None;
+        }
         let members = self.cluster.local_status().members;
         let bound = |(at, _): (usize, &str)| {
             let person = word.get(..at)?;
@@ -157,7 +164,7 @@ impl AccessControl {
             let member = members.iter().find(|it| it.name.eq_ignore_ascii_case(machine))?;
             Some(Grantee::PersonAt(person.to_owned(), member.id))
         };
-        word.match_indices('@').filter(|_| word.caller_kind().is_person()).find_map(bound)
+        word.match_indices('@').find_map(bound)
     }
 
     /// Returns the requester's permissions if they include one of `any`, or if `any` is empty.

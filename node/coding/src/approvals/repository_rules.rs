@@ -82,7 +82,7 @@ impl RepositoryRules {
 }
 
 fn command<'a>(tool: &str, input: &'a Value) -> Option<&'a str> {
-    input.get("command").filter(|_| ["Bash", "shell"].contains(&tool))?.as_str()
+    if ["Bash", "shell"].contains(&tool) { input.get("command")?.as_str() } else { None }
 }
 
 impl ApprovalHandler for RepositoryRules {

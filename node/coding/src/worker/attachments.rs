@@ -52,7 +52,10 @@ fn in_messages(state: &dyn Read, task: TaskId) -> Result<Vec<String>, Fault> {
     let mut names: Vec<String> = Vec::new();
     for step in tasks::steps(state, task) {
         let step = step?;
-        for name in attachments::names(&step.text).filter(|_| step.by.caller_kind().is_person()) {
+        if !step.by.caller_kind().is_person() {
+            continue;
+        }
+        for name in attachments::names(&step.text) {
             if names.len() < attachments::COUNT_MAX && names.iter().all(|known| known != name) {
                 names.push(name.to_owned());
             }

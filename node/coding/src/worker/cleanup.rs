@@ -245,5 +245,6 @@ impl Cleanup {
 
 /// Returns the repository of a task whose folder is a workspace.
 fn workspace_repo<'a>(task: &'a Task, folder: &Path) -> Option<&'a RepoId> {
-    task.work.as_ref()?.repo().filter(|_| !is_worktree(folder))
+    let repo = task.work.as_ref()?.repo()?;
+    if is_worktree(folder) { None } else { Some(repo) }
 }

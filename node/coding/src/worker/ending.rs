@@ -65,7 +65,10 @@ impl Ending {
         let kept = text.lines().filter_map(|line| {
             is_code ^= line.matches("```").count() % 2 == 1;
             // Contradictory outcomes stay, so that people see them.
-            match outcome_in(line).filter(|_| !is_code && claim.is_some()) {
+            if is_code || claim.is_none() {
+                return Some(line);
+            }
+            match outcome_in(line) {
                 Some(Statement { before, has_reason: false, .. }) => {
                     Some(before.trim_end_matches(is_markup)).filter(|rest| !rest.is_empty())
                 }
@@ -220,7 +223,7 @@ fn commit_message(answer: &str) -> Option<String> {
     let subject = unquoted(lines.next()?.trim_matches(is_markup));
     // As in git, a body follows an empty line. A line directly below is part of the answer.
     let has_body = lines.next().is_some_and(|line| line.trim().is_empty());
-    let body = Vec::from_iter(lines.filter(|_| has_body)).join("\n");
+    let body = if has_body { Vec::from_iter(lines).join("\n") } else { String::new() };
     Some(format!("{subject}\n\n{}", body.trim()).trim().to_owned()).filter(|it| !it.is_empty())
 }
 

@@ -169,7 +169,10 @@ impl FollowUps {
     }
 
     async fn inspect_all(&self, waiting: &[(Task, String)]) {
-        for (task, project) in waiting.iter().filter(|_| has_outcomes(&self.context.cluster)) {
+        if !has_outcomes(&self.context.cluster) {
+            return;
+        }
+        for (task, project) in waiting {
             if let Err(error) = Box::pin(self.inspect(task, self.folders.of(task, project))).await {
                 tracing::debug!(task = task.id.0, %error, "cannot report a follow-up yet");
             }

@@ -143,7 +143,9 @@ impl Policy for RepositoryTasks {
         if is_sandboxed && trial.is_some_and(|trial| trial.failed_in_sandbox.is_some()) {
             paragraphs.push(prompt::CHECK_OUTSIDE.to_owned());
         }
-        paragraphs.extend(prompt::services(&commands.additions.services).filter(|_| is_sandboxed));
+        if is_sandboxed {
+            paragraphs.extend(prompt::services(&commands.additions.services));
+        }
         paragraphs.extend(steps.run(attempt, || self.write_attachments(attempt, repo)).await?);
         paragraphs.extend(continuation(attempt, prepared));
         paragraphs.extend(update.paragraphs);

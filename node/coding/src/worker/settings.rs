@@ -228,11 +228,11 @@ impl WorkerSettings {
         let given = PathBuf::from(&folder);
         let find = move || nexus_agents::worktrees::repository(&given);
         let found = blocking(&self.context.jobs, find).await.map_err(ApiError::invalid)?;
-        let root = match found.filter(|_| Path::new(&folder).is_absolute()) {
-            Some(root) => root,
+        let root = match found {
+            Some(root) if Path::new(&folder).is_absolute() => root,
             // An offer can be ended after its folder is gone.
-            None if most == 0 => PathBuf::from(folder),
-            None => {
+            _ if most == 0 => PathBuf::from(folder),
+            _ => {
                 let text = format!(
                     "{folder} is not in a git repository that has a commit: choose another folder"
                 );

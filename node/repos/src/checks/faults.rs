@@ -34,8 +34,11 @@ pub(super) fn is_disk_full(output: &str) -> bool {
 /// Returns the program that a command did not find. A file of the project does not count, because a
 /// task may exist to write it.
 pub(super) fn missing_tool(exit_code: Option<i32>, output: &str) -> Option<&str> {
+    if exit_code != Some(127) {
+        return None;
+    }
     let endings = [": not found", ": command not found", ": No such file or directory"];
-    let mut lines = output.lines().rev().filter(|_| exit_code == Some(127));
+    let mut lines = output.lines().rev();
     let start = lines.find_map(|line| endings.iter().find_map(|end| line.strip_suffix(end)))?;
     let name = start.rsplit(": ").next()?.trim_matches(['\'', '‘', '’']);
     let is_script = start.contains("sh: ") && name.ends_with(".sh");

@@ -26,8 +26,10 @@ impl Checks {
             all.retain(|repo| repo.holder(cluster.node()).is_some_and(|it| it.is_added));
             read.retain(|id, _| all.iter().any(|repo| repo.id == *id));
             let mut has_failed = false;
-            for repo in all.iter().filter(|_| has_rule(cluster, Rule::WorkersHaveLabels)) {
-                has_failed |= Box::pin(self.report_project(repo, &mut read)).await.is_err();
+            if has_rule(cluster, Rule::WorkersHaveLabels) {
+                for repo in &all {
+                    has_failed |= Box::pin(self.report_project(repo, &mut read)).await.is_err();
+                }
             }
             let is_relevant = |event: &Event| matches!(event, Event::Repo { .. } | Event::Version);
             let changed = wait_for_event(&mut hints, is_relevant);

@@ -89,7 +89,7 @@ impl Trial<'_> {
         let found = self.try_broken_sources(found, host).await?;
         let tests_clone = found.fails_on_broken_sources == Some(false)
             && found.hidden.iter().any(|it| it.kind == HiddenKind::Clone);
-        Ok(Some(found).filter(|_| !tests_clone))
+        Ok(if tests_clone { None } else { Some(found) })
     }
 
     /// Adds the program that a failed command lacks.

@@ -57,7 +57,8 @@ fn parse_path(text: &str, data: &Path) -> Result<String, String> {
     let text = text.strip_suffix(":ro").unwrap_or(text);
     let (path, suffix) = text.strip_suffix(":rw").map_or((text, ""), |path| (path, ":rw"));
     let path = Path::new(path);
-    let Some(real) = path.canonicalize().ok().filter(|_| path.is_absolute()) else {
+    let real = if path.is_absolute() { path.canonicalize().ok() } else { None };
+    let Some(real) = real else {
         return Err(format!(
             "cannot allow {text}: give the absolute path of an existing file or folder"
         ));

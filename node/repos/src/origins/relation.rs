@@ -146,7 +146,10 @@ pub(super) fn lost_commits(
             id => others.extend(id),
         }
     }
-    for commit in landed.iter().filter(|_| !others.is_empty()) {
+    if others.is_empty() {
+        return Ok(lost);
+    }
+    for commit in landed {
         if replica.has(commit)?
             && !replica.is_ancestor(commit, head)?
             && let Some(parent) = replica.parents(commit)?.first()

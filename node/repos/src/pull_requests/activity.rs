@@ -106,9 +106,12 @@ impl Activity {
 
     /// Returns the comments of an unresolved thread that ask something of the agent.
     pub(super) fn requests<'a>(&self, thread: &'a Thread) -> Vec<&'a Comment> {
+        if thread.is_resolved == Some(true) {
+            return Vec::new();
+        }
         let mut found = Vec::new();
         let mut follows_other = false;
-        for comment in thread.comments.iter().filter(|_| thread.is_resolved != Some(true)) {
+        for comment in &thread.comments {
             let standing = self.standing(comment);
             // A bot's comment on the whole pull request is its summary.
             let is_summary = comment.author.is_bot

@@ -42,7 +42,9 @@ impl Answer {
                 !is_code && FOR_NEXUS.iter().any(|it| bare.to_lowercase().starts_with(it));
             is_code ^= line.matches("```").count() % 2 == 1;
             let text = answer.replies.last_mut().map_or(&mut answer.summary, |(_, text)| text);
-            text.extend([line, "\n"].into_iter().filter(|_| !is_for_nexus));
+            if !is_for_nexus {
+                text.extend([line, "\n"]);
+            }
         }
         answer.replies.retain(|(_, text)| !text.trim().is_empty());
         answer.replies.truncate(REPLIES_MAX);

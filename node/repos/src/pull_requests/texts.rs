@@ -32,7 +32,7 @@ pub(super) fn description(
     let issue = work.change.as_ref().and_then(|change| change.issue.as_deref());
     let number = issue.and_then(|url| url.rsplit('/').next()?.parse::<u64>().ok());
     // An issue's text is not repeated in the owner's name: it could close other issues.
-    let details = tasks::text(state, task.id)?.filter(|_| issue.is_none());
+    let details = if issue.is_none() { tasks::text(state, task.id)? } else { None };
     let criteria: Vec<_> = work.criteria.iter().map(|it| format!("- {it}")).collect();
     let submitted = tasks::steps(state, task.id)
         .find(|step| step.as_ref().ok().is_none_or(|step| step.kind == StepKind::Submitted));

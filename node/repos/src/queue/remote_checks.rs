@@ -31,7 +31,9 @@ impl MergeQueue {
                 Some(()) = running.next() => {}
                 incoming = self.replicas.next_check() => {
                     // Dropping a request refuses it.
-                    if let Some(incoming) = incoming.filter(|_| running.len() < RUNNING_MAX) {
+                    if let Some(incoming) = incoming
+                        && running.len() < RUNNING_MAX
+                    {
                         running.push(self.answer(incoming).boxed());
                     }
                 }

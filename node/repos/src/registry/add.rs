@@ -231,8 +231,12 @@ impl Registry {
         };
         notes.extend(blocking(&self.context.jobs, compare).await.unwrap_or_default());
         let repository = self.view(entry).await?;
-        proposal.setup.take_if(|_| chosen.setup.is_some() || repository.setup.is_some());
-        proposal.check.take_if(|_| chosen.check.is_some() || repository.check.is_some());
+        if chosen.setup.is_some() || repository.setup.is_some() {
+            proposal.setup = None;
+        }
+        if chosen.check.is_some() || repository.check.is_some() {
+            proposal.check = None;
+        }
         let proposal = Some(proposal).filter(|it| it.setup.is_some() || it.check.is_some());
         let proposal = if repository.pending_settings.is_none() { proposal } else { None };
         let mut added = Added { repository, notes, proposal, ..Added::default() };

@@ -124,7 +124,9 @@ impl Replicas {
                 wake = self.next_change(repo, &mut hints, &mut scope, due.is_some()) => wake,
                 () = sleep_until(due.unwrap_or_else(Instant::now)), if due.is_some() => Wake::Retry,
             };
-            if let Some((_, failed)) = retry.take_if(|_| wake == Wake::Retry) {
+            if wake == Wake::Retry
+                && let Some((_, failed)) = retry.take()
+            {
                 scope.add(failed);
             }
         }

@@ -95,7 +95,9 @@ fn task(state: &dyn Read, id: TaskId, translate: Translate) -> Result<Option<Ite
         }
     }
     // A task without a title is described by its metadata.
-    texts.extend(task.metadata.filter(|_| task.title.is_none()));
+    if task.title.is_none() {
+        texts.extend(task.metadata);
+    }
     let title = translate(TextKind::Title, &task.title.unwrap_or_default());
     Ok(Some(Item { title, text: texts.join("\n"), author: None, at: task.updated_at }))
 }

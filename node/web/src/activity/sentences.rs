@@ -223,7 +223,10 @@ fn meaning(state: &dyn Read, event: &EventRow) -> Result<Option<StepDetail>, Fau
 
 fn about_task(action: &str, id: &str, detail: &str, meaning: Option<StepDetail>) -> Option<String> {
     let moved = detail.strip_prefix("to ").and_then(|rest| rest.split_once(": "));
-    let (machine, title) = moved.filter(|_| action == "task.move").unwrap_or(("", detail));
+    let (machine, title) = match moved {
+        Some(moved) if action == "task.move" => moved,
+        Some(_) | None => ("", detail),
+    };
     let task = match title {
         "" => strings::task(id),
         title => strings::task_with_title(id, ui::isolated(&reasons::stored_title(title))),

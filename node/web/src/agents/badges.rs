@@ -41,7 +41,7 @@ pub(crate) fn state(state: State) -> Markup {
 pub(super) fn chips(agent: &Agent) -> Markup {
     html! {
         // An unregistered agent is named after its model.
-        @if let Some(endpoint) = agent.endpoint.as_ref().filter(|_| agent.is_registered) {
+        @if agent.is_registered && let Some(endpoint) = &agent.endpoint {
             (ui::chip(lucide::LuCpu, endpoint))
         }
         @if let Some(branch) = &agent.branch {

@@ -45,7 +45,7 @@ pub(super) fn after_transcript(page: &Page<'_>) -> Markup {
         @if let Some(run) = last.filter(|run| run.status == RunStatus::Done) {
             (steps(run, false))
         }
-        @if let Some(usage) = usage.filter(|_| !found.runs.iter().any(is_live)) { (tokens(usage)) }
+        @if let Some(usage) = usage && !found.runs.iter().any(is_live) { (tokens(usage)) }
     }
 }
 

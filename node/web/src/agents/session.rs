@@ -145,7 +145,7 @@ pub(super) fn header(agent: &Agent, body: Markup) -> View {
         }
         span.agent-facts {
             (badges::chips(agent))
-            @if let Some(folder) = folder.filter(|_| agent.task.is_none()) {
+            @if agent.task.is_none() && let Some(folder) = folder {
                 span title=(ui::isolated(&agent.folder)) { (ui::chip(lucide::LuFolder, folder)) }
             }
         }
@@ -176,7 +176,9 @@ async fn messages_with(
 ) -> Result<Vec<people::DirectMessageView>, ApiError> {
     let read = people::direct_messages(&visit.node().context, visit.person);
     let (mut messages, marks) = Box::pin(read).await?;
-    visit.note_stale(marks.as_of.filter(|_| marks.stale == Some(true)));
+    if marks.stale == Some(true) {
+        visit.note_stale(marks.as_of);
+    }
     messages.retain(|message| message.with == id);
     Ok(messages)
 }

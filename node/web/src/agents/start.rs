@@ -80,9 +80,14 @@ fn choices(machine: &AgentMachine, profiles: &[Profile]) -> Vec<(String, String)
     let mut all: Vec<(&str, &str)> = kinds.map(|kind| (kind.id(), kind.name())).collect();
     // A model's name hides an agent with that id.
     all.retain(|(id, _)| machine.endpoints.iter().all(|model| model.name != *id));
-    let models = machine.endpoints.iter().filter(|_| has_models).map(|model| &model.name);
-    let acp_agents = machine.acp_agents.iter().filter(|_| may_start(AgentKind::Acp));
-    all.extend(models.chain(acp_agents).map(|name| (name.as_str(), name.as_str())));
+    if has_models {
+        all.extend(
+            machine.endpoints.iter().map(|model| (model.name.as_str(), model.name.as_str())),
+        );
+    }
+    if may_start(AgentKind::Acp) {
+        all.extend(machine.acp_agents.iter().map(|name| (name.as_str(), name.as_str())));
+    }
     let named = |it: &Profile| (profiles::id_of(&it.name), strings::profile(&it.name));
     let has_agent = |profile: &&Profile| all.iter().any(|(id, _)| *id == profile.settings.agent);
     let usable: Vec<_> = profiles.iter().filter(has_agent).map(named).collect();

@@ -39,7 +39,7 @@ pub(super) fn render(
                 None => { (ui::badge(Tone::Danger, strings::failed())) }
             }
             @if let Some(line) = last_line(&call.output) { span.tool-error { (ui::text(&line)) } }
-        } @else if let Some(state) = state.filter(|_| call.status == ToolStatus::Unknown) {
+        } @else if call.status == ToolStatus::Unknown && let Some(state) = state {
             (badges::state(state))
         }
     };
@@ -83,7 +83,7 @@ pub(super) fn details(id: &str, call: &ToolUse) -> Markup {
                 span.tool-caption { (strings::no_output()) }
             }
             // The line of a failed call has its exit code.
-            @if let Some(code) = call.exit_code.filter(|_| has_output && !has_failed) {
+            @if has_output && !has_failed && let Some(code) = call.exit_code {
                 span.tool-caption { (strings::exit_code(code)) }
             }
             @if call.is_partial { span.tool-caption { (strings::shortened()) } }

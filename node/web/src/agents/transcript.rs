@@ -51,12 +51,12 @@ pub(super) fn render(page: &Page<'_>, notes: &[DirectMessageView]) -> Markup {
     }
     items.extend(waiting.map(|(_, own)| note(own)));
     html! {
-        @if let Some(before) = found.earlier.filter(|_| !matches!(anchor, Anchor::After(_))) {
+        @if let Some(before) = found.earlier && !matches!(anchor, Anchor::After(_)) {
             (neighbour(page, ("before", before), ("until", from), strings::earlier()))
         }
         @if let Anchor::Message(turn) = anchor { span.turn-anchor id=(format!("turn-{turn}")) {} }
         @for item in &items { (item) }
-        @if let Some(after) = found.later.filter(|_| !matches!(anchor, Anchor::Before(_))) {
+        @if let Some(after) = found.later && !matches!(anchor, Anchor::Before(_)) {
             (neighbour(page, ("after", after), ("from", until), strings::later()))
         }
     }

@@ -52,7 +52,10 @@ pub(super) async fn view(visit: &Visit<'_>, id: &str) -> Result<View, ApiError> 
     {
         return Err(ApiError::new(ErrorCode::NotFound, strings::no_such_peer(ui::isolated(id))));
     }
-    let name = messages.last().filter(|_| name == id).map_or(name.as_str(), |last| &last.name);
+    let name = match messages.last() {
+        Some(last) if name == id => last.name.as_str(),
+        Some(_) | None => name.as_str(),
+    };
     let title = shown_name(id, name);
     let path = link(&["chat", "with", id]);
     if let Some(before) = visit.address.get("before") {
@@ -112,7 +115,7 @@ fn page(
     let posts: Vec<_> =
         messages.iter().skip(start).map(|message| post(visit, message, answered)).collect();
     html! {
-        @if let Some(first) = messages.get(start).filter(|_| start > 0) {
+        @if start > 0 && let Some(first) = messages.get(start) {
             @let url = query_link(&["chat", "with", &first.with], &[("before", &first.id)]);
             (ui::part(&format!("before-{}", first.id), &url, strings::earlier(), Load::Click))
         }
@@ -149,10 +152,10 @@ fn post<'a>(visit: &Visit<'a>, message: &'a DirectMessageView, answered: Option<
 fn shown_text(visit: &Visit<'_>, message: &DirectMessageView) -> Option<String> {
     let text = crate::reasons::message(message)?;
     let is_about_draft = message.with == CLUSTER && text.contains(" #");
-    Some(match message.room.as_deref().filter(|_| is_about_draft) {
-        Some(meeting) => super::drafts::DraftNumbers::load(visit, meeting).rename(&text),
-        None => text,
-    })
+    if is_about_draft && let Some(meeting) = &message.room {
+        return Some(super::drafts::DraftNumbers::load(visit, meeting).rename(&text));
+    }
+    Some(text)
 }
 
 /// Renders the text of a message, or a note that it was deleted.

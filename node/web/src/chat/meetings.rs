@@ -64,7 +64,7 @@ pub(super) async fn list(visit: &Visit<'_>) -> Result<View, ApiError> {
                         }
                     }))
             }
-            @if let Some(last) = found.meetings.last().filter(|_| found.more) {
+            @if found.more && let Some(last) = found.meetings.last() {
                 a.button.quiet href=(visit.address.with(&[("before", last.id.as_str())])) {
                     (strings::earlier_meetings())
                 }

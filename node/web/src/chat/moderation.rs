@@ -175,8 +175,10 @@ pub(super) async fn create_task(
 ) -> Result<String, ApiError> {
     let (meeting, _marks) = meetings::meeting(&visit.node().context, id).await?;
     let is_decided = meeting.end_reason == Some(EndReason::Consensus);
-    let decision = drafts::text(visit, &meeting).await?.filter(|_| is_decided);
-    let decision = decision.ok_or_else(|| pages::unknown_action("task"))?;
+    let decision = match drafts::text(visit, &meeting).await? {
+        Some(draft) if is_decided => draft,
+        Some(_) | None => return Err(pages::unknown_action("task")),
+    };
     let input = task_for(&meeting, &decision, form.optional("project"));
     let created = visit.call::<CreateTask>(form.request_id("task"), &input).await?;
     Ok(link(&["tasks", &created.task_id]))

@@ -188,7 +188,7 @@ fn messages(
         .map(|message| post(visit, page, message, numbers, is_earlier))
         .collect();
     html! {
-        @if let Some(first) = page.messages.first().filter(|_| page.has_earlier) {
+        @if page.has_earlier && let Some(first) = page.messages.first() {
             @let url = format!("{path}?before={}", first.id);
             (ui::part(&format!("before-{}", first.id), &url, strings::earlier(), Load::Click))
         }

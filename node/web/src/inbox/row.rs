@@ -139,7 +139,8 @@ fn approval_preview(request: &ApprovalView) -> Option<String> {
     let is_file = request.input.get("command").is_none() && !request.workspace.is_empty();
     let relative =
         subject.strip_prefix(request.workspace.as_str()).and_then(|it| it.strip_prefix('/'));
-    Some(relative.filter(|_| is_file).unwrap_or(subject).chars().take(PREVIEW_CHARS).collect())
+    let shown = if is_file { relative.unwrap_or(subject) } else { subject };
+    Some(shown.chars().take(PREVIEW_CHARS).collect())
 }
 
 /// Returns the numbers of added and removed lines of a result, if the log has its whole diff.

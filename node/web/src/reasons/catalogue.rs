@@ -282,9 +282,12 @@ pub(super) fn chinese_lines(text: &str) -> String {
 pub(super) fn chinese_settings(text: &str) -> String {
     let mut entries = Vec::<String>::new();
     for line in text.split('\n') {
-        match entries.last_mut().filter(|_| line.starts_with(' ')) {
-            Some(entry) => entry.extend(["\n", line]),
-            None => entries.push(line.to_owned()),
+        if line.starts_with(' ')
+            && let Some(entry) = entries.last_mut()
+        {
+            entry.extend(["\n", line]);
+        } else {
+            entries.push(line.to_owned());
         }
     }
     let translate = |entry: &String| {

@@ -190,7 +190,10 @@ fn approval_effect(Review { task, shown, .. }: &Review) -> String {
         return strings::approval_finishes().to_owned();
     };
     let name = |branch: &Option<String>| ui::isolated(branch.as_deref().unwrap_or_default());
-    match code.land.filter(|_| code.has_changes()) {
+    if !code.has_changes() {
+        return strings::approval_finishes().to_owned();
+    }
+    match code.land {
         Some(LandMode::Merge) => strings::approval_merges(commit, name(&code.target)),
         Some(LandMode::Push) => strings::approval_pushes(commit, name(&code.target)),
         Some(LandMode::Pr) => strings::approval_proposes(commit, name(&code.target)),

@@ -11,12 +11,14 @@ const TREE_DEPTH_MAX: usize = 10;
 
 /// Renders a file's name, the kind of its change, and its counts.
 pub(super) fn heading(file: &File) -> Markup {
+    // A change of mode has a badge of its own.
+    let only_mode = if file.old_mode.is_none() { file.new_mode.as_deref() } else { None };
     let labels = [
         status_label(file.status),
         file.is_binary.then(strings::binary),
         file.is_generated.then(strings::generated),
         file.is_large().then(strings::large),
-        match file.new_mode.as_deref().filter(|_| file.old_mode.is_none()) {
+        match only_mode {
             Some("100755") => Some(strings::executable()),
             Some("120000") => Some(strings::symbolic_link()),
             Some("160000") => Some(strings::submodule()),

@@ -161,7 +161,7 @@ impl Page {
         let reviewed = if self.is_since { self.review.reviewed.as_ref() } else { None };
         let resolution = if self.is_since { self.review.resolution.clone() } else { None };
         let between = resolution.or_else(|| between(reviewed?, current));
-        let Some(reviewed) = reviewed.filter(|_| between.is_none()) else {
+        let (Some(reviewed), None) = (reviewed, &between) else {
             let diff = cache::get(visit.web, between.as_ref().unwrap_or(current), patience).await?;
             return Ok(diff.map(|diff| Selection { diff, ..Selection::default() }));
         };

@@ -36,7 +36,7 @@ pub(super) fn toolbar(page: &Page) -> Markup {
                 (ui::chip(lucide::LuGitCommitHorizontal, short_commit(commit)))
             }
         }
-        @if let Some(check) = review.shown.check.as_ref().filter(|_| !page.is_embedded) {
+        @if !page.is_embedded && let Some(check) = &review.shown.check {
             (tasks::code::check_chip(check.passed))
         }
         (preview::render(page))
@@ -91,7 +91,7 @@ pub(super) fn render(page: &Page) -> Markup {
             @if matches!(shown.changes, Some(Changes::Text(_))) {
                 (ui::callout(Tone::Neutral, &html! { (strings::submitted_as_text()) }))
             }
-            @if let Some(code) = code.filter(|_| page.is_open) {
+            @if page.is_open && let Some(code) = code {
                 (tasks::remarks::warnings(code)) (tasks::code::overlaps(code))
                 @if let Some(message) = &code.message {
                     details.fold #commit-message {
@@ -130,7 +130,7 @@ fn outcome(page: &Page, code: Option<&Code>) -> Markup {
         }
         @if page.is_own_work {
             (ui::callout(Tone::Neutral, &html! { (strings::own_work()) }))
-        } @else if let Some(refusal) = page.refusal.as_ref().filter(|_| !page.may_decide) {
+        } @else if !page.may_decide && let Some(refusal) = &page.refusal {
             (ui::callout(Tone::Neutral, &crate::error::render(refusal, &page.address)))
         }
         @if let Some(step) = &shown.first_review {
@@ -142,7 +142,7 @@ fn outcome(page: &Page, code: Option<&Code>) -> Markup {
                 }))
             }
         }
-        @if let Some(verdict) = shown.verdict.as_ref().filter(|_| !repeats_state) {
+        @if !repeats_state && let Some(verdict) = &shown.verdict {
             @let name = shown_name(&verdict.step.by.id, &verdict.step.by.name);
             @let by = ui::isolated(&step_author(name, &verdict.step));
             @let tone = if verdict.is_approval { Tone::Success } else { Tone::Neutral };

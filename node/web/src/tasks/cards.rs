@@ -317,7 +317,7 @@ pub(crate) fn inbox_actions(visit: &Visit<'_>, task: &Task) -> Markup {
                     (strings::written_by(ui::isolated(&author))) " " (strings::waits_for_approval())
                 }
             }
-            @if let Some(id) = task.scheduled_by.as_ref().filter(|_| cannot_start) {
+            @if cannot_start && let Some(id) = &task.scheduled_by {
                 a.small.inbox-link href={ (path(id)) "#edit" } { (plans::edit_schedule_too(id)) }
             }
             @if let Some(turn) = turn { p.small { (ui::sentence(&turn)) } }
@@ -420,9 +420,9 @@ pub(super) fn facts(task: &Task) -> Markup {
     let Some(work) = task.settings() else { return html! {} };
     html! {
         @if is_open(task) { (priority(task)) }
-        @if let Some(plan) = task.plan.as_ref().filter(|_| task.has_proposal()) {
+        @if let Some(plan) = &task.plan && task.has_proposal() {
             (ui::chip(lucide::LuListTree, &plans::subtask_count(plan.total)))
-        } @else if let Some(plan) = task.plan.as_ref().filter(|_| has_subtasks(task)) {
+        } @else if let Some(plan) = &task.plan && has_subtasks(task) {
             (ui::chip(lucide::LuListTree, &plans::done_of(plan.done, plan.total)))
         } @else if let Some(commits) = &work.code {
             (check_and_warnings(work.stage, commits))

@@ -181,7 +181,7 @@ fn state(visit: &Visit<'_>, task: &Task, work: &Work, has_review: bool) -> Marku
             (code::landing(work.stage, commits))
             @if !has_review { (code::overlaps(commits)) }
         }
-        @if let Some(reason) = task.reason().filter(|_| !is_in_list) {
+        @if !is_in_list && let Some(reason) = task.reason() {
             @let has_failed = task.situation() == Situation::Failed;
             @let tone = if has_failed { Tone::Danger } else { Tone::Neutral };
             @let reason = crate::reasons::if_generated(without_bookkeeping(reason));
@@ -424,7 +424,7 @@ fn commits(code: &Code) -> Markup {
                 dt { (label) } dd { code title=(commit) { (short_commit(commit)) } }
             }
         }
-        @if let Some(at) = code.checkpoint_at.as_ref().filter(|_| code.landed.is_none()) {
+        @if code.landed.is_none() && let Some(at) = &code.checkpoint_at {
             dt { (strings::checkpoint()) } dd { (ui::time(at)) }
         }
         @if let Some(url) = &code.pull_request {

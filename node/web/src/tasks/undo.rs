@@ -30,7 +30,8 @@ pub(super) async fn stop(visit: &Visit<'_>, form: &Form, id: &str) -> Result<(),
     let shown: Option<u64> = form.number("epoch")?;
     let task = visit.query::<GetTask>(&GetTaskInput { task_id: id.to_owned() }).await?;
     let is_current = task.board.as_ref().map(|work| work.epoch) == shown;
-    let Some((agent, machine)) = running_agent(&task).filter(|_| is_current) else {
+    let running = if is_current { running_agent(&task) } else { None };
+    let Some((agent, machine)) = running else {
         return Err(ApiError::new(ErrorCode::Conflict, strings::stop_is_outdated()));
     };
     if Box::pin(agents::stop_turn(visit, agent, machine)).await? {

@@ -117,7 +117,10 @@ pub(super) fn missing_prerequisites() -> Vec<&'static Prerequisite> {
 /// Fails if a renamed test has dropped out of the default run.
 pub(super) fn check_names(tests: &[Test]) -> anyhow::Result<()> {
     // Some of these tests exist only on Linux.
-    for prefix in DEFAULT_PROCESSES.iter().filter(|_| cfg!(target_os = "linux")) {
+    if !cfg!(target_os = "linux") {
+        return Ok(());
+    }
+    for prefix in DEFAULT_PROCESSES {
         let exists = tests.iter().any(|test| test.id.starts_with(prefix));
         ensure!(exists, "no test is named {prefix}: correct {}", file!());
     }

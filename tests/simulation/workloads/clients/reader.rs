@@ -13,7 +13,7 @@ impl Client {
     pub(super) async fn read_forever(mut self) {
         while self.pause().await {
             let key = REGISTERS.choose(&mut self.random).copied();
-            let key = key.filter(|_| self.random.random_bool(0.3));
+            let key = if self.random.random_bool(0.3) { key } else { None };
             let result = self.read(key).await;
             self.report(result);
         }

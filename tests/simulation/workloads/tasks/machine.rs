@@ -108,8 +108,10 @@ impl Assignment {
         let is_merge = work.stage == Stage::Merging;
         let node = if is_merge {
             work.code.as_ref()?.merger?
+        } else if work.stage == Stage::InProgress {
+            work.started.as_ref()?.node
         } else {
-            work.started.as_ref().filter(|_| work.stage == Stage::InProgress)?.node
+            return None;
         };
         Some(Self { task, epoch: work.epoch, node, is_merge })
     }

@@ -34,7 +34,8 @@ pub(super) async fn run(machine: Machine) {
 
 async fn act(machine: &Machine, board: &Board) -> Result<(), String> {
     let is_holder = board.repo.as_ref().is_some_and(|repo| repo.holder(machine.id()).is_some());
-    let Some(head) = board.head().filter(|_| is_holder) else {
+    let head = if is_holder { board.head() } else { None };
+    let Some(head) = head else {
         return propose(machine, add_repository(machine)).await;
     };
     Box::pin(report_head(machine, head)).await?;
@@ -63,9 +64,10 @@ async fn act(machine: &Machine, board: &Board) -> Result<(), String> {
         criteria: vec!["The file has changed.".to_owned()],
         project: PROJECT.to_owned(),
         lease_ticks: machine.host.chance(50).then_some(SHORT_LEASE_TICKS),
-        needs: Vec::from_iter(
-            board.tasks.keys().last().copied().filter(|_| machine.host.chance(25)),
-        ),
+        needs: match board.tasks.keys().last() {
+            Some(latest) if machine.host.chance(25) => vec![*latest],
+            Some(_) | None => Vec::new(),
+        },
         change: machine
             .host
             .chance(60)

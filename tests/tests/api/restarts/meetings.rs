@@ -57,7 +57,10 @@ async fn leader(nodes: &[Node], asked: usize) -> usize {
     wait::until("a leader", TIMEOUT, async || {
         let status = nodes[asked].status().await;
         let place = nodes.iter().position(|node| status["leader"] == node.name());
-        place.filter(|_| status.get("stale").is_none()).ok_or_else(|| format!("{status:#}"))
+        match place {
+            Some(place) if status.get("stale").is_none() => Ok(place),
+            Some(_) | None => Err(format!("{status:#}")),
+        }
     })
     .await
 }

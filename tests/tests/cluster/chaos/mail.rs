@@ -122,7 +122,10 @@ impl Ledger {
 
     async fn converse(&self, own: usize, stop: &CancellationToken) {
         let all = self.endpoints.permanent;
-        for round in (0..MESSAGES_MAX).take_while(|_| !stop.is_cancelled()) {
+        for round in 0..MESSAGES_MAX {
+            if stop.is_cancelled() {
+                break;
+            }
             self.send(own, (own + 1 + round % (all - 1)) % all, &format!("s-{round}")).await;
             self.receive(own, &format!("r-{round}")).await;
             stop.run_until_cancelled(sleep(self.pause)).await;

@@ -288,7 +288,10 @@ async fn random_faults_neither_lose_nor_duplicate_tasks() {
         }
         let round = Round::random(&mut rng);
         run.review_for(round.calm).await;
-        let at = run.busy_machine().filter(|_| round.prefers_busy).unwrap_or(round.machine);
+        let at = match run.busy_machine() {
+            Some(busy) if round.prefers_busy => busy,
+            Some(_) | None => round.machine,
+        };
         eprintln!("{:>5} s, {}: {round:?}", since.elapsed().as_secs(), NAMES[at]);
         Box::pin(run.suffer(&round, at)).await;
         rounds += 1;

@@ -125,12 +125,12 @@ impl Phase<'_> {
         let file = format!("{name}.txt");
         let mut input = json!({"title": title, "criteria": ["it works"], "project": PROJECT});
         let is_dependent = self.rng.below(8) == 0;
-        let (print, line) = match self.entries.last().filter(|_| is_dependent) {
-            Some(previous) => {
+        let (print, line) = match self.entries.last() {
+            Some(previous) if is_dependent => {
                 input["depends_on"] = json!([previous.id]);
                 (format!("cat {}", previous.file), previous.line.clone())
             }
-            None => (format!("echo {name}"), name.clone()),
+            Some(_) | None => (format!("echo {name}"), name.clone()),
         };
         let script = format!("tool sh -c '{print} > {file}'; {}", self.kills.agent.command());
         self.team.agent.set_script(&title, &script);

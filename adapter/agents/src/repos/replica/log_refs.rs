@@ -89,12 +89,13 @@ impl LoggedRefs {
     fn wanted(&self) -> Refs {
         let mut refs = Refs::new();
         for (task, own) in &self.tasks {
+            let landed = if own.has_landed { own.tip.as_ref() } else { None };
             let named = [
                 (format!("{TASK_REFS}{task}/base"), own.base.as_ref()),
                 (format!("{TASK_REFS}{task}/checkpoint"), own.checkpoint.as_ref()),
                 (format!("{TASK_REFS}{task}/session"), own.session.as_ref()),
                 (format!("{TASK_REFS}{task}/result"), own.result.as_ref()),
-                (format!("{TASK_REFS}{task}/landed"), own.tip.as_ref().filter(|_| own.has_landed)),
+                (format!("{TASK_REFS}{task}/landed"), landed),
                 (format!("{TASK_BRANCHES}{task}"), own.tip.as_ref()),
             ];
             refs.extend(named.into_iter().filter_map(|(name, id)| Some((name, id?.clone()))));

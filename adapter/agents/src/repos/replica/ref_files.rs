@@ -21,7 +21,9 @@ pub(super) fn read(directory: &Path) -> Option<Refs> {
     };
     for line in packed.split_inclusive('\n').filter(|line| !line.starts_with(['#', '^'])) {
         let (id, name) = line.strip_suffix('\n')?.split_once(' ')?;
-        (is_object_id(id) && name.starts_with("refs/")).then_some(())?;
+        if !is_object_id(id) || !name.starts_with("refs/") {
+            return None;
+        }
         refs.entry(name.to_owned()).or_insert_with(|| id.into());
     }
     Some(refs)

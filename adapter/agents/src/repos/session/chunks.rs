@@ -96,8 +96,10 @@ pub(super) fn join(
         let output = git.run_with_input(&["cat-file", "--batch=%(objectsize)"], ids.as_bytes())?;
         let mut rest = output.as_slice();
         for (offset, _) in batch {
-            let blob =
-                next_blob(&mut rest).filter(|_| *offset == written).ok_or_else(incomplete)?;
+            let blob = next_blob(&mut rest).ok_or_else(incomplete)?;
+            if *offset != written {
+                return Err(incomplete());
+            }
             file.write_all(blob).map_err(at(to))?;
             written += blob.len() as u64;
         }

@@ -30,7 +30,7 @@ impl Workspace {
         executor: &mut Executor,
     ) -> Result<PathBuf, GitError> {
         // The hooks that husky generates in `_` run the scripts beside that folder.
-        let top = hooks.parent().filter(|_| hooks.ends_with("_")).unwrap_or(hooks);
+        let top = if hooks.ends_with("_") { hooks.parent().unwrap_or(hooks) } else { hooks };
         let folder = self.folder().canonicalize().map_err(at(self.folder()))?;
         let source = self.private.directory.join("nexus-hooks");
         files::remove(&source)?;

@@ -50,10 +50,11 @@ impl Workspace {
         let Staged { tree, withheld } = self.stage(&old)?;
         let unresolved = self.unresolved(&history, &old, &tree)?;
         let start = self.own_base(&history, &old)?.filter(|start| start != new);
+        let Some(start) = start else { return self.moved(old, unresolved) };
         // Undoing a failed merge would lose the withheld changes.
-        let Some(start) = start.filter(|_| unresolved.is_empty() && withheld.is_empty()) else {
+        if !unresolved.is_empty() || !withheld.is_empty() {
             return self.moved(old, unresolved);
-        };
+        }
         let own = self.own_messages(&history, [&old, &start])?;
         if own.is_none() {
             self.private.write(Record::LostMessages, b"")?;

@@ -127,9 +127,12 @@ fn take_apart(message: &str, footers: &mut Footers) -> (String, Vec<String>) {
     let (list, end) = rest.split_once("\n\n").unwrap_or((rest, ""));
     let mut entries = Vec::<String>::new();
     for line in list.lines() {
-        match entries.last_mut().filter(|_| line.starts_with(' ')) {
-            Some(entry) => entry.extend(["\n", line]),
-            None => entries.push(line.to_owned()),
+        if line.starts_with(' ')
+            && let Some(entry) = entries.last_mut()
+        {
+            entry.extend(["\n", line]);
+        } else {
+            entries.push(line.to_owned());
         }
     }
     (footers.take_from(&format!("{text}\n\n{end}")), entries)

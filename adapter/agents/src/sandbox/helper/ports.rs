@@ -44,7 +44,10 @@ fn parse(table: &str) -> BTreeSet<u16> {
         let mut fields = line.split_whitespace().skip(1).step_by(2);
         let address = fields.next()?;
         let state = fields.next()?;
-        u16::from_str_radix(address.rsplit_once(':')?.1, 16).ok().filter(|_| state == LISTENING)
+        if state != LISTENING {
+            return None;
+        }
+        u16::from_str_radix(address.rsplit_once(':')?.1, 16).ok()
     };
     table.lines().filter_map(port).collect()
 }

@@ -82,8 +82,10 @@ proptest! {
             commit(&folder, "old");
         }
         new.iter().for_each(|(names, kind)| put(&folder, names, kind));
-        for (which, kind) in again.iter().filter(|_| !old.is_empty()) {
-            put(&folder, &which.get(&old).0, kind);
+        if !old.is_empty() {
+            for (which, kind) in &again {
+                put(&folder, &which.get(&old).0, kind);
+            }
         }
         let there = machines.move_folder(&folder);
         prop_assert_eq!(files(&there), files(&folder));

@@ -61,9 +61,10 @@ impl AppServerTurn {
         if method == "turn/completed" && self.waits_for_subagents {
             return self.continue_or_end();
         }
-        let step =
-            if method == "item/started" { tool(params.get("item"), Phase::Note) } else { None };
-        match step.filter(|_| !self.is_shared) {
+        if method != "item/started" || self.is_shared {
+            return Vec::new();
+        }
+        match tool(params.get("item"), Phase::Note) {
             Some(Event::Tool { phase, text, counts }) => {
                 vec![Event::Tool { phase, text: format!("subagent: {text}"), counts }]
             }

@@ -47,7 +47,7 @@ pub(super) fn reset_time(params: &Value) -> Option<u64> {
     let reset_of = |name: &str| {
         let window = params.get("rateLimits")?.get(name)?;
         let is_exhausted = window.get("usedPercent")?.as_f64()? >= 100.0;
-        window.get("resetsAt")?.as_u64().filter(|_| is_exhausted)
+        if is_exhausted { window.get("resetsAt")?.as_u64() } else { None }
     };
     reset_of("primary").max(reset_of("secondary"))
 }

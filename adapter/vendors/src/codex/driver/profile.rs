@@ -43,7 +43,7 @@ pub(super) fn overrides(
     }
     // A profile replaces the owner's settings for the usual sandbox.
     let owners = current.pointer("/config/sandbox_workspace_write");
-    let setting = |name| owners.filter(|_| !confinement.is_strict)?.get(name);
+    let setting = |name| if confinement.is_strict { None } else { owners?.get(name) };
     let roots = setting("writable_roots").and_then(Value::as_array).into_iter().flatten();
     files.extend(roots.filter_map(Value::as_str).map(|root| (root.to_owned(), json!("write"))));
     let has_network = is_full || setting("network_access") == Some(&Value::Bool(true));

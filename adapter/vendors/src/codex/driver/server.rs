@@ -84,7 +84,9 @@ impl Protocol for Call {
 
     fn on_line(&mut self, line: &Value) -> Vec<Event> {
         // The server's own requests have ids too, but also a method.
-        match line.get("id").and_then(Value::as_u64).filter(|_| line.get("method").is_none()) {
+        let is_response = line.get("method").is_none();
+        let id = if is_response { line.get("id").and_then(Value::as_u64) } else { None };
+        match id {
             Some(INITIALIZE_ID) => call(self.method, &self.params),
             Some(CALL_ID) => {
                 let open =

@@ -88,8 +88,10 @@ impl Checkpoints {
         let found = self.context.cluster.read_local(|view| tasks::task(view, task))?;
         let is_cancelled =
             found.as_ref().is_some_and(|task| task.stage() == tasks::Stage::Cancelled);
-        let code = found.and_then(|task| task.work?.code).filter(|_| locked.workspace.exists());
-        let Some(code) = code else { return Ok(()) };
+        let Some(code) = found.and_then(|task| task.work?.code) else { return Ok(()) };
+        if !locked.workspace.exists() {
+            return Ok(());
+        }
         let replica = self.replicas.open(&code.repo).await?;
         let record = locked.record();
         // Without a base, the workspace was never ready for an agent.
@@ -169,21 +171,22 @@ impl Checkpoints {
         let folder = locked.workspace.folder();
         let is_here = self.sessions.is_here(kind, &id).await;
         let is_current = is_here && locked.record().outdated_session.as_deref() != Some(owner);
-        let snapshot = code.checkpoint.as_ref().filter(|_| !is_current).and_then(|checkpoint| {
+        let checkpoint = if is_current { None } else { code.checkpoint.as_ref() };
+        let snapshot = checkpoint.and_then(|checkpoint| {
             let commit = checkpoint.session.as_ref()?;
             Some(Snapshot { repo: &code.repo, commit, copies: &checkpoint.files.copies })
         });
         if self.sessions.can_resume(agent, kind) {
             let is_movable = nexus_vendors::of(kind).is_some_and(|it| it.transfer().is_some());
-            resumed.has_session = match snapshot.filter(|_| is_movable) {
-                None => is_here,
-                Some(snapshot) => {
+            resumed.has_session = match snapshot {
+                Some(snapshot) if is_movable => {
                     let restored = self.restore_session(session, snapshot, folder).await;
                     let note =
                         |error| format!("The agent's session could not be restored: {error}");
                     resumed.notes.extend(restored.as_ref().err().map(note));
                     restored.is_ok()
                 }
+                Some(_) | None => is_here,
             };
         }
         if resumed.has_session {

@@ -64,7 +64,8 @@ fn line(state: &dyn Read, step: &Step) -> Result<Option<String>, Fault> {
     let name = people::name_of(state, &step.by)?;
     let kind = if people::is_person(&step.by) { "person" } else { "not a person" };
     let place = step.file.as_ref().map(|file| format!(" on {}", quote_text(file, TEXT_CHARS_MAX)));
-    let check = step.check.as_ref().filter(|_| step.kind == StepKind::Submitted).map(|check| {
+    let check = if step.kind == StepKind::Submitted { step.check.as_ref() } else { None };
+    let check = check.map(|check| {
         let result = if check.passed() { "passed" } else { "failed" };
         format!(" (nexus ran the check, which {result})")
     });

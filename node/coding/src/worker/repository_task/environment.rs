@@ -125,7 +125,7 @@ impl RepositoryTasks {
         // The task may exist to fix the setup, but only a person can allow a host.
         let may_fix =
             has_work || was_set_up || (is_target_red && workspace.network_log().refused.is_empty());
-        if let Some(problem) = problem.take_if(|_| !may_fix) {
+        if !may_fix && let Some(problem) = problem {
             return Err(TaskError::Permanent(problem));
         }
         blocking(&self.context.jobs, move || workspace.record_setup()).await?;

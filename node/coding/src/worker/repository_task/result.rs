@@ -312,11 +312,13 @@ impl RepositoryTasks {
         }];
         sentences.extend(ending.history_note(judged.shortfall));
         sentences.extend(commit.notes.iter().cloned());
-        let mut remarks =
-            Some(Box::pin(self.remarks(attempt, repo, judged, &changes.files)).await?);
-        if let Some(remarks) = remarks.take_if(|_| !has_outcomes(&self.context.cluster)) {
+        let remarks = Box::pin(self.remarks(attempt, repo, judged, &changes.files)).await?;
+        let remarks = if has_outcomes(&self.context.cluster) {
+            Some(remarks)
+        } else {
             sentences.extend(remarks.warnings);
-        }
+            None
+        };
         let task = Some(attempt.assignment.task.id);
         let submission = Submission {
             base: commit.base.clone(),

@@ -48,9 +48,12 @@ impl Settings {
                     && !rest.contains("${")
                     && !text.contains('\0')
             };
-            match value.as_str().filter(is_usable).filter(|_| is_variable_name(name)) {
-                Some(text) => drop(remote_variables.insert(name.clone(), text.to_owned())),
-                None => ignored.push(format!("remoteEnv.{name}")),
+            if is_variable_name(name)
+                && let Some(text) = value.as_str().filter(is_usable)
+            {
+                remote_variables.insert(name.clone(), text.to_owned());
+            } else {
+                ignored.push(format!("remoteEnv.{name}"));
             }
         }
         Self { container_user, remote_user, container_variables, remote_variables }

@@ -157,9 +157,12 @@ pub(super) fn literal(
     let mut literal = BTreeMap::new();
     for (name, value) in object.and_then(Value::as_object).into_iter().flatten() {
         let is_literal = |text: &&str| !text.contains("${") && !text.contains('\0');
-        match value.as_str().filter(is_literal).filter(|_| is_variable_name(name)) {
-            Some(text) => drop(literal.insert(name.clone(), text.to_owned())),
-            None => ignored.push(format!("{key}.{name}")),
+        if is_variable_name(name)
+            && let Some(text) = value.as_str().filter(is_literal)
+        {
+            literal.insert(name.clone(), text.to_owned());
+        } else {
+            ignored.push(format!("{key}.{name}"));
         }
     }
     literal

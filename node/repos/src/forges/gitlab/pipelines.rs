@@ -37,9 +37,12 @@ impl GitLab {
             details: texts(pipeline, &["/yaml_errors", "/web_url"]),
             log: None,
         };
+        if whole.state != CheckState::Failed {
+            return Ok(vec![whole]);
+        }
         let mut pending = vec![pipeline.clone()];
         let mut found = Vec::new();
-        for _ in (0..PIPELINES_MAX).take_while(|_| whole.state == CheckState::Failed) {
+        for _ in 0..PIPELINES_MAX {
             let Some(next) = pending.pop() else { break };
             let project = number(&next, "/project_id").map(|it| format!("projects/{it}"));
             let project = project.as_ref().unwrap_or(&self.path);

@@ -84,12 +84,13 @@ impl Project<'_> {
     /// Returns the ecosystem that manages the folder, and the commands that `parts` do not cover.
     fn among(self, parts: &[Part], below: &[Folder]) -> (&'static Ecosystem, Commands) {
         let Self { ecosystem, folder, .. } = self;
-        let is_locked = ecosystem.is_locked(folder);
-        let workspace = parts.iter().filter(|_| !is_locked).find_map(|part| {
+        let as_workspace = |part: &Part| {
             let outer = part.ecosystem.filter(|it| it.language == ecosystem.language)?;
             (is_below(folder, &part.folder) && outer.is_workspace(&part.folder))
                 .then_some((outer, !part.commands.check.is_empty()))
-        });
+        };
+        let is_locked = ecosystem.is_locked(folder);
+        let workspace = if is_locked { None } else { parts.iter().find_map(as_workspace) };
         let Some((ecosystem, is_tested)) = workspace else {
             let mut commands = self.commands(false, below);
             // A subfolder with neither tests nor a lock file is rarely a project.
@@ -238,7 +239,7 @@ impl Project<'_> {
         let text = self.folder.read("CMakeLists.txt");
         let declared = text.lines().filter_map(|line| {
             let rest = line.trim().strip_prefix("option")?.trim_start().strip_prefix('(')?;
-            rest.split_whitespace().next().filter(|_| rest.ends_with("OFF)"))
+            if rest.ends_with("OFF)") { rest.split_whitespace().next() } else { None }
         });
         let commands = self.workflows.jobs(self.folder).flatten();
         let words = commands.filter(|it| it.essence().first() == Some(&"cmake"));

@@ -69,9 +69,11 @@ pub(super) fn default_test(folder: &Folder) -> Option<String> {
             && parents(path).all(|parent| folder.has(&join(parent, "__init__.py")))
     };
     if has_marker(folder, &[DJANGO]) && !is_configured {
+        if files.iter().any(|(path, _)| is_found(path)) {
+            return Some("manage.py test".to_owned());
+        }
         let folders = files.iter().map(|(path, _)| parents(path).last().unwrap_or("."));
-        let is_named = !files.iter().any(|(path, _)| is_found(path));
-        let folders = BTreeSet::from_iter(folders.filter(|_| is_named)).into_iter().take(PATHS_MAX);
+        let folders = BTreeSet::from_iter(folders).into_iter().take(PATHS_MAX);
         return Some(with_arguments("manage.py test", &Vec::from_iter(folders)));
     }
     let suits_unittest = files.iter().all(|(path, text)| {
@@ -85,8 +87,10 @@ pub(super) fn default_test(folder: &Folder) -> Option<String> {
     }
     // pytest finds a file such as `tests.py` only if the command names it.
     let is_collected = |it: &str| file_name(it).starts_with("test_") || it.ends_with("_test.py");
-    let is_named = !has_own_patterns && !files.iter().any(|(path, _)| is_collected(path));
-    let paths = files.iter().map(|(path, _)| *path).filter(|_| is_named).take(PATHS_MAX);
+    if has_own_patterns || files.iter().any(|(path, _)| is_collected(path)) {
+        return Some("-m pytest".to_owned());
+    }
+    let paths = files.iter().map(|(path, _)| *path).take(PATHS_MAX);
     Some(with_arguments("-m pytest", &Vec::from_iter(paths)))
 }
 
@@ -260,11 +264,14 @@ impl<'a> Dependencies<'a> {
     /// Returns the requirements of the selected groups, and optionally those of the project and its
     /// selected extras. Groups are spelled out because pip before 25.1 has no `--group`.
     fn requirements(&self, with_project: bool) -> Vec<String> {
+        let of_groups = self.group_requirements(self.groups.iter().map(String::as_str));
+        if !with_project {
+            return of_groups;
+        }
         let extras = at(&self.manifest, "/project/optional-dependencies");
         let extras = self.extras.iter().filter_map(|name| extras.get(name));
         let lists = extras.chain([at(&self.manifest, "/project/dependencies")]);
-        let own = lists.filter(|_| with_project).flat_map(strings).map(str::to_owned);
-        own.chain(self.group_requirements(self.groups.iter().map(String::as_str))).collect()
+        lists.flat_map(strings).map(str::to_owned).chain(of_groups).collect()
     }
 
     fn group_requirements<'b>(&'b self, names: impl IntoIterator<Item = &'b str>) -> Vec<String> {

@@ -104,5 +104,6 @@ fn on_own_branch<'a>(state: &dyn Read, task: &'a Task) -> Result<Option<&'a Work
     let work = task.work.as_ref();
     let Some(repo) = work.and_then(Workflow::repo) else { return Ok(None) };
     let target = repos::repository(state, repo)?.and_then(|repo| repo.target);
-    Ok(work.filter(|_| target.is_some_and(|it| it.settings.land == LandMode::Branch)))
+    let keeps_branches = target.is_some_and(|it| it.settings.land == LandMode::Branch);
+    Ok(if keeps_branches { work } else { None })
 }

@@ -34,9 +34,11 @@ pub(super) async fn create(
     let id = call.request_id.map(|id| format!("\u{1}to-do/{}", hex(&digest(id.as_bytes()))));
     let second = Call { request_id: id.as_deref(), ..call.clone() };
     let result = Box::pin(create_without_settings(context, &second, input, Some(refusal))).await;
-    result.map_err(|error| match call.request_id.filter(|_| error.request_id.is_some()) {
-        Some(id) => error.with_request_id(id).with_hint(Hint::Repeat { request_id: id.to_owned() }),
-        None => error,
+    result.map_err(|error| match call.request_id {
+        Some(id) if error.request_id.is_some() => {
+            error.with_request_id(id).with_hint(Hint::Repeat { request_id: id.to_owned() })
+        }
+        Some(_) | None => error,
     })
 }
 
