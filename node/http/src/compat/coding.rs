@@ -47,12 +47,12 @@ pub(crate) fn routes() -> Routes<Arc<Shared>> {
         )
         .get(
             PATH_SESSIONS,
-            sessions::sessions,
+            sessions::list,
             "List sessions (`agent`, `workspace`, `limit`, `device=all`)",
         )
         .get(
             &format!("{PATH_SESSIONS}/{{agent}}/{{id}}"),
-            sessions::session,
+            sessions::transcript,
             "Get a session's transcript",
         )
         .get(
@@ -60,7 +60,7 @@ pub(crate) fn routes() -> Routes<Arc<Shared>> {
             sessions::search,
             "Search the sessions of all machines (`words`, `agent`, `limit`)",
         )
-        .get(PATH_USAGE, usage::usage, "Report token usage (`per`, `days`)")
+        .get(PATH_USAGE, usage::report, "Report token usage (`per`, `days`)")
         .get(
             PATH_SPENT,
             usage::spent,
@@ -77,7 +77,7 @@ pub(crate) fn routes() -> Routes<Arc<Shared>> {
         .post(PATH_COPIES, sessions::copy, "Start or stop copying a session")
         .get(
             &format!("{PATH_RUNS}/{{run}}"),
-            runs::run,
+            runs::follow,
             "Get a run; `after=N` waits for a later event",
         )
         .get(PATH_CODING_EVENTS, events::stream, "Stream the events of this machine's runs")
@@ -92,11 +92,15 @@ pub(crate) fn routes() -> Routes<Arc<Shared>> {
             access::rights,
             "Grant permissions (`who`, `rights`, `agents`, `folders`, `seconds`, `device`)",
         )
-        .post(PATH_ACCESS, access::access, "Approve an access request (`who`, `rights`, `seconds`)")
+        .post(
+            PATH_ACCESS,
+            access::approve,
+            "Approve an access request (`who`, `rights`, `seconds`)",
+        )
         .get(PATH_GRANTS, access::grants, "List permissions")
         .get(PATH_PERMISSIONS, access::permissions, "List all that each other machine may do here")
         .post(PATH_GRANTS, access::grant, "Set an access level (`who`, `access`)")
-        .get(PATH_APPROVALS, approvals::approvals, "List pending approvals")
+        .get(PATH_APPROVALS, approvals::list, "List pending approvals")
         .post(PATH_APPROVALS, approvals::answer, "Answer an approval")
         .post(PATH_AWAY, approvals::away, "Mark yourself as away or back")
         .post(PATH_ENDPOINTS, setup::add_endpoint, "Add a model as an agent")

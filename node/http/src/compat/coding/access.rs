@@ -69,7 +69,7 @@ pub(super) async fn rights(
     Ok(Json(shared.node.agents.grants.grant(&by, request, None).await?))
 }
 
-pub(super) async fn access(
+pub(super) async fn approve(
     State(shared): State<Arc<Shared>>,
     body: Result<Bytes, BytesRejection>,
 ) -> Result<Json<GrantList>, ErrorResponse> {

@@ -15,7 +15,7 @@ use crate::Shared;
 use crate::query::Query;
 use crate::respond::ErrorResponse;
 
-pub(super) async fn approvals(
+pub(super) async fn list(
     State(shared): State<Arc<Shared>>,
     Query(params): Query<Params>,
 ) -> Result<Json<ApprovalList>, ErrorResponse> {

@@ -90,7 +90,7 @@ pub(super) async fn interrupt(
     ))
 }
 
-pub(super) async fn run(
+pub(super) async fn follow(
     State(shared): State<Arc<Shared>>,
     path: Result<Path<String>, PathRejection>,
     Query(params): Query<Params>,

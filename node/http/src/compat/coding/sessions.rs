@@ -19,7 +19,7 @@ use super::{RouteError, caller_or_owner, parse_general};
 use crate::Shared;
 use crate::query::Query;
 
-pub(super) async fn sessions(
+pub(super) async fn list(
     State(shared): State<Arc<Shared>>,
     Query(params): Query<Params>,
 ) -> Result<Json<SessionList>, RouteError> {
@@ -40,7 +40,7 @@ pub(super) async fn sessions(
     Ok(Json(list))
 }
 
-pub(super) async fn session(
+pub(super) async fn transcript(
     State(shared): State<Arc<Shared>>,
     path: Result<Path<(String, String)>, PathRejection>,
     Query(params): Query<Params>,

@@ -12,7 +12,7 @@ use super::{RouteError, caller_or_owner};
 use crate::Shared;
 use crate::query::Query;
 
-pub(super) async fn usage(
+pub(super) async fn report(
     State(shared): State<Arc<Shared>>,
     Query(params): Query<Params>,
 ) -> Result<Json<UsageReport>, RouteError> {
