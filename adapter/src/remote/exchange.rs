@@ -148,7 +148,10 @@ impl Exchange<'_> {
                 Route::Socket(_) => None,
                 Route::Tls(address) => Some(address.clone()),
             };
-            cache.update(|known| (known.current, known.outage) = (current, Period::default()));
+            cache.update(|known| {
+                known.current = current;
+                known.outage = Period::default();
+            });
             self.known = cache.load();
         }
         Ok(link)
