@@ -8,6 +8,7 @@ mod manifests;
 mod modules;
 mod platform;
 mod security;
+mod statements;
 mod text;
 mod versions;
 
@@ -19,12 +20,13 @@ pub(crate) const COLUMNS_MAX: usize = 100;
 /// Returns the findings of all rules, sorted by path and line.
 #[must_use]
 pub fn check(tree: &Tree) -> Vec<Finding> {
-    let rules: [fn(&Tree) -> Vec<Finding>; 15] = [
+    let rules: [fn(&Tree) -> Vec<Finding>; 16] = [
         text::sizes,
         text::leftovers,
         text::ignored_tests,
         text::no_std_domain,
         text::compiler_settings,
+        statements::check,
         modules::unreached,
         layers::check,
         platform::check,
