@@ -177,6 +177,10 @@ fn cluster_command(name: &str, args: &mut ArgumentConsumer<'_>) -> Result<Option
             },
         },
         "remove" => ClusterCommand::Remove { node: position(args, "node")? },
+        "set-owner" => ClusterCommand::SetOwner {
+            node: position(args, "node")?,
+            person: position(args, "person")?,
+        },
         "away" => ClusterCommand::SetAway { is_away: args.next_pos() != Some("off") },
         "appoint" => ClusterCommand::Appoint { node: position(args, "node")? },
         "hold-key" => ClusterCommand::HoldKey { generation: position(args, "generation")? },

@@ -1,8 +1,8 @@
-//! Queries of what the state remembers: earlier texts, finished work, pauses and former machines.
+//! Queries of what the state remembers: the audit log, earlier texts, finished work and so on.
 
 use goldenscript::ArgumentConsumer;
 use nexus_domain::documents::history;
-use nexus_domain::{MemoryStore, NodeId, clock, cluster, tasks, visits};
+use nexus_domain::{MemoryStore, NodeId, audit, clock, cluster, tasks, visits};
 
 use super::team::{id_of, words};
 use super::{Result, position};
@@ -15,6 +15,12 @@ pub(super) fn query(
 ) -> Result<Option<String>> {
     let mut lines = Vec::new();
     match name {
+        "audit" => {
+            for record in audit::entries(state)? {
+                let audit::AuditRecord { by, machine, action, subject, .. } = record;
+                lines.push(format!("{by} on {machine}: {action} {subject}"));
+            }
+        }
         "revisions" => {
             for revision in history::list(state, &words(args))? {
                 lines.push(format!("{:?} by {}", revision.text, revision.by));

@@ -68,11 +68,14 @@ pub(super) fn run(
             lines.push(tasks::has_task_in_progress(state, &id)?.to_string());
         }
         "workshops" => lines.push(format!("{:?}", tasks::worker_configs(state)?)),
-        // The whole text of the cluster's last notification.
+        // The text of the cluster's last notification, or its `last=` lines.
         "letter" => {
             for sent in mail::sent(state, chat::CLUSTER, None, 1)? {
                 let text = mail::message(state, &sent.to, sent.id)?.ok_or("it is gone")?.text;
                 lines.extend(text.lines().filter(|line| !line.is_empty()).map(String::from));
+            }
+            if let Some(count) = key(args, "last")? {
+                lines.drain(..lines.len().saturating_sub(count));
             }
         }
         "decisions" => {
