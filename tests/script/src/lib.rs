@@ -59,14 +59,14 @@ const HINTS_MAX: usize = 3;
 /// From `team` on, `as=` takes names too, each answer follows its command's word, and in the place
 /// of hints (unless `hints` asks for them) come the first lines of the cluster's notifications.
 ///
-/// The cluster has the current state version, [`SUPPORTED`], which queries show as `current`. A new
-/// script needs none of these keys:
+/// The cluster has the current state version, [`SUPPORTED`], which queries show as `current`;
+/// `started` takes `supports=current`. A new script needs no version of its own.
 ///
 /// | Key | Meaning |
 /// | --- | --- |
 /// | `trusting=true` | Every permanent machine trusts all others, so no task waits for consent. |
 /// | `replay=N` | The script was written for version N, and the replay hashes it there. It keeps the boot number and the log indexes of that version. |
-/// | `version=N` | The script is pinned to version N. |
+/// | `version=N` | The script is pinned to version N. Only scripts in `compat/` may be. |
 #[derive(Debug)]
 pub struct Runner {
     mode: Mode,
@@ -92,19 +92,21 @@ pub struct Runner {
 /// The treatment of a version in a script's first line.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 enum Mode {
+    /// `version=` is refused.
+    Current,
     /// `version=` pins the script.
     Compat,
     /// `replay=` pins it too.
     Replay,
 }
 
-impl Default for Runner {
-    fn default() -> Self {
-        Self::new(Mode::Compat)
-    }
-}
-
 impl Runner {
+    /// Creates the runner for a script, given its path below the folder of all scripts.
+    #[must_use]
+    pub fn for_script(name: &str) -> Self {
+        Self::new(if name.starts_with("compat/") { Mode::Compat } else { Mode::Current })
+    }
+
     fn new(mode: Mode) -> Self {
         Self {
             mode,

@@ -17,6 +17,15 @@ impl Runner {
     pub(super) fn open(&mut self, word: &str, args: &mut ArgumentConsumer<'_>) -> Result<String> {
         let pinned = key(args, "version")?;
         let replayed = key(args, "replay")?;
+        if let Some(version) = pinned
+            && self.mode == Mode::Current
+        {
+            return Err(format!(
+                "version={version}: only a script in compat/ may be pinned to a state version; \
+                 remove the key, or move the script there"
+            )
+            .into());
+        }
         self.pinned = if self.mode == Mode::Replay { pinned.or(replayed) } else { pinned };
         self.is_trusting = key(args, "trusting")?.unwrap_or(false);
         if word == "no-cluster" {
