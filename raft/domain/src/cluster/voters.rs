@@ -84,7 +84,10 @@ pub(super) fn record(context: &mut Context<'_>, wanted: &[NodeId]) -> Result<Rep
 /// Marks the members of a set of several voters. They get their votes back after an absence without
 /// a new trial period, and even before they have returned.
 fn remember(state: &mut dyn Store, voters: &[NodeId]) -> Result<(), Fault> {
-    for node in voters.iter().filter(|_| voters.len() > 1) {
+    if voters.len() <= 1 {
+        return Ok(());
+    }
+    for node in voters {
         if let Some(member) = super::member(state, *node)? {
             tables::MEMBERS.put(state, *node, &Member { has_voted: Some(true), ..member })?;
         }

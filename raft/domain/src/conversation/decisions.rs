@@ -282,8 +282,13 @@ fn validated(given: &Motion) -> Result<Motion, Rejection> {
 fn resolve_option(options: &[String], field: &str, given: &str) -> Result<String, Rejection> {
     let given = given.trim();
     // If an option is itself a number, a number that matches no option is a mistake.
-    let counts = options.iter().all(|option| option.parse::<usize>().is_err());
-    let numbered = || options.get(given.parse::<usize>().ok().filter(|_| counts)?.checked_sub(1)?);
+    let has_number = options.iter().any(|option| option.parse::<usize>().is_ok());
+    let numbered = || {
+        if has_number {
+            return None;
+        }
+        options.get(given.parse::<usize>().ok()?.checked_sub(1)?)
+    };
     let found = options.iter().find(|option| option.eq_ignore_ascii_case(given)).or_else(numbered);
     let rule = || format!("must be one of: {}", options.join(" | "));
     found.cloned().ok_or_else(|| Rejection::invalid(field, rule()))

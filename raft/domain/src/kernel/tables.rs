@@ -416,9 +416,13 @@ impl<K: Key, V> Table<K, V> {
 
     /// Parses a key of this table.
     pub(crate) fn parse(&self, key: &[u8]) -> Result<K, Fault> {
-        let rest = key.split_first().filter(|(id, _)| **id == self.id);
-        let parsed = rest.and_then(|(_, mut rest)| K::read(&mut rest).filter(|_| rest.is_empty()));
-        parsed.ok_or_else(|| Fault::at(key, "the key is damaged"))
+        if let Some(mut rest) = key.strip_prefix(&[self.id])
+            && let Some(parsed) = K::read(&mut rest)
+            && rest.is_empty()
+        {
+            return Ok(parsed);
+        }
+        Err(Fault::at(key, "the key is damaged"))
     }
 
     /// Scans the keys of a range.

@@ -67,6 +67,11 @@ impl Random {
         self.below(100) < percent
     }
 
+    /// Keeps a value with a probability in percent. Draws no number if there is no value.
+    pub(super) fn keep<T>(&mut self, value: Option<T>, percent: u64) -> Option<T> {
+        if value.is_some() && self.chance(percent) { value } else { None }
+    }
+
     /// Returns one of several items.
     pub fn one<'a, T>(&mut self, of: &'a [T]) -> Option<&'a T> {
         let length = u64::try_from(of.len()).unwrap_or_default();

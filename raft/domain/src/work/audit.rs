@@ -146,12 +146,12 @@ pub(crate) fn keep_refusal(store: &mut dyn Store, record: &AuditRecord) -> Resul
     let all = rows.collect::<Result<Vec<_>, _>>()?;
     let own: Vec<_> = all.iter().filter(|(_, it)| it.node == record.node).collect();
     let is_equal = |it: &AuditRecord| *record == AuditRecord { at: record.at, ..it.clone() };
-    let replaced = own
-        .iter()
-        .copied()
-        .find(|(_, it)| is_equal(it))
-        .or_else(|| own.first().copied().filter(|_| own.len() >= REFUSALS_PER_MACHINE_MAX))
-        .or_else(|| all.first().filter(|_| all.len() >= REFUSALS_MAX));
+    let replaced = match own.iter().copied().find(|(_, it)| is_equal(it)) {
+        Some(equal) => Some(equal),
+        None if own.len() >= REFUSALS_PER_MACHINE_MAX => own.first().copied(),
+        None if all.len() >= REFUSALS_MAX => all.first(),
+        None => None,
+    };
     append(store, &REFUSALS, record)?;
     replaced.map_or(Ok(()), |(number, _)| REFUSALS.delete(store, *number))
 }

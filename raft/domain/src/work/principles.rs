@@ -21,7 +21,7 @@ use crate::protocol::limits::team;
 use crate::protocol::rejection::{EntityKind, Rejection};
 use crate::protocol::reply::Reply;
 use crate::protocol::texts;
-use crate::work::tasks;
+use crate::work::tasks::{self, Task};
 
 /// A lesson learned from tasks.
 #[derive(Clone, Debug, PartialEq, Eq, Encode, Decode)]
@@ -113,7 +113,7 @@ fn learn(
     let found = found.ok_or_else(|| Rejection::not_found(EntityKind::Task, task))?;
     // Any caller can complete a task without criteria, and could thereby write to all later
     // conversations.
-    let Some(work) = found.work.filter(|_| found.status == TaskStatus::Completed) else {
+    let Task { status: TaskStatus::Completed, work: Some(work), .. } = &found else {
         let what = format!(
             "task {task}: is not an approved task with acceptance criteria; choose one that is"
         );
@@ -126,7 +126,8 @@ fn learn(
             or approved";
         return Err(Rejection::forbidden(what).into());
     }
-    let known = all.iter().find(|it| it.project == work.project && words(&it.text).eq(words(text)));
+    let known =
+        all.iter().find(|it| it.project == work.project.clone() && words(&it.text).eq(words(text)));
     let Some(mut lesson) = known.cloned() else {
         if all.len() >= team::LESSONS_MAX {
             // Lessons that a person has withdrawn are evicted last, since they could then be
@@ -144,7 +145,7 @@ fn learn(
         let tasks = Vec::from([task]);
         return Ok(Lesson {
             id,
-            project: work.project,
+            project: work.project.clone(),
             text: text.into(),
             tasks,
             rank: Rank::Lesson,

@@ -120,7 +120,10 @@ pub(crate) fn record(
 fn make_room(context: &mut Context<'_>) -> Result<(), Fault> {
     let rows = VISITS.rows(context.state, VISITS.all(), Direction::Forward);
     let rows = rows.collect::<Result<Vec<_>, _>>()?;
-    let oldest = rows.iter().min_by_key(|row| row.1.last.at).filter(|_| rows.len() >= PEOPLE_MAX);
+    if rows.len() < PEOPLE_MAX {
+        return Ok(());
+    }
+    let oldest = rows.iter().min_by_key(|row| row.1.last.at);
     oldest.map_or(Ok(()), |(person, _)| VISITS.delete(context.state, person))
 }
 

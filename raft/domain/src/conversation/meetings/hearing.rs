@@ -78,11 +78,11 @@ pub(super) fn note_result(
     stance: &Stance,
 ) -> Result<(), Fault> {
     let key = (meeting.id.as_str(), stance.id.as_str());
-    match MEETING_MEMBERS.get(context.state, key)?.filter(|_| meeting.is_stale(stance)) {
-        Some(mut member) => {
+    match MEETING_MEMBERS.get(context.state, key)? {
+        Some(mut member) if meeting.is_stale(stance) => {
             member.shown = meeting.person_message;
             MEETING_MEMBERS.put(context.state, key, &member)
         }
-        None => Ok(()),
+        Some(_) | None => Ok(()),
     }
 }

@@ -20,7 +20,10 @@ pub(super) fn make(at_millis: u64, topic: &str, index: u64) -> String {
 #[must_use]
 pub fn short_id(id: &str) -> &str {
     let has_time = id.bytes().take_while(u8::is_ascii_digit).count() >= "YYYYMMDDhhmmss".len();
-    id.rsplit_once('-').filter(|_| has_time).map_or(id, |(_, last)| last)
+    match id.rsplit_once('-') {
+        Some((_, last)) if has_time => last,
+        Some(_) | None => id,
+    }
 }
 
 /// Returns the id of the meeting with this short id, unless a room has that name.

@@ -222,9 +222,9 @@ pub(super) fn current_step(
         (Step::Positions, is_complete)
     };
     let is_complete = is_complete && !has_open_question(state, meeting, members)?;
-    Ok(match editor(meeting, members).filter(|_| is_complete) {
-        Some(editor) => Step::Drafting { by: editor.id.clone(), replaces: draft },
-        None => step,
+    Ok(match editor(meeting, members) {
+        Some(editor) if is_complete => Step::Drafting { by: editor.id.clone(), replaces: draft },
+        Some(_) | None => step,
     })
 }
 

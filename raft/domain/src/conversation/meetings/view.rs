@@ -139,9 +139,22 @@ fn full(state: &dyn Read, meeting: Meeting) -> Result<View, Fault> {
     let messages = chat::last_id(state, &meeting.room())?;
     let proposal = approvals::of_draft(state, &meeting)?;
     let turns = turns(state, &meeting)?;
-    let requests = if turns.is_empty() { Vec::new() } else { agents::waiting(state)? };
+    let blocked = blocked_members(state, &turns)?;
+    Ok(View { meeting, participants, members, messages, proposal, turns, blocked })
+}
+
+/// Returns the members with a turn whose agents wait for an approval.
+fn blocked_members(state: &dyn Read, turns: &[Turn]) -> Result<Vec<String>, Fault> {
+    if turns.is_empty() {
+        return Ok(Vec::new());
+    }
+    let requests = agents::waiting(state)?;
+    if requests.is_empty() {
+        return Ok(Vec::new());
+    }
+
     let mut blocked = Vec::new();
-    for Turn { member, .. } in turns.iter().filter(|_| !requests.is_empty()) {
+    for Turn { member, .. } in turns {
         let session = member.session.as_ref().unwrap_or(&member.id).caller_kind().conversation();
         let name = people::name_of(state, &member.id)?;
         if requests.iter().any(|request| {
@@ -151,7 +164,7 @@ fn full(state: &dyn Read, meeting: Meeting) -> Result<View, Fault> {
             blocked.push(member.id.clone());
         }
     }
-    Ok(View { meeting, participants, members, messages, proposal, turns, blocked })
+    Ok(blocked)
 }
 
 /// Returns the members of a meeting, in the order of their ids.

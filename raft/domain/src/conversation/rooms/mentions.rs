@@ -137,12 +137,14 @@ pub(crate) fn notify(
         mail::notify(context, to, &Subject::Mention(room.clone(), id), &text, wakes)?;
     }
     callers.extend(members);
-    for to in callers.iter().filter(|_| asks && wakes) {
-        questions::open(context, from, to, Some(room), id)?;
-        if let Room::Meeting(meeting) = room
-            && meetings::is_run_by_node(context.state, meeting, to)?
-        {
-            meetings::ask_again(context, meeting, to)?;
+    if asks && wakes {
+        for to in &callers {
+            questions::open(context, from, to, Some(room), id)?;
+            if let Room::Meeting(meeting) = room
+                && meetings::is_run_by_node(context.state, meeting, to)?
+            {
+                meetings::ask_again(context, meeting, to)?;
+            }
         }
     }
     // The report of a refusal may wake an agent too, so it is made only once.

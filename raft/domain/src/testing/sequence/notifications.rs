@@ -29,7 +29,9 @@ impl Sequence {
         let targets = notifications::targets(&self.state).ok()?;
         let keys = vec![format!("item-{}", self.random.below(8))];
         let step = self.random.below(6);
-        let Some(known) = self.random.one(&targets).filter(|_| step > 0) else {
+        let drawn = self.random.one(&targets);
+        let known = if step > 0 { drawn } else { None };
+        let Some(known) = known else {
             let add = NotificationCommand::Add(Webhook {
                 url: SecretUrl(format!("https://hooks.example/{}", self.random.below(3))),
                 format: Format::Json,

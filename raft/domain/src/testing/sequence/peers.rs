@@ -35,7 +35,12 @@ impl Sequence {
             2 | 3 => {
                 let last = mail::last_id(&self.state).ok()?;
                 let recent = last.saturating_sub(20)..=last;
-                let messages: Vec<u64> = recent.filter(|_| self.random.chance(60)).collect();
+                let mut messages = Vec::new();
+                for message in recent {
+                    if self.random.chance(60) {
+                        messages.push(message);
+                    }
+                }
                 Command::Mail(MailCommand::MarkShown { reader: caller, messages })
             }
             _ => {

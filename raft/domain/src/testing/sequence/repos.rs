@@ -37,7 +37,7 @@ impl Sequence {
         }
         let repo = repos::by_name(&self.state, NAME).ok()?.unwrap_or_default();
         let holder = self.random.one(&repo.holders).map(|holder| holder.node);
-        let Some(holder) = holder.filter(|_| self.random.chance(92)) else {
+        let Some(holder) = self.random.keep(holder, 92) else {
             let command = Command::Repo(self.add_or_remove());
             return self.as_person(command);
         };
@@ -119,12 +119,15 @@ impl Sequence {
     }
 
     fn repo_plan(&mut self, other: Option<TaskId>) -> Command {
-        let needs = Vec::from_iter(other.filter(|_| self.random.chance(30)));
+        let needs = Vec::from_iter(self.random.keep(other, 30));
         let placement = Placement {
             agent: self.random.chance(50).then(|| "claude".into()),
             model: None,
             profile: None,
-            needs: self.labels().filter(|_| self.random.chance(30)),
+            needs: {
+                let labels = self.labels();
+                self.random.keep(labels, 30)
+            },
             machine: self.random.chance(50).then(|| format!("host{}", self.random.below(4))),
         };
         Command::Board(BoardCommand::Create(Box::new(Plan {

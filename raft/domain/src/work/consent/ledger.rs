@@ -198,7 +198,7 @@ impl TaskSources {
         Ok(Self {
             own: work.consent.as_deref().cloned().unwrap_or_default(),
             below,
-            profile: load(work.profile().filter(|_| !has_old_approval))?,
+            profile: load(if has_old_approval { None } else { work.profile() })?,
             reviewer: load(work.first_reviewer.as_deref())?,
         })
     }

@@ -214,7 +214,9 @@ pub(crate) fn on_add(
         }
     }
     if old == wanted {
-        repo.proposed.take_if(|_| own.is_some());
+        if own.is_some() {
+            repo.proposed = None;
+        }
         return Ok(());
     }
     let mut detail = old.describe_change(context.state, &wanted)?.replace('\n', "; ");
@@ -247,8 +249,10 @@ fn is_due(state: &dyn Read, repo: &Repository) -> Result<bool, Fault> {
 
 /// Puts the pending settings in force if they are due, and returns their source.
 fn settle(context: &Context<'_>, repo: &mut Repository) -> Result<Option<NodeId>, Fault> {
-    let is_due = is_due(context.state, repo)?;
-    let Some(proposed) = repo.proposed.take_if(|_| is_due) else { return Ok(None) };
+    if !is_due(context.state, repo)? {
+        return Ok(None);
+    }
+    let Some(proposed) = repo.proposed.take() else { return Ok(None) };
     let trust = Trust::load(context.state)?;
     let before = repo.clone();
     for holder in repo.holders.iter_mut().filter(|holder| holder.is_added) {
@@ -321,8 +325,9 @@ pub(super) fn answer(
         repo.proposed = (!is_declined).then_some(proposed);
     } else {
         for holder in repo.holders.iter_mut().filter(|it| machines.contains(&it.node)) {
-            holder.unaccepted_settings.take_if(|_| !is_declined);
-            if let Some(open) = &mut holder.unaccepted_settings {
+            if !is_declined {
+                holder.unaccepted_settings = None;
+            } else if let Some(open) = &mut holder.unaccepted_settings {
                 open.is_declined = true;
             }
         }

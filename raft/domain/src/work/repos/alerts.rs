@@ -145,7 +145,7 @@ fn no_merger(state: &dyn Read, repo: &Repository, target: &Target) -> Result<Opt
     let text = format!("approved tasks cannot land on {branch}: {why}");
     // Each merger gets a new epoch. Faulty machines pass the merge around during one problem.
     let work = tasks::task(state, first)?.and_then(|task| task.work);
-    let epoch = work.filter(|_| problems.is_empty()).map_or(0, |work| work.epoch.0);
+    let epoch = if problems.is_empty() { work.map_or(0, |work| work.epoch.0) } else { 0 };
     Ok(Some(Alert::stuck(repo, &format!("merger:{branch}:{first}:{epoch}"), text)))
 }
 

@@ -55,12 +55,12 @@ impl Repository {
     /// Returns the refusal for a branch that is no target.
     pub(crate) fn no_target(&self, branch: Option<&str>) -> Rejection {
         let name = &self.name;
-        Rejection::conflict(match branch.filter(|_| self.target.is_some()) {
-            Some(branch) => format!(
+        Rejection::conflict(match branch {
+            Some(branch) if self.target.is_some() => format!(
                 "branch: {name} does not follow {branch} yet; create that branch, then reassign \
                  the task"
             ),
-            None => {
+            Some(_) | None => {
                 format!("repo: {name} has no target branch; run `nexus repo add` in a clone of it")
             }
         })

@@ -149,10 +149,10 @@ fn responsible_machines(state: &dyn Read, task: &Task) -> Result<BTreeSet<NodeId
 fn author_machine(state: &dyn Read, task: &Task) -> Result<Option<NodeId>, Fault> {
     let author = &task.created_by;
     let recorded = task.work.as_ref().and_then(|work| work.consent.as_ref()?.created_on);
-    match recorded.filter(|_| tokens::token_of(author).is_none()) {
-        Some(node) => Ok(Some(node)),
-        None if people::is_person(author) => people::own_machine(state, author),
-        None => consent::machine_of(state, author),
+    match recorded {
+        Some(node) if tokens::token_of(author).is_none() => Ok(Some(node)),
+        _ if people::is_person(author) => people::own_machine(state, author),
+        _ => consent::machine_of(state, author),
     }
 }
 

@@ -45,9 +45,9 @@ pub(crate) enum TaskNews<'a> {
 
 impl Text for TaskNotification<'_> {
     fn current(&self) -> String {
-        match self.tool_advice().filter(|_| !self.is_for_person) {
-            Some(advice) => format!("{}\n\n{advice}", self.message()),
-            None => self.message(),
+        match self.tool_advice() {
+            Some(advice) if !self.is_for_person => format!("{}\n\n{advice}", self.message()),
+            Some(_) | None => self.message(),
         }
     }
 }
@@ -169,13 +169,13 @@ impl TaskNotification<'_> {
 /// Returns a paragraph that names the commit under review. A person or open agent writes the
 /// evidence, and may not have pushed the work that it shows.
 fn pushed_paragraph(task: TaskId, code: &CodeChange) -> String {
-    match code.result.as_ref().filter(|_| code.has_changes()) {
-        Some(result) => format!(
+    match &code.result {
+        Some(result) if code.has_changes() => format!(
             "\n\nAn approval applies to commit {:.7} on the branch task/{task}, so review that \
              commit. The summary, files, output and diff below are the owner's own.",
             result.commit
         ),
-        None => {
+        Some(_) | None => {
             format!("\n\nNo changes were pushed to task/{task}, so an approval merges nothing.")
         }
     }

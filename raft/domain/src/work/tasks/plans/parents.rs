@@ -81,8 +81,9 @@ pub(crate) fn confirm_plan(
     let note = note.unwrap_or_default();
     texts::check_length("text", note, team::NOTE_CHARS_MAX)?;
     let mut update = TaskUpdate::load(context, task)?;
-    let Some(plan) = update.work.breakdown.as_ref().filter(|_| update.work.has_proposal()) else {
-        return Err(update.conflict("it has no proposed plan to confirm").into());
+    let plan = match &update.work.breakdown {
+        Some(plan) if update.work.has_proposal() => plan,
+        Some(_) | None => return Err(update.conflict("it has no proposed plan to confirm").into()),
     };
     if plan.revision != revision {
         let now = plan.revision;
@@ -189,9 +190,13 @@ pub(crate) fn take_answer(
         return Ok(false);
     }
     let answer = [evidence.output.trim(), text.trim()].into_iter().find(|it| !it.is_empty());
-    match answer.filter(|_| update.work.outcome() != Outcome::GaveUp) {
-        Some(answer) => lifecycle::finish_with_answer(context, update, answer.into())?,
-        None => lifecycle::finish_with_list(context, update, &wording::plans::no_answer())?,
+    match answer {
+        Some(answer) if update.work.outcome() != Outcome::GaveUp => {
+            lifecycle::finish_with_answer(context, update, answer.into())?;
+        }
+        Some(_) | None => {
+            lifecycle::finish_with_list(context, update, &wording::plans::no_answer())?;
+        }
     }
     Ok(true)
 }

@@ -142,11 +142,14 @@ pub(crate) fn brief_with(
     description: Option<String>,
     comments: Option<&str>,
 ) -> Result<String, Fault> {
-    let rejection = lookup::steps(state, task.id)
-        .find(|step| !step.as_ref().is_ok_and(|step| !step.kind.is_rejection()))
-        .transpose()?
-        // The changes that were requested of a plan are settled once it is confirmed.
-        .filter(|_| work.subtask_ids().is_empty());
+    // The changes that were requested of a plan are settled once it is confirmed.
+    let rejection = if work.subtask_ids().is_empty() {
+        lookup::steps(state, task.id)
+            .find(|step| !step.as_ref().is_ok_and(|step| !step.kind.is_rejection()))
+            .transpose()?
+    } else {
+        None
+    };
     let brief = Brief {
         rejection: rejection.as_ref(),
         comments,

@@ -226,7 +226,10 @@ pub fn worker_configs(state: &dyn Read) -> Result<BTreeMap<NodeId, WorkerConfig>
 
 /// Returns whether the id belongs to a conversation whose machine has used up its daily tokens.
 pub(crate) fn is_machine_over_budget(state: &dyn Read, id: &str) -> Result<bool, Fault> {
-    let row = conversations::caller_row(state, id)?.filter(|_| !people::is_person(id));
+    if people::is_person(id) {
+        return Ok(false);
+    }
+    let row = conversations::caller_row(state, id)?;
     let config = row.map(|row| WORKER_CONFIGS.get(state, row.home)).transpose()?.flatten();
     Ok(config.is_some_and(|config| config.is_over_budget))
 }

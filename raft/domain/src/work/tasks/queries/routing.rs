@@ -270,16 +270,20 @@ impl Routing {
         }
         let repo = machines.repo_of(work);
         let mut found = Vec::new();
-        for machine in machines.all.iter().filter(|_| work.is_confirmed) {
-            if machine.check(work, repo).err().is_none_or(Obstacle::is_temporary)
-                && let Some(offer) = machine.offer(work, repo)
-            {
-                found.push(gate.worker(machine.node, machines.repository(offer.repo.as_ref())));
+        if work.is_confirmed {
+            for machine in &machines.all {
+                if machine.check(work, repo).err().is_none_or(Obstacle::is_temporary)
+                    && let Some(offer) = machine.offer(work, repo)
+                {
+                    found.push(gate.worker(machine.node, machines.repository(offer.repo.as_ref())));
+                }
             }
         }
-        for row in self.idle.iter().filter(|_| !machines.needs_worker(work)) {
-            if open_agents::suits(state, task, work, row)? {
-                found.extend(gate.agent(state, &row.id)?);
+        if !machines.needs_worker(work) {
+            for row in &self.idle {
+                if open_agents::suits(state, task, work, row)? {
+                    found.extend(gate.agent(state, &row.id)?);
+                }
             }
         }
         Ok(found)

@@ -68,8 +68,11 @@ pub(crate) fn report_first_review(
     task_update::check_epoch(&update, epoch)?;
     let is_here =
         reviewers::first_review_machine(context.state, &update.work)? == Some(context.node);
-    let Some(name) = update.work.first_reviewer.clone().filter(|_| is_here) else {
-        return Err(update.conflict("it waits for no first review by this machine").into());
+    let name = match &update.work.first_reviewer {
+        Some(name) if is_here => name.clone(),
+        Some(_) | None => {
+            return Err(update.conflict("it waits for no first review by this machine").into());
+        }
     };
     let text = texts::truncate(result.text.trim_matches(texts::is_blank), team::NOTE_CHARS_MAX);
     if result.verdict == Verdict::Failed {

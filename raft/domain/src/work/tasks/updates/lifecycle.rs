@@ -35,16 +35,22 @@ impl TaskUpdate {
         work.attention_reason = None;
         work.reason = None;
         work.first_reviewer = None;
-        work.waits.take_if(|_| !matches!(stage, Stage::Waiting | Stage::Ready | Stage::InProgress));
+        if !matches!(stage, Stage::Waiting | Stage::Ready | Stage::InProgress) {
+            work.waits = None;
+        }
         if let Some(code) = &mut work.code {
             code.merger = None;
             code.approval = None;
             code.blocked = None;
             code.is_handed_over = false;
             code.is_follow_up = None;
-            code.is_check_pending.take_if(|_| stage != Stage::Review);
+            if stage != Stage::Review {
+                code.is_check_pending = None;
+            }
             code.hold = None;
-            code.is_recheck.take_if(|_| !matches!(stage, Stage::Ready | Stage::InProgress));
+            if !matches!(stage, Stage::Ready | Stage::InProgress) {
+                code.is_recheck = None;
+            }
             if let Some(tracking) = &mut code.tracking
                 && (stage == Stage::Escalated || stage.status().is_finished())
             {
@@ -145,7 +151,10 @@ impl TaskUpdate {
             && self.work.started.is_none()
             && may_give_to_owner(context.state, &self.work)?
             && self.overlapping_task(context.state)?.is_none();
-        match self.work.owner.clone().filter(|_| may_begin) {
+        if !may_begin {
+            return Ok(());
+        }
+        match self.work.owner.clone() {
             Some(owner) if !machines::is_machine_over_budget(context.state, &owner)? => {
                 self.assign_to(context, &owner)
             }
@@ -235,7 +244,7 @@ pub(crate) fn list_answers(state: &dyn Read, parent: &Workflow) -> Result<String
     let mut lines = Vec::new();
     for task in all {
         let is_done = task.stage() == Stage::Done;
-        let step = lookup::last_submission(state, task.id)?.filter(|_| is_done);
+        let step = if is_done { lookup::last_submission(state, task.id)? } else { None };
         let answer = step.map(|step| {
             step.evidence.map(|it| it.output).filter(|it| !it.is_empty()).unwrap_or(step.text)
         });

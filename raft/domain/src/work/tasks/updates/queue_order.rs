@@ -58,7 +58,7 @@ pub(super) fn follow_task(
             choose_merger(update, &candidates, context.now.tick);
         }
     }
-    Ok(before.get(1).copied().filter(|_| first == task && !can_merge))
+    Ok(if first == task && !can_merge { before.get(1).copied() } else { None })
 }
 
 /// Moves the task that is being merged ahead of a released one, so that its check is not lost.

@@ -116,9 +116,11 @@ impl TaskUpdate {
         let draft = Some(Box::new(Workflow { stage: Stage::default(), ..self.work }));
         let mut after = Task { draft, ..self.task.clone() };
         // Once a to-do is claimed, the author of its last change counts as its owner.
-        match context.caller.filter(|_| stage == Stage::Ready) {
-            Some(caller) => rows::set_author(&mut after, caller, context.now),
-            None => after.updated_at = model::next_updated_at(&self.task, context.now),
+        match context.caller {
+            Some(caller) if stage == Stage::Ready => {
+                rows::set_author(&mut after, caller, context.now);
+            }
+            Some(_) | None => after.updated_at = model::next_updated_at(&self.task, context.now),
         }
         rows::reindex(context.state, &self.task, &after)?;
         rows::save(context, Some(&self.task), &after)?;
