@@ -19,19 +19,19 @@
 //! request id free, so that the same call can be made again once the reason is gone. So does
 //! "busy", which means that the same call will work a little later.
 
+pub mod membership;
 pub mod system;
+mod timers;
+mod upgrades;
 
 use alloc::format;
 use alloc::vec::Vec;
 
 use nexus_ids::NodeId;
 
-use crate::cluster;
 use crate::content::{documents, projects, revisions};
 use crate::conversation::conversations::{self, CallerRow};
-use crate::conversation::{
-    bus, chat, decisions, mail, meetings, people, profiles, reminders, rooms, tokens,
-};
+use crate::conversation::{chat, decisions, mail, meetings, people, reminders, rooms, tokens};
 use crate::kernel::clock::{self, Clock};
 use crate::kernel::codec;
 use crate::kernel::context::{CommandError, Context};
@@ -45,7 +45,8 @@ use crate::protocol::limits;
 use crate::protocol::rejection::Rejection;
 use crate::protocol::reply::Reply;
 use crate::work::{
-    agents, audit, consent, notifications, pauses, principles, repos, retention, senders, tasks,
+    agents, audit, bus_commands, consent, notifications, pauses, principles, profile_commands,
+    reactions, repos, retention, senders, tasks, token_access,
 };
 
 /// Applies one entry to the state.
@@ -206,6 +207,7 @@ fn run_command(
         node: entry.stamp.node,
         actor: &entry.proposal.actor,
         caller,
+        react: reactions::react,
     };
     if let Some(refusal) = tokens::refuse_actor(context)? {
         return Ok(Err(refusal));
@@ -218,7 +220,7 @@ fn run_command(
     }
     let done = match command {
         Command::System(command) => system::run(context, command),
-        Command::Cluster(command) => cluster::run(context, command),
+        Command::Cluster(command) => membership::run(context, command),
         Command::Conversation(command) => conversations::run(context, command),
         Command::Chat(command) => chat::run(context, command),
         Command::Project(command) => projects::run_unconditional(context, command),
@@ -234,12 +236,12 @@ fn run_command(
         Command::Reminder(command) => reminders::run(context, command),
         Command::Principle(command) => principles::run(context, command),
         Command::Retention(command) => retention::run(context, command),
-        Command::Bus(command) => bus::run(context, command),
+        Command::Bus(command) => bus_commands::run(context, command),
         Command::Repo(command) => repos::run(context, command),
         Command::Notification(command) => notifications::run(context, command),
         Command::Consent(command) => consent::run(context, command),
-        Command::Token(command) => tokens::run(context, command),
-        Command::Profile(command) => profiles::run(context, command),
+        Command::Token(command) => token_access::run(context, command),
+        Command::Profile(command) => profile_commands::run(context, command),
         Command::Pause(command) => pauses::run(context, *command),
     };
     match done.and_then(|reply| meetings::moderate_changed(context).map(|()| reply)) {

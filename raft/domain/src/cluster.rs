@@ -3,19 +3,18 @@
 //! A node's id is the index of the entry that admitted it, so it is never reused; only the first
 //! node has the fixed id 1. The log never contains an invite's secret, only its hash: the leader
 //! checks the secret before it proposes the admission.
+//!
+//! This floor knows nothing of conversations or tasks. So `apply/membership.rs` dispatches the
+//! cluster's commands, and implements those that concern them, such as the removal of a member.
 
-mod aliases;
-mod always_on;
-pub mod events;
-mod former;
-mod invites;
-mod owners;
-mod rebuild;
-mod removal;
-mod signers;
-mod temporary;
-mod trips;
-mod voters;
+pub(crate) mod events;
+pub(crate) mod former;
+pub(crate) mod invites;
+pub(crate) mod liveness;
+pub(crate) mod signers;
+pub(crate) mod temporary;
+pub(crate) mod trips;
+pub(crate) mod voters;
 
 use alloc::format;
 use alloc::string::String;
@@ -24,30 +23,23 @@ use alloc::vec::Vec;
 use minicbor::{Decode, Encode};
 use nexus_ids::NodeId;
 
-use crate::apply::system;
 use crate::kernel::context::{CommandError, Context};
 use crate::kernel::store::{Direction, Fault, Read};
+use crate::kernel::version::state_version;
 use crate::kernel::{names, requests, tables};
-use crate::protocol::command::{ClusterCommand, Role, Timing};
+use crate::protocol::command::{Role, Timing};
 use crate::protocol::compat::Rule;
 use crate::protocol::event::Event;
 use crate::protocol::limits;
 use crate::protocol::rejection::{EntityKind, Rejection};
 use crate::protocol::reply::Reply;
 
-pub use crate::cluster::aliases::is_spare_name;
 pub use crate::cluster::former::may_have_left;
 pub(crate) use crate::cluster::former::remember_removals_above;
 pub(crate) use crate::cluster::invites::expire_invite;
 #[cfg(feature = "testing")]
 pub(crate) use crate::cluster::invites::timers;
 pub use crate::cluster::invites::{Invite, InviteState, Reusable, invite, invites};
-pub use crate::cluster::owners::owner_of;
-pub(crate) use crate::cluster::owners::tell_owners;
-pub use crate::cluster::rebuild::{NewCluster, rebuild};
-pub(crate) use crate::cluster::removal::continue_removal;
-#[cfg(feature = "testing")]
-pub(crate) use crate::cluster::removal::removed_node;
 pub use crate::cluster::signers::{FormerAuthority, Signers, signers};
 pub use crate::cluster::temporary::{Temporary, expired_members};
 pub(crate) use crate::cluster::trips::on_absence;
@@ -168,7 +160,7 @@ pub fn info(state: &dyn Read) -> Result<Option<ClusterInfo>, Fault> {
         cluster: row.cluster,
         authority: row.authority,
         timing: row.timing,
-        state_version: system::state_version(state)?,
+        state_version: state_version(state)?,
         founded_at: row.founded_at,
     }))
 }
@@ -216,62 +208,15 @@ pub(crate) fn display_name(state: &dyn Read, node: NodeId) -> Result<String, Fau
     Ok(found.map_or_else(|| format!("node {node}"), |(_, name)| format!("{name} (removed)")))
 }
 
-pub(crate) fn run(
-    context: &mut Context<'_>,
-    command: &ClusterCommand,
-) -> Result<Reply, CommandError> {
-    match command {
-        ClusterCommand::Found { cluster, authority, public_key, name, host } => {
-            let machine = Machine { public_key, name, host };
-            found(context, cluster, authority, &machine)
-        }
-        ClusterCommand::Invite { id, secret_hash, role, ttl } => {
-            let wanted = invites::NewInvite { id, secret_hash, role: *role, ttl: *ttl };
-            invites::open(context, &wanted, None)
-        }
-        ClusterCommand::InviteReusable { id, secret_hash, ttl, reuse } => {
-            let wanted = invites::NewInvite { id, secret_hash, role: Role::Learner, ttl: *ttl };
-            invites::open(context, &wanted, Some(*reuse))
-        }
-        ClusterCommand::Expire { node } => temporary::expire(context, *node),
-        ClusterCommand::Withdraw { id } => invites::withdraw(context, id),
-        ClusterCommand::Burn { id } => invites::burn(context, id),
-        ClusterCommand::Admit { invite, public_key, name, host } => {
-            let machine = Machine { public_key, name, host };
-            admit(context, invite, &machine)
-        }
-        ClusterCommand::Describe { name, host, addresses } => {
-            describe(context, name, host, addresses)
-        }
-        ClusterCommand::Voters { voters } => voters::record(context, voters),
-        ClusterCommand::Remove { node } | ClusterCommand::RemoveLost { node } => {
-            removal::remove(context, *node, "node.remove")
-        }
-        ClusterCommand::ClaimOwner { person } => owners::claim(context, person),
-        ClusterCommand::SetOwner { node, person } => owners::set(context, *node, person),
-        ClusterCommand::SetAway { is_away } => trips::set_away(context, *is_away),
-        ClusterCommand::BeginTrip { millis } => trips::begin(context, *millis),
-        ClusterCommand::SetAlwaysOn { node } => always_on::choose(context, *node),
-        ClusterCommand::ShareOwner { invite } => invites::share_owner(context, invite),
-        ClusterCommand::MergePerson { person } => aliases::merge(context, person),
-        ClusterCommand::SetTiming { timing } => set_timing(context, *timing),
-        ClusterCommand::Appoint { node } => signers::appoint(context, *node),
-        ClusterCommand::HoldKey { generation } => signers::record_key(context, *generation),
-        ClusterCommand::ReplaceAuthority { generation, authority, link } => {
-            signers::replace(context, *generation, authority, link)
-        }
-    }
-}
-
 /// A joining machine's self-description.
-struct Machine<'a> {
-    public_key: &'a [u8],
-    name: &'a str,
-    host: &'a str,
+pub(crate) struct Machine<'a> {
+    pub(crate) public_key: &'a [u8],
+    pub(crate) name: &'a str,
+    pub(crate) host: &'a str,
 }
 
 impl Machine<'_> {
-    fn check(&self) -> Result<(), Rejection> {
+    pub(crate) fn check(&self) -> Result<(), Rejection> {
         if !(1..=limits::PUBLIC_KEY_BYTES_MAX).contains(&self.public_key.len()) {
             return Err(Rejection::invalid("publicKey", "must have 1 to 1,100 bytes"));
         }
@@ -279,7 +224,13 @@ impl Machine<'_> {
         check_host(self.host)
     }
 
-    fn member(&self, context: &Context<'_>, id: NodeId, name: String, role: Role) -> Member {
+    pub(crate) fn member(
+        &self,
+        context: &Context<'_>,
+        id: NodeId,
+        name: String,
+        role: Role,
+    ) -> Member {
         Member {
             id,
             name,
@@ -312,7 +263,7 @@ fn check_host(host: &str) -> Result<(), Rejection> {
     Ok(())
 }
 
-fn found(
+pub(crate) fn found(
     context: &mut Context<'_>,
     cluster: &str,
     authority: &[u8],
@@ -346,7 +297,7 @@ fn found(
     Ok(Reply::Done)
 }
 
-fn admit(
+pub(crate) fn admit(
     context: &mut Context<'_>,
     invite: &str,
     machine: &Machine<'_>,
@@ -417,12 +368,21 @@ fn free_name(
     Ok(free.ok_or_else(|| Rejection::conflict("name: is taken, choose another"))?)
 }
 
-fn describe(
+/// The result of [`describe`].
+pub(crate) struct Described {
+    /// The member's name, which has a suffix if the wanted one is taken.
+    pub(crate) name: String,
+    /// True if the member had another name before.
+    pub(crate) is_renamed: bool,
+}
+
+/// Records the proposing member's name, host and addresses. An empty name keeps the present one.
+pub(crate) fn describe(
     context: &mut Context<'_>,
     name: &str,
     host: &str,
     addresses: &[String],
-) -> Result<Reply, CommandError> {
+) -> Result<Described, CommandError> {
     if !name.is_empty() {
         names::check("name", name, limits::MEMBER_NAME_CHARS_MAX)?;
     }
@@ -445,14 +405,10 @@ fn describe(
         tables::MEMBERS.put(context.state, context.node, &member)?;
         context.events.push(Event::Members { node: context.node });
     }
-    if member.name != before.name && context.has(Rule::TasksNameMachines) {
-        // A task may wait for a machine with this name.
-        crate::work::tasks::schedule_assignment(context)?;
-    }
-    Ok(Reply::Named { name: member.name })
+    Ok(Described { is_renamed: member.name != before.name, name: member.name })
 }
 
-fn set_timing(context: &mut Context<'_>, timing: Timing) -> Result<Reply, CommandError> {
+pub(crate) fn set_timing(context: &mut Context<'_>, timing: Timing) -> Result<Reply, CommandError> {
     let Some(mut row) = tables::CLUSTER.get(context.state, ())? else {
         // Only members get this far, and the first one was added together with the cluster.
         return Err(Rejection::Impossible { what: "members without a cluster".into() }.into());
@@ -469,4 +425,12 @@ fn set_timing(context: &mut Context<'_>, timing: Timing) -> Result<Reply, Comman
         context.events.push(Event::Timing);
     }
     Ok(Reply::Done)
+}
+
+/// Returns the id of the person who owns a member, once that is recorded.
+///
+/// # Errors
+/// A fault if the state cannot be read.
+pub fn owner_of(state: &dyn Read, node: NodeId) -> Result<Option<String>, Fault> {
+    Ok(member(state, node)?.and_then(|member| member.owner))
 }

@@ -1,16 +1,20 @@
 //! The agents and people of the cluster, and everything that they say to each other: direct
 //! messages, chat rooms, meetings, questions and votes.
 
+pub(crate) mod assignments;
 pub mod bus;
 pub mod chat;
 pub mod conversations;
 pub mod decisions;
+pub(crate) mod event_details;
 pub mod mail;
-pub mod meetings;
+pub(crate) mod meetings;
 pub mod notices;
+pub(crate) mod pauses;
 pub mod people;
-pub mod profiles;
+pub(crate) mod profiles;
 pub mod questions;
 pub mod reminders;
 pub mod rooms;
-pub mod tokens;
+pub(crate) mod tokens;
+mod wording;

@@ -27,6 +27,7 @@ use alloc::vec::Vec;
 
 use nexus_ids::{CallerId as _, NodeId};
 
+use crate::apply::membership;
 use crate::cluster::{self, InviteState, events};
 use crate::conversation::conversations;
 use crate::kernel::digest;
@@ -268,7 +269,7 @@ fn is_due(state: &dyn Read, kind: DueKind, id: &str) -> Result<bool, Fault> {
 /// Returns whether a timer continues a node's removal.
 fn is_being_removed(state: &dyn Read, node: NodeId) -> Result<bool, Fault> {
     let steps = timers(state, DueKind::Removal)?;
-    Ok(steps.iter().any(|step| cluster::removed_node(&step.id) == Some(node)))
+    Ok(steps.iter().any(|step| membership::removed_node(&step.id) == Some(node)))
 }
 
 /// Returns whether a meeting has expired, and its rows are still being deleted.

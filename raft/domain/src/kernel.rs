@@ -2,6 +2,7 @@
 //! request ids, digests, and the context in which a command runs.
 
 pub(crate) mod alarms;
+pub(crate) mod callers;
 pub mod clock;
 pub mod codec;
 pub(crate) mod context;
@@ -13,3 +14,5 @@ pub mod requests;
 pub mod store;
 pub(crate) mod tables;
 pub mod tally;
+pub(crate) mod version;
+pub(crate) mod wording;

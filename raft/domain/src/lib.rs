@@ -91,12 +91,10 @@ mod tests;
 mod work;
 
 // Other crates name a family without its floor.
-pub use apply::system;
-pub use cluster::events;
+pub use apply::{membership, system};
 pub use content::{bodies, documents, projects};
 pub use conversation::{
-    bus, chat, conversations, decisions, mail, meetings, notices, people, profiles, questions,
-    reminders, rooms, tokens,
+    bus, chat, conversations, decisions, mail, notices, people, questions, reminders, rooms,
 };
 pub use kernel::{clock, codec, digest, due, names, requests, store, tally};
 pub use protocol::{command, entry, event, labels, limits, problem, rejection, reply};
@@ -130,3 +128,29 @@ pub use protocol::reply::Reply;
 #[cfg(feature = "testing")]
 pub use kernel::store::MemoryStore;
 pub use kernel::store::{Direction, Fault, KeyRange, Overlay, Read, Rows, Store};
+
+// A higher floor adds a few queries to each of these families.
+
+/// The list of events for people: actor, action and target.
+pub mod events {
+    pub use crate::cluster::events::*;
+    pub use crate::conversation::event_details::{for_display, list_for_display};
+}
+
+/// Meetings: time-limited discussions, with drafts, stances and decisions.
+pub mod meetings {
+    pub use crate::conversation::meetings::*;
+    pub use crate::work::meeting_views::{View, list, newest, view};
+}
+
+/// Profiles: names for an agent with its model, instructions and image.
+pub mod profiles {
+    pub use crate::conversation::profiles::*;
+    pub use crate::work::profile_commands::reviewed_repos;
+}
+
+/// Agent tokens: credentials of clients that have no node of their own.
+pub mod tokens {
+    pub use crate::conversation::tokens::*;
+    pub use crate::work::token_access::claimed_repository;
+}

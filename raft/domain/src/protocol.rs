@@ -11,4 +11,5 @@ pub mod limits;
 pub mod problem;
 pub mod rejection;
 pub mod reply;
+pub(crate) mod stages;
 pub(crate) mod texts;

@@ -1,4 +1,10 @@
 //! Limits that no test could reach by filling them up: the counters are set close to them.
+//!
+//! The modules below test private parts of lower floors through `apply`, which those cannot import.
+
+mod bodies;
+mod bus;
+mod rebuild;
 
 use alloc::string::String;
 use alloc::vec::Vec;

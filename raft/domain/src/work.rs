@@ -3,13 +3,19 @@
 
 pub mod agents;
 pub mod audit;
+pub(crate) mod bus_commands;
 pub mod consent;
+pub(crate) mod meeting_views;
 pub mod notifications;
 pub mod pauses;
 pub mod principles;
+pub(crate) mod profile_commands;
+pub(crate) mod reactions;
 pub mod repos;
 pub mod retention;
 pub mod senders;
 pub mod tasks;
+mod timers;
+pub(crate) mod token_access;
 pub mod visits;
 pub(crate) mod wording;

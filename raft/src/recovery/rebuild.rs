@@ -11,7 +11,8 @@ use std::sync::Arc;
 use std::time::Duration;
 use std::{fs, io};
 
-use nexus_domain::cluster::{self, NewCluster};
+use nexus_domain::cluster;
+use nexus_domain::membership::{self, NewCluster};
 use nexus_domain::repos::{self, Repository};
 use nexus_domain::{NodeId, Overlay, codec, digest};
 use nexus_rt::{Jobs, boxed, error_chain};
@@ -376,7 +377,7 @@ async fn rebuild(
     };
 
     let mut overlay = Overlay::new(&*generation);
-    let rebuilt = cluster::rebuild(&mut overlay, node, &new).map_err(fault)?;
+    let rebuilt = membership::rebuild(&mut overlay, node, &new).map_err(fault)?;
     rebuilt.map_err(|refusal| RebuildError::Refused(refusal.to_string()))?;
     digest::seal(&mut overlay, node.0).map_err(fault)?;
     let alone =

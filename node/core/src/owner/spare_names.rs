@@ -7,7 +7,7 @@ use nexus_contract::ApiError;
 use nexus_contract::browsers::PERSON;
 use nexus_domain::cluster::{self, Member};
 use nexus_domain::command::{ClusterCommand, Role};
-use nexus_domain::{Fault, NodeId, Read, Rule};
+use nexus_domain::{Fault, NodeId, Read, Rule, people};
 use nexus_rt::{CancellationToken, boxed};
 
 use super::{RETRY_DELAY, propose, set};
@@ -59,7 +59,7 @@ async fn hide(context: &Context, login: &str) -> Result<bool, ApiError> {
 
     for person in [with_machine, plain] {
         let is_spare =
-            context.cluster.read_local(|view| cluster::is_spare_name(view, &person, own));
+            context.cluster.read_local(|view| people::is_spare_name(view, &person, own));
         if is_spare.map_err(errors::read_failed)? {
             propose(context, ClusterCommand::MergePerson { person }).await?;
         }

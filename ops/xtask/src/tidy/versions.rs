@@ -5,7 +5,8 @@ use crate::{Finding, Tree};
 /// The file that defines them.
 const VERSIONS: &str = "raft/domain/src/protocol/compat/versions.rs";
 /// Parts of the paths that may name them.
-const EXEMPT: [&str; 5] = ["/compat/", "domain/src/lib.rs", "tests/", "tests.rs", "/testing/"];
+const EXEMPT: [&str; 6] =
+    ["/compat/", "apply/upgrades.rs", "domain/src/lib.rs", "tests/", "tests.rs", "/testing/"];
 
 /// Finds product code that names a state version.
 pub(super) fn check(tree: &Tree) -> Vec<Finding> {

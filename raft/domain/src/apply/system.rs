@@ -1,4 +1,4 @@
-//! Boots, clock steps, state versions and timers.
+//! The commands of the system itself: boots, clock steps, upgrades and timers.
 
 use alloc::format;
 use alloc::string::ToString;
@@ -6,33 +6,26 @@ use alloc::vec::Vec;
 
 use nexus_ids::NodeId;
 
+use super::{timers, upgrades};
 use crate::cluster::{self, events};
-use crate::content::bodies;
-use crate::conversation::{chat, conversations, decisions, mail, meetings, profiles};
+use crate::conversation::conversations;
 use crate::kernel::clock::{self, Clock};
 use crate::kernel::context::{CommandError, Context};
-use crate::kernel::due::{self, Due};
+use crate::kernel::due::Due;
 use crate::kernel::store::{Fault, Read};
+pub use crate::kernel::version::state_version;
 use crate::kernel::{alarms, requests, tables};
-use crate::protocol::command::{Command, DueKind, SystemCommand};
-use crate::protocol::compat::versions::{FIRST_VERSION, SUPPORTED};
+use crate::protocol::command::{Command, SystemCommand};
+use crate::protocol::compat::versions::SUPPORTED;
 use crate::protocol::entry::Entry;
 use crate::protocol::event::Event;
+use crate::protocol::limits;
 use crate::protocol::rejection::Rejection;
 use crate::protocol::reply::Reply;
-use crate::protocol::{compat, limits};
-use crate::work::{agents, retention, tasks};
+use crate::work::agents;
 
 /// The end of the year 9999, in milliseconds since 1970: the latest time in RFC 3339 format.
 pub(crate) const TIME_MAX: u64 = 253_402_300_799_999;
-
-/// Returns the cluster's state version (decision 103).
-///
-/// # Errors
-/// A fault if the state cannot be read.
-pub fn state_version(state: &dyn Read) -> Result<u32, Fault> {
-    Ok(tables::VERSION.get(state, ())?.unwrap_or(FIRST_VERSION))
-}
 
 /// Returns the newest state version that all members support, including sleeping ones, but not
 /// those that were away for more than 30 days (decision 103). Returns 0 if there are no members.
@@ -95,7 +88,7 @@ pub(crate) fn run(
         SystemCommand::Upgrade { to } => upgrade(context, *to),
         SystemCommand::Fire { due, kind, id, generation } => {
             let due = Due { due: *due, kind: *kind, id: id.clone(), generation: *generation };
-            fire(context, &due)
+            timers::fire(context, &due)
         }
     }
 }
@@ -197,43 +190,9 @@ fn upgrade(context: &mut Context<'_>, to: u32) -> Result<Reply, CommandError> {
         return Err(too_old(context.state, to)?.into());
     }
     tables::VERSION.put(context.state, (), &to)?;
-    compat::on_upgrade(context, to)?;
+    upgrades::on_upgrade(context, to)?;
     let detail = format!("state version {has} to {to}");
     events::record(context, "cluster.upgrade", None, Some(detail))?;
     context.events.push(Event::Version);
     Ok(Reply::Done)
-}
-
-fn fire(context: &mut Context<'_>, due: &Due) -> Result<Reply, CommandError> {
-    due::take(context.state, context.now, due)?;
-    context.events.push(Event::Due);
-    match due.kind {
-        DueKind::Invite => cluster::expire_invite(context, due),
-        DueKind::Requests => requests::fire(context, due),
-        DueKind::Removal => cluster::continue_removal(context, due),
-        DueKind::Upload => bodies::expire_upload(context, due),
-        DueKind::Sweep => bodies::sweep(context, due),
-        DueKind::Reminder => meetings::remind(context, due),
-        DueKind::Meeting => meetings::expire(context, due),
-        DueKind::MeetingCleanup => meetings::sweep(context, due),
-        DueKind::Task => tasks::expire(context, due),
-        DueKind::Unread => mail::report_unread(context, due),
-        DueKind::Mail => mail::sweep_inbox(context, due),
-        DueKind::Watch => conversations::turns::expire_watch(context.state, due),
-        DueKind::Turns => conversations::turns::notify_watchers(context, due),
-        DueKind::Chat => chat::sweep(context, due),
-        DueKind::Closed => conversations::remove_inactive(context, due),
-        DueKind::Events => events::prune(context, due),
-        DueKind::NodeDown => conversations::turns::end_turns_of_node(context, due),
-        DueKind::Approval => agents::expire(context, due),
-        DueKind::AssignTasks => tasks::assign_ready(context, due),
-        DueKind::Decision => decisions::expire(context, due),
-        DueKind::Alarm => alarms::fire(context),
-        DueKind::Failover => tasks::fire_timer(context, due),
-        DueKind::Retention => retention::step(context),
-        DueKind::Mention => profiles::expire(context, due),
-        DueKind::Agenda => meetings::check_time(context, due),
-        DueKind::Question => crate::conversation::questions::fire(context, due),
-        DueKind::Pause => meetings::check_pauses(context, due),
-    }
 }

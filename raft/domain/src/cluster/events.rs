@@ -4,8 +4,6 @@
 //! part of the state: the newest 10,000 of the last 90 days. New events push out the oldest, and
 //! one timer deletes those that are too old.
 
-mod details;
-
 use alloc::string::String;
 use alloc::vec::Vec;
 
@@ -40,7 +38,7 @@ pub struct EventRow {
     /// The target of the action.
     #[n(4)]
     pub target: Option<String>,
-    /// Details, in a terse form that [`list_for_display`] rewords.
+    /// Details, in a terse form that `list_for_display` rewords.
     #[n(5)]
     pub detail: Option<String>,
     /// The node that proposed the action.
@@ -93,29 +91,6 @@ pub fn list(state: &dyn Read, action: Option<&str>, limit: usize) -> Result<Vec<
         }
     }
     Ok(found)
-}
-
-/// Returns the same events as [`list`], with their details worded for people.
-///
-/// # Errors
-/// A fault if the state cannot be read, or an index refers to a missing row.
-pub fn list_for_display(
-    state: &dyn Read,
-    action: Option<&str>,
-    limit: usize,
-) -> Result<Vec<EventRow>, Fault> {
-    list(state, action, limit)?.into_iter().map(|event| for_display(state, event)).collect()
-}
-
-/// Returns an event with its details worded for people.
-///
-/// # Errors
-/// A fault if the state cannot be read.
-pub fn for_display(state: &dyn Read, mut event: EventRow) -> Result<EventRow, Fault> {
-    if let Some(detail) = event.detail.take() {
-        event.detail = details::describe(state, &event.action, detail)?;
-    }
-    Ok(event)
 }
 
 /// Returns all events that are kept with their numbers, newest first.

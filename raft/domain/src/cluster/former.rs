@@ -30,7 +30,7 @@ pub(crate) fn remember_removals_above(
 }
 
 /// Remembers a removed machine.
-pub(super) fn remember(context: &mut Context<'_>, node: NodeId, name: &str) -> Result<(), Fault> {
+pub(crate) fn remember(context: &mut Context<'_>, node: NodeId, name: &str) -> Result<(), Fault> {
     let mut names = tables::FORMER_NAMES.get(context.state, ())?.unwrap_or_default();
     if names.len() >= FORMER_NAMES_MAX {
         let (forgotten, _) = names.remove(0);

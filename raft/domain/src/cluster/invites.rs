@@ -144,14 +144,14 @@ pub fn invite(state: &dyn Read, id: &str) -> Result<Option<Invite>, Fault> {
 }
 
 /// The fields of a new invite.
-pub(super) struct NewInvite<'a> {
-    pub(super) id: &'a str,
-    pub(super) secret_hash: &'a [u8],
-    pub(super) role: Role,
-    pub(super) ttl: u64,
+pub(crate) struct NewInvite<'a> {
+    pub(crate) id: &'a str,
+    pub(crate) secret_hash: &'a [u8],
+    pub(crate) role: Role,
+    pub(crate) ttl: u64,
 }
 
-pub(super) fn open(
+pub(crate) fn open(
     context: &mut Context<'_>,
     wanted: &NewInvite<'_>,
     reuse: Option<Reuse>,
@@ -209,11 +209,11 @@ pub(super) fn open(
     Ok(Reply::Done)
 }
 
-pub(super) fn withdraw(context: &mut Context<'_>, id: &str) -> Result<Reply, CommandError> {
+pub(crate) fn withdraw(context: &mut Context<'_>, id: &str) -> Result<Reply, CommandError> {
     close(context, id, InviteState::Withdrawn)
 }
 
-pub(super) fn burn(context: &mut Context<'_>, id: &str) -> Result<Reply, CommandError> {
+pub(crate) fn burn(context: &mut Context<'_>, id: &str) -> Result<Reply, CommandError> {
     close(context, id, InviteState::Burned)
 }
 
@@ -236,7 +236,7 @@ fn close(context: &mut Context<'_>, id: &str, to: InviteState) -> Result<Reply, 
 }
 
 /// Withdraws the open invites of a node that is removed, so that it cannot invite itself back.
-pub(super) fn withdraw_all(state: &mut dyn Store, node: NodeId) -> Result<(), Fault> {
+pub(crate) fn withdraw_all(state: &mut dyn Store, node: NodeId) -> Result<(), Fault> {
     for mut invite in invites(state)? {
         if invite.by == node && invite.state == InviteState::Open {
             invite.state = InviteState::Withdrawn;
@@ -259,7 +259,7 @@ pub(super) fn usable(context: &Context<'_>, id: &str) -> Result<Invite, CommandE
 }
 
 /// Marks an invite as one for a machine of the same person.
-pub(super) fn share_owner(context: &mut Context<'_>, id: &str) -> Result<Reply, CommandError> {
+pub(crate) fn share_owner(context: &mut Context<'_>, id: &str) -> Result<Reply, CommandError> {
     let invite = existing(context.state, id)?;
     if invite.by != context.node {
         return Err(Rejection::forbidden("invite: was created on another machine").into());

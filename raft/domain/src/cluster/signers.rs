@@ -68,7 +68,7 @@ pub fn signers(state: &dyn Read) -> Result<Signers, Fault> {
     Ok(Signers { appointed: founder.clone(), holders: founder, exposed, ..Signers::default() })
 }
 
-pub(super) fn appoint(context: &mut Context<'_>, node: NodeId) -> Result<Reply, CommandError> {
+pub(crate) fn appoint(context: &mut Context<'_>, node: NodeId) -> Result<Reply, CommandError> {
     temporary::check_may_sign(&existing(context.state, node)?)?;
     let mut signers = signers(context.state)?;
     if add(&mut signers.appointed, node)? {
@@ -79,7 +79,7 @@ pub(super) fn appoint(context: &mut Context<'_>, node: NodeId) -> Result<Reply, 
 }
 
 /// Records that the node has the current authority's key, even if it was copied there by hand.
-pub(super) fn record_key(
+pub(crate) fn record_key(
     context: &mut Context<'_>,
     generation: u32,
 ) -> Result<Reply, CommandError> {
@@ -100,7 +100,7 @@ pub(super) fn record_key(
 }
 
 /// Replaces the authority with one whose key only the proposing node has.
-pub(super) fn replace(
+pub(crate) fn replace(
     context: &mut Context<'_>,
     generation: u32,
     authority: &[u8],
@@ -134,7 +134,7 @@ pub(super) fn replace(
 }
 
 /// Removes a former member from the signers, and marks the key as exposed.
-pub(super) fn forget(context: &mut Context<'_>, node: NodeId) -> Result<(), Fault> {
+pub(crate) fn forget(context: &mut Context<'_>, node: NodeId) -> Result<(), Fault> {
     if !context.has(Rule::SignersAreRecorded) {
         return Ok(());
     }

@@ -11,15 +11,14 @@ use alloc::vec::Vec;
 use minicbor::{Decode, Encode};
 use nexus_ids::NodeId;
 
-use super::{Member, existing, member, members, removal};
-use crate::conversation::conversations::nodes;
+use super::{Member, member, members};
+use crate::cluster::liveness;
 use crate::kernel::context::{CommandError, Context};
 use crate::kernel::store::{Fault, Read};
 use crate::protocol::command::Reuse;
 use crate::protocol::command::presence::NodeState;
 use crate::protocol::limits;
 use crate::protocol::rejection::Rejection;
-use crate::protocol::reply::Reply;
 
 /// The terms of a temporary membership. They outlast the invite.
 #[derive(Clone, Debug, PartialEq, Eq, Encode, Decode)]
@@ -46,9 +45,9 @@ pub fn expired_members(state: &dyn Read, tick: u64) -> Result<Vec<NodeId>, Fault
     Ok(expired)
 }
 
-fn is_expired(state: &dyn Read, member: &Member, tick: u64) -> Result<bool, Fault> {
+pub(crate) fn is_expired(state: &dyn Read, member: &Member, tick: u64) -> Result<bool, Fault> {
     let Some(temporary) = &member.temporary else { return Ok(false) };
-    let row = nodes::row(state, member.id)?;
+    let row = liveness::row(state, member.id)?;
     let away_since = match row.state {
         NodeState::Asleep | NodeState::Down => row.since,
         // The leader records no state for a member that has never started.
@@ -56,17 +55,6 @@ fn is_expired(state: &dyn Read, member: &Member, tick: u64) -> Result<bool, Faul
         NodeState::Up => return Ok(false),
     };
     Ok(tick.saturating_sub(away_since) >= temporary.absence_ticks_max)
-}
-
-/// Removes a temporary member, unless it came back after the leader proposed this.
-pub(super) fn expire(context: &mut Context<'_>, node: NodeId) -> Result<Reply, CommandError> {
-    let member = existing(context.state, node)?;
-    if !is_expired(context.state, &member, context.now.tick)? {
-        let what = format!("node {node}: its membership has not expired");
-        return Err(Rejection::conflict(what).into());
-    }
-    crate::work::consent::record_departure(context, node)?;
-    removal::remove(context, node, "node.expire")
 }
 
 /// Validates the limits of a new reusable invite.

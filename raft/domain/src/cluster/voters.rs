@@ -49,7 +49,7 @@ pub fn voters(state: &dyn Read) -> Result<Vec<NodeId>, Fault> {
     Ok(tables::VOTERS.get(state, ())?.unwrap_or_default().voters)
 }
 
-pub(super) fn record(context: &mut Context<'_>, wanted: &[NodeId]) -> Result<Reply, CommandError> {
+pub(crate) fn record(context: &mut Context<'_>, wanted: &[NodeId]) -> Result<Reply, CommandError> {
     let ordered = wanted.iter().zip(wanted.iter().skip(1)).all(|(one, next)| one < next);
     if wanted.is_empty() || wanted.len() > limits::VOTERS_MAX || !ordered {
         let rule = "must be 1 to 16 node ids, each once and in order";
@@ -96,7 +96,7 @@ fn remember(state: &mut dyn Store, voters: &[NodeId]) -> Result<(), Fault> {
 }
 
 /// Removes a removed node from the voters.
-pub(super) fn forget(state: &mut dyn Store, node: NodeId) -> Result<(), Fault> {
+pub(crate) fn forget(state: &mut dyn Store, node: NodeId) -> Result<(), Fault> {
     let mut row = Voters { voters: voters(state)? };
     if row.voters.contains(&node) {
         row.voters.retain(|voter| *voter != node);

@@ -10,8 +10,6 @@
 
 mod hash;
 mod sweeps;
-#[cfg(test)]
-mod tests;
 mod uploads;
 
 use alloc::borrow::ToOwned;

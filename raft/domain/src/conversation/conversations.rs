@@ -20,104 +20,30 @@ use alloc::string::String;
 use alloc::vec::Vec;
 
 use minicbor::{Decode, Encode};
-use nexus_ids::{CallerId as _, NodeId};
+use nexus_ids::CallerId as _;
 
-use crate::apply::system;
 use crate::kernel::context::CommandError;
 use crate::kernel::store::{Direction, Fault, Read};
 use crate::kernel::tables;
+use crate::kernel::version::state_version;
 use crate::protocol::command::{Client, Status};
 use crate::protocol::limits;
 use crate::protocol::rejection::Rejection;
 
+pub use crate::cluster::liveness::{NodeRecord, has_turn_limit, node_state, nodes};
+pub(crate) use crate::conversation::conversations::addresses::signature;
 pub use crate::conversation::conversations::addresses::{
-    by_address, candidates, folder_task, full_address, holders, shown_address, task_number,
-    workspace_task,
+    WORKTREES, by_address, candidates, folder_task, full_address, holders, is_in_project,
+    shown_address, task_number, workspace_task,
 };
 pub(crate) use crate::conversation::conversations::closed::{check_tomorrow, remove_inactive};
 pub(crate) use crate::conversation::conversations::commands::run;
-pub use crate::conversation::conversations::nodes::{
-    NodeRecord, has_turn_limit, node_state, nodes,
-};
 pub(crate) use crate::conversation::conversations::presence::{
     mark_active, relabel, save, set_offline, take_offline,
 };
 pub use crate::conversation::conversations::successors::takes_name;
 pub use crate::conversation::conversations::turns::is_awaited;
-
-/// The stored record of a caller: a conversation or an instance.
-#[derive(Clone, Debug, PartialEq, Eq, Encode, Decode)]
-pub struct CallerRow {
-    /// Its id, from its client.
-    #[n(0)]
-    pub id: String,
-    /// The client that the conversation runs in.
-    #[n(1)]
-    pub client: Client,
-    /// Its name; empty for an instance that is no peer. While it is offline, others may take it.
-    #[n(2)]
-    pub name: String,
-    /// The title that its client shows; empty if unknown.
-    #[n(3)]
-    pub title: String,
-    /// The title that it gave itself.
-    #[n(4)]
-    pub own_title: Option<String>,
-    /// Its note.
-    #[n(5)]
-    pub note: String,
-    /// Its working directory; empty if unknown.
-    #[n(6)]
-    pub cwd: String,
-    /// The current status.
-    #[n(7)]
-    pub status: Status,
-    /// Its home node.
-    #[n(8)]
-    pub home: NodeId,
-    /// A number that identifies the caller's current process.
-    #[n(9)]
-    pub incarnation: u64,
-    /// The time of the first registration, in milliseconds since 1970.
-    #[n(10)]
-    pub registered_at: u64,
-    /// The time of the last activity, to the minute, in milliseconds since 1970.
-    #[n(11)]
-    pub last_active_at: u64,
-    /// The same time, as a tick.
-    #[n(12)]
-    pub last_active_tick: u64,
-    /// True if the conversation waits for messages at the end of its turns; `None` means false.
-    #[n(13)]
-    pub listens: Option<bool>,
-    /// For a person who has moved: the first permanent member that was their home. State version
-    /// 16.
-    #[n(14)]
-    pub first_home: Option<NodeId>,
-    /// The person of whom this is only a second name. State version 25.
-    #[n(15)]
-    pub alias_of: Option<String>,
-}
-
-impl CallerRow {
-    /// Returns the title to show: its own, or else its client's.
-    #[must_use]
-    pub fn shown_title(&self) -> &str {
-        self.own_title.as_deref().unwrap_or(&self.title)
-    }
-
-    /// Returns whether it has a name and an inbox, and can take a stance in meetings.
-    #[must_use]
-    pub fn is_peer(&self) -> bool {
-        self.client != Client::Instance || !self.name.is_empty()
-    }
-
-    /// Returns the name that it holds, unless it is offline.
-    pub(crate) fn held_name(&self) -> Option<&str> {
-        let holds = self.status != Status::Offline && !self.name.is_empty();
-        holds.then_some(self.name.as_str())
-    }
-}
+pub use crate::kernel::callers::CallerRow;
 
 /// The number of conversations and instances.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Encode, Decode)]
@@ -132,7 +58,7 @@ pub(crate) struct Totals {
 /// # Errors
 /// A fault if the state cannot be read.
 pub fn next_name(state: &dyn Read, client: Client, id: &str, cwd: &str) -> Result<String, Fault> {
-    let first = presence::default_name(system::state_version(state)?, client, id, cwd);
+    let first = presence::default_name(state_version(state)?, client, id, cwd);
     if first.is_empty() {
         return Ok(first);
     }

@@ -12,6 +12,8 @@ use alloc::vec::Vec;
 
 use minicbor::{Decode, Encode};
 
+pub(crate) use crate::conversation::decisions::rounds::expire;
+use crate::conversation::wording::Refusal;
 use crate::conversation::{conversations, people};
 use crate::kernel::context::{CommandError, Context};
 use crate::kernel::due::{self, Due};
@@ -25,9 +27,6 @@ use crate::protocol::limits::team;
 use crate::protocol::rejection::{EntityKind, Rejection};
 use crate::protocol::reply::Reply;
 use crate::protocol::texts;
-use crate::work::wording::Refusal;
-
-pub(crate) use crate::conversation::decisions::rounds::expire;
 
 /// The decider of a decision that its voters made.
 pub(crate) const BY_VOTERS: &str = "quorum";

@@ -27,6 +27,7 @@ mod heard;
 mod inbox;
 mod local_reads;
 mod loops;
+mod owners;
 mod shown;
 
 use alloc::string::String;
@@ -58,6 +59,7 @@ pub use crate::conversation::mail::loops::is_in_streak;
 
 #[cfg(feature = "testing")]
 pub(crate) use crate::conversation::mail::inbox::{expected_timer, expected_unread_entry};
+pub(crate) use crate::conversation::mail::owners::tell_owners;
 
 /// A message's metadata.
 #[derive(Clone, Debug, PartialEq, Eq, Encode, Decode)]

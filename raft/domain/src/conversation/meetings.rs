@@ -54,6 +54,7 @@ use crate::protocol::rejection::{EntityKind, Rejection};
 use crate::protocol::reply::Reply;
 
 pub use crate::conversation::meetings::agenda::{Agenda, Limit, Step};
+pub(crate) use crate::conversation::meetings::approvals::of_draft as draft_status;
 #[cfg(feature = "testing")]
 pub(crate) use crate::conversation::meetings::approvals::stances_on;
 pub use crate::conversation::meetings::approvals::{Approvals, SeatStance, StanceNote};
@@ -76,9 +77,8 @@ pub use crate::conversation::meetings::turns::{
     Turn, host_of, is_in_moderated, owed_by, profile_of, turn_of, turns,
 };
 pub(crate) use crate::conversation::meetings::turns::{ask_again, is_run_by_node, note_silence};
-pub use crate::conversation::meetings::view::{
-    MemberView, View, approvals, list, members, newest, view,
-};
+pub(crate) use crate::conversation::meetings::view::member_views;
+pub use crate::conversation::meetings::view::{MemberView, approvals, members};
 
 /// The phases of a meeting.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Encode, Decode)]

@@ -6,6 +6,7 @@ use alloc::string::String;
 
 use nexus_ids::{CallerId as _, NodeId};
 
+use crate::cluster;
 use crate::conversation::conversations::{CallerRow, by_address, caller_row, shown_address};
 use crate::kernel::context::{CommandError, Context};
 use crate::kernel::store::{Fault, Read};
@@ -121,4 +122,15 @@ pub fn name_of(state: &dyn Read, id: &str) -> Result<String, Fault> {
         return Ok(profile.into());
     }
     Ok(name.unwrap_or_else(|| id.into()))
+}
+
+/// Returns whether a person has only ever been a name on this machine, and owns no machine.
+///
+/// # Errors
+/// A fault if the state cannot be read.
+pub fn is_spare_name(state: &dyn Read, person: &str, node: NodeId) -> Result<bool, Fault> {
+    let is_known = caller_row(state, person)?.is_some_and(|row| row.alias_of.is_none());
+    let is_owner =
+        cluster::members(state)?.iter().any(|member| member.owner.as_deref() == Some(person));
+    Ok(is_person(person) && is_known && !is_owner && own_machine(state, person)? == Some(node))
 }

@@ -14,8 +14,9 @@ use alloc::vec::Vec;
 use minicbor::{Decode, Encode};
 
 use crate::conversation::conversations::{self, CallerRow};
-use crate::conversation::{mail, meetings, people};
-use crate::kernel::context::{CommandError, Context};
+use crate::conversation::pauses::LatestPause;
+use crate::conversation::{assignments, mail, meetings, people};
+use crate::kernel::context::{CommandError, Context, Trigger};
 use crate::kernel::due::{self, Due};
 use crate::kernel::store::{Direction, Fault, Read};
 use crate::kernel::tables::{ASKERS, BUS_AGENTS, QUESTIONS};
@@ -23,8 +24,7 @@ use crate::protocol::command::{DueKind, Room, Status};
 use crate::protocol::compat::Rule;
 use crate::protocol::limits::questions as limits;
 use crate::protocol::reply::Reply;
-use crate::work::pauses::Work;
-use crate::work::tasks::{self, Stage};
+use crate::protocol::stages::Stage;
 
 /// The id of the timer that looks for ended recipients. Other timers have a `/` in theirs.
 const ENDED_TIMER: &str = "ended";
@@ -172,7 +172,7 @@ pub(crate) fn close(context: &mut Context<'_>, question: &Question) -> Result<()
     if let Some(Room::Meeting(meeting)) = room {
         meetings::ask_again(context, meeting, asker)?;
     }
-    tasks::schedule_release(context)
+    context.trigger(Trigger::WaitEnded)
 }
 
 /// Closes a question, and tells its asker why there is no answer.
@@ -273,9 +273,9 @@ pub(crate) fn can_answer(
 /// Returns the stage of the task for which nexus has started an agent.
 fn stage_of_own_task(state: &dyn Read, agent: &CallerRow) -> Result<Option<Stage>, Fault> {
     let Some(id) = conversations::workspace_task(agent) else { return Ok(None) };
-    let work = tasks::task(state, id)?.and_then(|task| task.work);
-    let own = work.filter(|work| work.started.is_some() && work.owner.as_ref() == Some(&agent.id));
-    Ok(own.map(|work| work.stage))
+    let Some(assignment) = assignments::of_task(state, id)? else { return Ok(None) };
+    let is_own = assignment.worker.is_some() && assignment.owner.as_ref() == Some(&agent.id);
+    Ok(is_own.then_some(assignment.stage))
 }
 
 /// Applies a node's report that one of its agents has ignored a reminder.
@@ -327,7 +327,8 @@ fn extend_after_pause(context: &mut Context<'_>, question: &Question) -> Result<
     };
     let moderated = meeting.filter(|meeting| meeting.agenda.is_some());
     let caller = moderated.as_ref().map_or(&question.asker, |meeting| &meeting.initiator);
-    if !Work::Caller(caller).was_paused_within(context, ticks)? {
+    let pause = LatestPause::of_caller(context.state, caller)?;
+    if !pause.was_active_within(context.now, ticks) {
         return Ok(false);
     }
 

@@ -9,7 +9,6 @@
 //! is how a secret is rotated.
 
 mod callers;
-mod repositories;
 
 use alloc::format;
 use alloc::string::String;
@@ -18,7 +17,14 @@ use alloc::vec::Vec;
 use minicbor::{Decode, Encode};
 use nexus_ids::NodeId;
 
-use crate::cluster::{self, events};
+use crate::cluster::events;
+pub(crate) use crate::conversation::tokens::callers::{
+    bind_process, count_caller, ended, forget_caller, is_counted, may_be_online, refuse_actor,
+    refuse_another_agent, token_at_version,
+};
+pub use crate::conversation::tokens::callers::{
+    caller_id, conversation_of_process, online_agents, token_of,
+};
 use crate::conversation::{chat, conversations, people, profiles};
 use crate::kernel::alarms::{self, Alarm};
 use crate::kernel::context::{CommandError, Context};
@@ -27,22 +33,10 @@ use crate::kernel::tables::{
     CALLERS, NAMES, TOKEN_LISTENERS, TOKEN_NAMES, TOKEN_PROCESSES, TOKENS,
 };
 use crate::protocol::command::board::TimeSpec;
-use crate::protocol::command::tokens::{TokenCommand, TokenSpec};
+use crate::protocol::command::tokens::TokenSpec;
 use crate::protocol::event::Event;
 use crate::protocol::limits::tokens as limits;
-use crate::protocol::rejection::{EntityKind, Rejection};
-use crate::protocol::reply::Reply;
-use crate::work::consent;
-
-pub use crate::conversation::tokens::callers::{
-    caller_id, conversation_of_process, online_agents, token_of,
-};
-pub(crate) use crate::conversation::tokens::callers::{
-    count_caller, forget_caller, is_counted, may_be_online, refuse_actor, refuse_another_agent,
-    token_at_version,
-};
-pub use crate::conversation::tokens::repositories::claimed_repository;
-pub(crate) use crate::conversation::tokens::repositories::{check_push, refuse_task};
+use crate::protocol::rejection::Rejection;
 
 /// The number of hex digits of a SHA-256 hash.
 const HASH_DIGITS: usize = 64;
@@ -131,21 +125,6 @@ pub(crate) fn open(state: &dyn Read) -> Result<Vec<Token>, Fault> {
     rows.map(|row| TOKENS.require(state, &row?.1)).collect()
 }
 
-pub(crate) fn run(
-    context: &mut Context<'_>,
-    command: &TokenCommand,
-) -> Result<Reply, CommandError> {
-    match command {
-        TokenCommand::Create(spec) => create(context, spec)?,
-        TokenCommand::Revoke { name } => revoke(context, name)?,
-        TokenCommand::Listen { addresses } => record_listener(context, addresses)?,
-        TokenCommand::BindProcess { process, conversation } => {
-            callers::bind_process(context, process, conversation)?;
-        }
-    }
-    Ok(Reply::Done)
-}
-
 fn is_name(name: &str) -> bool {
     let is_allowed = |byte| matches!(byte, b'a'..=b'z' | b'0'..=b'9' | b'-' | b'_');
     name.starts_with(|first: char| first.is_ascii_alphanumeric())
@@ -153,12 +132,12 @@ fn is_name(name: &str) -> bool {
         && name.bytes().all(is_allowed)
 }
 
-fn check_name(name: &str) -> Result<(), Rejection> {
+pub(crate) fn check_name(name: &str) -> Result<(), Rejection> {
     let rule = "must have 1 to 32 characters of a-z 0-9 - _, and begin with a letter or digit";
     if is_name(name) { Ok(()) } else { Err(Rejection::invalid("name", rule)) }
 }
 
-fn check_spec(context: &Context<'_>, spec: &TokenSpec) -> Result<(), CommandError> {
+pub(crate) fn check_spec(context: &Context<'_>, spec: &TokenSpec) -> Result<(), CommandError> {
     let TokenSpec { name, hash, expires_at, .. } = spec;
     check_name(name)?;
     if RESERVED_NAMES.contains(&name.as_str()) {
@@ -189,9 +168,8 @@ fn check_spec(context: &Context<'_>, spec: &TokenSpec) -> Result<(), CommandErro
     Ok(())
 }
 
-fn create(context: &mut Context<'_>, spec: &TokenSpec) -> Result<(), CommandError> {
-    check_spec(context, spec)?;
-    repositories::check_list(context.state, spec)?;
+/// Creates a token that has passed [`check_spec`].
+pub(crate) fn create(context: &mut Context<'_>, spec: &TokenSpec) -> Result<(), CommandError> {
     let count = TOKEN_NAMES.count(context.state, TOKEN_NAMES.all(), limits::TOKENS_MAX)?;
     match by_name(context.state, &spec.name)? {
         Some(earlier) if earlier.is_valid(context.now.at) => {
@@ -236,18 +214,8 @@ fn make_room(state: &mut dyn Store) -> Result<(), Fault> {
     Ok(())
 }
 
-fn revoke(context: &mut Context<'_>, name: &str) -> Result<(), CommandError> {
-    check_name(name)?;
-    let missing = || Rejection::not_found(EntityKind::Token, name);
-    let before = by_name(context.state, name)?.ok_or_else(missing)?;
-    if consent::standing(context.state, before.node)?.denied.contains(&context.node) {
-        let owner = cluster::display_name(context.state, before.node)?;
-        let what = format!(
-            "token {name}: was created on {owner}, which has denied this machine; revoke it on \
-             {owner}"
-        );
-        return Err(Rejection::forbidden(what).into());
-    }
+/// Revokes a token that holds its name.
+pub(crate) fn revoke(context: &mut Context<'_>, before: &Token) -> Result<(), CommandError> {
     let revoked_at = before.revoked_at.or(Some(context.now.at));
     let token = Token { revoked_at, ..before.clone() };
     TOKENS.put(context.state, &token.spec.hash, &token)?;
@@ -290,7 +258,10 @@ pub(crate) fn forget_member(context: &mut Context<'_>, node: NodeId) -> Result<(
     Ok(())
 }
 
-fn record_listener(context: &mut Context<'_>, addresses: &[String]) -> Result<(), CommandError> {
+pub(crate) fn record_listener(
+    context: &mut Context<'_>,
+    addresses: &[String],
+) -> Result<(), CommandError> {
     let is_address = |address: &String| {
         (1..=crate::protocol::limits::ADDRESS_BYTES_MAX).contains(&address.len())
             && address.bytes().all(|byte| byte.is_ascii_alphanumeric() || b".:-[]".contains(&byte))

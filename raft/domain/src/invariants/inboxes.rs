@@ -6,6 +6,7 @@ use alloc::string::String;
 use alloc::vec::Vec;
 
 use super::{count, is_due, rows, timers};
+use crate::cluster::liveness;
 use crate::conversation::conversations;
 use crate::conversation::mail::{Inbox, expected_timer, expected_unread_entry};
 use crate::kernel::due::{self, Due};
@@ -160,7 +161,7 @@ fn nodes(state: &dyn Read, found: &mut Vec<String>) -> Result<(), Fault> {
     }
     for key in tables::UNREAD.keys(state, tables::UNREAD.all(), Direction::Forward) {
         let (node, due, _) = key?;
-        let record = conversations::nodes::row(state, node)?;
+        let record = liveness::row(state, node)?;
         let wanted = tick.saturating_add(due.saturating_sub(record.awake(tick)));
         let late = record.due.is_none_or(|due| due > wanted);
         if record.state == NodeState::Up && late {

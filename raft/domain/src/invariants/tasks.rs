@@ -7,11 +7,12 @@ use alloc::vec::Vec;
 use nexus_ids::TaskId;
 
 use super::{count, rows};
+use crate::conversation::assignments::{self, Assignment, Worker};
 use crate::kernel::store::{Direction, Fault, Read};
 use crate::kernel::{due, tables};
 use crate::protocol::command::DueKind;
 use crate::protocol::limits;
-use crate::work::tasks::timer;
+use crate::work::tasks::{Workflow, timer};
 
 pub(super) fn check(state: &dyn Read, found: &mut Vec<String>) -> Result<(), Fault> {
     let mut all: u64 = 0;
@@ -29,6 +30,9 @@ pub(super) fn check(state: &dyn Read, found: &mut Vec<String>) -> Result<(), Fau
         }
         if task.status.is_finished() != task.finished_tick.is_some() {
             found.push(format!("task {id}: {:?} since {:?}", task.status, task.finished_tick));
+        }
+        if assignments::of_task(state, id)? != task.work.as_ref().map(assignment) {
+            found.push(format!("task {id}: conversations read another assignment from its row"));
         }
         if task.progress > limits::PROGRESS_MAX {
             found.push(format!("task {id}: its progress is {}", task.progress));
@@ -67,6 +71,11 @@ pub(super) fn check(state: &dyn Read, found: &mut Vec<String>) -> Result<(), Fau
         }
     }
     keys(state, found)
+}
+
+fn assignment(work: &Workflow) -> Assignment {
+    let worker = work.started.as_ref().map(|started| Worker { node: started.node });
+    Assignment { stage: work.stage, owner: work.owner.clone(), worker }
 }
 
 fn keys(state: &dyn Read, found: &mut Vec<String>) -> Result<(), Fault> {

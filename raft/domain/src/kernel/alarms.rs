@@ -2,11 +2,8 @@
 //! timer would be late by that downtime. One timer tracks the earliest alarm, and is reset when the
 //! clock steps.
 
-use nexus_ids::{NodeId, TaskId};
-
-use crate::conversation::{reminders, tokens};
 use crate::kernel::clock::Clock;
-use crate::kernel::context::{CommandError, Context};
+use crate::kernel::context::Context;
 use crate::kernel::due::{self, Due};
 use crate::kernel::store::{Direction, Fault, Read};
 use crate::kernel::tables::{ALARM_TICK, ALARMS};
@@ -14,8 +11,6 @@ use crate::protocol::command::DueKind;
 use crate::protocol::command::board::TimeSpec;
 use crate::protocol::limits::team;
 use crate::protocol::rejection::Rejection;
-use crate::protocol::reply::Reply;
-use crate::work::{agents, tasks};
 
 /// The kind of an alarm.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -83,29 +78,11 @@ pub(crate) fn arm_timer(context: &mut Context<'_>) -> Result<(), Fault> {
     context.arm(&timer(tick))
 }
 
-/// Handles the first alarm, if its time has come.
-pub(crate) fn fire(context: &mut Context<'_>) -> Result<Reply, CommandError> {
-    let due = first(context.state)?.filter(|(at, ..)| *at <= context.now.at);
-    if let Some(key @ (_, kind, id)) = due {
-        ALARMS.delete(context.state, key)?;
-        if kind == Alarm::Reminder.number() {
-            reminders::deliver(context, id)?;
-        } else if kind == Alarm::Grant.number() {
-            agents::expire_grant(context, NodeId(id))?;
-        } else if kind == Alarm::Token.number() {
-            tokens::fire_alarm(context, id)?;
-        } else {
-            tasks::fire_promise_alarm(context, TaskId(id))?;
-        }
-    }
-    arm_timer(context)?;
-    Ok(Reply::fired(due.iter().count()))
-}
-
 pub(crate) fn timer(due: u64) -> Due {
     Due { due, kind: DueKind::Alarm, id: "first".into(), generation: 1 }
 }
 
-fn first(state: &dyn Read) -> Result<Option<(u64, u8, u64)>, Fault> {
+/// Returns the key of the earliest alarm.
+pub(crate) fn first(state: &dyn Read) -> Result<Option<(u64, u8, u64)>, Fault> {
     ALARMS.keys(state, ALARMS.all(), Direction::Forward).next().transpose()
 }

@@ -5,15 +5,15 @@ use alloc::vec::Vec;
 
 use nexus_ids::NodeId;
 
-use crate::conversation::conversations::{CallerRow, shown_address};
+use crate::kernel::callers::CallerRow;
 use crate::kernel::clock::Clock;
 use crate::kernel::due::{self, Due};
 use crate::kernel::store::{Fault, Store};
+use crate::kernel::wording::{self, Text};
 use crate::protocol::compat::Rule;
 use crate::protocol::entry::Actor;
 use crate::protocol::event::Event;
 use crate::protocol::rejection::Rejection;
-use crate::work::wording::{self, Text};
 
 /// The context in which a command runs. If the command is refused, its writes and events are
 /// discarded.
@@ -34,6 +34,27 @@ pub(crate) struct Context<'a> {
     pub(crate) actor: &'a Actor,
     /// The actor's row; `None` for a node, and for a caller that registers for the first time.
     pub(crate) caller: Option<&'a CallerRow>,
+    /// The handler of triggers, which is always `work::reactions::react`.
+    pub(crate) react: fn(&mut Context<'_>, Trigger<'_>) -> Result<(), Fault>,
+}
+
+/// A change on the floor of conversations for which a task may be waiting.
+///
+/// This is the only way in which a lower floor reaches a higher one. These changes happen deep
+/// inside commands, also inside those of tasks, and the reaction reads the state of that moment. If
+/// it ran after the command instead, it could set other timers than on a node with an older binary.
+#[derive(Clone, Copy, Debug)]
+pub(crate) enum Trigger<'a> {
+    /// A caller's row was saved, perhaps with another status, home or working directory.
+    CallerSaved { before: &'a CallerRow, after: &'a CallerRow },
+    /// A caller has joined a meeting.
+    MeetingJoined,
+    /// A question was closed, or its asker got a message that wakes it.
+    WaitEnded,
+    /// A node has come online.
+    NodeOnline,
+    /// A node has come online, gone offline or gone to sleep.
+    NodeStateChanged,
 }
 
 impl<'a> Context<'a> {
@@ -47,19 +68,14 @@ impl<'a> Context<'a> {
         rule.holds_at(self.version)
     }
 
-    /// Returns the name under which the caller appears in a stored text.
-    pub(crate) fn signature(&self, caller: &CallerRow) -> Result<String, Fault> {
-        if !self.has(Rule::AgentsHaveAddresses) || caller.name.is_empty() {
-            return Ok(caller.name.clone());
-        }
-        shown_address(self.state, caller)
+    /// Lets the floor of work react to a change, at once and as a part of this command.
+    pub(crate) fn trigger(&mut self, trigger: Trigger<'_>) -> Result<(), Fault> {
+        (self.react)(self, trigger)
     }
 
     /// Returns the context for a part of the command that acts for another caller.
     pub(crate) fn on_behalf_of<'b>(&'b mut self, caller: &'b CallerRow) -> Context<'b> {
-        let Self { index, now, version, node, actor, .. } = *self;
-        let caller = Some(caller);
-        Context { state: self.state, events: self.events, index, now, version, node, actor, caller }
+        Context { state: self.state, events: self.events, caller: Some(caller), ..*self }
     }
 
     /// Words a text for the cluster's state version.

@@ -15,6 +15,7 @@ use minicbor::{Decode, Encode};
 use nexus_ids::{NodeId, RepoId, TaskId};
 
 use crate::cluster::events::{EventRow, Window};
+use crate::cluster::liveness::NodeRow;
 use crate::cluster::{ClusterRow, Invite, Member, Signers, Voters};
 use crate::content::bodies::{Chunk, Storage, Upload};
 use crate::content::documents::history::Revision;
@@ -22,7 +23,6 @@ use crate::content::documents::{Document, Strategy};
 use crate::content::projects::{Asset, Details, Head, Label, ProjectTotals, References};
 use crate::conversation::bus::Agent;
 use crate::conversation::chat::{Cursor, Message, Pruning, RoomState};
-use crate::conversation::conversations::nodes::NodeRow;
 use crate::conversation::conversations::turns::{EndedTurns, Watch};
 use crate::conversation::conversations::{CallerRow, Totals};
 use crate::conversation::decisions::Decision;
@@ -31,6 +31,7 @@ use crate::conversation::meetings::{
     Meeting, Member as MeetingMember, Stance, Totals as MeetingTotals,
 };
 use crate::conversation::notices::{Notice, NoticeWindow};
+use crate::conversation::pauses::Pause;
 use crate::conversation::profiles::{Mention, Profile};
 use crate::conversation::questions::Question;
 use crate::conversation::reminders::Reminder;
@@ -47,7 +48,6 @@ use crate::work::agents::{Approval, SessionOwner, TemporaryGrant};
 use crate::work::audit::AuditRecord;
 use crate::work::consent::Choices;
 use crate::work::notifications::{Deliveries, Marks, Target};
-use crate::work::pauses::Pause;
 use crate::work::principles::Lesson;
 use crate::work::repos::Repository;
 use crate::work::retention::Schedule;
@@ -341,7 +341,7 @@ pub(crate) struct Table<K, V> {
 }
 
 impl<K: Key, V> Table<K, V> {
-    const fn new(id: u8) -> Self {
+    pub(crate) const fn new(id: u8) -> Self {
         Self { id, shape: PhantomData }
     }
 
@@ -436,7 +436,7 @@ impl<K: Key, V> Table<K, V> {
     }
 }
 
-impl<K: Key, V: Encode<()> + for<'b> Decode<'b, ()>> Table<K, V> {
+impl<K: Key, V: for<'b> Decode<'b, ()>> Table<K, V> {
     /// Returns a row.
     pub(crate) fn get(&self, state: &dyn Read, key: K::Ref<'_>) -> Result<Option<V>, Fault> {
         let key = self.key(key);
@@ -450,16 +450,6 @@ impl<K: Key, V: Encode<()> + for<'b> Decode<'b, ()>> Table<K, V> {
         codec::decode_value(&key, &state.get(&key)?.ok_or_else(lost)?)
     }
 
-    /// Writes a row.
-    pub(crate) fn put(
-        &self,
-        state: &mut dyn Store,
-        key: K::Ref<'_>,
-        value: &V,
-    ) -> Result<(), Fault> {
-        state.put(&self.key(key), codec::encode_value(value))
-    }
-
     /// Scans the rows of a range.
     pub(crate) fn rows<'a>(
         &'a self,
@@ -471,5 +461,17 @@ impl<K: Key, V: Encode<()> + for<'b> Decode<'b, ()>> Table<K, V> {
             let (key, value) = row?;
             Ok((self.parse(&key)?, codec::decode_value(&key, &value)?))
         })
+    }
+}
+
+impl<K: Key, V: Encode<()>> Table<K, V> {
+    /// Writes a row.
+    pub(crate) fn put(
+        &self,
+        state: &mut dyn Store,
+        key: K::Ref<'_>,
+        value: &V,
+    ) -> Result<(), Fault> {
+        state.put(&self.key(key), codec::encode_value(value))
     }
 }

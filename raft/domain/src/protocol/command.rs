@@ -22,6 +22,7 @@ pub mod presence;
 pub mod principles;
 pub mod profiles;
 pub mod projects;
+pub(crate) mod remarks;
 pub mod reminders;
 pub mod repos;
 pub mod retention;

@@ -388,7 +388,7 @@ fn describe_revision(updated_at: Option<u64>, by: &str) -> String {
 /// Describes an actor by name and id.
 fn describe_actor(id: &str, name: &str) -> String {
     match name {
-        _ if id == crate::conversation::chat::CLUSTER => "nexus".into(),
+        _ if id == nexus_ids::callers::CLUSTER => "nexus".into(),
         "" => id.into(),
         name => alloc::format!("{name} ({id})"),
     }

@@ -7,11 +7,11 @@
 use alloc::string::String;
 use alloc::vec::Vec;
 
-use minicbor::{Decode, Encode};
 use nexus_ids::NodeId;
 
 use crate::cluster;
-use crate::conversation::{conversations, meetings, people};
+use crate::conversation::pauses::{LatestPause, Pause, person_behind};
+use crate::conversation::{meetings, people};
 use crate::kernel::context::{CommandError, Context};
 use crate::kernel::store::{Direction, Fault, Read};
 use crate::kernel::tables::PAUSES;
@@ -22,17 +22,6 @@ use crate::protocol::rejection::Rejection;
 use crate::protocol::reply::Reply;
 use crate::work::audit;
 use crate::work::tasks::{self, Workflow};
-
-/// A person's latest pause. It is kept after its end, for the deadlines that it has affected.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, Encode, Decode)]
-pub(crate) struct Pause {
-    /// The start, in milliseconds since 1970.
-    #[n(0)]
-    since: u64,
-    /// The tick of the end; `None` while the pause lasts.
-    #[n(1)]
-    ended_tick: Option<u64>,
-}
 
 /// The subject of a question about pauses.
 #[derive(Clone, Copy, Debug)]
@@ -55,8 +44,7 @@ impl Work<'_> {
             Self::Task(Workflow { person: Some(person), .. }) => return Ok(Some(person.clone())),
             // The task is from before state version 27.
             Self::Task(work) => work.consent.as_ref().and_then(|ledger| ledger.created_on),
-            Self::Caller(id) if people::is_person(id) => return Ok(Some(id.into())),
-            Self::Caller(id) => conversations::caller_row(state, id)?.map(|row| row.home),
+            Self::Caller(id) => return person_behind(state, id),
             Self::Machine(node) => Some(node),
         };
         machine.map_or(Ok(None), |node| cluster::owner_of(state, node))
@@ -67,8 +55,7 @@ impl Work<'_> {
     /// # Errors
     /// A fault if the state cannot be read.
     pub fn paused_by(self, state: &dyn Read) -> Result<Option<String>, Fault> {
-        let Some((person, pause)) = self.latest_pause(state)? else { return Ok(None) };
-        Ok(pause.ended_tick.is_none().then_some(person))
+        Ok(self.latest_pause(state)?.paused_by())
     }
 
     /// Returns whether this work is paused.
@@ -86,14 +73,11 @@ impl Work<'_> {
         context: &Context<'_>,
         ticks: u64,
     ) -> Result<bool, Fault> {
-        let Some((_, pause)) = self.latest_pause(context.state)? else { return Ok(false) };
-        let start = context.now.tick.saturating_sub(ticks);
-        Ok(pause.ended_tick.is_none_or(|ended| ended > start))
+        Ok(self.latest_pause(context.state)?.was_active_within(context.now, ticks))
     }
 
-    fn latest_pause(self, state: &dyn Read) -> Result<Option<(String, Pause)>, Fault> {
-        let Some(person) = self.person(state)? else { return Ok(None) };
-        Ok(PAUSES.get(state, &person)?.map(|pause| (person, pause)))
+    fn latest_pause(self, state: &dyn Read) -> Result<LatestPause, Fault> {
+        LatestPause::of_person(state, self.person(state)?)
     }
 }
 

@@ -17,9 +17,9 @@
 //! Layers: commands → review → landing, plans, schedules → scheduling → updates → validation →
 //! queries → model.
 //!
-//! Read `model/stages.rs` first. A change to a task with criteria begins in `commands`, which loads
-//! the task (`updates/task_update.rs`). The layers below change it, and `updates/saving.rs` writes
-//! it.
+//! Read `protocol/stages.rs` first. A change to a task with criteria begins in `commands`, which
+//! loads the task (`updates/task_update.rs`). The layers below change it, and `updates/saving.rs`
+//! writes it.
 //!
 //! # Rationale (decision 152)
 //!
@@ -71,14 +71,13 @@ pub use queries::lists::{
 };
 pub(crate) use queries::lookup::awaits_pull_request;
 pub use queries::lookup::{
-    deleted_with_key, has_task_in_progress, is_awaited_to_do, last_check, last_submission,
-    proposal, step, steps, subtasks, task, text,
+    deleted_with_key, is_awaited_to_do, last_check, last_submission, proposal, step, steps,
+    subtasks, task, text,
 };
 pub use queries::machines::worker_configs;
 pub(crate) use queries::mergers::mergers;
 pub use queries::mergers::{first_in_queue, mergeable};
 pub use queries::occurrences::overlapping_task;
-pub use queries::open_agents::{WORKTREES, is_in_project};
 #[cfg(feature = "testing")]
 pub(crate) use queries::plan_steps::next_plan_step;
 pub use queries::reviewers::{checker, first_review_machine, preview_machines};
@@ -110,3 +109,6 @@ pub(crate) use updates::timers::{
 };
 pub use validation::plan_checks::check_plan;
 pub(crate) use validation::settings::project_name;
+
+pub use crate::conversation::assignments::has_task_in_progress;
+pub use crate::conversation::conversations::{WORKTREES, is_in_project};

@@ -1,9 +1,9 @@
 //! Webhooks on one person's machines, and after a restore.
 
-use nexus_domain::cluster::{self, NewCluster};
 use nexus_domain::command::agents::{Grantee, Level};
 use nexus_domain::command::notifications::{Format, SecretUrl, Webhook};
 use nexus_domain::command::{AgentCommand, Command, ConsentCommand, NotificationCommand};
+use nexus_domain::membership::{self, NewCluster};
 use nexus_domain::{NodeId, Overlay, audit, notifications};
 
 use crate::logs::owners::{ALPHA, ANNA, BEN, BETA, Owners};
@@ -29,7 +29,7 @@ fn restore(owners: &Owners, name: &str) -> Vec<(NodeId, Option<NodeId>)> {
         action: "cluster.restore",
     };
     let mut state = Overlay::new(&owners.store);
-    cluster::rebuild(&mut state, RESTORED, &new).unwrap().unwrap();
+    membership::rebuild(&mut state, RESTORED, &new).unwrap().unwrap();
     let all = notifications::targets(&state).unwrap();
     all.iter().map(|it| (it.node, notifications::sender(&state, it).unwrap())).collect()
 }

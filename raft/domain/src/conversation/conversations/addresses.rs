@@ -12,18 +12,29 @@ use nexus_ids::{CallerId as _, TaskId};
 
 use super::{CallerRow, by_name, caller_row, node_state, peers};
 use crate::cluster;
-use crate::conversation::{people, tokens};
+use crate::conversation::{assignments, people, tokens};
+use crate::kernel::context::Context;
 use crate::kernel::names;
 use crate::kernel::store::{Direction, Fault, Read};
 use crate::kernel::tables::{CALLERS, NAMES};
 use crate::protocol::command::presence::NodeState;
 use crate::protocol::compat::Rule;
 use crate::protocol::limits;
-use crate::work::tasks;
 
 /// The number of namesakes among which [`shown_address`] looks for another machine. Lists call it
 /// for every row.
 const NAMESAKES_COMPARED_MAX: usize = 16;
+
+/// The folder in which machines keep the worktrees of tasks. An agent that works there was started
+/// for one task, and gets no other.
+pub const WORKTREES: &str = "task-worktrees";
+
+/// Returns whether a path leads through a folder with the name of a project; any does if that is
+/// empty.
+#[must_use]
+pub fn is_in_project(path: &str, project: &str) -> bool {
+    project.is_empty() || path.split(['/', '\\']).any(|part| part.eq_ignore_ascii_case(project))
+}
 
 /// Parses the address of a task: `12`, `#12` or `task-12`.
 #[must_use]
@@ -37,7 +48,7 @@ pub fn task_number(address: &str) -> Option<TaskId> {
 /// that of its first review. An agent registers before its worker can report the session, so only
 /// the folder identifies the task at that time.
 pub(super) fn workspace_name(cwd: &str) -> Option<String> {
-    let folder = cwd.split(['/', '\\']).skip_while(|part| *part != tasks::WORKTREES).nth(1)?;
+    let folder = cwd.split(['/', '\\']).skip_while(|part| *part != WORKTREES).nth(1)?;
     let mut words = folder.split('-');
     let kind = words.next()?;
     let task = task_number(words.next()?)?;
@@ -70,7 +81,7 @@ pub fn by_address(state: &dyn Read, address: &str) -> Result<Option<CallerRow>, 
         return Ok(holder);
     }
     let Some(id) = task else { return on_machine(state, address) };
-    match tasks::task(state, id)?.and_then(|task| task.work?.owner) {
+    match assignments::of_task(state, id)?.and_then(|assignment| assignment.owner) {
         Some(owner) => caller_row(state, &owner),
         None => by_name(state, &format!("task-{id}")),
     }
@@ -205,6 +216,14 @@ pub fn holders(state: &dyn Read, address: &str) -> Result<Vec<String>, Fault> {
         }
     }
     Ok(ids)
+}
+
+/// Returns the name under which a caller appears in a stored text.
+pub(crate) fn signature(context: &Context<'_>, caller: &CallerRow) -> Result<String, Fault> {
+    if !context.has(Rule::AgentsHaveAddresses) || caller.name.is_empty() {
+        return Ok(caller.name.clone());
+    }
+    shown_address(context.state, caller)
 }
 
 #[cfg(test)]

@@ -12,7 +12,7 @@ use super::{CallerRow, caller_row, instances, nodes, reports, successors, turns}
 use crate::cluster::{self, events};
 use crate::conversation::{chat, mail, people, tokens};
 use crate::kernel::clock::Clock;
-use crate::kernel::context::{CommandError, Context};
+use crate::kernel::context::{CommandError, Context, Trigger};
 use crate::kernel::store::Read;
 use crate::kernel::{names, tables};
 use crate::protocol::command::{Change, Client, ConversationCommand, Status};
@@ -22,7 +22,6 @@ use crate::protocol::event::Event;
 use crate::protocol::rejection::Rejection;
 use crate::protocol::reply::Reply;
 use crate::protocol::{limits, texts};
-use crate::work::tasks;
 
 pub(crate) fn run(
     context: &mut Context<'_>,
@@ -107,7 +106,9 @@ fn register(
         after.first_home = people::own_machine(context.state, id)?;
     }
     save(context.state, context.caller, &after)?;
-    context.caller.map_or(Ok(()), |before| tasks::on_status_change(context, before, &after))?;
+    if let Some(before) = context.caller {
+        context.trigger(Trigger::CallerSaved { before, after: &after })?;
+    }
     if from != after.home {
         mail::follow_reader(context, &after, from)?;
         if context.caller.is_some_and(|before| should_record_move(before, context.now)) {
@@ -224,7 +225,7 @@ fn transition(context: &mut Context<'_>, changes: &[Change]) -> Result<Reply, Co
         }
         save(context.state, Some(&before), &after)?;
         turns::collect_end(context.state, &before, &after, &mut turns)?;
-        tasks::on_status_change(context, &before, &after)?;
+        context.trigger(Trigger::CallerSaved { before: &before, after: &after })?;
         if (before.status, &before.name, &before.title) != (after.status, &after.name, &after.title)
         {
             context.events.push(Event::Conversation { id: after.id });

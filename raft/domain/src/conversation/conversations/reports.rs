@@ -5,14 +5,13 @@ use alloc::vec::Vec;
 use super::presence::{bring_online, mark_active, save, touch};
 use super::{CallerRow, caller_row, turns};
 use crate::conversation::{mail, notices, questions, tokens};
-use crate::kernel::context::{CommandError, Context};
+use crate::kernel::context::{CommandError, Context, Trigger};
 use crate::protocol::command::presence::Report;
 use crate::protocol::command::{Client, Status};
 use crate::protocol::event::Event;
 use crate::protocol::limits;
 use crate::protocol::rejection::Rejection;
 use crate::protocol::reply::Reply;
-use crate::work::tasks;
 
 pub(super) fn report(context: &mut Context<'_>, reports: &[Report]) -> Result<Reply, CommandError> {
     if reports.len() > limits::REPORTS_MAX {
@@ -36,7 +35,7 @@ pub(super) fn report(context: &mut Context<'_>, reports: &[Report]) -> Result<Re
         }
         save(context.state, Some(&before), &after)?;
         turns::collect_end(context.state, &before, &after, &mut turns)?;
-        tasks::on_status_change(context, &before, &after)?;
+        context.trigger(Trigger::CallerSaved { before: &before, after: &after })?;
         if after.status == Status::Offline {
             questions::watch_ending(context, &after.id)?;
         }

@@ -8,16 +8,15 @@ use nexus_ids::CallerId as _;
 
 use super::presence::{bring_online, default_name, save, set_offline};
 use super::{CallerRow, caller_row, check_id_in, workspace_task};
-use crate::apply::system;
 use crate::conversation::{mail, meetings, people, questions, tokens};
-use crate::kernel::context::{CommandError, Context};
+use crate::kernel::context::{CommandError, Context, Trigger};
 use crate::kernel::names;
 use crate::kernel::store::{Fault, Read};
+use crate::kernel::version::state_version;
 use crate::protocol::command::Status;
 use crate::protocol::event::Event;
 use crate::protocol::rejection::{EntityKind, Rejection};
 use crate::protocol::reply::Reply;
-use crate::work::tasks;
 
 /// Ends a session, and passes what waits for it on to its successor.
 pub(super) fn replace(
@@ -40,7 +39,7 @@ pub(super) fn replace(
     if previous.status != Status::Offline {
         set_offline(context, core::slice::from_ref(&previous))?;
         let ended = CallerRow { status: Status::Offline, ..previous.clone() };
-        tasks::on_status_change(context, &previous, &ended)?;
+        context.trigger(Trigger::CallerSaved { before: &previous, after: &ended })?;
     }
     let successor = take_name(context, &previous, successor)?;
 
@@ -73,7 +72,7 @@ fn own_session(context: &Context<'_>, field: &str, id: &str) -> Result<CallerRow
 /// # Errors
 /// A fault if the state cannot be read.
 pub fn takes_name(state: &dyn Read, row: &CallerRow, previous: &CallerRow) -> Result<bool, Fault> {
-    let default = default_name(system::state_version(state)?, row.client, &row.id, &row.cwd);
+    let default = default_name(state_version(state)?, row.client, &row.id, &row.cwd);
     let own = names::base(&row.name, '#');
     Ok(tokens::token_of(&row.id).is_some() || own == default || own == previous.name)
 }

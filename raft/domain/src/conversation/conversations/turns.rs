@@ -12,7 +12,8 @@ use minicbor::{Decode, Encode};
 use nexus_ids::NodeId;
 
 use super::CallerRow;
-use super::nodes::{self, Walk};
+use super::nodes::Walk;
+use crate::cluster::liveness;
 use crate::conversation::notices::{self, Fact, NewNotice};
 use crate::kernel::context::{CommandError, Context};
 use crate::kernel::due::{self, Due};
@@ -125,7 +126,7 @@ pub(crate) fn end_turns_of_node(
     };
     // The node is back and its turns continue. Remaining watchers are notified when the turns
     // really end.
-    if nodes::row(context.state, walk.node)?.state != NodeState::Down {
+    if liveness::row(context.state, walk.node)?.state != NodeState::Down {
         return Ok(Reply::fired(0));
     }
     let mut ended = Vec::new();

@@ -10,6 +10,7 @@ use crate::conversation::chat::{self, Post};
 use crate::conversation::conversations::{self, node_state};
 use crate::conversation::mail::{self, Subject};
 use crate::conversation::rooms::{self, gates};
+use crate::conversation::wording::{Refusal, VoteText};
 use crate::conversation::{meetings, people};
 use crate::kernel::context::{CommandError, Context};
 use crate::kernel::due::Due;
@@ -21,8 +22,6 @@ use crate::protocol::command::{Category, Room, Status};
 use crate::protocol::limits::team;
 use crate::protocol::rejection::Rejection;
 use crate::protocol::reply::Reply;
-use crate::work::tasks;
-use crate::work::wording::{Refusal, VoteText};
 
 /// Begins a round, and asks the members that are present.
 pub(super) fn begin(
@@ -88,7 +87,7 @@ fn present_members(
         } else {
             row.status != Status::Offline
                 && !row.name.is_empty()
-                && !tasks::is_in_project(&row.cwd, tasks::WORKTREES)
+                && !conversations::is_in_project(&row.cwd, conversations::WORKTREES)
         };
         if is_there && node_state(state, row.home)? == NodeState::Up {
             voters.push(row.id);

@@ -11,9 +11,11 @@ use super::{
     Envelope, Inbox, Location, MailTotals, NextMessages, Subject, Text, broadcasts, loops, numbers,
     shown,
 };
-use crate::conversation::conversations::{self, CallerRow, nodes, turns};
+use crate::cluster::liveness;
+use crate::conversation::conversations::{self, CallerRow, turns};
+use crate::conversation::wording::Refusal;
 use crate::conversation::{chat, people, questions};
-use crate::kernel::context::{CommandError, Context};
+use crate::kernel::context::{CommandError, Context, Trigger};
 use crate::kernel::store::{Direction, Fault, Read};
 use crate::kernel::tables;
 use crate::protocol::command::Status;
@@ -23,8 +25,6 @@ use crate::protocol::event::Event;
 use crate::protocol::rejection::{EntityKind, Rejection};
 use crate::protocol::reply::{IdRange, Reply};
 use crate::protocol::{limits, texts};
-use crate::work::tasks;
-use crate::work::wording::Refusal;
 
 pub(crate) fn run(context: &mut Context<'_>, command: &MailCommand) -> Result<Reply, CommandError> {
     if context.caller.is_some_and(|caller| !caller.is_peer()) {
@@ -133,7 +133,7 @@ fn converse(
     let wake = loops::Wake { sender, recipient, asks, answers };
     let verdict = outgoing.wake.then(|| loops::judge(context, &wake)).transpose()?;
 
-    let name = context.signature(sender)?;
+    let name = conversations::signature(context, sender)?;
     let outgoing = Outgoing { wake: verdict.is_some_and(|it| it.wakes), ..*outgoing };
     let id = deliver(context, (&sender.id, &name), recipient, &outgoing, capacity)?;
 
@@ -245,7 +245,7 @@ fn broadcast(
     let caller = conversations::mark_active(context)?;
     let id = context.index;
     let mut recipients = 0_u64;
-    let name = context.signature(&caller)?;
+    let name = conversations::signature(context, &caller)?;
     for recipient in &all {
         let wake = recipient.status == Status::Listening;
         let copy = Outgoing { wake, broadcast: Some(id), ..*outgoing };
@@ -393,7 +393,7 @@ fn deliver(
     capacity: Capacity,
 ) -> Result<u64, Fault> {
     let tick = context.now.tick;
-    let home = nodes::row(context.state, recipient.home)?;
+    let home = liveness::row(context.state, recipient.home)?;
     let Capacity { before, mut totals, sweep_upto } = capacity;
     let new = || Inbox { away_mark: home.away(tick), ..Inbox::default() };
     let mut inbox = before.unwrap_or_else(new);
@@ -443,7 +443,7 @@ fn deliver(
     context.events.push(Event::Inbox { conversation: recipient.id.clone() });
     // The recipient may be the agent of a task that waits.
     if outgoing.wake && tables::QUESTIONS.has(context.state, &recipient.id)? {
-        tasks::schedule_release(context)?;
+        context.trigger(Trigger::WaitEnded)?;
     }
     Ok(id)
 }

@@ -5,7 +5,8 @@ use nexus_ids::NodeId;
 
 use super::inbox::{BySender, Owner, count, save};
 use super::{Envelope, Inbox, MailTotals, arm_unread_timer};
-use crate::conversation::conversations::{self, nodes};
+use crate::cluster::liveness;
+use crate::conversation::conversations;
 use crate::conversation::notices::{self, Fact, NewNotice};
 use crate::kernel::context::{CommandError, Context};
 use crate::kernel::due::Due;
@@ -23,9 +24,9 @@ pub(crate) fn report_unread(context: &mut Context<'_>, due: &Due) -> Result<Repl
         return Err(due.misnamed("unread mail").into());
     };
     let now = context.now;
-    let mut row = nodes::row(context.state, node)?;
+    let mut row = liveness::row(context.state, node)?;
     row.due = None;
-    nodes::put(context.state, node, &row)?;
+    liveness::put(context.state, node, &row)?;
     // Nothing is due while the node is away; the timer is set again when it is back.
     if row.state != NodeState::Up {
         return Ok(Reply::fired(0));

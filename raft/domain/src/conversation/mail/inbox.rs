@@ -11,8 +11,9 @@ use nexus_ids::NodeId;
 
 use super::loops::Streak;
 use super::{Envelope, ReceiptState};
+use crate::cluster::liveness;
 use crate::conversation::chat::Cursor;
-use crate::conversation::conversations::{CallerRow, nodes};
+use crate::conversation::conversations::CallerRow;
 use crate::kernel::context::Context;
 use crate::kernel::due::{self, Due};
 use crate::kernel::store::{Direction, Fault, Read, Store};
@@ -90,7 +91,7 @@ pub(crate) struct UnreadEntry {
 
 impl Inbox {
     /// Returns the downtime of the reader's nodes since the inbox was created, in ticks.
-    pub(super) fn away(&self, node: &nodes::NodeRow, tick: u64) -> u64 {
+    pub(super) fn away(&self, node: &liveness::NodeRow, tick: u64) -> u64 {
         self.away.saturating_add(node.away(tick).saturating_sub(self.away_mark))
     }
 
@@ -252,7 +253,7 @@ pub(super) fn save(
 /// Sets a node's timer for unread mail, unless one is set that comes in time. A node that is away
 /// needs none.
 pub(crate) fn arm_unread_timer(context: &mut Context<'_>, node: NodeId) -> Result<(), Fault> {
-    let mut row = nodes::row(context.state, node)?;
+    let mut row = liveness::row(context.state, node)?;
     if row.state != NodeState::Up {
         return Ok(());
     }
@@ -266,7 +267,7 @@ pub(crate) fn arm_unread_timer(context: &mut Context<'_>, node: NodeId) -> Resul
         }
         context.arm(&node_timer(node, wanted))?;
         row.due = Some(wanted);
-        nodes::put(context.state, node, &row)?;
+        liveness::put(context.state, node, &row)?;
     }
     Ok(())
 }
@@ -310,8 +311,8 @@ pub(crate) fn follow_reader(
 ) -> Result<(), Fault> {
     let Some(before) = tables::INBOXES.get(context.state, &reader.id)? else { return Ok(()) };
     let mut after = before;
-    after.away = before.away(&nodes::row(context.state, from)?, context.now.tick);
-    after.away_mark = nodes::row(context.state, reader.home)?.away(context.now.tick);
+    after.away = before.away(&liveness::row(context.state, from)?, context.now.tick);
+    after.away_mark = liveness::row(context.state, reader.home)?.away(context.now.tick);
     save(context, reader.into(), Some(&before), after)
 }
 

@@ -12,8 +12,8 @@ use nexus_ids::CallerId as _;
 
 use super::commands::tell;
 use super::inbox::save;
-use crate::cluster;
-use crate::conversation::conversations::{self, CallerRow, nodes};
+use crate::cluster::{self, liveness};
+use crate::conversation::conversations::{self, CallerRow};
 use crate::conversation::people;
 use crate::kernel::context::{CommandError, Context};
 use crate::kernel::store::{Fault, Read};
@@ -86,7 +86,7 @@ pub(super) fn judge(context: &Context<'_>, wake: &Wake<'_>) -> Result<Verdict, F
     // nexus starts no turn in a program, and a machine's own limit replaces this one.
     let is_limited = count > team::ROUND_MAX
         && !is_program(recipient)
-        && nodes::row(context.state, recipient.home)?.has_turn_limit.is_none();
+        && liveness::row(context.state, recipient.home)?.has_turn_limit.is_none();
     let wakes = !is_limited || answers;
     let was_stopped = cause.is_stopped || current(context.state, &recipient.id, tick)?.is_stopped;
     let is_stopped = is_limited && (was_stopped || !wakes);

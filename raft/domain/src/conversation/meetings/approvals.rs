@@ -104,7 +104,7 @@ pub(super) fn is_required_approver(member: &Member, meeting: &Meeting) -> bool {
 }
 
 /// Returns the status of a meeting's current draft; `None` if it has none.
-pub(super) fn of_draft(state: &dyn Read, meeting: &Meeting) -> Result<Option<Approvals>, Fault> {
+pub(crate) fn of_draft(state: &dyn Read, meeting: &Meeting) -> Result<Option<Approvals>, Fault> {
     let Some(draft) = &meeting.draft else { return Ok(None) };
     let asked = |member: &Member| is_required_approver(member, meeting);
     let mut found = tally(state, meeting, draft.number, asked)?;

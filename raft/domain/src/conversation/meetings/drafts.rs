@@ -32,6 +32,7 @@ use super::{
 };
 use crate::conversation::chat::{self, Message};
 use crate::conversation::conversations::{self, CallerRow};
+use crate::conversation::wording::{ApproverChange, Named, RoomText};
 use crate::conversation::{people, rooms};
 use crate::kernel::context::{CommandError, Context};
 use crate::kernel::due::{self, Due};
@@ -45,7 +46,6 @@ use crate::protocol::event::Event;
 use crate::protocol::rejection::{EntityKind, Rejection};
 use crate::protocol::reply::Reply;
 use crate::protocol::{limits, texts};
-use crate::work::wording::{ApproverChange, Named, RoomText};
 
 /// Posts a message to the caller's own meeting, or to the global chat if it has joined none. State
 /// version 1 uses the default meeting, regardless of its members.
@@ -288,7 +288,7 @@ fn after_stance(
     stance: &Stance,
 ) -> Result<u64, CommandError> {
     if stance.opinion == Opinion::Object {
-        let by = &Named { name: context.signature(caller)?, ..named(caller) };
+        let by = &Named { name: conversations::signature(context, caller)?, ..named(caller) };
         let note = stance.note.as_deref().unwrap_or_default();
         if seat::may_veto(context.state, &meeting, proposal, &caller.id)? {
             return seat::veto(context, &mut meeting, by, note).map(|()| 0);

@@ -14,6 +14,7 @@ use super::{
 };
 use crate::conversation::mail::{self, Subject};
 use crate::conversation::people::{self, is_person};
+use crate::conversation::wording::Named;
 use crate::conversation::{chat, conversations, profiles, rooms};
 use crate::kernel::context::{CommandError, Context};
 use crate::kernel::tables::{BUS_AGENTS, MEETING_MEMBERS, MEETINGS, MEMBERS};
@@ -23,7 +24,6 @@ use crate::protocol::command::profiles::Host;
 use crate::protocol::limits::{CWD_BYTES_MAX, moderation as limits};
 use crate::protocol::rejection::Rejection;
 use crate::protocol::texts;
-use crate::work::wording::Named;
 
 /// The invitation of a member.
 #[derive(Clone, Debug, PartialEq, Eq, Encode, Decode)]

@@ -16,8 +16,9 @@ use super::approvals::{is_required_approver, stances_on};
 use super::{
     Meeting, Member, Phase, active, check_reader, drafts, existing, joined, lifecycle, seat,
 };
+use crate::conversation::wording::ApproverChange;
 use crate::conversation::{chat, conversations};
-use crate::kernel::context::{CommandError, Context};
+use crate::kernel::context::{CommandError, Context, Trigger};
 use crate::kernel::store::{Direction, Fault, Read, Store};
 use crate::kernel::tables;
 use crate::protocol::command::meetings::{Approver, DeliveredNews, Mode, Since};
@@ -26,8 +27,6 @@ use crate::protocol::limits;
 use crate::protocol::rejection::Rejection;
 use crate::protocol::rejection::parts::MeetingConflict;
 use crate::protocol::reply::Reply;
-use crate::work::tasks;
-use crate::work::wording::ApproverChange;
 
 /// A conversation's requested participation settings.
 pub(super) struct Participation {
@@ -79,7 +78,7 @@ pub(super) fn join(
         add(context.state, &meeting, &member)?;
         let detail = format!("{}, {}", mode_label(part.mode), approver_label(part.approver));
         lifecycle::record(context, "meeting.join", &meeting, Some(detail))?;
-        tasks::schedule_assignment(context)?;
+        context.trigger(Trigger::MeetingJoined)?;
     } else if before.as_ref() != Some(&member) {
         add(context.state, &meeting, &member)?;
         context.events.push(Event::Meeting { id: id.to_string() });

@@ -7,12 +7,11 @@ use alloc::vec::Vec;
 use super::approvals::{self, Approvals, stances_on};
 use super::{Ending, Meeting, Member, Phase, Stance, Turn, turns};
 use crate::conversation::chat::{self, MessageSummary};
-use crate::conversation::rooms;
+use crate::conversation::{assignments, rooms};
 use crate::kernel::store::{Direction, Fault, Read};
 use crate::kernel::tables;
 use crate::protocol::command::meetings::{DeliveredNews, Mode};
 use crate::protocol::limits;
-use crate::work::tasks;
 
 /// The pending news of one meeting for a conversation.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -55,7 +54,7 @@ pub fn news(
     conversation: &str,
     shown: &[DeliveredNews],
 ) -> Result<Vec<News>, Fault> {
-    let is_busy = tasks::has_task_in_progress(state, conversation)?;
+    let is_busy = assignments::has_task_in_progress(state, conversation)?;
     let range = tables::NEWS_INDEX.prefix_range::<String>(conversation);
     let keys: Vec<_> = tables::NEWS_INDEX
         .keys(state, range, Direction::Forward)

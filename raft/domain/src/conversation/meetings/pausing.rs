@@ -4,6 +4,7 @@ use alloc::format;
 
 use super::{Agenda, Meeting, announce, moderator};
 use crate::conversation::chat::CLUSTER;
+use crate::conversation::pauses::LatestPause;
 use crate::conversation::people;
 use crate::kernel::context::{CommandError, Context};
 use crate::kernel::due::Due;
@@ -14,7 +15,6 @@ use crate::protocol::event::Event;
 use crate::protocol::limits::DAY_TICKS;
 use crate::protocol::limits::team::SCAN_MAX;
 use crate::protocol::reply::Reply;
-use crate::work::pauses::Work;
 
 /// The number of meetings that one entry pauses or resumes.
 const CHANGED_MAX: usize = 4;
@@ -46,7 +46,7 @@ pub(crate) fn check_pauses(context: &mut Context<'_>, due: &Due) -> Result<Reply
         }
 
         let meeting = tables::MEETINGS.require(context.state, &id)?;
-        let is_paused = Work::Caller(&meeting.initiator).is_paused(context.state)?;
+        let is_paused = LatestPause::of_caller(context.state, &meeting.initiator)?.is_active();
         if meeting.agenda.is_some_and(|agenda| agenda.ticks_left.is_some() != is_paused) {
             context.events.push(Event::Meeting { id });
             changed = changed.saturating_add(1);
@@ -66,7 +66,7 @@ pub(super) fn follow_pause(
     agenda: &mut Agenda,
 ) -> Result<(), CommandError> {
     let now = context.now;
-    let paused_by = Work::Caller(&meeting.initiator).paused_by(context.state)?;
+    let paused_by = LatestPause::of_caller(context.state, &meeting.initiator)?.paused_by();
     match (paused_by, agenda.ticks_left) {
         (Some(person), None) => {
             let name = people::name_of(context.state, &person)?;

@@ -17,6 +17,7 @@ use super::{Meeting, Phase, active_with_capacity, announce, drafts, lifecycle, m
 use crate::conversation::chat::Message;
 use crate::conversation::people::{self, is_person};
 use crate::conversation::rooms;
+use crate::conversation::wording::{Named, RoomText, SeatNews};
 use crate::kernel::context::{CommandError, Context};
 use crate::kernel::store::{Fault, Read};
 use crate::kernel::tables;
@@ -24,7 +25,6 @@ use crate::protocol::command::Category;
 use crate::protocol::command::meetings::Opinion;
 use crate::protocol::event::Event;
 use crate::protocol::rejection::Rejection;
-use crate::work::wording::{Named, RoomText, SeatNews};
 
 /// Gives the seat to the caller, who is a member or joins in the same entry.
 pub(super) fn take(context: &mut Context<'_>, id: &str) -> Result<(), CommandError> {

@@ -7,6 +7,7 @@ use nexus_ids::{CallerId as _, NodeId};
 
 use super::approvals::{self, members_of};
 use super::{Meeting, Member, Phase, Step};
+use crate::conversation::pauses::LatestPause;
 use crate::conversation::people::is_person;
 use crate::conversation::profiles::{self, Profile};
 use crate::conversation::{chat, conversations, questions};
@@ -17,7 +18,6 @@ use crate::protocol::command::Category;
 use crate::protocol::command::meetings::Approver;
 use crate::protocol::command::profiles::ProfileSettings;
 use crate::protocol::event::Event;
-use crate::work::pauses::Work;
 
 /// A member's turn to act.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -44,7 +44,7 @@ pub fn turns(state: &dyn Read, meeting: &Meeting) -> Result<Vec<Turn>, Fault> {
         None if draft == 0 => return Ok(Vec::new()),
         None => (Step::Stances { draft }, draft),
     };
-    if Work::Caller(&meeting.initiator).is_paused(state)? {
+    if LatestPause::of_caller(state, &meeting.initiator)?.is_active() {
         return Ok(Vec::new());
     }
 

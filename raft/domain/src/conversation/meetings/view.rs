@@ -1,4 +1,4 @@
-//! Read views of meetings, with everything that the tools return.
+//! Read views of a meeting's members and drafts. `work/meeting_views.rs` combines them.
 
 use alloc::string::String;
 use alloc::vec::Vec;
@@ -6,36 +6,11 @@ use alloc::vec::Vec;
 use nexus_ids::{CallerId as _, NodeId};
 
 use super::approvals::{self, Approvals, members_of};
-use super::{Meeting, Phase, Turn, turns};
-use crate::conversation::{chat, conversations, people};
-use crate::kernel::store::{Direction, Fault, KeyRange, Read};
-use crate::kernel::tables;
+use super::turns;
+use crate::conversation::{chat, conversations};
+use crate::kernel::store::{Fault, Read};
 use crate::protocol::command::meetings::{Approver, Mode};
 use crate::protocol::command::{Category, Status};
-use crate::protocol::limits;
-use crate::work::agents;
-
-/// The start of an approval's session if a node asks to let an agent answer. The name follows.
-const ACTION_SESSION: &str = "action-";
-
-/// A meeting with everything that belongs to it.
-#[derive(Clone, Debug, PartialEq, Eq)]
-pub struct View {
-    /// The meeting itself.
-    pub meeting: Meeting,
-    /// The first 200 callers that posted in the meeting, ordered by id.
-    pub participants: Vec<String>,
-    /// The current members.
-    pub members: Vec<MemberView>,
-    /// The number of messages.
-    pub messages: u64,
-    /// The status of its current draft.
-    pub proposal: Option<Approvals>,
-    /// The turns that it waits for.
-    pub turns: Vec<Turn>,
-    /// The members with a turn whose agents wait for an approval.
-    pub blocked: Vec<String>,
-}
 
 /// A member, for display.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -64,109 +39,6 @@ pub struct MemberView {
     pub last_woken_at: Option<u64>,
 }
 
-/// Returns a meeting with everything that belongs to it.
-///
-/// # Errors
-/// A fault if the state cannot be read.
-pub fn view(state: &dyn Read, id: &str) -> Result<Option<View>, Fault> {
-    match super::meeting(state, id)? {
-        Some(meeting) => full(state, meeting).map(Some),
-        None => Ok(None),
-    }
-}
-
-/// Returns meetings, most recently started first: at most `limit` and 200, all or those in a phase.
-/// With `before`, only those that were started before that meeting, and none if it does not exist.
-///
-/// # Errors
-/// A fault if the state cannot be read, or an index refers to a missing row.
-pub fn list(
-    state: &dyn Read,
-    phase: Option<Phase>,
-    before: Option<&str>,
-    limit: usize,
-) -> Result<Vec<View>, Fault> {
-    newest(state, phase, before)?.take(limit.min(limits::MEETINGS_LIST_MAX)).collect()
-}
-
-/// Like [`list`], but without a limit. Meetings are loaded lazily.
-///
-/// # Errors
-/// A fault if the state cannot be read. Each item may also be one, for instance if an index refers
-/// to a missing row.
-pub fn newest<'a>(
-    state: &'a dyn Read,
-    phase: Option<Phase>,
-    before: Option<&str>,
-) -> Result<impl Iterator<Item = Result<View, Fault>> + 'a, Fault> {
-    let before = match before {
-        Some(id) => match super::meeting(state, id)? {
-            Some(meeting) => Some(meeting.started),
-            // Nothing was started before the first.
-            None => Some(0),
-        },
-        None => None,
-    };
-    let until = |all: KeyRange, end: Option<Vec<u8>>| KeyRange { end: end.or(all.end), ..all };
-    let (of_phase, all) = match phase {
-        Some(phase) => {
-            let table = &tables::MEETINGS_IN_PHASE;
-            let end = before.map(|started| table.key((phase.number(), started)));
-            let range = until(table.prefix_range::<u8>(phase.number()), end);
-            let rows = table.rows(state, range, Direction::Reverse);
-            (Some(rows.map(|row| Ok(row?.1))), None)
-        }
-        None => {
-            let table = &tables::MEETINGS_STARTED;
-            let range = until(table.all(), before.map(|started| table.key(started)));
-            let rows = table.rows(state, range, Direction::Reverse);
-            (None, Some(rows.map(|row| Ok(row?.1))))
-        }
-    };
-    let ids = of_phase.into_iter().flatten().chain(all.into_iter().flatten());
-    let view = |id: Result<String, Fault>| full(state, tables::MEETINGS.require(state, &id?)?);
-    Ok(ids.map(view))
-}
-
-fn full(state: &dyn Read, meeting: Meeting) -> Result<View, Fault> {
-    let range = tables::MEETING_SPEAKERS.prefix_range::<String>(&meeting.id);
-    let speakers = tables::MEETING_SPEAKERS.keys(state, range, Direction::Forward);
-    let participants = speakers
-        .take(limits::MEETING_SHOWN_MAX)
-        .map(|key| Ok(key?.1))
-        .collect::<Result<_, Fault>>()?;
-    let members = member_views(state, &meeting.id)?;
-    let messages = chat::last_id(state, &meeting.room())?;
-    let proposal = approvals::of_draft(state, &meeting)?;
-    let turns = turns(state, &meeting)?;
-    let blocked = blocked_members(state, &turns)?;
-    Ok(View { meeting, participants, members, messages, proposal, turns, blocked })
-}
-
-/// Returns the members with a turn whose agents wait for an approval.
-fn blocked_members(state: &dyn Read, turns: &[Turn]) -> Result<Vec<String>, Fault> {
-    if turns.is_empty() {
-        return Ok(Vec::new());
-    }
-    let requests = agents::waiting(state)?;
-    if requests.is_empty() {
-        return Ok(Vec::new());
-    }
-
-    let mut blocked = Vec::new();
-    for Turn { member, .. } in turns {
-        let session = member.session.as_ref().unwrap_or(&member.id).caller_kind().conversation();
-        let name = people::name_of(state, &member.id)?;
-        if requests.iter().any(|request| {
-            session == Some((&request.agent, &request.session))
-                || request.session.strip_prefix(ACTION_SESSION) == Some(&name)
-        }) {
-            blocked.push(member.id.clone());
-        }
-    }
-    Ok(blocked)
-}
-
 /// Returns the members of a meeting, in the order of their ids.
 ///
 /// # Errors
@@ -179,7 +51,7 @@ pub fn members(state: &dyn Read, id: &str) -> Result<Vec<MemberView>, Fault> {
 }
 
 /// Returns the members of an existing meeting.
-fn member_views(state: &dyn Read, id: &str) -> Result<Vec<MemberView>, Fault> {
+pub(crate) fn member_views(state: &dyn Read, id: &str) -> Result<Vec<MemberView>, Fault> {
     let mut found = Vec::new();
     for member in members_of(state, id)? {
         let row = conversations::caller_row(state, &member.id)?;

@@ -20,6 +20,7 @@ use super::{Profile, id_of};
 use crate::cluster;
 use crate::conversation::chat::{self, Post};
 use crate::conversation::conversations::node_state;
+use crate::conversation::pauses::LatestPause;
 use crate::conversation::rooms;
 use crate::conversation::rooms::gates::{self, Gate};
 use crate::conversation::{meetings, people, tokens};
@@ -36,7 +37,6 @@ use crate::protocol::limits::profiles as limits;
 use crate::protocol::rejection::Rejection;
 use crate::protocol::reply::Reply;
 use crate::protocol::texts;
-use crate::work::pauses::Work;
 
 const LOOP_PROTECTION: &str = "loop protection pauses agents here until a person posts";
 
@@ -209,7 +209,7 @@ fn available_host(state: &dyn Read, profile: &Profile) -> Result<Result<NodeId, 
     })
 }
 
-pub(super) fn admit(context: &mut Context<'_>, id: u64) -> Result<(), CommandError> {
+pub(crate) fn admit(context: &mut Context<'_>, id: u64) -> Result<(), CommandError> {
     let mention = existing(context.state, id)?;
     if mention.machines.first() != Some(&context.node) {
         return Err(conflict(id, "was not posted on this machine"));
@@ -218,12 +218,12 @@ pub(super) fn admit(context: &mut Context<'_>, id: u64) -> Result<(), CommandErr
 }
 
 /// Claims a mention. The same process may repeat this.
-pub(super) fn claim(context: &mut Context<'_>, id: u64, process: u64) -> Result<(), CommandError> {
+pub(crate) fn claim(context: &mut Context<'_>, id: u64, process: u64) -> Result<(), CommandError> {
     let mention = existing(context.state, id)?;
     if mention.host != context.node || !mention.is_admitted {
         return Err(conflict(id, "is not ready for this machine"));
     }
-    if Work::Caller(&mention.by).is_paused(context.state)? {
+    if LatestPause::of_caller(context.state, &mention.by)?.is_active() {
         return Err(conflict(id, "is paused"));
     }
     if mention.claimed_by.is_some_and(|known| known != process) {
@@ -233,7 +233,7 @@ pub(super) fn claim(context: &mut Context<'_>, id: u64, process: u64) -> Result<
 }
 
 /// Posts a profile's answer, unless a gate holds it or the room has been closed.
-pub(super) fn answer(context: &mut Context<'_>, id: u64, text: &str) -> Result<(), CommandError> {
+pub(crate) fn answer(context: &mut Context<'_>, id: u64, text: &str) -> Result<(), CommandError> {
     let text = texts::truncate(text.trim_matches(texts::is_blank), limits::ANSWER_CHARS_MAX);
     let mention = existing(context.state, id)?;
     if mention.host != context.node || mention.claimed_by.is_none() {
@@ -269,7 +269,7 @@ pub(super) fn answer(context: &mut Context<'_>, id: u64, text: &str) -> Result<(
 }
 
 /// Gives a mention up for its host, or for the machine that has to admit it.
-pub(super) fn fail(context: &mut Context<'_>, id: u64, why: &str) -> Result<(), CommandError> {
+pub(crate) fn fail(context: &mut Context<'_>, id: u64, why: &str) -> Result<(), CommandError> {
     let mention = existing(context.state, id)?;
     let responsible =
         if mention.is_admitted { Some(mention.host) } else { mention.machines.first().copied() };
@@ -282,7 +282,7 @@ pub(super) fn fail(context: &mut Context<'_>, id: u64, why: &str) -> Result<(), 
 }
 
 /// Says in a mention's room that its profile waits for permission.
-pub(super) fn await_permission(context: &mut Context<'_>, id: u64) -> Result<(), CommandError> {
+pub(crate) fn await_permission(context: &mut Context<'_>, id: u64) -> Result<(), CommandError> {
     let mention = existing(context.state, id)?;
     if mention.host != context.node || !mention.is_admitted {
         return Err(conflict(id, "is not ready for this machine"));
@@ -302,7 +302,7 @@ pub(crate) fn awaiting_permission(context: &Context<'_>, name: &str) -> Result<S
 }
 
 /// Gives up all mentions of a profile.
-pub(super) fn cancel_all(
+pub(crate) fn cancel_all(
     context: &mut Context<'_>,
     name: &str,
     why: &str,
@@ -317,7 +317,8 @@ pub(super) fn cancel_all(
 pub(crate) fn expire(context: &mut Context<'_>, due: &Due) -> Result<Reply, CommandError> {
     let id = due.id.parse().ok().ok_or_else(|| due.misnamed("a mention"))?;
     let Some(mention) = MENTIONS.get(context.state, id)? else { return Ok(Reply::fired(0)) };
-    if Work::Caller(&mention.by).was_paused_within(context, limits::ANSWER_TICKS)? {
+    let pause = LatestPause::of_caller(context.state, &mention.by)?;
+    if pause.was_active_within(context.now, limits::ANSWER_TICKS) {
         let until_tick = context.now.tick.saturating_add(limits::ANSWER_TICKS);
         let extended = Mention { until_tick, ..mention };
         context.arm(&extended.timer())?;

@@ -22,51 +22,8 @@ use crate::protocol::compat::Rule;
 use crate::protocol::event::Event;
 use crate::protocol::limits::team;
 use crate::protocol::rejection::Rejection;
+pub use crate::protocol::reply::Gate;
 use crate::protocol::reply::{IdRange, Reply};
-
-/// The reason why a message is held, in the order of the checks.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Encode, Decode)]
-#[cbor(index_only)]
-pub enum Gate {
-    /// The sender has made more than 30 attempts within a minute.
-    #[n(0)]
-    Rate,
-    /// The message repeats the last one of its sender or of the room.
-    #[n(1)]
-    Repeated,
-    /// The sender has unread messages from others.
-    #[n(2)]
-    Unread,
-    /// No person is present, and the agents have had a message each.
-    #[n(3)]
-    Lapping,
-    /// A person is present, and the agents have used up the room's allowance.
-    #[n(4)]
-    Cap,
-}
-
-impl Gate {
-    /// All gates.
-    pub const ALL: [Self; 5] = [Self::Rate, Self::Repeated, Self::Unread, Self::Lapping, Self::Cap];
-
-    /// Returns the name of its counter.
-    #[must_use]
-    pub fn counter(self) -> &'static str {
-        match self {
-            Self::Rate => "held_rate",
-            Self::Repeated => "held_repeated",
-            Self::Unread => "held_unread",
-            Self::Lapping => "held_lapping",
-            Self::Cap => "held_cap",
-        }
-    }
-
-    /// Returns the gate's name.
-    #[must_use]
-    pub fn word(self) -> &'static str {
-        self.counter().trim_start_matches("held_")
-    }
-}
 
 /// The agents' activity in a room since a person last posted.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Encode, Decode)]

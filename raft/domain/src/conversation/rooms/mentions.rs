@@ -12,6 +12,7 @@ use crate::conversation::conversations::CallerRow;
 use crate::conversation::mail::{self, Subject};
 use crate::conversation::profiles::{self, Profile, Sender};
 use crate::conversation::questions::{self, has_question_mark};
+use crate::conversation::wording::RoomText;
 use crate::conversation::{meetings, people};
 use crate::kernel::context::{CommandError, Context};
 use crate::kernel::store::{Fault, Read};
@@ -21,7 +22,6 @@ use crate::protocol::compat::Rule;
 use crate::protocol::limits::profiles::MENTIONED_MAX;
 use crate::protocol::limits::{NAME_CHARS_MAX, team};
 use crate::protocol::texts;
-use crate::work::wording::RoomText;
 
 /// The addressees of a post.
 #[derive(Default)]

@@ -71,7 +71,7 @@ pub fn conversation_of_process(
     Ok(bound.into_iter().find(|(known, _)| known == process).map(|(_, id)| id))
 }
 
-pub(super) fn bind_process(
+pub(crate) fn bind_process(
     context: &mut Context<'_>,
     process: &str,
     conversation: &str,
@@ -144,7 +144,7 @@ fn is_valid(context: &Context<'_>, name: &str) -> Result<bool, Fault> {
     Ok(by_name(context.state, name)?.is_some_and(|token| token.is_valid(context.now.at)))
 }
 
-pub(super) fn ended(token: &str) -> Rejection {
+pub(crate) fn ended(token: &str) -> Rejection {
     Rejection::forbidden(format!(
         "token {token}: was revoked, has expired or does not exist; create one with `nexus token \
          create`"

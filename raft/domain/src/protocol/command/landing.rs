@@ -10,7 +10,6 @@ use nexus_ids::{CommitId, RepoId, TaskId};
 
 use super::repos::{Check, Stored};
 use crate::protocol::problem::Problem;
-use crate::work::tasks::PullStatus;
 
 /// The choices of a task's author about its change.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Encode, Decode)]
@@ -191,4 +190,43 @@ pub enum PullRequestNews {
         #[n(0)]
         step: u64,
     },
+}
+
+/// The step at which an open pull request is.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Encode, Decode)]
+#[cbor(index_only)]
+pub enum PullStep {
+    /// The forge names nothing that keeps a person from merging it.
+    #[default]
+    #[n(0)]
+    AwaitsMerge,
+    /// Its checks are running.
+    #[n(1)]
+    Checking,
+    /// It is a draft.
+    #[n(2)]
+    Draft,
+    /// It lacks a review, or a reviewer has requested changes.
+    #[n(3)]
+    AwaitsReview,
+    /// It is in the forge's merge queue.
+    #[n(4)]
+    Queued,
+    /// It cannot merge.
+    #[n(5)]
+    Blocked,
+}
+
+/// The things for which an open pull request waits.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Encode, Decode)]
+pub struct PullStatus {
+    /// The step.
+    #[n(0)]
+    pub step: PullStep,
+    /// The number of unresolved review threads.
+    #[n(1)]
+    pub open_threads: u32,
+    /// The first few reviewers whose comments the agent does not get, such as an untrusted bot.
+    #[n(2)]
+    pub withheld: Vec<String>,
 }

@@ -18,8 +18,8 @@ pub use self::settings::{
 };
 use super::board::Evidence;
 use super::landing::{Batch, Change, Follow, PullRequestNews, Verdict};
+use crate::protocol::command::remarks::Remarks;
 use crate::protocol::problem::Problem;
-use crate::work::tasks::Remarks;
 
 /// A commit, and the machines that had it on disk when a ref moved to it.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Encode, Decode)]

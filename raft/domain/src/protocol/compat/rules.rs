@@ -11,8 +11,6 @@ use super::versions::{
     VERSION_REVIEWS, VERSION_REVISIONS, VERSION_SIGNERS, VERSION_TEAMS, VERSION_TEMPORARY_GRANTS,
     VERSION_VOTES,
 };
-use crate::apply::system;
-use crate::kernel::store::{Fault, Read};
 
 /// A behaviour that holds from some state version on. Older versions keep the behaviour before it.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -274,14 +272,6 @@ impl Rule {
             return false;
         }
         version >= self.version()
-    }
-
-    /// Returns whether the version of a state has the rule.
-    ///
-    /// # Errors
-    /// A fault if the state cannot be read.
-    pub fn holds_in(self, state: &dyn Read) -> Result<bool, Fault> {
-        Ok(self.holds_at(system::state_version(state)?))
     }
 }
 

@@ -22,11 +22,12 @@ use crate::kernel::context::{CommandError, Context};
 use crate::kernel::store::{Fault, Read};
 use crate::protocol::command::presence::NodeState;
 use crate::protocol::command::repos::{AddRepo, ContainerChoice, RepoSettings};
-use crate::protocol::compat::{Rule, Timer};
+use crate::protocol::compat::Rule;
 use crate::protocol::limits::consent::{INFORMED_MAX, SETTLED_MAX};
 use crate::protocol::reply::Reply;
 use crate::work::audit;
 use crate::work::repos::{self, Repository};
+use crate::work::timers::Timer;
 
 /// A change of the shared settings that is not in force yet. A newer one replaces it.
 #[derive(Clone, Debug, PartialEq, Eq, Encode, Decode)]

@@ -13,7 +13,7 @@ use nexus_ids::{NodeId, RepoId};
 
 use super::{Holder, Repository, check_holder, existing, permanent_holders, save};
 use crate::cluster;
-use crate::conversation::people;
+use crate::conversation::{mail, people};
 use crate::kernel::context::{CommandError, Context};
 use crate::kernel::store::{Fault, Read};
 use crate::protocol::limits::repos::{ORIGIN_ADDRESSES_MAX, ORIGIN_CHARS_MAX};
@@ -139,7 +139,7 @@ pub(super) fn choose(
         format!("{by} on {machine} made {address} the origin of {name}.")
     };
     let holders: Vec<NodeId> = repo.holders.iter().map(|holder| holder.node).collect();
-    cluster::tell_owners(context, &holders, &text)?;
+    mail::tell_owners(context, &holders, &text)?;
     recorded.push(address);
     repo.origin = Some(recorded);
     save_and_reroute(context, &repo)

@@ -10,7 +10,7 @@ use nexus_ids::{NodeId, RepoId, TaskId};
 
 use super::{active_tasks, check_holder, check_target_branch, existing, origin, save};
 use crate::cluster;
-use crate::conversation::people;
+use crate::conversation::{mail, people};
 use crate::kernel::context::{CommandError, Context};
 use crate::kernel::tables::TASKS;
 use crate::protocol::event::Event;
@@ -74,7 +74,7 @@ pub(super) fn rename_target(
     let machine = cluster::display_name(context.state, context.node)?;
     let text = format!("{by} on {machine} made {new} the target branch of {}.", repo.name);
     let holders: Vec<NodeId> = repo.holders.iter().map(|holder| holder.node).collect();
-    cluster::tell_owners(context, &holders, &text)?;
+    mail::tell_owners(context, &holders, &text)?;
     save(context, &repo)?;
     tasks::schedule_failover(context)?;
     Ok(Reply::Done)

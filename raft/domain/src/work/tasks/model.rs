@@ -7,7 +7,6 @@ mod plan;
 mod pull_request;
 mod remarks;
 mod schedule;
-mod stages;
 mod task;
 mod transitions;
 mod worker_config;
@@ -17,16 +16,17 @@ pub use code_change::CodeChange;
 pub use history::{Commits, Step, StepDetail, StepKind};
 pub use landing_state::{Approved, Hold, LandingNotes};
 pub use plan::{Breakdown, Phase};
-pub use pull_request::{
-    FeedbackRound, PullRequest, PullRequestState, PullStatus, PullStep, Unposted,
-};
-pub use remarks::{Outcome, Remarks, Shortfall};
+pub use pull_request::{FeedbackRound, PullRequest, PullRequestState, Unposted};
 pub(crate) use schedule::{FAILED, IDLE};
 pub use schedule::{PauseCause, PauseChange, Schedule};
-pub use stages::{Action, Stage};
 pub use task::Task;
 pub(crate) use task::{TaskTotals, next_updated_at, number};
 pub use transitions::{TRANSITIONS, Transition};
 pub use worker_config::WorkerConfig;
 pub(crate) use workflow::{History, machine, over_limit};
 pub use workflow::{PeerWaits, Promise, PromiseStatus, Started, Workflow};
+
+// Commands and replies contain these types, so the lowest floor defines them.
+pub use crate::protocol::command::landing::{PullStatus, PullStep};
+pub use crate::protocol::command::remarks::{Outcome, Remarks, Shortfall};
+pub use crate::protocol::stages::{Action, Stage};

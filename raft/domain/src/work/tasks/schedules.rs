@@ -136,12 +136,11 @@ pub(super) fn run_now(
 
 /// Creates an occurrence, or else changes nothing and returns the refusal.
 fn try_occurrence(context: &mut Context<'_>, task: &Task) -> Result<Option<Rejection>, Fault> {
-    let Context { index, now, version, node, actor, caller, .. } = *context;
     let mut overlay = Overlay::new(&*context.state);
     let mut caused = Vec::new();
     let state = &mut overlay;
     let events = &mut caused;
-    let inner = &mut Context { state, events, index, now, version, node, actor, caller };
+    let inner = &mut Context { state, events, ..*context };
     match create_occurrence(inner, task) {
         Ok(_) => {
             let changes = overlay.into_changes();

@@ -6,7 +6,7 @@ use alloc::string::String;
 use nexus_ids::TaskId;
 
 use super::repos::check_outcome;
-use super::{Legacy, Text};
+use crate::kernel::wording::{Legacy, Text};
 use crate::protocol::command::repos::Check;
 
 /// A text about a task's change.

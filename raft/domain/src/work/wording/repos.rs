@@ -4,7 +4,7 @@
 use alloc::format;
 use alloc::string::String;
 
-use super::{Legacy, Text};
+use crate::kernel::wording::{Legacy, Text};
 use crate::protocol::command::repos::Check;
 use crate::protocol::limits::team;
 use crate::protocol::texts;

@@ -6,8 +6,8 @@ use alloc::vec::Vec;
 
 use nexus_ids::TaskId;
 
-use super::Text;
 use super::repos::check_outcome;
+use crate::kernel::wording::Text;
 use crate::protocol::command::board::Evidence;
 use crate::protocol::command::repos::Check;
 use crate::protocol::limits::team;

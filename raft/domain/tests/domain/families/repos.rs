@@ -1,10 +1,10 @@
 //! Repositories beyond single scenarios: the largest reports, the order of landings, costs, and a
 //! restore.
 
-use nexus_domain::cluster::{self, NewCluster};
 use nexus_domain::command::board::{Evidence, Move, Plan};
 use nexus_domain::command::repos::{AddRepo, Check, Landing, Report, Stored, Submission};
 use nexus_domain::command::{BoardCommand, Command, DueKind, RepoCommand, SystemCommand};
+use nexus_domain::membership::{self, NewCluster};
 use nexus_domain::repos::{self, Target};
 use nexus_domain::tasks::{self, Stage, Waiting, Workflow};
 use nexus_domain::{CommitId, NodeId, Overlay, RepoId, TaskId, limits};
@@ -179,7 +179,7 @@ fn a_restore_keeps_the_head_and_the_queue_without_holders() {
         action: "cluster.restore",
     };
     let mut state = Overlay::new(&cluster.store);
-    cluster::rebuild(&mut state, NodeId(1_000), &new).unwrap().unwrap();
+    membership::rebuild(&mut state, NodeId(1_000), &new).unwrap().unwrap();
     let repo = repos::by_name(&state, "shop").unwrap().unwrap();
     assert_eq!((repo.target, repo.holders), (Some(before), Vec::new()));
     let second = tasks::task(&state, TaskId(2)).unwrap().unwrap();

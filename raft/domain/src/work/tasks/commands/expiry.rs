@@ -7,7 +7,6 @@ use crate::kernel::context::{CommandError, Context};
 use crate::kernel::due::Due;
 use crate::kernel::store::Fault;
 use crate::kernel::tally;
-use crate::protocol::compat::Timer;
 use crate::protocol::limits::team;
 use crate::protocol::reply::Reply;
 use crate::work::consent;
@@ -20,6 +19,7 @@ use crate::work::tasks::review::{first_review, submissions};
 use crate::work::tasks::scheduling::{failover, releases};
 use crate::work::tasks::updates::task_update::TaskUpdate;
 use crate::work::tasks::updates::{notifications, rows, saving};
+use crate::work::timers::Timer;
 use crate::work::wording::Reason;
 
 /// Handles a task's timer: an open task fails, a finished one is deleted.

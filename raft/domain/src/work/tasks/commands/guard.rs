@@ -5,7 +5,7 @@
 
 use alloc::format;
 
-use crate::conversation::{people, tokens};
+use crate::conversation::{assignments, people};
 use crate::kernel::context::{CommandError, Context};
 use crate::kernel::store::Read;
 use crate::protocol::calendar;
@@ -17,6 +17,7 @@ use crate::work::tasks::model::{Action, CodeChange, Outcome, PromiseStatus, Stag
 use crate::work::tasks::queries::{lookup, machines};
 use crate::work::tasks::updates::task_update::TaskUpdate;
 use crate::work::tasks::validation::{plan_checks, settings};
+use crate::work::token_access;
 
 /// The comment that comes with an action. Some actions need one, and check that in mid-sequence.
 #[derive(Clone, Copy, PartialEq, Eq)]
@@ -125,10 +126,10 @@ fn permit_claim(state: &dyn Read, update: &TaskUpdate) -> Result<(), CommandErro
         let why = format!("task {other} of the same schedule is in progress, so wait for it");
         return Err(update.conflict(&why).into());
     }
-    if let Some(refusal) = tokens::refuse_task(state, by, &update.work)? {
+    if let Some(refusal) = token_access::refuse_task(state, by, &update.work)? {
         return Err(refusal.into());
     }
-    if !update.is_by_person() && lookup::load(state, by)? >= team::IN_PROGRESS_MAX {
+    if !update.is_by_person() && assignments::load(state, by)? >= team::IN_PROGRESS_MAX {
         return Err(Rejection::full(
             "caller: has 4 tasks in progress, which is the limit; submit or release one first",
         )

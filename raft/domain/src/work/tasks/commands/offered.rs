@@ -5,20 +5,20 @@ use alloc::vec::Vec;
 
 use nexus_ids::NodeId;
 
-use crate::apply::system;
 use crate::kernel::clock;
 use crate::kernel::context::{CommandError, Context};
 use crate::kernel::store::{Fault, Overlay, Read};
+use crate::kernel::version::state_version;
 use crate::protocol::command::board::{Evidence, Move};
 use crate::protocol::command::{BoardCommand, Command};
 use crate::protocol::compat::Rule;
 use crate::protocol::entry::Actor;
 use crate::protocol::rejection::Rejection;
-use crate::work::senders;
 use crate::work::tasks::commands::guard::{self, Comment};
 use crate::work::tasks::model::{Action, StepKind, Task, Workflow};
 use crate::work::tasks::queries::{lookup, schedule_lists};
 use crate::work::tasks::updates::task_update::TaskUpdate;
+use crate::work::{reactions, senders};
 
 /// A person's id that no caller has, because it contains a space.
 const ANY_PERSON: &str = "person:any one";
@@ -102,7 +102,7 @@ impl<'a> Trial<'a> {
             person,
             is_restricted: person.map_or(Ok(false), |it| senders::is_restricted(state, it.node))?,
             now: clock::clock(state)?,
-            version: system::state_version(state)?,
+            version: state_version(state)?,
         })
     }
 
@@ -123,6 +123,7 @@ impl<'a> Trial<'a> {
             node: self.person.map(|person| person.node).unwrap_or_default(),
             actor: &Actor::Caller(update.by.clone()),
             caller: None,
+            react: reactions::react,
         };
         match guard::permit(&context, update, action, Comment::Given) {
             // On a permanent machine, the rules for senders concern only a person's approvals.

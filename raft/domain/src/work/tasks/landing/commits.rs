@@ -14,12 +14,12 @@ use crate::protocol::compat::Rule;
 use crate::protocol::limits::repos::RESCUED_MAX;
 use crate::protocol::rejection::Rejection;
 use crate::protocol::reply::Reply;
-use crate::work::repos;
 use crate::work::tasks::model::{Action, CodeChange, StepKind, Workflow};
 use crate::work::tasks::queries::lookup;
 use crate::work::tasks::updates::lifecycle;
 use crate::work::tasks::updates::task_update::{TaskUpdate, code_of};
 use crate::work::wording::RepoText;
+use crate::work::{repos, token_access};
 
 /// Prepares a finished task for more work. A result that has landed never lands again.
 pub(crate) fn reopen(context: &Context<'_>, work: &mut Workflow) -> Result<(), Fault> {
@@ -84,7 +84,7 @@ pub(crate) fn push_result(
     // The repository may have been added after the task was assigned.
     lifecycle::bind_by_project(context.state, &mut update.work)?;
     let pusher = match token {
-        Some(name) => crate::conversation::tokens::check_push(context, name, &update.work)?,
+        Some(name) => token_access::check_push(context, name, &update.work)?,
         None => context.node,
     };
     // No machine runs a token's code for a task that no person has seen.

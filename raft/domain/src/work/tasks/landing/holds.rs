@@ -12,7 +12,6 @@ use nexus_ids::{CommitId, TaskId};
 use crate::kernel::context::{CommandError, Context};
 use crate::kernel::due::Due;
 use crate::kernel::store::{Fault, Read};
-use crate::protocol::compat::Timer;
 use crate::protocol::limits::repos::RELEASED_MAX;
 use crate::protocol::limits::team::SCAN_MAX;
 use crate::protocol::reply::Reply;
@@ -25,6 +24,7 @@ use crate::work::tasks::queries::{lookup, routing, stacks};
 use crate::work::tasks::scheduling::{peer_waits, scheduler};
 use crate::work::tasks::updates::task_update::{TaskUpdate, code_of};
 use crate::work::tasks::updates::{notifications, queue_order, saving};
+use crate::work::timers::Timer;
 use crate::work::wording::ChangeText;
 
 /// The next step of a task whose hold is over.

@@ -7,7 +7,7 @@ use alloc::vec::Vec;
 use minicbor::{Decode, Encode};
 use nexus_ids::CommitId;
 
-use super::Approved;
+use super::{Approved, PullStatus};
 use crate::protocol::command::repos::Stored;
 use crate::protocol::problem::Problem;
 
@@ -82,45 +82,6 @@ impl PullRequest {
         let count = usize::try_from(count).unwrap_or(usize::MAX);
         self.seen.get(self.seen.len().saturating_sub(count)..).unwrap_or_default()
     }
-}
-
-/// The step at which an open pull request is.
-#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Encode, Decode)]
-#[cbor(index_only)]
-pub enum PullStep {
-    /// The forge names nothing that keeps a person from merging it.
-    #[default]
-    #[n(0)]
-    AwaitsMerge,
-    /// Its checks are running.
-    #[n(1)]
-    Checking,
-    /// It is a draft.
-    #[n(2)]
-    Draft,
-    /// It lacks a review, or a reviewer has requested changes.
-    #[n(3)]
-    AwaitsReview,
-    /// It is in the forge's merge queue.
-    #[n(4)]
-    Queued,
-    /// It cannot merge.
-    #[n(5)]
-    Blocked,
-}
-
-/// The things for which an open pull request waits.
-#[derive(Clone, Debug, Default, PartialEq, Eq, Encode, Decode)]
-pub struct PullStatus {
-    /// The step.
-    #[n(0)]
-    pub step: PullStep,
-    /// The number of unresolved review threads.
-    #[n(1)]
-    pub open_threads: u32,
-    /// The first few reviewers whose comments the agent does not get, such as an untrusted bot.
-    #[n(2)]
-    pub withheld: Vec<String>,
 }
 
 /// Feedback that has gone to the agent.

@@ -5,9 +5,10 @@ use alloc::vec::Vec;
 
 use nexus_ids::TaskId;
 
-use crate::apply::system;
 use crate::conversation::people;
 use crate::kernel::store::{Fault, Read};
+use crate::kernel::version::state_version;
+use crate::kernel::wording::render;
 use crate::protocol::compat::Rule;
 use crate::protocol::limits::team;
 use crate::protocol::texts;
@@ -156,5 +157,5 @@ pub(crate) fn brief_with(
         description: description.as_deref(),
         criteria: &work.criteria,
     };
-    Ok(wording::render(system::state_version(state)?, &brief))
+    Ok(render(state_version(state)?, &brief))
 }

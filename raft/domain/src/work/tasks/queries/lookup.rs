@@ -9,7 +9,6 @@ use crate::kernel::store::{Direction, Fault, Read};
 use crate::kernel::tables::{self, DELETED_TASKS, PROPOSED_PLANS};
 use crate::protocol::command::board::Subtask;
 use crate::protocol::command::repos::Check;
-use crate::protocol::limits;
 use crate::protocol::reply::Reply;
 use crate::work::repos;
 use crate::work::tasks::model::{Stage, Step, StepKind, Task, Workflow};
@@ -40,17 +39,6 @@ pub fn last_submission(state: &dyn Read, task: TaskId) -> Result<Option<Step>, F
     steps(state, task)
         .find(|step| !step.as_ref().is_ok_and(|it| it.kind != StepKind::Submitted))
         .transpose()
-}
-
-/// Returns whether a conversation owns a task in progress. Rooms then defer its news.
-pub fn has_task_in_progress(state: &dyn Read, conversation: &str) -> Result<bool, Fault> {
-    Ok(load(state, conversation)? > 0)
-}
-
-/// Returns the number of tasks that a worker has in progress.
-pub(crate) fn load(state: &dyn Read, worker: &str) -> Result<usize, Fault> {
-    let range = tables::IN_PROGRESS.prefix_range::<String>(worker);
-    tables::IN_PROGRESS.count(state, range, limits::team::IN_PROGRESS_MAX)
 }
 
 /// Returns a task's dependents.

@@ -9,7 +9,7 @@ use nexus_ids::{CallerId as _, NodeId, RepoId};
 
 use crate::cluster;
 use crate::conversation::conversations::{self, node_state};
-use crate::conversation::people;
+use crate::conversation::{assignments, people};
 use crate::kernel::store::{Direction, Fault, Read};
 use crate::kernel::tables::WORKER_CONFIGS;
 use crate::protocol::command::board::Offer;
@@ -18,8 +18,8 @@ use crate::protocol::command::repos::WorkerProblem;
 use crate::work::consent::Trust;
 use crate::work::repos::{self, Repository};
 use crate::work::tasks::model::{self, WorkerConfig, Workflow};
+use crate::work::tasks::queries::plan_steps;
 use crate::work::tasks::queries::routing::Gate;
-use crate::work::tasks::queries::{lookup, plan_steps};
 
 /// The reason why a machine cannot take a task, from the most lasting to the briefest.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
@@ -145,7 +145,7 @@ impl Machines {
                 config,
                 is_up: node_state(state, node)? == NodeState::Up,
                 problems: problems.collect(),
-                load: lookup::load(state, &model::machine(node))?,
+                load: assignments::load(state, &model::machine(node))?,
             });
         }
         let added: Vec<_> = repos.into_iter().filter(|repo| repo.target.is_some()).collect();

@@ -2,23 +2,13 @@
 
 use alloc::string::String;
 
-use crate::conversation::conversations::CallerRow;
+use crate::conversation::conversations::{CallerRow, WORKTREES, is_in_project};
 use crate::conversation::people;
 use crate::kernel::store::{Fault, Read};
 use crate::kernel::tables;
 use crate::protocol::command::Status;
 use crate::work::tasks::model::{Task, Workflow};
-
-/// The folder in which machines keep the worktrees of tasks. An agent that works there was started
-/// for one task, and gets no other.
-pub const WORKTREES: &str = "task-worktrees";
-
-/// Returns whether a path leads through a folder with the name of a project; any does if that is
-/// empty.
-#[must_use]
-pub fn is_in_project(path: &str, project: &str) -> bool {
-    project.is_empty() || path.split(['/', '\\']).any(|part| part.eq_ignore_ascii_case(project))
-}
+use crate::work::token_access;
 
 pub(crate) fn is_idle(row: &CallerRow) -> bool {
     row.status == Status::Listening
@@ -37,7 +27,7 @@ pub(crate) fn suits(
     if judges
         || work.former.contains(&row.id)
         || !is_in_project(&row.cwd, &work.project)
-        || crate::conversation::tokens::refuse_task(state, &row.id, work)?.is_some()
+        || token_access::refuse_task(state, &row.id, work)?.is_some()
     {
         return Ok(false);
     }

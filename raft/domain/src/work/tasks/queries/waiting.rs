@@ -18,7 +18,7 @@ use crate::work::tasks::model::{Hold, Stage, Task, Workflow};
 use crate::work::tasks::queries::machines::{Machine, Machines, Obstacle};
 use crate::work::tasks::queries::routing::{self, Gate};
 use crate::work::tasks::queries::{
-    fitness, lookup, mergers, occurrences, open_agents, plan_steps, reviewers, stacks, whereabouts,
+    fitness, lookup, mergers, occurrences, plan_steps, reviewers, stacks, whereabouts,
 };
 
 /// The reason why a task makes no progress.
@@ -239,7 +239,7 @@ fn without_worker(
     let peers = conversations::peers(state, None, usize::MAX)?;
     let is_known = work.project.is_empty()
         || machines.repo_of(work).is_some()
-        || peers.iter().any(|peer| open_agents::is_in_project(&peer.cwd, &work.project));
+        || peers.iter().any(|peer| conversations::is_in_project(&peer.cwd, &work.project));
     if is_known {
         return Ok(if needs_worker { Waiting::NoWorker } else { Waiting::FreeAgent });
     }

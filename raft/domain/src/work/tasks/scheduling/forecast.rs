@@ -8,15 +8,16 @@ use alloc::vec::Vec;
 
 use nexus_ids::{NodeId, TaskId};
 
-use crate::apply::system;
 use crate::conversation::{conversations, people};
 use crate::kernel::clock;
 use crate::kernel::context::{CommandError, Context};
 use crate::kernel::store::{Direction, Fault, Overlay, Read};
 use crate::kernel::tables::{IN_PROGRESS, TASKS};
+use crate::kernel::version::state_version;
 use crate::protocol::command::presence::{NodeChange, NodeState};
 use crate::protocol::entry::Actor;
 use crate::protocol::limits::team::SCAN_MAX;
+use crate::work::reactions;
 use crate::work::tasks::model::{Stage, Task};
 use crate::work::tasks::queries::waiting::{Waiting, waiting_for};
 use crate::work::tasks::queries::whereabouts;
@@ -80,10 +81,11 @@ pub fn fates(state: &dyn Read, absence: NodeChange, tasks: &[TaskId]) -> Result<
         events: &mut Vec::new(),
         index: 0,
         now: clock::clock(state)?,
-        version: system::state_version(state)?,
+        version: state_version(state)?,
         node: absence.node,
         actor: &Actor::Node,
         caller: None,
+        react: reactions::react,
     };
     match move_tasks(context, absence) {
         // The real timer would be refused too, and move nothing further.

@@ -8,6 +8,7 @@ use alloc::vec::Vec;
 use core::cmp::Reverse;
 
 use crate::cluster;
+use crate::conversation::assignments;
 use crate::conversation::conversations::{self, CallerRow, node_state};
 use crate::kernel::context::{CommandError, Context};
 use crate::kernel::due::Due;
@@ -22,7 +23,7 @@ use crate::work::tasks::model::{self, History, Stage, Started, StepKind, Workflo
 use crate::work::tasks::queries::machines::{self, Machines};
 use crate::work::tasks::queries::priorities::{List, Position};
 use crate::work::tasks::queries::routing::{self, Gate};
-use crate::work::tasks::queries::{lookup, open_agents, whereabouts};
+use crate::work::tasks::queries::{open_agents, whereabouts};
 use crate::work::tasks::scheduling::failover;
 use crate::work::tasks::updates::task_update::TaskUpdate;
 use crate::work::tasks::updates::timers;
@@ -153,7 +154,7 @@ impl Candidates {
         for row in conversations::peers(state, None, usize::MAX)? {
             if open_agents::is_idle(&row) && is_open(row.home)? {
                 let history = tables::HISTORIES.get(state, &row.id)?.unwrap_or_default();
-                let load = lookup::load(state, &row.id)?;
+                let load = assignments::load(state, &row.id)?;
                 scored.push((Reverse(score(load, &history)), row, load));
             }
         }

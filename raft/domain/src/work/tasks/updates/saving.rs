@@ -10,7 +10,7 @@ use crate::conversation::chat;
 use crate::conversation::conversations::caller_row;
 use crate::kernel::context::{CommandError, Context};
 use crate::kernel::store::{Fault, Read};
-use crate::protocol::compat::{Rule, Timer};
+use crate::protocol::compat::Rule;
 use crate::protocol::event::Event;
 use crate::protocol::limits::repos::RELEASED_MAX;
 use crate::protocol::limits::{PROGRESS_MAX, team};
@@ -19,6 +19,7 @@ use crate::work::tasks::model::{self, CodeChange, Phase, Stage, Task, Workflow};
 use crate::work::tasks::queries::{lookup, plan_steps, stacks};
 use crate::work::tasks::updates::task_update::TaskUpdate;
 use crate::work::tasks::updates::{due_dates, notifications, queue_order, rows, timers};
+use crate::work::timers::Timer;
 
 impl TaskUpdate {
     /// Writes the task, and requeues its dependents if it became finished or was reopened.

@@ -9,10 +9,11 @@ use crate::kernel::due::{self, Due};
 use crate::kernel::store::{Direction, Fault, Read};
 use crate::kernel::tables;
 use crate::protocol::command::DueKind;
-use crate::protocol::compat::{Rule, Timer};
+use crate::protocol::compat::Rule;
 use crate::work::repos;
 use crate::work::tasks::queries::priorities::{List, Position};
 use crate::work::tasks::queries::{lists, open_agents};
+use crate::work::timers::Timer;
 
 /// Schedules a scheduler run, if any task is ready.
 pub(crate) fn schedule_assignment(context: &mut Context<'_>) -> Result<(), Fault> {

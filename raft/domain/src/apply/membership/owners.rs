@@ -3,32 +3,22 @@
 //! The owner is the person that a machine's commands act as, and who is told what happens to it.
 //! Any machine can name any person, so ownership gives no permission: only trust does.
 
-use alloc::collections::BTreeSet;
 use alloc::format;
 use alloc::string::String;
 
 use nexus_ids::{CallerId as _, NodeId};
 
-use super::{Member, existing, member, members};
+use crate::cluster::{Member, existing, members};
+use crate::conversation::conversations;
 use crate::conversation::people::{self, PERSON};
-use crate::conversation::{conversations, mail};
 use crate::kernel::context::{CommandError, Context};
 use crate::kernel::store::{Fault, Read};
 use crate::kernel::{names, tables};
 use crate::protocol::event::Event;
 use crate::protocol::limits::NAME_CHARS_MAX;
-use crate::protocol::limits::consent::INFORMED_MAX;
 use crate::protocol::rejection::Rejection;
 use crate::protocol::reply::Reply;
 use crate::work::audit;
-
-/// Returns the id of the person who owns a member, once that is recorded.
-///
-/// # Errors
-/// A fault if the state cannot be read.
-pub fn owner_of(state: &dyn Read, node: NodeId) -> Result<Option<String>, Fault> {
-    Ok(member(state, node)?.and_then(|member| member.owner))
-}
 
 /// Records a machine's first owner. A machine from before state version 20 keeps its person. A
 /// newer one is another person even if the login names are equal, and so gets a free name.
@@ -62,24 +52,6 @@ pub(super) fn set(
     }
     audit::record(context, "owner", &member.name, name)?;
     save(context, member, person.into())
-}
-
-/// Sends a message to the owners of some machines, except the owner of the proposing one.
-pub(crate) fn tell_owners(
-    context: &mut Context<'_>,
-    machines: &[NodeId],
-    text: &str,
-) -> Result<(), Fault> {
-    let mut told = BTreeSet::from_iter(owner_of(context.state, context.node)?);
-    for node in machines {
-        if told.len() <= INFORMED_MAX
-            && let Some(owner) = owner_of(context.state, *node)?
-            && told.insert(owner.clone())
-        {
-            mail::inform(context, &owner, text)?;
-        }
-    }
-    Ok(())
 }
 
 fn checked_name(person: &str) -> Result<&str, Rejection> {

@@ -1,11 +1,13 @@
 //! The texts of rooms, meetings and votes.
 
+mod first_wording;
+
 use alloc::format;
 use alloc::string::String;
 use alloc::vec::Vec;
 
-use super::Text;
 use crate::conversation::decisions::{BY_DEFAULT, BY_VOTERS, Decision};
+use crate::kernel::wording::Text;
 use crate::protocol::calendar;
 
 /// An agent or person.
@@ -187,12 +189,12 @@ impl Text for VoteText<'_> {
 }
 
 /// Returns the end of a vote's current phase.
-pub(crate) fn deadline(vote: &Decision) -> String {
+fn deadline(vote: &Decision) -> String {
     calendar::text(vote.at.saturating_add(vote.motion.ticks))
 }
 
 /// Returns each option with its number of votes.
-pub(crate) fn counts(vote: &Decision) -> String {
+fn counts(vote: &Decision) -> String {
     let counted = |option: &String| format!("{option} ({})", vote.votes_for(option));
     vote.motion.options.iter().map(counted).collect::<Vec<_>>().join(" | ")
 }

@@ -1,14 +1,26 @@
 //! Tests of the bus's limits and of repeated envelopes.
 
+use alloc::format;
+use alloc::string::String;
+use alloc::vec::Vec;
+
 use nexus_ids::NodeId;
 
-use super::*;
 use crate::apply::apply;
+use crate::conversation::bus::{ROOMS_MAX, envelope, rooms_of};
+use crate::conversation::{chat, mail, people};
 use crate::invariants;
 use crate::kernel::store::MemoryStore;
-use crate::protocol::command::{Client, ClusterCommand, Command};
+use crate::kernel::tables::{self, BROADCASTS};
+use crate::protocol::command::bus::{BusAction, ReadPositions};
+use crate::protocol::command::{
+    BusCommand, Client, ClusterCommand, Command, ConversationCommand, MailCommand, Room, Status,
+};
 use crate::protocol::compat::versions::VERSION_TEAMS;
 use crate::protocol::entry::{Actor, Answered, Entry, Proposal, RequestId, Stamp};
+use crate::protocol::limits::team;
+use crate::protocol::reply::Reply;
+use crate::work::bus_commands::AGENTS_MAX;
 
 /// A single-node cluster in which a minute passes with each entry.
 struct Log {

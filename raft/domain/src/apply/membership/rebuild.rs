@@ -11,10 +11,10 @@ use alloc::vec::Vec;
 
 use nexus_ids::NodeId;
 
-use super::voters::Voters;
-use super::{ClusterRow, Machine, members, removal};
+use super::removal;
 use crate::apply::system;
-use crate::cluster::events;
+use crate::cluster::voters::Voters;
+use crate::cluster::{ClusterRow, Machine, events, members};
 use crate::kernel::context::{CommandError, Context};
 use crate::kernel::store::{Fault, Store};
 use crate::kernel::{clock, names, requests, tables};
@@ -22,7 +22,7 @@ use crate::protocol::command::Role;
 use crate::protocol::entry::Actor;
 use crate::protocol::limits;
 use crate::protocol::rejection::Rejection;
-use crate::work::consent;
+use crate::work::{consent, reactions};
 
 /// The new cluster, and its only member.
 #[derive(Clone, Copy, Debug)]
@@ -70,6 +70,7 @@ pub fn rebuild(
         node,
         actor: &Actor::Node,
         caller: None,
+        react: reactions::react,
     };
     match replace_members(context, new) {
         Ok(()) => Ok(Ok(())),
@@ -108,55 +109,4 @@ fn replace_members(context: &mut Context<'_>, new: &NewCluster<'_>) -> Result<()
     let detail = format!("from cluster {} with {}", before.cluster, names.join(", "));
     events::record(context, new.action, Some(row.cluster), Some(detail))?;
     Ok(())
-}
-
-#[cfg(test)]
-mod tests {
-    use super::*;
-    use crate::invariants;
-    use crate::kernel::digest;
-    use crate::kernel::store::{MemoryStore, Overlay};
-    use crate::testing::{apply_batch, batches, entries};
-
-    const NEW: NewCluster<'_> = NewCluster {
-        cluster: "new",
-        authority: b"authority",
-        public_key: b"key",
-        name: "desk",
-        host: "desk",
-        at: 0,
-        action: "cluster.restore",
-    };
-
-    /// Rebuilding any reachable state preserves the invariants and all user content.
-    #[test]
-    fn any_state_can_be_rebuilt_as_a_new_cluster() {
-        for seed in 0..12 {
-            let log = entries(seed, 600);
-            let mut store = MemoryStore::default();
-            for batch in batches(&log, seed) {
-                drop(apply_batch(&mut store, batch).unwrap());
-            }
-            let node = log.last().unwrap().index + 1;
-            let mut overlay = Overlay::new(&store);
-            rebuild(&mut overlay, NodeId(node), &NEW).unwrap().unwrap();
-            digest::seal(&mut overlay, node).unwrap();
-            let changes = overlay.into_changes();
-            for key in [tables::MESSAGES.all(), tables::DOCUMENTS.all(), tables::TEXTS.all()] {
-                let touched = changes.range(key.start..key.end.unwrap()).count();
-                assert_eq!(touched, 0, "seed {seed}: what people wrote was changed");
-            }
-            store.absorb(changes);
-            assert_eq!(invariants::check(&store).unwrap(), Vec::<String>::new(), "seed {seed}");
-            let ids: Vec<_> = members(&store).unwrap().iter().map(|member| member.id).collect();
-            assert_eq!(ids, [NodeId(node)], "seed {seed}");
-            assert_eq!(super::super::voters(&store).unwrap(), [NodeId(node)]);
-        }
-    }
-
-    #[test]
-    fn state_without_a_cluster_cannot_be_rebuilt() {
-        let refused = rebuild(&mut MemoryStore::default(), NodeId(2), &NEW).unwrap().unwrap_err();
-        assert!(format!("{refused}").contains("does not belong to a cluster"), "{refused}");
-    }
 }

@@ -7,7 +7,7 @@ use alloc::format;
 
 use nexus_ids::NodeId;
 
-use super::{Member, existing, members};
+use crate::cluster::{Member, existing, members};
 use crate::kernel::context::{CommandError, Context};
 use crate::kernel::tables;
 use crate::protocol::command::Role;

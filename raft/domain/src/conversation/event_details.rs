@@ -6,16 +6,37 @@
 
 use alloc::format;
 use alloc::string::String;
+use alloc::vec::Vec;
 
+use crate::cluster::events::{EventRow, list};
 use crate::conversation::people;
 use crate::kernel::store::{Fault, Read};
 
-/// Returns the description of an event's details; `None` if they say nothing to people.
-pub(super) fn describe(
+/// Returns the same events as [`list`], with their details worded for people.
+///
+/// # Errors
+/// A fault if the state cannot be read, or an index refers to a missing row.
+pub fn list_for_display(
     state: &dyn Read,
-    action: &str,
-    detail: String,
-) -> Result<Option<String>, Fault> {
+    action: Option<&str>,
+    limit: usize,
+) -> Result<Vec<EventRow>, Fault> {
+    list(state, action, limit)?.into_iter().map(|event| for_display(state, event)).collect()
+}
+
+/// Returns an event with its details worded for people.
+///
+/// # Errors
+/// A fault if the state cannot be read.
+pub fn for_display(state: &dyn Read, mut event: EventRow) -> Result<EventRow, Fault> {
+    if let Some(detail) = event.detail.take() {
+        event.detail = describe(state, &event.action, detail)?;
+    }
+    Ok(event)
+}
+
+/// Returns the description of an event's details; `None` if they say nothing to people.
+fn describe(state: &dyn Read, action: &str, detail: String) -> Result<Option<String>, Fault> {
     let reworded = match action {
         "node.remove" | "node.expire" => return Ok(None),
         "run.begin" => run_start(state, &detail)?,

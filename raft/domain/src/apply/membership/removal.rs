@@ -9,12 +9,12 @@ use core::cmp::Reverse;
 
 use nexus_ids::NodeId;
 
-use super::{
-    Member, display_name, existing, former, invites, members, signers, tell_owners, voters,
+use crate::cluster::{
+    Member, display_name, events, existing, former, invites, members, signers, temporary, voters,
 };
-use crate::cluster::events;
 use crate::conversation::conversations::nodes::Walk;
-use crate::conversation::{conversations, mail, people, tokens};
+use crate::conversation::mail::{self, tell_owners};
+use crate::conversation::{conversations, people, tokens};
 use crate::kernel::context::{CommandError, Context};
 use crate::kernel::due::Due;
 use crate::kernel::store::{Direction, Fault};
@@ -161,4 +161,15 @@ fn take_step(context: &mut Context<'_>, walk: &mut Walk) -> Result<usize, Fault>
         return Ok(changed);
     }
     requests::forget_node(context.state, walk.node)
+}
+
+/// Removes a temporary member, unless it came back after the leader proposed this.
+pub(super) fn expire(context: &mut Context<'_>, node: NodeId) -> Result<Reply, CommandError> {
+    let member = existing(context.state, node)?;
+    if !temporary::is_expired(context.state, &member, context.now.tick)? {
+        let what = format!("node {node}: its membership has not expired");
+        return Err(Rejection::conflict(what).into());
+    }
+    consent::record_departure(context, node)?;
+    remove(context, node, "node.expire")
 }

@@ -1,20 +1,23 @@
 //! Bounds that a script would need gigabytes to reach.
 
-use alloc::string::ToString;
-use alloc::vec;
+use alloc::string::{String, ToString};
 use alloc::vec::Vec;
+use alloc::{format, vec};
 
 use nexus_ids::NodeId;
 
-use super::*;
 use crate::apply::apply;
+use crate::content::bodies::{Body, Chunk, Storage, read, storage, text};
 use crate::kernel::store::MemoryStore;
-use crate::protocol::command::projects::Manifest;
+use crate::kernel::tables;
+use crate::protocol::command::projects::{Content, Manifest};
 use crate::protocol::command::{
     Client, ClusterCommand, Command, ConversationCommand, DocumentCommand, ProjectCommand,
 };
 use crate::protocol::compat::versions::FIRST_VERSION;
 use crate::protocol::entry::{Actor, Answered, Entry, Proposal, RequestId, Stamp};
+use crate::protocol::limits;
+use crate::protocol::rejection::Rejection;
 use crate::protocol::reply::Reply;
 
 fn run(store: &mut MemoryStore, command: Command) -> Result<Reply, Rejection> {

@@ -2,15 +2,17 @@
 
 use nexus_ids::NodeId;
 
-use super::versions::{VERSION_CALLER_INDEXES, VERSION_CHANGES, VERSION_CONSENT, VERSION_OWNERS};
 use crate::cluster;
 use crate::conversation::meetings;
 use crate::kernel::context::Context;
 use crate::kernel::store::Fault;
+use crate::protocol::compat::versions::{
+    VERSION_CALLER_INDEXES, VERSION_CHANGES, VERSION_CONSENT, VERSION_OWNERS,
+};
 use crate::work::tasks;
 
 /// Prepares the state for the version that it has just got.
-pub(crate) fn on_upgrade(context: &mut Context<'_>, to: u32) -> Result<(), Fault> {
+pub(super) fn on_upgrade(context: &mut Context<'_>, to: u32) -> Result<(), Fault> {
     match to {
         VERSION_CALLER_INDEXES => meetings::begin_index(context.state),
         // The rule for choosing a merger changes.

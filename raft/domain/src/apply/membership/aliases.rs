@@ -5,36 +5,21 @@
 
 use alloc::format;
 
-use nexus_ids::NodeId;
-
-use super::{existing, members};
+use crate::cluster::existing;
 use crate::conversation::conversations::{self, CallerRow, caller_row};
 use crate::conversation::{mail, people};
 use crate::kernel::context::{CommandError, Context};
-use crate::kernel::store::{Fault, Read};
+use crate::kernel::store::Fault;
 use crate::protocol::rejection::{EntityKind, Rejection};
 use crate::protocol::reply::Reply;
 use crate::work::audit;
-
-/// Returns whether a person has only ever been a name on this machine, and owns no machine.
-///
-/// # Errors
-/// A fault if the state cannot be read.
-pub fn is_spare_name(state: &dyn Read, person: &str, node: NodeId) -> Result<bool, Fault> {
-    let is_person = caller_row(state, person)?.is_some_and(|row| row.alias_of.is_none());
-    let is_owner = members(state)?.iter().any(|member| member.owner.as_deref() == Some(person));
-    Ok(people::is_person(person)
-        && is_person
-        && !is_owner
-        && people::own_machine(state, person)? == Some(node))
-}
 
 /// Makes a person a second name of the proposing machine's owner, who gets its unread messages.
 pub(super) fn merge(context: &mut Context<'_>, person: &str) -> Result<Reply, CommandError> {
     let Some(alias) = caller_row(context.state, person)? else {
         return Err(Rejection::not_found(EntityKind::Conversation, person).into());
     };
-    if !is_spare_name(context.state, person, context.node)? {
+    if !people::is_spare_name(context.state, person, context.node)? {
         let why = format!("{} owns a machine, or belongs to another one", alias.name);
         return Err(Rejection::conflict(why).into());
     }

@@ -1,24 +1,65 @@
-//! A token's access to repositories, from state version 16 on. Its creator names the repositories,
-//! and the token reaches one only through a task that one of its agents has in progress.
+//! The commands of agent tokens, and their access to repositories. `conversation/tokens.rs` has the
+//! rows.
+//!
+//! From state version 16 on, a token's creator names its repositories, and the token reaches one
+//! only through a task that one of its agents has in progress.
 
 use alloc::format;
 
 use nexus_ids::NodeId;
 
-use super::{by_name, token_of};
+use crate::cluster;
+use crate::conversation::tokens::{self, by_name, token_of};
 use crate::kernel::context::{CommandError, Context};
 use crate::kernel::store::{Fault, Read};
-use crate::protocol::command::tokens::TokenSpec;
+use crate::protocol::command::tokens::{TokenCommand, TokenSpec};
 use crate::protocol::compat::Rule;
-use crate::protocol::rejection::Rejection;
+use crate::protocol::rejection::{EntityKind, Rejection};
+use crate::protocol::reply::Reply;
+use crate::work::consent;
 use crate::work::repos::{self, Repository};
 use crate::work::tasks::{Stage, Workflow};
 
 /// The maximum number of repositories of a token.
 const REPOS_MAX: usize = 32;
 
+pub(crate) fn run(
+    context: &mut Context<'_>,
+    command: &TokenCommand,
+) -> Result<Reply, CommandError> {
+    match command {
+        TokenCommand::Create(spec) => {
+            tokens::check_spec(context, spec)?;
+            check_list(context.state, spec)?;
+            tokens::create(context, spec)?;
+        }
+        TokenCommand::Revoke { name } => revoke(context, name)?,
+        TokenCommand::Listen { addresses } => tokens::record_listener(context, addresses)?,
+        TokenCommand::BindProcess { process, conversation } => {
+            tokens::bind_process(context, process, conversation)?;
+        }
+    }
+    Ok(Reply::Done)
+}
+
+/// Revokes a token, unless the machine that created it has denied the proposing one.
+fn revoke(context: &mut Context<'_>, name: &str) -> Result<(), CommandError> {
+    tokens::check_name(name)?;
+    let missing = || Rejection::not_found(EntityKind::Token, name);
+    let before = by_name(context.state, name)?.ok_or_else(missing)?;
+    if consent::standing(context.state, before.node)?.denied.contains(&context.node) {
+        let owner = cluster::display_name(context.state, before.node)?;
+        let what = format!(
+            "token {name}: was created on {owner}, which has denied this machine; revoke it on \
+             {owner}"
+        );
+        return Err(Rejection::forbidden(what).into());
+    }
+    tokens::revoke(context, &before)
+}
+
 /// Checks the repositories of a new token.
-pub(super) fn check_list(state: &dyn Read, spec: &TokenSpec) -> Result<(), CommandError> {
+fn check_list(state: &dyn Read, spec: &TokenSpec) -> Result<(), CommandError> {
     let Some(listed) = &spec.repos else { return Ok(()) };
     let all = repos::all(state)?;
     let are_added =
@@ -62,9 +103,9 @@ pub(crate) fn check_push(
     name: &str,
     work: &Workflow,
 ) -> Result<NodeId, CommandError> {
-    super::check_name(name)?;
+    tokens::check_name(name)?;
     let valid = by_name(context.state, name)?.filter(|token| token.is_valid(context.now.at));
-    let token = valid.ok_or_else(|| super::callers::ended(name))?;
+    let token = valid.ok_or_else(|| tokens::ended(name))?;
     claimed_repository(context.state, name, work)??;
     Ok(token.node)
 }
