@@ -85,7 +85,7 @@ pub fn apply(
     if let Some(watermark) = &mut watermark {
         requests::advance_watermark(store, entry.stamp.node, entry.proposal.answered, watermark)?;
         if before.as_ref() != Some(&*watermark) {
-            crate::kernel::tables::WATERMARKS.put(store, entry.stamp.node, watermark)?;
+            requests::WATERMARKS.put(store, entry.stamp.node, watermark)?;
         }
     }
     Ok(outcome)

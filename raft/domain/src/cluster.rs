@@ -12,6 +12,7 @@ pub(crate) mod former;
 pub(crate) mod invites;
 pub(crate) mod liveness;
 pub(crate) mod signers;
+pub(crate) mod tables;
 pub(crate) mod temporary;
 pub(crate) mod trips;
 pub(crate) mod voters;
@@ -22,17 +23,6 @@ use alloc::vec::Vec;
 
 use minicbor::{Decode, Encode};
 use nexus_ids::NodeId;
-
-use crate::kernel::context::{CommandError, Context};
-use crate::kernel::store::{Direction, Fault, Read};
-use crate::kernel::version::state_version;
-use crate::kernel::{names, requests, tables};
-use crate::protocol::command::{Role, Timing};
-use crate::protocol::compat::Rule;
-use crate::protocol::event::Event;
-use crate::protocol::limits;
-use crate::protocol::rejection::{EntityKind, Rejection};
-use crate::protocol::reply::Reply;
 
 pub use crate::cluster::former::may_have_left;
 pub(crate) use crate::cluster::former::remember_removals_above;
@@ -46,6 +36,16 @@ pub(crate) use crate::cluster::trips::on_absence;
 pub use crate::cluster::trips::{Trip, traveller};
 pub(crate) use crate::cluster::voters::Voters;
 pub use crate::cluster::voters::{Availability, voters};
+use crate::kernel::context::{CommandError, Context};
+use crate::kernel::store::{Direction, Fault, Read};
+use crate::kernel::version::state_version;
+use crate::kernel::{names, requests};
+use crate::protocol::command::{Role, Timing};
+use crate::protocol::compat::Rule;
+use crate::protocol::event::Event;
+use crate::protocol::limits;
+use crate::protocol::rejection::{EntityKind, Rejection};
+use crate::protocol::reply::Reply;
 
 /// The node that founds the cluster. Every other id is the index of a later entry.
 pub const FIRST_NODE: NodeId = NodeId(1);

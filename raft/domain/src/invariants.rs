@@ -28,14 +28,24 @@ use alloc::vec::Vec;
 use nexus_ids::{CallerId as _, NodeId};
 
 use crate::apply::membership;
+use crate::cluster::events::tables::{EVENT_ACTIONS, EVENT_WINDOW, EVENTS};
+use crate::cluster::tables::MEMBERS;
 use crate::cluster::{self, InviteState, events};
+use crate::conversation::chat::tables::{CURSORS, MESSAGES, ROOMS};
 use crate::conversation::conversations;
+use crate::conversation::conversations::tables::{
+    ACTIVITY, CALLERS, INSTANCE_ACTIVITY, NAMES, TOTALS,
+};
 use crate::kernel::digest;
-use crate::kernel::due::{self, Due};
+use crate::kernel::due::{self, DUE, Due};
+use crate::kernel::requests::{
+    CLIENT_COUNTS, CLIENT_HOURS, CLIENT_RECORDS, NODE_RECORDS, WATERMARKS,
+};
 use crate::kernel::store::{Direction, Fault, KeyRange, Read};
 use crate::kernel::tables::{self, Table};
 use crate::protocol::command::presence::NodeState;
 use crate::protocol::command::{DueKind, Role};
+use crate::work::retention::RETENTION;
 
 /// Returns the violated invariants, one sentence each.
 ///
@@ -107,32 +117,31 @@ fn digests(state: &dyn Read, found: &mut Vec<String>) -> Result<(), Fault> {
 fn conversations(state: &dyn Read, found: &mut Vec<String>) -> Result<(), Fault> {
     let mut all: u64 = 0;
     let mut named: u64 = 0;
-    for row in rows!(tables::CALLERS, state) {
+    for row in rows!(CALLERS, state) {
         let (id, conversation) = row?;
         all = all.saturating_add(1);
         if conversation.id != id {
             found.push(format!("conversation {id}: its row says {}", conversation.id));
         }
         let key = (conversation.last_active_tick, id.as_str());
-        let is_apart =
-            !id.caller_kind().is_conversation() && tables::INSTANCE_ACTIVITY.has(state, key)?;
-        if !is_apart && !tables::ACTIVITY.has(state, key)? {
+        let is_apart = !id.caller_kind().is_conversation() && INSTANCE_ACTIVITY.has(state, key)?;
+        if !is_apart && !ACTIVITY.has(state, key)? {
             found.push(format!("conversation {id}: is not in the index of activity"));
         }
         if let Some(name) = conversation.held_name() {
             named = named.saturating_add(1);
-            let holder = tables::NAMES.get(state, name)?;
+            let holder = NAMES.get(state, name)?;
             if holder.as_ref() != Some(&id) {
                 found.push(format!("conversation {id}: its name {name} is {holder:?}'s"));
             }
         }
     }
-    let totals = tables::TOTALS.get(state, ())?.unwrap_or_default();
-    let apart = count(state, &tables::INSTANCE_ACTIVITY)?;
+    let totals = TOTALS.get(state, ())?.unwrap_or_default();
+    let apart = count(state, &INSTANCE_ACTIVITY)?;
     for (what, number, expected) in [
         ("total", totals.count, all),
-        ("names", count(state, &tables::NAMES)?, named),
-        ("activity", count(state, &tables::ACTIVITY)?.saturating_add(apart), all),
+        ("names", count(state, &NAMES)?, named),
+        ("activity", count(state, &ACTIVITY)?.saturating_add(apart), all),
     ] {
         if number != expected {
             found.push(format!("conversations: {what} is {number} and should be {expected}"));
@@ -144,7 +153,7 @@ fn conversations(state: &dyn Read, found: &mut Vec<String>) -> Result<(), Fault>
 fn chat(state: &dyn Read, found: &mut Vec<String>) -> Result<(), Fault> {
     let mut last = BTreeMap::new();
     let mut next: BTreeMap<_, u64> = BTreeMap::new();
-    for row in rows!(tables::ROOMS, state) {
+    for row in rows!(ROOMS, state) {
         let (room, counter) = row?;
         let pruned = counter.pruned.unwrap_or_default();
         let swept = counter.swept.unwrap_or_default();
@@ -157,7 +166,7 @@ fn chat(state: &dyn Read, found: &mut Vec<String>) -> Result<(), Fault> {
         next.insert(room.clone(), swept.saturating_add(1));
         last.insert(room, counter.last);
     }
-    for row in rows!(tables::MESSAGES, state) {
+    for row in rows!(MESSAGES, state) {
         let ((room, id), message) = row?;
         let expected = next.get(&room).copied().unwrap_or(1);
         if id != expected || message.id != id {
@@ -175,7 +184,7 @@ fn chat(state: &dyn Read, found: &mut Vec<String>) -> Result<(), Fault> {
             found.push(format!("room {room:?}: its counter {last} is not its last message"));
         }
     }
-    for row in rows!(tables::CURSORS, state) {
+    for row in rows!(CURSORS, state) {
         let ((room, reader), cursor) = row?;
         if !last.contains_key(&room) && is_being_deleted(state, &room.1)? {
             continue;
@@ -187,7 +196,7 @@ fn chat(state: &dyn Read, found: &mut Vec<String>) -> Result<(), Fault> {
         }
         // A conversation's rows in a meeting belong to the meeting, and are deleted with it.
         let global = room == (0, String::new());
-        if global && !tables::CALLERS.has(state, &reader)? {
+        if global && !CALLERS.has(state, &reader)? {
             found.push(format!("cursor of {reader}: there is no such conversation"));
         }
     }
@@ -197,7 +206,7 @@ fn chat(state: &dyn Read, found: &mut Vec<String>) -> Result<(), Fault> {
 fn members(state: &dyn Read, found: &mut Vec<String>) -> Result<(), Fault> {
     let mut names = BTreeSet::new();
     let mut keys = BTreeSet::new();
-    for row in rows!(tables::MEMBERS, state) {
+    for row in rows!(MEMBERS, state) {
         let (id, member) = row?;
         if member.id != id {
             found.push(format!("node {id}: its row says {}", member.id));
@@ -211,18 +220,18 @@ fn members(state: &dyn Read, found: &mut Vec<String>) -> Result<(), Fault> {
         if !keys.insert(member.public_key) {
             found.push(format!("node {id}: its key is another member's too"));
         }
-        if tables::WATERMARKS.get(state, id)?.is_none_or(|watermark| watermark.retired) {
+        if WATERMARKS.get(state, id)?.is_none_or(|watermark| watermark.retired) {
             found.push(format!("node {id}: has no place for request records"));
         }
     }
     for node in cluster::voters(state)? {
-        if !tables::MEMBERS.has(state, node)? {
+        if !MEMBERS.has(state, node)? {
             found.push(format!("voter {node}: is no member"));
         }
     }
     let signers = cluster::signers(state)?;
     for node in &signers.appointed {
-        if !tables::MEMBERS.has(state, *node)? {
+        if !MEMBERS.has(state, *node)? {
             found.push(format!("signer {node}: is no member"));
         }
     }
@@ -230,16 +239,16 @@ fn members(state: &dyn Read, found: &mut Vec<String>) -> Result<(), Fault> {
         found.push(format!("node {node}: holds the key and is no signer"));
     }
     for record in conversations::nodes(state)? {
-        if record.state != NodeState::Up && !tables::MEMBERS.has(state, record.node)? {
+        if record.state != NodeState::Up && !MEMBERS.has(state, record.node)? {
             found.push(format!("node {}: is away and no member", record.node));
         }
     }
     if names.is_empty() == cluster::info(state)?.is_some() {
         found.push(format!("cluster: has {} members", names.len()));
     }
-    for row in rows!(tables::WATERMARKS, state) {
+    for row in rows!(WATERMARKS, state) {
         let (node, watermark) = row?;
-        if !watermark.retired && !tables::MEMBERS.has(state, node)? {
+        if !watermark.retired && !MEMBERS.has(state, node)? {
             found.push(format!("records of node {node}: it is no member"));
         }
         if watermark.retired && !is_being_removed(state, node)? {
@@ -252,7 +261,7 @@ fn members(state: &dyn Read, found: &mut Vec<String>) -> Result<(), Fault> {
 /// Returns the timers of a kind, in the order in which they are due.
 fn timers(state: &dyn Read, kind: DueKind) -> Result<Vec<Due>, Fault> {
     let mut found = Vec::new();
-    for key in tables::DUE.keys(state, tables::DUE.all(), Direction::Forward) {
+    for key in DUE.keys(state, DUE.all(), Direction::Forward) {
         let (due, number, id, generation) = key?;
         if number == due::number(kind) {
             found.push(Due { due, kind, id, generation });
@@ -307,16 +316,16 @@ fn invites(state: &dyn Read, found: &mut Vec<String>) -> Result<(), Fault> {
 
 fn node_records(state: &dyn Read, found: &mut Vec<String>) -> Result<(), Fault> {
     let mut kept: BTreeMap<NodeId, u32> = BTreeMap::new();
-    for row in rows!(tables::NODE_RECORDS, state) {
+    for row in rows!(NODE_RECORDS, state) {
         let ((node, boot, counter), _) = row?;
         let number = kept.entry(node).or_default();
         *number = number.saturating_add(1);
-        let watermark = tables::WATERMARKS.get(state, node)?.unwrap_or_default();
+        let watermark = WATERMARKS.get(state, node)?.unwrap_or_default();
         if (boot, counter) < (watermark.swept_boot, watermark.swept_counter) {
             found.push(format!("record {node}.{boot}.{counter}: lies below what was swept"));
         }
     }
-    for row in rows!(tables::WATERMARKS, state) {
+    for row in rows!(WATERMARKS, state) {
         let (node, watermark) = row?;
         let number = kept.remove(&node).unwrap_or_default();
         if !watermark.retired && watermark.kept != number {
@@ -335,13 +344,13 @@ fn node_records(state: &dyn Read, found: &mut Vec<String>) -> Result<(), Fault> 
 fn client_records(state: &dyn Read, found: &mut Vec<String>) -> Result<(), Fault> {
     let mut kept: BTreeMap<String, u32> = BTreeMap::new();
     let mut all: u64 = 0;
-    for row in rows!(tables::CLIENT_RECORDS, state) {
+    for row in rows!(CLIENT_RECORDS, state) {
         let ((actor, _), _) = row?;
         let number = kept.entry(actor).or_default();
         *number = number.saturating_add(1);
         all = all.saturating_add(1);
     }
-    for row in rows!(tables::CLIENT_COUNTS, state) {
+    for row in rows!(CLIENT_COUNTS, state) {
         let (actor, number) = row?;
         let expected = kept.remove(&actor).unwrap_or_default();
         if number != expected {
@@ -353,13 +362,13 @@ fn client_records(state: &dyn Read, found: &mut Vec<String>) -> Result<(), Fault
     }
     let mut hours = BTreeSet::new();
     let mut grouped: u64 = 0;
-    for row in rows!(tables::CLIENT_HOURS, state) {
+    for row in rows!(CLIENT_HOURS, state) {
         let ((hour, actor, id), ()) = row?;
         grouped = grouped.saturating_add(1);
         if hours.insert(hour) && !is_due(state, DueKind::Requests, &hour.to_string())? {
             found.push(format!("client ids of hour {hour}: nothing ends them"));
         }
-        if !tables::CLIENT_RECORDS.has(state, (&actor, &id))? {
+        if !CLIENT_RECORDS.has(state, (&actor, &id))? {
             found.push(format!("client id {id} of {actor}: has no record"));
         }
     }
@@ -370,7 +379,7 @@ fn client_records(state: &dyn Read, found: &mut Vec<String>) -> Result<(), Fault
 }
 
 fn retention(state: &dyn Read, found: &mut Vec<String>) -> Result<(), Fault> {
-    let wanted = tables::RETENTION.get(state, ())?.map(|schedule| schedule.timer());
+    let wanted = RETENTION.get(state, ())?.map(|schedule| schedule.timer());
     let armed = timers(state, DueKind::Retention)?;
     if armed != wanted.as_slice() {
         found.push(format!("retention: wants the timer {wanted:?}, has {armed:?}"));
@@ -379,27 +388,27 @@ fn retention(state: &dyn Read, found: &mut Vec<String>) -> Result<(), Fault> {
 }
 
 fn events(state: &dyn Read, found: &mut Vec<String>) -> Result<(), Fault> {
-    let window = tables::EVENT_WINDOW.get(state, ())?.unwrap_or_default();
+    let window = EVENT_WINDOW.get(state, ())?.unwrap_or_default();
     let mut expected = window.before;
-    for row in rows!(tables::EVENTS, state) {
+    for row in rows!(EVENTS, state) {
         let (id, event) = row?;
         expected = expected.saturating_add(1);
         if id != expected {
             found.push(format!("event {id}: {expected} was expected"));
         }
-        if !tables::EVENT_ACTIONS.has(state, (&event.action, id))? {
+        if !EVENT_ACTIONS.has(state, (&event.action, id))? {
             found.push(format!("event {id}: is not in the index of actions"));
         }
     }
-    let kept = count(state, &tables::EVENTS)?;
-    let indexed = count(state, &tables::EVENT_ACTIONS)?;
+    let kept = count(state, &EVENTS)?;
+    let indexed = count(state, &EVENT_ACTIONS)?;
     if kept != indexed {
         found.push(format!("events: {kept} are kept, {indexed} in the index of actions"));
     }
     if expected != window.last {
         found.push(format!("events: the last is {expected}, the window says {}", window.last));
     }
-    let oldest = tables::EVENTS.get(state, window.before.saturating_add(1))?;
+    let oldest = EVENTS.get(state, window.before.saturating_add(1))?;
     let wanted = oldest.as_ref().map(events::timer);
     let armed = timers(state, DueKind::Events)?;
     let in_time = match (armed.as_slice(), &wanted) {

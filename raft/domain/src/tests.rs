@@ -14,11 +14,17 @@ use nexus_ids::NodeId;
 
 use crate::apply::apply;
 use crate::cluster::Member;
+use crate::cluster::tables::MEMBERS;
 use crate::content::bodies::Storage;
+use crate::content::bodies::tables::STORAGE;
 use crate::conversation::conversations::Totals;
+use crate::conversation::conversations::tables::TOTALS;
+use crate::conversation::mail::tables::{INBOXES, MAIL_TOTALS};
 use crate::conversation::mail::{Inbox, MailTotals};
+use crate::conversation::meetings::tables::MEETING_READERS;
+use crate::kernel::requests::{CLIENT_COUNTS, CLIENT_HOURS};
 use crate::kernel::store::MemoryStore;
-use crate::kernel::tables;
+use crate::kernel::version::VERSION;
 use crate::protocol::command::mail::MailCommand;
 use crate::protocol::command::meetings::{Approver, MeetingCommand, Mode, Since};
 use crate::protocol::command::projects::{Content, Manifest, UploadTarget};
@@ -32,6 +38,7 @@ use crate::protocol::limits;
 use crate::protocol::rejection::Rejection;
 use crate::protocol::reply::Reply;
 use crate::work::tasks::TaskTotals;
+use crate::work::tasks::tables::TASK_TOTALS;
 
 fn run(
     state: &mut MemoryStore,
@@ -94,17 +101,17 @@ fn is_full(outcome: &Result<Reply, Rejection>, word: &str) -> bool {
 fn inbox_message_count_is_limited() {
     let mut state = cluster();
     send(&mut state, 5).unwrap();
-    let mut inbox = tables::INBOXES.get(&state, "claude:b").unwrap().unwrap();
+    let mut inbox = INBOXES.get(&state, "claude:b").unwrap().unwrap();
     // All but the newest count as messages with a text; the entry in the index of unread mail stays
     // as it is.
     inbox.last = limits::INBOX_MESSAGES_MAX;
-    tables::INBOXES.put(&mut state, "claude:b", &inbox).unwrap();
+    INBOXES.put(&mut state, "claude:b", &inbox).unwrap();
     let outcome = send(&mut state, 6);
     assert!(is_full(&outcome, "to: the inbox of claude:b is full"), "{outcome:?}");
     // A swept message makes room.
     inbox.swept = 1;
     inbox.sweep_to = 1;
-    tables::INBOXES.put(&mut state, "claude:b", &inbox).unwrap();
+    INBOXES.put(&mut state, "claude:b", &inbox).unwrap();
     assert_eq!(send(&mut state, 7), Ok(Reply::Sent { id: 2, to: "claude:b".into() }));
 }
 
@@ -113,10 +120,10 @@ fn inbox_size_is_limited() {
     let mut state = cluster();
     send(&mut state, 5).unwrap();
     send(&mut state, 6).unwrap();
-    let mut inbox = tables::INBOXES.get(&state, "claude:b").unwrap().unwrap();
+    let mut inbox = INBOXES.get(&state, "claude:b").unwrap().unwrap();
     // Four bytes are left, and a message has five.
     inbox.bytes = limits::INBOX_BYTES_MAX - 4;
-    tables::INBOXES.put(&mut state, "claude:b", &inbox).unwrap();
+    INBOXES.put(&mut state, "claude:b", &inbox).unwrap();
     let outcome = send(&mut state, 7);
     assert!(is_full(&outcome, "to: the inbox of claude:b is full"), "{outcome:?}");
     // A text that was read makes room early, once it has certainly arrived.
@@ -126,7 +133,7 @@ fn inbox_size_is_limited() {
     assert!(is_full(&outcome, "to: the inbox of claude:b is full"), "{outcome:?}");
     run(&mut state, 10, "claude:b", read()).unwrap();
     assert_eq!(send(&mut state, 11), Ok(Reply::Sent { id: 3, to: "claude:b".into() }));
-    let inbox = tables::INBOXES.get(&state, "claude:b").unwrap().unwrap();
+    let inbox = INBOXES.get(&state, "claude:b").unwrap().unwrap();
     assert_eq!((inbox.swept, inbox.bytes), (1, limits::INBOX_BYTES_MAX - 4));
 }
 
@@ -139,8 +146,8 @@ fn total_mail_count_and_size_are_limited() {
         (7, 0, limits::MAIL_BYTES_MAX - 4, false),
         (8, 0, limits::MAIL_BYTES_MAX - 5, true),
     ] {
-        let last = tables::MAIL_TOTALS.get(&state, ()).unwrap().unwrap_or_default().last;
-        tables::MAIL_TOTALS.put(&mut state, (), &MailTotals { last, kept, bytes }).unwrap();
+        let last = MAIL_TOTALS.get(&state, ()).unwrap().unwrap_or_default().last;
+        MAIL_TOTALS.put(&mut state, (), &MailTotals { last, kept, bytes }).unwrap();
         let outcome = send(&mut state, index);
         assert_eq!(outcome.is_ok(), fits, "{outcome:?}");
         assert!(fits || is_full(&outcome, "mail: the cluster has reached"), "{outcome:?}");
@@ -162,18 +169,18 @@ fn meeting_reader_count_is_limited() {
     let since = Since::Unspecified;
     let join =
         Command::Meeting(MeetingCommand::Join { meeting: id.clone(), mode, approver, since });
-    tables::MEETING_READERS.put(&mut state, &id, &limits::MEETING_READERS_MAX).unwrap();
+    MEETING_READERS.put(&mut state, &id, &limits::MEETING_READERS_MAX).unwrap();
     for (index, call) in [(7, take.clone()), (8, join.clone())] {
         let outcome = run(&mut state, index, "claude:b", call);
         let what = format!("meeting {id}: has 10,000 readers");
         assert!(is_full(&outcome, &what), "{outcome:?}");
     }
-    tables::MEETING_READERS.put(&mut state, &id, &(limits::MEETING_READERS_MAX - 1)).unwrap();
+    MEETING_READERS.put(&mut state, &id, &(limits::MEETING_READERS_MAX - 1)).unwrap();
     assert!(run(&mut state, 9, "claude:b", take.clone()).is_ok());
     // An existing reader can continue.
     assert!(run(&mut state, 10, "claude:b", take).is_ok());
     assert!(run(&mut state, 11, "claude:b", join).is_ok());
-    let places = tables::MEETING_READERS.get(&state, &id).unwrap();
+    let places = MEETING_READERS.get(&state, &id).unwrap();
     assert_eq!(places, Some(limits::MEETING_READERS_MAX));
 }
 
@@ -181,7 +188,7 @@ fn meeting_reader_count_is_limited() {
 fn maximum_message_number_does_not_panic() {
     let mut state = cluster();
     let inbox = Inbox { last: u64::MAX, deleted: u64::MAX, ..Inbox::default() };
-    tables::INBOXES.put(&mut state, "claude:b", &inbox).unwrap();
+    INBOXES.put(&mut state, "claude:b", &inbox).unwrap();
     assert!(matches!(send(&mut state, 5), Err(Rejection::Impossible { .. })));
 }
 
@@ -202,11 +209,11 @@ fn task_count_is_limited() {
         count: limits::TASKS_MAX,
         ..TaskTotals::default()
     };
-    tables::TASK_TOTALS.put(&mut state, (), &totals).unwrap();
+    TASK_TOTALS.put(&mut state, (), &totals).unwrap();
     let outcome = run(&mut state, 5, "claude:a", create());
     assert!(is_full(&outcome, "tasks: the cluster has"), "{outcome:?}");
     let totals = TaskTotals { last: u64::MAX, count: 1, ..TaskTotals::default() };
-    tables::TASK_TOTALS.put(&mut state, (), &totals).unwrap();
+    TASK_TOTALS.put(&mut state, (), &totals).unwrap();
     let outcome = run(&mut state, 6, "claude:a", create());
     assert!(matches!(outcome, Err(Rejection::Impossible { .. })), "{outcome:?}");
 }
@@ -225,19 +232,19 @@ fn all_storage_limits_give_the_same_refusal() {
         ClusterCommand::Invite { id: "abc".into(), secret_hash, role: Role::Auto, ttl: 9_000 };
     run(&mut state, 6, "", Command::Cluster(invite)).unwrap();
 
-    tables::TOTALS.put(&mut state, (), &Totals { count: limits::CONVERSATIONS_MAX }).unwrap();
+    TOTALS.put(&mut state, (), &Totals { count: limits::CONVERSATIONS_MAX }).unwrap();
     let storage = Storage {
         assets: limits::ASSETS_MAX,
         asset_bytes: limits::ASSETS_QUOTA,
         text_bytes: limits::TEXTS_QUOTA,
-        ..tables::STORAGE.get(&state, ()).unwrap().unwrap()
+        ..STORAGE.get(&state, ()).unwrap().unwrap()
     };
-    tables::STORAGE.put(&mut state, (), &storage).unwrap();
-    let first = tables::MEMBERS.get(&state, NodeId(1)).unwrap().unwrap();
+    STORAGE.put(&mut state, (), &storage).unwrap();
+    let first = MEMBERS.get(&state, NodeId(1)).unwrap().unwrap();
     for number in 1..limits::MEMBERS_MAX {
         let id = NodeId(100 + u64::try_from(number).unwrap());
         let member = Member { id, name: format!("m-{number}"), ..first.clone() };
-        tables::MEMBERS.put(&mut state, id, &member).unwrap();
+        MEMBERS.put(&mut state, id, &member).unwrap();
     }
 
     let register =
@@ -269,7 +276,7 @@ fn all_storage_limits_give_the_same_refusal() {
         let outcome = run(&mut state, index, actor, command);
         assert!(is_full(&outcome, word), "{word}: {outcome:?}");
     }
-    tables::STORAGE.put(&mut state, (), &Storage { assets: 0, ..storage }).unwrap();
+    STORAGE.put(&mut state, (), &Storage { assets: 0, ..storage }).unwrap();
     let (project, name) = asset("a.png");
     let outcome = run(&mut state, 20, "claude:a", begin(UploadTarget::Asset { project, name }));
     assert!(is_full(&outcome, "size: assets are limited to"), "{outcome:?}");
@@ -292,9 +299,9 @@ fn client_ids_are_limited_and_never_dropped() {
         let stamp = Stamp { tick: index, at: index, node: NodeId(1) };
         apply(state, &Entry { index, stamp, proposal }, &mut Vec::new()).unwrap()
     };
-    tables::CLIENT_COUNTS.put(&mut state, "claude:a", &(limits::CLIENT_IDS_MAX - 1)).unwrap();
+    CLIENT_COUNTS.put(&mut state, "claude:a", &(limits::CLIENT_IDS_MAX - 1)).unwrap();
     assert_eq!(post(&mut state, 5, "last"), Err(Rejection::TooManyRequests { limit: 1_000 }));
-    tables::VERSION.put(&mut state, (), &crate::protocol::compat::versions::VERSION_PLANS).unwrap();
+    VERSION.put(&mut state, (), &crate::protocol::compat::versions::VERSION_PLANS).unwrap();
     let last = post(&mut state, 6, "last").unwrap();
     assert!(is_full(&post(&mut state, 7, "more"), "requestId"));
     assert_eq!(post(&mut state, 8, "last"), Ok(last));
@@ -310,7 +317,7 @@ fn local_read_marks_only_its_own_message() {
     let mark =
         |message, is_confirmed| Command::Mail(MailCommand::MarkRead { message, is_confirmed });
     assert!(matches!(run(&mut state, 7, "", mark(2, true)), Err(Rejection::VersionTooNew { .. })));
-    tables::VERSION.put(&mut state, (), &crate::protocol::compat::versions::VERSION_PLANS).unwrap();
+    VERSION.put(&mut state, (), &crate::protocol::compat::versions::VERSION_PLANS).unwrap();
     let by_agent = run(&mut state, 8, "claude:a", mark(2, true));
     assert!(matches!(by_agent, Err(Rejection::Forbidden { .. })));
     assert!(matches!(run(&mut state, 9, "", mark(3, true)), Err(Rejection::NotFound { .. })));
@@ -331,10 +338,10 @@ fn expiry_of_client_ids_lets_other_timers_run() {
     use crate::protocol::command::{DueKind, SystemCommand};
 
     let mut state = cluster();
-    tables::VERSION.put(&mut state, (), &crate::protocol::compat::versions::VERSION_PLANS).unwrap();
+    VERSION.put(&mut state, (), &crate::protocol::compat::versions::VERSION_PLANS).unwrap();
     for number in 0..=limits::FIRE_IDS_MAX {
         let id = format!("id-{number}");
-        tables::CLIENT_HOURS.put(&mut state, (0, "claude:a", id.as_str()), &()).unwrap();
+        CLIENT_HOURS.put(&mut state, (0, "claude:a", id.as_str()), &()).unwrap();
     }
     let kind = DueKind::Requests;
     let first = Due { due: 1, kind, id: "0".into(), generation: 1 };

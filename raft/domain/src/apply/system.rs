@@ -7,14 +7,16 @@ use alloc::vec::Vec;
 use nexus_ids::NodeId;
 
 use super::{timers, upgrades};
+use crate::cluster::tables::MEMBERS;
 use crate::cluster::{self, events};
 use crate::conversation::conversations;
-use crate::kernel::clock::{self, Clock};
+use crate::kernel::clock::{self, CLOCK, Clock};
 use crate::kernel::context::{CommandError, Context};
 use crate::kernel::due::Due;
 use crate::kernel::store::{Fault, Read};
+use crate::kernel::version::VERSION;
 pub use crate::kernel::version::state_version;
-use crate::kernel::{alarms, requests, tables};
+use crate::kernel::{alarms, requests};
 use crate::protocol::command::{Command, SystemCommand};
 use crate::protocol::compat::versions::SUPPORTED;
 use crate::protocol::entry::Entry;
@@ -140,7 +142,7 @@ fn started(context: &mut Context<'_>, start: &Start<'_>) -> Result<Reply, Comman
     member.supports = start.supports;
     member.software = start.software.to_string();
     if member != before {
-        tables::MEMBERS.put(context.state, context.node, &member)?;
+        MEMBERS.put(context.state, context.node, &member)?;
         requests::start(context.state, context.node, start.boot)?;
         context.events.push(Event::Members { node: context.node });
     }
@@ -161,7 +163,7 @@ fn clock_step(context: &mut Context<'_>, at: u64) -> Result<Reply, CommandError>
         return Err(Rejection::conflict(what).into());
     }
     context.now = Clock { tick: context.now.tick, at };
-    tables::CLOCK.put(context.state, (), &context.now)?;
+    CLOCK.put(context.state, (), &context.now)?;
     alarms::arm_timer(context)?;
     Ok(Reply::Done)
 }
@@ -189,7 +191,7 @@ fn upgrade(context: &mut Context<'_>, to: u32) -> Result<Reply, CommandError> {
         // That member was away for too long, or had announced a higher version with a newer binary.
         return Err(too_old(context.state, to)?.into());
     }
-    tables::VERSION.put(context.state, (), &to)?;
+    VERSION.put(context.state, (), &to)?;
     upgrades::on_upgrade(context, to)?;
     let detail = format!("state version {has} to {to}");
     events::record(context, "cluster.upgrade", None, Some(detail))?;

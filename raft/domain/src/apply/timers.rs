@@ -8,11 +8,10 @@ use crate::content::bodies;
 use crate::conversation::{
     chat, conversations, decisions, mail, meetings, profiles, questions, reminders, tokens,
 };
-use crate::kernel::alarms::{self, Alarm};
+use crate::kernel::alarms::{self, ALARMS, Alarm};
 use crate::kernel::context::{CommandError, Context};
 use crate::kernel::due::{self, Due};
 use crate::kernel::requests;
-use crate::kernel::tables::ALARMS;
 use crate::protocol::command::DueKind;
 use crate::protocol::event::Event;
 use crate::protocol::reply::Reply;

@@ -4,6 +4,8 @@
 //! part of the state: the newest 10,000 of the last 90 days. New events push out the oldest, and
 //! one timer deletes those that are too old.
 
+pub(crate) mod tables;
+
 use alloc::string::String;
 use alloc::vec::Vec;
 
@@ -14,7 +16,6 @@ use crate::cluster;
 use crate::kernel::context::{CommandError, Context};
 use crate::kernel::due::{self, Due};
 use crate::kernel::store::{Direction, Fault, Read, Store};
-use crate::kernel::tables;
 use crate::protocol::command::DueKind;
 use crate::protocol::entry::Actor;
 use crate::protocol::limits;

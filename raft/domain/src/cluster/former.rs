@@ -2,9 +2,9 @@
 
 use nexus_ids::NodeId;
 
+use crate::cluster::tables;
 use crate::kernel::context::Context;
 use crate::kernel::store::{Fault, Read};
-use crate::kernel::tables;
 use crate::protocol::compat::Rule;
 use crate::protocol::limits::consent::FORMER_NAMES_MAX;
 

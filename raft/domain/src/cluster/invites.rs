@@ -10,12 +10,11 @@ use minicbor::{Decode, Encode};
 use nexus_ids::NodeId;
 
 use super::temporary;
-use crate::cluster::events;
+use crate::cluster::{events, tables};
 use crate::kernel::clock::Clock;
 use crate::kernel::context::{CommandError, Context};
 use crate::kernel::due::{self, Due};
 use crate::kernel::store::{Direction, Fault, Read, Store};
-use crate::kernel::tables;
 use crate::protocol::command::{DueKind, Reuse, Role};
 use crate::protocol::event::Event;
 use crate::protocol::limits;

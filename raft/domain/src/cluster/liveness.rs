@@ -13,8 +13,8 @@ use alloc::vec::Vec;
 use minicbor::{Decode, Encode};
 use nexus_ids::NodeId;
 
+use crate::cluster::tables;
 use crate::kernel::store::{Direction, Fault, Read, Store};
-use crate::kernel::tables;
 use crate::protocol::command::presence::NodeState;
 use crate::protocol::limits;
 

@@ -13,10 +13,9 @@ use minicbor::{Decode, Encode};
 use nexus_ids::NodeId;
 
 use super::{display_name, existing, founder, temporary};
-use crate::cluster::events;
+use crate::cluster::{events, tables};
 use crate::kernel::context::{CommandError, Context};
 use crate::kernel::store::{Fault, Read};
-use crate::kernel::tables;
 use crate::protocol::compat::Rule;
 use crate::protocol::event::Event;
 use crate::protocol::limits;

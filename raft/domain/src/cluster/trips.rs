@@ -10,10 +10,9 @@ use minicbor::{Decode, Encode};
 use nexus_ids::NodeId;
 
 use super::{Member, members};
-use crate::cluster::events;
+use crate::cluster::{events, tables};
 use crate::kernel::context::Context;
 use crate::kernel::store::{Fault, Read};
-use crate::kernel::tables;
 use crate::protocol::command::Role;
 use crate::protocol::event::Event;
 

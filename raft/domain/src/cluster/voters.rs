@@ -10,10 +10,9 @@ use minicbor::{Decode, Encode};
 use nexus_ids::NodeId;
 
 use super::{Member, display_name, existing};
-use crate::cluster::events;
+use crate::cluster::{events, tables};
 use crate::kernel::context::{CommandError, Context};
 use crate::kernel::store::{Fault, Read, Store};
-use crate::kernel::tables;
 use crate::protocol::compat::Rule;
 use crate::protocol::event::Event;
 use crate::protocol::limits;

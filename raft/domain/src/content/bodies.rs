@@ -10,6 +10,7 @@
 
 mod hash;
 mod sweeps;
+pub(crate) mod tables;
 mod uploads;
 
 use alloc::borrow::ToOwned;
@@ -28,7 +29,6 @@ pub(crate) use crate::content::bodies::uploads::{
 pub use crate::content::bodies::uploads::{Upload, UploadFor, upload, uploads};
 use crate::kernel::context::{CommandError, Context};
 use crate::kernel::store::{Fault, Read, Store};
-use crate::kernel::tables;
 use crate::protocol::command::projects::Content;
 use crate::protocol::limits;
 use crate::protocol::rejection::Rejection;

@@ -4,6 +4,7 @@
 //! log position of the last write, so a list reads only the rows that it returns.
 
 pub mod history;
+pub(crate) mod tables;
 
 use alloc::string::String;
 use alloc::vec::Vec;
@@ -17,7 +18,6 @@ use crate::content::revisions::{self, Written};
 use crate::conversation::conversations;
 use crate::kernel::context::{CommandError, Context};
 use crate::kernel::store::{Direction, Fault, Read};
-use crate::kernel::tables;
 use crate::protocol::command::DocumentCommand;
 use crate::protocol::command::projects::Content;
 use crate::protocol::event::Event;

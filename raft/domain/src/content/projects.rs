@@ -10,6 +10,7 @@ mod commands;
 mod manifest;
 mod queries;
 mod references;
+pub(crate) mod tables;
 mod topology;
 
 use alloc::collections::BTreeMap;

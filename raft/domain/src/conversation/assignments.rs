@@ -6,16 +6,32 @@
 
 use alloc::string::String;
 
-use minicbor::Decode;
+use minicbor::{Decode, Encode};
 use nexus_ids::{NodeId, TaskId};
 
 use crate::kernel::store::{Fault, Read};
-use crate::kernel::tables::{self, Table};
+use crate::kernel::tables::{Table, TableId};
 use crate::protocol::limits;
 use crate::protocol::stages::Stage;
 
+/// Tasks in progress: worker, task.
+pub(crate) const IN_PROGRESS: Table<(String, TaskId), ()> = Table::new(TableId::InProgress);
+/// The outcomes of each conversation's past tasks. The row is deleted with its conversation.
+pub(crate) const HISTORIES: Table<String, History> = Table::new(TableId::Histories);
+
 /// A read-only view of the table of tasks.
-const TASK_ROWS: Table<TaskId, TaskRow> = Table::new(0x50);
+const TASK_ROWS: Table<TaskId, TaskRow> = Table::new(TableId::Tasks);
+
+/// The outcomes of a conversation's past tasks.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Encode, Decode)]
+pub(crate) struct History {
+    /// The number of accepted tasks.
+    #[n(0)]
+    pub(crate) done: u32,
+    /// The number of tasks that were cancelled or escalated, or whose lease expired.
+    #[n(1)]
+    pub(crate) failed: u32,
+}
 
 /// The part of a task's row that has its assignment.
 #[derive(Debug, Decode)]
@@ -61,6 +77,6 @@ pub fn has_task_in_progress(state: &dyn Read, conversation: &str) -> Result<bool
 
 /// Returns the number of tasks that a worker has in progress.
 pub(crate) fn load(state: &dyn Read, worker: &str) -> Result<usize, Fault> {
-    let range = tables::IN_PROGRESS.prefix_range::<String>(worker);
-    tables::IN_PROGRESS.count(state, range, limits::team::IN_PROGRESS_MAX)
+    let range = IN_PROGRESS.prefix_range::<String>(worker);
+    IN_PROGRESS.count(state, range, limits::team::IN_PROGRESS_MAX)
 }

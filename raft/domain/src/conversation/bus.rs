@@ -5,15 +5,18 @@
 //! Envelope ids are not request ids. An agent sends more than a thousand a day, and a rate-limited
 //! message must be accepted later under the same id.
 
+pub(crate) mod tables;
+
 use alloc::string::String;
 use alloc::vec::Vec;
 
 use minicbor::{Decode, Encode};
 
+use crate::conversation::bus::tables::{BROADCASTS, BUS_AGENTS};
+use crate::conversation::meetings::tables::{MEETING_MEMBERS, NEWS_INDEX};
 use crate::conversation::rooms::{self, mentions};
 use crate::conversation::{chat, meetings, people};
 use crate::kernel::store::{Direction, Fault, Read};
-use crate::kernel::tables::{self, BROADCASTS, BUS_AGENTS};
 use crate::protocol::command::Room;
 use crate::protocol::limits::team;
 use crate::protocol::reply::Reply;
@@ -69,14 +72,14 @@ pub fn agents(state: &dyn Read) -> Result<Vec<(String, Agent)>, Fault> {
 /// # Errors
 /// A fault if the state cannot be read.
 pub fn rooms_of(state: &dyn Read, id: &str) -> Result<Vec<String>, Fault> {
-    let range = tables::NEWS_INDEX.prefix_range::<String>(id);
+    let range = NEWS_INDEX.prefix_range::<String>(id);
     let mut found = Vec::new();
-    for key in tables::NEWS_INDEX.keys(state, range, Direction::Forward) {
+    for key in NEWS_INDEX.keys(state, range, Direction::Forward) {
         let (_, room) = key?;
         if found.len() < ROOMS_MAX
             && rooms::is_named(&room)
             && meetings::exists(state, &room)?
-            && tables::MEETING_MEMBERS.has(state, (&room, id))?
+            && MEETING_MEMBERS.has(state, (&room, id))?
         {
             found.push(room);
         }

@@ -14,6 +14,7 @@
 
 mod commands;
 mod maintenance;
+pub(crate) mod tables;
 
 use alloc::boxed::Box;
 use alloc::string::String;
@@ -22,16 +23,19 @@ use alloc::vec::Vec;
 use minicbor::{Decode, Encode};
 use nexus_ids::NodeId;
 
+use crate::conversation::rooms::tables::SPEAKER_STATES;
+use crate::conversation::{conversations, meetings, people};
+use crate::kernel::codec;
+use crate::kernel::store::{Direction, Fault, KeyRange, Read, Store};
+use crate::protocol::command::{Category, Room};
+use crate::protocol::limits;
+use crate::protocol::reply::IdRange;
+
 pub(crate) use crate::conversation::chat::commands::{
     Post, append, move_reader, resume_point, run, send,
 };
 pub(crate) use crate::conversation::chat::maintenance::sweep;
-use crate::conversation::{conversations, meetings, people};
-use crate::kernel::store::{Direction, Fault, KeyRange, Read, Store};
-use crate::kernel::{codec, tables};
-use crate::protocol::command::{Category, Room};
-use crate::protocol::limits;
-use crate::protocol::reply::IdRange;
+
 pub use nexus_ids::callers::CLUSTER;
 
 /// The largest page that is read by key. Opening a scan costs a seek in every level of the store,
@@ -190,7 +194,7 @@ pub fn count(state: &dyn Read, room: &Room) -> Result<u64, Fault> {
 
 /// Deletes the cursor and the rate limit of a removed conversation or profile in the global chat.
 pub(crate) fn forget_reader(state: &mut dyn Store, reader: &str) -> Result<(), Fault> {
-    tables::SPEAKER_STATES.delete_if_present(state, (room_key(&Room::Global), reader))?;
+    SPEAKER_STATES.delete_if_present(state, (room_key(&Room::Global), reader))?;
     tables::CURSORS.delete(state, (room_key(&Room::Global), reader))
 }
 

@@ -14,6 +14,7 @@ pub(crate) mod nodes;
 mod presence;
 mod reports;
 mod successors;
+pub(crate) mod tables;
 pub(crate) mod turns;
 
 use alloc::string::String;
@@ -21,14 +22,6 @@ use alloc::vec::Vec;
 
 use minicbor::{Decode, Encode};
 use nexus_ids::CallerId as _;
-
-use crate::kernel::context::CommandError;
-use crate::kernel::store::{Direction, Fault, Read};
-use crate::kernel::tables;
-use crate::kernel::version::state_version;
-use crate::protocol::command::{Client, Status};
-use crate::protocol::limits;
-use crate::protocol::rejection::Rejection;
 
 pub use crate::cluster::liveness::{NodeRecord, has_turn_limit, node_state, nodes};
 pub(crate) use crate::conversation::conversations::addresses::signature;
@@ -44,6 +37,12 @@ pub(crate) use crate::conversation::conversations::presence::{
 pub use crate::conversation::conversations::successors::takes_name;
 pub use crate::conversation::conversations::turns::is_awaited;
 pub use crate::kernel::callers::CallerRow;
+use crate::kernel::context::CommandError;
+use crate::kernel::store::{Direction, Fault, Read};
+use crate::kernel::version::state_version;
+use crate::protocol::command::{Client, Status};
+use crate::protocol::limits;
+use crate::protocol::rejection::Rejection;
 
 /// The number of conversations and instances.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Encode, Decode)]

@@ -5,6 +5,7 @@
 //! time again; votes still count meanwhile. A decision does not affect the drafts of its meeting.
 
 mod rounds;
+pub(crate) mod tables;
 
 use alloc::format;
 use alloc::string::{String, ToString};
@@ -12,13 +13,12 @@ use alloc::vec::Vec;
 
 use minicbor::{Decode, Encode};
 
-pub(crate) use crate::conversation::decisions::rounds::expire;
+use crate::conversation::decisions::tables::{DECISIONS, OPEN_DECISIONS};
 use crate::conversation::wording::Refusal;
 use crate::conversation::{conversations, people};
 use crate::kernel::context::{CommandError, Context};
 use crate::kernel::due::{self, Due};
 use crate::kernel::store::{Direction, Fault, Read};
-use crate::kernel::tables::{DECISIONS, OPEN_DECISIONS};
 use crate::kernel::tally;
 use crate::protocol::command::decisions::Motion;
 use crate::protocol::command::{DecisionCommand, DueKind};
@@ -27,6 +27,8 @@ use crate::protocol::limits::team;
 use crate::protocol::rejection::{EntityKind, Rejection};
 use crate::protocol::reply::Reply;
 use crate::protocol::texts;
+
+pub(crate) use crate::conversation::decisions::rounds::expire;
 
 /// The decider of a decision that its voters made.
 pub(crate) const BY_VOTERS: &str = "quorum";

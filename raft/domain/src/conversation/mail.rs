@@ -29,6 +29,7 @@ mod local_reads;
 mod loops;
 mod owners;
 mod shown;
+pub(crate) mod tables;
 
 use alloc::string::String;
 use alloc::vec::Vec;
@@ -38,12 +39,6 @@ use nexus_ids::{Epoch, NodeId, TaskId};
 
 use crate::conversation::chat::{self, Cursor};
 use crate::conversation::conversations;
-use crate::kernel::store::{Direction, Fault, KeyRange, Read};
-use crate::kernel::tables::{self, Table};
-use crate::protocol::command::Room;
-use crate::protocol::limits;
-use crate::protocol::reply::IdRange;
-
 pub(crate) use crate::conversation::mail::commands::{forward_unread, inform, notify, run, tell};
 pub(crate) use crate::conversation::mail::expiry::{report_unread, sweep_inbox};
 pub(crate) use crate::conversation::mail::forwarding::{forward_waiting, redirect_replies};
@@ -54,12 +49,16 @@ pub(crate) use crate::conversation::mail::heard::{
 pub(crate) use crate::conversation::mail::inbox::{
     Inbox, arm_unread_timer, follow_reader, forget, is_empty, mark_arrived, report,
 };
-pub use crate::conversation::mail::local_reads::read_out_of_order;
-pub use crate::conversation::mail::loops::is_in_streak;
-
 #[cfg(feature = "testing")]
 pub(crate) use crate::conversation::mail::inbox::{expected_timer, expected_unread_entry};
+pub use crate::conversation::mail::local_reads::read_out_of_order;
+pub use crate::conversation::mail::loops::is_in_streak;
 pub(crate) use crate::conversation::mail::owners::tell_owners;
+use crate::kernel::store::{Direction, Fault, KeyRange, Read};
+use crate::kernel::tables::Table;
+use crate::protocol::command::Room;
+use crate::protocol::limits;
+use crate::protocol::reply::IdRange;
 
 /// A message's metadata.
 #[derive(Clone, Debug, PartialEq, Eq, Encode, Decode)]

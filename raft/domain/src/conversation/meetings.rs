@@ -32,6 +32,7 @@ mod report;
 mod retention;
 mod seat;
 mod successors;
+pub(crate) mod tables;
 mod turns;
 mod view;
 
@@ -39,19 +40,6 @@ use alloc::format;
 use alloc::string::String;
 
 use minicbor::{Decode, Encode};
-
-use crate::conversation::{chat, rooms};
-use crate::kernel::context::{CommandError, Context};
-use crate::kernel::store::{Direction, Fault, Read, Store};
-use crate::kernel::tables;
-use crate::protocol::command::meetings::{Approver, MeetingCommand, Mode, Opinion};
-use crate::protocol::command::profiles::Host;
-use crate::protocol::command::{Category, Room};
-use crate::protocol::compat::Rule;
-use crate::protocol::limits;
-use crate::protocol::rejection::parts::MeetingConflict;
-use crate::protocol::rejection::{EntityKind, Rejection};
-use crate::protocol::reply::Reply;
 
 pub use crate::conversation::meetings::agenda::{Agenda, Limit, Step};
 pub(crate) use crate::conversation::meetings::approvals::of_draft as draft_status;
@@ -79,6 +67,17 @@ pub use crate::conversation::meetings::turns::{
 pub(crate) use crate::conversation::meetings::turns::{ask_again, is_run_by_node, note_silence};
 pub(crate) use crate::conversation::meetings::view::member_views;
 pub use crate::conversation::meetings::view::{MemberView, approvals, members};
+use crate::conversation::{chat, rooms};
+use crate::kernel::context::{CommandError, Context};
+use crate::kernel::store::{Direction, Fault, Read, Store};
+use crate::protocol::command::meetings::{Approver, MeetingCommand, Mode, Opinion};
+use crate::protocol::command::profiles::Host;
+use crate::protocol::command::{Category, Room};
+use crate::protocol::compat::Rule;
+use crate::protocol::limits;
+use crate::protocol::rejection::parts::MeetingConflict;
+use crate::protocol::rejection::{EntityKind, Rejection};
+use crate::protocol::reply::Reply;
 
 /// The phases of a meeting.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Encode, Decode)]

@@ -12,10 +12,15 @@ use minicbor::{Decode, Encode};
 use crate::conversation::conversations;
 use crate::kernel::context::Context;
 use crate::kernel::store::{Direction, Fault, KeyRange, Read, Store};
-use crate::kernel::tables;
+use crate::kernel::tables::{Table, TableId};
 use crate::protocol::command::Status;
 use crate::protocol::event::Event;
 use crate::protocol::limits;
+
+/// Notices: conversation, number.
+pub(crate) const NOTICES: Table<(String, u64), Notice> = Table::new(TableId::Notices);
+/// The range of each conversation's kept and shown notices.
+pub(crate) const NOTICE_WINDOWS: Table<String, NoticeWindow> = Table::new(TableId::NoticeWindows);
 
 /// A notice.
 #[derive(Clone, Debug, PartialEq, Eq, Encode, Decode)]
@@ -112,16 +117,16 @@ pub fn pending(
     known: u64,
     limit: usize,
 ) -> Result<Pending, Fault> {
-    let Some(window) = tables::NOTICE_WINDOWS.get(state, conversation)? else {
+    let Some(window) = NOTICE_WINDOWS.get(state, conversation)? else {
         return Ok(Pending::default());
     };
     let noticed = window.noticed.max(known.min(window.last));
     let first = noticed.max(window.deleted).saturating_add(1);
     let range = KeyRange {
-        start: tables::NOTICES.key((conversation, first)),
-        end: tables::NOTICES.prefix_range::<String>(conversation).end,
+        start: NOTICES.key((conversation, first)),
+        end: NOTICES.prefix_range::<String>(conversation).end,
     };
-    let rows = tables::NOTICES.rows(state, range, Direction::Forward);
+    let rows = NOTICES.rows(state, range, Direction::Forward);
     let rows = rows.take(limit.min(limits::NOTICES_MAX)).map(|row| Ok(row?.1));
     Ok(Pending {
         notices: rows.collect::<Result<_, Fault>>()?,
@@ -145,11 +150,11 @@ pub(crate) fn notify(context: &mut Context<'_>, to: &str, notice: NewNotice) -> 
     if conversations::caller_row(context.state, to)?.is_none() {
         return Ok(());
     }
-    let mut window = tables::NOTICE_WINDOWS.get(context.state, to)?.unwrap_or_default();
+    let mut window = NOTICE_WINDOWS.get(context.state, to)?.unwrap_or_default();
     let Some(number) = window.last.checked_add(1) else { return Ok(()) };
     window.last = number;
     let NewNotice { at, fact, wake } = notice;
-    tables::NOTICES.put(context.state, (to, number), &Notice { number, at, fact, wake })?;
+    NOTICES.put(context.state, (to, number), &Notice { number, at, fact, wake })?;
     for _ in 0..limits::NOTICES_SWEPT_MAX {
         let kept = window.last.saturating_sub(window.deleted);
         let many = usize::try_from(kept).map_or(true, |kept| kept > limits::NOTICES_MAX);
@@ -157,34 +162,34 @@ pub(crate) fn notify(context: &mut Context<'_>, to: &str, notice: NewNotice) -> 
             break;
         }
         window.deleted = window.deleted.saturating_add(1);
-        tables::NOTICES.delete(context.state, (to, window.deleted))?;
+        NOTICES.delete(context.state, (to, window.deleted))?;
     }
-    tables::NOTICE_WINDOWS.put(context.state, to, &window)?;
+    NOTICE_WINDOWS.put(context.state, to, &window)?;
     context.events.push(Event::Inbox { conversation: to.into() });
     Ok(())
 }
 
 /// Marks the notices up to a number as shown.
 pub(crate) fn mark_shown(state: &mut dyn Store, to: &str, upto: u64) -> Result<(), Fault> {
-    let Some(mut window) = tables::NOTICE_WINDOWS.get(state, to)? else { return Ok(()) };
+    let Some(mut window) = NOTICE_WINDOWS.get(state, to)? else { return Ok(()) };
     let shown = upto.min(window.last);
     if shown > window.noticed {
         window.noticed = shown;
-        tables::NOTICE_WINDOWS.put(state, to, &window)?;
+        NOTICE_WINDOWS.put(state, to, &window)?;
     }
     Ok(())
 }
 
 /// Deletes the notices of a conversation that is removed; returns how many rows were deleted.
 pub(crate) fn forget(state: &mut dyn Store, conversation: &str) -> Result<usize, Fault> {
-    let range = tables::NOTICES.prefix_range::<String>(conversation);
-    let keys: Vec<_> = tables::NOTICES
+    let range = NOTICES.prefix_range::<String>(conversation);
+    let keys: Vec<_> = NOTICES
         .keys(state, range, Direction::Forward)
         .take(limits::NOTICES_MAX.saturating_add(1))
         .collect::<Result<_, _>>()?;
     for (conversation, number) in &keys {
-        tables::NOTICES.delete(state, (conversation, *number))?;
+        NOTICES.delete(state, (conversation, *number))?;
     }
-    tables::NOTICE_WINDOWS.delete(state, conversation)?;
+    NOTICE_WINDOWS.delete(state, conversation)?;
     Ok(keys.len().saturating_add(1))
 }

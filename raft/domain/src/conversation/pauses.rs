@@ -9,7 +9,10 @@ use crate::cluster;
 use crate::conversation::{conversations, people};
 use crate::kernel::clock::Clock;
 use crate::kernel::store::{Fault, Read};
-use crate::kernel::tables::PAUSES;
+use crate::kernel::tables::{Table, TableId};
+
+/// Each person's latest pause of their work.
+pub(crate) const PAUSES: Table<String, Pause> = Table::new(TableId::Pauses);
 
 /// A person's latest pause. It is kept after its end, for the deadlines that it has affected.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Encode, Decode)]

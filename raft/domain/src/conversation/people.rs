@@ -7,10 +7,11 @@ use alloc::string::String;
 use nexus_ids::{CallerId as _, NodeId};
 
 use crate::cluster;
+use crate::cluster::tables::MEMBERS;
 use crate::conversation::conversations::{CallerRow, by_address, caller_row, shown_address};
+use crate::conversation::profiles::tables::PROFILES;
 use crate::kernel::context::{CommandError, Context};
 use crate::kernel::store::{Fault, Read};
-use crate::kernel::tables;
 use crate::protocol::entry::Actor;
 use crate::protocol::rejection::{EntityKind, Rejection};
 
@@ -39,7 +40,7 @@ pub(crate) fn check_person<'a>(context: &Context<'a>) -> Result<&'a str, Rejecti
 pub(crate) fn own_machine(state: &dyn Read, person: &str) -> Result<Option<NodeId>, Fault> {
     let Some(row) = caller_row(state, person)? else { return Ok(None) };
     for node in row.first_home.into_iter().chain([row.home]) {
-        if tables::MEMBERS.get(state, node)?.is_some_and(|member| member.temporary.is_none()) {
+        if MEMBERS.get(state, node)?.is_some_and(|member| member.temporary.is_none()) {
             return Ok(Some(node));
         }
     }
@@ -115,7 +116,7 @@ pub fn address_of(state: &dyn Read, id: &str) -> Result<String, Fault> {
 pub fn name_of(state: &dyn Read, id: &str) -> Result<String, Fault> {
     let name = caller_row(state, id)?.map(|row| row.name).filter(|name| !name.is_empty());
     if let Some(profile) = id.caller_kind().profile()
-        && (tables::PROFILES.has(state, profile)?
+        && (PROFILES.has(state, profile)?
             || (name.is_none()
                 && crate::protocol::compat::Rule::MembersNeedNoProfile.holds_in(state)?))
     {

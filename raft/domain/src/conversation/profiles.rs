@@ -8,6 +8,7 @@
 //! `work/tasks` has the profiles of tasks and the first review.
 
 pub(crate) mod mentions;
+pub(crate) mod tables;
 
 use alloc::format;
 use alloc::string::String;
@@ -16,15 +17,16 @@ use alloc::vec::Vec;
 use minicbor::{Decode, Encode};
 use nexus_ids::NodeId;
 
+use crate::conversation::profiles::tables::PROFILES;
+use crate::kernel::context::CommandError;
+use crate::kernel::store::{Direction, Fault, Read};
+use crate::protocol::command::profiles::ProfileSettings;
+use crate::protocol::rejection::Rejection;
+
 pub use crate::conversation::profiles::mentions::{Mention, mention, unanswered};
 pub(crate) use crate::conversation::profiles::mentions::{
     Sender, awaiting_permission, enqueue, expire, is_guest, refusal,
 };
-use crate::kernel::context::CommandError;
-use crate::kernel::store::{Direction, Fault, Read};
-use crate::kernel::tables::PROFILES;
-use crate::protocol::command::profiles::ProfileSettings;
-use crate::protocol::rejection::Rejection;
 
 /// The prefix of the id under which a profile posts and reviews. No client can register such an id.
 pub const PREFIX: &str = nexus_ids::callers::PROFILE;

@@ -13,18 +13,24 @@ use alloc::vec::Vec;
 
 use minicbor::{Decode, Encode};
 
+use crate::conversation::bus::tables::BUS_AGENTS;
 use crate::conversation::conversations::{self, CallerRow};
 use crate::conversation::pauses::LatestPause;
 use crate::conversation::{assignments, mail, meetings, people};
 use crate::kernel::context::{CommandError, Context, Trigger};
 use crate::kernel::due::{self, Due};
 use crate::kernel::store::{Direction, Fault, Read};
-use crate::kernel::tables::{ASKERS, BUS_AGENTS, QUESTIONS};
+use crate::kernel::tables::{Table, TableId};
 use crate::protocol::command::{DueKind, Room, Status};
 use crate::protocol::compat::Rule;
 use crate::protocol::limits::questions as limits;
 use crate::protocol::reply::Reply;
 use crate::protocol::stages::Stage;
+
+/// The open questions of each asker.
+pub(crate) const QUESTIONS: Table<String, Vec<Question>> = Table::new(TableId::Questions);
+/// The askers who wait for each recipient.
+pub(crate) const ASKERS: Table<String, Vec<String>> = Table::new(TableId::Askers);
 
 /// The id of the timer that looks for ended recipients. Other timers have a `/` in theirs.
 const ENDED_TIMER: &str = "ended";

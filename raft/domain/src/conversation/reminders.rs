@@ -12,7 +12,7 @@ use crate::conversation::{conversations, people};
 use crate::kernel::alarms::{self, Alarm};
 use crate::kernel::context::{CommandError, Context};
 use crate::kernel::store::{Direction, Fault, Read};
-use crate::kernel::tables::REMINDERS;
+use crate::kernel::tables::{Table, TableId};
 use crate::kernel::tally;
 use crate::protocol::command::ReminderCommand;
 use crate::protocol::command::board::TimeSpec;
@@ -21,6 +21,9 @@ use crate::protocol::limits::team;
 use crate::protocol::rejection::{EntityKind, Rejection};
 use crate::protocol::reply::Reply;
 use crate::protocol::texts;
+
+/// Reminders that are still to come, by number.
+pub(crate) const REMINDERS: Table<u64, Reminder> = Table::new(TableId::Reminders);
 
 /// A pending reminder.
 #[derive(Clone, Debug, PartialEq, Eq, Encode, Decode)]

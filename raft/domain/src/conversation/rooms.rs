@@ -7,16 +7,17 @@
 
 pub mod gates;
 pub mod mentions;
+pub(crate) mod tables;
 
 use alloc::format;
 use alloc::string::String;
 use alloc::vec::Vec;
 
+use crate::conversation::meetings::tables::{MEETING_MEMBERS, MEETINGS};
 use crate::conversation::meetings::{self, Meeting, Phase};
 use crate::conversation::people;
 use crate::kernel::context::{CommandError, Context};
 use crate::kernel::store::{Direction, Fault, KeyRange, Read};
-use crate::kernel::tables;
 use crate::protocol::command::meetings::{Approver, MeetingCommand, Mode, Since};
 use crate::protocol::command::{Room, RoomCommand};
 use crate::protocol::limits::{NAME_CHARS_MAX, team};
@@ -53,7 +54,7 @@ pub fn id_of(room: &Room) -> &str {
 /// A fault if the state cannot be read.
 pub fn list(state: &dyn Read) -> Result<Vec<Meeting>, Fault> {
     let mut open = Vec::new();
-    for row in tables::MEETINGS.rows(state, named(), Direction::Forward) {
+    for row in MEETINGS.rows(state, named(), Direction::Forward) {
         open.extend(Some(row?.1).filter(|room| room.phase == Phase::Active));
     }
     Ok(open)
@@ -64,12 +65,12 @@ pub fn list(state: &dyn Read) -> Result<Vec<Meeting>, Fault> {
 /// # Errors
 /// A fault if the state cannot be read.
 pub fn members(state: &dyn Read, id: &str) -> Result<Vec<String>, Fault> {
-    let range = tables::MEETING_MEMBERS.prefix_range::<String>(id);
-    tables::MEETING_MEMBERS.keys(state, range, Direction::Forward).map(|key| Ok(key?.1)).collect()
+    let range = MEETING_MEMBERS.prefix_range::<String>(id);
+    MEETING_MEMBERS.keys(state, range, Direction::Forward).map(|key| Ok(key?.1)).collect()
 }
 
 fn named() -> KeyRange {
-    KeyRange { start: tables::MEETINGS.key("a"), ..tables::MEETINGS.all() }
+    KeyRange { start: MEETINGS.key("a"), ..MEETINGS.all() }
 }
 
 pub(crate) fn run(context: &mut Context<'_>, command: &RoomCommand) -> Result<Reply, CommandError> {
@@ -98,7 +99,7 @@ pub(crate) fn open(context: &mut Context<'_>, name: &str, topic: &str) -> Result
         Some(room) if room.phase == Phase::Active => Ok(()),
         Some(room) => meetings::activate(context, &room),
         None => {
-            if tables::MEETINGS.count(context.state, named(), team::ROOMS_MAX)? >= team::ROOMS_MAX {
+            if MEETINGS.count(context.state, named(), team::ROOMS_MAX)? >= team::ROOMS_MAX {
                 let what = "rooms: there are 256, which is the limit; use an existing room, or \
                     start a meeting";
                 return Err(Rejection::full(what).into());

@@ -9,6 +9,7 @@
 //! is how a secret is rotated.
 
 mod callers;
+pub(crate) mod tables;
 
 use alloc::format;
 use alloc::string::String;
@@ -18,6 +19,7 @@ use minicbor::{Decode, Encode};
 use nexus_ids::NodeId;
 
 use crate::cluster::events;
+use crate::conversation::conversations::tables::{CALLERS, NAMES};
 pub(crate) use crate::conversation::tokens::callers::{
     bind_process, count_caller, ended, forget_caller, is_counted, may_be_online, refuse_actor,
     refuse_another_agent, token_at_version,
@@ -25,13 +27,11 @@ pub(crate) use crate::conversation::tokens::callers::{
 pub use crate::conversation::tokens::callers::{
     caller_id, conversation_of_process, online_agents, token_of,
 };
+use crate::conversation::tokens::tables::{TOKEN_LISTENERS, TOKEN_NAMES, TOKEN_PROCESSES, TOKENS};
 use crate::conversation::{chat, conversations, people, profiles};
 use crate::kernel::alarms::{self, Alarm};
 use crate::kernel::context::{CommandError, Context};
 use crate::kernel::store::{Direction, Fault, Read, Store};
-use crate::kernel::tables::{
-    CALLERS, NAMES, TOKEN_LISTENERS, TOKEN_NAMES, TOKEN_PROCESSES, TOKENS,
-};
 use crate::protocol::command::board::TimeSpec;
 use crate::protocol::command::tokens::TokenSpec;
 use crate::protocol::event::Event;

@@ -8,12 +8,16 @@ use alloc::vec::Vec;
 use nexus_ids::NodeId;
 
 use super::rows;
+use crate::cluster::tables::MEMBERS;
 use crate::kernel::store::{Direction, Fault, Read};
-use crate::kernel::{clock, due, tables};
+use crate::kernel::{clock, due};
 use crate::protocol::command::DueKind;
 use crate::protocol::command::agents::Grantee;
 use crate::protocol::limits;
 use crate::work::agents;
+use crate::work::agents::tables::{
+    ACCESS_LEVELS, APPROVALS, FINE_GRAINED_GRANTS, SESSION_OWNERS, TEMPORARY_GRANTS,
+};
 
 pub(super) fn check(state: &dyn Read, found: &mut Vec<String>) -> Result<(), Fault> {
     access_levels(state, found)?;
@@ -24,7 +28,7 @@ pub(super) fn check(state: &dyn Read, found: &mut Vec<String>) -> Result<(), Fau
 }
 
 fn session_owners(state: &dyn Read, found: &mut Vec<String>) -> Result<(), Fault> {
-    let number = rows!(tables::SESSION_OWNERS, state).count();
+    let number = rows!(SESSION_OWNERS, state).count();
     if number > limits::SESSION_OWNERS_MAX {
         found.push(format!("sessions: {number} were moved"));
     }
@@ -32,9 +36,9 @@ fn session_owners(state: &dyn Read, found: &mut Vec<String>) -> Result<(), Fault
 }
 
 fn access_levels(state: &dyn Read, found: &mut Vec<String>) -> Result<(), Fault> {
-    for row in rows!(tables::ACCESS_LEVELS, state) {
+    for row in rows!(ACCESS_LEVELS, state) {
         let (machine, allowed) = row?;
-        if !tables::MEMBERS.has(state, machine)? {
+        if !MEMBERS.has(state, machine)? {
             found.push(format!("agents of node {machine}: it is no member"));
         }
         if allowed.is_empty() || allowed.len() > limits::ACCESS_LEVELS_MAX {
@@ -42,7 +46,7 @@ fn access_levels(state: &dyn Read, found: &mut Vec<String>) -> Result<(), Fault>
         }
         for who in allowed.keys() {
             if let Some(member) = who.member()
-                && !tables::MEMBERS.has(state, member)?
+                && !MEMBERS.has(state, member)?
             {
                 found.push(format!("agents of node {machine}: {member} may see them, no member"));
             }
@@ -52,11 +56,10 @@ fn access_levels(state: &dyn Read, found: &mut Vec<String>) -> Result<(), Fault>
 }
 
 fn fine_grained_grants(state: &dyn Read, found: &mut Vec<String>) -> Result<(), Fault> {
-    for row in rows!(tables::FINE_GRAINED_GRANTS, state) {
+    for row in rows!(FINE_GRAINED_GRANTS, state) {
         let (machine, allowed) = row?;
         let number = allowed.len();
-        if !tables::MEMBERS.has(state, machine)?
-            || !(1..=limits::FINE_GRAINED_GRANTS_MAX).contains(&number)
+        if !MEMBERS.has(state, machine)? || !(1..=limits::FINE_GRAINED_GRANTS_MAX).contains(&number)
         {
             found.push(format!("agents of node {machine}: {number} have rights, or no member"));
         }
@@ -72,11 +75,11 @@ fn fine_grained_grants(state: &dyn Read, found: &mut Vec<String>) -> Result<(), 
 
 /// Checks the rows; their alarms are checked with all other alarms.
 fn temporary_grants(state: &dyn Read, found: &mut Vec<String>) -> Result<(), Fault> {
-    for row in rows!(tables::TEMPORARY_GRANTS, state) {
+    for row in rows!(TEMPORARY_GRANTS, state) {
         let (machine, grants) = row?;
         let number = grants.len();
         let is_bounded = (1..=limits::TEMPORARY_GRANTS_MAX).contains(&number);
-        if !tables::MEMBERS.has(state, machine)? || !is_bounded {
+        if !MEMBERS.has(state, machine)? || !is_bounded {
             found.push(format!("node {machine}: has {number} temporary grants, or is no member"));
         }
         let latest = clock::clock(state)?.at.saturating_add(limits::TEMPORARY_GRANT_MILLIS_MAX);
@@ -91,12 +94,12 @@ fn temporary_grants(state: &dyn Read, found: &mut Vec<String>) -> Result<(), Fau
 
 /// Returns whether a grantee is bound to a machine that is not a member.
 fn is_gone(state: &dyn Read, who: &Grantee) -> Result<bool, Fault> {
-    who.member().map_or(Ok(false), |member| Ok(!tables::MEMBERS.has(state, member)?))
+    who.member().map_or(Ok(false), |member| Ok(!MEMBERS.has(state, member)?))
 }
 
 fn approvals(state: &dyn Read, found: &mut Vec<String>) -> Result<(), Fault> {
     let mut open: BTreeMap<NodeId, usize> = BTreeMap::new();
-    for row in rows!(tables::APPROVALS, state) {
+    for row in rows!(APPROVALS, state) {
         let ((node, id), approval) = row?;
         let number = open.entry(node).or_default();
         *number = number.saturating_add(1);
@@ -108,7 +111,7 @@ fn approvals(state: &dyn Read, found: &mut Vec<String>) -> Result<(), Fault> {
         }
     }
     for (node, number) in &open {
-        if *number > limits::APPROVALS_MAX || !tables::MEMBERS.has(state, *node)? {
+        if *number > limits::APPROVALS_MAX || !MEMBERS.has(state, *node)? {
             found.push(format!("node {node}: has {number} approvals, or is no member"));
         }
     }

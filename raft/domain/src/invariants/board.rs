@@ -8,22 +8,27 @@ use alloc::vec::Vec;
 use nexus_ids::{Epoch, TaskId};
 
 use super::{rows, timers};
+use crate::cluster::tables::MEMBERS;
+use crate::conversation::assignments::{HISTORIES, IN_PROGRESS};
+use crate::conversation::conversations::tables::CALLERS;
 use crate::conversation::people;
 use crate::kernel::store::{Direction, Fault, Read};
-use crate::kernel::tables;
 use crate::protocol::command::DueKind;
 use crate::protocol::limits::team;
+use crate::work::tasks::tables::{
+    DEPENDENTS, PROFILE_TASKS, REPO_TASKS, STAGES, STEPS, TASK_SOURCES, TASKS,
+};
 use crate::work::tasks::{self, PromiseStatus, Stage, Workflow};
 
 pub(super) fn check(state: &dyn Read, found: &mut Vec<String>) -> Result<(), Fault> {
     let mut all = BTreeMap::new();
     let mut wanted = BTreeSet::new();
-    for row in rows!(tables::TASKS, state) {
+    for row in rows!(TASKS, state) {
         let (id, task) = row?;
         wanted.extend(tasks::index_keys(&task));
         let steps = task.settings().map_or(0, |work| work.steps);
         let gone = steps.saturating_sub(team::STEPS_MAX);
-        wanted.extend((gone..=steps).skip(1).map(|step| tables::STEPS.key((id, step))));
+        wanted.extend((gone..=steps).skip(1).map(|step| STEPS.key((id, step))));
         let Some(work) = task.work else { continue };
         if task.ttl.is_some() || task.draft.is_some() {
             found.push(format!("task {id}: was started, and has a time to live or a draft"));
@@ -31,13 +36,13 @@ pub(super) fn check(state: &dyn Read, found: &mut Vec<String>) -> Result<(), Fau
         all.insert(id, work);
     }
     for range in [
-        tables::STAGES.all(),
-        tables::IN_PROGRESS.all(),
-        tables::DEPENDENTS.all(),
-        tables::STEPS.all(),
-        tables::REPO_TASKS.all(),
-        tables::PROFILE_TASKS.all(),
-        tables::TASK_SOURCES.all(),
+        STAGES.all(),
+        IN_PROGRESS.all(),
+        DEPENDENTS.all(),
+        STEPS.all(),
+        REPO_TASKS.all(),
+        PROFILE_TASKS.all(),
+        TASK_SOURCES.all(),
     ] {
         for row in state.scan(range, Direction::Forward) {
             let (key, _) = row?;
@@ -151,9 +156,9 @@ fn assignments(state: &dyn Read, found: &mut Vec<String>) -> Result<(), Fault> {
     if timers(state, DueKind::AssignTasks)?.len() > 1 {
         found.push("board: several timers assign tasks".into());
     }
-    for row in rows!(tables::HISTORIES, state) {
+    for row in rows!(HISTORIES, state) {
         let (id, _) = row?;
-        if !tables::CALLERS.has(state, &id)? {
+        if !CALLERS.has(state, &id)? {
             found.push(format!("history of {id}: there is no such conversation"));
         }
     }
@@ -161,7 +166,7 @@ fn assignments(state: &dyn Read, found: &mut Vec<String>) -> Result<(), Fault> {
         let is_empty = config.offers.is_empty() && config.added_labels.is_none();
         let has_cause = config.tokens_a_day.is_some() || !(config.is_over_budget || is_empty);
         let is_bounded = config.offers.len() <= team::OFFERS_MAX;
-        if !has_cause || !is_bounded || !tables::MEMBERS.has(state, node)? {
+        if !has_cause || !is_bounded || !MEMBERS.has(state, node)? {
             found.push(format!("node {node}: should not have {config:?}"));
         }
     }

@@ -4,15 +4,16 @@ use alloc::format;
 use alloc::string::String;
 use alloc::vec::Vec;
 
+use crate::cluster::tables::MEMBERS;
 use crate::kernel::store::{Fault, Read};
-use crate::kernel::tables;
+use crate::work::consent::tables::TRUST;
 use crate::work::repos;
 
 pub(super) fn check(state: &dyn Read, found: &mut Vec<String>) -> Result<(), Fault> {
-    for (machine, choices) in tables::TRUST.get(state, ())?.unwrap_or_default() {
+    for (machine, choices) in TRUST.get(state, ())?.unwrap_or_default() {
         for node in choices.withdrawn.keys().chain(choices.departure.is_none().then_some(&machine))
         {
-            if !tables::MEMBERS.has(state, *node)? {
+            if !MEMBERS.has(state, *node)? {
                 found.push(format!("trust of node {machine}: node {node} is no member"));
             }
         }
@@ -24,7 +25,7 @@ pub(super) fn check(state: &dyn Read, found: &mut Vec<String>) -> Result<(), Fau
     }
     for repo in repos::all(state)? {
         if let Some(proposed) = &repo.proposed
-            && (repo.target.is_none() || !tables::MEMBERS.has(state, proposed.from)?)
+            && (repo.target.is_none() || !MEMBERS.has(state, proposed.from)?)
         {
             found.push(format!("repository {}: should not have {proposed:?}", repo.id));
         }

@@ -7,11 +7,17 @@ use alloc::vec::Vec;
 
 use super::{count, is_due, rows, timers};
 use crate::cluster::liveness;
+use crate::cluster::tables::{MEMBERS, NODES};
 use crate::conversation::conversations;
+use crate::conversation::conversations::tables::{TURNS, WATCHES};
+use crate::conversation::mail::tables::{
+    ENVELOPES, INBOXES, MAIL_IDS, MAIL_TOTALS, SENT, TEXTS, UNREAD,
+};
 use crate::conversation::mail::{Inbox, expected_timer, expected_unread_entry};
+use crate::conversation::notices::{NOTICE_WINDOWS, NOTICES};
+use crate::kernel::clock;
 use crate::kernel::due::{self, Due};
 use crate::kernel::store::{Direction, Fault, Read};
-use crate::kernel::{clock, tables};
 use crate::protocol::command::DueKind;
 use crate::protocol::command::presence::NodeState;
 use crate::protocol::limits;
@@ -35,7 +41,7 @@ fn inboxes(state: &dyn Read, found: &mut Vec<String>) -> Result<(), Fault> {
             found.push(format!("inbox of {id}: has two timers"));
         }
     }
-    for row in rows!(tables::INBOXES, state) {
+    for row in rows!(INBOXES, state) {
         let (id, inbox) = row?;
         check_marks(&id, &inbox, found);
         kept = kept.saturating_add(inbox.last.saturating_sub(inbox.deleted));
@@ -50,7 +56,7 @@ fn inboxes(state: &dyn Read, found: &mut Vec<String>) -> Result<(), Fault> {
             found.push(format!("inbox of {id}: waits at {:?}", inbox.unread_entry));
         }
         if let Some(unread_entry) = inbox.unread_entry
-            && !tables::UNREAD.has(state, (unread_entry.node, unread_entry.due, &id))?
+            && !UNREAD.has(state, (unread_entry.node, unread_entry.due, &id))?
         {
             found.push(format!("inbox of {id}: is not in the index of what lies unread"));
         }
@@ -65,15 +71,15 @@ fn inboxes(state: &dyn Read, found: &mut Vec<String>) -> Result<(), Fault> {
     for (id, due) in armed {
         found.push(format!("timer {due} of the inbox of {id}: there is no such inbox"));
     }
-    let totals = tables::MAIL_TOTALS.get(state, ())?.unwrap_or_default();
+    let totals = MAIL_TOTALS.get(state, ())?.unwrap_or_default();
     for (what, number, expected) in [
-        ("index of unread", count(state, &tables::UNREAD)?, waiting),
+        ("index of unread", count(state, &UNREAD)?, waiting),
         ("total", totals.kept, kept),
         ("bytes", totals.bytes, bytes),
-        ("envelopes", count(state, &tables::ENVELOPES)?, kept),
-        ("texts", count(state, &tables::TEXTS)?, texts),
-        ("ids", count(state, &tables::MAIL_IDS)?, kept),
-        ("sent", count(state, &tables::SENT)?, kept),
+        ("envelopes", count(state, &ENVELOPES)?, kept),
+        ("texts", count(state, &TEXTS)?, texts),
+        ("ids", count(state, &MAIL_IDS)?, kept),
+        ("sent", count(state, &SENT)?, kept),
     ] {
         if number != expected {
             found.push(format!("mail: {what} is {number} and should be {expected}"));
@@ -109,20 +115,20 @@ fn check_marks(id: &str, inbox: &Inbox, found: &mut Vec<String>) {
 
 fn messages(state: &dyn Read, found: &mut Vec<String>) -> Result<(), Fault> {
     let mut bytes: BTreeMap<String, u64> = BTreeMap::new();
-    for row in rows!(tables::ENVELOPES, state) {
+    for row in rows!(ENVELOPES, state) {
         let ((owner, number), envelope) = row?;
-        let inbox = tables::INBOXES.get(state, &owner)?.unwrap_or_default();
+        let inbox = INBOXES.get(state, &owner)?.unwrap_or_default();
         if number <= inbox.deleted || number > inbox.last {
             found.push(format!("message {number} of {owner}: lies outside of {inbox:?}"));
         }
-        let location = tables::MAIL_IDS.get(state, envelope.id)?;
+        let location = MAIL_IDS.get(state, envelope.id)?;
         if location.is_none_or(|location| location.owner != owner || location.number != number) {
             found.push(format!("message {number} of {owner}: its id does not find it"));
         }
-        if !tables::SENT.has(state, (&envelope.from, envelope.id))? {
+        if !SENT.has(state, (&envelope.from, envelope.id))? {
             found.push(format!("message {number} of {owner}: is not in its sender's list"));
         }
-        let text = tables::TEXTS.get(state, (&owner, number))?;
+        let text = TEXTS.get(state, (&owner, number))?;
         if text.is_some() != (number > inbox.swept) {
             found.push(format!("message {number} of {owner}: its text does not fit {inbox:?}"));
         }
@@ -135,7 +141,7 @@ fn messages(state: &dyn Read, found: &mut Vec<String>) -> Result<(), Fault> {
             *sum = sum.saturating_add(length);
         }
     }
-    for row in rows!(tables::INBOXES, state) {
+    for row in rows!(INBOXES, state) {
         let (id, inbox) = row?;
         let sum = bytes.get(&id).copied().unwrap_or_default();
         if inbox.bytes != sum {
@@ -147,9 +153,9 @@ fn messages(state: &dyn Read, found: &mut Vec<String>) -> Result<(), Fault> {
 
 fn nodes(state: &dyn Read, found: &mut Vec<String>) -> Result<(), Fault> {
     let tick = clock::clock(state)?.tick;
-    for row in rows!(tables::NODES, state) {
+    for row in rows!(NODES, state) {
         let (node, record) = row?;
-        if record.due.is_none() && !tables::MEMBERS.has(state, node)? {
+        if record.due.is_none() && !MEMBERS.has(state, node)? {
             found.push(format!("node {node}: is noted as {record:?} and is no member"));
         }
         if let Some(due) = record.due {
@@ -159,7 +165,7 @@ fn nodes(state: &dyn Read, found: &mut Vec<String>) -> Result<(), Fault> {
             }
         }
     }
-    for key in tables::UNREAD.keys(state, tables::UNREAD.all(), Direction::Forward) {
+    for key in UNREAD.keys(state, UNREAD.all(), Direction::Forward) {
         let (node, due, _) = key?;
         let record = liveness::row(state, node)?;
         let wanted = tick.saturating_add(due.saturating_sub(record.awake(tick)));
@@ -173,7 +179,7 @@ fn nodes(state: &dyn Read, found: &mut Vec<String>) -> Result<(), Fault> {
 
 fn notices(state: &dyn Read, found: &mut Vec<String>) -> Result<(), Fault> {
     let mut kept: u64 = 0;
-    for row in rows!(tables::NOTICE_WINDOWS, state) {
+    for row in rows!(NOTICE_WINDOWS, state) {
         let (id, window) = row?;
         let number = window.last.saturating_sub(window.deleted);
         kept = kept.saturating_add(number);
@@ -185,14 +191,14 @@ fn notices(state: &dyn Read, found: &mut Vec<String>) -> Result<(), Fault> {
             found.push(format!("notices of {id}: there is no such conversation"));
         }
     }
-    for row in rows!(tables::NOTICES, state) {
+    for row in rows!(NOTICES, state) {
         let ((id, number), notice) = row?;
-        let window = tables::NOTICE_WINDOWS.get(state, &id)?.unwrap_or_default();
+        let window = NOTICE_WINDOWS.get(state, &id)?.unwrap_or_default();
         if notice.number != number || number <= window.deleted || number > window.last {
             found.push(format!("notice {number} of {id}: {notice:?} in {window:?}"));
         }
     }
-    let number = count(state, &tables::NOTICES)?;
+    let number = count(state, &NOTICES)?;
     if number != kept {
         found.push(format!("notices: {number} are there and should be {kept}"));
     }
@@ -201,7 +207,7 @@ fn notices(state: &dyn Read, found: &mut Vec<String>) -> Result<(), Fault> {
 
 fn watches(state: &dyn Read, found: &mut Vec<String>) -> Result<(), Fault> {
     let mut waiting: BTreeMap<String, usize> = BTreeMap::new();
-    for row in rows!(tables::WATCHES, state) {
+    for row in rows!(WATCHES, state) {
         let ((conversation, subscriber), watch) = row?;
         let timer = conversations::turns::expiry(&conversation, &subscriber, &watch);
         if !due::is_armed(state, &timer)? {
@@ -218,7 +224,7 @@ fn watches(state: &dyn Read, found: &mut Vec<String>) -> Result<(), Fault> {
             found.push(format!("{number} wait for {conversation}"));
         }
     }
-    for row in rows!(tables::TURNS, state) {
+    for row in rows!(TURNS, state) {
         let (index, ended) = row?;
         if ended.turns.is_empty() || !is_due(state, DueKind::Turns, &format!("{index}"))? {
             found.push(format!("turns of entry {index}: nobody is told of {ended:?}"));

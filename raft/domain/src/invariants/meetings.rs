@@ -6,33 +6,38 @@ use alloc::string::String;
 use alloc::vec::Vec;
 
 use super::{count, is_being_deleted, rows, timers};
+use crate::conversation::chat::tables::{CURSORS, RoomKey};
+use crate::conversation::meetings::tables::{
+    JOINED_MEETINGS, MEETING_ACTIVITY, MEETING_MEMBERS, MEETING_READERS, MEETING_SPEAKERS,
+    MEETING_TOTALS, MEETINGS, MEETINGS_ACTIVE, MEETINGS_IN_PHASE, MEETINGS_STARTED, NEWS_INDEX,
+    STANCES,
+};
 use crate::conversation::meetings::{self, Ending, Meeting, Member, Phase};
 use crate::conversation::{chat, rooms};
 use crate::kernel::due::{self, Due};
 use crate::kernel::store::{Direction, Fault, Read};
-use crate::kernel::tables;
 use crate::protocol::command::{Category, DueKind};
 use crate::protocol::limits;
 
 pub(super) fn check(state: &dyn Read, found: &mut Vec<String>) -> Result<(), Fault> {
     let mut all: u64 = 0;
     let mut active: u64 = 0;
-    for row in rows!(tables::MEETINGS, state) {
+    for row in rows!(MEETINGS, state) {
         let (id, meeting) = row?;
         all = all.saturating_add(1);
         if meeting.id != id {
             found.push(format!("meeting {id}: its row says {}", meeting.id));
         }
-        if tables::MEETINGS_STARTED.get(state, meeting.started)?.as_ref() != Some(&id) {
+        if MEETINGS_STARTED.get(state, meeting.started)?.as_ref() != Some(&id) {
             found.push(format!("meeting {id}: is not in the order of starts"));
         }
         let key = (meeting.phase.number(), meeting.started);
-        if tables::MEETINGS_IN_PHASE.get(state, key)?.as_ref() != Some(&id) {
+        if MEETINGS_IN_PHASE.get(state, key)?.as_ref() != Some(&id) {
             found.push(format!("meeting {id}: is not among the {:?} ones", meeting.phase));
         }
         if meeting.may_be_default() {
             active = active.saturating_add(1);
-            if tables::MEETINGS_ACTIVE.get(state, meeting.activated)?.as_ref() != Some(&id) {
+            if MEETINGS_ACTIVE.get(state, meeting.activated)?.as_ref() != Some(&id) {
                 found.push(format!("meeting {id}: is not among those that may be the default"));
             }
         }
@@ -40,12 +45,12 @@ pub(super) fn check(state: &dyn Read, found: &mut Vec<String>) -> Result<(), Fau
         draft(state, &meeting, found)?;
         members(state, &meeting, found)?;
     }
-    let totals = tables::MEETING_TOTALS.get(state, ())?.unwrap_or_default();
+    let totals = MEETING_TOTALS.get(state, ())?.unwrap_or_default();
     for (what, number, expected) in [
         ("total", totals.kept, all),
-        ("order of starts", count(state, &tables::MEETINGS_STARTED)?, all),
-        ("phases", count(state, &tables::MEETINGS_IN_PHASE)?, all),
-        ("default ones", count(state, &tables::MEETINGS_ACTIVE)?, active),
+        ("order of starts", count(state, &MEETINGS_STARTED)?, all),
+        ("phases", count(state, &MEETINGS_IN_PHASE)?, all),
+        ("default ones", count(state, &MEETINGS_ACTIVE)?, active),
     ] {
         if number != expected {
             found.push(format!("meetings: {what} is {number} and should be {expected}"));
@@ -113,10 +118,10 @@ fn draft(state: &dyn Read, meeting: &Meeting, found: &mut Vec<String>) -> Result
 fn members(state: &dyn Read, meeting: &Meeting, found: &mut Vec<String>) -> Result<(), Fault> {
     let id = &meeting.id;
     let last = chat::last_id(state, &meeting.room())?;
-    let range = tables::MEETING_MEMBERS.prefix_range::<String>(id);
+    let range = MEETING_MEMBERS.prefix_range::<String>(id);
     let mut count: usize = 0;
     let mut wakes: u64 = 0;
-    for row in tables::MEETING_MEMBERS.rows(state, range, Direction::Forward) {
+    for row in MEETING_MEMBERS.rows(state, range, Direction::Forward) {
         let ((_, who), member) = row?;
         count = count.saturating_add(1);
         wakes = wakes.saturating_add(member.wakes);
@@ -128,21 +133,21 @@ fn members(state: &dyn Read, meeting: &Meeting, found: &mut Vec<String>) -> Resu
         {
             found.push(format!("member {who} of {id}: {member:?} with {last} messages"));
         }
-        let involved = tables::NEWS_INDEX.has(state, (&who, id))?;
+        let involved = NEWS_INDEX.has(state, (&who, id))?;
         let must = meeting.phase == Phase::Active && !member.instance;
         if (must && !involved) || (member.instance && involved) {
             found.push(format!("member {who} of {id}: involved is {involved}"));
         }
     }
     let room = meeting.room();
-    let range = tables::CURSORS.prefix_range::<tables::RoomKey>(chat::room_key(&room));
+    let range = CURSORS.prefix_range::<RoomKey>(chat::room_key(&room));
     let readers = u64::try_from(state.scan(range, Direction::Forward).count());
     let places = meetings::readers(state, id)?;
     if readers != Ok(places) || places > limits::MEETING_READERS_MAX {
         found.push(format!("meeting {id}: {readers:?} read it, counted {places}"));
     }
     if let Some(holder) = &meeting.seat
-        && tables::MEETING_MEMBERS.get(state, (id, holder))?.is_none_or(|member| member.instance)
+        && MEETING_MEMBERS.get(state, (id, holder))?.is_none_or(|member| member.instance)
     {
         found.push(format!("meeting {id}: {holder} holds its seat and cannot"));
     }
@@ -166,7 +171,7 @@ fn joined_index(state: &dyn Read, found: &mut Vec<String>) -> Result<(), Fault> 
             }
         }
     }
-    let index: BTreeMap<_, _> = rows!(tables::JOINED_MEETINGS, state).collect::<Result<_, _>>()?;
+    let index: BTreeMap<_, _> = rows!(JOINED_MEETINGS, state).collect::<Result<_, _>>()?;
     if index != expected {
         found.push(format!("meetings: the joined ones are {index:?} and should be {expected:?}"));
     }
@@ -198,20 +203,18 @@ fn check_timers(state: &dyn Read, found: &mut Vec<String>) -> Result<(), Fault> 
 /// Rows of a meeting must belong to an existing one, or to one whose rows are being deleted.
 fn orphaned_rows(state: &dyn Read, found: &mut Vec<String>) -> Result<(), Fault> {
     let mut named = BTreeSet::new();
-    for key in
-        tables::MEETING_MEMBERS.keys(state, tables::MEETING_MEMBERS.all(), Direction::Forward)
-    {
+    for key in MEETING_MEMBERS.keys(state, MEETING_MEMBERS.all(), Direction::Forward) {
         named.insert(key?.0);
     }
-    let speakers = &tables::MEETING_SPEAKERS;
+    let speakers = &MEETING_SPEAKERS;
     for key in speakers.keys(state, speakers.all(), Direction::Forward) {
         named.insert(key?.0);
     }
-    for key in tables::STANCES.keys(state, tables::STANCES.all(), Direction::Forward) {
+    for key in STANCES.keys(state, STANCES.all(), Direction::Forward) {
         named.insert(key?.0);
     }
     let mut involved = BTreeMap::<_, usize>::new();
-    for key in tables::NEWS_INDEX.keys(state, tables::NEWS_INDEX.all(), Direction::Forward) {
+    for key in NEWS_INDEX.keys(state, NEWS_INDEX.all(), Direction::Forward) {
         let (who, id) = key?;
         let count = involved.entry(who).or_default();
         *count = count.saturating_add(1);
@@ -222,7 +225,7 @@ fn orphaned_rows(state: &dyn Read, found: &mut Vec<String>) -> Result<(), Fault>
             found.push(format!("{who}: {count} meetings may have something to tell it"));
         }
     }
-    for row in rows!(tables::MEETING_READERS, state) {
+    for row in rows!(MEETING_READERS, state) {
         let (id, _) = row?;
         if !meetings::exists(state, &id)? {
             found.push(format!("meeting {id}: is gone, the count of its readers is not"));
@@ -233,9 +236,7 @@ fn orphaned_rows(state: &dyn Read, found: &mut Vec<String>) -> Result<(), Fault>
             found.push(format!("meeting {id}: is gone, its rows are not"));
         }
     }
-    for key in
-        tables::MEETING_ACTIVITY.keys(state, tables::MEETING_ACTIVITY.all(), Direction::Forward)
-    {
+    for key in MEETING_ACTIVITY.keys(state, MEETING_ACTIVITY.all(), Direction::Forward) {
         let id = key?;
         let waits = meetings::meeting(state, &id)?.and_then(|meeting| meeting.draft);
         if !waits.is_some_and(|draft| draft.quiet_ticks > 0 && draft.reminded_at.is_none()) {

@@ -6,9 +6,9 @@ use alloc::vec::Vec;
 
 use super::{count, rows};
 use crate::kernel::store::{Direction, Fault, Read};
-use crate::kernel::tables::{NOTIFICATION_TARGETS, SEEN_ITEMS, SENT_ITEMS, VISITS};
 use crate::protocol::limits::notifications::MARKS_MAX;
-use crate::work::visits::work_done;
+use crate::work::notifications::{NOTIFICATION_TARGETS, SEEN_ITEMS, SENT_ITEMS};
+use crate::work::visits::{VISITS, work_done};
 
 pub(super) fn check(state: &dyn Read, found: &mut Vec<String>) -> Result<(), Fault> {
     if count(state, &NOTIFICATION_TARGETS)? != count(state, &SENT_ITEMS)? {

@@ -6,21 +6,19 @@ use alloc::vec::Vec;
 
 use super::{rows, timers};
 use crate::kernel::store::{Direction, Fault, Read};
-use crate::kernel::tables;
 use crate::protocol::command::DueKind;
+use crate::work::tasks::tables::{PROPOSED_PLANS, TASKS};
 use crate::work::tasks::{self, Phase, Stage};
 
 pub(super) fn check(state: &dyn Read, found: &mut Vec<String>) -> Result<(), Fault> {
     let has_timer = !timers(state, DueKind::Failover)?.is_empty();
-    for row in rows!(tables::TASKS, state) {
+    for row in rows!(TASKS, state) {
         let (id, task) = row?;
         let Some(work) = &task.work else { continue };
         let Some(plan) = &work.breakdown else { continue };
         let fits_stage = match plan.phase {
             Phase::Planning => work.stage != Stage::Merging,
-            Phase::Proposed => {
-                work.stage == Stage::Review && tables::PROPOSED_PLANS.has(state, id)?
-            }
+            Phase::Proposed => work.stage == Stage::Review && PROPOSED_PLANS.has(state, id)?,
             Phase::Running => matches!(work.stage, Stage::Waiting | Stage::Escalated),
             Phase::Combining => {
                 matches!(work.stage, Stage::Ready | Stage::InProgress | Stage::Done)
@@ -38,9 +36,9 @@ pub(super) fn check(state: &dyn Read, found: &mut Vec<String>) -> Result<(), Fau
         let broken = rules.into_iter().filter(|(holds, _)| !holds);
         found.extend(broken.map(|(_, rule)| format!("task {id}: {rule}: {work:?}")));
     }
-    for row in rows!(tables::PROPOSED_PLANS, state) {
+    for row in rows!(PROPOSED_PLANS, state) {
         let (id, _) = row?;
-        if !tables::TASKS.has(state, id)? {
+        if !TASKS.has(state, id)? {
             found.push(format!("plan of task {id}: the task is gone"));
         }
     }

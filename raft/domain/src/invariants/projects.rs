@@ -6,11 +6,18 @@ use alloc::string::{String, ToString};
 use alloc::vec::Vec;
 
 use super::{count, rows, timers};
+use crate::content::bodies::tables::{CHUNKS, UPLOADS};
 use crate::content::bodies::{Storage, Sweep, UploadFor};
+use crate::content::documents::tables::{
+    DOCUMENT_ORDER, DOCUMENT_TOTALS, DOCUMENTS, REVISIONS, STRATEGY,
+};
+use crate::content::projects::tables::{
+    ASSETS, LABEL_NUMBERS, LABELS, MANIFESTS, PROJECT_NUMBERS, PROJECT_TOTALS, PROJECTS,
+    REFERENCES, REFERRERS,
+};
 use crate::content::projects::{Label, ProjectTotals};
 use crate::kernel::due::{self, Due};
 use crate::kernel::store::{Direction, Fault, Read};
-use crate::kernel::tables;
 use crate::protocol::command::DueKind;
 use crate::protocol::limits::{self, CHUNK_BYTES};
 
@@ -49,7 +56,7 @@ impl Bodies {
     fn check(mut self, state: &dyn Read, found: &mut Vec<String>) -> Result<(), Fault> {
         let stored = crate::content::bodies::storage(state)?;
         let mut next: BTreeMap<u64, u64> = BTreeMap::new();
-        for row in rows!(tables::CHUNKS, state) {
+        for row in rows!(CHUNKS, state) {
             let ((number, index), chunk) = row?;
             let size = self.bytes.get(&number).copied().unwrap_or_default();
             let at = next.entry(number).or_default();
@@ -80,24 +87,24 @@ impl Bodies {
 
 fn projects(state: &dyn Read, bodies: &mut Bodies, found: &mut Vec<String>) -> Result<(), Fault> {
     let mut all: u64 = 0;
-    for row in rows!(tables::PROJECTS, state) {
+    for row in rows!(PROJECTS, state) {
         let (id, head) = row?;
         all = all.saturating_add(1);
-        if tables::PROJECT_NUMBERS.get(state, head.number)?.as_ref() != Some(&id) {
+        if PROJECT_NUMBERS.get(state, head.number)?.as_ref() != Some(&id) {
             found.push(format!("project {id}: its number {} is not its own", head.number));
         }
-        match tables::MANIFESTS.get(state, head.number)? {
+        match MANIFESTS.get(state, head.number)? {
             Some(details) => bodies.text(details.docs, found),
             None => found.push(format!("project {id}: has no manifest")),
         }
-        let label = tables::LABELS.get(state, head.label)?;
+        let label = LABELS.get(state, head.label)?;
         if label.is_none_or(|label| label.id != id || !label.project) {
             found.push(format!("project {id}: its label {} is not its own", head.label));
         }
         let mut assets: u64 = 0;
         let mut bytes: u64 = 0;
-        let range = tables::ASSETS.prefix_range::<u64>(head.number);
-        for row in tables::ASSETS.rows(state, range, Direction::Forward) {
+        let range = ASSETS.prefix_range::<u64>(head.number);
+        for row in ASSETS.rows(state, range, Direction::Forward) {
             let (_, asset) = row?;
             assets = assets.saturating_add(1);
             bytes = bytes.saturating_add(asset.body.size);
@@ -107,9 +114,9 @@ fn projects(state: &dyn Read, bodies: &mut Bodies, found: &mut Vec<String>) -> R
         }
     }
     for (what, number) in [
-        ("numbers", count(state, &tables::PROJECT_NUMBERS)?),
-        ("manifests", count(state, &tables::MANIFESTS)?),
-        ("references", count(state, &tables::REFERENCES)?),
+        ("numbers", count(state, &PROJECT_NUMBERS)?),
+        ("manifests", count(state, &MANIFESTS)?),
+        ("references", count(state, &REFERENCES)?),
     ] {
         if number != all {
             found.push(format!("projects: {what} are {number} and should be {all}"));
@@ -123,7 +130,7 @@ fn labels(state: &dyn Read, found: &mut Vec<String>) -> Result<(), Fault> {
     let mut counted: BTreeMap<u64, (u64, u64)> = BTreeMap::new();
     let mut referring: u64 = 0;
     let mut totals = ProjectTotals::default();
-    for row in rows!(tables::REFERENCES, state) {
+    for row in rows!(REFERENCES, state) {
         let (source, references) = row?;
         for (target, relations) in references.targets() {
             referring = referring.saturating_add(1);
@@ -131,25 +138,25 @@ fn labels(state: &dyn Read, found: &mut Vec<String>) -> Result<(), Fault> {
             let (referrers, all) = counted.entry(target).or_default();
             *referrers = referrers.saturating_add(1);
             *all = all.saturating_add(relations);
-            if !tables::REFERRERS.has(state, (target, source))? {
+            if !REFERRERS.has(state, (target, source))? {
                 found.push(format!("reference {source} to {target}: is not in the index"));
             }
         }
     }
-    if count(state, &tables::REFERRERS)? != referring {
+    if count(state, &REFERRERS)? != referring {
         found.push(format!("referrers: should be {referring}"));
     }
-    for row in rows!(tables::LABELS, state) {
+    for row in rows!(LABELS, state) {
         let (number, label) = row?;
         let (referrers, relations) = counted.remove(&number).unwrap_or_default();
         let expected = Label { referrers, relations, ..label.clone() };
         if label != expected || !label.project && referrers == 0 {
             found.push(format!("label {number}: {label:?} should be {expected:?}"));
         }
-        if tables::LABEL_NUMBERS.get(state, &label.id)? != Some(number) {
+        if LABEL_NUMBERS.get(state, &label.id)? != Some(number) {
             found.push(format!("label {number}: its id {} is not its own", label.id));
         }
-        if tables::PROJECTS.has(state, &label.id)? != label.project {
+        if PROJECTS.has(state, &label.id)? != label.project {
             found.push(format!("label {number}: {} is a project or is none", label.id));
         }
         if label.project {
@@ -161,10 +168,10 @@ fn labels(state: &dyn Read, found: &mut Vec<String>) -> Result<(), Fault> {
     for target in counted.keys() {
         found.push(format!("label {target}: is referred to and not there"));
     }
-    if count(state, &tables::LABELS)? != count(state, &tables::LABEL_NUMBERS)? {
+    if count(state, &LABELS)? != count(state, &LABEL_NUMBERS)? {
         found.push("labels: ids and numbers are not as many".to_string());
     }
-    let stored = tables::PROJECT_TOTALS.get(state, ())?.unwrap_or_default();
+    let stored = PROJECT_TOTALS.get(state, ())?.unwrap_or_default();
     totals.last_number = stored.last_number;
     totals.last_label = stored.last_label;
     if totals != stored {
@@ -181,13 +188,13 @@ fn assets(state: &dyn Read, bodies: &mut Bodies, found: &mut Vec<String>) -> Res
             None => found.push(format!("timer of a sweep: {} is no name", timer.id)),
         }
     }
-    for row in rows!(tables::ASSETS, state) {
+    for row in rows!(ASSETS, state) {
         let ((project, name), asset) = row?;
         bodies.expect(asset.body.number, asset.body.size, found);
         if asset.name != name {
             found.push(format!("asset {name}: its row says {}", asset.name));
         }
-        if tables::PROJECT_NUMBERS.has(state, project)? {
+        if PROJECT_NUMBERS.has(state, project)? {
             bodies.storage.assets = bodies.storage.assets.saturating_add(1);
             let bytes = &mut bodies.storage.asset_bytes;
             *bytes = bytes.saturating_add(asset.body.size);
@@ -200,25 +207,25 @@ fn assets(state: &dyn Read, bodies: &mut Bodies, found: &mut Vec<String>) -> Res
 
 fn documents(state: &dyn Read, bodies: &mut Bodies, found: &mut Vec<String>) -> Result<(), Fault> {
     let mut all: u64 = 0;
-    for row in rows!(tables::DOCUMENTS, state) {
+    for row in rows!(DOCUMENTS, state) {
         let (id, document) = row?;
         all = all.saturating_add(1);
         bodies.text(document.body, found);
-        if document.id != id || !tables::DOCUMENT_ORDER.has(state, (document.order, &id))? {
+        if document.id != id || !DOCUMENT_ORDER.has(state, (document.order, &id))? {
             found.push(format!("document {id}: {document:?} is not where it should be"));
         }
     }
-    if let Some(strategy) = tables::STRATEGY.get(state, ())? {
+    if let Some(strategy) = STRATEGY.get(state, ())? {
         bodies.text(strategy.body, found);
     }
-    for row in rows!(tables::REVISIONS, state) {
+    for row in rows!(REVISIONS, state) {
         let (id, _) = row?;
-        if !id.is_empty() && !tables::DOCUMENTS.has(state, &id)? {
+        if !id.is_empty() && !DOCUMENTS.has(state, &id)? {
             found.push(format!("document {id}: is deleted, but has revisions"));
         }
     }
-    let counted = tables::DOCUMENT_TOTALS.get(state, ())?.unwrap_or_default();
-    if counted != all || count(state, &tables::DOCUMENT_ORDER)? != all {
+    let counted = DOCUMENT_TOTALS.get(state, ())?.unwrap_or_default();
+    if counted != all || count(state, &DOCUMENT_ORDER)? != all {
         found.push(format!("documents: there are {all}, counted {counted}"));
     }
     Ok(())
@@ -226,7 +233,7 @@ fn documents(state: &dyn Read, bodies: &mut Bodies, found: &mut Vec<String>) -> 
 
 fn uploads(state: &dyn Read, bodies: &mut Bodies, found: &mut Vec<String>) -> Result<(), Fault> {
     let mut all: usize = 0;
-    for row in rows!(tables::UPLOADS, state) {
+    for row in rows!(UPLOADS, state) {
         let (number, upload) = row?;
         all = all.saturating_add(1);
         bodies.expect(number, upload.received, found);
@@ -260,7 +267,7 @@ fn check_timers(
 ) -> Result<(), Fault> {
     for Due { id, .. } in timers(state, DueKind::Upload)? {
         let number: Option<u64> = id.parse().ok();
-        if !number.map_or(Ok(false), |number| tables::UPLOADS.has(state, number))? {
+        if !number.map_or(Ok(false), |number| UPLOADS.has(state, number))? {
             found.push(format!("timer of upload {id}: there is no such upload"));
         }
     }
@@ -268,7 +275,7 @@ fn check_timers(
         if let Some(Sweep::Body { number, left }) = Sweep::parse(&timer.id) {
             // The last chunk of a body may be short; its row has its length.
             let last = left.saturating_sub(1);
-            let chunk = tables::CHUNKS.get(state, (number, last))?;
+            let chunk = CHUNKS.get(state, (number, last))?;
             let length = chunk.map_or(0, |chunk| crate::content::bodies::length(&chunk.bytes));
             let size = last.saturating_mul(CHUNK_BYTES).saturating_add(length);
             bodies.expect(number, size, found);

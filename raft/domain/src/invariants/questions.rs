@@ -4,10 +4,9 @@ use alloc::format;
 use alloc::string::String;
 use alloc::vec::Vec;
 
-use crate::conversation::questions;
+use crate::conversation::questions::{self, ASKERS, QUESTIONS};
 use crate::kernel::due;
 use crate::kernel::store::{Direction, Fault, Read};
-use crate::kernel::tables::{ASKERS, QUESTIONS};
 use crate::protocol::limits::questions::OPEN_MAX;
 
 /// Checks that each question has its timer, and that both tables list the same ones.

@@ -6,18 +6,20 @@ use alloc::string::String;
 use alloc::vec::Vec;
 
 use super::{rows, timers};
+use crate::cluster::tables::MEMBERS;
 use crate::kernel::store::{Direction, Fault, Read};
-use crate::kernel::tables;
 use crate::protocol::command::DueKind;
 use crate::protocol::command::repos::LandMode;
 use crate::protocol::limits::repos::{PUSHES_MAX, QUEUE_MAX, REPOS_MAX, RESCUED_MAX};
+use crate::work::repos::tables::REPOS;
 use crate::work::repos::{self, Repository};
+use crate::work::tasks::tables::TASKS;
 use crate::work::tasks::{self, Hold, Stage, Workflow};
 
 pub(super) fn check(state: &dyn Read, found: &mut Vec<String>) -> Result<(), Fault> {
     let mut all = BTreeMap::new();
     let mut names = BTreeSet::new();
-    for row in rows!(tables::REPOS, state) {
+    for row in rows!(REPOS, state) {
         let (id, repo) = row?;
         if repo.id != id || (repo.target.is_some() && !names.insert(repo.name.clone())) {
             found.push(format!("repository {id}: has another id, or its name is given twice"));
@@ -38,7 +40,7 @@ pub(super) fn check(state: &dyn Read, found: &mut Vec<String>) -> Result<(), Fau
             }
         }
     }
-    for row in rows!(tables::TASKS, state) {
+    for row in rows!(TASKS, state) {
         let (id, task) = row?;
         let Some(work) = task.work else { continue };
         let broken = broken_rules(&work, work.repo().and_then(|repo| all.get(repo)));
@@ -66,7 +68,7 @@ fn holders(state: &dyn Read, repo: &Repository, found: &mut Vec<String>) -> Resu
         found.push(format!("repository {}: should not have {:?}", repo.id, repo.holders));
     }
     for holder in &repo.holders {
-        if !tables::MEMBERS.has(state, holder.node)? {
+        if !MEMBERS.has(state, holder.node)? {
             found.push(format!("repository {}: holder {} is no member", repo.id, holder.node));
         }
     }

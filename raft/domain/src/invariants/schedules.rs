@@ -7,7 +7,7 @@ use alloc::vec::Vec;
 
 use super::rows;
 use crate::kernel::store::{Direction, Fault, Read};
-use crate::kernel::tables::{SCHEDULES, TASKS};
+use crate::work::tasks::tables::{SCHEDULES, TASKS};
 use crate::work::tasks::{Stage, Workflow};
 
 pub(super) fn check(state: &dyn Read, found: &mut Vec<String>) -> Result<(), Fault> {

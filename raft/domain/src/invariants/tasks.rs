@@ -8,18 +8,21 @@ use nexus_ids::TaskId;
 
 use super::{count, rows};
 use crate::conversation::assignments::{self, Assignment, Worker};
+use crate::kernel::due;
 use crate::kernel::store::{Direction, Fault, Read};
-use crate::kernel::{due, tables};
 use crate::protocol::command::DueKind;
 use crate::protocol::limits;
+use crate::work::tasks::tables::{
+    DELETED_TASKS, TASK_KEYS, TASK_TARGETS, TASK_TEXTS, TASK_TOTALS, TASKS, TASKS_BY_STATUS,
+};
 use crate::work::tasks::{Workflow, timer};
 
 pub(super) fn check(state: &dyn Read, found: &mut Vec<String>) -> Result<(), Fault> {
     let mut all: u64 = 0;
     let mut targets: u64 = 0;
     let mut timers: u64 = 0;
-    let totals = tables::TASK_TOTALS.get(state, ())?.unwrap_or_default();
-    for row in rows!(tables::TASKS, state) {
+    let totals = TASK_TOTALS.get(state, ())?.unwrap_or_default();
+    for row in rows!(TASKS, state) {
         let (id, task) = row?;
         all = all.saturating_add(1);
         if task.id != id || id > TaskId(totals.last) {
@@ -37,12 +40,12 @@ pub(super) fn check(state: &dyn Read, found: &mut Vec<String>) -> Result<(), Fau
         if task.progress > limits::PROGRESS_MAX {
             found.push(format!("task {id}: its progress is {}", task.progress));
         }
-        if !tables::TASKS_BY_STATUS.has(state, (task.status_number(), id))? {
+        if !TASKS_BY_STATUS.has(state, (task.status_number(), id))? {
             found.push(format!("task {id}: is not in the index of {:?}", task.status));
         }
         if let Some(target) = task.open_target() {
             targets = targets.saturating_add(1);
-            if !tables::TASK_TARGETS.has(state, (target, id))? {
+            if !TASK_TARGETS.has(state, (target, id))? {
                 found.push(format!("task {id}: is not in the index of targets"));
             }
         }
@@ -53,17 +56,17 @@ pub(super) fn check(state: &dyn Read, found: &mut Vec<String>) -> Result<(), Fau
             }
         }
     }
-    for row in rows!(tables::TASK_TEXTS, state) {
+    for row in rows!(TASK_TEXTS, state) {
         let (id, text) = row?;
-        if text.is_empty() || !tables::TASKS.has(state, id)? {
+        if text.is_empty() || !TASKS.has(state, id)? {
             found.push(format!("text of task {id}: is empty, or the task is gone"));
         }
     }
     let armed = super::timers(state, DueKind::Task)?.len();
     for (what, number, expected) in [
         ("total", totals.count, all),
-        ("statuses", count(state, &tables::TASKS_BY_STATUS)?, all),
-        ("targets", count(state, &tables::TASK_TARGETS)?, targets),
+        ("statuses", count(state, &TASKS_BY_STATUS)?, all),
+        ("targets", count(state, &TASK_TARGETS)?, targets),
         ("timers", u64::try_from(armed).unwrap_or(u64::MAX), timers),
     ] {
         if number != expected {
@@ -80,17 +83,17 @@ fn assignment(work: &Workflow) -> Assignment {
 
 fn keys(state: &dyn Read, found: &mut Vec<String>) -> Result<(), Fault> {
     let mut keyed: u64 = 0;
-    for row in rows!(tables::TASKS, state).chain(rows!(tables::DELETED_TASKS, state)) {
+    for row in rows!(TASKS, state).chain(rows!(DELETED_TASKS, state)) {
         let (id, task) = row?;
         let Some(key) = &task.key else { continue };
         keyed = keyed.saturating_add(1);
-        if tables::TASK_KEYS.get(state, key)? != Some(id) {
+        if TASK_KEYS.get(state, key)? != Some(id) {
             found.push(format!("task {id}: its key {key} does not lead to it"));
         }
     }
-    let deleted = tables::TASK_TOTALS.get(state, ())?.and_then(|totals| totals.deleted_keys);
-    if count(state, &tables::TASK_KEYS)? != keyed
-        || count(state, &tables::DELETED_TASKS)? != deleted.unwrap_or_default()
+    let deleted = TASK_TOTALS.get(state, ())?.and_then(|totals| totals.deleted_keys);
+    if count(state, &TASK_KEYS)? != keyed
+        || count(state, &DELETED_TASKS)? != deleted.unwrap_or_default()
     {
         found.push("tasks: the number of keys is wrong".into());
     }

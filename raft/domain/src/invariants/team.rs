@@ -8,18 +8,26 @@ use alloc::vec::Vec;
 use nexus_ids::CallerId as _;
 
 use super::{is_being_deleted, rows, timers};
+use crate::conversation::bus::tables::{BROADCAST_ORDER, BROADCASTS};
+use crate::conversation::conversations::tables::CALLERS;
+use crate::conversation::decisions::tables::OPEN_DECISIONS;
 use crate::conversation::decisions::{self, Decision, Phase};
+use crate::conversation::meetings::tables::MEETINGS;
+use crate::conversation::profiles::tables::PROFILES;
 use crate::conversation::reminders;
-use crate::kernel::alarms::{self, Alarm};
+use crate::conversation::rooms::tables::{ROUNDS, SPEAKER_STATES};
+use crate::kernel::alarms::{self, ALARM_TICK, ALARMS, Alarm};
 use crate::kernel::store::{Direction, Fault, KeyRange, Read};
-use crate::kernel::tables;
+use crate::kernel::tally::TALLY;
 use crate::protocol::command::DueKind;
 use crate::protocol::compat::Rule;
 use crate::protocol::limits::team;
+use crate::work::agents::tables::TEMPORARY_GRANTS;
 use crate::work::principles::{self, Rank};
+use crate::work::tasks::tables::TASKS;
 
 pub(super) fn check(state: &dyn Read, found: &mut Vec<String>) -> Result<(), Fault> {
-    let all = KeyRange { start: tables::TALLY.all().start, ..tables::BROADCAST_ORDER.all() };
+    let all = KeyRange { start: TALLY.all().start, ..BROADCAST_ORDER.all() };
     if !Rule::RoomsHaveTeams.holds_in(state)?
         && state.scan(all, Direction::Forward).next().is_some()
     {
@@ -34,30 +42,30 @@ pub(super) fn check(state: &dyn Read, found: &mut Vec<String>) -> Result<(), Fau
 
 fn bus(state: &dyn Read, found: &mut Vec<String>) -> Result<(), Fault> {
     for (id, _) in crate::conversation::bus::agents(state)? {
-        if !tables::CALLERS.has(state, &id)? {
+        if !CALLERS.has(state, &id)? {
             found.push(format!("agent {id}: there is no such conversation"));
         }
     }
-    if super::count(state, &tables::BROADCASTS)? != super::count(state, &tables::BROADCAST_ORDER)? {
+    if super::count(state, &BROADCASTS)? != super::count(state, &BROADCAST_ORDER)? {
         found.push("broadcasts: are not those of their ring".into());
     }
     Ok(())
 }
 
 fn gates(state: &dyn Read, found: &mut Vec<String>) -> Result<(), Fault> {
-    for row in rows!(tables::ROUNDS, state) {
+    for row in rows!(ROUNDS, state) {
         let ((_, room), round) = row?;
-        if !round.is_bounded() || !(room.is_empty() || tables::MEETINGS.has(state, &room)?) {
+        if !round.is_bounded() || !(room.is_empty() || MEETINGS.has(state, &room)?) {
             found.push(format!("room {room:?}: should not have {round:?}"));
         }
     }
-    for row in rows!(tables::SPEAKER_STATES, state) {
+    for row in rows!(SPEAKER_STATES, state) {
         let (((_, room), speaker), _) = row?;
         let is_owned = if room.is_empty() {
             let profile = speaker.caller_kind().profile().unwrap_or_default();
-            tables::CALLERS.has(state, &speaker)? || tables::PROFILES.has(state, profile)?
+            CALLERS.has(state, &speaker)? || PROFILES.has(state, profile)?
         } else {
-            tables::MEETINGS.has(state, &room)? || is_being_deleted(state, &room)?
+            MEETINGS.has(state, &room)? || is_being_deleted(state, &room)?
         };
         if !is_owned {
             found.push(format!("speaker state of {speaker} in {room:?}: nothing removes it"));
@@ -79,7 +87,7 @@ fn decisions(state: &dyn Read, found: &mut Vec<String>) -> Result<(), Fault> {
             open.insert(decision.id, decision.by);
         }
     }
-    let indexed: BTreeMap<_, _> = rows!(tables::OPEN_DECISIONS, state).collect::<Result<_, _>>()?;
+    let indexed: BTreeMap<_, _> = rows!(OPEN_DECISIONS, state).collect::<Result<_, _>>()?;
     if open != indexed || open.len() > team::OPEN_DECISIONS_MAX {
         found.push(format!("decisions: {open:?} are open, the index has {indexed:?}"));
     }
@@ -111,16 +119,16 @@ fn alarms(state: &dyn Read, found: &mut Vec<String>) -> Result<(), Fault> {
     let mut wanted = BTreeSet::new();
     for reminder in reminders::list(state)? {
         wanted.insert((reminder.at, Alarm::Reminder.number(), reminder.id));
-        if wanted.len() > team::REMINDERS_MAX || !tables::CALLERS.has(state, &reminder.to)? {
+        if wanted.len() > team::REMINDERS_MAX || !CALLERS.has(state, &reminder.to)? {
             found.push(format!("reminder {}: is one too many, or for nobody", reminder.id));
         }
     }
-    for row in rows!(tables::TASKS, state) {
+    for row in rows!(TASKS, state) {
         let (id, task) = row?;
         let at = task.work.and_then(|work| work.promise?.alarm_at);
         wanted.extend(at.map(|at| (at, Alarm::Promise.number(), id.0)));
     }
-    for row in rows!(tables::TEMPORARY_GRANTS, state) {
+    for row in rows!(TEMPORARY_GRANTS, state) {
         let (machine, grants) = row?;
         let at = crate::work::agents::first_expiry(&grants);
         wanted.extend(at.map(|at| (at, Alarm::Grant.number(), machine.0)));
@@ -128,12 +136,12 @@ fn alarms(state: &dyn Read, found: &mut Vec<String>) -> Result<(), Fault> {
     for token in crate::conversation::tokens::open(state)? {
         wanted.extend(token.alarm_at().map(|at| (at, Alarm::Token.number(), token.number)));
     }
-    let set = tables::ALARMS.keys(state, tables::ALARMS.all(), Direction::Forward);
+    let set = ALARMS.keys(state, ALARMS.all(), Direction::Forward);
     let set: BTreeSet<_> = set.collect::<Result<_, _>>()?;
     if wanted != set {
         found.push(format!("alarms: want {wanted:?}, have {set:?}"));
     }
-    let timer = tables::ALARM_TICK.get(state, ())?.map(alarms::timer);
+    let timer = ALARM_TICK.get(state, ())?.map(alarms::timer);
     let armed = timers(state, DueKind::Alarm)?;
     if timer.is_none() != set.is_empty() || armed != timer.as_slice() {
         found.push(format!("alarms: {} want the timer {timer:?}, have {armed:?}", set.len()));

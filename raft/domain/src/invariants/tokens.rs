@@ -5,9 +5,10 @@ use alloc::string::String;
 use alloc::vec::Vec;
 
 use super::rows;
+use crate::cluster::tables::MEMBERS;
 use crate::conversation::tokens;
+use crate::conversation::tokens::tables::{TOKEN_LISTENERS, TOKEN_NAMES, TOKEN_PROCESSES};
 use crate::kernel::store::{Direction, Fault, Read};
-use crate::kernel::tables::{MEMBERS, TOKEN_LISTENERS, TOKEN_NAMES, TOKEN_PROCESSES};
 use crate::protocol::limits::tokens as limits;
 
 pub(super) fn check(state: &dyn Read, found: &mut Vec<String>) -> Result<(), Fault> {

@@ -6,11 +6,16 @@ use crate::kernel::clock::Clock;
 use crate::kernel::context::Context;
 use crate::kernel::due::{self, Due};
 use crate::kernel::store::{Direction, Fault, Read};
-use crate::kernel::tables::{ALARM_TICK, ALARMS};
+use crate::kernel::tables::{Table, TableId};
 use crate::protocol::command::DueKind;
 use crate::protocol::command::board::TimeSpec;
 use crate::protocol::limits::team;
 use crate::protocol::rejection::Rejection;
+
+/// Alarms: wall-clock time, kind, number.
+pub(crate) const ALARMS: Table<(u64, u8, u64), ()> = Table::new(TableId::Alarms);
+/// The tick of the timer for the earliest alarm, one row.
+pub(crate) const ALARM_TICK: Table<(), u64> = Table::new(TableId::AlarmTick);
 
 /// The kind of an alarm.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]

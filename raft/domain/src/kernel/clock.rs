@@ -15,8 +15,11 @@
 use minicbor::{Decode, Encode};
 
 use crate::kernel::store::{Fault, Read, Store};
-use crate::kernel::tables;
+use crate::kernel::tables::{Table, TableId};
 use crate::protocol::entry::Stamp;
+
+/// The cluster clock, one row.
+pub(crate) const CLOCK: Table<(), Clock> = Table::new(TableId::Clock);
 
 /// The minimum lead of the wall clock, in milliseconds, that calls for a clock step. A brief stall
 /// of all nodes causes about this much. Only the leader uses the value, so it may change.
@@ -38,7 +41,7 @@ pub struct Clock {
 /// # Errors
 /// A fault if the state cannot be read.
 pub fn clock(state: &dyn Read) -> Result<Clock, Fault> {
-    Ok(tables::CLOCK.get(state, ())?.unwrap_or_default())
+    Ok(CLOCK.get(state, ())?.unwrap_or_default())
 }
 
 /// Returns tick and time for the leader's next entry. `last` is the clock of the newest entry that
@@ -75,7 +78,7 @@ pub(crate) fn advance(state: &mut dyn Store, stamp: &Stamp) -> Result<Clock, Fau
     let last = clock(state)?;
     let now = Clock { tick: last.tick.max(stamp.tick), at: last.at.max(stamp.at) };
     if now != last {
-        tables::CLOCK.put(state, (), &now)?;
+        CLOCK.put(state, (), &now)?;
     }
     Ok(now)
 }

@@ -9,10 +9,13 @@ use alloc::string::String;
 use crate::kernel::clock::Clock;
 use crate::kernel::context::CommandError;
 use crate::kernel::store::{Direction, Fault, Read, Store};
-use crate::kernel::tables;
+use crate::kernel::tables::{Table, TableId};
 use crate::protocol::command::DueKind;
 use crate::protocol::event::Event;
 use crate::protocol::rejection::Rejection;
+
+/// Timers: tick, kind, id, generation.
+pub(crate) const DUE: Table<(u64, u8, String, u64), ()> = Table::new(TableId::Due);
 
 /// A timer.
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord)]
@@ -44,10 +47,10 @@ impl Due {
 /// # Errors
 /// A fault if the state cannot be read.
 pub fn first(state: &dyn Read) -> Result<Option<Due>, Fault> {
-    let range = tables::DUE.all();
+    let range = DUE.all();
     let Some(row) = state.scan(range, Direction::Forward).next() else { return Ok(None) };
     let (key, _) = row?;
-    let (due, kind, id, generation) = tables::DUE.parse(&key)?;
+    let (due, kind, id, generation) = DUE.parse(&key)?;
     let kind = kind_of(kind).ok_or_else(|| Fault::at(&key, "the kind of timer is unknown"))?;
     Ok(Some(Due { due, kind, id, generation }))
 }
@@ -59,22 +62,22 @@ pub(crate) fn arm(
     events: &mut alloc::vec::Vec<Event>,
 ) -> Result<(), Fault> {
     events.push(Event::Due);
-    tables::DUE.put(state, (due.due, number(due.kind), &due.id, due.generation), &())
+    DUE.put(state, (due.due, number(due.kind), &due.id, due.generation), &())
 }
 
 /// Sets a distant timer without waking the leader, which polls periodically anyway.
 pub(crate) fn arm_quietly(state: &mut dyn Store, due: &Due) -> Result<(), Fault> {
-    tables::DUE.put(state, (due.due, number(due.kind), &due.id, due.generation), &())
+    DUE.put(state, (due.due, number(due.kind), &due.id, due.generation), &())
 }
 
 /// Deletes a timer.
 pub(crate) fn disarm(state: &mut dyn Store, due: &Due) -> Result<(), Fault> {
-    tables::DUE.delete(state, (due.due, number(due.kind), &due.id, due.generation))
+    DUE.delete(state, (due.due, number(due.kind), &due.id, due.generation))
 }
 
 /// Returns whether exactly this timer is set.
 pub(crate) fn is_armed(state: &dyn Read, due: &Due) -> Result<bool, Fault> {
-    tables::DUE.has(state, (due.due, number(due.kind), &due.id, due.generation))
+    DUE.has(state, (due.due, number(due.kind), &due.id, due.generation))
 }
 
 /// Deletes a timer that fires, or returns its refusal.

@@ -59,10 +59,12 @@ use minicbor::{Decode, Encode};
 use nexus_ids::NodeId;
 
 use crate::kernel::clock::Clock;
+use crate::kernel::codec;
 use crate::kernel::context::{CommandError, Context};
 use crate::kernel::due::{self, Due};
 use crate::kernel::store::{Direction, Fault, KeyRange, Read, Store};
-use crate::kernel::{codec, tables};
+use crate::kernel::tables::{Table, TableId};
+use crate::kernel::version::VERSION;
 use crate::protocol::command::{Command, DueKind};
 use crate::protocol::compat::Rule;
 use crate::protocol::entry::{Actor, Answered, Entry, RequestId};
@@ -70,6 +72,18 @@ use crate::protocol::event::Event;
 use crate::protocol::limits;
 use crate::protocol::rejection::Rejection;
 use crate::protocol::reply::Reply;
+
+/// Records of node ids: node, boot, counter.
+pub(crate) const NODE_RECORDS: Table<(NodeId, u64, u64), Record> = Table::new(TableId::NodeRecords);
+/// The low watermark of each node's answered requests.
+pub(crate) const WATERMARKS: Table<NodeId, Watermark> = Table::new(TableId::Watermarks);
+/// Records of client ids: actor, id.
+pub(crate) const CLIENT_RECORDS: Table<(String, String), Record> =
+    Table::new(TableId::ClientRecords);
+/// The number of client ids of each actor.
+pub(crate) const CLIENT_COUNTS: Table<String, u32> = Table::new(TableId::ClientCounts);
+/// Client ids by the hour in which they arrived: hour, actor, id.
+pub(crate) const CLIENT_HOURS: Table<(u64, String, String), ()> = Table::new(TableId::ClientHours);
 
 /// If more counters than this have to be swept, they are scanned rather than looked up one by one.
 const POINT_SWEEP_MAX: u64 = 512;
@@ -102,7 +116,7 @@ pub(crate) enum Outcome {
 /// Returns the part of a refusal's request record that the digests cover: all but the text. `None`
 /// for any other row.
 pub(crate) fn refused_code(key: &[u8], value: &[u8]) -> Option<Vec<u8>> {
-    let is_record = tables::NODE_RECORDS.has_key(key) || tables::CLIENT_RECORDS.has_key(key);
+    let is_record = NODE_RECORDS.has_key(key) || CLIENT_RECORDS.has_key(key);
     let record = is_record.then(|| codec::decode_value::<Record>(key, value).ok()).flatten()?;
     let Outcome::Refused(rejection) = record.outcome else { return None };
     Some([record.hash.as_slice(), rejection.code().as_bytes()].concat())
@@ -155,7 +169,7 @@ fn actor_key(actor: &Actor, node: NodeId) -> String {
 
 /// Returns a node's watermark; `None` if it is not a member and has no records.
 pub(crate) fn watermark(state: &dyn Read, node: NodeId) -> Result<Option<Watermark>, Fault> {
-    tables::WATERMARKS.get(state, node)
+    WATERMARKS.get(state, node)
 }
 
 /// Returns whether the answer to an actor's request is recorded; `node` is the node through which
@@ -217,11 +231,11 @@ fn record(
 ) -> Result<Option<Record>, Fault> {
     match request {
         RequestId::Node { node, boot, counter } => {
-            tables::NODE_RECORDS.get(state, (*node, *boot, *counter))
+            NODE_RECORDS.get(state, (*node, *boot, *counter))
         }
         RequestId::Client(id) => {
             let actor = actor_key(actor, node);
-            tables::CLIENT_RECORDS.get(state, (&actor, id))
+            CLIENT_RECORDS.get(state, (&actor, id))
         }
     }
 }
@@ -270,11 +284,9 @@ pub(crate) fn check_capacity(
         }
         RequestId::Client(_) => {
             let actor = actor_key(&entry.proposal.actor, entry.stamp.node);
-            let kept = tables::CLIENT_COUNTS.get(state, &actor)?.unwrap_or_default();
+            let kept = CLIENT_COUNTS.get(state, &actor)?.unwrap_or_default();
             if kept >= limits::OLD_CLIENT_IDS_MAX
-                && tables::VERSION
-                    .get(state, ())?
-                    .is_some_and(|it| Rule::RequestIdsArePaced.holds_at(it))
+                && VERSION.get(state, ())?.is_some_and(|it| Rule::RequestIdsArePaced.holds_at(it))
             {
                 // After `TooManyRequests`, nodes and clients would repeat the call without its id.
                 let what = "requestId: this caller has reached its limit of 100,000 writes in 24 \
@@ -300,15 +312,15 @@ pub(crate) fn remember(
         RequestId::Node { node, boot, counter } => {
             let watermark = watermark.get_or_insert_default();
             watermark.kept = watermark.kept.saturating_add(1);
-            tables::NODE_RECORDS.put(state, (*node, *boot, *counter), record)
+            NODE_RECORDS.put(state, (*node, *boot, *counter), record)
         }
         RequestId::Client(id) => {
             let actor = actor_key(&entry.proposal.actor, entry.stamp.node);
-            let kept = tables::CLIENT_COUNTS.get(state, &actor)?.unwrap_or_default();
-            tables::CLIENT_COUNTS.put(state, &actor, &kept.saturating_add(1))?;
-            tables::CLIENT_RECORDS.put(state, (&actor, id), record)?;
+            let kept = CLIENT_COUNTS.get(state, &actor)?.unwrap_or_default();
+            CLIENT_COUNTS.put(state, &actor, &kept.saturating_add(1))?;
+            CLIENT_RECORDS.put(state, (&actor, id), record)?;
             let hour = now.tick.checked_div(limits::CLIENT_BUCKET_TICKS).unwrap_or_default();
-            tables::CLIENT_HOURS.put(state, (hour, &actor, id), &())?;
+            CLIENT_HOURS.put(state, (hour, &actor, id), &())?;
             arm_hour_timer(state, hour, events)
         }
     }
@@ -359,8 +371,8 @@ fn sweep_points(
             break;
         }
         let key = (node, watermark.boot, watermark.swept_counter);
-        if tables::NODE_RECORDS.has(state, key)? {
-            tables::NODE_RECORDS.delete(state, key)?;
+        if NODE_RECORDS.has(state, key)? {
+            NODE_RECORDS.delete(state, key)?;
             watermark.kept = watermark.kept.saturating_sub(1);
         }
         watermark.swept_counter = watermark.swept_counter.saturating_add(1);
@@ -374,7 +386,7 @@ fn sweep_range(
     node: NodeId,
     watermark: &mut Watermark,
 ) -> Result<(), Fault> {
-    let table = &tables::NODE_RECORDS;
+    let table = &NODE_RECORDS;
     let range = KeyRange {
         start: table.key((node, watermark.swept_boot, watermark.swept_counter)),
         end: Some(table.key((node, watermark.boot, watermark.below))),
@@ -398,7 +410,7 @@ fn sweep_range(
 
 /// Prepares the request records of a new member.
 pub(crate) fn admit(state: &mut dyn Store, node: NodeId) -> Result<(), Fault> {
-    tables::WATERMARKS.put(state, node, &Watermark::default())
+    WATERMARKS.put(state, node, &Watermark::default())
 }
 
 /// Records a node's new boot: requests of earlier boots without a record will never run.
@@ -407,7 +419,7 @@ pub(crate) fn start(state: &mut dyn Store, node: NodeId, boot: u64) -> Result<()
     if boot > watermark.boot {
         watermark.boot = boot;
         watermark.below = 0;
-        tables::WATERMARKS.put(state, node, &watermark)?;
+        WATERMARKS.put(state, node, &watermark)?;
     }
     Ok(())
 }
@@ -417,7 +429,7 @@ pub(crate) fn start(state: &mut dyn Store, node: NodeId, boot: u64) -> Result<()
 pub(crate) fn retire(state: &mut dyn Store, node: NodeId) -> Result<(), Fault> {
     let mut watermark = watermark(state, node)?.unwrap_or_default();
     watermark.retired = true;
-    tables::WATERMARKS.put(state, node, &watermark)
+    WATERMARKS.put(state, node, &watermark)
 }
 
 /// Deletes the client ids of an hour, and schedules another step if any are left.
@@ -437,20 +449,20 @@ pub(crate) fn fire(context: &mut Context<'_>, due: &Due) -> Result<Reply, Comman
 }
 
 fn forget_hour(state: &mut dyn Store, hour: u64) -> Result<(usize, bool), Fault> {
-    let range = tables::CLIENT_HOURS.prefix_range::<u64>(hour);
-    let mut keys: Vec<_> = tables::CLIENT_HOURS
+    let range = CLIENT_HOURS.prefix_range::<u64>(hour);
+    let mut keys: Vec<_> = CLIENT_HOURS
         .keys(state, range, Direction::Forward)
         .take(limits::FIRE_IDS_MAX.saturating_add(1))
         .collect::<Result<_, _>>()?;
     let more = keys.len() > limits::FIRE_IDS_MAX;
     keys.truncate(limits::FIRE_IDS_MAX);
     for (hour, actor, id) in &keys {
-        tables::CLIENT_HOURS.delete(state, (*hour, actor, id))?;
-        tables::CLIENT_RECORDS.delete(state, (actor, id))?;
-        let kept = tables::CLIENT_COUNTS.get(state, actor)?.unwrap_or_default();
+        CLIENT_HOURS.delete(state, (*hour, actor, id))?;
+        CLIENT_RECORDS.delete(state, (actor, id))?;
+        let kept = CLIENT_COUNTS.get(state, actor)?.unwrap_or_default();
         match kept.saturating_sub(1) {
-            0 => tables::CLIENT_COUNTS.delete(state, actor)?,
-            left => tables::CLIENT_COUNTS.put(state, actor, &left)?,
+            0 => CLIENT_COUNTS.delete(state, actor)?,
+            left => CLIENT_COUNTS.put(state, actor, &left)?,
         }
     }
     Ok((keys.len(), more))
@@ -458,16 +470,16 @@ fn forget_hour(state: &mut dyn Store, hour: u64) -> Result<(usize, bool), Fault>
 
 /// Deletes records of a removed member; returns how many, or 0 once all are gone.
 pub(crate) fn forget_node(state: &mut dyn Store, node: NodeId) -> Result<usize, Fault> {
-    let range = tables::NODE_RECORDS.prefix_range::<NodeId>(node);
-    let keys: Vec<_> = tables::NODE_RECORDS
+    let range = NODE_RECORDS.prefix_range::<NodeId>(node);
+    let keys: Vec<_> = NODE_RECORDS
         .keys(state, range, Direction::Forward)
         .take(limits::FIRE_ROWS_MAX.saturating_sub(8))
         .collect::<Result<_, _>>()?;
     for (node, boot, counter) in &keys {
-        tables::NODE_RECORDS.delete(state, (*node, *boot, *counter))?;
+        NODE_RECORDS.delete(state, (*node, *boot, *counter))?;
     }
     if keys.is_empty() {
-        tables::WATERMARKS.delete(state, node)?;
+        WATERMARKS.delete(state, node)?;
     }
     Ok(keys.len())
 }
@@ -480,7 +492,7 @@ mod tests {
     fn refusal_text_is_excluded_from_digests() {
         let value = |call: u8, outcome| codec::encode_value(&Record { hash: [call; 16], outcome });
         let refused = |what: &str| Outcome::Refused(Rejection::conflict(what));
-        let key = tables::NODE_RECORDS.key((NodeId(1), 2, 3));
+        let key = NODE_RECORDS.key((NodeId(1), 2, 3));
         let compared = refused_code(&key, &value(1, refused("is taken")));
         assert!(compared.is_some());
         assert_eq!(compared, refused_code(&key, &value(1, refused("is not free"))));

@@ -4,7 +4,10 @@ use alloc::collections::BTreeMap;
 use alloc::string::String;
 
 use crate::kernel::store::{Direction, Fault, Read, Store};
-use crate::kernel::tables::TALLY;
+use crate::kernel::tables::{Table, TableId};
+
+/// Counters by name.
+pub(crate) const TALLY: Table<String, u64> = Table::new(TableId::Tally);
 
 /// Returns all counters that are not zero.
 ///

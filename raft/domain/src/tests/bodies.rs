@@ -7,9 +7,9 @@ use alloc::{format, vec};
 use nexus_ids::NodeId;
 
 use crate::apply::apply;
+use crate::content::bodies::tables::{CHUNKS, STORAGE};
 use crate::content::bodies::{Body, Chunk, Storage, read, storage, text};
 use crate::kernel::store::MemoryStore;
-use crate::kernel::tables;
 use crate::protocol::command::projects::{Content, Manifest};
 use crate::protocol::command::{
     Client, ClusterCommand, Command, ConversationCommand, DocumentCommand, ProjectCommand,
@@ -70,7 +70,7 @@ fn document(id: &str, content: Content) -> Command {
 fn texts_have_their_quota() {
     let mut store = cluster();
     let full = Storage { text_bytes: limits::TEXTS_QUOTA - 5, ..storage(&store).unwrap() };
-    tables::STORAGE.put(&mut store, (), &full).unwrap();
+    STORAGE.put(&mut store, (), &full).unwrap();
     let text = |length: usize| Content::Inline("x".repeat(length));
     let refused = run(&mut store, document("a", text(6))).unwrap_err();
     assert_eq!(
@@ -102,7 +102,7 @@ fn asset_count_is_limited() {
     };
     run(&mut store, asset("one")).unwrap();
     let full = Storage { assets: limits::ASSETS_MAX, ..storage(&store).unwrap() };
-    tables::STORAGE.put(&mut store, (), &full).unwrap();
+    STORAGE.put(&mut store, (), &full).unwrap();
     let refused = run(&mut store, asset("two")).unwrap_err();
     assert_eq!(
         refused.to_string(),
@@ -118,9 +118,9 @@ fn deleted_chunk_is_distinguished_from_damaged_chunk() {
     assert_eq!(read(&store, body, 3, 4).unwrap().unwrap(), b"3456");
     assert_eq!(read(&store, Body { number: 9, size: 10 }, 0, 1).unwrap(), None);
     assert_eq!(text(&store, body).unwrap(), "0123456789");
-    tables::CHUNKS.put(&mut store, (1, 0), &Chunk { bytes: vec![0xff; 9] }).unwrap();
+    CHUNKS.put(&mut store, (1, 0), &Chunk { bytes: vec![0xff; 9] }).unwrap();
     read(&store, body, 3, 9).unwrap_err();
     text(&store, Body { number: 1, size: 9 }).unwrap_err();
-    tables::CHUNKS.delete(&mut store, (1, 0)).unwrap();
+    CHUNKS.delete(&mut store, (1, 0)).unwrap();
     text(&store, body).unwrap_err();
 }

@@ -7,11 +7,13 @@ use alloc::vec::Vec;
 use nexus_ids::NodeId;
 
 use crate::apply::apply;
+use crate::conversation::bus::tables::BROADCASTS;
 use crate::conversation::bus::{ROOMS_MAX, envelope, rooms_of};
+use crate::conversation::conversations::tables::CALLERS;
 use crate::conversation::{chat, mail, people};
 use crate::invariants;
 use crate::kernel::store::MemoryStore;
-use crate::kernel::tables::{self, BROADCASTS};
+use crate::kernel::version::VERSION;
 use crate::protocol::command::bus::{BusAction, ReadPositions};
 use crate::protocol::command::{
     BusCommand, Client, ClusterCommand, Command, ConversationCommand, MailCommand, Room, Status,
@@ -39,7 +41,7 @@ impl Log {
             host: String::new(),
         };
         log.run("", Command::Cluster(found)).unwrap();
-        tables::VERSION.put(&mut log.state, (), &VERSION_TEAMS).unwrap();
+        VERSION.put(&mut log.state, (), &VERSION_TEAMS).unwrap();
         for id in ["bus:a", "bus:b"] {
             log.register(id).unwrap();
             log.open(id, "team").unwrap();
@@ -120,7 +122,7 @@ fn agents_and_their_rooms_are_bounded_and_an_eviction_makes_room() {
     log.open("bus:a", "more").unwrap();
     log.bus("bus:a", BusCommand::Unregister { is_evicted: true }).unwrap();
     assert_eq!(rooms_of(&log.state, "bus:a").unwrap(), [""; 0]);
-    assert_eq!(tables::CALLERS.require(&log.state, "bus:a").unwrap().status, Status::Offline);
+    assert_eq!(CALLERS.require(&log.state, "bus:a").unwrap().status, Status::Offline);
     assert_eq!(log.send(1, direct_message()), Err("forbidden"));
     log.register("bus:late").unwrap();
     log.check();

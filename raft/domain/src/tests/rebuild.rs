@@ -8,9 +8,12 @@ use nexus_ids::NodeId;
 
 use crate::apply::membership::{NewCluster, rebuild};
 use crate::cluster::{members, voters};
+use crate::content::documents::tables::DOCUMENTS;
+use crate::conversation::chat::tables::MESSAGES;
+use crate::conversation::mail::tables::TEXTS;
 use crate::invariants;
-use crate::kernel::store::{MemoryStore, Overlay, Store};
-use crate::kernel::{digest, tables};
+use crate::kernel::digest;
+use crate::kernel::store::{MemoryStore, Overlay};
 use crate::testing::{apply_batch, batches, entries};
 
 const NEW: NewCluster<'_> = NewCluster {
@@ -37,7 +40,7 @@ fn any_state_can_be_rebuilt_as_a_new_cluster() {
         rebuild(&mut overlay, NodeId(node), &NEW).unwrap().unwrap();
         digest::seal(&mut overlay, node).unwrap();
         let changes = overlay.into_changes();
-        for key in [tables::MESSAGES.all(), tables::DOCUMENTS.all(), tables::TEXTS.all()] {
+        for key in [MESSAGES.all(), DOCUMENTS.all(), TEXTS.all()] {
             let touched = changes.range(key.start..key.end.unwrap()).count();
             assert_eq!(touched, 0, "seed {seed}: what people wrote was changed");
         }

@@ -9,6 +9,7 @@ mod approvals;
 mod permissions;
 mod runs;
 mod session_owners;
+pub(crate) mod tables;
 mod temporary;
 mod terms;
 

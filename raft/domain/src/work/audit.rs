@@ -16,7 +16,7 @@ use crate::cluster;
 use crate::conversation::people;
 use crate::kernel::context::Context;
 use crate::kernel::store::{Direction, Fault, Read, Store};
-use crate::kernel::tables::{AUDIT, REFUSALS, Table};
+use crate::kernel::tables::{Table, TableId};
 use crate::protocol::command::board::Move;
 use crate::protocol::command::{
     ClusterCommand, Command, NotificationCommand, ProfileCommand, ProjectCommand, RepoCommand,
@@ -31,6 +31,11 @@ use crate::protocol::rejection::Rejection;
 use crate::protocol::texts;
 use crate::work::consent::SharedSettings;
 use crate::work::{repos, tasks};
+
+/// The audit records of accepted commands, by number.
+pub(crate) const AUDIT: Table<u64, AuditRecord> = Table::new(TableId::Audit);
+/// The audit records of refused commands, by number.
+pub(crate) const REFUSALS: Table<u64, AuditRecord> = Table::new(TableId::Refusals);
 
 /// One record of the audit log. Its texts have no control characters.
 #[derive(Clone, Debug, PartialEq, Eq, Encode, Decode)]

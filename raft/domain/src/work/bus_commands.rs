@@ -6,11 +6,13 @@ use alloc::string::String;
 
 use nexus_ids::{CallerId as _, Epoch, TaskId};
 
+use crate::conversation::bus::tables::{BROADCAST_ORDER, BROADCASTS, BUS_AGENTS};
 use crate::conversation::bus::{Agent, ROOMS_MAX, agent, rooms_of};
+use crate::conversation::conversations::tables::{CALLERS, NAMES};
 use crate::conversation::mail::{self, Subject};
+use crate::conversation::meetings::tables::{MEETING_MEMBERS, NEWS_INDEX};
 use crate::conversation::{chat, conversations, decisions, meetings, reminders, rooms, tokens};
 use crate::kernel::context::{CommandError, Context};
-use crate::kernel::tables::{self, BROADCAST_ORDER, BROADCASTS, BUS_AGENTS};
 use crate::kernel::{names, tally};
 use crate::protocol::command::board::Move;
 use crate::protocol::command::bus::{BusAction, ReadPositions};
@@ -72,7 +74,7 @@ fn register(
         return Err(Rejection::full("agents: the bus has 200, which is the limit; stop one").into());
     }
     let is_taken = |name: &str| {
-        let is_held = tables::NAMES.get(context.state, name)?.is_some_and(|it| it != *id);
+        let is_held = NAMES.get(context.state, name)?.is_some_and(|it| it != *id);
         Ok(is_held || tokens::withholds_name(context.state, name, id)?)
     };
     let name = names::free(name, name, '#', limits::NAME_CHARS_MAX, is_taken)?;
@@ -91,7 +93,7 @@ fn unregister(context: &mut Context<'_>, is_evicted: bool) -> Result<Reply, Comm
     let id = &context.caller()?.id;
     for meeting in rooms_of(context.state, id)? {
         // Leaving changes the caller's row.
-        let row = tables::CALLERS.require(context.state, id)?;
+        let row = CALLERS.require(context.state, id)?;
         let state = &mut *context.state;
         let events = &mut *context.events;
         let context = &mut Context { state, events, caller: Some(&row), ..*context };
@@ -133,8 +135,8 @@ fn close(context: &mut Context<'_>, room: &str) -> Result<Reply, CommandError> {
     meetings::end(context, room, "")?;
     for member in rooms::members(context.state, room)?.iter().filter(|id| id.caller_kind().is_bus())
     {
-        tables::MEETING_MEMBERS.delete(context.state, (room, member))?;
-        tables::NEWS_INDEX.delete_if_present(context.state, (member, room))?;
+        MEETING_MEMBERS.delete(context.state, (room, member))?;
+        NEWS_INDEX.delete_if_present(context.state, (member, room))?;
     }
     Ok(Reply::Done)
 }

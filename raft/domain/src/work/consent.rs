@@ -16,6 +16,7 @@ mod ledger;
 mod requests;
 mod settings;
 mod shared_settings;
+pub(crate) mod tables;
 mod trust;
 
 use alloc::vec::Vec;

@@ -6,10 +6,12 @@ use alloc::vec::Vec;
 
 use nexus_ids::CallerId as _;
 
+use crate::conversation::meetings::tables::{
+    MEETING_SPEAKERS, MEETINGS, MEETINGS_IN_PHASE, MEETINGS_STARTED,
+};
 use crate::conversation::meetings::{self, Approvals, Meeting, MemberView, Phase, Turn};
 use crate::conversation::{chat, people};
 use crate::kernel::store::{Direction, Fault, KeyRange, Read};
-use crate::kernel::tables;
 use crate::protocol::limits;
 use crate::work::agents;
 
@@ -81,27 +83,27 @@ pub fn newest<'a>(
     let until = |all: KeyRange, end: Option<Vec<u8>>| KeyRange { end: end.or(all.end), ..all };
     let (of_phase, all) = match phase {
         Some(phase) => {
-            let table = &tables::MEETINGS_IN_PHASE;
+            let table = &MEETINGS_IN_PHASE;
             let end = before.map(|started| table.key((phase.number(), started)));
             let range = until(table.prefix_range::<u8>(phase.number()), end);
             let rows = table.rows(state, range, Direction::Reverse);
             (Some(rows.map(|row| Ok(row?.1))), None)
         }
         None => {
-            let table = &tables::MEETINGS_STARTED;
+            let table = &MEETINGS_STARTED;
             let range = until(table.all(), before.map(|started| table.key(started)));
             let rows = table.rows(state, range, Direction::Reverse);
             (None, Some(rows.map(|row| Ok(row?.1))))
         }
     };
     let ids = of_phase.into_iter().flatten().chain(all.into_iter().flatten());
-    let view = |id: Result<String, Fault>| full(state, tables::MEETINGS.require(state, &id?)?);
+    let view = |id: Result<String, Fault>| full(state, MEETINGS.require(state, &id?)?);
     Ok(ids.map(view))
 }
 
 fn full(state: &dyn Read, meeting: Meeting) -> Result<View, Fault> {
-    let range = tables::MEETING_SPEAKERS.prefix_range::<String>(&meeting.id);
-    let speakers = tables::MEETING_SPEAKERS.keys(state, range, Direction::Forward);
+    let range = MEETING_SPEAKERS.prefix_range::<String>(&meeting.id);
+    let speakers = MEETING_SPEAKERS.keys(state, range, Direction::Forward);
     let participants = speakers
         .take(limits::MEETING_SHOWN_MAX)
         .map(|key| Ok(key?.1))

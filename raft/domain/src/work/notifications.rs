@@ -15,7 +15,7 @@ use crate::cluster;
 use crate::conversation::{conversations, people};
 use crate::kernel::context::{CommandError, Context};
 use crate::kernel::store::{Direction, Fault, Read, Store};
-use crate::kernel::tables::{NOTIFICATION_TARGETS, SEEN_ITEMS, SENT_ITEMS};
+use crate::kernel::tables::{Table, TableId};
 use crate::kernel::tally;
 use crate::protocol::command::notifications::{NotificationCommand, Webhook};
 use crate::protocol::command::presence::NodeState;
@@ -26,6 +26,14 @@ use crate::protocol::rejection::Rejection;
 use crate::protocol::reply::Reply;
 use crate::protocol::texts;
 use crate::work::{consent, visits};
+
+/// The webhooks of people, by number.
+pub(crate) const NOTIFICATION_TARGETS: Table<u64, Target> =
+    Table::new(TableId::NotificationTargets);
+/// The Inbox items that were sent to each webhook.
+pub(crate) const SENT_ITEMS: Table<u64, Deliveries> = Table::new(TableId::SentItems);
+/// The Inbox items that each person has seen.
+pub(crate) const SEEN_ITEMS: Table<String, Marks> = Table::new(TableId::SeenItems);
 
 /// A person's webhook.
 #[derive(Clone, Debug, PartialEq, Eq, Encode, Decode)]

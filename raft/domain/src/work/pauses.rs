@@ -10,11 +10,10 @@ use alloc::vec::Vec;
 use nexus_ids::NodeId;
 
 use crate::cluster;
-use crate::conversation::pauses::{LatestPause, Pause, person_behind};
+use crate::conversation::pauses::{LatestPause, PAUSES, Pause, person_behind};
 use crate::conversation::{meetings, people};
 use crate::kernel::context::{CommandError, Context};
 use crate::kernel::store::{Direction, Fault, Read};
-use crate::kernel::tables::PAUSES;
 use crate::protocol::command::PauseCommand;
 use crate::protocol::event::Event;
 use crate::protocol::limits::notifications::PEOPLE_MAX;

@@ -12,7 +12,7 @@ use crate::cluster::events;
 use crate::conversation::{conversations, people};
 use crate::kernel::context::{CommandError, Context};
 use crate::kernel::store::{Direction, Fault, Read};
-use crate::kernel::tables::LESSONS;
+use crate::kernel::tables::{Table, TableId};
 use crate::kernel::tally;
 use crate::protocol::command::PrincipleCommand;
 use crate::protocol::command::tasks::TaskStatus;
@@ -22,6 +22,9 @@ use crate::protocol::rejection::{EntityKind, Rejection};
 use crate::protocol::reply::Reply;
 use crate::protocol::texts;
 use crate::work::tasks::{self, Task};
+
+/// Lessons and principles by number.
+pub(crate) const LESSONS: Table<u64, Lesson> = Table::new(TableId::Lessons);
 
 /// A lesson learned from tasks.
 #[derive(Clone, Debug, PartialEq, Eq, Encode, Decode)]

@@ -7,12 +7,13 @@ use alloc::vec::Vec;
 
 use nexus_ids::RepoId;
 
+use crate::cluster::tables::MEMBERS;
 use crate::cluster::{self, events};
+use crate::conversation::profiles::tables::PROFILES;
 use crate::conversation::profiles::{Author, Profile, existing, id_of, mentions, reviewer};
 use crate::conversation::{chat, people, tokens};
 use crate::kernel::context::{CommandError, Context};
 use crate::kernel::store::{Fault, Read};
-use crate::kernel::tables::{MEMBERS, PROFILES};
 use crate::protocol::command::profiles::{ProfileCommand, ProfileSettings};
 use crate::protocol::compat::Rule;
 use crate::protocol::event::Event;

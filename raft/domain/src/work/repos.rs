@@ -15,6 +15,7 @@ mod holders;
 mod origin;
 mod refs;
 mod renaming;
+pub(crate) mod tables;
 mod targets;
 mod truncation;
 
@@ -28,7 +29,6 @@ use nexus_ids::{CommitId, NodeId, RepoId, TaskId};
 
 use crate::kernel::context::{CommandError, Context};
 use crate::kernel::store::{Direction, Fault, Read};
-use crate::kernel::tables::{REPO_TASKS, REPOS, TASKS};
 use crate::protocol::command::RepoCommand;
 use crate::protocol::command::landing::Batch;
 use crate::protocol::command::repos::{LandMode, RepoSettings, Stored, WorkerProblem};
@@ -38,6 +38,8 @@ use crate::protocol::problem::Problem;
 use crate::protocol::rejection::{EntityKind, Rejection};
 use crate::protocol::reply::Reply;
 use crate::work::consent::{self, Backlog, Mover, ProposedSettings, SharedSettings};
+use crate::work::repos::tables::REPOS;
+use crate::work::tasks::tables::{REPO_TASKS, TASKS};
 use crate::work::tasks::{self, Task};
 
 pub use crate::protocol::command::repos::{Container, NetworkAccess};

@@ -12,20 +12,25 @@ use minicbor::{Decode, Encode};
 use nexus_ids::TaskId;
 
 use crate::cluster::events;
+use crate::conversation::meetings::tables::{MEETINGS, MEETINGS_STARTED};
 use crate::conversation::meetings::{self, Meeting};
 use crate::conversation::{conversations, people, rooms};
 use crate::kernel::clock::Clock;
 use crate::kernel::context::{CommandError, Context};
 use crate::kernel::due::{self, Due};
 use crate::kernel::store::{Direction, Fault, KeyRange, Read};
-use crate::kernel::tables;
+use crate::kernel::tables::{Table, TableId};
 use crate::protocol::command::DueKind;
 use crate::protocol::command::retention::{Periods, RetentionCommand};
 use crate::protocol::command::tasks::TaskStatus;
 use crate::protocol::limits;
 use crate::protocol::rejection::Rejection;
 use crate::protocol::reply::Reply;
+use crate::work::tasks::tables::{DEPENDENTS, TASKS};
 use crate::work::tasks::{self, Task};
+
+/// The retention periods and the position of their cleanup; one row, missing if both are off.
+pub(crate) const RETENTION: Table<(), Schedule> = Table::new(TableId::Retention);
 
 /// The periods, and the next step of their cleanup.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Encode, Decode)]
@@ -81,7 +86,7 @@ pub struct Expired {
 /// # Errors
 /// A fault if the state cannot be read.
 pub fn periods(state: &dyn Read) -> Result<Periods, Fault> {
-    Ok(tables::RETENTION.get(state, ())?.map(|schedule| schedule.periods).unwrap_or_default())
+    Ok(RETENTION.get(state, ())?.map(|schedule| schedule.periods).unwrap_or_default())
 }
 
 /// Returns what a cleanup with these periods would delete at `now`.
@@ -91,7 +96,7 @@ pub fn periods(state: &dyn Read) -> Result<Periods, Fault> {
 pub fn expired(state: &dyn Read, periods: Periods, now: Clock) -> Result<Expired, Fault> {
     let mut found = Expired::default();
     if let Some(tick) = cutoff(now.tick, periods.days) {
-        for row in tables::TASKS.rows(state, tables::TASKS.all(), Direction::Forward) {
+        for row in TASKS.rows(state, TASKS.all(), Direction::Forward) {
             if is_expired_task(state, &row?.1, tick)? {
                 found.tasks = found.tasks.saturating_add(1);
             }
@@ -123,8 +128,8 @@ fn is_expired_task(state: &dyn Read, task: &Task, cutoff: u64) -> Result<bool, F
     {
         return Ok(false);
     }
-    let range = tables::DEPENDENTS.prefix_range::<TaskId>(task.id);
-    for key in tables::DEPENDENTS.keys(state, range, Direction::Forward) {
+    let range = DEPENDENTS.prefix_range::<TaskId>(task.id);
+    for key in DEPENDENTS.keys(state, range, Direction::Forward) {
         if tasks::task(state, key?.1)?.is_some_and(|other| other.finished_tick.is_none()) {
             return Ok(false);
         }
@@ -174,7 +179,7 @@ fn set(context: &mut Context<'_>, periods: Periods) -> Result<Reply, CommandErro
 }
 
 fn clean_up(context: &mut Context<'_>) -> Result<Reply, CommandError> {
-    let Some(before) = tables::RETENTION.get(context.state, ())? else {
+    let Some(before) = RETENTION.get(context.state, ())? else {
         return Err(Rejection::conflict("retention: is off; set it with `nexus retention`").into());
     };
     conversations::mark_active(context)?;
@@ -186,20 +191,20 @@ fn clean_up(context: &mut Context<'_>) -> Result<Reply, CommandError> {
 
 /// Replaces the schedule and its timer, or deletes both if the periods are off.
 fn save(context: &mut Context<'_>, schedule: &Schedule) -> Result<(), Fault> {
-    if let Some(before) = tables::RETENTION.get(context.state, ())? {
+    if let Some(before) = RETENTION.get(context.state, ())? {
         due::disarm(context.state, &before.timer())?;
     }
     if schedule.periods == Periods::default() {
-        return tables::RETENTION.delete(context.state, ());
+        return RETENTION.delete(context.state, ());
     }
     context.arm(&schedule.timer())?;
-    tables::RETENTION.put(context.state, (), schedule)
+    RETENTION.put(context.state, (), schedule)
 }
 
 /// Handles the timer: deletes one task, one meeting or a batch of events, and schedules the next
 /// step. After the last step, the next cleanup is a day later.
 pub(crate) fn step(context: &mut Context<'_>) -> Result<Reply, CommandError> {
-    let Schedule { periods, position, .. } = tables::RETENTION.require(context.state, ())?;
+    let Schedule { periods, position, .. } = RETENTION.require(context.state, ())?;
     let tick = context.now.tick;
     let (removed, next) = match (position, cutoff(tick, periods.days)) {
         (Position::Tasks(from), Some(cutoff)) => remove_task(context, TaskId(from), cutoff)?,
@@ -223,8 +228,8 @@ fn remove_task(context: &mut Context<'_>, from: TaskId, cutoff: u64) -> Result<P
     let mut found = None;
     let mut next = Position::Meetings(0);
     let state = &*context.state;
-    let range = KeyRange { start: tables::TASKS.key(from), ..tables::TASKS.all() };
-    let rows = tables::TASKS.rows(state, range, Direction::Forward);
+    let range = KeyRange { start: TASKS.key(from), ..TASKS.all() };
+    let rows = TASKS.rows(state, range, Direction::Forward);
     for row in rows.take(limits::CLEANUP_SCAN_ROWS_MAX) {
         let (id, task) = row?;
         next = Position::Tasks(id.0.saturating_add(1));
@@ -246,13 +251,13 @@ fn remove_meeting(
     let mut found = None;
     let mut next = Position::Events;
     let state = &*context.state;
-    let started = &tables::MEETINGS_STARTED;
+    let started = &MEETINGS_STARTED;
     let range = KeyRange { start: started.key(from), ..started.all() };
     let most = if days == 0 { 0 } else { limits::CLEANUP_SCAN_ROWS_MAX };
     for row in started.rows(state, range, Direction::Forward).take(most) {
         let (position, id) = row?;
         next = Position::Meetings(position.saturating_add(1));
-        let meeting = tables::MEETINGS.require(state, &id)?;
+        let meeting = MEETINGS.require(state, &id)?;
         if is_expired_meeting(&meeting, days, context.now) {
             found = Some(meeting);
             break;

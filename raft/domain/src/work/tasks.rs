@@ -15,7 +15,7 @@
 //! several concurrent claims succeeds.
 //!
 //! Layers: commands → review → landing, plans, schedules → scheduling → updates → validation →
-//! queries → model.
+//! queries → tables → model.
 //!
 //! Read `protocol/stages.rs` first. A change to a task with criteria begins in `commands`, which
 //! loads the task (`updates/task_update.rs`). The layers below change it, and `updates/saving.rs`
@@ -38,6 +38,7 @@ mod queries;
 mod review;
 mod schedules;
 mod scheduling;
+pub(crate) mod tables;
 mod updates;
 mod validation;
 
@@ -53,13 +54,14 @@ pub(crate) use landing::commits::{keep_rescued, push_result};
 #[cfg(feature = "testing")]
 pub(crate) use landing::holds::release_of;
 pub(crate) use landing::pull_requests::observe_pull_request;
+#[cfg(test)]
+pub(crate) use model::TaskTotals;
 pub use model::{
     Action, Approved, Breakdown, CodeChange, Commits, FeedbackRound, Hold, LandingNotes, Outcome,
     PauseCause, PauseChange, PeerWaits, Phase, Promise, PromiseStatus, PullRequest,
     PullRequestState, PullStatus, PullStep, Remarks, Schedule, Shortfall, Stage, Started, Step,
     StepDetail, StepKind, TRANSITIONS, Task, Transition, Unposted, WorkerConfig, Workflow,
 };
-pub(crate) use model::{History, TaskTotals};
 pub use queries::briefs::{
     brief, comments_for_owner, comments_for_prompt, pending_comments, plan_notes,
 };

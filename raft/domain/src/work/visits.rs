@@ -3,6 +3,7 @@
 //! One row counts the work of all tasks, and each visit stores the counters that the person saw. A
 //! summary is their difference, so it scans no tasks, and includes those that were deleted since.
 
+use alloc::string::String;
 use alloc::vec::Vec;
 
 use minicbor::{Decode, Encode};
@@ -10,12 +11,18 @@ use nexus_ids::TaskId;
 
 use crate::kernel::context::{CommandError, Context};
 use crate::kernel::store::{Direction, Fault, Read};
-use crate::kernel::tables::{TASKS, VISITS, WORK_DONE};
+use crate::kernel::tables::{Table, TableId};
 use crate::protocol::command::notifications::WorkTotals;
 use crate::protocol::compat::Rule;
 use crate::protocol::limits::notifications::{FINISHED_LISTED_MAX, PEOPLE_MAX, VISIT_MILLIS};
 use crate::protocol::rejection::Rejection;
+use crate::work::tasks::tables::TASKS;
 use crate::work::tasks::{Stage, Task};
+
+/// The work of all tasks since state version 17; one row.
+pub(crate) const WORK_DONE: Table<(), WorkDone> = Table::new(TableId::WorkDone);
+/// Each person's last visits to their Inbox.
+pub(crate) const VISITS: Table<String, Visits> = Table::new(TableId::Visits);
 
 /// The work of all tasks.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Encode, Decode)]

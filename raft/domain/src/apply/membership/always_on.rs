@@ -7,9 +7,9 @@ use alloc::format;
 
 use nexus_ids::NodeId;
 
+use crate::cluster::tables::MEMBERS;
 use crate::cluster::{Member, existing, members};
 use crate::kernel::context::{CommandError, Context};
-use crate::kernel::tables;
 use crate::protocol::command::Role;
 use crate::protocol::event::Event;
 use crate::protocol::rejection::Rejection;
@@ -38,7 +38,7 @@ pub(super) fn choose(context: &mut Context<'_>, node: NodeId) -> Result<Reply, C
         let is_always_on = (member.id == node).then_some(true);
         if member.is_always_on != is_always_on {
             context.events.push(Event::Members { node: member.id });
-            tables::MEMBERS.put(context.state, member.id, &Member { is_always_on, ..member })?;
+            MEMBERS.put(context.state, member.id, &Member { is_always_on, ..member })?;
         }
     }
     audit::record(context, "always-on", &chosen.name, "")?;

@@ -8,12 +8,13 @@ use alloc::string::String;
 
 use nexus_ids::{CallerId as _, NodeId};
 
+use crate::cluster::tables::MEMBERS;
 use crate::cluster::{Member, existing, members};
 use crate::conversation::conversations;
 use crate::conversation::people::{self, PERSON};
 use crate::kernel::context::{CommandError, Context};
+use crate::kernel::names;
 use crate::kernel::store::{Fault, Read};
-use crate::kernel::{names, tables};
 use crate::protocol::event::Event;
 use crate::protocol::limits::NAME_CHARS_MAX;
 use crate::protocol::rejection::Rejection;
@@ -74,7 +75,7 @@ fn is_taken(state: &dyn Read, name: &str, own: NodeId) -> Result<bool, Fault> {
 fn save(context: &mut Context<'_>, member: Member, owner: String) -> Result<Reply, CommandError> {
     super::aliases::separate(context, &owner)?;
     let member = Member { owner: Some(owner), needs_new_owner: None, ..member };
-    tables::MEMBERS.put(context.state, member.id, &member)?;
+    MEMBERS.put(context.state, member.id, &member)?;
     context.events.push(Event::Members { node: member.id });
     Ok(Reply::Done)
 }

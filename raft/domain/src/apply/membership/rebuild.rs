@@ -13,11 +13,13 @@ use nexus_ids::NodeId;
 
 use super::removal;
 use crate::apply::system;
+use crate::cluster::tables::{CLUSTER, MEMBERS, SIGNERS, VOTERS};
 use crate::cluster::voters::Voters;
 use crate::cluster::{ClusterRow, Machine, events, members};
+use crate::kernel::clock::{self, CLOCK};
 use crate::kernel::context::{CommandError, Context};
 use crate::kernel::store::{Fault, Store};
-use crate::kernel::{clock, names, requests, tables};
+use crate::kernel::{names, requests};
 use crate::protocol::command::Role;
 use crate::protocol::entry::Actor;
 use crate::protocol::limits;
@@ -58,7 +60,7 @@ pub fn rebuild(
     let mut now = clock::clock(store)?;
     // No other member remains whose clock could be compared.
     now.at = now.at.max(new.at.min(system::TIME_MAX));
-    tables::CLOCK.put(store, (), &now)?;
+    CLOCK.put(store, (), &now)?;
     let version = system::known_version(store)?;
     let context = &mut Context {
         state: store,
@@ -80,7 +82,7 @@ pub fn rebuild(
 }
 
 fn replace_members(context: &mut Context<'_>, new: &NewCluster<'_>) -> Result<(), CommandError> {
-    let Some(before) = tables::CLUSTER.get(context.state, ())? else {
+    let Some(before) = CLUSTER.get(context.state, ())? else {
         return Err(Rejection::conflict("state: does not belong to a cluster").into());
     };
     names::check("cluster", new.cluster, limits::MEMBER_NAME_CHARS_MAX)?;
@@ -94,17 +96,17 @@ fn replace_members(context: &mut Context<'_>, new: &NewCluster<'_>) -> Result<()
         removal::forget(context, member.id)?;
     }
     let row = ClusterRow { cluster: new.cluster.into(), authority: new.authority.into(), ..before };
-    tables::CLUSTER.put(context.state, (), &row)?;
-    if tables::SIGNERS.has(context.state, ())? {
+    CLUSTER.put(context.state, (), &row)?;
+    if SIGNERS.has(context.state, ())? {
         // The new authority has one signer, which a missing row implies.
-        tables::SIGNERS.delete(context.state, ())?;
+        SIGNERS.delete(context.state, ())?;
     }
     let member = machine.member(context, context.node, new.name.into(), Role::Voter);
-    tables::MEMBERS.put(context.state, context.node, &member)?;
+    MEMBERS.put(context.state, context.node, &member)?;
     requests::admit(context.state, context.node)?;
     consent::inherit(context, &trusted)?;
     let voters = Voters { voters: Vec::from([context.node]) };
-    tables::VOTERS.put(context.state, (), &voters)?;
+    VOTERS.put(context.state, (), &voters)?;
     let names: Vec<String> = old.into_iter().map(|member| member.name).collect();
     let detail = format!("from cluster {} with {}", before.cluster, names.join(", "));
     events::record(context, new.action, Some(row.cluster), Some(detail))?;

@@ -9,16 +9,18 @@ use core::cmp::Reverse;
 
 use nexus_ids::NodeId;
 
+use crate::cluster::tables::MEMBERS;
 use crate::cluster::{
     Member, display_name, events, existing, former, invites, members, signers, temporary, voters,
 };
 use crate::conversation::conversations::nodes::Walk;
+use crate::conversation::conversations::tables::CALLERS;
 use crate::conversation::mail::{self, tell_owners};
 use crate::conversation::{conversations, people, tokens};
 use crate::kernel::context::{CommandError, Context};
 use crate::kernel::due::Due;
+use crate::kernel::requests::{self, WATERMARKS};
 use crate::kernel::store::{Direction, Fault};
-use crate::kernel::{requests, tables};
 use crate::protocol::command::DueKind;
 use crate::protocol::compat::Rule;
 use crate::protocol::event::Event;
@@ -101,8 +103,8 @@ fn warn_if_denied(context: &mut Context<'_>, node: NodeId, name: &str) -> Result
         "{remover} removed {name} from the cluster, although {denier} had denied {remover}. If you \
          did not expect this, check `nexus agents audit`. To add {name} again, run `nexus invite`."
     );
-    let range = tables::CALLERS.text_prefix_range(people::PERSON);
-    let rows = tables::CALLERS.rows(context.state, range, Direction::Forward).take(SCAN_MAX);
+    let range = CALLERS.text_prefix_range(people::PERSON);
+    let rows = CALLERS.rows(context.state, range, Direction::Forward).take(SCAN_MAX);
     let mut all: Vec<_> = rows.collect::<Result<_, _>>()?;
     all.sort_by_key(|(_, row)| {
         (row.first_home.unwrap_or(row.home) == sender, Reverse(row.last_active_tick))
@@ -118,7 +120,7 @@ pub(super) fn forget(context: &mut Context<'_>, node: NodeId) -> Result<(), Faul
     invites::withdraw_all(context.state, node)?;
     voters::forget(context.state, node)?;
     signers::forget(context, node)?;
-    tables::MEMBERS.delete(context.state, node)?;
+    MEMBERS.delete(context.state, node)?;
     requests::retire(context.state, node)?;
     conversations::nodes::forget_node(context, node)?;
     agents::forget_member(context, node)?;
@@ -148,7 +150,7 @@ pub(crate) fn continue_removal(
         return Err(due.misnamed("a removal").into());
     };
     let changed = take_step(context, &mut walk)?;
-    if tables::WATERMARKS.has(context.state, walk.node)? {
+    if WATERMARKS.has(context.state, walk.node)? {
         context.arm(&Due { id: walk.name(), ..due.again() })?;
     }
     Ok(Reply::fired(changed))

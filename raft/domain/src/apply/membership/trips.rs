@@ -7,11 +7,11 @@ use alloc::string::String;
 use nexus_ids::NodeId;
 
 use crate::cluster::liveness::node_state;
+use crate::cluster::tables::MEMBERS;
 use crate::cluster::trips::{Trip, save, traveller};
 use crate::cluster::{Member, existing, members};
 use crate::kernel::context::{CommandError, Context};
 use crate::kernel::store::{Fault, Read};
-use crate::kernel::tables;
 use crate::protocol::command::Role;
 use crate::protocol::command::presence::NodeState;
 use crate::protocol::limits;
@@ -40,7 +40,7 @@ pub(super) fn begin(context: &mut Context<'_>, millis: u64) -> Result<Reply, Com
     save(context, own, Some(Trip::Begun))?;
     let trip_until = Some(context.now.at.saturating_add(millis));
     let own = Member { trip_until, ..existing(context.state, context.node)? };
-    tables::MEMBERS.put(context.state, own.id, &own)?;
+    MEMBERS.put(context.state, own.id, &own)?;
     Ok(Reply::Done)
 }
 

@@ -8,10 +8,11 @@ use alloc::string::String;
 use alloc::vec::Vec;
 
 use super::Body;
+use crate::content::bodies::tables;
+use crate::content::projects::tables::ASSETS;
 use crate::kernel::context::{CommandError, Context};
 use crate::kernel::due::Due;
 use crate::kernel::store::{Direction, Fault, Store};
-use crate::kernel::tables;
 use crate::protocol::command::DueKind;
 use crate::protocol::limits;
 use crate::protocol::reply::Reply;
@@ -107,8 +108,8 @@ pub(crate) fn sweep(context: &mut Context<'_>, due: &Due) -> Result<Reply, Comma
 /// Returns how many rows it changed, and whether there are more assets.
 fn sweep_assets(context: &mut Context<'_>, project: u64) -> Result<(u64, bool), Fault> {
     let few = usize::try_from(limits::SWEEP_CHUNKS_MAX).unwrap_or(usize::MAX);
-    let range = tables::ASSETS.prefix_range::<u64>(project);
-    let mut assets: Vec<_> = tables::ASSETS
+    let range = ASSETS.prefix_range::<u64>(project);
+    let mut assets: Vec<_> = ASSETS
         .rows(context.state, range, Direction::Forward)
         .take(few.saturating_add(1))
         .collect::<Result<_, _>>()?;
@@ -130,7 +131,7 @@ fn sweep_assets(context: &mut Context<'_>, project: u64) -> Result<(u64, bool), 
             more = true;
             break;
         }
-        tables::ASSETS.delete(context.state, (project, name))?;
+        ASSETS.delete(context.state, (project, name))?;
         changed = changed.saturating_add(1);
     }
     Ok((changed, more))

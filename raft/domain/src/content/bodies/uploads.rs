@@ -19,12 +19,12 @@ use alloc::vec::Vec;
 use minicbor::{Decode, Encode};
 
 use super::{Body, Chunk, discard, hash, length, storage, text_full};
+use crate::content::bodies::tables;
 use crate::conversation::conversations;
 use crate::kernel::clock::Clock;
 use crate::kernel::context::{CommandError, Context};
 use crate::kernel::due::{self, Due};
 use crate::kernel::store::{Direction, Fault, Read, Store};
-use crate::kernel::tables;
 use crate::protocol::command::DueKind;
 use crate::protocol::entry::Actor;
 use crate::protocol::limits;

@@ -9,9 +9,9 @@ use alloc::vec::Vec;
 use minicbor::{Decode, Encode};
 
 use crate::content::bodies::{self, Body};
+use crate::content::documents::tables;
 use crate::kernel::context::Context;
 use crate::kernel::store::{Fault, Read};
-use crate::kernel::tables;
 use crate::protocol::compat::Rule;
 use crate::protocol::limits;
 

@@ -12,12 +12,13 @@ use sha2::{Digest as _, Sha256};
 
 use super::Head;
 use crate::cluster::events;
+use crate::content::bodies::tables::STORAGE;
 use crate::content::bodies::{self, Body, Storage, UploadFor};
+use crate::content::projects::tables;
 use crate::content::revisions::{self, Written};
 use crate::conversation::conversations;
 use crate::kernel::context::{CommandError, Context};
 use crate::kernel::store::{Direction, Fault, Read};
-use crate::kernel::tables;
 use crate::protocol::compat::Rule;
 use crate::protocol::event::Event;
 use crate::protocol::limits;
@@ -334,7 +335,7 @@ fn save(
     name: &str,
 ) -> Result<(), Fault> {
     let id = tables::PROJECT_NUMBERS.require(context.state, head.number)?;
-    tables::STORAGE.put(context.state, (), storage)?;
+    STORAGE.put(context.state, (), storage)?;
     tables::PROJECTS.put(context.state, &id, head)?;
     events::record(context, action, Some(id.clone()), Some(name.into()))?;
     context.events.push(Event::Project { id });
@@ -372,7 +373,7 @@ pub(super) fn delete_all(context: &mut Context<'_>, head: &Head) -> Result<(), F
     let mut storage = bodies::storage(context.state)?;
     storage.assets = storage.assets.saturating_sub(head.assets);
     storage.asset_bytes = storage.asset_bytes.saturating_sub(head.asset_bytes);
-    tables::STORAGE.put(context.state, (), &storage)?;
+    STORAGE.put(context.state, (), &storage)?;
     bodies::sweep_project(context, head.number)
 }
 
@@ -388,7 +389,7 @@ pub(super) fn set_quota(context: &mut Context<'_>, bytes: u64) -> Result<Reply, 
     }
     let detail = format!("{} to {bytes} bytes of assets", storage.quota);
     storage.quota = bytes;
-    tables::STORAGE.put(context.state, (), &storage)?;
+    STORAGE.put(context.state, (), &storage)?;
     events::record(context, "cluster.quota", None, Some(detail))?;
     Ok(Reply::Done)
 }

@@ -7,9 +7,10 @@ use core::fmt::Display;
 
 use super::{Details, Head, check_id, references};
 use crate::content::bodies::Body;
+use crate::content::projects::tables;
 use crate::content::revisions::Written;
+use crate::kernel::codec;
 use crate::kernel::store::{Fault, Read};
-use crate::kernel::{codec, tables};
 use crate::protocol::command::projects::Manifest;
 use crate::protocol::rejection::Rejection;
 use crate::protocol::{limits, texts};

@@ -6,8 +6,9 @@ use alloc::vec::Vec;
 use super::HeadView;
 use crate::content::bodies::{self, Body};
 use crate::content::projects::manifest::{Stored, stored};
+use crate::content::projects::tables;
+use crate::kernel::codec;
 use crate::kernel::store::{Direction, Fault, Read};
-use crate::kernel::{codec, tables};
 use crate::protocol::command::projects::Manifest;
 use crate::protocol::limits;
 

@@ -12,8 +12,8 @@ use alloc::vec::Vec;
 use minicbor::{Decode, Encode};
 
 use super::ProjectTotals;
+use crate::content::projects::tables;
 use crate::kernel::store::{Direction, Fault, Read, Store};
-use crate::kernel::tables;
 use crate::protocol::command::projects::{Manifest, Relation, RelationKind};
 
 /// An id that belongs to a project or is referred to.

@@ -10,8 +10,9 @@ use alloc::vec::Vec;
 
 use super::{HeadView, references};
 use crate::content::projects::references::Label;
+use crate::content::projects::tables;
+use crate::kernel::codec;
 use crate::kernel::store::{Direction, Fault, Read};
-use crate::kernel::{codec, tables};
 use crate::protocol::command::projects::RelationKind;
 use crate::protocol::limits;
 

@@ -7,13 +7,14 @@ use super::{
     CLUSTER, Cursor, Message, MessageView, RoomState, Scan, cursor, last_id, last_pruning,
     maintenance, pruned, room_key, room_state, visible_after,
 };
+use crate::conversation::chat::tables;
 use crate::conversation::conversations::{self, CallerRow};
 use crate::conversation::meetings;
 use crate::conversation::profiles::Sender;
 use crate::conversation::rooms::{gates, mentions};
+use crate::kernel::codec;
 use crate::kernel::context::{CommandError, Context};
 use crate::kernel::store::{Direction, Fault, Read, Store};
-use crate::kernel::{codec, tables};
 use crate::protocol::command::{Category, ChatCommand, Room};
 use crate::protocol::event::Event;
 use crate::protocol::rejection::Rejection;

@@ -6,11 +6,11 @@ use alloc::vec::Vec;
 
 use super::{Pruning, RoomState, ids, room_key, room_state};
 use crate::cluster::events;
+use crate::conversation::chat::tables;
 use crate::conversation::conversations;
 use crate::kernel::context::{CommandError, Context};
 use crate::kernel::due::Due;
 use crate::kernel::store::Direction;
-use crate::kernel::tables;
 use crate::protocol::command::{DueKind, Room};
 use crate::protocol::compat::Rule;
 use crate::protocol::event::Event;

@@ -9,8 +9,8 @@ use alloc::vec::Vec;
 use nexus_ids::CallerId as _;
 
 use super::CallerRow;
+use crate::conversation::conversations::tables::{self, ACTIVITY, INSTANCE_ACTIVITY};
 use crate::kernel::store::{Direction, Fault, KeyRange, Read, Store};
-use crate::kernel::tables::{self, ACTIVITY, INSTANCE_ACTIVITY};
 use crate::protocol::compat::Rule;
 use crate::protocol::limits;
 

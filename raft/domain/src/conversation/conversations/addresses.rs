@@ -12,11 +12,11 @@ use nexus_ids::{CallerId as _, TaskId};
 
 use super::{CallerRow, by_name, caller_row, node_state, peers};
 use crate::cluster;
+use crate::conversation::conversations::tables::{CALLERS, NAMES};
 use crate::conversation::{assignments, people, tokens};
 use crate::kernel::context::Context;
 use crate::kernel::names;
 use crate::kernel::store::{Direction, Fault, Read};
-use crate::kernel::tables::{CALLERS, NAMES};
 use crate::protocol::command::presence::NodeState;
 use crate::protocol::compat::Rule;
 use crate::protocol::limits;

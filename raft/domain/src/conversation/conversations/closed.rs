@@ -10,11 +10,16 @@ use alloc::format;
 use alloc::string::{String, ToString};
 
 use super::{CallerRow, activity, turns};
-use crate::conversation::{chat, mail, notices, reminders, tokens};
+use crate::conversation::assignments::HISTORIES;
+use crate::conversation::bus::tables::BUS_AGENTS;
+use crate::conversation::conversations::tables;
+use crate::conversation::notices::{self, NOTICES};
+use crate::conversation::rooms::tables::SPEAKER_STATES;
+use crate::conversation::{chat, mail, reminders, tokens};
+use crate::kernel::clock;
 use crate::kernel::context::{CommandError, Context};
 use crate::kernel::due::{self, Due};
 use crate::kernel::store::{Fault, Read, Store};
-use crate::kernel::{clock, tables};
 use crate::protocol::command::{DueKind, Room};
 use crate::protocol::event::Event;
 use crate::protocol::limits;
@@ -104,8 +109,8 @@ pub(crate) fn remove_inactive(context: &mut Context<'_>, due: &Due) -> Result<Re
 
 /// Returns an upper bound for the number of rows that a removal changes.
 fn rows_of(state: &dyn Read, id: &str) -> Result<usize, Fault> {
-    let range = tables::NOTICES.prefix_range::<String>(id);
-    let notices = tables::NOTICES.count(state, range, limits::NOTICES_MAX.saturating_add(1))?;
+    let range = NOTICES.prefix_range::<String>(id);
+    let notices = NOTICES.count(state, range, limits::NOTICES_MAX.saturating_add(1))?;
     let range = tables::WATCHES.prefix_range::<String>(id);
     let watches = tables::WATCHES.count(state, range, limits::WATCHES_MAX)?;
     Ok(watches
@@ -118,12 +123,11 @@ fn rows_of(state: &dyn Read, id: &str) -> Result<usize, Fault> {
 /// Returns the number of a conversation's rows in the tables of gates, the board, the bus and
 /// tokens.
 fn team_rows(state: &dyn Read, id: &str) -> Result<usize, Fault> {
-    let has_speaker_state =
-        tables::SPEAKER_STATES.has(state, (chat::room_key(&Room::Global), id))?;
+    let has_speaker_state = SPEAKER_STATES.has(state, (chat::room_key(&Room::Global), id))?;
     let rows = [
         has_speaker_state,
-        tables::HISTORIES.has(state, id)?,
-        tables::BUS_AGENTS.has(state, id)?,
+        HISTORIES.has(state, id)?,
+        BUS_AGENTS.has(state, id)?,
         tokens::is_counted(state, id)?,
     ];
     Ok(rows.into_iter().filter(|is_there| *is_there).count())
@@ -143,8 +147,8 @@ fn forget(state: &mut dyn Store, row: &CallerRow) -> Result<usize, Fault> {
     let of_team = team_rows(state, id)?;
     chat::forget_reader(state, id)?;
     mail::forget(state, id)?;
-    tables::HISTORIES.delete_if_present(state, id)?;
-    tables::BUS_AGENTS.delete_if_present(state, id)?;
+    HISTORIES.delete_if_present(state, id)?;
+    BUS_AGENTS.delete_if_present(state, id)?;
     tokens::forget_caller(state, id)?;
     let notices = notices::forget(state, id)?;
     let watches = turns::forget(state, id)?;

@@ -10,12 +10,12 @@ use alloc::string::{String, ToString};
 use nexus_ids::NodeId;
 
 use crate::cluster::liveness::{NodeRow, put, row};
+use crate::cluster::tables::MEMBERS;
 use crate::cluster::{self, events};
 use crate::conversation::conversations::turns;
 use crate::conversation::mail;
 use crate::kernel::context::{CommandError, Context, Trigger};
 use crate::kernel::store::Fault;
-use crate::kernel::tables;
 use crate::protocol::command::presence::{NodeChange, NodeState};
 use crate::protocol::compat::Rule;
 use crate::protocol::event::Event;
@@ -75,7 +75,7 @@ pub(super) fn record_changes(
     }
     for change in changes {
         // A node that was removed meanwhile does not block the others.
-        if !tables::MEMBERS.has(context.state, change.node)? {
+        if !MEMBERS.has(context.state, change.node)? {
             continue;
         }
         set(context, *change)?;

@@ -6,12 +6,12 @@ use alloc::vec::Vec;
 
 use nexus_ids::{CallerId as _, NodeId};
 
-use crate::conversation::conversations::{CallerRow, activity, addresses, closed, turns};
+use crate::conversation::conversations::{CallerRow, activity, addresses, closed, tables, turns};
 use crate::conversation::{mail, people, tokens};
 use crate::kernel::clock::Clock;
 use crate::kernel::context::{CommandError, Context};
+use crate::kernel::names;
 use crate::kernel::store::{Direction, Fault, Read, Store};
-use crate::kernel::{names, tables};
 use crate::protocol::command::{Client, Status};
 use crate::protocol::compat::Rule;
 use crate::protocol::event::Event;

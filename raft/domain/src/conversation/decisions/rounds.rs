@@ -7,15 +7,17 @@ use core::cmp::Reverse;
 
 use super::{BY_DEFAULT, BY_VOTERS, Decision, Phase, Vote, existing, save};
 use crate::conversation::chat::{self, Post};
+use crate::conversation::conversations::tables::CALLERS;
 use crate::conversation::conversations::{self, node_state};
+use crate::conversation::decisions::tables::{self, OPEN_DECISIONS};
 use crate::conversation::mail::{self, Subject};
+use crate::conversation::meetings::tables::MEETINGS;
 use crate::conversation::rooms::{self, gates};
 use crate::conversation::wording::{Refusal, VoteText};
 use crate::conversation::{meetings, people};
 use crate::kernel::context::{CommandError, Context};
 use crate::kernel::due::Due;
 use crate::kernel::store::{Direction, Read};
-use crate::kernel::tables::{self, OPEN_DECISIONS};
 use crate::kernel::tally;
 use crate::protocol::command::presence::NodeState;
 use crate::protocol::command::{Category, Room, Status};
@@ -184,8 +186,8 @@ fn escalate(context: &mut Context<'_>, decision: &mut Decision) -> Result<(), Co
     tally::count(context.state, "decisions_escalated")?;
     let Decision { id, round, .. } = &*decision;
     let text = context.render(&VoteText::Escalated { vote: decision });
-    let range = tables::CALLERS.text_prefix_range(people::PERSON);
-    let all = tables::CALLERS.rows(context.state, range, Direction::Forward).take(team::SCAN_MAX);
+    let range = CALLERS.text_prefix_range(people::PERSON);
+    let all = CALLERS.rows(context.state, range, Direction::Forward).take(team::SCAN_MAX);
     let mut all: Vec<_> = all.collect::<Result<_, _>>()?;
     all.sort_by_key(|(id, row)| (*id != decision.by, Reverse(row.last_active_tick)));
     for (person, _) in all.into_iter().take(team::ALERTED_MAX) {
@@ -214,11 +216,7 @@ fn announce(
         match meetings::active_with_capacity(context.state, id) {
             Ok(meeting) if category == Category::Decision => {
                 let decisions = meeting.decisions.saturating_add(1);
-                tables::MEETINGS.put(
-                    context.state,
-                    id,
-                    &meetings::Meeting { decisions, ..meeting },
-                )?;
+                MEETINGS.put(context.state, id, &meetings::Meeting { decisions, ..meeting })?;
             }
             Ok(_) => {}
             Err(CommandError::Refused(_)) => return Ok(()),

@@ -13,11 +13,12 @@ use super::{
 };
 use crate::cluster::liveness;
 use crate::conversation::conversations::{self, CallerRow, turns};
+use crate::conversation::mail::tables;
+use crate::conversation::questions::{self, QUESTIONS};
 use crate::conversation::wording::Refusal;
-use crate::conversation::{chat, people, questions};
+use crate::conversation::{chat, people};
 use crate::kernel::context::{CommandError, Context, Trigger};
 use crate::kernel::store::{Direction, Fault, Read};
-use crate::kernel::tables;
 use crate::protocol::command::Status;
 use crate::protocol::command::mail::MailCommand;
 use crate::protocol::compat::Rule;
@@ -442,7 +443,7 @@ fn deliver(
     save(context, recipient.into(), before.as_ref(), inbox)?;
     context.events.push(Event::Inbox { conversation: recipient.id.clone() });
     // The recipient may be the agent of a task that waits.
-    if outgoing.wake && tables::QUESTIONS.has(context.state, &recipient.id)? {
+    if outgoing.wake && QUESTIONS.has(context.state, &recipient.id)? {
         context.trigger(Trigger::WaitEnded)?;
     }
     Ok(id)

@@ -7,11 +7,12 @@ use super::inbox::{BySender, Owner, count, save};
 use super::{Envelope, Inbox, MailTotals, arm_unread_timer};
 use crate::cluster::liveness;
 use crate::conversation::conversations;
+use crate::conversation::conversations::tables::CALLERS;
+use crate::conversation::mail::tables;
 use crate::conversation::notices::{self, Fact, NewNotice};
 use crate::kernel::context::{CommandError, Context};
 use crate::kernel::due::Due;
 use crate::kernel::store::{Direction, Fault, Store};
-use crate::kernel::tables;
 use crate::protocol::command::presence::NodeState;
 use crate::protocol::compat::Rule;
 use crate::protocol::limits;
@@ -84,7 +85,7 @@ fn was_shown(
 /// Returns an inbox that an index or a timer refers to, and its reader's home.
 fn stored(state: &dyn Store, owner: &str) -> Result<(Inbox, NodeId), Fault> {
     let inbox = tables::INBOXES.require(state, owner)?;
-    Ok((inbox, tables::CALLERS.require(state, owner)?.home))
+    Ok((inbox, CALLERS.require(state, owner)?.home))
 }
 
 /// An inbox's timer: deletes texts that were seen a day ago, or else messages that are 30 days old.

@@ -8,10 +8,10 @@ use alloc::collections::{BTreeMap, BTreeSet};
 use super::commands::{Outgoing, deliver_unless_full};
 use super::{Location, Message, shown};
 use crate::conversation::conversations::CallerRow;
+use crate::conversation::mail::tables;
 use crate::conversation::questions;
 use crate::kernel::context::Context;
 use crate::kernel::store::Fault;
-use crate::kernel::tables;
 use crate::protocol::limits;
 
 /// Copies a session's open questions, and its newest messages of which it was not told. Returns

@@ -5,9 +5,9 @@ use alloc::vec::Vec;
 
 use super::{Envelope, Location, Receipt, followed_by, numbers, open, report, sent};
 use crate::conversation::conversations::caller_row;
+use crate::conversation::mail::tables;
 use crate::kernel::context::Context;
 use crate::kernel::store::{Direction, Fault, Read};
-use crate::kernel::tables;
 use crate::protocol::compat::Rule;
 use crate::protocol::limits::MAIL_READ_MAX;
 use crate::protocol::reply::IdRange;

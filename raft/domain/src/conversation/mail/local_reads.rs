@@ -8,9 +8,10 @@ use alloc::collections::BTreeSet;
 use super::inbox::save;
 use super::{Location, numbers, open};
 use crate::conversation::chat;
+use crate::conversation::conversations::tables::CALLERS;
+use crate::conversation::mail::tables;
 use crate::kernel::context::{CommandError, Context};
 use crate::kernel::store::{Direction, Fault, Read};
-use crate::kernel::tables;
 use crate::protocol::event::Event;
 use crate::protocol::limits;
 use crate::protocol::rejection::{EntityKind, Rejection};
@@ -41,7 +42,7 @@ pub(super) fn mark_read(
             after.cursor.offered = before.cursor.offered.max(number);
             after.mark_seen(number, context.now.tick);
         }
-        let reader = tables::CALLERS.require(context.state, owner.as_str())?;
+        let reader = CALLERS.require(context.state, owner.as_str())?;
         save(context, (&reader).into(), Some(&before), after)?;
     }
     context.events.push(Event::Inbox { conversation: owner });

@@ -4,9 +4,9 @@
 use super::inbox::save;
 use super::{Inbox, Location};
 use crate::conversation::conversations::{self, CallerRow};
+use crate::conversation::mail::tables;
 use crate::kernel::context::{CommandError, Context};
 use crate::kernel::store::Fault;
-use crate::kernel::tables;
 use crate::protocol::event::Event;
 use crate::protocol::limits;
 use crate::protocol::rejection::Rejection;

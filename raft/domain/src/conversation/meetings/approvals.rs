@@ -5,8 +5,8 @@ use alloc::vec::Vec;
 
 use super::{Meeting, Member, Stance};
 use crate::conversation::chat::Message;
+use crate::conversation::meetings::tables;
 use crate::kernel::store::{Direction, Fault, Read};
-use crate::kernel::tables;
 use crate::protocol::command::meetings::{Approver, Opinion};
 use crate::protocol::limits;
 

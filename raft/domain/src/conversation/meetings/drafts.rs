@@ -32,12 +32,12 @@ use super::{
 };
 use crate::conversation::chat::{self, Message};
 use crate::conversation::conversations::{self, CallerRow};
+use crate::conversation::meetings::tables;
 use crate::conversation::wording::{ApproverChange, Named, RoomText};
 use crate::conversation::{people, rooms};
 use crate::kernel::context::{CommandError, Context};
 use crate::kernel::due::{self, Due};
 use crate::kernel::store::{Fault, Read, Store};
-use crate::kernel::tables;
 use crate::protocol::command::meetings::{Approver, Opinion};
 use crate::protocol::command::{Category, DueKind, Room};
 use crate::protocol::compat::Rule;

@@ -4,11 +4,12 @@
 //! person makes its endorsement stale, so the draft waits for that agent again.
 
 use super::{Meeting, Stance};
+use crate::conversation::bus::tables::BUS_AGENTS;
+use crate::conversation::meetings::tables::{MEETING_MEMBERS, MEETINGS};
 use crate::conversation::people::is_person;
 use crate::conversation::{chat, rooms};
 use crate::kernel::context::Context;
 use crate::kernel::store::Fault;
-use crate::kernel::tables::{BUS_AGENTS, MEETING_MEMBERS, MEETINGS};
 use crate::protocol::command::meetings::Opinion;
 use crate::protocol::command::{Category, Room};
 use crate::protocol::compat::Rule;

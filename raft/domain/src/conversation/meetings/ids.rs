@@ -7,8 +7,8 @@
 use alloc::format;
 use alloc::string::String;
 
+use crate::conversation::meetings::tables;
 use crate::kernel::store::{Direction, Fault, Read};
-use crate::kernel::tables;
 use crate::protocol::{calendar, limits};
 
 /// Makes a meeting's id.

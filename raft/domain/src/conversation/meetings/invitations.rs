@@ -12,12 +12,14 @@ use super::{
     Agenda, Meeting, active_with_capacity, announce, approvals, drafts, existing, lifecycle,
     members, moderator, report, seat, short_id,
 };
+use crate::cluster::tables::MEMBERS;
+use crate::conversation::bus::tables::BUS_AGENTS;
 use crate::conversation::mail::{self, Subject};
+use crate::conversation::meetings::tables::{MEETING_MEMBERS, MEETINGS};
 use crate::conversation::people::{self, is_person};
 use crate::conversation::wording::Named;
 use crate::conversation::{chat, conversations, profiles, rooms};
 use crate::kernel::context::{CommandError, Context};
-use crate::kernel::tables::{BUS_AGENTS, MEETING_MEMBERS, MEETINGS, MEMBERS};
 use crate::protocol::command::Category;
 use crate::protocol::command::meetings::{Approver, Invitees, Mode};
 use crate::protocol::command::profiles::Host;

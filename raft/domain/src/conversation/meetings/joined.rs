@@ -7,9 +7,11 @@
 use alloc::string::String;
 
 use super::Meeting;
+use crate::conversation::meetings::tables::{
+    JOINED_MEETINGS, MEETING_MEMBERS, MEETING_TOTALS, MEETINGS_ACTIVE,
+};
 use crate::conversation::rooms;
 use crate::kernel::store::{Direction, Fault, KeyRange, Read, Store};
-use crate::kernel::tables::{JOINED_MEETINGS, MEETING_MEMBERS, MEETING_TOTALS, MEETINGS_ACTIVE};
 use crate::protocol::limits;
 
 /// Returns the meeting for a message that names none: the most recently started or reopened active

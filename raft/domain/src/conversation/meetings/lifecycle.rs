@@ -11,9 +11,9 @@ use super::{
 };
 use crate::cluster::events;
 use crate::conversation::conversations;
+use crate::conversation::meetings::tables;
 use crate::kernel::context::{CommandError, Context};
 use crate::kernel::store::{Fault, Store};
-use crate::kernel::tables;
 use crate::protocol::compat::Rule;
 use crate::protocol::event::Event;
 use crate::protocol::rejection::Rejection;

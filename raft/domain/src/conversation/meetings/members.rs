@@ -16,11 +16,11 @@ use super::approvals::{is_required_approver, stances_on};
 use super::{
     Meeting, Member, Phase, active, check_reader, drafts, existing, joined, lifecycle, seat,
 };
+use crate::conversation::meetings::tables;
 use crate::conversation::wording::ApproverChange;
 use crate::conversation::{chat, conversations};
 use crate::kernel::context::{CommandError, Context, Trigger};
 use crate::kernel::store::{Direction, Fault, Read, Store};
-use crate::kernel::tables;
 use crate::protocol::command::meetings::{Approver, DeliveredNews, Mode, Since};
 use crate::protocol::event::Event;
 use crate::protocol::limits;

@@ -12,12 +12,12 @@ use super::{
     Agenda, Ending, Limit, Meeting, Phase, Step, Turn, announce, lifecycle, pausing, report, turns,
 };
 use crate::conversation::chat::{self, CLUSTER};
+use crate::conversation::meetings::tables;
 use crate::conversation::people::{self, is_person};
 use crate::conversation::{conversations, rooms};
 use crate::kernel::context::{CommandError, Context};
 use crate::kernel::due::{self, Due};
 use crate::kernel::store::Fault;
-use crate::kernel::tables;
 use crate::protocol::command::{Category, Room, Status};
 use crate::protocol::compat::Rule;
 use crate::protocol::event::Event;

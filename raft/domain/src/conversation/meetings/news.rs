@@ -7,9 +7,9 @@ use alloc::vec::Vec;
 use super::approvals::{self, Approvals, stances_on};
 use super::{Ending, Meeting, Member, Phase, Stance, Turn, turns};
 use crate::conversation::chat::{self, MessageSummary};
+use crate::conversation::meetings::tables;
 use crate::conversation::{assignments, rooms};
 use crate::kernel::store::{Direction, Fault, Read};
-use crate::kernel::tables;
 use crate::protocol::command::meetings::{DeliveredNews, Mode};
 use crate::protocol::limits;
 

@@ -4,12 +4,12 @@ use alloc::format;
 
 use super::{Agenda, Meeting, announce, moderator};
 use crate::conversation::chat::CLUSTER;
+use crate::conversation::meetings::tables;
 use crate::conversation::pauses::LatestPause;
 use crate::conversation::people;
 use crate::kernel::context::{CommandError, Context};
 use crate::kernel::due::Due;
 use crate::kernel::store::{Direction, Fault, KeyRange};
-use crate::kernel::tables;
 use crate::protocol::command::{Category, DueKind};
 use crate::protocol::event::Event;
 use crate::protocol::limits::DAY_TICKS;

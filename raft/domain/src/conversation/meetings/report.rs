@@ -10,11 +10,12 @@ use super::approvals::{self, Approvals, members_of};
 use super::{Ending, Limit, Meeting, Member, short_id};
 use crate::conversation::chat::{self, Message};
 use crate::conversation::conversations;
+use crate::conversation::conversations::tables::CALLERS;
 use crate::conversation::mail::{self, Subject};
+use crate::conversation::meetings::tables;
 use crate::conversation::people::{PERSON, address_of, is_person};
 use crate::kernel::context::Context;
 use crate::kernel::store::{Direction, Fault, KeyRange, Read};
-use crate::kernel::tables;
 use crate::protocol::command::meetings::{Approver, Opinion};
 use crate::protocol::limits::{STANCES_MAX, moderation as limits};
 use crate::protocol::texts;
@@ -157,10 +158,10 @@ fn people_of(state: &dyn Read, meeting: &Meeting) -> Result<Vec<String>, Fault> 
         return Ok(found);
     }
     let home = conversations::caller_row(state, &meeting.initiator)?.map(|row| row.home);
-    let range = KeyRange { start: tables::CALLERS.key(PERSON), ..tables::CALLERS.all() };
+    let range = KeyRange { start: CALLERS.key(PERSON), ..CALLERS.all() };
     let mut near = Vec::new();
     let mut far = Vec::new();
-    for row in tables::CALLERS.rows(state, range, Direction::Forward).take(limits::SCANNED_MAX) {
+    for row in CALLERS.rows(state, range, Direction::Forward).take(limits::SCANNED_MAX) {
         match row? {
             (id, _) if !id.caller_kind().is_person() => break,
             (id, row) if Some(row.home) == home => near.push(id),

@@ -8,10 +8,12 @@ use alloc::vec::Vec;
 use super::{Meeting, Phase, members};
 use crate::cluster::events;
 use crate::conversation::chat;
+use crate::conversation::chat::tables::{CURSORS, MESSAGES, ROOMS, RoomKey};
+use crate::conversation::meetings::tables;
+use crate::conversation::rooms::tables::{ROUNDS, SPEAKER_STATES};
 use crate::kernel::context::{CommandError, Context};
 use crate::kernel::due::{self, Due};
 use crate::kernel::store::{Direction, Fault, Read, Store};
-use crate::kernel::tables;
 use crate::protocol::command::{DueKind, Room};
 use crate::protocol::event::Event;
 use crate::protocol::limits;
@@ -60,8 +62,8 @@ pub(crate) fn remove(context: &mut Context<'_>, meeting: Meeting) -> Result<(), 
     tables::MEETINGS.delete(context.state, &meeting.id)?;
     tables::MEETINGS_STARTED.delete(context.state, meeting.started)?;
     tables::MEETINGS_IN_PHASE.delete(context.state, (meeting.phase.number(), meeting.started))?;
-    tables::ROOMS.delete(context.state, chat::room_key(&meeting.room()))?;
-    tables::ROUNDS.delete_if_present(context.state, chat::room_key(&meeting.room()))?;
+    ROOMS.delete(context.state, chat::room_key(&meeting.room()))?;
+    ROUNDS.delete_if_present(context.state, chat::room_key(&meeting.room()))?;
     tables::MEETING_READERS.delete(context.state, &meeting.id)?;
     let mut totals = tables::MEETING_TOTALS.get(context.state, ())?.unwrap_or_default();
     totals.kept = totals.kept.saturating_sub(1);
@@ -134,9 +136,9 @@ fn leftover_keys(
     let ranges = [
         tables::MEETING_SPEAKERS.prefix_range::<String>(id),
         tables::STANCES.prefix_range::<String>(id),
-        tables::SPEAKER_STATES.prefix_range::<tables::RoomKey>(room),
-        tables::CURSORS.prefix_range::<tables::RoomKey>(room),
-        tables::MESSAGES.prefix_range::<tables::RoomKey>(room),
+        SPEAKER_STATES.prefix_range::<RoomKey>(room),
+        CURSORS.prefix_range::<RoomKey>(room),
+        MESSAGES.prefix_range::<RoomKey>(room),
     ];
     let mut bytes: usize = 0;
     for range in ranges {

@@ -4,11 +4,11 @@ use alloc::string::String;
 use alloc::vec::Vec;
 
 use super::{Meeting, Member, Phase, drafts, members, seat};
+use crate::conversation::meetings::tables::{MEETING_MEMBERS, MEETINGS, NEWS_INDEX};
 use crate::conversation::wording::Named;
 use crate::conversation::{people, rooms};
 use crate::kernel::context::{CommandError, Context};
 use crate::kernel::store::Direction;
-use crate::kernel::tables::{MEETING_MEMBERS, MEETINGS, NEWS_INDEX};
 use crate::protocol::event::Event;
 use crate::protocol::limits;
 

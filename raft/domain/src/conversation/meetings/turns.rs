@@ -7,13 +7,13 @@ use nexus_ids::{CallerId as _, NodeId};
 
 use super::approvals::{self, members_of};
 use super::{Meeting, Member, Phase, Step};
+use crate::conversation::meetings::tables;
 use crate::conversation::pauses::LatestPause;
 use crate::conversation::people::is_person;
 use crate::conversation::profiles::{self, Profile};
 use crate::conversation::{chat, conversations, questions};
 use crate::kernel::context::{CommandError, Context};
 use crate::kernel::store::{Direction, Fault, Read};
-use crate::kernel::tables;
 use crate::protocol::command::Category;
 use crate::protocol::command::meetings::Approver;
 use crate::protocol::command::profiles::ProfileSettings;

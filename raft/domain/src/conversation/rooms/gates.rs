@@ -12,11 +12,13 @@ use alloc::vec::Vec;
 use minicbor::{Decode, Encode};
 
 use crate::cluster::events;
+use crate::conversation::chat::tables::RoomKey;
 use crate::conversation::chat::{self, room_key};
+use crate::conversation::rooms::tables;
 use crate::conversation::{conversations, meetings, people};
 use crate::kernel::context::{CommandError, Context};
 use crate::kernel::store::{Direction, Fault, Read};
-use crate::kernel::{tables, tally};
+use crate::kernel::tally;
 use crate::protocol::command::Room;
 use crate::protocol::compat::Rule;
 use crate::protocol::event::Event;
@@ -105,7 +107,7 @@ pub fn is_on(state: &dyn Read, room: &Room) -> Result<bool, Fault> {
 /// # Errors
 /// A fault if the state cannot be read.
 pub fn held(state: &dyn Read, room: &Room, most: usize) -> Result<Vec<(String, Held)>, Fault> {
-    let range = tables::SPEAKER_STATES.prefix_range::<tables::RoomKey>(room_key(room));
+    let range = tables::SPEAKER_STATES.prefix_range::<RoomKey>(room_key(room));
     let mut found = Vec::new();
     for row in tables::SPEAKER_STATES.rows(state, range, Direction::Forward).take(team::SCAN_MAX) {
         let ((_, speaker), speaker_state) = row?;

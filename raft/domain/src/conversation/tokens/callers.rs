@@ -7,11 +7,12 @@ use alloc::vec::Vec;
 use nexus_ids::CallerId as _;
 
 use super::{by_name, is_name};
+use crate::conversation::conversations::tables::{CALLERS, NAMES};
 use crate::conversation::conversations::{self, CallerRow};
 use crate::conversation::people;
+use crate::conversation::tokens::tables::{TOKEN_CALLERS, TOKEN_PROCESSES};
 use crate::kernel::context::{CommandError, Context};
 use crate::kernel::store::{Direction, Fault, Read, Store};
-use crate::kernel::tables::{CALLERS, NAMES, TOKEN_CALLERS, TOKEN_PROCESSES};
 use crate::protocol::command::Status;
 use crate::protocol::compat::Rule;
 use crate::protocol::entry::Actor;

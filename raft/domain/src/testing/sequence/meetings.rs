@@ -4,9 +4,9 @@ use alloc::string::{String, ToString};
 use alloc::vec::Vec;
 
 use super::Sequence;
+use crate::conversation::meetings::tables::MEETINGS_STARTED;
 use crate::conversation::{chat, meetings};
 use crate::kernel::store::Direction;
-use crate::kernel::tables;
 use crate::protocol::command::meetings::{
     Approver, DeliveredNews, MeetingCommand, Mode, Opinion, Since,
 };
@@ -107,7 +107,7 @@ impl Sequence {
         if self.random.chance(3) {
             return "20260101000000-nothing-0000".into();
         }
-        let table = &tables::MEETINGS_STARTED;
+        let table = &MEETINGS_STARTED;
         let rows = table.rows(&self.state, table.all(), Direction::Reverse);
         let ids: Vec<String> = rows.take(3).filter_map(|row| Some(row.ok()?.1)).collect();
         self.random.one(&ids).cloned().unwrap_or_default()

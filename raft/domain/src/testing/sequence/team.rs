@@ -10,8 +10,9 @@ use nexus_ids::{Epoch, NodeId, TaskId};
 
 use super::Sequence;
 use crate::apply::system;
+use crate::cluster::tables::MEMBERS;
 use crate::conversation::{conversations, decisions};
-use crate::kernel::tables;
+use crate::kernel::tally::TALLY;
 use crate::protocol::command::board::{
     Comment, Edit, Evidence, Move, Observation, Offer, Plan, Priority, TimeSpec,
 };
@@ -24,6 +25,7 @@ use crate::protocol::command::{
 };
 use crate::protocol::compat::versions::{VERSION_REPOSITORIES, VERSION_TEAMS};
 use crate::protocol::entry::{Actor, Proposal};
+use crate::work::tasks::tables::TASK_TOTALS;
 use crate::work::tasks::{self, Stage, Workflow};
 
 const PERSON: &str = "person:0";
@@ -91,7 +93,7 @@ impl Sequence {
     ) -> Option<(NodeId, Proposal)> {
         let home =
             conversations::caller_row(&self.state, &by).ok()?.map_or(NodeId(0), |row| row.home);
-        if !tables::MEMBERS.has(&self.state, home).ok()? {
+        if !MEMBERS.has(&self.state, home).ok()? {
             let register = self.register(if by.starts_with("claude:") {
                 Client::Claude
             } else {
@@ -117,7 +119,7 @@ impl Sequence {
 
     /// Returns one of the last numbers that a counter has given.
     fn recent_id(&mut self, counter: &str) -> u64 {
-        let last = tables::TALLY.get(&self.state, counter).ok().flatten().unwrap_or_default();
+        let last = TALLY.get(&self.state, counter).ok().flatten().unwrap_or_default();
         last.saturating_sub(self.random.below(2))
     }
 
@@ -223,7 +225,7 @@ impl Sequence {
     }
 
     fn needs(&mut self) -> Vec<TaskId> {
-        let last = tables::TASK_TOTALS.get(&self.state, ()).ok().flatten().unwrap_or_default().last;
+        let last = TASK_TOTALS.get(&self.state, ()).ok().flatten().unwrap_or_default().last;
         (0..self.random.below(2))
             .map(|_| last.saturating_sub(self.random.below(4)))
             .map(TaskId)

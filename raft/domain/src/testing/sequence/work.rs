@@ -9,14 +9,16 @@ use nexus_ids::{NodeId, TaskId};
 use super::Sequence;
 use crate::cluster;
 use crate::conversation::conversations;
+use crate::conversation::mail::tables::{ENVELOPES, INBOXES};
+use crate::kernel::due::{self, DUE};
 use crate::kernel::store::Direction;
-use crate::kernel::{due, tables};
 use crate::protocol::command::mail::MailCommand;
 use crate::protocol::command::presence::{NodeChange, NodeState, Report};
 use crate::protocol::command::tasks::{Expected, GivenStatus, Metadata, TaskChange, TaskCommand};
 use crate::protocol::command::{ChatCommand, Command, ConversationCommand, Status};
 use crate::protocol::entry::{Actor, Proposal};
 use crate::work::tasks;
+use crate::work::tasks::tables::TASK_TOTALS;
 
 const GIVEN: [GivenStatus; 6] = [
     GivenStatus::None,
@@ -98,9 +100,9 @@ impl Sequence {
                 }
             }
             50..=64 => {
-                let inbox = tables::INBOXES.get(&self.state, own).ok().flatten();
+                let inbox = INBOXES.get(&self.state, own).ok().flatten();
                 let number = inbox.unwrap_or_default().last.saturating_sub(self.random.below(8));
-                let envelope = tables::ENVELOPES.get(&self.state, (own, number)).ok().flatten();
+                let envelope = ENVELOPES.get(&self.state, (own, number)).ok().flatten();
                 let message = envelope.map_or_else(|| self.random.below(9), |envelope| envelope.id);
                 MailCommand::Reply { message, text, expects_reply, wake, is_question: None }
             }
@@ -112,7 +114,7 @@ impl Sequence {
     }
 
     fn task(&mut self) -> TaskCommand {
-        let totals = tables::TASK_TOTALS.get(&self.state, ()).ok().flatten();
+        let totals = TASK_TOTALS.get(&self.state, ()).ok().flatten();
         let last = totals.unwrap_or_default().last;
         let task = TaskId(last.saturating_sub(self.random.below(6)));
         let expected = self.expected(task);
@@ -182,7 +184,7 @@ impl Sequence {
         let mut reports = Vec::new();
         for _ in 0..self.random.below(5) {
             let (_, id) = self.some_caller();
-            let inbox = tables::INBOXES.get(&self.state, &id).ok().flatten().unwrap_or_default();
+            let inbox = INBOXES.get(&self.state, &id).ok().flatten().unwrap_or_default();
             let active = conversations::caller_row(&self.state, &id).ok().flatten();
             let active = active.map_or(0, |row| row.last_active_tick);
             reports.push(Report {
@@ -215,7 +217,7 @@ impl Sequence {
 
     /// Returns a random timer, due or not.
     pub(super) fn any_timer(&mut self) -> Option<due::Due> {
-        let table = &tables::DUE;
+        let table = &DUE;
         let skip = self.length(20);
         let key = table.keys(&self.state, table.all(), Direction::Forward).nth(skip)?.ok()?;
         let (due, kind, id, generation) = key;

@@ -16,13 +16,13 @@ use crate::cluster::{self, events};
 use crate::kernel::context::{CommandError, Context};
 use crate::kernel::due::{self, Due};
 use crate::kernel::store::{Direction, Fault, Read};
-use crate::kernel::tables;
 use crate::protocol::command::DueKind;
 use crate::protocol::command::agents::{End, Level, Verdict};
 use crate::protocol::event::Event;
 use crate::protocol::rejection::Rejection;
 use crate::protocol::reply::Reply;
 use crate::protocol::{calendar, limits};
+use crate::work::agents::tables;
 
 /// An agent's pending or answered request for approval.
 #[derive(Clone, Debug, PartialEq, Eq, Encode, Decode)]

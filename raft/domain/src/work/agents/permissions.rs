@@ -13,17 +13,19 @@ use minicbor::{Decode, Encode};
 use nexus_ids::NodeId;
 
 use super::{check_person, is_person, temporary};
+use crate::cluster::tables::MEMBERS;
 use crate::cluster::{self, events};
 use crate::conversation::conversations;
 use crate::kernel::clock;
 use crate::kernel::context::{CommandError, Context};
 use crate::kernel::store::{Direction, Fault, Read, Store};
-use crate::kernel::tables::{self, Table};
+use crate::kernel::tables::Table;
 use crate::protocol::command::agents::{Grantee, Level, Terms};
 use crate::protocol::event::Event;
 use crate::protocol::limits;
 use crate::protocol::rejection::Rejection;
 use crate::protocol::reply::Reply;
+use crate::work::agents::tables;
 
 /// A grant that is in force.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -245,7 +247,7 @@ pub(super) fn check_grantee(context: &Context<'_>, who: &Grantee) -> Result<(), 
     check_person(context)?;
     check_person_id(who)?;
     if let Some(member) = who.member()
-        && !tables::MEMBERS.has(context.state, member)?
+        && !MEMBERS.has(context.state, member)?
     {
         let rule = format!("must be a machine of the cluster, and node {member} is not");
         return Err(Rejection::invalid("who", rule).into());

@@ -10,15 +10,16 @@ use minicbor::{Decode, Encode};
 use nexus_ids::NodeId;
 
 use super::{check_name, check_person, permissions};
+use crate::cluster::tables::MEMBERS;
 use crate::cluster::{self, events};
 use crate::kernel::context::{CommandError, Context};
 use crate::kernel::store::{Direction, Fault, Read, Store};
-use crate::kernel::tables;
 use crate::protocol::command::agents::Level;
 use crate::protocol::event::Event;
 use crate::protocol::limits;
 use crate::protocol::rejection::Rejection;
 use crate::protocol::reply::Reply;
+use crate::work::agents::tables;
 use crate::work::tasks;
 
 /// The machine that owns a moved session.
@@ -45,7 +46,7 @@ pub fn session_owner(
     session: &str,
 ) -> Result<Option<SessionOwner>, Fault> {
     let Some(owner) = tables::SESSION_OWNERS.get(state, (agent, session))? else { return Ok(None) };
-    Ok(tables::MEMBERS.has(state, owner.node)?.then_some(owner))
+    Ok(MEMBERS.has(state, owner.node)?.then_some(owner))
 }
 
 pub(super) fn move_session(
@@ -75,7 +76,7 @@ pub(super) fn move_session(
     }
     for machine in [from, to] {
         // A machine that has left the cluster no longer owns anything.
-        if tables::MEMBERS.has(context.state, machine)?
+        if MEMBERS.has(context.state, machine)?
             && permissions::level(context.state, machine, context.node, Some(by))?
                 < Some(Level::Steer)
         {

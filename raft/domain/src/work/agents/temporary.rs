@@ -16,12 +16,12 @@ use crate::cluster;
 use crate::kernel::alarms::{self, Alarm};
 use crate::kernel::context::{CommandError, Context};
 use crate::kernel::store::{Direction, Fault, Read};
-use crate::kernel::tables;
 use crate::protocol::command::agents::{Grantee, Terms};
 use crate::protocol::event::Event;
 use crate::protocol::rejection::Rejection;
 use crate::protocol::reply::Reply;
 use crate::protocol::{calendar, limits};
+use crate::work::agents::tables;
 
 /// A grant that expires as soon as either of two clocks reaches its limit.
 #[derive(Clone, Debug, PartialEq, Eq, Encode, Decode)]

@@ -16,10 +16,10 @@ use crate::conversation::profiles::{self, Profile};
 use crate::conversation::{conversations, people, tokens};
 use crate::kernel::context::Context;
 use crate::kernel::store::{Direction, Fault, Read};
-use crate::kernel::tables::TASK_SOURCES;
 use crate::protocol::compat::Rule;
 use crate::protocol::limits::consent::SOURCES_MAX;
 use crate::protocol::limits::team::SCAN_MAX;
+use crate::work::tasks::tables::TASK_SOURCES;
 use crate::work::tasks::{self, Stage, Workflow};
 
 /// The group in the index of sources for the waiting tasks that a machine has declined.

@@ -16,12 +16,12 @@ use crate::cluster;
 use crate::conversation::profiles;
 use crate::kernel::context::{CommandError, Context};
 use crate::kernel::store::{Direction, Fault, KeyRange, Read};
-use crate::kernel::tables::TASK_SOURCES;
 use crate::protocol::limits::consent::LISTED_MAX;
 use crate::protocol::limits::team::SCAN_MAX;
 use crate::protocol::rejection::Rejection;
 use crate::work::audit;
 use crate::work::repos::{self, Repository};
+use crate::work::tasks::tables::TASK_SOURCES;
 use crate::work::tasks::{self, CodeChange, Routing, Task, Workflow};
 
 /// A question to a machine's owner.

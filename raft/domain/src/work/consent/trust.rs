@@ -7,14 +7,15 @@ use minicbor::{Decode, Encode};
 use nexus_ids::NodeId;
 
 use super::{reroute, settings};
+use crate::cluster::tables::MEMBERS;
 use crate::cluster::{self, Member};
 use crate::kernel::context::{CommandError, Context};
 use crate::kernel::store::{Fault, Read, Store};
-use crate::kernel::tables::{MEMBERS, TRUST};
 use crate::protocol::command::AgentCommand;
 use crate::protocol::command::agents::Grantee;
 use crate::protocol::compat::Rule;
 use crate::protocol::limits::consent::DEPARTURES_MAX;
+use crate::work::consent::tables::TRUST;
 use crate::work::{agents, audit, notifications};
 
 /// The stored choices of one machine's owner.

@@ -16,7 +16,6 @@ use crate::cluster::{self, events};
 use crate::conversation::people;
 use crate::kernel::context::{CommandError, Context};
 use crate::kernel::store::{Fault, Read};
-use crate::kernel::tables;
 use crate::protocol::command::board::Offer;
 use crate::protocol::command::repos::{AddRepo, LandMode, RepoSettings, Stored, WorkerProblem};
 use crate::protocol::command::workers::ProjectFacts;
@@ -28,6 +27,8 @@ use crate::protocol::limits::{AGENT_NAME_CHARS_MAX, CWD_BYTES_MAX};
 use crate::protocol::rejection::Rejection;
 use crate::protocol::reply::Reply;
 use crate::protocol::{labels, texts};
+use crate::work::repos::tables;
+use crate::work::tasks::tables::WORKER_CONFIGS;
 use crate::work::{consent, tasks};
 
 pub(super) fn add(context: &mut Context<'_>, add: &AddRepo) -> Result<Reply, CommandError> {
@@ -211,7 +212,7 @@ pub(super) fn attach(
     let mut repo = load_or_create(context.state, id, &name)?;
     check_name_is_free(context.state, id, &name)?;
     // An offer that was withdrawn meanwhile may still have a task to submit.
-    let config = tables::WORKER_CONFIGS.get(context.state, context.node)?.unwrap_or_default();
+    let config = WORKER_CONFIGS.get(context.state, context.node)?.unwrap_or_default();
     let is_offered = config.offer_for(&name).is_some_and(|offer| offer.repo.is_none());
     let is_attached = repo.holder(context.node).is_some_and(|it| it.offers.contains(&name));
     if !is_attached {

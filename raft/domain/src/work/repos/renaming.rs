@@ -12,11 +12,11 @@ use super::{active_tasks, check_holder, check_target_branch, existing, origin, s
 use crate::cluster;
 use crate::conversation::{mail, people};
 use crate::kernel::context::{CommandError, Context};
-use crate::kernel::tables::TASKS;
 use crate::protocol::event::Event;
 use crate::protocol::limits::repos::RENAMED_TASKS_MAX;
 use crate::protocol::rejection::Rejection;
 use crate::protocol::reply::Reply;
+use crate::work::tasks::tables::TASKS;
 use crate::work::tasks::{self, Workflow};
 
 pub(super) fn rename_target(

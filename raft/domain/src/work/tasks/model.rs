@@ -23,8 +23,8 @@ pub use task::Task;
 pub(crate) use task::{TaskTotals, next_updated_at, number};
 pub use transitions::{TRANSITIONS, Transition};
 pub use worker_config::WorkerConfig;
-pub(crate) use workflow::{History, machine, over_limit};
 pub use workflow::{PeerWaits, Promise, PromiseStatus, Started, Workflow};
+pub(crate) use workflow::{machine, over_limit};
 
 // Commands and replies contain these types, so the lowest floor defines them.
 pub use crate::protocol::command::landing::{PullStatus, PullStep};

@@ -7,7 +7,6 @@ use nexus_ids::TaskId;
 
 use crate::conversation::{people, tokens};
 use crate::kernel::context::{CommandError, Context};
-use crate::kernel::tables;
 use crate::protocol::command::board::Plan;
 use crate::protocol::compat::Rule;
 use crate::protocol::limits::{TASK_TITLE_CHARS_MAX, team};
@@ -17,11 +16,11 @@ use crate::protocol::texts;
 use crate::work::consent;
 use crate::work::tasks::model::{Breakdown, Stage, Workflow};
 use crate::work::tasks::queries::{lookup, priorities, stacks};
-use crate::work::tasks::schedules;
 use crate::work::tasks::updates::new_tasks::{self, NewTask};
 use crate::work::tasks::updates::task_update::TaskUpdate;
 use crate::work::tasks::updates::{keys, timers};
 use crate::work::tasks::validation::settings;
+use crate::work::tasks::{schedules, tables};
 
 pub(super) fn create(context: &mut Context<'_>, plan: &Plan) -> Result<Reply, CommandError> {
     let by = context.caller()?.id.clone();

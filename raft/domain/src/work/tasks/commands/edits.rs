@@ -9,7 +9,6 @@ use nexus_ids::{Epoch, TaskId};
 use crate::conversation::{conversations, people};
 use crate::kernel::context::{CommandError, Context};
 use crate::kernel::store::Read;
-use crate::kernel::tables;
 use crate::protocol::command::board::{Comment, Edit, Placement};
 use crate::protocol::compat::Rule;
 use crate::protocol::limits::{TASK_TEXT_CHARS_MAX, TASK_TITLE_CHARS_MAX, team};
@@ -19,10 +18,10 @@ use crate::protocol::texts;
 use crate::work::consent;
 use crate::work::tasks::model::{Hold, Stage, Step, StepDetail, StepKind};
 use crate::work::tasks::queries::{briefs, lookup, priorities};
-use crate::work::tasks::schedules;
 use crate::work::tasks::updates::task_update::{self, TaskUpdate};
 use crate::work::tasks::updates::{lifecycle, notifications, rows, timers};
 use crate::work::tasks::validation::settings;
+use crate::work::tasks::{schedules, tables};
 
 /// Changes the given fields. If they already have these values, nothing is recorded.
 pub(super) fn edit(

@@ -6,7 +6,6 @@ use nexus_ids::{Epoch, TaskId};
 
 use crate::conversation::{conversations, people};
 use crate::kernel::context::{CommandError, Context};
-use crate::kernel::tables;
 use crate::protocol::command::board::Move;
 use crate::protocol::command::tasks::{TaskChange, TaskStatus};
 use crate::protocol::compat::Rule;
@@ -20,11 +19,11 @@ use crate::work::tasks::landing::{commits, holds};
 use crate::work::tasks::model::{self, Action, Hold, Stage, StepKind, Task};
 use crate::work::tasks::plans::parents;
 use crate::work::tasks::review::{submissions, verdicts};
-use crate::work::tasks::schedules;
 use crate::work::tasks::scheduling::releases;
 use crate::work::tasks::updates::task_update::{self, TaskUpdate};
 use crate::work::tasks::updates::{lifecycle, notifications, timers};
 use crate::work::tasks::validation::settings;
+use crate::work::tasks::{schedules, tables};
 use crate::work::wording::Reason;
 use crate::work::{consent, repos};
 

@@ -11,7 +11,6 @@ use crate::cluster::events;
 use crate::conversation::{chat, people};
 use crate::kernel::context::{CommandError, Context};
 use crate::kernel::store::{Direction, Fault, Read, Store};
-use crate::kernel::tables;
 use crate::protocol::command::board::Evidence;
 use crate::protocol::command::landing::{Change, ChangePlan};
 use crate::protocol::command::repos::Stored;
@@ -25,6 +24,7 @@ use crate::work::tasks::model::{Action, CodeChange, Phase, Stage, Step, StepKind
 use crate::work::tasks::queries::indexes::Group;
 use crate::work::tasks::queries::{lookup, stacks};
 use crate::work::tasks::review::verdicts;
+use crate::work::tasks::tables;
 use crate::work::tasks::updates::new_tasks::{self, NewTask};
 use crate::work::tasks::updates::task_update::{TaskUpdate, code_of};
 use crate::work::tasks::updates::{lifecycle, notifications, rows};

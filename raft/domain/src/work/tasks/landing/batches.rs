@@ -12,7 +12,7 @@ use nexus_ids::{CommitId, TaskId};
 
 use crate::conversation::chat;
 use crate::kernel::context::{CommandError, Context};
-use crate::kernel::{tables, tally};
+use crate::kernel::tally;
 use crate::protocol::command::landing::{Batch, Candidate, Verdict};
 use crate::protocol::command::repos::{Check, LandMode};
 use crate::protocol::limits::repos::{BATCH_MAX, PUSHED_TASKS_MAX, PUSHES_MAX};
@@ -25,6 +25,7 @@ use crate::work::tasks::landing::pull_requests::{self, Pushed};
 use crate::work::tasks::landing::{holds, queue, result_checks};
 use crate::work::tasks::model::{Approved, Stage, StepKind};
 use crate::work::tasks::queries::routing;
+use crate::work::tasks::tables;
 use crate::work::tasks::updates::task_update::{TaskUpdate, code_of};
 use crate::work::tasks::updates::{lifecycle, notifications};
 use crate::work::wording::{ChangeText, RepoText};

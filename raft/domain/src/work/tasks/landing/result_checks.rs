@@ -6,7 +6,7 @@ use nexus_ids::{CommitId, TaskId};
 
 use crate::kernel::context::{CommandError, Context};
 use crate::kernel::store::{Direction, Fault, Store};
-use crate::kernel::{tables, tally};
+use crate::kernel::tally;
 use crate::protocol::command::repos::{Check, Report};
 use crate::protocol::compat::Rule;
 use crate::protocol::limits::repos::CHECK_FAILURES_MAX;
@@ -16,6 +16,7 @@ use crate::work::tasks::landing::holds;
 use crate::work::tasks::model::{self, Stage, StepKind, Workflow};
 use crate::work::tasks::queries::reviewers;
 use crate::work::tasks::scheduling::scheduler;
+use crate::work::tasks::tables;
 use crate::work::tasks::updates::task_update::{TaskUpdate, code_of};
 use crate::work::wording::{ChangeText, RepoText};
 

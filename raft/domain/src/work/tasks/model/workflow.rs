@@ -333,17 +333,6 @@ pub enum PromiseStatus {
     Void,
 }
 
-/// The outcomes of a conversation's past tasks.
-#[derive(Clone, Debug, Default, PartialEq, Eq, Encode, Decode)]
-pub(crate) struct History {
-    /// The number of accepted tasks.
-    #[n(0)]
-    pub(crate) done: u32,
-    /// The number of tasks that were cancelled or escalated, or whose lease expired.
-    #[n(1)]
-    pub(crate) failed: u32,
-}
-
 /// Returns a message if the task has exceeded its token budget.
 pub(crate) fn over_limit(work: &Workflow) -> Option<String> {
     let used = work.total_tokens()?;

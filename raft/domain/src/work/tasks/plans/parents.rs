@@ -12,7 +12,6 @@ use nexus_ids::TaskId;
 use crate::conversation::{conversations, people};
 use crate::kernel::context::{CommandError, Context};
 use crate::kernel::store::Fault;
-use crate::kernel::tables::PROPOSED_PLANS;
 use crate::protocol::command::board::{Evidence, Placement, Subtask};
 use crate::protocol::command::landing::ChangePlan;
 use crate::protocol::compat::Rule;
@@ -24,6 +23,7 @@ use crate::work::tasks::model::{
     self, CodeChange, Outcome, Phase, Stage, StepDetail, StepKind, Workflow,
 };
 use crate::work::tasks::queries::lookup;
+use crate::work::tasks::tables::PROPOSED_PLANS;
 use crate::work::tasks::updates::lifecycle;
 use crate::work::tasks::updates::new_tasks::{self, NewTask};
 use crate::work::tasks::updates::task_update::TaskUpdate;

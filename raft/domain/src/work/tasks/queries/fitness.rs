@@ -6,9 +6,9 @@ use alloc::vec::Vec;
 use nexus_ids::NodeId;
 
 use crate::kernel::store::{Fault, Read};
-use crate::kernel::tables::WORKER_CONFIGS;
 use crate::work::repos::Repository;
 use crate::work::tasks::model::Workflow;
+use crate::work::tasks::tables::WORKER_CONFIGS;
 
 /// Returns the labels that a task needs in a repository, each once.
 pub(crate) fn needs(work: &Workflow, repo: Option<&Repository>) -> Vec<String> {

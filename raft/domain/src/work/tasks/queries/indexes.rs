@@ -5,13 +5,14 @@ use alloc::vec::Vec;
 
 use nexus_ids::TaskId;
 
+use crate::conversation::assignments::IN_PROGRESS;
 use crate::kernel::due::Due;
 use crate::kernel::store::{Direction, Fault, KeyRange, Read};
-use crate::kernel::tables::{self, STAGES, TASKS};
 use crate::protocol::command::DueKind;
 use crate::protocol::limits;
 use crate::work::tasks::model::{CodeChange, Stage, Task};
 use crate::work::tasks::queries::priorities;
+use crate::work::tasks::tables::{self, STAGES, TASKS};
 use crate::work::{consent, repos};
 
 /// A set of tasks that the index of stages lists under a pseudo-stage.
@@ -68,7 +69,7 @@ pub(crate) fn index_keys(task: &Task) -> Vec<Vec<u8>> {
     let mut keys: Vec<_> = needs.map(|needed| tables::DEPENDENTS.key((*needed, task.id))).collect();
     let Some(work) = &task.work else { return keys };
     keys.extend(priorities::stage_keys(task.id, work));
-    keys.extend(work.workers().iter().map(|worker| tables::IN_PROGRESS.key((worker, task.id))));
+    keys.extend(work.workers().iter().map(|worker| IN_PROGRESS.key((worker, task.id))));
     keys.extend(consent::index_key(task.id, work));
     let profile = if work.stage.status().is_finished() { None } else { work.profile() };
     keys.extend(profile.map(|name| tables::PROFILE_TASKS.key((name, task.id))));

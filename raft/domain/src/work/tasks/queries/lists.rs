@@ -6,13 +6,13 @@ use alloc::vec::Vec;
 use nexus_ids::{RepoId, TaskId};
 
 use crate::kernel::store::{Direction, Fault, KeyRange, Read};
-use crate::kernel::tables::{self, PROFILE_TASKS};
 use crate::protocol::command::tasks::TaskStatus;
 use crate::protocol::limits::{self, team};
 use crate::work::repos;
 use crate::work::tasks::model::{self, Stage, Task, Workflow};
 use crate::work::tasks::queries::indexes::Group;
 use crate::work::tasks::queries::priorities;
+use crate::work::tasks::tables::{self, PROFILE_TASKS};
 
 /// A page of the list of tasks.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]

@@ -6,12 +6,12 @@ use alloc::vec::Vec;
 use nexus_ids::TaskId;
 
 use crate::kernel::store::{Direction, Fault, Read};
-use crate::kernel::tables::{self, DELETED_TASKS, PROPOSED_PLANS};
 use crate::protocol::command::board::Subtask;
 use crate::protocol::command::repos::Check;
 use crate::protocol::reply::Reply;
 use crate::work::repos;
 use crate::work::tasks::model::{Stage, Step, StepKind, Task, Workflow};
+use crate::work::tasks::tables::{self, DELETED_TASKS, PROPOSED_PLANS};
 
 /// Returns a task.
 pub fn task(state: &dyn Read, id: TaskId) -> Result<Option<Task>, Fault> {

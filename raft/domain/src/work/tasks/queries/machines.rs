@@ -11,7 +11,6 @@ use crate::cluster;
 use crate::conversation::conversations::{self, node_state};
 use crate::conversation::{assignments, people};
 use crate::kernel::store::{Direction, Fault, Read};
-use crate::kernel::tables::WORKER_CONFIGS;
 use crate::protocol::command::board::Offer;
 use crate::protocol::command::presence::NodeState;
 use crate::protocol::command::repos::WorkerProblem;
@@ -20,6 +19,7 @@ use crate::work::repos::{self, Repository};
 use crate::work::tasks::model::{self, WorkerConfig, Workflow};
 use crate::work::tasks::queries::plan_steps;
 use crate::work::tasks::queries::routing::Gate;
+use crate::work::tasks::tables::WORKER_CONFIGS;
 
 /// The reason why a machine cannot take a task, from the most lasting to the briefest.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]

@@ -6,7 +6,6 @@ use nexus_ids::{NodeId, TaskId};
 
 use crate::conversation::conversations::node_state;
 use crate::kernel::store::{Fault, Read};
-use crate::kernel::tables;
 use crate::protocol::command::presence::NodeState;
 use crate::protocol::compat::Rule;
 use crate::protocol::limits::repos::BATCH_MAX;
@@ -16,6 +15,7 @@ use crate::work::repos::{self, Repository, Target};
 use crate::work::tasks::model::{CodeChange, Task};
 use crate::work::tasks::queries::indexes::Group;
 use crate::work::tasks::queries::{fitness, routing};
+use crate::work::tasks::tables;
 
 /// Returns the tasks of a queue that have no hold, in order.
 pub(crate) fn unheld<'a>(

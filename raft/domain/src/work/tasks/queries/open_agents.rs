@@ -3,9 +3,9 @@
 use alloc::string::String;
 
 use crate::conversation::conversations::{CallerRow, WORKTREES, is_in_project};
+use crate::conversation::meetings::tables::MEETING_MEMBERS;
 use crate::conversation::people;
 use crate::kernel::store::{Fault, Read};
-use crate::kernel::tables;
 use crate::protocol::command::Status;
 use crate::work::tasks::model::{Task, Workflow};
 use crate::work::token_access;
@@ -31,6 +31,6 @@ pub(crate) fn suits(
     {
         return Ok(false);
     }
-    let joined = |room: &String| tables::MEETING_MEMBERS.has(state, (room, &row.id));
+    let joined = |room: &String| MEETING_MEMBERS.has(state, (room, &row.id));
     task.source_meeting.as_ref().map_or(Ok(true), joined)
 }

@@ -8,10 +8,10 @@ use alloc::vec::Vec;
 use nexus_ids::TaskId;
 
 use crate::kernel::store::{Direction, Fault, KeyRange, Read};
-use crate::kernel::tables::STAGES;
 use crate::protocol::command::board::Priority;
 use crate::work::tasks::model::{Stage, Workflow};
 use crate::work::tasks::queries::lookup;
+use crate::work::tasks::tables::STAGES;
 
 const ALL: [Priority; 4] = [Priority::Urgent, Priority::High, Priority::Normal, Priority::Low];
 

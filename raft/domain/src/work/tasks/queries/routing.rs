@@ -9,7 +9,6 @@ use nexus_ids::{NodeId, TaskId};
 use crate::conversation::conversations::{self, CallerRow, node_state};
 use crate::conversation::people;
 use crate::kernel::store::{Direction, Fault, Read};
-use crate::kernel::tables::{TASK_SOURCES, TASKS};
 use crate::protocol::command::presence::NodeState;
 use crate::protocol::command::repos::LandMode;
 use crate::protocol::limits::team::SCAN_MAX;
@@ -20,6 +19,7 @@ use crate::work::tasks::model::{Hold, Stage, Task, Workflow};
 use crate::work::tasks::queries::machines::{Machines, Obstacle};
 use crate::work::tasks::queries::waiting::Waiting;
 use crate::work::tasks::queries::{fitness, mergers, open_agents, reviewers, whereabouts};
+use crate::work::tasks::tables::{TASK_SOURCES, TASKS};
 
 /// A machine that could take a task's next step, and the consent that it lacks.
 pub(crate) struct Candidate {

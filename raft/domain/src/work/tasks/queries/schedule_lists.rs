@@ -5,10 +5,10 @@ use alloc::vec::Vec;
 use nexus_ids::TaskId;
 
 use crate::kernel::store::{Direction, Fault, Read};
-use crate::kernel::tables::{SCHEDULES, TASKS};
 use crate::work::pauses::Work;
 use crate::work::tasks::model::{FAILED, IDLE, Schedule, Stage, Task};
 use crate::work::tasks::queries::lookup;
+use crate::work::tasks::tables::{SCHEDULES, TASKS};
 
 /// Returns all schedules by their next time. Those without one come last.
 pub fn schedules(state: &dyn Read) -> impl Iterator<Item = Result<Task, Fault>> {

@@ -6,11 +6,12 @@ use alloc::vec::Vec;
 
 use nexus_ids::{CallerId as _, NodeId, TaskId};
 
+use crate::conversation::assignments::IN_PROGRESS;
 use crate::kernel::store::{Direction, Fault, Read};
-use crate::kernel::tables::{IN_PROGRESS, STEPS, TASKS};
 use crate::protocol::limits::team;
 use crate::work::agents;
 use crate::work::tasks::model::{StepKind, Task, Workflow};
+use crate::work::tasks::tables::{STEPS, TASKS};
 use crate::work::wording::{Absence, absent_machine, assigned_machine};
 
 /// A task's move away from an absent machine.

@@ -8,11 +8,11 @@ use alloc::vec::Vec;
 
 use nexus_ids::{NodeId, TaskId};
 
+use crate::conversation::assignments::IN_PROGRESS;
 use crate::conversation::{conversations, people};
 use crate::kernel::clock;
 use crate::kernel::context::{CommandError, Context};
 use crate::kernel::store::{Direction, Fault, Overlay, Read};
-use crate::kernel::tables::{IN_PROGRESS, TASKS};
 use crate::kernel::version::state_version;
 use crate::protocol::command::presence::{NodeChange, NodeState};
 use crate::protocol::entry::Actor;
@@ -22,6 +22,7 @@ use crate::work::tasks::model::{Stage, Task};
 use crate::work::tasks::queries::waiting::{Waiting, waiting_for};
 use crate::work::tasks::queries::whereabouts;
 use crate::work::tasks::scheduling::{failover, scheduler};
+use crate::work::tasks::tables::TASKS;
 use crate::work::tasks::updates::timers;
 
 /// The most batches of tasks that a prediction moves or assigns.

@@ -8,18 +8,18 @@ use alloc::vec::Vec;
 use core::cmp::Reverse;
 
 use crate::cluster;
-use crate::conversation::assignments;
+use crate::conversation::assignments::{self, HISTORIES, History};
 use crate::conversation::conversations::{self, CallerRow, node_state};
 use crate::kernel::context::{CommandError, Context};
 use crate::kernel::due::Due;
 use crate::kernel::store::{Fault, Read};
-use crate::kernel::{tables, tally};
+use crate::kernel::tally;
 use crate::protocol::command::presence::NodeState;
 use crate::protocol::compat::Rule;
 use crate::protocol::limits::team;
 use crate::protocol::reply::Reply;
 use crate::work::pauses::Work;
-use crate::work::tasks::model::{self, History, Stage, Started, StepKind, Workflow};
+use crate::work::tasks::model::{self, Stage, Started, StepKind, Workflow};
 use crate::work::tasks::queries::machines::{self, Machines};
 use crate::work::tasks::queries::priorities::{List, Position};
 use crate::work::tasks::queries::routing::{self, Gate};
@@ -153,7 +153,7 @@ impl Candidates {
         let mut scored = Vec::new();
         for row in conversations::peers(state, None, usize::MAX)? {
             if open_agents::is_idle(&row) && is_open(row.home)? {
-                let history = tables::HISTORIES.get(state, &row.id)?.unwrap_or_default();
+                let history = HISTORIES.get(state, &row.id)?.unwrap_or_default();
                 let load = assignments::load(state, &row.id)?;
                 scored.push((Reverse(score(load, &history)), row, load));
             }

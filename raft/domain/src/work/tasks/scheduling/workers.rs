@@ -11,7 +11,6 @@ use crate::cluster::events;
 use crate::conversation::people;
 use crate::kernel::context::{CommandError, Context};
 use crate::kernel::store::Fault;
-use crate::kernel::tables::WORKER_CONFIGS;
 use crate::protocol::command::board::Offer;
 use crate::protocol::command::repos::Pause;
 use crate::protocol::command::workers::Hardware;
@@ -24,6 +23,7 @@ use crate::protocol::reply::Reply;
 use crate::protocol::{labels, texts};
 use crate::work::repos;
 use crate::work::tasks::model::WorkerConfig;
+use crate::work::tasks::tables::WORKER_CONFIGS;
 use crate::work::tasks::updates::timers;
 use crate::work::tasks::validation::settings;
 

@@ -13,9 +13,9 @@ use nexus_ids::NodeId;
 use crate::cluster::{self, events};
 use crate::kernel::context::Context;
 use crate::kernel::store::Fault;
-use crate::kernel::tables;
 use crate::protocol::compat::Rule;
 use crate::work::tasks::model::{Stage, StepKind, Task};
+use crate::work::tasks::tables;
 
 /// Records the events for a change of a task; `before` is absent for a new task.
 pub(super) fn record(

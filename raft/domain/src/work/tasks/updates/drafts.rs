@@ -9,12 +9,12 @@ use alloc::boxed::Box;
 use crate::conversation::{chat, people, tokens};
 use crate::kernel::context::Context;
 use crate::kernel::store::Fault;
-use crate::kernel::tables;
 use crate::protocol::command::tasks::TaskChange;
 use crate::protocol::compat::Rule;
 use crate::protocol::limits::team;
 use crate::work::consent;
 use crate::work::tasks::model::{Task, Workflow};
+use crate::work::tasks::tables;
 
 /// Returns the draft of a to-do that was created without settings.
 fn empty_draft(task: &Task) -> Workflow {

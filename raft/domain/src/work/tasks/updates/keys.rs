@@ -4,10 +4,10 @@ use nexus_ids::TaskId;
 
 use crate::kernel::context::CommandError;
 use crate::kernel::store::{Direction, Fault, Read, Store};
-use crate::kernel::tables::{DELETED_TASKS, TASK_KEYS, TASK_TOTALS};
 use crate::protocol::limits::team::{DELETED_KEYS_MAX, KEY_CHARS_MAX};
 use crate::protocol::texts;
 use crate::work::tasks::model::Task;
+use crate::work::tasks::tables::{DELETED_TASKS, TASK_KEYS, TASK_TOTALS};
 
 /// Checks a key, and returns the task that was created under it.
 pub(crate) fn find(state: &dyn Read, key: Option<&str>) -> Result<Option<TaskId>, CommandError> {

@@ -7,8 +7,8 @@ use nexus_ids::{NodeId, TaskId};
 use crate::conversation::chat;
 use crate::kernel::context::{CommandError, Context};
 use crate::kernel::store::{Fault, Read};
-use crate::kernel::tables;
 use crate::protocol::compat::Rule;
+use crate::work::repos::tables::REPOS;
 use crate::work::repos::{self, Target};
 use crate::work::tasks::model::{Stage, Task};
 use crate::work::tasks::queries::{mergers, routing};
@@ -27,7 +27,7 @@ pub(super) fn follow_task(
     if !was_queued && !is_queued {
         return Ok(None);
     }
-    let mut repo = tables::REPOS.require(context.state, id)?;
+    let mut repo = REPOS.require(context.state, id)?;
     let Ok(Target { queue, .. }) = repo.target_mut(update.work.branch()) else { return Ok(None) };
     let task = update.task.id;
     let can_merge = is_queued && update.work.hold().is_none();

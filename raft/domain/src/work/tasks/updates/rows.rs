@@ -7,13 +7,14 @@ use nexus_ids::TaskId;
 use crate::conversation::conversations::CallerRow;
 use crate::kernel::clock::Clock;
 use crate::kernel::context::Context;
+use crate::kernel::due;
 use crate::kernel::store::{Direction, Fault, Store};
-use crate::kernel::{due, tables};
 use crate::protocol::command::Client;
 use crate::protocol::event::Event;
 use crate::work::repos;
 use crate::work::tasks::model::{self, Task};
 use crate::work::tasks::queries::indexes;
+use crate::work::tasks::tables;
 use crate::work::tasks::updates::{activity, keys, schedule_rows, timers};
 
 /// Writes a task with its index rows and its timer; `before` is the present one.

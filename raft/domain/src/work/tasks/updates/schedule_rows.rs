@@ -6,12 +6,12 @@ use crate::cluster;
 use crate::conversation::chat;
 use crate::kernel::context::Context;
 use crate::kernel::store::Fault;
-use crate::kernel::tables::SCHEDULES;
 use crate::protocol::compat::Rule;
 use crate::protocol::limits::team;
 use crate::protocol::texts;
 use crate::work::tasks::model::{self, PauseCause, PauseChange, Schedule, Stage, Task, Workflow};
 use crate::work::tasks::queries::lookup;
+use crate::work::tasks::tables::SCHEDULES;
 use crate::work::tasks::updates::rows;
 
 /// Updates the index for a schedule that was written, or the schedule for its occurrence.

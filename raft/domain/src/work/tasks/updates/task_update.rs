@@ -5,10 +5,11 @@ use alloc::string::String;
 
 use nexus_ids::{Epoch, TaskId};
 
+use crate::conversation::assignments::HISTORIES;
+use crate::conversation::conversations::tables::CALLERS;
 use crate::conversation::{chat, people};
 use crate::kernel::context::{CommandError, Context};
 use crate::kernel::store::{Fault, Read, Store};
-use crate::kernel::tables;
 use crate::protocol::command::board::Evidence;
 use crate::protocol::command::repos::Check;
 use crate::protocol::compat::Rule;
@@ -16,6 +17,7 @@ use crate::protocol::limits::team;
 use crate::protocol::rejection::{EntityKind, Rejection};
 use crate::work::tasks::model::{Action, CodeChange, Step, StepDetail, StepKind, Task, Workflow};
 use crate::work::tasks::queries::{lookup, occurrences};
+use crate::work::tasks::tables;
 use crate::work::tasks::updates::drafts;
 
 /// A task with criteria.
@@ -157,13 +159,13 @@ impl TaskUpdate {
     /// Records a success or failure in the owner's history.
     pub(crate) fn record_outcome(&self, state: &mut dyn Store, is_done: bool) -> Result<(), Fault> {
         let Some(owner) = &self.work.owner else { return Ok(()) };
-        if self.work.epoch == Epoch(0) || !tables::CALLERS.has(state, owner)? {
+        if self.work.epoch == Epoch(0) || !CALLERS.has(state, owner)? {
             return Ok(());
         }
-        let mut history = tables::HISTORIES.get(state, owner)?.unwrap_or_default();
+        let mut history = HISTORIES.get(state, owner)?.unwrap_or_default();
         let count = if is_done { &mut history.done } else { &mut history.failed };
         *count = count.saturating_add(1);
-        tables::HISTORIES.put(state, owner, &history)
+        HISTORIES.put(state, owner, &history)
     }
 
     /// Like [`TaskUpdate::load`], but from state version 17 on also loads a to-do with its draft.

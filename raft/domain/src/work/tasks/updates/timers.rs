@@ -5,9 +5,8 @@ use nexus_ids::TaskId;
 
 use crate::conversation::conversations::CallerRow;
 use crate::kernel::context::Context;
-use crate::kernel::due::{self, Due};
+use crate::kernel::due::{self, DUE, Due};
 use crate::kernel::store::{Direction, Fault, Read};
-use crate::kernel::tables;
 use crate::protocol::command::DueKind;
 use crate::protocol::compat::Rule;
 use crate::work::repos;
@@ -53,8 +52,8 @@ pub(crate) fn take_assignment(context: &mut Context<'_>) -> Result<Option<Due>, 
 
 /// Returns the generation of the scheduler run that is due.
 fn pending_assignment(state: &dyn Read) -> Result<Option<u64>, Fault> {
-    let range = tables::DUE.prefix_range::<(u64, u8)>((0, due::number(DueKind::AssignTasks)));
-    let key = tables::DUE.keys(state, range, Direction::Forward).next().transpose()?;
+    let range = DUE.prefix_range::<(u64, u8)>((0, due::number(DueKind::AssignTasks)));
+    let key = DUE.keys(state, range, Direction::Forward).next().transpose()?;
     Ok(key.map(|(.., generation)| generation))
 }
 

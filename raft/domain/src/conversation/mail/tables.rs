@@ -1,0 +1,24 @@
+//! The tables of direct messages.
+
+use alloc::string::String;
+
+use nexus_ids::NodeId;
+
+use crate::conversation::mail::{Envelope, Inbox, Location, MailTotals, Text};
+use crate::kernel::tables::{Table, TableId};
+
+/// Inboxes by conversation.
+pub(crate) const INBOXES: Table<String, Inbox> = Table::new(TableId::Inboxes);
+/// Messages without their texts: whose inbox, number.
+pub(crate) const ENVELOPES: Table<(String, u64), Envelope> = Table::new(TableId::Envelopes);
+/// Texts of messages: whose inbox, number.
+pub(crate) const TEXTS: Table<(String, u64), Text> = Table::new(TableId::Texts);
+/// The location of each message, by its id.
+pub(crate) const MAIL_IDS: Table<u64, Location> = Table::new(TableId::MailIds);
+/// Messages by sender: sender, id.
+pub(crate) const SENT: Table<(String, u64), ()> = Table::new(TableId::Sent);
+/// The counters of messages, one row.
+pub(crate) const MAIL_TOTALS: Table<(), MailTotals> = Table::new(TableId::MailTotals);
+/// Inboxes with unread mail: the reader's node, the uptime at which the mail will have been unread
+/// for a day, whose inbox.
+pub(crate) const UNREAD: Table<(NodeId, u64, String), ()> = Table::new(TableId::Unread);

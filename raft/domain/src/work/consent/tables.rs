@@ -1,0 +1,11 @@
+//! The tables of consent.
+
+use alloc::collections::BTreeMap;
+
+use nexus_ids::NodeId;
+
+use crate::kernel::tables::{Table, TableId};
+use crate::work::consent::Choices;
+
+/// The trust of each machine in others. It is one row, because a removal changes all of it.
+pub(crate) const TRUST: Table<(), BTreeMap<NodeId, Choices>> = Table::new(TableId::Trust);
