@@ -5,6 +5,8 @@
 //!
 //! Layers: owner, posting, `replica_peers` → context → `agent_tokens` → machines → hook, errors,
 //! gates, names, peer, problems, `recent_callers` → caller → presence, outbox → clients.
+//!
+//! Shared by all layers: `Context`, `Call`.
 
 pub mod agent_tokens;
 pub mod caller;

@@ -2,130 +2,169 @@
 //!
 //! A crate or a module opts in with a line in its header: `//! Layers: a → b, c → d.` A module
 //! below it may then use only the modules in later layers, and only the methods that those define.
+//! That also holds for paths through `super`, and for names that the declaring file re-exports.
+//! A line `//! Shared by all layers: A, B.` exempts some of those names.
 
-use std::collections::{BTreeMap, BTreeSet};
+mod methods;
+mod paths;
 
+use std::collections::BTreeMap;
+
+use self::methods::Methods;
 use super::modules::declared_module;
 use crate::{Finding, Tree};
 
-/// Finds modules that use one in their own layer or a higher one.
-pub(super) fn check(tree: &Tree) -> Vec<Finding> {
-    tree.rust().flat_map(|(path, text)| check_root(tree, path, text)).collect()
+/// A file that declares layers.
+struct Root<'a> {
+    path: &'a str,
+    text: &'a str,
+    /// The segments of its module's path, from `crate` on.
+    module_path: Vec<&'a str>,
+    /// The layer of each module below it; 0 is the highest.
+    layers: BTreeMap<&'a str, usize>,
 }
 
-/// Checks the modules below a file, if it declares layers.
-fn check_root(tree: &Tree, root: &str, text: &str) -> Vec<Finding> {
-    let Some(layers) = layers(text) else { return Vec::new() };
-    let (sources, prefix) = folder_and_prefix(root);
-    let is_crate = prefix == "crate::";
+/// A file in one of the layers.
+struct Source<'a> {
+    path: &'a str,
+    text: &'a str,
+    /// The module that the root's `Layers:` line names.
+    module: &'a str,
+}
+
+/// Finds modules that use one in their own layer or a higher one.
+pub(super) fn check(tree: &Tree) -> Vec<Finding> {
+    let counts = methods::count_functions(tree);
     let mut findings = Vec::new();
-    for (line, module) in (1..).zip(text.lines().map(declared_module)) {
-        if let Some(module) = module.filter(|module| !layers.contains_key(module)) {
-            findings.push(Finding::new(
-                root,
-                line,
-                format!("the module {module} is in no layer"),
-                "name it in the line that begins with `//! Layers:`",
-            ));
+    for (path, text) in tree.rust() {
+        let Some(layers) = layers(text) else { continue };
+        let root = Root { path, text, module_path: paths::module_path(path), layers };
+        let sources = root.sources(tree);
+        let methods = Methods::of(&sources, &counts);
+
+        findings.extend(root.modules_without_layer());
+        for source in &sources {
+            findings.extend(root.check_paths(source));
+            findings.extend(methods.check_calls(&root, source));
         }
     }
-    let modules = || {
-        tree.rust().filter_map(|(path, text)| {
-            let inside = path.strip_prefix(&sources)?;
-            let module = inside.split('/').next().unwrap_or_default().trim_end_matches(".rs");
-            Some((path, text, module, layers.get(module)?))
-        })
-    };
-    let mut defined: BTreeMap<&str, BTreeSet<&str>> = BTreeMap::new();
-    for (_, text, module, _) in modules() {
-        for name in text.lines().filter_map(defined_function) {
-            defined.entry(name).or_default().insert(module);
-        }
-    }
-    for (path, text, module, layer) in modules() {
-        for (line, text) in (1..).zip(text.lines()) {
-            let is_above = |other: &&str| **other != *module && layers.get(*other) <= Some(layer);
-            for name in called_on_self(text) {
-                let Some(all) = defined.get(name).filter(|all| all.iter().all(&is_above)) else {
-                    continue;
-                };
-                findings.push(Finding::new(
-                    path,
-                    line,
-                    format!("{module} calls {name}, a method of {}", join(all)),
-                    "move the method to this module, or to a lower layer",
-                ));
-            }
-            if !is_crate && goes_through_root(text, &prefix, &layers) {
-                findings.push(Finding::new(
-                    path,
-                    line,
-                    format!("{module} uses a name that {root} exports, which hides its layer"),
-                    "import it from the module that defines it",
-                ));
-            }
-            for other in used_modules(text, &prefix).filter(|other| *other != module) {
-                if layers.get(other).is_some_and(|other| other <= layer) {
-                    findings.push(Finding::new(
-                        path,
-                        line,
-                        format!("{module} uses {other}, which is not in a lower layer"),
-                        "move what both need to a lower layer",
-                    ));
-                }
-            }
-        }
-    }
+    // A `use` of several items of one module is one finding.
+    findings.sort();
+    findings.dedup();
     findings
 }
 
-/// Returns the folder of a file's modules, and the start of their paths in code.
-fn folder_and_prefix(root: &str) -> (String, String) {
-    if let Some(folder) = root.strip_suffix("lib.rs") {
-        return (folder.to_owned(), "crate::".to_owned());
+impl<'a> Root<'a> {
+    /// Returns the files of the modules that have a layer.
+    fn sources(&self, tree: &'a Tree) -> Vec<Source<'a>> {
+        let folder = match self.path.strip_suffix("lib.rs") {
+            Some(folder) => folder.to_owned(),
+            None => format!("{}/", self.path.trim_end_matches(".rs")),
+        };
+        let source = |(path, text): (&'a str, &'a str)| {
+            let module = path.strip_prefix(&folder)?.split('/').next()?.trim_end_matches(".rs");
+            self.layers.contains_key(module).then_some(Source { path, text, module })
+        };
+        tree.rust().filter_map(source).collect()
     }
-    let module = root.trim_end_matches(".rs");
-    let inside = module.rsplit_once("src/").map_or(module, |(_, inside)| inside);
-    (format!("{module}/"), format!("crate::{}::", inside.replace('/', "::")))
-}
 
-/// Returns whether a line of code reaches an item through the module that declares the layers.
-fn goes_through_root(line: &str, prefix: &str, layers: &BTreeMap<&str, usize>) -> bool {
-    let code = without_comment(line);
-    let relative = prefix.trim_start_matches("crate::");
-    let is_relative = code.match_indices(relative).any(|(at, _)| {
-        !code.split_at(at).0.ends_with(|last| last == ':' || is_identifier_char(last))
-    });
-    is_relative
-        || code.contains("super::super::")
-        || used_modules(code, prefix).any(|name| !name.is_empty() && !layers.contains_key(name))
+    fn modules_without_layer(&self) -> Vec<Finding> {
+        let mut findings = Vec::new();
+        for (line, text) in (1..).zip(self.text.lines()) {
+            if let Some(module) = declared_module(text)
+                && !self.layers.contains_key(module)
+            {
+                findings.push(Finding::new(
+                    self.path,
+                    line,
+                    format!("the module {module} is in no layer"),
+                    "name it in the line that begins with `//! Layers:`",
+                ));
+            }
+        }
+        findings
+    }
+
+    /// Returns whether `module` may use `other`.
+    fn allows(&self, module: &str, other: &str) -> bool {
+        other == module || self.layers.get(other) > self.layers.get(module)
+    }
+
+    /// Finds the paths in a file that lead to a forbidden module, or that may hide one.
+    fn check_paths(&self, source: &Source<'_>) -> Vec<Finding> {
+        let Source { path, text, module } = *source;
+        let hidden = |line| {
+            let what =
+                format!("{module} uses a name that {} exports, which hides its layer", self.path);
+            Finding::new(path, line, what, "import it from the module that defines it")
+        };
+
+        let mut findings = Vec::new();
+        for used in paths::used(path, text) {
+            let Some(inside) = used.segments.strip_prefix(self.module_path.as_slice()) else {
+                continue;
+            };
+            match inside.first() {
+                Some(other) if self.layers.contains_key(other) => {
+                    if !self.allows(module, other) {
+                        findings.push(Finding::new(
+                            path,
+                            used.line,
+                            format!("{module} uses {other}, which is not in a lower layer"),
+                            "move what both need to a lower layer",
+                        ));
+                    }
+                }
+                Some(name) if !self.hides(module, name, used.parents) => {}
+                // An import of the root itself gives access to all of its names.
+                Some(_) | None => findings.push(hidden(used.line)),
+            }
+        }
+        for (line, text) in (1..).zip(text.lines()) {
+            if self.is_named_in(text) {
+                findings.push(hidden(line));
+            }
+        }
+        findings
+    }
+
+    /// Returns whether a name of the root may stand for something that `module` must not use.
+    /// `parents` is the number of `super`s with which the path begins.
+    fn hides(&self, module: &str, name: &str, parents: usize) -> bool {
+        if shared_names(self.text).any(|shared| shared == name) {
+            return false;
+        }
+        let is_crate = self.module_path.len() == 1;
+        if !is_crate && parents != 1 {
+            return true;
+        }
+
+        let items = paths::top_level_items(self.text);
+        let mut defining = items.iter().filter(|item| name == "*" || paths::may_define(item, name));
+        defining.any(|item| {
+            let mut named = self.layers.keys().filter(|layer| paths::has_segment(item, layer));
+            named.any(|layer| !self.allows(module, layer))
+        })
+    }
+
+    /// Returns whether a line has a path that begins with the name of a root that is a module.
+    fn is_named_in(&self, line: &str) -> bool {
+        let [_, .., name] = self.module_path.as_slice() else { return false };
+        paths::starts_path(without_comment(line), name)
+    }
 }
 
 fn without_comment(line: &str) -> &str {
     if line.trim_start().starts_with("//") { "" } else { line }
 }
 
-fn join(names: &BTreeSet<&str>) -> String {
-    names.iter().copied().collect::<Vec<_>>().join(", ")
-}
-
-/// Returns the name of the function that a line of code defines.
-fn defined_function(line: &str) -> Option<&str> {
-    let (before, after) = line.split_once("fn ")?;
-    let is_code = !before.trim_start().starts_with("//") && !before.ends_with(is_identifier_char);
-    is_code.then(|| after.split(|character| !is_identifier_char(character)).next()).flatten()
-}
-
-/// Returns the methods that a line of code calls on `self`.
-fn called_on_self(line: &str) -> impl Iterator<Item = &str> {
-    without_comment(line).split("self.").skip(1).filter_map(|rest| {
-        let (name, _) = rest.split_once('(')?;
-        name.chars().all(is_identifier_char).then_some(name)
-    })
-}
-
 fn is_identifier_char(character: char) -> bool {
     character == '_' || character.is_alphanumeric()
+}
+
+/// Returns the identifier with which a text begins; empty if there is none.
+fn identifier(text: &str) -> &str {
+    text.split(|character| !is_identifier_char(character)).next().unwrap_or_default()
 }
 
 /// Returns the layer of each module, from a file's header.
@@ -140,20 +179,13 @@ fn layers(text: &str) -> Option<BTreeMap<&str, usize>> {
     )
 }
 
+/// Returns the names that a file's header exempts from its layers.
+fn shared_names(text: &str) -> impl Iterator<Item = &str> {
+    let list = text.split_once("\n//! Shared by all layers: ").map_or("", |(_, rest)| rest);
+    list.split('.').next().unwrap_or_default().split(',').map(trim_name)
+}
+
 /// Strips whitespace, backticks and comment markers: the list may continue on the next line.
 fn trim_name(name: &str) -> &str {
     name.trim_matches(|character: char| character.is_whitespace() || "/!`".contains(character))
-}
-
-/// Returns the names that follow `prefix` in a line of code.
-fn used_modules<'a>(line: &'a str, prefix: &'a str) -> impl Iterator<Item = &'a str> {
-    without_comment(line).split(prefix).skip(1).flat_map(|rest| {
-        let listed = rest.strip_prefix('{').map(|list| list.split('}').next().unwrap_or(list));
-        listed.unwrap_or(rest).split(',').take(if listed.is_some() { usize::MAX } else { 1 }).map(
-            move |name| {
-                let name = name.trim_start();
-                name.split(|character| !is_identifier_char(character)).next().unwrap_or_default()
-            },
-        )
-    })
 }
