@@ -12,59 +12,83 @@
 //! and stops the node. A refusal changes nothing but the bookkeeping: clock, request records,
 //! timers.
 //!
+//! # Floors
+//!
+//! The code is in seven folders, and each uses only those below it. tidy checks that. A floor holds
+//! *families*: modules with the tables, commands and queries of one subject.
+//!
+//! | Floor | Has |
+//! | --- | --- |
+//! | `apply` | the order of checks, timers, upgrades, and changes of membership |
+//! | `work` | tasks, repositories, runs, permissions, consent, webhooks, the audit log |
+//! | `content` | documents, projects and their files; it stands beside `work` |
+//! | `conversation` | agents, people, tokens, profiles; mail, chat, rooms, meetings, questions |
+//! | `cluster` | members, invites, voters, signers, liveness, the list of events |
+//! | `kernel` | store, tables, encoding, clock, timers, request ids, digests, `Context` |
+//! | `protocol` | entries, commands, replies, refusals, limits, state versions |
+//!
+//! Layers: tests → testing → invariants → apply → content, work → conversation → cluster → kernel →
+//! protocol.
+//!
+//! A command that concerns two floors is implemented on the higher one, which calls down. There are
+//! two exceptions, both between conversations and tasks. A `Trigger` (`kernel/context.rs`) lets
+//! `work/reactions.rs` set a task's timers in the middle of a command, and
+//! `conversation/assignments.rs` reads a task's owner and stage.
+//!
+//! Inside this crate, an import names its floor: `crate::work::tasks`. Other crates leave the floor
+//! out: `nexus_domain::tasks`.
+//!
 //! # Reading order
 //!
-//! 1. [`entry`], [`command`], [`reply`], [`rejection`], [`event`]: the inputs and outputs.
-//! 2. [`store`]: the ordered key-value space and its overlays; `keys` and `tables`: its layout.
-//! 3. [`apply`](mod@apply): the fixed order of checks; [`requests`]: one effect for each request
-//!    id; `context`: the environment of a command; [`senders`]: the permissions of temporary
-//!    machines, tokens and approvers; [`audit`]: the record of approvals, settings and refusals.
-//! 4. [`clock`], [`due`], [`system`]: ticks, timers, upgrades; `compat`: the state versions, and
-//!    the [`Rule`]s that each has added.
-//! 5. The families: [`cluster`], [`conversations`], [`chat`], [`events`], [`projects`],
-//!    [`documents`], [`meetings`], [`tasks`], [`mail`], [`notices`] and [`agents`]; and [`bodies`],
-//!    which holds long texts and files. Pending information for a conversation is in one of three
-//!    places: messages are in its inbox, facts about messages and turns in its notices, and news of
-//!    meetings is derived from their rows by [`meetings::news`]. [`rooms`], [`decisions`],
-//!    [`reminders`] and [`principles`] build on these, and notify callers by mail; [`bus`] lets the
-//!    agents of 0xAgent take part in them. [`repos`] holds the refs of replicated repositories,
-//!    [`notifications`] the webhooks of people, [`tokens`] the agent tokens, and [`profiles`]
-//!    the named settings of agents. [`retention`] deletes finished work early, on request.
-//!    [`consent`] decides which machines run and push the code that others chose.
-//!    [`questions`] records who waits for whose answer, and [`pauses`] whose work is paused.
-//!    [`visits`] counts the work since each person last looked at their Inbox.
-//! 6. [`codec`], [`digest`], [`limits`], `invariants`: encoding, comparison between nodes,
-//!    bounds, and what must always hold; `names`, [`labels`] and `texts`: shared formats;
-//!    `wording`: the texts of notifications and history entries; [`problem`]: texts whose cause
-//!    code has to recognize.
+//! 1. `protocol/entry.rs` and `protocol/command.rs`: the input. `protocol/reply.rs`,
+//!    `protocol/rejection.rs` and `protocol/event.rs`: the output.
+//! 2. `kernel/store.rs` and `kernel/tables.rs`: the state, an ordered key-value space with typed
+//!    tables. `kernel/context.rs`: everything that a command can see.
+//! 3. `apply.rs`: the fixed order of checks, and the call of a command's family.
+//!    `kernel/requests.rs`: one effect for each request id.
+//! 4. `cluster/voters.rs`: a small command, from its checks to its events.
+//! 5. `conversation/conversations.rs`: the callers. `conversation/mail.rs` and `send` in
+//!    `mail/commands.rs`: a direct message.
+//! 6. `conversation/chat.rs` and `send` in `chat/commands.rs`: a post in a room or a meeting.
+//!    `conversation/meetings.rs` and `meetings/drafts.rs`: from a draft to its decision.
+//!    `meetings/news.rs`: how the other members learn of it.
+//! 7. `kernel/clock.rs`, `kernel/due.rs` and `apply/timers.rs`: time and timers.
+//!    `protocol/compat.rs`: state versions, and the [`Rule`]s that each has added.
+//!
+//! That is the core. For tasks, continue with `work/tasks.rs`.
 //!
 //! # How to add a command
 //!
-//! 1. Define it in [`command`], in its family's file: a variant with the next number, who may
-//!    propose it (`origin`), and its name in logs (`kind`). Give it a state version in
-//!    `compat/needs.rs`. If clusters with the current version are in use, that has to be a new
-//!    version: raise [`SUPPORTED`], so that no node gets a command that it does not know. If
-//!    temporary machines or tokens need the command, list it in [`senders`].
-//! 2. Give it storage, if it needs any: a table in `tables`, with an unused number from the range
-//!    of the content or of the bookkeeping, and a bound with its reason in [`limits`] for
-//!    everything that can grow.
-//! 3. Implement it in its family: a line in `run`, and a function that first makes all checks in a
-//!    fixed order, then all writes, and then adds the events that wake waiters. It depends on
-//!    nothing but its `Context`. If something is due later, add a `DueKind` and a line in `fire`
-//!    ([`system`]). Add the queries that read the result.
-//! 4. Add to `invariants` what must hold between its rows and others.
-//! 5. Test it: one script for each situation, including every refusal, in
+//! `ClusterCommand::Voters` is a small example: `record` in `cluster/voters.rs` implements it, and
+//! `tests/scripts/cluster/voters` tests it.
+//!
+//! 1. Define it in its family's file in `protocol/command/`: a variant with the next number, who
+//!    may propose it (`origin`), and its name in logs (`kind`).
+//! 2. Give it a state version in `protocol/compat/needs.rs`. If clusters with the current version
+//!    are in use, that has to be a new one, so that no node gets a command that it does not know:
+//!    add it to `protocol/compat/versions.rs`, and raise [`SUPPORTED`]. If temporary machines or
+//!    tokens need the command, list it in `work/senders.rs`.
+//! 3. Give it storage, if it needs any. Add an unused number above `0x10` to `TableId` in
+//!    `kernel/tables.rs`, and declare the table in the family's `tables.rs`, or at the top of the
+//!    family's only file. Everything that can grow needs a bound with its reason, in
+//!    `protocol/limits.rs` or `protocol/limits/`.
+//! 4. Implement it. `dispatch` in `apply.rs` names the `run` function for each family's commands;
+//!    that of the cluster is in `apply/membership.rs`. Add a line there, and a function on the
+//!    lowest floor that has everything it needs. The function first makes all checks in a fixed
+//!    order, then all writes, and then adds the events that wake waiters. It depends on nothing but
+//!    its `Context`. Add the queries that read the result.
+//! 5. If something is due later, add a `DueKind` in `protocol/command/system.rs`, its state version
+//!    in `needs.rs`, its number in `kernel/due.rs`, and a line in `apply/timers.rs`.
+//! 6. Add to `invariants` what must hold between its rows and others.
+//! 7. Test it: one script for each situation, including every refusal, in
 //!    `tests/scripts/<family>/`; `nexus-script` defines the words of the scripts. Teach
 //!    `testing::Sequence` and `tests/domain/common` to generate the command, and list it in
 //!    `tests/domain/properties.rs`. If its cost could grow with the state, measure that in
 //!    `tests/domain/families/`.
-//! 6. Pin its encoding: add it to `number` in `tests/domain/golden.rs` and to a log in
+//! 8. Pin its encoding: add it to `number` in `tests/domain/golden.rs` and to a log in
 //!    `tests/domain/logs/` (a new log, if a longer one would change lines of later families). Then
 //!    write the golden files with `cargo run -p nexus-xtask -- fix`, and review the diff: lines may
 //!    be added, but never change.
-//!
-//! `ClusterCommand::Voters` is a small example: `cluster/voters.rs` is its step 3, and
-//! `tests/scripts/cluster/voters` its step 5.
 #![no_std]
 #![deny(
     clippy::float_arithmetic,
