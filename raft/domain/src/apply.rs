@@ -62,18 +62,23 @@ pub fn apply(
     entry: &Entry,
     events: &mut Vec<Event>,
 ) -> Result<Result<Reply, Rejection>, Fault> {
+    // The clock also moves for an entry that is refused.
     let now = clock::advance(store, &entry.stamp)?;
+
     let version = system::known_version(store)?;
     let needs = entry.proposal.version.max(entry.proposal.command.needs());
     if needs > version {
         return Ok(Err(Rejection::VersionTooNew { needs, has: version }));
     }
+
     if let Err(refusal) = check_ids(entry) {
         return Ok(Err(refusal.truncated()));
     }
     if let Some(refusal) = system::refuse_stale_start(store, entry)? {
         return Ok(Err(refusal));
     }
+
+    // A request that was answered before gets that answer again, and does not run.
     let hash = codec::call_hash(&entry.proposal.actor, &entry.proposal.command);
     let mut watermark = requests::watermark(store, entry.stamp.node)?;
     let before = watermark.clone();
@@ -82,6 +87,9 @@ pub fn apply(
         Lookup::Refused(refusal) => Err(refusal),
         Lookup::New => run_new(store, entry, now, hash, &mut watermark, events)?,
     };
+
+    // Every proposal says which of its node's requests were answered, so that their records can be
+    // deleted. This comes last, because the command may have changed the watermark.
     if let Some(watermark) = &mut watermark {
         requests::advance_watermark(store, entry.stamp.node, entry.proposal.answered, watermark)?;
         if before.as_ref() != Some(&*watermark) {
@@ -119,13 +127,14 @@ fn run_new(
     let late = entry.proposal.not_after < now.tick;
     let caller = match authorize(store, entry, watermark.as_ref())? {
         Ok(caller) => caller,
-        // A late entry stays late, so it needs no record if none can be made.
+        // A retry of a late entry is late too, so it gets the same answer without a record.
         Err(_) if late => return Ok(Err(Rejection::TooLate)),
         Err(refusal) => return Ok(Err(refusal.truncated())),
     };
     if let Some(refusal) = requests::check_capacity(store, entry, watermark.as_ref())? {
         return Ok(Err(if late { Rejection::TooLate } else { refusal }));
     }
+
     let outcome = if late {
         Err(Rejection::TooLate)
     } else {
@@ -137,6 +146,9 @@ fn run_new(
         }
         outcome.map_err(Rejection::truncated)
     };
+
+    // A retry must get the same answer, even a refusal. "Busy" is the exception: it asks for a
+    // retry.
     if watermark.is_some() && !matches!(outcome, Err(Rejection::Busy { .. })) {
         let kept = match &outcome {
             Ok(reply) => Outcome::Done(reply.clone()),
@@ -162,6 +174,7 @@ fn authorize(
         let what = format!("node {node}: is not a member of this cluster; join it first");
         return Ok(Err(Rejection::forbidden(what)));
     }
+
     match (command.origin(), &entry.proposal.actor) {
         (Origin::Leader | Origin::Member, Actor::Node) => Ok(Ok(None)),
         (Origin::Leader | Origin::Member, Actor::Caller(_)) => {
@@ -175,12 +188,14 @@ fn authorize(
             let registers =
                 matches!(command, Command::Conversation(ConversationCommand::Register { .. }));
             let home = caller.as_ref().map_or(NodeId(0), |caller| caller.home);
-            // A person's machines all write their grants when another one joins. If each had to be
-            // the person's home first, they would keep taking that from each other.
+
+            // When a machine joins, all of a person's machines write grants at once. If each had to
+            // become the person's home first, they would keep moving the home away from each other.
             let is_own_grant = command.is_grant()
                 && caller.is_some()
                 && people::is_person(id)
                 && Rule::GrantsNeedNoHome.holds_in(store)?;
+
             let here = registers || home == node || is_own_grant;
             Ok(if here { Ok(caller) } else { Err(Rejection::NotHere { home }) })
         }
@@ -209,16 +224,45 @@ fn run_command(
         caller,
         react: reactions::react,
     };
+
     if let Some(refusal) = tokens::refuse_actor(context)? {
         return Ok(Err(refusal));
     }
     let command = &entry.proposal.command;
+
+    // The record of a refusal goes directly to the store, because the overlay is discarded.
     if let Some(refusal) = senders::refusal(context, command)? {
         let record = audit::refusal_of(context, command)?;
         audit::keep_refusal(store, &record)?;
         return Ok(Err(refusal));
     }
-    let done = match command {
+    // Many commands change a meeting, so the moderator runs once after each command. Its writes
+    // are on the same overlay: they are kept or discarded with those of the command.
+    let done = dispatch(context, command)
+        .and_then(|reply| meetings::moderate_changed(context).map(|()| reply));
+
+    match done {
+        Ok(reply) => {
+            audit::record_command(context, command)?;
+            let changes = state.into_changes();
+            store.write_changes(changes)?;
+            events.append(&mut caused);
+            Ok(Ok(reply))
+        }
+        Err(CommandError::Refused(refusal)) => {
+            if audit::is_audited_refusal(context, command, &refusal)? {
+                let record = audit::refusal_of(context, command)?;
+                audit::keep_refusal(store, &record)?;
+            }
+            Ok(Err(refusal))
+        }
+        Err(CommandError::Fault(fault)) => Err(fault),
+    }
+}
+
+/// Calls the family of a command.
+fn dispatch(context: &mut Context<'_>, command: &Command) -> Result<Reply, CommandError> {
+    match command {
         Command::System(command) => system::run(context, command),
         Command::Cluster(command) => membership::run(context, command),
         Command::Conversation(command) => conversations::run(context, command),
@@ -243,22 +287,5 @@ fn run_command(
         Command::Token(command) => token_access::run(context, command),
         Command::Profile(command) => profile_commands::run(context, command),
         Command::Pause(command) => pauses::run(context, *command),
-    };
-    match done.and_then(|reply| meetings::moderate_changed(context).map(|()| reply)) {
-        Ok(reply) => {
-            audit::record_command(context, command)?;
-            let changes = state.into_changes();
-            store.write_changes(changes)?;
-            events.append(&mut caused);
-            Ok(Ok(reply))
-        }
-        Err(CommandError::Refused(refusal)) => {
-            if audit::is_audited_refusal(context, command, &refusal)? {
-                let record = audit::refusal_of(context, command)?;
-                audit::keep_refusal(store, &record)?;
-            }
-            Ok(Err(refusal))
-        }
-        Err(CommandError::Fault(fault)) => Err(fault),
     }
 }

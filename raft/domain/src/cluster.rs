@@ -280,6 +280,7 @@ pub(crate) fn found(
         return Err(Rejection::invalid("authority", "must have 1 to 8,192 bytes").into());
     }
     machine.check()?;
+
     let row = ClusterRow {
         cluster: cluster.into(),
         authority: authority.into(),
@@ -304,6 +305,7 @@ pub(crate) fn admit(
 ) -> Result<Reply, CommandError> {
     machine.check()?;
     let mut invite = invites::usable(context, invite)?;
+
     let members = members(context.state)?;
     let known = members.iter().find(|member| member.public_key == machine.public_key);
     if let (Some(member), Some(_)) = (known, invite.reusable) {
@@ -326,6 +328,7 @@ pub(crate) fn admit(
         context.events.push(Event::Members { node: member.id });
         return Ok(Reply::Admitted { node: member.id, name: member.name.clone() });
     }
+
     if members.len() >= limits::MEMBERS_MAX {
         return Err(Rejection::full("cluster: has 128 members, remove one first").into());
     }
@@ -333,6 +336,7 @@ pub(crate) fn admit(
         let what = format!("an admission at index {}", context.index);
         return Err(Rejection::Impossible { what }.into());
     }
+
     let name = free_name(&members, machine.name, None)?;
     let mut member = machine.member(context, NodeId(context.index), name.clone(), invite.role);
     member.invited_by = Some(invite.by);
@@ -345,6 +349,7 @@ pub(crate) fn admit(
         invite: invite.id.clone(),
         absence_ticks_max: reusable.limits.absence_ticks_max,
     });
+
     invite.mark_used(member.id);
     tables::INVITES.put(context.state, &invite.id, &invite)?;
     tables::MEMBERS.put(context.state, member.id, &member)?;
@@ -394,6 +399,7 @@ pub(crate) fn describe(
     if !addresses.iter().all(fits) {
         return Err(Rejection::invalid("addresses", "must have 1 to 262 bytes each").into());
     }
+
     let before = existing(context.state, context.node)?;
     let mut member = before.clone();
     if !name.is_empty() {

@@ -57,12 +57,14 @@ fn too_old(state: &dyn Read, version: u32) -> Result<Fault, Fault> {
     let newest = members.iter().filter(|member| member.supports >= version);
     let program = newest.map(|member| member.software.as_str()).max().unwrap_or_default();
     let to = if program.is_empty() { "a newer program" } else { program };
+
     let gone = gone(state, clock::clock(state)?.tick)?;
     let mut left_out = members.iter().filter(|member| gone.contains(&member.id)).peekable();
     let mut what = format!(
         "this node is too old for the cluster: upgrade to {to}, the data stay; state version \
          {version} is in use and {SUPPORTED} is what this program knows"
     );
+
     if left_out.peek().is_some() {
         let names: Vec<&str> = left_out.map(|member| member.name.as_str()).collect();
         what.push_str("; not waited for, being away for more than 30 days: ");
@@ -73,8 +75,8 @@ fn too_old(state: &dyn Read, version: u32) -> Result<Fault, Fault> {
 
 /// Returns the nodes for which the others no longer wait.
 fn gone(state: &dyn Read, now_tick: u64) -> Result<Vec<NodeId>, Fault> {
-    let record = conversations::nodes(state)?.into_iter();
-    Ok(record.filter(|record| record.is_gone(now_tick)).map(|record| record.node).collect())
+    let records = conversations::nodes(state)?.into_iter();
+    Ok(records.filter(|record| record.is_gone(now_tick)).map(|record| record.node).collect())
 }
 
 pub(crate) fn run(
@@ -135,6 +137,7 @@ fn started(context: &mut Context<'_>, start: &Start<'_>) -> Result<Reply, Comman
     if start.supports == 0 {
         return Err(Rejection::invalid("supports", "must be a state version, from 1").into());
     }
+
     let mut member = cluster::existing(context.state, context.node)?;
     let before = member.clone();
     member.boot = start.boot;
@@ -146,6 +149,7 @@ fn started(context: &mut Context<'_>, start: &Start<'_>) -> Result<Reply, Comman
         requests::start(context.state, context.node, start.boot)?;
         context.events.push(Event::Members { node: context.node });
     }
+
     if start.boot > before.boot {
         // The agents that waited for these approvals ended with the previous boot.
         agents::close_all(context, context.node)?;
@@ -162,6 +166,7 @@ fn clock_step(context: &mut Context<'_>, at: u64) -> Result<Reply, CommandError>
         let what = "clock: already shows that time; a step can only go forward";
         return Err(Rejection::conflict(what).into());
     }
+
     context.now = Clock { tick: context.now.tick, at };
     CLOCK.put(context.state, (), &context.now)?;
     alarms::arm_timer(context)?;
@@ -174,6 +179,7 @@ fn upgrade(context: &mut Context<'_>, to: u32) -> Result<Reply, CommandError> {
         let what = format!("state version: is {has} and can only increase by one, not to {to}");
         return Err(Rejection::conflict(what).into());
     }
+
     let gone = gone(context.state, context.now.tick)?;
     for member in cluster::members(context.state)? {
         // The node that proposes this is up, whatever was recorded, so at least one member is
@@ -187,10 +193,13 @@ fn upgrade(context: &mut Context<'_>, to: u32) -> Result<Reply, CommandError> {
             .into());
         }
     }
+
     if to > SUPPORTED {
-        // That member was away for too long, or had announced a higher version with a newer binary.
+        // The checks passed, although this binary does not know the version: its node was away too
+        // long to be counted, or was downgraded. The other nodes upgrade, so this one has to stop.
         return Err(too_old(context.state, to)?.into());
     }
+
     VERSION.put(context.state, (), &to)?;
     upgrades::on_upgrade(context, to)?;
     let detail = format!("state version {has} to {to}");

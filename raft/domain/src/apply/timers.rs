@@ -21,6 +21,7 @@ use crate::work::{agents, retention, tasks};
 pub(super) fn fire(context: &mut Context<'_>, due: &Due) -> Result<Reply, CommandError> {
     due::take(context.state, context.now, due)?;
     context.events.push(Event::Due);
+
     match due.kind {
         DueKind::Invite => cluster::expire_invite(context, due),
         DueKind::Requests => requests::fire(context, due),
@@ -57,6 +58,7 @@ fn fire_alarm(context: &mut Context<'_>) -> Result<Reply, CommandError> {
     let due = alarms::first(context.state)?.filter(|(at, ..)| *at <= context.now.at);
     if let Some(key @ (_, kind, id)) = due {
         ALARMS.delete(context.state, key)?;
+
         if kind == Alarm::Reminder.number() {
             reminders::deliver(context, id)?;
         } else if kind == Alarm::Grant.number() {
@@ -67,6 +69,8 @@ fn fire_alarm(context: &mut Context<'_>) -> Result<Reply, CommandError> {
             tasks::fire_promise_alarm(context, TaskId(id))?;
         }
     }
+
+    // One entry handles one alarm. If the next one is due too, its timer fires at once.
     alarms::arm_timer(context)?;
     Ok(Reply::fired(due.iter().count()))
 }

@@ -57,10 +57,12 @@ pub(crate) fn record(context: &mut Context<'_>, wanted: &[NodeId]) -> Result<Rep
     for node in wanted {
         existing(context.state, *node)?;
     }
+
     let known = voters(context.state)?;
     if known == wanted {
         return Ok(Reply::Done);
     }
+
     let new = wanted.iter().filter(|node| !known.contains(node)).map(|node| (node, "node.promote"));
     let old = known.iter().filter(|node| !wanted.contains(node)).map(|node| (node, "node.demote"));
     for (node, action) in new.chain(old) {
@@ -69,6 +71,7 @@ pub(crate) fn record(context: &mut Context<'_>, wanted: &[NodeId]) -> Result<Rep
         events::record(context, action, Some(name), Some(detail))?;
         context.events.push(Event::Members { node: *node });
     }
+
     if wanted.len() > 1 {
         super::trips::end_all(context)?;
     }

@@ -243,6 +243,7 @@ pub fn load(
     if !exists(state, room)? {
         return Ok(found.messages);
     }
+
     let range = ids(room, range.after.max(pruned(state, room)?), Some(range.upto));
     let mut scan = Scan::default();
     for row in state.scan(range, Direction::Forward) {
@@ -294,6 +295,7 @@ fn read(
     if !exists(state, room)? {
         return Ok(found.messages);
     }
+
     let messages: Box<dyn Iterator<Item = Result<Message, Fault>> + '_> =
         if count <= POINT_READS_MAX {
             Box::new(read_by_key(state, room, after, direction)?)
@@ -301,6 +303,7 @@ fn read(
             let rows = tables::MESSAGES.rows(state, visible_after(state, room, after)?, direction);
             Box::new(rows.map(|row| row.map(|(_, message)| message)))
         };
+
     for message in messages.take(found.count_max) {
         let message = message?;
         if !found.has_room_for(&message.text) {
@@ -458,11 +461,13 @@ pub(crate) fn news(
             summary.more = true;
             break;
         }
+
         let (_, id) = tables::MESSAGES.parse(&key)?;
         summary.upto = id;
         if !view.is_news_to(reader) {
             continue;
         }
+
         summary.count = summary.count.saturating_add(1);
         if summary.first == 0 {
             summary.first = id;
@@ -474,6 +479,7 @@ pub(crate) fn news(
             summary.senders.push((view.from.into(), view.sender_name.map(String::from)));
         }
     }
+
     if summary.more && summary.count > 0 {
         // The summary also covers what was not scanned.
         summary.last = last_id(state, room)?;

@@ -436,6 +436,7 @@ pub fn waiting(state: &dyn Read, reader: &str, shown: u64, limit: usize) -> Resu
         taken: inbox.cursor.taken,
         ..Waiting::default()
     };
+
     let most = limit.min(usize::try_from(limits::MAIL_READ_MAX).unwrap_or(usize::MAX));
     let range = numbers(&tables::ENVELOPES, reader, IdRange { after, upto: inbox.last });
     for (looked, row) in tables::ENVELOPES.rows(state, range, Direction::Forward).enumerate() {

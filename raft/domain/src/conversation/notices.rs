@@ -150,11 +150,14 @@ pub(crate) fn notify(context: &mut Context<'_>, to: &str, notice: NewNotice) -> 
     if conversations::caller_row(context.state, to)?.is_none() {
         return Ok(());
     }
+
     let mut window = NOTICE_WINDOWS.get(context.state, to)?.unwrap_or_default();
     let Some(number) = window.last.checked_add(1) else { return Ok(()) };
     window.last = number;
     let NewNotice { at, fact, wake } = notice;
     NOTICES.put(context.state, (to, number), &Notice { number, at, fact, wake })?;
+
+    // Delete the notices that were shown, and the oldest ones beyond the limit.
     for _ in 0..limits::NOTICES_SWEPT_MAX {
         let kept = window.last.saturating_sub(window.deleted);
         let many = usize::try_from(kept).map_or(true, |kept| kept > limits::NOTICES_MAX);
@@ -164,6 +167,7 @@ pub(crate) fn notify(context: &mut Context<'_>, to: &str, notice: NewNotice) -> 
         window.deleted = window.deleted.saturating_add(1);
         NOTICES.delete(context.state, (to, window.deleted))?;
     }
+
     NOTICE_WINDOWS.put(context.state, to, &window)?;
     context.events.push(Event::Inbox { conversation: to.into() });
     Ok(())

@@ -66,12 +66,14 @@ fn find_literally(state: &dyn Read, name: &str) -> Result<Option<CallerRow>, Fau
     if name.caller_kind().is_conversation() {
         return caller_row(state, name);
     }
+
     let lowercase = name.to_ascii_lowercase();
     // People come first. Otherwise a conversation could take a person's name, and be asked in their
     // place.
     if let Some(person) = caller_row(state, &format!("{PERSON}{lowercase}"))? {
         return Ok(Some(person));
     }
+
     let found = match by_address(state, name)? {
         None if lowercase != name => by_address(state, &lowercase)?,
         found => found,

@@ -129,6 +129,7 @@ pub(crate) fn open(
         Some(earlier) => close(context, &earlier)?,
         None => {}
     }
+
     let mut questions = asked_by(context.state, asker)?;
     let mut askers = ASKERS.get(context.state, recipient)?.unwrap_or_default();
     if questions.len().max(askers.len()) >= limits::OPEN_MAX
@@ -138,6 +139,7 @@ pub(crate) fn open(
     {
         return Ok(());
     }
+
     let question = Question {
         asker: asker.into(),
         recipient: recipient.into(),
@@ -161,6 +163,7 @@ fn time_limit(room: Option<&Room>) -> u64 {
 pub(crate) fn close(context: &mut Context<'_>, question: &Question) -> Result<(), Fault> {
     let Question { asker, recipient, room, .. } = question;
     due::disarm(context.state, &question.timer())?;
+
     let mut questions = asked_by(context.state, asker)?;
     questions.retain(|other| other.recipient != *recipient);
     if questions.is_empty() {
@@ -168,6 +171,7 @@ pub(crate) fn close(context: &mut Context<'_>, question: &Question) -> Result<()
     } else {
         QUESTIONS.put(context.state, asker, &questions)?;
     }
+
     let mut askers = ASKERS.get(context.state, recipient)?.unwrap_or_default();
     askers.retain(|other| other != asker);
     if askers.is_empty() {
@@ -175,6 +179,7 @@ pub(crate) fn close(context: &mut Context<'_>, question: &Question) -> Result<()
     } else {
         ASKERS.put(context.state, recipient, &askers)?;
     }
+
     if let Some(Room::Meeting(meeting)) = room {
         meetings::ask_again(context, meeting, asker)?;
     }
@@ -193,19 +198,21 @@ pub(crate) fn give_up(
         Silence::Ended => format!("{name} has stopped without answering your question."),
         Silence::TimedOut => format!("{name} has not answered your question yet."),
     };
+
     if let Some(Room::Meeting(meeting)) = &question.room {
         if !meetings::is_active(context.state, meeting)? {
             return close(context, question);
         }
         meetings::note_silence(context, meeting, &question.asker, &text)?;
     }
+
     close(context, question)?;
-    // A person may take hours, which is no reason for a turn.
+    // A person may take hours to answer, so their silence does not wake the asker.
     mail::tell(context, &question.asker, &text, !people::is_person(&question.recipient))
 }
 
-/// Passes the questions to a session, and its own, on to its successor. `copies` has the ids of the
-/// successor's messages, by those of the session. A question that cannot move ends like any other
+/// Moves the questions that a session has asked or was asked to its successor. `copies` maps the id
+/// of each forwarded message to that of its copy. A question that cannot move ends like any other
 /// whose recipient has stopped.
 pub(crate) fn pass_on(
     context: &mut Context<'_>,
@@ -238,7 +245,8 @@ pub(crate) fn pass_on(
     Ok(())
 }
 
-/// Closes the questions of a task's agent that no longer waits, and looks for its own askers.
+/// Closes the questions that a task's agent has asked, and schedules a check of those that it was
+/// asked.
 pub(crate) fn end_agent(context: &mut Context<'_>, agent: &str) -> Result<(), Fault> {
     for question in asked_by(context.state, agent)? {
         close(context, &question)?;
@@ -246,7 +254,7 @@ pub(crate) fn end_agent(context: &mut Context<'_>, agent: &str) -> Result<(), Fa
     watch_ending(context, agent)
 }
 
-/// Schedules a look for ended recipients, if anybody waits for this one.
+/// Schedules a search for recipients that have ended, if this one has an open question.
 pub(crate) fn watch_ending(context: &mut Context<'_>, recipient: &str) -> Result<(), Fault> {
     if ASKERS.has(context.state, recipient)? { context.arm(&ended_timer()) } else { Ok(()) }
 }
@@ -303,7 +311,7 @@ pub(crate) fn report_unanswered(
     Ok(Reply::Done)
 }
 
-/// Handles a question's time limit, or the look for ended recipients.
+/// Handles a question's time limit, or the search for recipients that have ended.
 pub(crate) fn fire(context: &mut Context<'_>, due: &Due) -> Result<Reply, CommandError> {
     let Some((asker, recipient)) = due.id.split_once('/') else {
         let ended = first_with_ended_recipient(context.state)?;
@@ -315,6 +323,7 @@ pub(crate) fn fire(context: &mut Context<'_>, due: &Due) -> Result<Reply, Comman
         }
         return Ok(Reply::fired(ended.len()));
     };
+
     let question = between(context.state, asker, recipient)?;
     let question = question.ok_or_else(|| due.misnamed("a question"))?;
     if !extend_after_pause(context, &question)? {

@@ -66,8 +66,10 @@ pub fn seal<R: Read>(batch: &mut Overlay<R>, last_index: u64) -> Result<(), Faul
             sum.add(row(key, value));
         }
     }
+
     let digests = sums.digests();
     batch.put(&[tables::DIGESTS], encode(&digests))?;
+
     // There is nothing to compare at index 0: that entry is internal to the Raft layer.
     if last_index > 0 && last_index.checked_rem(DIGEST_STRIDE) == Some(0) {
         batch.put(&mark_key(last_index), encode(&digests))?;

@@ -39,6 +39,7 @@ pub(crate) fn free(
     if !taken(&first)? {
         return Ok(Some(first));
     }
+
     for number in 2..=crate::protocol::limits::NAME_TRIES_MAX {
         let suffix = alloc::format!("{mark}{number}");
         let room = chars_max.saturating_sub(suffix.len());

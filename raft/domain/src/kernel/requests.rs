@@ -261,8 +261,8 @@ pub(crate) fn look_up(
     })
 }
 
-/// Returns whether an id without a record was answered, which its node has reported for all ids
-/// below its watermark.
+/// Returns whether an id without a record is below its node's watermark. The node has reported such
+/// an id as answered, so its record was deleted.
 fn is_forgotten(request: &RequestId, watermark: Option<&Watermark>) -> bool {
     match (request, watermark) {
         (RequestId::Node { boot, counter, .. }, Some(watermark)) => {
@@ -319,6 +319,8 @@ pub(crate) fn remember(
             let kept = CLIENT_COUNTS.get(state, &actor)?.unwrap_or_default();
             CLIENT_COUNTS.put(state, &actor, &kept.saturating_add(1))?;
             CLIENT_RECORDS.put(state, (&actor, id), record)?;
+
+            // The ids of one hour expire together, so they share a timer.
             let hour = now.tick.checked_div(limits::CLIENT_BUCKET_TICKS).unwrap_or_default();
             CLIENT_HOURS.put(state, (hour, &actor, id), &())?;
             arm_hour_timer(state, hour, events)
@@ -328,8 +330,8 @@ pub(crate) fn remember(
 
 /// Sets the timer for the client ids of an hour, unless it is already set.
 fn arm_hour_timer(state: &mut dyn Store, hour: u64, events: &mut Vec<Event>) -> Result<(), Fault> {
-    // A later generation exists only long after the last id of the hour, so checking this one is
-    // enough.
+    // Only generation 1 has to be checked: the timer gets a later one when it fires, and by then no
+    // id arrives for this hour.
     let due = hour
         .saturating_add(1)
         .saturating_mul(limits::CLIENT_BUCKET_TICKS)
@@ -349,9 +351,11 @@ pub(crate) fn advance_watermark(
     if answered.boot == watermark.boot && answered.below > watermark.below {
         watermark.below = answered.below;
     }
+
     if (watermark.swept_boot, watermark.swept_counter) >= (watermark.boot, watermark.below) {
         return Ok(());
     }
+
     let gap = watermark.below.saturating_sub(watermark.swept_counter);
     if watermark.swept_boot == watermark.boot && gap <= POINT_SWEEP_MAX {
         sweep_points(state, node, watermark)
@@ -395,10 +399,13 @@ fn sweep_range(
         .keys(state, range, Direction::Forward)
         .take(limits::SWEEP_ROWS_MAX)
         .collect::<Result<_, _>>()?;
+
     for (_, boot, counter) in &keys {
         table.delete(state, (node, *boot, *counter))?;
         watermark.kept = watermark.kept.saturating_sub(1);
     }
+
+    // After a full page, the next entry continues behind the last deleted record.
     (watermark.swept_boot, watermark.swept_counter) = match keys.last() {
         Some((_, boot, counter)) if keys.len() == limits::SWEEP_ROWS_MAX => {
             (*boot, counter.saturating_add(1))
@@ -456,6 +463,7 @@ fn forget_hour(state: &mut dyn Store, hour: u64) -> Result<(usize, bool), Fault>
         .collect::<Result<_, _>>()?;
     let more = keys.len() > limits::FIRE_IDS_MAX;
     keys.truncate(limits::FIRE_IDS_MAX);
+
     for (hour, actor, id) in &keys {
         CLIENT_HOURS.delete(state, (*hour, actor, id))?;
         CLIENT_RECORDS.delete(state, (actor, id))?;

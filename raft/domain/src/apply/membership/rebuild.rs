@@ -88,25 +88,31 @@ fn replace_members(context: &mut Context<'_>, new: &NewCluster<'_>) -> Result<()
     names::check("cluster", new.cluster, limits::MEMBER_NAME_CHARS_MAX)?;
     let machine = Machine { public_key: new.public_key, name: new.name, host: new.host };
     machine.check()?;
+
     crate::kernel::alarms::arm_timer(context)?;
+
+    // The new member inherits from the old one with its name, so that is read before the removals.
     let old = members(context.state)?;
     let trusted = consent::inherited_by(context.state, new.name)?;
     crate::work::notifications::inherit(context, new.name)?;
     for member in &old {
         removal::forget(context, member.id)?;
     }
+
     let row = ClusterRow { cluster: new.cluster.into(), authority: new.authority.into(), ..before };
     CLUSTER.put(context.state, (), &row)?;
     if SIGNERS.has(context.state, ())? {
         // The new authority has one signer, which a missing row implies.
         SIGNERS.delete(context.state, ())?;
     }
+
     let member = machine.member(context, context.node, new.name.into(), Role::Voter);
     MEMBERS.put(context.state, context.node, &member)?;
     requests::admit(context.state, context.node)?;
     consent::inherit(context, &trusted)?;
     let voters = Voters { voters: Vec::from([context.node]) };
     VOTERS.put(context.state, (), &voters)?;
+
     let names: Vec<String> = old.into_iter().map(|member| member.name).collect();
     let detail = format!("from cluster {} with {}", before.cluster, names.join(", "));
     events::record(context, new.action, Some(row.cluster), Some(detail))?;

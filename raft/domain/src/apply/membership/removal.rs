@@ -48,6 +48,7 @@ pub(super) fn remove(
         );
         return Err(Rejection::conflict(what).into());
     }
+
     if context.has(Rule::RemovalsAreRemembered) {
         former::remember(context, node, &member.name)?;
         // The leader proposes an expiry, but does not choose it.
@@ -60,12 +61,14 @@ pub(super) fn remove(
             }
         }
     }
+
     // The event names the actor, so it has to be recorded before the row is deleted.
     let detail = format!("node {node}");
     events::record(context, action, Some(member.name), Some(detail))?;
     if node == context.node {
         consent::record_departure(context, node)?;
     }
+
     forget(context, node)?;
     // This is not part of `forget`, because a restore keeps the webhooks.
     crate::work::notifications::forget_member(context, node)?;
@@ -117,17 +120,20 @@ fn warn_if_denied(context: &mut Context<'_>, node: NodeId, name: &str) -> Result
 
 /// Revokes a member's access, and sets the timer that deletes its remaining data.
 pub(super) fn forget(context: &mut Context<'_>, node: NodeId) -> Result<(), Fault> {
+    // The order of these calls is part of the state version: each may set timers and record events.
     invites::withdraw_all(context.state, node)?;
     voters::forget(context.state, node)?;
     signers::forget(context, node)?;
     MEMBERS.delete(context.state, node)?;
     requests::retire(context.state, node)?;
+
     conversations::nodes::forget_node(context, node)?;
     agents::forget_member(context, node)?;
     repos::forget_member(context, node)?;
     tasks::forget_member(context, node)?;
     tokens::forget_member(context, node)?;
     consent::forget_member(context, node)?;
+
     let due = context.now.tick;
     let id = Walk::of(node).name();
     context.arm(&Due { due, kind: DueKind::Removal, id, generation: 1 })?;

@@ -44,10 +44,13 @@ pub(crate) fn send(
         Room::Meeting(id) => Some(meetings::active_with_capacity(context.state, id)?),
     };
     let next = next_id(context.state, room)?;
+
+    // A gate that holds the message changes its own state, so its answer is a reply, not a refusal.
     let caller = conversations::mark_active(context)?;
     if let Some(held) = gates::check_message(context, room, next, text)? {
         return Ok(Err(held));
     }
+
     let sender_name = caller.is_peer().then(|| caller.name.clone());
     let post = Post { from: &caller.id, sender_name, text, category, about: None };
     let id = append(context, room, post)?;
@@ -55,6 +58,8 @@ pub(crate) fn send(
         let after = after_sending(before, caller.incarnation, id);
         move_cursor(context.state, room, &caller.id, Some(before), after)?;
     }
+
+    // Mentions come last: they may post in the room, and that must follow this message.
     if let Some(meeting) = meeting {
         meetings::after_message(context, meeting, &caller.id, category)?;
     }
@@ -171,6 +176,7 @@ fn take(context: &mut Context<'_>, room: &Room, limit: u32) -> Result<Reply, Com
     if let Some(meeting) = &meeting {
         meetings::check_reader(context.state, meeting, &context.caller()?.id)?;
     }
+
     let reader = conversations::mark_active(context)?;
     let incarnation = reader.incarnation;
     let known = cursor(context.state, room, &reader.id)?;
@@ -185,11 +191,13 @@ fn take(context: &mut Context<'_>, room: &Room, limit: u32) -> Result<Reply, Com
         // A meeting is read from its first message.
         (None, Room::Meeting(_)) => Cursor { incarnation, ..Cursor::default() },
     };
-    // Every reader is past what was pruned.
+
+    // Pruned messages are skipped, and the reply says how many.
     let left = resume_point(&before, incarnation);
     let pruned = pruned(context.state, room)?;
     let from = left.max(pruned);
     let upto = last_to_take(context.state, room, from, &reader.id, limit)?;
+
     let offered = before.offered.max(upto);
     let after = Cursor { taken: upto, seen: from, incarnation, offered };
     if after != before {
@@ -198,6 +206,8 @@ fn take(context: &mut Context<'_>, room: &Room, limit: u32) -> Result<Reply, Com
     if let Some(meeting) = &meeting {
         meetings::release(context.state, meeting, &reader.id)?;
     }
+
+    // Messages up to `offered` were returned before, to a process that may not have received them.
     let middle = before.offered.clamp(from, upto);
     let again = IdRange { after: from, upto: middle };
     let fresh = IdRange { after: middle, upto };

@@ -42,6 +42,7 @@ fn remove(context: &mut Context<'_>, action: &str, count: u64) -> Result<Reply, 
     let upto = pruned.saturating_add(count).min(before.last);
     let removed = upto.saturating_sub(pruned);
     let remaining = before.last.saturating_sub(upto);
+
     if removed > 0 {
         let after = RoomState { pruned: Some(upto), ..before };
         tables::ROOMS.put(context.state, room_key(&ROOM), &after)?;
@@ -56,6 +57,7 @@ fn remove(context: &mut Context<'_>, action: &str, count: u64) -> Result<Reply, 
         }
         context.events.push(Event::Posted { room: ROOM, id: before.last });
     }
+
     let detail = format!("{removed} removed, {remaining} left");
     events::record(context, action, Some("global".into()), Some(detail))?;
     Ok(Reply::Pruned { removed, remaining })
@@ -66,6 +68,7 @@ pub(crate) fn sweep(context: &mut Context<'_>, due: &Due) -> Result<Reply, Comma
     if due.id != TIMER_ID {
         return Err(due.misnamed("the chat").into());
     }
+
     let before = room_state(context.state, &ROOM)?;
     let pruned = before.pruned.unwrap_or_default();
     let range = ids(&ROOM, before.swept.unwrap_or_default(), Some(pruned));
@@ -82,6 +85,7 @@ pub(crate) fn sweep(context: &mut Context<'_>, due: &Due) -> Result<Reply, Comma
         keys.push(key);
         swept = id;
     }
+
     for key in &keys {
         context.state.delete(key)?;
     }

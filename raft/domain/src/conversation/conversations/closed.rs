@@ -81,6 +81,7 @@ pub(crate) fn remove_inactive(context: &mut Context<'_>, due: &Due) -> Result<Re
     let tick = context.now.tick;
     let found = activity::inactive(context.state, walk.last.as_ref(), tick)?;
     let more = found.len() >= limits::CLOSED_SCANNED_MAX;
+
     let mut changed: usize = 0;
     let mut rows: usize = 0;
     let mut done: bool = !more;
@@ -101,6 +102,7 @@ pub(crate) fn remove_inactive(context: &mut Context<'_>, due: &Due) -> Result<Re
         }
         walk.last = Some((active, id));
     }
+
     if !done {
         context.arm(&Due { id: walk.name(), ..due.again() })?;
     }

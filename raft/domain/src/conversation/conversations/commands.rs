@@ -99,6 +99,7 @@ fn register(
         let rule = "must have at most 4,096 bytes, and no NUL character";
         return Err(Rejection::invalid("cwd", rule).into());
     }
+
     let (mut after, from) = match context.caller {
         Some(before) => (updated_row(context, before, registration)?, before.home),
         None => (new_row(context, id, registration)?, context.node),
@@ -106,10 +107,12 @@ fn register(
     if context.has(Rule::PeopleKeepTheirMachine) && from != after.home && people::is_person(id) {
         after.first_home = people::own_machine(context.state, id)?;
     }
+
     save(context.state, context.caller, &after)?;
     if let Some(before) = context.caller {
         context.trigger(Trigger::CallerSaved { before, after: &after })?;
     }
+
     if from != after.home {
         mail::follow_reader(context, &after, from)?;
         if context.caller.is_some_and(|before| should_record_move(before, context.now)) {
@@ -119,6 +122,7 @@ fn register(
             events::record(context, "conversation.move", Some(id.clone()), Some(detail))?;
         }
     }
+
     if context.caller.is_none_or(|before| is_visible_change(before, &after)) {
         context.events.push(Event::Conversation { id: id.clone() });
     }
@@ -151,6 +155,7 @@ fn new_row(
         return Err(Rejection::full(what).into());
     }
     totals.count = totals.count.saturating_add(1);
+
     let token = tokens::token_at_version(context.version, id);
     let name = match default_name(context.version, registration.client, id, registration.cwd) {
         name if name.is_empty() => name,
@@ -158,6 +163,7 @@ fn new_row(
     };
     token.map_or(Ok(()), |token| tokens::count_caller(context.state, token))?;
     tables::TOTALS.put(context.state, (), &totals)?;
+
     Ok(CallerRow {
         id: id.to_owned(),
         client: registration.client,
@@ -204,6 +210,7 @@ fn transition(context: &mut Context<'_>, changes: &[Change]) -> Result<Reply, Co
     if changes.len() > limits::TRANSITION_CHANGES_MAX {
         return Err(Rejection::invalid("changes", "must be at most 240").into());
     }
+
     let mut turns = Vec::new();
     for change in changes {
         // A conversation that has moved away meanwhile does not block the others.
@@ -211,6 +218,7 @@ fn transition(context: &mut Context<'_>, changes: &[Change]) -> Result<Reply, Co
         if before.home != context.node || !tokens::may_be_online(context, &before)? {
             continue;
         }
+
         let mut after = before.clone();
         if change.status == Status::Offline {
             after.status = Status::Offline;
@@ -224,6 +232,7 @@ fn transition(context: &mut Context<'_>, changes: &[Change]) -> Result<Reply, Co
         if !change.title.is_empty() {
             after.title = change.title.chars().take(limits::TITLE_CHARS_MAX).collect();
         }
+
         save(context.state, Some(&before), &after)?;
         turns::collect_end(context.state, &before, &after, &mut turns)?;
         context.trigger(Trigger::CallerSaved { before: &before, after: &after })?;
@@ -232,6 +241,8 @@ fn transition(context: &mut Context<'_>, changes: &[Change]) -> Result<Reply, Co
             context.events.push(Event::Conversation { id: after.id });
         }
     }
+
+    // One row and one timer cover all turns that this entry has ended.
     turns::announce_ends(context, turns)?;
     Ok(Reply::Done)
 }
@@ -291,6 +302,7 @@ fn set_profile(context: &mut Context<'_>, wanted: &Profile<'_>) -> Result<Reply,
         return Err(Rejection::forbidden(what).into());
     }
     wanted.check()?;
+
     let mut after = before.clone();
     if let Some(name) = wanted.name {
         if tokens::token_at_version(context.version, &before.id).is_some() {
@@ -306,6 +318,7 @@ fn set_profile(context: &mut Context<'_>, wanted: &Profile<'_>) -> Result<Reply,
     if let Some(title) = wanted.title {
         after.own_title = (!title.is_empty()).then(|| title.to_owned());
     }
+
     if after.status == Status::Offline {
         bring_online(context.state, &mut after, Status::Working)?;
     }

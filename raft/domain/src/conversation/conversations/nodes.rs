@@ -95,6 +95,7 @@ pub(crate) fn set(context: &mut Context<'_>, change: NodeChange) -> Result<(), F
     if before.state == now {
         return Ok(());
     }
+
     let mut after = NodeRow { state: now, ..before };
     // Going from asleep to down, or back, continues the same absence.
     if before.state == NodeState::Up || now == NodeState::Up {
@@ -102,6 +103,7 @@ pub(crate) fn set(context: &mut Context<'_>, change: NodeChange) -> Result<(), F
         after.away = before.away(context.now.tick);
     }
     put(context.state, node, &after)?;
+
     if context.has(Rule::ActivityIsLogged) {
         let action = match now {
             NodeState::Up => "node.online",
@@ -111,6 +113,7 @@ pub(crate) fn set(context: &mut Context<'_>, change: NodeChange) -> Result<(), F
         let name = cluster::display_name(context.state, node)?;
         events::record(context, action, Some(name), None)?;
     }
+
     match now {
         NodeState::Up => {
             mail::arm_unread_timer(context, node)?;
@@ -122,6 +125,7 @@ pub(crate) fn set(context: &mut Context<'_>, change: NodeChange) -> Result<(), F
     if now != NodeState::Up {
         cluster::on_absence(context, node)?;
     }
+
     context.events.push(Event::Members { node });
     context.trigger(Trigger::NodeStateChanged)
 }

@@ -27,6 +27,7 @@ pub(crate) fn save(
     if before == Some(after) {
         return Ok(());
     }
+
     let old = before.and_then(CallerRow::held_name);
     let new = after.held_name();
     if old != new {
@@ -37,12 +38,14 @@ pub(crate) fn save(
             tables::NAMES.put(state, new, &after.id)?;
         }
     }
+
     if before.is_none_or(|before| before.last_active_tick != after.last_active_tick) {
         if let Some(before) = before {
             activity::remove(state, before)?;
         }
         activity::add(state, after)?;
     }
+
     let was_offline = before.is_some_and(|before| before.status == Status::Offline);
     if after.status == Status::Offline && !was_offline {
         closed::check_in_a_month(state)?;
@@ -69,6 +72,7 @@ pub(crate) fn mark_active<'a>(
 ) -> Result<Cow<'a, CallerRow>, CommandError> {
     let before = context.caller()?;
     mail::mark_arrived(context, before)?;
+
     let offline = before.status == Status::Offline;
     if !offline && !is_stale(before, context.now) {
         return Ok(Cow::Borrowed(before));
@@ -81,6 +85,7 @@ pub(crate) fn mark_active<'a>(
             return Ok(Cow::Owned(current));
         }
     }
+
     let mut after = before.clone();
     if offline {
         bring_online(context.state, &mut after, Status::Working)?;
@@ -169,6 +174,7 @@ pub(super) fn default_name(version: u32, client: Client, id: &str, cwd: &str) ->
     {
         return name;
     }
+
     let mut name = names::clean(word);
     // Clients on Windows may use either separator.
     let separators = ['/', '\\'];

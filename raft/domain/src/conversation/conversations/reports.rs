@@ -17,6 +17,7 @@ pub(super) fn report(context: &mut Context<'_>, reports: &[Report]) -> Result<Re
     if reports.len() > limits::REPORTS_MAX {
         return Err(Rejection::invalid("reports", "must be at most 120").into());
     }
+
     let mut turns = Vec::new();
     for report in reports {
         // A conversation that has moved away meanwhile does not block the others.
@@ -24,6 +25,7 @@ pub(super) fn report(context: &mut Context<'_>, reports: &[Report]) -> Result<Re
         if before.home != context.node || !tokens::may_be_online(context, &before)? {
             continue;
         }
+
         let mut after = before.clone();
         set_status(context, report, &mut after)?;
         if report.is_resumed == Some(true) {
@@ -33,19 +35,23 @@ pub(super) fn report(context: &mut Context<'_>, reports: &[Report]) -> Result<Re
         if !report.title.is_empty() {
             after.title = report.title.chars().take(limits::TITLE_CHARS_MAX).collect();
         }
+
         save(context.state, Some(&before), &after)?;
         turns::collect_end(context.state, &before, &after, &mut turns)?;
         context.trigger(Trigger::CallerSaved { before: &before, after: &after })?;
         if after.status == Status::Offline {
             questions::watch_ending(context, &after.id)?;
         }
+
         mail::report(context, &after, report.announced, report.arrived)?;
         notices::mark_shown(context.state, &after.id, report.noticed)?;
+
         let shown = |row: &CallerRow| (row.status, row.name.clone(), row.title.clone());
         if shown(&before) != shown(&after) {
             context.events.push(Event::Conversation { id: after.id });
         }
     }
+
     turns::announce_ends(context, turns)?;
     Ok(Reply::Done)
 }

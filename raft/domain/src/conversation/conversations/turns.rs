@@ -129,6 +129,7 @@ pub(crate) fn end_turns_of_node(
     if liveness::row(context.state, walk.node)?.state != NodeState::Down {
         return Ok(Reply::fired(0));
     }
+
     let mut ended = Vec::new();
     let mut is_done = false;
     for _ in 0..limits::DOWN_SCANNED_MAX {
@@ -142,6 +143,7 @@ pub(crate) fn end_turns_of_node(
         }
         walk.after = id;
     }
+
     let changed = ended.len();
     announce_ends(context, ended)?;
     if !is_done {
@@ -171,6 +173,7 @@ pub(crate) fn notify_watchers(context: &mut Context<'_>, due: &Due) -> Result<Re
     let Some(mut ended) = tables::TURNS.get(context.state, index)? else {
         return Ok(Reply::fired(0));
     };
+
     let mut left = limits::WATCHERS_NOTIFIED_MAX;
     while let Some(turn) = ended.turns.last() {
         let waiting = waiting(context.state, &turn.conversation, index, left)?;
@@ -185,6 +188,7 @@ pub(crate) fn notify_watchers(context: &mut Context<'_>, due: &Due) -> Result<Re
         }
         ended.turns.pop();
     }
+
     if ended.turns.is_empty() {
         tables::TURNS.delete(context.state, index)?;
     } else {

@@ -111,6 +111,8 @@ fn send(
         return Err(refusal.into());
     }
     let capacity = capacity(context.state, &recipient, outgoing)?;
+
+    // All checks have passed, so the writes begin.
     let caller = conversations::mark_active(context)?;
     let id = converse(context, &caller, &recipient, outgoing, capacity)?;
     if notify_when_idle {
@@ -243,6 +245,7 @@ fn broadcast(
     texts::check_message(outgoing.text)?;
     let sender = &context.caller()?.id;
     let all = broadcasts::recipients(context.state, sender, folder, outgoing.text.len())?;
+
     let caller = conversations::mark_active(context)?;
     let id = context.index;
     let mut recipients = 0_u64;
@@ -315,14 +318,17 @@ fn reply(
         let rule = "is a notice from nexus, which does not read replies; its text says what to do";
         return Err(Rejection::invalid("messageId", rule).into());
     }
+
     let asker = answered.answer_to.as_ref().filter(|id| *id != own).unwrap_or(&answered.from);
     let Some(recipient) = conversations::caller_row(context.state, asker)? else {
         return Err(Rejection::not_found(EntityKind::Sender, answered.from).into());
     };
     let capacity = capacity(context.state, &recipient, outgoing)?;
+
     let caller = conversations::mark_active(context)?;
     let outgoing = Outgoing { reply_to: answered.copy_of.or(Some(message)), ..*outgoing };
     let id = converse(context, &caller, &recipient, &outgoing, capacity)?;
+
     if answered.answered_by.is_none() {
         answered.answered_by = Some(id);
         tables::ENVELOPES.put(context.state, (&owner, number), &answered)?;
@@ -361,6 +367,8 @@ fn capacity(
             text; wait until some are read";
         return Err(Rejection::full(what).into());
     }
+
+    // Count how many texts have to be deleted. Only those that the reader has seen may go.
     let mut sweep_upto = inbox.swept;
     let mut bytes = inbox.bytes.saturating_add(outgoing.bytes());
     let is_full = |upto: u64, bytes: u64| {
@@ -375,6 +383,7 @@ fn capacity(
         bytes = bytes
             .saturating_sub(tables::ENVELOPES.require(state, (&recipient.id, sweep_upto))?.bytes);
     }
+
     if is_full(sweep_upto, bytes) {
         let what = format!(
             "to: the inbox of {} is full (200,000 messages or 256 MiB); wait until some are read",
@@ -399,6 +408,7 @@ fn deliver(
     let new = || Inbox { away_mark: home.away(tick), ..Inbox::default() };
     let mut inbox = before.unwrap_or_else(new);
     sweep(context.state, &recipient.id, &mut inbox, &mut totals, sweep_upto, tick)?;
+
     let number = inbox.last.saturating_add(1);
     let id = totals.last.saturating_add(1);
     let envelope = Envelope {
@@ -422,26 +432,30 @@ fn deliver(
         copy_of: None,
         answer_to: None,
     };
+
     tables::ENVELOPES.put(context.state, (&recipient.id, number), &envelope)?;
     let text = Text { text: outgoing.text.to_owned() };
     tables::TEXTS.put(context.state, (&recipient.id, number), &text)?;
     tables::MAIL_IDS.put(context.state, id, &Location { owner: recipient.id.clone(), number })?;
     tables::SENT.put(context.state, (from, id), &())?;
+
     totals.last = id;
     totals.kept = totals.kept.saturating_add(1);
     totals.bytes = totals.bytes.saturating_add(outgoing.bytes());
     tables::MAIL_TOTALS.put(context.state, (), &totals)?;
+
     inbox.last = number;
     inbox.bytes = inbox.bytes.saturating_add(outgoing.bytes());
     if context.has(Rule::PeopleKeepTheirMessages) {
         if people::is_person(from) || people::is_person(&recipient.id) {
             inbox.has_person = Some(true);
         }
-        // The inbox may have outgrown the longer time.
+        // An inbox with many messages keeps its texts for a shorter time, so the sweep may move up.
         inbox.sweep_at = inbox.sweep_at.min(tick.saturating_add(inbox.text_ticks()));
     }
     save(context, recipient.into(), before.as_ref(), inbox)?;
     context.events.push(Event::Inbox { conversation: recipient.id.clone() });
+
     // The recipient may be the agent of a task that waits.
     if outgoing.wake && QUESTIONS.has(context.state, &recipient.id)? {
         context.trigger(Trigger::WaitEnded)?;
@@ -458,6 +472,7 @@ fn take(context: &mut Context<'_>, limit: u32) -> Result<Reply, CommandError> {
         let nothing = IdRange::default();
         return Ok(Reply::Taken { again: nothing, fresh: nothing, first: false });
     };
+
     let mut after = before;
     let NextMessages { again, fresh } =
         next_messages(context.state, &reader.id, reader.incarnation, &before, limit)?;

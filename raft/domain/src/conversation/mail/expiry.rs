@@ -24,14 +24,17 @@ pub(crate) fn report_unread(context: &mut Context<'_>, due: &Due) -> Result<Repl
     let Ok(node) = due.id.parse() else {
         return Err(due.misnamed("unread mail").into());
     };
+
     let now = context.now;
     let mut row = liveness::row(context.state, node)?;
     row.due = None;
     liveness::put(context.state, node, &row)?;
+
     // Nothing is due while the node is away; the timer is set again when it is back.
     if row.state != NodeState::Up {
         return Ok(Reply::fired(0));
     }
+
     let range = tables::UNREAD.prefix_range::<NodeId>(node);
     let first = tables::UNREAD.keys(context.state, range, Direction::Forward).next().transpose()?;
     let mut changed: usize = 0;
@@ -48,6 +51,7 @@ pub(crate) fn report_unread(context: &mut Context<'_>, due: &Due) -> Result<Repl
 fn notify_senders(context: &mut Context<'_>, owner: &str, awake: u64) -> Result<usize, Fault> {
     let now = context.now;
     let (before, home) = stored(context.state, owner)?;
+
     let mut after = before;
     let mut senders = BySender::new();
     let mut changed: usize = 0;
@@ -63,6 +67,7 @@ fn notify_senders(context: &mut Context<'_>, owner: &str, awake: u64) -> Result<
         after.notified = number;
         changed = changed.saturating_add(1);
     }
+
     save(context, Owner { id: owner, home }, Some(&before), after)?;
     for (sender, (first, count)) in senders {
         let fact = Fact::Unread { to: owner.into(), first, count };
@@ -95,18 +100,21 @@ pub(crate) fn sweep_inbox(context: &mut Context<'_>, due: &Due) -> Result<Reply,
     if !tables::INBOXES.has(context.state, owner)? {
         return Ok(Reply::fired(0));
     }
+
     let now = context.now;
     let (before, home) = stored(context.state, owner)?;
     let mut after = Inbox { due: None, ..before };
     let mut totals = tables::MAIL_TOTALS.get(context.state, ())?.unwrap_or_default();
     let counted = totals;
     let mut senders = BySender::new();
+
     let changed = if before.swept < before.sweep_to && before.sweep_at <= now.tick {
         let upto = after.sweep_to.min(after.swept.saturating_add(limits::MAIL_SWEPT_MAX));
         sweep(context.state, owner, &mut after, &mut totals, upto, now.tick)?
     } else {
         expire(context.state, owner, now.tick, &mut after, &mut totals, &mut senders)?
     };
+
     if totals != counted {
         tables::MAIL_TOTALS.put(context.state, (), &totals)?;
     }
@@ -114,6 +122,7 @@ pub(crate) fn sweep_inbox(context: &mut Context<'_>, due: &Due) -> Result<Reply,
     if after.deleted >= after.last {
         conversations::check_tomorrow(context.state, now.tick)?;
     }
+
     for (sender, (first, count)) in senders {
         let fact = Fact::Deleted { to: owner.into(), first, count };
         notices::notify(context, &sender, NewNotice { at: now.at, fact, wake: false })?;
@@ -140,6 +149,7 @@ pub(super) fn sweep(
     }
     inbox.sweep_to = inbox.sweep_to.max(inbox.swept);
     inbox.plan_sweep(tick);
+
     for _ in 0..changed {
         if inbox.swept.saturating_sub(inbox.deleted) <= limits::RECEIPTS_MAX {
             break;
@@ -167,6 +177,7 @@ fn expire(
         if envelope.tick.saturating_add(limits::MAIL_KEPT_TICKS) > tick {
             break;
         }
+
         if oldest > inbox.swept {
             delete_text(state, owner, inbox, totals, oldest)?;
         }
@@ -177,6 +188,7 @@ fn expire(
         inbox.mark_deleted(oldest);
         changed = changed.saturating_add(1);
     }
+
     // These may have been the last texts that were waiting to be deleted.
     inbox.plan_sweep(tick);
     Ok(changed)

@@ -232,6 +232,7 @@ pub(super) fn save(
         }
         after.unread_entry = unread_entry;
     }
+
     if let Some(wanted) = expected_timer(context.state, owner.id, &after)?
         && after.due.is_none_or(|due| due > wanted)
     {
@@ -241,9 +242,11 @@ pub(super) fn save(
         context.arm(&timer(owner.id, wanted))?;
         after.due = Some(wanted);
     }
+
     if before != Some(&after) {
         tables::INBOXES.put(context.state, owner.id, &after)?;
     }
+
     match unread_entry {
         Some(new) if has_new_entry => arm_unread_timer(context, new.node),
         Some(_) | None => Ok(()),

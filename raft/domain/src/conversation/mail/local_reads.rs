@@ -31,20 +31,26 @@ pub(super) fn mark_read(
         let what = "only the machine that queued a message can mark it as read";
         return Err(Rejection::forbidden(what).into());
     }
+
     envelope.local_read = envelope.local_read.max(Some(is_confirmed));
     tables::ENVELOPES.put(context.state, (&owner, number), &envelope)?;
+
     if is_confirmed {
         let before = tables::INBOXES.require(context.state, owner.as_str())?;
         let mut after = before;
         after.last_seen_locally = before.last_seen_locally.max(Some(number));
+
+        // The cursor can pass the message only if nothing unread precedes it.
         if number == before.cursor.seen.saturating_add(1) {
             after.cursor.taken = before.cursor.taken.max(number);
             after.cursor.offered = before.cursor.offered.max(number);
             after.mark_seen(number, context.now.tick);
         }
+
         let reader = CALLERS.require(context.state, owner.as_str())?;
         save(context, (&reader).into(), Some(&before), after)?;
     }
+
     context.events.push(Event::Inbox { conversation: owner });
     Ok(Reply::Done)
 }

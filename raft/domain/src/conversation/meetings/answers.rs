@@ -42,6 +42,7 @@ pub(super) fn take_turn(
     if member.answered >= Some(asked) || asked > chat::last_id(context.state, &meeting.room())? {
         return Err(conflict("has no such turn").into());
     }
+
     context.events.push(Event::Meeting { id: id.into() });
     if *answer == TurnAnswer::AwaitsPermission {
         let text = profiles::awaiting_permission(context, &people::name_of(context.state, who)?)?;
@@ -52,6 +53,7 @@ pub(super) fn take_turn(
         MEETING_MEMBERS.put(context.state, (id, who), &member)?;
         return pause(context, &meeting, who, why);
     }
+
     let last_failure = member.failure.take();
     if let TurnAnswer::Started(session) = answer {
         conversations::check_id_in("session", session)?;
@@ -64,10 +66,12 @@ pub(super) fn take_turn(
             member.shown = member.shown.max(Some(asked));
         }
     }
+
     // A profile's agent must not keep the name of a terminal in the same folder.
     if let Some((profile, session)) = who.caller_kind().profile().zip(member.session.as_ref()) {
         conversations::relabel(context, session, &format!("{profile}@meeting"), &meeting.topic)?;
     }
+
     let speaker = speaker(context, who)?;
     if let TurnAnswer::Failed(why) = answer {
         let why = texts::truncate(&report::one_line(why), FAILURE_CHARS_MAX);
@@ -80,6 +84,8 @@ pub(super) fn take_turn(
         member.failure = Some(why);
     }
     MEETING_MEMBERS.put(context.state, (id, who), &member)?;
+
+    // The member is saved before it speaks, because a post or a stance may change its row again.
     let room = meeting.room();
     let mut owed = questions::asked_of(context.state, who)?;
     owed.retain(|question| question.is_in(&room) && question.message <= asked);
@@ -88,6 +94,8 @@ pub(super) fn take_turn(
         // It has answered a question, and may still owe a draft or a stance.
         turns::ask_again(context, id, who)?;
     }
+
+    // The turn is over, so a question that it has not answered gets no answer.
     if !matches!(answer, TurnAnswer::Started(_)) {
         let still_open = questions::asked_of(context.state, who)?;
         for question in owed.iter().filter(|question| still_open.contains(question)) {
@@ -142,8 +150,9 @@ fn speak(
     }
 }
 
-/// Returns a caller with a member's id and name. It is active already, so that no command stores
-/// it: a profile has no row, and an ended agent stays offline.
+/// Returns a temporary caller row with a member's id and name. The row looks active, so that
+/// `mark_active` does not store it: a profile must get no row, and an ended agent must stay
+/// offline.
 fn speaker(context: &Context<'_>, id: &str) -> Result<CallerRow, CommandError> {
     Ok(CallerRow {
         id: id.into(),

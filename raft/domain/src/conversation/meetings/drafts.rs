@@ -79,6 +79,7 @@ pub(super) fn publish(
     let id = given_or_default(context, given)?;
     let before = active_with_capacity(context.state, &id)?;
     check_draft(context, &before, text)?;
+
     // The moderator has reminders of its own.
     let reminder_minutes = if before.agenda.is_some() { 0 } else { reminder_minutes };
     let caller = context.caller()?;
@@ -87,11 +88,14 @@ pub(super) fn publish(
     if gets_news {
         displaced = members::plan_join(context.state, &id, &caller.id)?;
     }
+
+    // The post comes before the other writes: if a gate holds it, the previous draft stays.
     let number = match chat::send(context, &before.room(), text, Category::Proposal)? {
         Ok(number) => number,
         Err(held) => return Ok(held),
     };
     members::drop_news(context.state, &caller.id, &displaced)?;
+
     // Supersede the previous draft: cancel its timer, and release its author.
     cancel_reminder(context.state, &before)?;
     let mut meeting = existing(context.state, &id)?;
@@ -113,10 +117,12 @@ pub(super) fn publish(
     if gets_news {
         members::add_to_news_index(context.state, &id, &caller.id)?;
     }
+
     record_activity(context, &meeting)?;
     schedule_reminder(context, &mut meeting)?;
     tables::MEETINGS.put(context.state, &id, &meeting)?;
     context.events.push(Event::Meeting { id: id.clone() });
+
     if meeting.agenda.is_some() && !meeting.is_in_seat(&caller.id) {
         let own = NewStance { proposal: number, opinion: Opinion::Endorse, note: "" };
         let own = own.taken_by(context, &meeting, caller)?;
@@ -228,12 +234,16 @@ pub(super) fn stance(
     if before.is_none() {
         check_capacity(context.state, id, proposal.id, &caller.id)?;
     }
+
     let caller = conversations::mark_active(context)?;
     let after = wanted.taken_by(context, &meeting, &caller)?;
-    // The result reaches only an agent that has called the tool itself.
+    // An agent that calls the tool sees people's new messages in its result. A member for which a
+    // node takes the stance does not.
     if matches!(context.actor, Actor::Caller(_)) {
         hearing::note_result(context, &meeting, &after)?;
     }
+
+    // A repeated stance changes nothing, unless it renews one that a person's message made stale.
     let was_stale = before.as_ref().is_some_and(|before| meeting.is_stale(before));
     let decision = if is_same(before.as_ref(), &after) && !was_stale {
         0
@@ -305,10 +315,12 @@ fn after_stance(
             members::add(context.state, &meeting, &member)?;
         }
     }
+
     context.events.push(Event::Meeting { id: meeting.id.clone() });
     if meeting.draft_number() != proposal.id {
         return Ok(0);
     }
+
     if let Some(decision) = close_if_agreed(context, &mut meeting, &caller.id)? {
         return Ok(decision);
     }
@@ -332,6 +344,8 @@ pub(super) fn close_if_agreed(
     } else if !found.is_consensus() {
         return Ok(None);
     }
+
+    // The decision is posted and the meeting closed in one entry, so no failure can separate them.
     let draft = proposal(context.state, meeting, found.message_id)?;
     let decision = announce(context, meeting, &draft.text, Category::Decision, by)?;
     meeting.decisions = meeting.decisions.saturating_add(1);
@@ -354,6 +368,7 @@ pub(super) fn approvers_changed(
     draft.approvers_version = draft.approvers_version.saturating_add(1);
     let number = draft.number;
     let version = draft.approvers_version;
+
     let now = approvals::of_draft(context.state, meeting)?.unwrap_or_default();
     let text = context.render(&RoomText::ApproversChanged {
         by: &named(caller),
@@ -364,6 +379,7 @@ pub(super) fn approvers_changed(
         more: now.required.len().saturating_sub(limits::APPROVERS_NAMED_MAX),
     });
     announce(context, meeting, &text, Category::Update, &caller.id)?;
+
     if let Some(decision) = close_if_agreed(context, meeting, &caller.id)? {
         return Ok(decision);
     }
@@ -465,6 +481,7 @@ pub(crate) fn remind(context: &mut Context<'_>, due: &Due) -> Result<Reply, Comm
     let draft = meeting.draft.as_mut().filter(|draft| draft.timer == due.due).ok_or_else(lost)?;
     draft.timer = 0;
     let number = draft.number;
+
     let waiting = approvals::of_draft(context.state, &meeting)?.unwrap_or_default().waiting;
     let mut changed = 1usize;
     if quiet > context.now.tick {
@@ -485,6 +502,7 @@ pub(crate) fn remind(context: &mut Context<'_>, due: &Due) -> Result<Reply, Comm
         tables::MEETING_ACTIVITY.delete(context.state, &meeting.id)?;
         context.events.push(Event::Meeting { id: meeting.id.clone() });
     }
+
     tables::MEETINGS.put(context.state, &meeting.id, &meeting)?;
     Ok(Reply::fired(changed))
 }

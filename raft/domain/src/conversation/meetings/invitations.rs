@@ -59,12 +59,15 @@ pub(super) fn convene(
     if !(limits::TICKS_MIN..=limits::TICKS_MAX).contains(&ticks) {
         return Err(Rejection::invalid("within", "must be between 1s and 7d").into());
     }
+
     let caller = context.caller()?;
     let mut meeting = existing(context.state, id)?;
     meeting.agenda = Some(Agenda { question: question.into(), ticks, ..Agenda::default() });
     MEETINGS.put(context.state, id, &meeting)?;
+
     if !question.is_empty() {
-        // The question is no position, and its mentions start nobody.
+        // This bypasses `chat::send`: the question must not count as its author's position, and
+        // its mentions must not start profiles.
         let sender_name = caller.is_peer().then(|| caller.name.clone());
         let from = caller.id.as_str();
         let category = Category::MeetingStart;
@@ -86,6 +89,7 @@ pub(super) fn invite(
     if ids.is_empty() {
         return Ok(());
     }
+
     let mut hosts = Vec::new();
     for invitee in &ids {
         let host = installed_agent(context, id, invitee, invitees)?;
@@ -94,6 +98,7 @@ pub(super) fn invite(
         }
         hosts.push(host);
     }
+
     let by = people::address_of(context.state, &caller.id)?;
     let names = report::names(context.state, &ids)?;
     let limit = if meeting.agenda.is_none() { " The time limit is 30 minutes." } else { "" };
@@ -104,6 +109,7 @@ pub(super) fn invite(
     let node = context.node;
     let may_start = invitees.may_start && !profiles::is_guest(context.state, &caller.id)?;
     let message = announce(context, &meeting, &text, Category::Update, &caller.id)?;
+
     let by_default = || Agenda { ticks: limits::DEFAULT_TICKS, ..Agenda::default() };
     let mut agenda = meeting.agenda.take().unwrap_or_else(by_default);
     let short = short_id(id);
@@ -116,6 +122,7 @@ pub(super) fn invite(
             mail::notify(context, invitee, &Subject::Meeting(id.into()), mail.trim_end(), true)?;
         }
     }
+
     if agenda.timer != 0 {
         moderator::ask(context, &meeting, &mut agenda)?;
     }
@@ -197,6 +204,7 @@ fn check_invitee(context: &Context<'_>, id: &str, may_start: bool) -> Result<(),
         let rule = format!("{id} cannot endorse drafts; invite an agent, a person or a profile");
         return Err(Rejection::invalid("with", rule).into());
     };
+
     let profile = profiles::existing(state, name)?;
     let host = profile.settings.host.as_ref().map_or(NodeId(0), |host| host.node);
     if !MEMBERS.has(state, host)? {
@@ -223,6 +231,7 @@ fn add(
         let displaced = members::plan_join(context.state, &meeting.id, id)?;
         members::drop_news(context.state, id, &displaced)?;
     }
+
     // Otherwise an agent could make any member its own invitee, and then remove it.
     let replaces = known.is_none() || is_person(&invitation.by);
     let mut member = known.unwrap_or_else(|| members::new(context, id, false, 0));
@@ -256,6 +265,7 @@ pub(super) fn remove(
             let what = format!("remove: only a person can remove {name}; ask one");
             return Err(Rejection::forbidden(what).into());
         }
+
         let text = format!("{} removed {name}.", people::address_of(context.state, by)?);
         announce(context, &meeting, &text, Category::Update, by)?;
         lifecycle::record(context, "meeting.dismiss", &meeting, Some(name.clone()))?;
@@ -263,6 +273,7 @@ pub(super) fn remove(
         members::remove(context.state, &meeting, who)?;
         seat::release(context, &mut meeting, &Named { id: who.clone(), name })?;
     }
+
     if let Some(draft) = meeting.draft.as_mut()
         && !removed.is_empty()
     {

@@ -64,6 +64,7 @@ fn begin(
     if let Some(oldest) = oldest {
         retention::remove(context, oldest)?;
     }
+
     let position = next_position(context.state, 1)?;
     let meeting = Meeting {
         id: id.to_owned(),
@@ -87,6 +88,7 @@ fn begin(
         agenda: None,
         person_message: None,
     };
+
     write(context.state, None, &meeting)?;
     record(context, "meeting.start", &meeting, Some(topic.to_owned()))?;
     Ok(meeting)
@@ -141,6 +143,7 @@ pub(super) fn close(
     if let Some(draft) = &mut meeting.draft {
         draft.timer = 0;
     }
+
     meeting.phase = Phase::Closed;
     meeting.ended = context.index;
     meeting.ended_at = Some(context.now.at);
@@ -149,6 +152,7 @@ pub(super) fn close(
     meeting.ending = ending;
     write(context.state, Some(&before), meeting)?;
     members::release_after_end(context.state, meeting, by)?;
+
     let detail = match ending {
         Ending::Consensus { decision } => {
             Some(format!("consensus: draft #{}, decision #{decision}", meeting.draft_number()))
@@ -194,6 +198,7 @@ pub(crate) fn activate(context: &mut Context<'_>, before: &Meeting) -> Result<()
         members::drop_news(context.state, member, meetings)?;
     }
     retention::disarm_expiry(context.state, before)?;
+
     let mut meeting = before.clone();
     meeting.phase = Phase::Active;
     meeting.activated = next_position(context.state, 0)?;
@@ -206,6 +211,7 @@ pub(crate) fn activate(context: &mut Context<'_>, before: &Meeting) -> Result<()
     if let Some(draft) = meeting.draft.take() {
         members::release_non_member(context.state, id, &draft.author)?;
     }
+
     write(context.state, Some(before), &meeting)?;
     for member in all {
         if !member.instance {

@@ -48,6 +48,7 @@ pub(super) fn join(
         let rule = format!("must be at most {last}, the newest message's number");
         return Err(Rejection::invalid("since", rule).into());
     }
+
     let key = (id, context.caller()?.id.as_str());
     let before = tables::MEETING_MEMBERS.get(context.state, key)?;
     let mut displaced = Vec::new();
@@ -56,6 +57,7 @@ pub(super) fn join(
         displaced = plan_join(context.state, id, key.1)?;
     }
     check_reader(context.state, &meeting, key.1)?;
+
     let caller = conversations::mark_active(context)?;
     drop_news(context.state, key.1, &displaced)?;
     let mut member = match &before {
@@ -66,6 +68,7 @@ pub(super) fn join(
     member.instance &= !caller.is_peer();
     member.mode = part.mode;
     member.approver = part.approver;
+
     let start = match (part.since, &before) {
         (Since::Unspecified, Some(_)) => None,
         (Since::Unspecified, None) | (Since::Latest, _) => Some(last),
@@ -74,6 +77,7 @@ pub(super) fn join(
     if let Some(start) = start {
         chat::move_reader(context.state, &meeting.room(), &caller, start)?;
     }
+
     if before.is_none() {
         add(context.state, &meeting, &member)?;
         let detail = format!("{}, {}", mode_label(part.mode), approver_label(part.approver));
@@ -83,6 +87,8 @@ pub(super) fn join(
         add(context.state, &meeting, &member)?;
         context.events.push(Event::Meeting { id: id.to_string() });
     }
+
+    // A change of the required approvers may complete a consensus, so it follows the saved member.
     let was = before.as_ref().is_some_and(|before| is_required_approver(before, &meeting));
     let is = is_required_approver(&member, &meeting);
     let mut decision = 0;
@@ -188,8 +194,8 @@ pub(super) fn plan_reopen(
         if tables::NEWS_INDEX.has(state, (member, id))? {
             continue;
         }
-        // Members must not be left out, so this limit is higher. One query for news still scans all
-        // of them.
+        // A reopened meeting keeps all its members, so this limit is higher than that for joining.
+        // It is the number of meetings that one query for news scans.
         let Some(displaced) = meetings_to_drop(state, member, limits::NEWS_MEETINGS_MAX)? else {
             let what = format!(
                 "meeting {id}: a member is in 512 active meetings, which is the limit; end some \
@@ -216,6 +222,7 @@ fn meetings_to_drop(
     if tables::NEWS_INDEX.count(state, range(), most)? < most {
         return Ok(Some(Vec::new()));
     }
+
     let keys = tables::NEWS_INDEX.keys(state, range(), Direction::Forward);
     let mut active: usize = 0;
     let mut ended: Vec<_> = Vec::new();
@@ -231,6 +238,7 @@ fn meetings_to_drop(
     if active >= most {
         return Ok(None);
     }
+
     ended.sort_unstable();
     let over = active.saturating_add(ended.len()).saturating_sub(most).saturating_add(1);
     Ok(Some(ended.into_iter().take(over).map(|(_, id)| id).collect()))
@@ -403,6 +411,8 @@ fn apply_mark(
     if member.is_none() && !author {
         return Ok(());
     }
+
+    // Marks only rise, and never beyond what exists, so a repeated or late report is harmless.
     let number = meeting.draft_number();
     if let Some(before) = member {
         let mut after = before.clone();
@@ -419,6 +429,7 @@ fn apply_mark(
             tables::MEETING_MEMBERS.put(context.state, key, &after)?;
         }
     }
+
     if author && let Some(draft) = meeting.draft.as_mut() {
         draft.delivered_stances = draft.delivered_stances.max(mark.stances.min(context.index));
         draft.delivered_missing |= draft.reminded_at.is_some() && mark.reminder == number;
@@ -426,6 +437,7 @@ fn apply_mark(
     if mark.woke {
         meeting.wakes = meeting.wakes.saturating_add(1);
     }
+
     release(context.state, &meeting, &mark.conversation)?;
     if meeting != *before {
         tables::MEETINGS.put(context.state, &meeting.id, &meeting)?;

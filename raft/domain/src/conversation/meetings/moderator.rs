@@ -44,6 +44,7 @@ fn moderate(context: &mut Context<'_>, id: &str) -> Result<(), CommandError> {
     let Some(before) = super::meeting(context.state, id)? else { return Ok(()) };
     let Some(mut agenda) = before.agenda.clone() else { return Ok(()) };
     let mut meeting = before.clone();
+
     if meeting.phase == Phase::Active {
         if agenda.timer == 0 {
             agenda = restarted(context, &meeting, agenda)?;
@@ -55,10 +56,14 @@ fn moderate(context: &mut Context<'_>, id: &str) -> Result<(), CommandError> {
             lifecycle::close(context, &mut meeting, Ending::Manual, CLUSTER)?;
         }
     }
+
+    // The meeting has ended, here or in the command. A timer that is still set means that its
+    // outcome was not reported yet.
     if meeting.phase != Phase::Active && agenda.timer != 0 {
         set_timer(context, id, &mut agenda, 0)?;
         report::conclude(context, &mut meeting, agenda.limit)?;
     }
+
     meeting.agenda = Some(agenda);
     if meeting != before {
         tables::MEETINGS.put(context.state, id, &meeting)?;
@@ -100,11 +105,14 @@ fn advance(
         }
         agenda.counted = message.id;
     }
+
     let members = members_of(context.state, &meeting.id)?;
     let step = turns::current_step(context.state, meeting, &members)?;
     if matches!((&agenda.step, &step), (Step::Stances { .. }, Step::Drafting { .. })) {
         agenda.drafts = agenda.drafts.saturating_add(1);
     }
+
+    // The limits come first, so that no step begins in a meeting that is about to end.
     if context.now.tick >= agenda.until_tick {
         agenda.limit = Limit::Time;
     } else if agenda.drafts >= limits::DRAFTS_MAX {
@@ -191,6 +199,7 @@ fn report_ended(
     if ended.is_empty() {
         return Ok(());
     }
+
     let names = report::names(context.state, &ended)?;
     let problem = format!("is blocked by ended agents: {names}. Resume them, or remove them.");
     report::notify(context, meeting, &problem, "")

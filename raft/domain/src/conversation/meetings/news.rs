@@ -60,6 +60,7 @@ pub fn news(
         .keys(state, range, Direction::Forward)
         .take(limits::NEWS_MEETINGS_MAX)
         .collect::<Result<_, Fault>>()?;
+
     let mut found = Vec::new();
     for (_, id) in keys {
         // An expired meeting is deleted before its rows.
@@ -99,6 +100,7 @@ fn of_meeting(
     if let Some(told) = shown.iter().find(|told| told.meeting == meeting.id) {
         apply_delivered(&mut meeting, member.as_mut(), told);
     }
+
     let messages = match &member {
         Some(member) => messages(state, &meeting, member)?,
         None => MessageSummary::default(),
@@ -106,6 +108,7 @@ fn of_meeting(
     let ended = meeting.phase != Phase::Active
         && meeting.ended_by.as_deref() != Some(conversation)
         && member.as_ref().is_some_and(|member| member.delivered_end < meeting.ended);
+
     let approval_status = match meeting.phase {
         Phase::Active => approvals::of_draft(state, &meeting)?,
         Phase::Closed | Phase::Archived => None,
@@ -115,6 +118,7 @@ fn of_meeting(
     let must_confirm = is_stale && messages.has_person && meeting.agenda.is_none();
     let reminded = must_confirm || is_reminded(&meeting, member.as_ref(), approval_status.as_ref());
     let (stances, missing) = of_author(state, conversation, &meeting, approval_status.as_ref())?;
+
     let speaks = messages.count > 0 || messages.more;
     let delivered = member.as_ref().map_or(0, |member| member.delivered_messages);
     let turn = match &meeting.agenda {
@@ -125,6 +129,7 @@ fn of_meeting(
     let invitation = member.as_ref().and_then(|member| member.invitation.as_ref());
     let invitation = invitation.filter(|it| !ended && it.message > delivered);
     let invited_by = invitation.map(|invitation| invitation.by.clone());
+
     if !(speaks
         || asked.is_some()
         || ended
@@ -134,6 +139,7 @@ fn of_meeting(
     {
         return Ok(None);
     }
+
     let mode = member.as_ref().map(|member| member.mode);
     let active = mode == Some(Mode::Active);
     let wakes = if meeting.agenda.is_some() {
@@ -148,6 +154,7 @@ fn of_meeting(
             || !stances.is_empty()
             || !missing.is_empty()
     };
+
     let number = meeting.draft_number();
     let told = DeliveredNews {
         meeting: meeting.id.clone(),

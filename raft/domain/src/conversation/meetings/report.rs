@@ -29,6 +29,7 @@ pub(super) fn conclude(
     let state = &*context.state;
     let stances = approvals::of_draft(state, meeting)?.unwrap_or_default();
     let ender = meeting.ended_by.clone().unwrap_or_default();
+
     if let Ending::Consensus { decision } = meeting.ending {
         let text = chat::message(state, &meeting.room(), decision)?.map(|message| message.text);
         let text = texts::truncate(&text.unwrap_or_default(), limits::DRAFT_CHARS_MAX);
@@ -37,6 +38,7 @@ pub(super) fn conclude(
         meeting.summary = Some(summary);
         return Ok(());
     }
+
     let why = match limit {
         Limit::Time => String::from("the time ran out"),
         Limit::Turns => String::from("the agents reached the turn limit"),

@@ -59,6 +59,7 @@ pub(crate) fn remove(context: &mut Context<'_>, meeting: Meeting) -> Result<(), 
     if let Some(draft) = &meeting.draft {
         members::release_non_member(context.state, &meeting.id, &draft.author)?;
     }
+
     tables::MEETINGS.delete(context.state, &meeting.id)?;
     tables::MEETINGS_STARTED.delete(context.state, meeting.started)?;
     tables::MEETINGS_IN_PHASE.delete(context.state, (meeting.phase.number(), meeting.started))?;
@@ -68,6 +69,7 @@ pub(crate) fn remove(context: &mut Context<'_>, meeting: Meeting) -> Result<(), 
     let mut totals = tables::MEETING_TOTALS.get(context.state, ())?.unwrap_or_default();
     totals.kept = totals.kept.saturating_sub(1);
     tables::MEETING_TOTALS.put(context.state, (), &totals)?;
+
     let due = context.now.tick;
     let id = meeting.id.clone();
     context.arm(&Due { due, kind: DueKind::MeetingCleanup, id, generation: 1 })?;
@@ -131,6 +133,7 @@ fn leftover_keys(
             return Ok((keys, false));
         }
     }
+
     let room = Room::Meeting(id.into());
     let room = chat::room_key(&room);
     let ranges = [

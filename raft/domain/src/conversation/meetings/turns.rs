@@ -221,6 +221,7 @@ pub(super) fn current_step(
         }
         (Step::Positions, is_complete)
     };
+
     let is_complete = is_complete && !has_open_question(state, meeting, members)?;
     Ok(match editor(meeting, members) {
         Some(editor) if is_complete => Step::Drafting { by: editor.id.clone(), replaces: draft },

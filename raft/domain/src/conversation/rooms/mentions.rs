@@ -104,6 +104,9 @@ pub(crate) fn notify(
     let from = sender.id;
     let Mentioned { mut callers, members, profiles: to_start } =
         Mentioned::find(context, from, room, id, text)?;
+
+    // A post answers the questions that were asked in its room, and those of the callers it
+    // mentions.
     let mut askers = BTreeSet::new();
     for question in questions::asked_of(context.state, from)? {
         let answers = if question.is_in(room) {
@@ -116,12 +119,14 @@ pub(crate) fn notify(
             askers.insert(question.asker);
         }
     }
+
     // A draft is answered by stances.
     let asks = has_question_mark(text) && !is_proposal(context.state, room, id)?;
     let members = if asks { members } else { BTreeSet::new() };
     if callers.is_empty() && to_start.is_empty() && askers.is_empty() && members.is_empty() {
         return Ok(());
     }
+
     let count = if people::is_person(from) { 0 } else { count_mention(context, room)? };
     let wakes = count <= team::ROUND_MAX;
     let who = people::name_of(context.state, from)?;
@@ -137,6 +142,7 @@ pub(crate) fn notify(
         let text = context.render(&mention);
         mail::notify(context, to, &Subject::Mention(room.clone(), id), &text, wakes)?;
     }
+
     callers.extend(members);
     if asks && wakes {
         for to in &callers {
@@ -148,7 +154,9 @@ pub(crate) fn notify(
             }
         }
     }
-    // The report of a refusal may wake an agent too, so it is made only once.
+
+    // The first mention beyond the limit still reaches `enqueue`, which reports the limit in the
+    // room. Later ones do not, because that report may wake an agent too.
     if count.saturating_sub(1) <= team::ROUND_MAX {
         for profile in to_start.values() {
             profiles::enqueue(context, profile, (room, id), sender, wakes)?;
