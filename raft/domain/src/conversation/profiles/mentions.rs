@@ -132,14 +132,15 @@ pub(crate) fn enqueue(
         || sender.depth() >= limits::CHAIN_MAX
         || gates::would_hold(context.state, room, &id_of(name), context.now.tick)?;
     let host = match refusal(context.state, profile, sender.id)? {
-        Some(why) => Err(why),
-        None if is_paused => Err(String::from(LOOP_PROTECTION)),
+        Some(why) => Err(Unavailable::Refused(why)),
+        None if is_paused => Err(Unavailable::LoopProtection),
         None => available_host(context.state, profile)?,
     };
     let host = match host {
         Ok(host) => host,
-        Err(why) => return report(context, room, name, message, &why),
+        Err(why) => return report(context, room, name, message, &why.to_string()),
     };
+
     let mut machines = sender.answered.map(|it| it.machines.clone()).unwrap_or_default();
     if !machines.contains(&context.node) {
         machines.push(context.node);
@@ -189,24 +190,43 @@ pub(crate) fn is_guest(state: &dyn Read, id: &str) -> Result<bool, Fault> {
         || BUS_AGENTS.has(state, id)?)
 }
 
+/// The reason why a profile does not take a mention. Its text is posted in the room.
+#[derive(Debug, thiserror::Error)]
+enum Unavailable {
+    #[error("{0}")]
+    Refused(String),
+    #[error("{LOOP_PROTECTION}")]
+    LoopProtection,
+    #[error("it has no machine to run on; set one with {fix}")]
+    NoMachine { fix: String },
+    #[error("its machine {machine} is asleep")]
+    Asleep { machine: String },
+    #[error("its machine {machine} is offline")]
+    Offline { machine: String },
+    #[error("it has 8 unanswered mentions, which is the limit")]
+    QueueFull,
+}
+
 /// Returns the profile's machine, or the reason why it cannot take a mention now.
-fn available_host(state: &dyn Read, profile: &Profile) -> Result<Result<NodeId, String>, Fault> {
+fn available_host(
+    state: &dyn Read,
+    profile: &Profile,
+) -> Result<Result<NodeId, Unavailable>, Fault> {
     let name = &profile.name;
     let node = match &profile.settings.host {
         Some(host) if MEMBERS.has(state, host.node)? => host.node,
         Some(_) | None => {
             let fix = format!("`nexus profile set {name} --on MACHINE --folder DIR`");
-            return Ok(Err(format!("it has no machine to run on; set one with {fix}")));
+            return Ok(Err(Unavailable::NoMachine { fix }));
         }
     };
+
     let queued = unanswered(state)?.iter().filter(|mention| mention.profile == *name).count();
     let machine = cluster::display_name(state, node)?;
     Ok(match node_state(state, node)? {
-        NodeState::Asleep => Err(format!("its machine {machine} is asleep")),
-        NodeState::Down => Err(format!("its machine {machine} is offline")),
-        NodeState::Up if queued >= limits::QUEUED_MAX => {
-            Err("it has 8 unanswered mentions, which is the limit".into())
-        }
+        NodeState::Asleep => Err(Unavailable::Asleep { machine }),
+        NodeState::Down => Err(Unavailable::Offline { machine }),
+        NodeState::Up if queued >= limits::QUEUED_MAX => Err(Unavailable::QueueFull),
         NodeState::Up => Ok(node),
     })
 }
@@ -244,6 +264,7 @@ pub(crate) fn answer(context: &mut Context<'_>, id: u64, text: &str) -> Result<(
     if text.is_empty() {
         return give_up(context, &mention, "its agent ended without an answer");
     }
+
     end(context, &mention)?;
     let room = &mention.room;
     let from = id_of(&mention.profile);
@@ -258,6 +279,7 @@ pub(crate) fn answer(context: &mut Context<'_>, id: u64, text: &str) -> Result<(
         };
         return report(context, room, &mention.profile, mention.message, why);
     }
+
     let sender_name = Some(mention.profile.clone());
     let category = Category::Chat;
     let post = Post { from: &from, sender_name, text: &text, category, about: None };
