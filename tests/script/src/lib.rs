@@ -48,25 +48,24 @@ const HINTS_MAX: usize = 3;
 ///
 /// # The first line
 ///
-/// | Word | Creates |
-/// | --- | --- |
-/// | `no-cluster` | nothing, for scripts about `found` |
-/// | `cluster` | a cluster of the machine alpha (node 1) |
-/// | `team` | that, with the person pia, and the conversations ada, bob and cy in `/shop` |
-/// | `two-workers` | that, with the machine beta (node 50), its person pat, and the repository shop on both machines |
-/// | `one-worker` | that, with shop only on alpha, and `tasks=` (1) started tasks |
+/// - `no-cluster` creates nothing, for scripts about `found`.
+/// - `cluster` creates a cluster of the machine alpha (node 1).
+/// - `team` adds the person pia, and the conversations ada, bob and cy in `/shop`.
+/// - `two-workers` adds the machine beta (node 50), its person pat, and the repository shop on both
+///   machines.
+/// - `one-worker` has shop only on alpha, and `tasks=` (1) started tasks.
 ///
 /// From `team` on, `as=` takes names too, each answer follows its command's word, and in the place
 /// of hints (unless `hints` asks for them) come the first lines of the cluster's notifications.
 ///
 /// The cluster has the current state version, [`SUPPORTED`], which queries show as `current`;
-/// `started` takes `supports=current`. A new script needs no version of its own.
+/// `started` takes `supports=current`. A new script needs no version of its own. The first line
+/// takes these keys:
 ///
-/// | Key | Meaning |
-/// | --- | --- |
-/// | `trusting=true` | Every permanent machine trusts all others, so no task waits for consent. |
-/// | `replay=N` | The script was written for version N, and the replay hashes it there. It keeps the boot number and the log indexes of that version. |
-/// | `version=N` | The script is pinned to version N. Only scripts in `compat/` may be. |
+/// - `trusting=true`: every permanent machine trusts all others, so no task waits for consent.
+/// - `replay=N`: the script was written for version N, and the replay hashes it there. It keeps the
+///   boot number and the log indexes of that version.
+/// - `version=N`: the script is pinned to version N. Only scripts in `compat/` may be.
 #[derive(Debug)]
 pub struct Runner {
     mode: Mode,

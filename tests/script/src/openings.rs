@@ -67,19 +67,20 @@ impl Runner {
 
     /// Applies the entries that follow a successful one without a line in the script.
     pub(super) fn follow_up(&mut self, entry: &Entry) -> Result<()> {
-        match entry.proposal.command {
-            Command::Cluster(ClusterCommand::Found { .. }) if self.pinned.is_none() => {
-                self.upgrade_to_current()
-            }
-            Command::Cluster(ClusterCommand::Admit { .. }) => self.trust_all(NodeId(entry.index)),
-            _ => Ok(()),
+        let Command::Cluster(command) = &entry.proposal.command else { return Ok(()) };
+        if matches!(command, ClusterCommand::Found { .. }) && self.pinned.is_none() {
+            self.upgrade_to_current()?;
+        } else if matches!(command, ClusterCommand::Admit { .. }) {
+            self.trust_all(NodeId(entry.index))?;
         }
+        Ok(())
     }
 
     /// Upgrades a cluster that was just founded.
     ///
     /// The upgrades leave no request records and no events, so that no script's output depends on
-    /// the number of versions. For that, the requests belong to boot 0 and count as answered at once.
+    /// the number of versions. For that, the requests belong to boot 0 and count as answered at
+    /// once.
     fn upgrade_to_current(&mut self) -> Result<()> {
         let events = event_rows(&self.store)?;
         self.insert(&format!("started 0 0 supports={} boot=0 n=1 below=2", self.current))?;

@@ -2,9 +2,9 @@
 //!
 //! `UPDATE_GOLDENFILES=1 ops/test domain::scripts` writes the output; its diff is reviewed like
 //! code. The scripts are in `tests/scripts/`, one folder for each family, and `order` for the fixed
-//! order of checks. They run at the current state version. Those in `compat/` are pinned to an older
-//! one, because they are about a version gate or a retired behaviour. The language is described at
-//! `nexus_script::Runner`.
+//! order of checks. They run at the current state version. Those in `compat/` are pinned to an
+//! older one, because they are about a version gate or a retired behaviour. The language is
+//! described at `nexus_script::Runner`.
 
 test_each_file::test_each_path! { in "./raft/domain/tests/scripts" => run }
 
