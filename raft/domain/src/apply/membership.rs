@@ -8,15 +8,18 @@ mod rebuild;
 mod removal;
 mod trips;
 
+use alloc::format;
 use alloc::string::String;
 
-use crate::cluster::{self, Machine, invites, signers, voters};
+use nexus_ids::NodeId;
+
+use crate::cluster::{self, Machine, invites, signers, temporary, voters};
 use crate::kernel::context::{CommandError, Context};
 use crate::protocol::command::{ClusterCommand, Role};
 use crate::protocol::compat::Rule;
+use crate::protocol::rejection::Rejection;
 use crate::protocol::reply::Reply;
-use crate::work::tasks;
-
+use crate::work::{consent, tasks};
 pub use rebuild::{NewCluster, rebuild};
 pub(super) use removal::continue_removal;
 #[cfg(feature = "testing")]
@@ -39,7 +42,7 @@ pub(super) fn run(
             let wanted = invites::NewInvite { id, secret_hash, role: Role::Learner, ttl: *ttl };
             invites::open(context, &wanted, Some(*reuse))
         }
-        ClusterCommand::Expire { node } => removal::expire(context, *node),
+        ClusterCommand::Expire { node } => expire(context, *node),
         ClusterCommand::Withdraw { id } => invites::withdraw(context, id),
         ClusterCommand::Burn { id } => invites::burn(context, id),
         ClusterCommand::Admit { invite, public_key, name, host } => {
@@ -81,4 +84,15 @@ fn describe(
         tasks::schedule_assignment(context)?;
     }
     Ok(Reply::Named { name: described.name })
+}
+
+/// Removes a temporary member, unless it came back after the leader proposed this.
+fn expire(context: &mut Context<'_>, node: NodeId) -> Result<Reply, CommandError> {
+    let member = cluster::existing(context.state, node)?;
+    if !temporary::is_expired(context.state, &member, context.now.tick)? {
+        let what = format!("node {node}: its membership has not expired");
+        return Err(Rejection::conflict(what).into());
+    }
+    consent::record_departure(context, node)?;
+    removal::remove(context, node, "node.expire")
 }

@@ -6,7 +6,7 @@
 //! messages between the two positions are delivered again. Replies never contain texts: they are
 //! loaded from a view, by range.
 //!
-//! Every meeting is a room of its own. [`crate::conversation::meetings`] decides who may post
+//! Every meeting is a room of its own. [`crate::meetings`] decides who may post
 //! there, and what else a message changes.
 //!
 //! Pruned messages disappear for every reader at once, and their rows in bounded steps. Numbering

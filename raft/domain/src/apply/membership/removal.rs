@@ -11,7 +11,7 @@ use nexus_ids::NodeId;
 
 use crate::cluster::tables::MEMBERS;
 use crate::cluster::{
-    Member, display_name, events, existing, former, invites, members, signers, temporary, voters,
+    Member, display_name, events, existing, former, invites, members, signers, voters,
 };
 use crate::conversation::conversations::nodes::Walk;
 use crate::conversation::conversations::tables::CALLERS;
@@ -169,15 +169,4 @@ fn take_step(context: &mut Context<'_>, walk: &mut Walk) -> Result<usize, Fault>
         return Ok(changed);
     }
     requests::forget_node(context.state, walk.node)
-}
-
-/// Removes a temporary member, unless it came back after the leader proposed this.
-pub(super) fn expire(context: &mut Context<'_>, node: NodeId) -> Result<Reply, CommandError> {
-    let member = existing(context.state, node)?;
-    if !temporary::is_expired(context.state, &member, context.now.tick)? {
-        let what = format!("node {node}: its membership has not expired");
-        return Err(Rejection::conflict(what).into());
-    }
-    consent::record_departure(context, node)?;
-    remove(context, node, "node.expire")
 }
