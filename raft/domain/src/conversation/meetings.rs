@@ -445,7 +445,7 @@ pub fn active_ids(state: &dyn Read) -> impl Iterator<Item = Result<String, Fault
 /// # Errors
 /// A fault if the state cannot be read.
 pub fn default_meeting(state: &dyn Read) -> Result<Option<String>, Fault> {
-    // A cluster without meetings is spared the scan.
+    // Skip the scan if there are no meetings.
     if tables::MEETING_TOTALS.get(state, ())?.is_none_or(|totals| totals.kept == 0) {
         return Ok(None);
     }

@@ -308,7 +308,7 @@ impl<'a, A: Iterator<Item = (&'a Vec<u8>, &'a Option<Vec<u8>>)>> Merge<'a, A> {
         let (key, _) = self.above.peek()?;
         match self.below.peek() {
             None => Some(core::cmp::Ordering::Less),
-            // A fault below must be returned at once, whatever the next change is.
+            // A fault of the underlying store sorts first, so that the scan returns it at once.
             Some(Err(_)) => Some(core::cmp::Ordering::Greater),
             Some(Ok((below, _))) => Some(match self.direction {
                 Direction::Forward => (*key).cmp(below),

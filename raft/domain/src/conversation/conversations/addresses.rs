@@ -179,7 +179,7 @@ pub fn full_address(state: &dyn Read, row: &CallerRow) -> Result<String, Fault> 
 pub fn shown_address(state: &dyn Read, row: &CallerRow) -> Result<String, Fault> {
     let base = names::base(&row.name, '#');
     let mut needs_address = workspace_task(row).is_some_and(|id| task_number(base) == Some(id));
-    // People and the agents of tokens only connect through their home.
+    // People and the agents of tokens do not run on their home node, so its name would mislead.
     let has_machine = !people::is_person(&row.id) && tokens::token_of(&row.id).is_none();
     if has_machine && row.held_name().is_some() {
         for other in namesakes(state, base)?.take(NAMESAKES_COMPARED_MAX) {

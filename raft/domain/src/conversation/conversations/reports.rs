@@ -29,7 +29,7 @@ pub(super) fn report(context: &mut Context<'_>, reports: &[Report]) -> Result<Re
         let mut after = before.clone();
         set_status(context, report, &mut after)?;
         if report.is_resumed == Some(true) {
-            // Messages sent from now on are not for the process that called last.
+            // The session runs in a new process, which has not called yet, so forget the old one.
             after.incarnation = 0;
         }
         if !report.title.is_empty() {

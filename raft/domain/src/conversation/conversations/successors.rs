@@ -87,7 +87,8 @@ fn take_name(
         return Ok(before);
     }
 
-    // Without its present name, the successor may get that name again.
+    // Release the successor's present name first. If the wanted name is taken, the search for a
+    // free one can then return the present name.
     let unnamed = CallerRow { status: Status::Offline, ..before.clone() };
     save(context.state, Some(&before), &unnamed)?;
     let mut after = CallerRow { name: previous.name.clone(), ..before.clone() };

@@ -268,7 +268,8 @@ pub(super) fn deliver_unless_full(
     outgoing: &Outgoing<'_>,
 ) -> Result<Option<u64>, Fault> {
     match capacity(context.state, recipient, outgoing) {
-        // One entry may reach many recipients, and has no room for sweeping their inboxes.
+        // An entry with many recipients would change too many rows if it also deleted their old
+        // texts. So an inbox that needs a sweep counts as full.
         Ok(capacity) if capacity.sweep_upto == capacity.before.unwrap_or_default().swept => {
             deliver(context, from, recipient, outgoing, capacity).map(Some)
         }
@@ -333,7 +334,7 @@ fn reply(
         answered.answered_by = Some(id);
         tables::ENVELOPES.put(context.state, (&owner, number), &answered)?;
     }
-    // The bus acknowledges its messages in order.
+    // A reply shows that the message was read. A bus agent acknowledges its messages itself.
     if context.has(Rule::ShownMessagesAreRead) && !caller.id.caller_kind().is_bus() {
         shown::mark(context, &caller, number)?;
     }

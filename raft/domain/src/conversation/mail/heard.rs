@@ -55,7 +55,7 @@ pub fn unshown(
     let upto = inbox.announced.max(shown.min(inbox.last));
     let mut announced = envelopes(state, reader, IdRange { after, upto })?;
     announced.retain(|(_, envelope)| envelope.answered_by.is_none());
-    // Only reading empties an inbox.
+    // Quoted messages stay in the inbox until they are read, so a long backlog counts as unread.
     let has_backlog = upto.saturating_sub(after) > u64::from(MAIL_READ_MAX);
     if announced.len() <= listed_max && !has_backlog {
         announced.retain(|(_, envelope)| !envelope.is_short());

@@ -72,7 +72,7 @@ pub(super) fn judge(context: &Context<'_>, wake: &Wake<'_>) -> Result<Verdict, F
         return Ok(Verdict::FREE);
     }
 
-    // A program that asks does so on its own account, as a person does.
+    // A program's question starts a new count, like a person's message: no agent has caused it.
     let tick = context.now.tick;
     let is_program =
         |row: &CallerRow| row.client == Client::Instance || row.id.caller_kind().is_bus();
@@ -83,7 +83,8 @@ pub(super) fn judge(context: &Context<'_>, wake: &Wake<'_>) -> Result<Verdict, F
     };
     let count = cause.count.saturating_add(1);
 
-    // nexus starts no turn in a program, and a machine's own limit replaces this one.
+    // The limit does not apply to a program, which nexus never wakes, or on a machine that has its
+    // own limit of automatic turns.
     let is_limited = count > team::ROUND_MAX
         && !is_program(recipient)
         && liveness::row(context.state, recipient.home)?.has_turn_limit.is_none();

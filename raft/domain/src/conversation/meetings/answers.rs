@@ -91,7 +91,7 @@ pub(super) fn take_turn(
     owed.retain(|question| question.is_in(&room) && question.message <= asked);
     speak(&mut context.on_behalf_of(&speaker), &meeting, answer, !owed.is_empty())?;
     if matches!(answer, TurnAnswer::Message(_)) && !owed.is_empty() {
-        // It has answered a question, and may still owe a draft or a stance.
+        // The member has answered a question, and may still owe a draft or a stance.
         turns::ask_again(context, id, who)?;
     }
 

@@ -22,7 +22,7 @@ use crate::protocol::limits;
 /// A fault if the state cannot be read.
 pub fn own_meeting(state: &dyn Read, caller: &str) -> Result<Option<String>, Fault> {
     let totals = MEETING_TOTALS.get(state, ())?.unwrap_or_default();
-    // Every message that names no room gets here, so a cluster without meetings is spared the scan.
+    // This runs for every message that names no room, so skip the scan if there are no meetings.
     if totals.kept == 0 {
         return Ok(None);
     }

@@ -231,7 +231,7 @@ fn meetings_to_drop(
         match super::meeting(state, &id)? {
             Some(meeting) if meeting.phase == Phase::Active => active = active.saturating_add(1),
             Some(meeting) => ended.push((meeting.ended, id)),
-            // It has expired, and its rows are being deleted.
+            // The meeting has expired, and its rows are being deleted.
             None => ended.push((0, id)),
         }
     }
@@ -267,7 +267,7 @@ pub(super) fn new(context: &Context<'_>, id: &str, instance: bool, last: u64) ->
         joined_at: context.now.at,
         wakes: 0,
         last_woken_at: None,
-        // Earlier messages are not announced to it.
+        // A new member is not notified of earlier messages.
         delivered_messages: last,
         delivered_end: 0,
         reminded: 0,

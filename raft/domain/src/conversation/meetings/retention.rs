@@ -92,7 +92,8 @@ pub(crate) fn expire(context: &mut Context<'_>, due: &Due) -> Result<Reply, Comm
 
 /// Deletes a batch of an expired meeting's rows, and schedules another step if any are left.
 pub(crate) fn sweep(context: &mut Context<'_>, due: &Due) -> Result<Reply, CommandError> {
-    // The name of a room that left nothing behind may be in use again.
+    // If the deleted room had no rows left, a new room may have taken its name. Keep that one's
+    // rows.
     if super::exists(context.state, &due.id)? {
         return Ok(Reply::fired(0));
     }
