@@ -47,7 +47,7 @@ fn outcome(
         let fate = match fate {
             Fate::Resumes(node) => TaskFate::Resumes { on: status.name_of(node) },
             Fate::Waits(waiting) => {
-                let known = task.work.as_ref().zip(waiting);
+                let known = task.workflow.as_ref().zip(waiting);
                 let wait = known.map(|(work, waiting)| convert_wait(state, work, waiting));
                 TaskFate::Waits { waiting_for: wait.transpose()? }
             }

@@ -50,7 +50,7 @@ pub fn tasks_by_machine(state: &dyn Read) -> Result<BTreeMap<NodeId, Vec<Task>>,
     let mut found: BTreeMap<NodeId, Vec<Task>> = BTreeMap::new();
     for task in tasks::on_workers(state) {
         let task = task?;
-        if let Some(started) = task.work.as_ref().and_then(|work| work.started.as_ref()) {
+        if let Some(started) = task.workflow.as_ref().and_then(|work| work.started.as_ref()) {
             found.entry(started.node).or_default().push(task);
         }
     }

@@ -34,7 +34,7 @@ impl Author {
 fn other_machines(cluster: &Cluster, task: TaskId) -> Option<String> {
     let read = cluster.read_local(|view| Ok((tasks::task(view, task)?, Machines::load(view)?)));
     let (task, machines) = read.ok()?;
-    let ledger = task?.work?.consent?;
+    let ledger = task?.workflow?.consent?;
     let others = ledger.authors().filter(|node| *node != cluster.node());
     let names: Vec<_> = others.map(|node| machines.name(node)).collect();
     (!names.is_empty()).then(|| names.join(","))

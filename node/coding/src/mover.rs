@@ -212,7 +212,7 @@ impl Move<'_> {
             Ok((tasks::started_for(view, agent.id(), &id)?, tasks::worker_configs(view)?))
         });
         let (task, workshops) = read.map_err(ApiError::internal)?;
-        let Some(started) = task.and_then(|task| task.work?.started) else { return Ok(false) };
+        let Some(started) = task.and_then(|task| task.workflow?.started) else { return Ok(false) };
         if workshops.get(&self.to.id).and_then(|it| it.offer_for(&started.project)).is_some() {
             return Ok(true);
         }
@@ -409,7 +409,7 @@ fn repository_task_of(state: &dyn Read, agent: &str) -> Result<Option<TaskId>, F
     for repo in repos::all(state)? {
         for task in repos::tasks_of(state, &repo.id) {
             let task = task?;
-            let active = task.work.as_ref().filter(|work| work.repo().is_some());
+            let active = task.workflow.as_ref().filter(|work| work.repo().is_some());
             // Those tasks come first.
             let Some(work) = active else { break };
             if task.status.is_finished() {

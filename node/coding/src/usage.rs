@@ -237,7 +237,7 @@ const STAGES: [tasks::Stage; 9] = [
 pub(crate) fn task_costs(state: &dyn Read, from: u64) -> Result<Vec<UsageRow>, Fault> {
     let mut rows = Vec::new();
     for task in STAGES.into_iter().flat_map(|stage| tasks::in_stage(state, stage)) {
-        let tasks::Task { id, title, work, updated_at, .. } = task?;
+        let tasks::Task { id, title, workflow: work, updated_at, .. } = task?;
         let Some(work) = work.filter(|work| work.epoch > Epoch(0) && updated_at >= from) else {
             continue;
         };

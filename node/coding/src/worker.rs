@@ -166,10 +166,10 @@ impl Worker {
         let Some(assignment) = self.assignment(task) else { return };
         let tokens = self
             .assignments
-            .tokens_used(&assignment, assignment.work.owner.as_deref().unwrap_or_default())
+            .tokens_used(&assignment, assignment.workflow.owner.as_deref().unwrap_or_default())
             .await;
         // If this write fails, the caller's next write fails too and reports the error.
-        if tokens > assignment.work.latest_tokens {
+        if tokens > assignment.workflow.latest_tokens {
             self.assignments.report(&assignment, tokens, Observation::Cost).await.ok();
         }
         self.settings.check_daily_limit().await;
@@ -186,7 +186,7 @@ impl Worker {
                     .collect::<Result<Vec<_>, _>>()
             });
             for found in here.unwrap_or_default().into_iter().flatten() {
-                let key = (found.task.id, found.work.epoch);
+                let key = (found.task.id, found.workflow.epoch);
                 if known.insert(key) {
                     let span = tracing::error_span!(
                         "work",
@@ -194,7 +194,7 @@ impl Worker {
                         epoch = u64::from(key.1)
                     );
                     followed.push(async move {
-                        match &found.work.started {
+                        match &found.workflow.started {
                             Some(started) => {
                                 Box::pin(self.runner.run(&found, started)).instrument(span).await;
                             }

@@ -269,7 +269,7 @@ fn heads(state: &dyn Read, node: NodeId) -> Result<Vec<Head>, Fault> {
 /// Returns whether a result that was pushed from a machine finds no machine for its check.
 fn has_unchecked_push(state: &dyn Read, repo: &RepoId, node: NodeId) -> Result<bool, Fault> {
     for task in tasks::in_stage(state, Stage::Review).take(SCAN_MAX) {
-        let Some(work) = task?.work else { continue };
+        let Some(work) = task?.workflow else { continue };
         let is_pending = work.code.as_ref().is_some_and(|it| {
             it.repo == *repo && it.pushed_from == Some(node) && it.is_check_pending == Some(true)
         });

@@ -98,7 +98,7 @@ impl Previews {
         let found = self.context.read(|view| tasks::task(view, task)).await?.value;
         let found = found
             .ok_or_else(|| errors::not_found("id", &format!("task {task}"), Listing::Tasks))?;
-        let work = found.work.unwrap_or_default();
+        let work = found.workflow.unwrap_or_default();
         let code = work.code.as_ref().and_then(|it| Some((&it.repo, &it.result.as_ref()?.commit)));
         let (repo, commit) = code.ok_or_else(|| {
             RepoError::Conflict(format!("task {task} has no result in a repository to preview"))

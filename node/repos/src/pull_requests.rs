@@ -205,12 +205,12 @@ impl PullRequests {
 
 /// Returns the stored state of a task's pull request.
 fn pull_of(task: &Task) -> Option<&PullRequest> {
-    task.work.as_ref()?.code.as_ref()?.pull.as_ref()
+    task.workflow.as_ref()?.code.as_ref()?.pull.as_ref()
 }
 
 /// Returns the target branch that a task names.
 fn branch_of(task: &Task) -> Option<&str> {
-    task.work.as_ref().and_then(Workflow::branch)
+    task.workflow.as_ref().and_then(Workflow::branch)
 }
 
 /// Reads a task's pull request from the forge; `None` if it was deleted.

@@ -57,7 +57,7 @@ impl Job {
     }
 
     fn of(state: &dyn Read, task: Task, node: NodeId) -> Result<Option<Self>, Fault> {
-        let Some(work) = task.work else { return Ok(None) };
+        let Some(work) = task.workflow else { return Ok(None) };
         if tasks::checker(state, &work)? != Some(node) {
             return Ok(None);
         }

@@ -6,7 +6,7 @@ use nexus_domain::tasks::Task;
 /// Marks the steps that proposed and confirmed a task's current plan. Steps from before state
 /// version 18 do not say so themselves.
 pub(crate) fn mark_plan_steps(task: &Task, steps: &mut [Step]) {
-    let Some(work) = &task.work else { return };
+    let Some(work) = &task.workflow else { return };
     let has_subtasks = work.breakdown.as_ref().is_some_and(|plan| !plan.subtasks.is_empty());
     let mut proposed = None;
     for step in steps {

@@ -130,7 +130,7 @@ impl<'a> Directory<'a> {
             for stage in TASK_STAGES {
                 for task in tasks::in_stage(view, stage).take(TASKS_MAX) {
                     let task = task?;
-                    let Some(work) = task.work else { continue };
+                    let Some(work) = task.workflow else { continue };
                     let has_branch = work.repo().is_some();
                     let Some(owner) = work.owner else { continue };
                     let title = task.title.unwrap_or_default();

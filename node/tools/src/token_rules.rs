@@ -102,7 +102,7 @@ impl Rules<'_> {
 
     /// Allows cancelling only a task for which no agent can have been started.
     fn check_cancel(&self, task: &Task) -> Result<(), ApiError> {
-        let is_confirmed = task.work.as_ref().is_some_and(|work| work.is_confirmed);
+        let is_confirmed = task.workflow.as_ref().is_some_and(|work| work.is_confirmed);
         allow(
             self.is_author(task) && !is_confirmed,
             "cancel a task that someone else wrote or confirmed: ask a person",
@@ -118,7 +118,7 @@ impl Rules<'_> {
         let task = self.task(&input.task_id).await?;
         // A task with criteria must not change between a person's reading and their confirmation.
         allow(
-            self.is_author(&task) && task.work.is_none(),
+            self.is_author(&task) && task.workflow.is_none(),
             "edit or cancel this task: it can set the status and report progress",
         )
     }

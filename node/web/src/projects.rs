@@ -37,7 +37,7 @@ struct WorkName {
 /// under its lower case. Tasks have no index by project, so older ones are not read.
 fn work_names(state: &dyn Read) -> Result<BTreeMap<String, WorkName>, Fault> {
     let newest = nexus_domain::tasks::list(state, None, None, TASKS_LIST_MAX)?.tasks;
-    let of_tasks = newest.into_iter().filter_map(|task| Some(task.work?.project));
+    let of_tasks = newest.into_iter().filter_map(|task| Some(task.workflow?.project));
     let configs = nexus_domain::tasks::worker_configs(state)?;
     let offered = configs.into_values().flat_map(|config| config.offers).map(|offer| offer.project);
     let added = repos::all(state)?

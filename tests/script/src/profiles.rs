@@ -45,7 +45,7 @@ pub(super) fn command(
         "fails" => ProfileCommand::Fail { mention: position(args, "mention")?, why: words(args) },
         "reviewed" => {
             let task = position(args, "task")?;
-            let work = tasks::task(state, task)?.and_then(|task| task.work);
+            let work = tasks::task(state, task)?.and_then(|task| task.workflow);
             let epoch = key(args, "epoch")?.unwrap_or(work.map_or(Epoch(0), |work| work.epoch));
             ProfileCommand::Reviewed { task, epoch, review: review(args) }
         }
@@ -109,7 +109,7 @@ pub(super) fn query(
             )
         })),
         "placement" => {
-            let work = tasks::task(state, position(args, "task")?)?.and_then(|task| task.work);
+            let work = tasks::task(state, position(args, "task")?)?.and_then(|task| task.workflow);
             lines.extend(work.and_then(|work| work.placement).map(|it| format!("{it:?}")));
         }
         "transcript" => {

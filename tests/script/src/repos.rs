@@ -276,7 +276,7 @@ pub(super) fn stored(args: &mut ArgumentConsumer<'_>) -> Result<Stored> {
 
 pub(super) fn work(state: &MemoryStore, id: TaskId) -> Result<(Task, Workflow)> {
     let task = tasks::task(state, id)?.ok_or("the task does not exist")?;
-    let work = task.work.clone().ok_or("the task has no criteria")?;
+    let work = task.workflow.clone().ok_or("the task has no criteria")?;
     Ok((task, work))
 }
 

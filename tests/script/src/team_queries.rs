@@ -132,7 +132,7 @@ pub(super) fn notifications_after(state: &MemoryStore, last: u64) -> Result<Stri
 }
 
 fn card(state: &MemoryStore, id: TaskId) -> Result<String> {
-    let Some(work) = tasks::task(state, id)?.and_then(|task| task.work) else {
+    let Some(work) = tasks::task(state, id)?.and_then(|task| task.workflow) else {
         return Ok(format!("{id} is not on the board"));
     };
     let parts = [

@@ -59,7 +59,7 @@ pub(super) fn check_fates(
     for (before, expected) in tasks.iter().zip(fates) {
         let found = node.cluster.read_local(|view| {
             let task = tasks::task(view, before.id)?.unwrap();
-            let worker = |it: &Task| Some(it.work.as_ref()?.started.as_ref()?.node);
+            let worker = |it: &Task| Some(it.workflow.as_ref()?.started.as_ref()?.node);
             Ok(match worker(&task) {
                 _ if task.stage() != Stage::InProgress => {
                     Fate::Waits(tasks::waiting_for(view, &task)?)

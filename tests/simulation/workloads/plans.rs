@@ -89,7 +89,7 @@ impl Records {
             if let Some(key) = &task.key {
                 self.record_key(key.clone(), id)?;
             }
-            if let Some(plan) = task.work.as_ref().and_then(|work| work.breakdown.as_ref()) {
+            if let Some(plan) = task.workflow.as_ref().and_then(|work| work.breakdown.as_ref()) {
                 let found = subtasks(all, id);
                 let is_exact = found == plan.subtasks && [0, SUBTASKS].contains(&found.len());
                 require(is_exact, "a plan creates its subtasks once", id)?;
@@ -167,7 +167,7 @@ impl Plans {
     /// Takes the next step of an unfinished task, as this machine's person or agent.
     async fn advance(&self, host: &Host, row: &Task) -> Result<(), Violation> {
         let task = row.id;
-        let Some(work) = &row.work else {
+        let Some(work) = &row.workflow else {
             let start = BoardCommand::Start { task, owner: None, edit: Box::default() };
             as_person(host, Command::Board(start)).await;
             return Ok(());
@@ -236,7 +236,8 @@ fn load(state: &dyn Read) -> Result<Vec<Task>, Fault> {
 }
 
 fn subtasks(all: &[Task], parent: TaskId) -> Vec<TaskId> {
-    let is_subtask = |it: &&Task| it.work.as_ref().is_some_and(|work| work.parent == Some(parent));
+    let is_subtask =
+        |it: &&Task| it.workflow.as_ref().is_some_and(|work| work.parent == Some(parent));
     all.iter().filter(is_subtask).map(|task| task.id).collect()
 }
 

@@ -74,7 +74,7 @@ impl RepositoryRules {
         let root = self.repos.folders.tasks.canonicalize().ok()?;
         let name = folder.strip_prefix(root).ok()?.iter().next()?.to_str()?;
         let id = name.strip_prefix("task-")?.split('-').next()?.parse().ok()?;
-        let work = self.cluster.read_local(|view| tasks::task(view, id)).ok()??.work?;
+        let work = self.cluster.read_local(|view| tasks::task(view, id)).ok()??.workflow?;
         let is_own =
             work.owner.as_ref().is_none_or(|owner| owner.ends_with(&format!(":{session}")));
         if is_own { work.repo().cloned() } else { None }

@@ -74,7 +74,7 @@ impl Interrupts {
             Ok((tasks::task(view, id)?, cluster::member(view, requester.node)?))
         });
         let Ok((Some(task), Some(member))) = read else { return false };
-        let ledger = task.work.as_ref().and_then(|work| work.consent.as_ref());
+        let ledger = task.workflow.as_ref().and_then(|work| work.consent.as_ref());
         let has_written = ledger.is_some_and(|it| it.authors().any(|node| node == member.id));
         requester.is_person()
             && task.created_by == requester.by

@@ -197,7 +197,7 @@ impl RunIsolation {
         let other = self.context.cluster.read_local(|view| {
             let Some(task) = tasks::task(view, id)? else { return Ok(None) };
             let is_idle = task.stage() != Stage::InProgress && !task.status.is_finished();
-            let work = if is_idle { task.work.as_ref() } else { None };
+            let work = if is_idle { task.workflow.as_ref() } else { None };
             work.map_or(Ok(None), |work| tasks::overlapping_task(view, &task, work))
         });
         let Some(other) = other.map_err(errors::read_failed)? else { return Ok(()) };

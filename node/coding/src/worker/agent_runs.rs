@@ -74,7 +74,7 @@ impl AgentRuns {
     /// Returns the successful run of this attempt, or of one of the `earlier` ones just before it.
     /// Such a run exists if the node stopped before it had submitted the result.
     pub(crate) fn finished(&self, attempt: &Attempt, folder: &Path, earlier: u64) -> Option<Run> {
-        let Assignment { task, work } = &attempt.assignment;
+        let Assignment { task, workflow: work } = &attempt.assignment;
         let epochs = Epoch(work.epoch.0.saturating_sub(earlier))..=work.epoch;
         let comments = self.comments(attempt).ok()?.unwrap_or_default();
         self.runs.list(usize::MAX).into_iter().find(|run| {
@@ -89,7 +89,7 @@ impl AgentRuns {
 
     /// Returns whether the newest run in an assignment's folder is its own, and has succeeded.
     pub(crate) fn has_finished(&self, assignment: &Assignment, folder: &Path) -> bool {
-        let Assignment { task, work } = assignment;
+        let Assignment { task, workflow: work } = assignment;
         let is_follow_up = work.code.as_ref().is_some_and(|it| it.is_follow_up == Some(true));
         self.latest_in(folder).is_some_and(|run| {
             run.status == RunStatus::Done
@@ -111,7 +111,9 @@ impl AgentRuns {
     }
 
     pub(super) fn peer_questions(&self, attempt: &Attempt) -> Result<PeerQuestions, TaskError> {
-        Ok(self.cluster.read_local(|view| PeerQuestions::load(view, &attempt.assignment.work))?)
+        Ok(self
+            .cluster
+            .read_local(|view| PeerQuestions::load(view, &attempt.assignment.workflow))?)
     }
 
     /// Returns whether a turn has ended with a wait that an answer can end.
@@ -140,7 +142,7 @@ impl AgentRuns {
         session: Option<(&str, &str)>,
         paragraphs: &[String],
     ) -> Result<Run, TaskError> {
-        let Assignment { task, work } = &attempt.assignment;
+        let Assignment { task, workflow: work } = &attempt.assignment;
         let (brief, comments) = self.cluster.read_local(|view| {
             let mut brief = tasks::brief(view, task, work)?;
             brief += &plan_prompts::background(view, task.id, work)?;
@@ -196,7 +198,7 @@ impl AgentRuns {
     fn permission_mode(&self, attempt: &Attempt) -> PermissionMode {
         let mode = attempt.permission_mode();
         let own = self.settings.own();
-        let offer = attempt.assignment.work.repo().map(|repo| own.offer_in(repo));
+        let offer = attempt.assignment.workflow.repo().map(|repo| own.offer_in(repo));
         let is_withdrawn = offer.is_some_and(|offer| offer.is_none_or(|it| !it.skips_approvals));
         if mode == PermissionMode::Full && is_withdrawn { PermissionMode::Edit } else { mode }
     }
@@ -216,7 +218,7 @@ impl AgentRuns {
     /// assignment ends first, or is paused.
     pub(crate) async fn follow(&self, attempt: &Attempt, id: &str) -> Result<Run, TaskError> {
         let assignment = &attempt.assignment;
-        let mut owner = assignment.work.owner.clone();
+        let mut owner = assignment.workflow.owner.clone();
         let mut reported = (0, Instant::now());
         let mut waiting_since = None;
         let mut changes = self.runs.changes();
@@ -292,9 +294,9 @@ impl AgentRuns {
                 .read_local(|view| tasks::in_stage(view, tasks::Stage::Ready).next().transpose());
             matches!(first, Ok(Some(_)))
         };
-        let is_over = waited >= Duration::from_millis(assignment.work.lease_ticks)
+        let is_over = waited >= Duration::from_millis(assignment.workflow.lease_ticks)
             || (waited >= SLOT_TIMEOUT && has_ready());
-        is_over && assignment.work.repo().is_some() && has_outcomes(&self.cluster)
+        is_over && assignment.workflow.repo().is_some() && has_outcomes(&self.cluster)
     }
 
     /// Returns the newest run in a folder.

@@ -33,25 +33,26 @@ const LIMITED_REPORT_MILLIS_MAX: u64 = 5_000;
 #[derive(Clone)]
 pub(crate) struct Assignment {
     pub(crate) task: Task,
-    pub(crate) work: Workflow,
+    pub(crate) workflow: Workflow,
 }
 
 impl Assignment {
     /// Returns the interval between progress reports. A lease survives two lost reports.
     pub(crate) fn report_interval(&self) -> Duration {
         // A subtask shares its parent's limit, which may be set at any time.
-        let most = if self.work.tokens_max.is_some() || self.work.parent.is_some() {
+        let most = if self.workflow.tokens_max.is_some() || self.workflow.parent.is_some() {
             LIMITED_REPORT_MILLIS_MAX
         } else {
             REPORT_MILLIS_MAX
         };
-        Duration::from_millis(most.min(self.work.lease_ticks / 4))
+        Duration::from_millis(most.min(self.workflow.lease_ticks / 4))
     }
 
     /// Returns whether the task is still in progress under this assignment.
     pub(crate) fn is_current(&self, state: &dyn Read) -> Result<bool, Fault> {
-        let now = tasks::task(state, self.task.id)?.and_then(|task| task.work);
-        Ok(now.is_some_and(|now| (now.stage, now.epoch) == (Stage::InProgress, self.work.epoch)))
+        let now = tasks::task(state, self.task.id)?.and_then(|task| task.workflow);
+        Ok(now
+            .is_some_and(|now| (now.stage, now.epoch) == (Stage::InProgress, self.workflow.epoch)))
     }
 }
 
@@ -73,7 +74,8 @@ impl Assignments {
         state: &dyn Read,
         task: Task,
     ) -> Result<Option<Assignment>, Fault> {
-        let Some(work) = task.work.clone().filter(|work| work.stage == Stage::InProgress) else {
+        let Some(work) = task.workflow.clone().filter(|work| work.stage == Stage::InProgress)
+        else {
             return Ok(None);
         };
         let node = match (&work.started, &work.owner) {
@@ -83,7 +85,8 @@ impl Assignments {
             }
             (None, _) => None,
         };
-        Ok((node == Some(self.context.cluster.node())).then_some(Assignment { task, work }))
+        Ok((node == Some(self.context.cluster.node()))
+            .then_some(Assignment { task, workflow: work }))
     }
 
     /// Returns whether an assignment is still current in the local state.
@@ -94,7 +97,7 @@ impl Assignments {
     /// Returns the name of the person who has paused an assignment's task.
     pub(crate) fn paused_by(&self, assignment: &Assignment) -> Option<String> {
         let name = self.context.cluster.read_local(|view| {
-            let person = Work::Task(&assignment.work).paused_by(view)?;
+            let person = Work::Task(&assignment.workflow).paused_by(view)?;
             person.map(|id| people::name_of(view, &id)).transpose()
         });
         name.ok().flatten()
@@ -109,9 +112,9 @@ impl Assignments {
     pub(crate) fn reload(&self, assignment: &Assignment) -> Option<Assignment> {
         let task = self.context.cluster.read_local(|view| tasks::task(view, assignment.task.id));
         let task = task.ok()??;
-        let work = task.work.clone()?;
-        let is_same = (work.stage, work.epoch) == (Stage::InProgress, assignment.work.epoch);
-        is_same.then_some(Assignment { task, work })
+        let work = task.workflow.clone()?;
+        let is_same = (work.stage, work.epoch) == (Stage::InProgress, assignment.workflow.epoch);
+        is_same.then_some(Assignment { task, workflow: work })
     }
 
     /// Waits until an assignment has ended, or is paused.
@@ -151,7 +154,7 @@ impl Assignments {
     /// Returns whether an assignment's agent has come from another machine.
     pub(crate) fn has_moved(&self, assignment: &Assignment) -> bool {
         matches!(
-            self.context.cluster.read_local(|view| tasks::moved_to(view, &assignment.work)),
+            self.context.cluster.read_local(|view| tasks::moved_to(view, &assignment.workflow)),
             Ok(Some(_))
         )
     }
@@ -165,7 +168,7 @@ impl Assignments {
         what: Observation,
     ) -> Result<(), ProposeError> {
         let task = assignment.task.id;
-        let epoch = assignment.work.epoch;
+        let epoch = assignment.workflow.epoch;
         propose(&self.context.cluster, BoardCommand::Observe { task, epoch, tokens, what }).await
     }
 
@@ -198,7 +201,7 @@ impl Assignments {
         report: Report,
     ) -> Result<(), RepoError> {
         let task = assignment.task.id;
-        let epoch = assignment.work.epoch;
+        let epoch = assignment.workflow.epoch;
         let command = RepoCommand::Report { task, epoch, tokens, report };
         nexus_node_repos::propose(&self.context.cluster, command).await
     }
@@ -207,8 +210,8 @@ impl Assignments {
     pub(crate) async fn report_final_cost(&self, assignment: &Assignment) {
         let found = self.context.cluster.read_local(|view| {
             let is_supported = Rule::FinalCostsCount.holds_in(view)?;
-            let work = tasks::task(view, assignment.task.id)?.and_then(|task| task.work);
-            let work = work.filter(|it| is_supported && it.epoch == assignment.work.epoch);
+            let work = tasks::task(view, assignment.task.id)?.and_then(|task| task.workflow);
+            let work = work.filter(|it| is_supported && it.epoch == assignment.workflow.epoch);
             Ok(work.and_then(|it| Some((it.owner?, it.latest_tokens))))
         });
         let Ok(Some((owner, reported))) = found else { return };
@@ -227,7 +230,7 @@ impl Assignments {
         conversation: &str,
     ) -> Option<u64> {
         // Use ticks, because the cluster's clock may differ from this machine's.
-        let age = self.context.cluster.tick().saturating_sub(assignment.work.began_tick);
+        let age = self.context.cluster.tick().saturating_sub(assignment.workflow.began_tick);
         self.usage
             .tokens_since(conversation, self.context.clock.wall_millis().saturating_sub(age))
             .await

@@ -38,7 +38,7 @@ pub(super) fn of(cluster: &Cluster, task: TaskId) -> Result<Vec<Attachment>, Tas
 
 /// Returns the names of the files in the description and notes of a subtask's parent.
 fn in_parent(state: &dyn Read, task: TaskId) -> Result<Vec<String>, Fault> {
-    let work = tasks::task(state, task)?.and_then(|task| task.work).unwrap_or_default();
+    let work = tasks::task(state, task)?.and_then(|task| task.workflow).unwrap_or_default();
     let Some(parent) = work.parent else { return Ok(Vec::new()) };
     let description = tasks::text(state, parent)?.unwrap_or_default();
     let notes = tasks::plan_notes(state, &work)?;

@@ -48,7 +48,7 @@ impl Attempt {
 
     /// Returns the permission mode. A plan or a profile can only lower that of the worker.
     pub(crate) fn permission_mode(&self) -> PermissionMode {
-        let is_parent = self.assignment.work.phase().is_some();
+        let is_parent = self.assignment.workflow.phase().is_some();
         if is_parent || self.profile.as_ref().is_some_and(|it| it.settings.is_read_only) {
             PermissionMode::ReadOnly
         } else if self.offer.skips_approvals {
@@ -60,27 +60,27 @@ impl Attempt {
 
     /// Fails unless this machine's owner lets the task's agent and its commit hooks run.
     pub(crate) fn require_consent(&self, gate: &ConsentGate) -> Result<(), TaskError> {
-        let Assignment { task, work } = &self.assignment;
+        let Assignment { task, workflow: work } = &self.assignment;
         Ok(gate.require_task(work.repo(), task.id, self.agent(), self.image())?)
     }
 
     /// Returns the added repository of the task.
     pub(crate) fn repo(&self) -> Result<&RepoId, TaskError> {
-        self.assignment.work.repo().ok_or(TaskError::Abandoned)
+        self.assignment.workflow.repo().ok_or(TaskError::Abandoned)
     }
 
     /// Returns the task's target branch, unless that is the repository's own.
     pub(crate) fn branch(&self) -> Option<&str> {
-        self.assignment.work.branch()
+        self.assignment.workflow.branch()
     }
 
     pub(crate) fn placement(&self) -> Option<&Placement> {
-        self.assignment.work.placement.as_ref()
+        self.assignment.workflow.placement.as_ref()
     }
 
     /// Returns the agent and the id of the session that last worked on the task.
     pub(crate) fn session(&self) -> Option<(&str, &str)> {
-        self.assignment.work.owner.as_ref()?.caller_kind().conversation()
+        self.assignment.workflow.owner.as_ref()?.caller_kind().conversation()
     }
 
     pub(crate) fn title(&self) -> &str {

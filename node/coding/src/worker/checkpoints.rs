@@ -132,7 +132,8 @@ impl Checkpoints {
 
     /// Renews a run's lease, and stops the run when its assignment is over.
     async fn fence_run(&self, assignment: &Assignment, run: &str) -> Infallible {
-        let is_confined = assignment.work.repo().is_some_and(|repo| self.gate.is_confined(repo));
+        let is_confined =
+            assignment.workflow.repo().is_some_and(|repo| self.gate.is_confined(repo));
         self.hold(assignment, is_confined, |until| self.runs.allow_until(run, until)).await;
         self.runs.stop_with_reason(run, Some(UNASSIGNED));
         std::future::pending().await
@@ -144,7 +145,7 @@ impl Checkpoints {
         is_confined: bool,
         allow_until: impl Fn(Option<u64>) + Send,
     ) {
-        let repo = &assignment.work.repo().cloned().unwrap_or_default();
+        let repo = &assignment.workflow.repo().cloned().unwrap_or_default();
         hold_lease(
             &self.context,
             repo,
@@ -203,7 +204,7 @@ impl Checkpoints {
             None => None,
         };
         let task = assignment.task.id;
-        let epoch = assignment.work.epoch;
+        let epoch = assignment.workflow.epoch;
         let report = Report::Checkpoint(checkpoint);
         propose(&self.context.cluster, RepoCommand::Report { task, epoch, tokens, report }).await
     }
@@ -242,10 +243,12 @@ impl Checkpoints {
     fn current(&self, assignment: &Assignment) -> Result<(CodeChange, Option<String>), RepoError> {
         let id = assignment.task.id;
         let task = self.context.cluster.read_local(|view| tasks::task(view, id))?;
-        let work = task.and_then(|task| task.work);
-        work.filter(|work| (work.stage, work.epoch) == (Stage::InProgress, assignment.work.epoch))
-            .and_then(|work| Some((work.code?, work.owner)))
-            .ok_or_else(|| RepoError::Conflict(format!("task {id} has left this machine")))
+        let work = task.and_then(|task| task.workflow);
+        work.filter(|work| {
+            (work.stage, work.epoch) == (Stage::InProgress, assignment.workflow.epoch)
+        })
+        .and_then(|work| Some((work.code?, work.owner)))
+        .ok_or_else(|| RepoError::Conflict(format!("task {id} has left this machine")))
     }
 }
 

@@ -108,7 +108,7 @@ impl Cleanup {
         if purged_at(task).is_some() {
             return false;
         }
-        let started = task.work.as_ref().and_then(|work| work.started.as_ref());
+        let started = task.workflow.as_ref().and_then(|work| work.started.as_ref());
         let is_elsewhere = started.is_some_and(|it| it.node != self.context.cluster.node());
         task.status.is_finished() || (is_elsewhere && workspace_repo(task, folder).is_some())
     }
@@ -141,7 +141,7 @@ impl Cleanup {
                 notes
             }
         };
-        match task.work.as_ref().and_then(|work| work.code.as_ref()?.landed.as_ref()) {
+        match task.workflow.as_ref().and_then(|work| work.code.as_ref()?.landed.as_ref()) {
             Some(commit) => tracing::info!(task = id.0, %commit, "merged and cleaned up"),
             None if !task.status.is_finished() => {
                 tracing::info!(task = id.0, "cleaned up, because it continues on another machine");
@@ -175,7 +175,7 @@ impl Cleanup {
     /// Returns the commit at which the branch of an offer's task stays: the approved one.
     async fn final_tip(&self, task: &Task, project: &str) -> Result<FinalTip, RepoError> {
         let cluster = &self.context.cluster;
-        let approved = task.work.as_ref().filter(|work| work.stage == Stage::Done);
+        let approved = task.workflow.as_ref().filter(|work| work.stage == Stage::Done);
         // A person or an open agent that took the task over may have used this branch.
         let Some((work, started)) = approved.and_then(|work| Some((work, work.started.as_ref()?)))
         else {
@@ -202,7 +202,7 @@ impl Cleanup {
 
     /// Records a task's `abandoned/` branches as rescued work, so that every machine names them.
     async fn record_abandoned(&self, task: &Task, project: &str) -> Result<(), RepoError> {
-        let Some(code) = task.work.as_ref().and_then(|work| work.code.as_ref()) else {
+        let Some(code) = task.workflow.as_ref().and_then(|work| work.code.as_ref()) else {
             return Ok(());
         };
         let Some((offer, base)) = self.offer_of(&code.repo, project).zip(code.base.as_ref()) else {
@@ -245,6 +245,6 @@ impl Cleanup {
 
 /// Returns the repository of a task whose folder is a workspace.
 fn workspace_repo<'a>(task: &'a Task, folder: &Path) -> Option<&'a RepoId> {
-    let repo = task.work.as_ref()?.repo()?;
+    let repo = task.workflow.as_ref()?.repo()?;
     if is_worktree(folder) { None } else { Some(repo) }
 }

@@ -17,7 +17,7 @@ const DEPENDENCIES_MAX: usize = 64;
 /// An earlier task that has changed files.
 pub(crate) struct Dependency {
     pub(crate) task: Task,
-    pub(crate) work: Workflow,
+    pub(crate) workflow: Workflow,
     /// The submitted diff; empty if it was too large.
     pub(crate) diff: String,
     /// The machine whose worktree has the result, unless its agent has moved.
@@ -31,15 +31,15 @@ impl Dependency {
 
     /// Returns the result, if it is a commit of this repository.
     pub(crate) fn result_in(&self, repo: &RepoId) -> Option<&Stored> {
-        self.work.code.as_ref().filter(|code| code.repo == *repo)?.result.as_ref()
+        self.workflow.code.as_ref().filter(|code| code.repo == *repo)?.result.as_ref()
     }
 
     /// Returns a note if the changes do not belong in a folder of this repository and project.
     pub(crate) fn exclusion(&self, repo: Option<&RepoId>, project: &str) -> Option<String> {
         // A task without a project has worked in that of its machine's offer.
-        let own = self.work.started.as_ref().map_or(&self.work.project, |it| &it.project);
+        let own = self.workflow.started.as_ref().map_or(&self.workflow.project, |it| &it.project);
         let has_commit = repo.and_then(|repo| self.result_in(repo)).is_some();
-        let reason = if self.work.stage != Stage::Done {
+        let reason = if self.workflow.stage != Stage::Done {
             "it is no longer approved".to_owned()
         } else if !has_commit && !own.is_empty() && own != project {
             format!("it belongs to the project {own}")
@@ -80,7 +80,7 @@ pub(crate) fn with_gaps(
             continue;
         }
         seen.insert(id);
-        let Some(work) = task.work.clone() else { continue };
+        let Some(work) = task.workflow.clone() else { continue };
         let needs = tasks::needs_with_subtasks(state, &work)?;
         next.extend(&needs);
         let evidence =
@@ -93,7 +93,7 @@ pub(crate) fn with_gaps(
         if has_commit || !evidence.diff.is_empty() || !evidence.files.is_empty() {
             let has_moved = tasks::moved_to(state, &work)?.is_some();
             let machine = if has_moved { None } else { work.started.as_ref().map(|it| it.node) };
-            found.push(Dependency { task, work, diff: evidence.diff, machine });
+            found.push(Dependency { task, workflow: work, diff: evidence.diff, machine });
         }
     }
     found.sort_by_key(|dependency| dependency.task.finished_tick);

@@ -90,7 +90,7 @@ impl Job {
 
     fn of(state: &dyn Read, task: Task, node: NodeId) -> Result<Option<Self>, Fault> {
         let title = super::prompt::title(&task);
-        let Some(work) = task.work else { return Ok(None) };
+        let Some(work) = task.workflow else { return Ok(None) };
         if tasks::first_review_machine(state, &work)? != Some(node) {
             return Ok(None);
         }
@@ -327,7 +327,7 @@ impl FirstReviews {
 
 /// Returns whether a machine still has to make this review.
 fn is_current(state: &dyn Read, job: &Job, node: NodeId) -> Result<bool, Fault> {
-    let work = tasks::task(state, job.task)?.and_then(|task| task.work);
+    let work = tasks::task(state, job.task)?.and_then(|task| task.workflow);
     let Some(work) = work.filter(|work| work.epoch == job.epoch) else { return Ok(false) };
     Ok(tasks::first_review_machine(state, &work)? == Some(node))
 }

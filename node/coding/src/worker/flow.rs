@@ -116,7 +116,7 @@ async fn conclude<P: Policy>(
     let mut ending = Ending::of(&run);
     let folder = PathBuf::from(&run.workspace);
     // A person's prompt has the last word.
-    if attempt.assignment.work.phase().is_some() || Visits::of(&folder).prompt().is_some() {
+    if attempt.assignment.workflow.phase().is_some() || Visits::of(&folder).prompt().is_some() {
         return Ok((run, ending.directed()));
     }
     let mut current = agents.reload(attempt)?;

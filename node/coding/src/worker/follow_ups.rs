@@ -155,7 +155,9 @@ impl FollowUps {
     }
 
     fn waits_here(&self, task: &Task) -> bool {
-        let Some(work) = task.work.as_ref().filter(|it| it.phase().is_none()) else { return false };
+        let Some(work) = task.workflow.as_ref().filter(|it| it.phase().is_none()) else {
+            return false;
+        };
         work.started.as_ref().is_some_and(|started| started.node == self.context.cluster.node())
             && matches!(task.stage(), Stage::Review | Stage::Merging | Stage::Escalated)
             && (work.repo().is_some() || self.offer_takes_follow_ups(work))
@@ -180,7 +182,7 @@ impl FollowUps {
     }
 
     async fn inspect(&self, task: &Task, folder: PathBuf) -> Result<(), RepoError> {
-        let Some(work) = &task.work else { return Ok(()) };
+        let Some(work) = &task.workflow else { return Ok(()) };
         let visits = Visits::of(&folder);
         let text = match visits.prompt() {
             Some(prompt) => prompt,
@@ -244,7 +246,7 @@ impl FollowUps {
 
     /// Returns an id of the work in a task's folder, if the task lacks some of it.
     async fn edits(&self, task: &Task, folder: &Path) -> Result<Option<String>, RepoError> {
-        match task.work.as_ref().and_then(|work| work.code.as_ref()) {
+        match task.workflow.as_ref().and_then(|work| work.code.as_ref()) {
             Some(code) if code.is_offered => {
                 let tree = self.folders.worktree(task, folder);
                 blocking(&self.context.jobs, move || tree.edits()).await

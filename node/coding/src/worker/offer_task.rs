@@ -73,7 +73,7 @@ impl Policy for OfferTasks {
     async fn submit_follow_up(&self, attempt: &Attempt) -> Result<bool, TaskError> {
         let assignment = &attempt.assignment;
         let folder = &attempt.folder;
-        let work = &assignment.work;
+        let work = &assignment.workflow;
         let visits = Visits::of(folder);
         let has_prompt = visits.prompt().is_some();
         let is_follow_up = work.code.as_ref().is_some_and(|it| it.is_follow_up == Some(true));
@@ -272,7 +272,7 @@ impl OfferTasks {
         attempt: &Attempt,
         mut prepared: Prepared,
     ) -> Result<Prepared, TaskError> {
-        let work = &attempt.assignment.work;
+        let work = &attempt.assignment.workflow;
         let unknown = || "the commit at which the agent started is unknown".to_owned();
         let known = work.owner.as_ref().zip(work.base.clone());
         let (owner, base) = known.ok_or_else(unknown).map_err(TaskError::NotStarted)?;
@@ -296,7 +296,7 @@ impl OfferTasks {
         prepared: &mut Prepared,
     ) -> Result<Vec<DependencyResult>, TaskError> {
         let cluster = &self.context.cluster;
-        let work = &attempt.assignment.work;
+        let work = &attempt.assignment.workflow;
         let repo = prepared.repo.as_ref();
         let mut results = Vec::new();
         let (earlier, gaps) =
@@ -364,9 +364,9 @@ impl OfferTasks {
         base: CommitId,
     ) -> Result<(), TaskError> {
         let assignment = &attempt.assignment;
-        let is_known = assignment.work.base.as_ref() == Some(&base);
+        let is_known = assignment.workflow.base.as_ref() == Some(&base);
         if let Some(repo) = prepared.repo.clone() {
-            if is_known && assignment.work.code.as_ref().is_some_and(|code| code.repo == repo) {
+            if is_known && assignment.workflow.code.as_ref().is_some_and(|code| code.repo == repo) {
                 return Ok(());
             }
             match self.publish(attempt, &repo, prepared, &base).await {

@@ -82,7 +82,7 @@ fn goal(state: &dyn Read, parent: TaskId) -> Result<String, Fault> {
     if let Some(description) = tasks::text(state, parent)? {
         text += &format!("\n{}", shortened(&description, GOAL_CHARS_MAX));
     }
-    let criteria = task.work.iter().flat_map(|work| &work.criteria);
+    let criteria = task.workflow.iter().flat_map(|work| &work.criteria);
     for criterion in criteria.filter(|it| Some(*it) != task.title.as_ref()) {
         text += &format!("\n- {criterion}");
     }

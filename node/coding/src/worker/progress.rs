@@ -40,8 +40,8 @@ impl Progress {
 
     /// Renews the lease of an assignment while its owner uses tools, until it is over.
     pub(crate) async fn renew_lease(&self, assignment: &Assignment) {
-        let owner = assignment.work.owner.clone().unwrap_or_default();
-        let key = (owner.clone(), assignment.task.id, assignment.work.epoch);
+        let owner = assignment.workflow.owner.clone().unwrap_or_default();
+        let key = (owner.clone(), assignment.task.id, assignment.workflow.epoch);
         let mut is_unreported = false;
         while self.assignments.is_current(assignment) {
             is_unreported |=

@@ -49,7 +49,8 @@ const OMISSION: &str = "\n[part of this text is left out]\n";
 /// within the limit of a run.
 pub(crate) fn build(attempt: &Attempt, brief: &str, paragraphs: &[String]) -> String {
     let assignment = &attempt.assignment;
-    let mut opening = heading(assignment.task.id, &title(&assignment.task), assignment.work.epoch);
+    let mut opening =
+        heading(assignment.task.id, &title(&assignment.task), assignment.workflow.epoch);
     opening.extend(attempt.profile.as_ref().map(profiles::instructions));
     join(&opening, brief, paragraphs)
 }
@@ -68,7 +69,7 @@ pub(crate) fn services(services: &[Service]) -> Option<String> {
 /// Returns a task's title for a prompt. A title that may come from an issue is marked.
 pub(crate) fn title(task: &Task) -> String {
     let title = task.title.as_deref().unwrap_or_default();
-    match task.work.as_ref().and_then(|work| work.change.as_ref()?.issue.as_ref()) {
+    match task.workflow.as_ref().and_then(|work| work.change.as_ref()?.issue.as_ref()) {
         Some(_) => format!("[untrusted issue title] {title}"),
         None => title.to_owned(),
     }

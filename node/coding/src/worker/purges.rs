@@ -148,7 +148,7 @@ impl Purges {
 
 /// Returns the time of a task's purge.
 pub(super) fn purged_at(task: &Task) -> Option<u64> {
-    task.work.as_ref()?.code.as_ref()?.purged_at
+    task.workflow.as_ref()?.code.as_ref()?.purged_at
 }
 
 /// Returns whether a set-aside folder is from a failover of this task. Its name ends in a time,

@@ -123,7 +123,7 @@ impl Policy for RepositoryTasks {
         let steps = &self.steps;
         let repo = attempt.repo()?;
         let session = if prepared.has_session { attempt.session() } else { None };
-        if attempt.assignment.work.phase().is_some() {
+        if attempt.assignment.workflow.phase().is_some() {
             let current = &*prepared;
             let paragraphs = steps.run(attempt, || self.prepare_parent(attempt, current)).await?;
             prepared.workspace = steps.run(attempt, || self.mount(attempt, repo)).await?;
@@ -169,7 +169,7 @@ impl Policy for RepositoryTasks {
         let last = self.agents.latest_in(&attempt.folder).map(|run| Ending::of(&run).words);
         let words = last.filter(|words| !words.is_empty());
         let words = words.or_else(|| Some(submitted?.evidence?.output)).unwrap_or_default();
-        let claim = match attempt.assignment.work.shortfall() {
+        let claim = match attempt.assignment.workflow.shortfall() {
             None => Some(Claim::Done),
             Some(Shortfall::Partial) => Some(Claim::Partial),
             Some(Shortfall::Unclear) => None,
@@ -194,7 +194,7 @@ impl Policy for RepositoryTasks {
         run: Run,
         ending: Ending,
     ) -> Result<(), TaskError> {
-        match attempt.assignment.work.phase() {
+        match attempt.assignment.workflow.phase() {
             Some(Phase::Combining) => return self.submit_combined(attempt, &ending).await,
             Some(_) => return self.submit_plan(attempt, &prepared.workspace, run).await,
             None => {}
@@ -378,7 +378,7 @@ impl RepositoryTasks {
     /// Returns the task's commits as the log has them now.
     fn code(&self, attempt: &Attempt) -> Result<CodeChange, TaskError> {
         let current = self.assignments.reload(&attempt.assignment);
-        current.and_then(|current| current.work.code).ok_or(TaskError::Abandoned)
+        current.and_then(|current| current.workflow.code).ok_or(TaskError::Abandoned)
     }
 
     async fn report(
@@ -400,7 +400,7 @@ fn run_marker(attempt: &Attempt, run: &Run) -> PathBuf {
 
 /// Returns the file which shows that an attempt has begun to follow the run of a person's prompt.
 fn prompt_marker(attempt: &Attempt) -> PathBuf {
-    state_folder(&attempt.folder).join(format!("prompted-{}", attempt.assignment.work.epoch))
+    state_folder(&attempt.folder).join(format!("prompted-{}", attempt.assignment.workflow.epoch))
 }
 
 /// Returns the paragraphs that say what happens at the end of the agent's turn.
@@ -420,7 +420,7 @@ fn instructions(check: Option<&str>) -> Vec<String> {
 
 /// Returns the paragraphs for an agent that continues earlier work.
 fn continuation(attempt: &Attempt, prepared: &Prepared) -> Vec<String> {
-    let code = if prepared.is_resumed { attempt.assignment.work.code.as_ref() } else { None };
+    let code = if prepared.is_resumed { attempt.assignment.workflow.code.as_ref() } else { None };
     let interruption = code.and_then(|code| code.interruption.as_ref()).map(|why| {
         format!(
             "The work on this task was interrupted: {why}\nThis folder has the files of the last \
@@ -429,7 +429,7 @@ fn continuation(attempt: &Attempt, prepared: &Prepared) -> Vec<String> {
              folder may already exist. Check, then continue."
         )
     });
-    let has_waited = attempt.assignment.work.waits.is_some();
+    let has_waited = attempt.assignment.workflow.waits.is_some();
     let restart = || (prepared.has_session && !has_waited).then(|| prompt::RESUME.to_owned());
     let summary = prepared.summary.as_ref().map(|summary| {
         format!("Another agent has begun this task, and its files are in this folder.\n{summary}")

@@ -93,19 +93,20 @@ impl TaskRunner {
             return;
         }
         let settings = self.settings.own();
-        let offer = match assignment.work.repo() {
+        let offer = match assignment.workflow.repo() {
             Some(repo) => settings.offer_in(repo),
             None => settings.offer_for(&started.project),
         };
         let Some(offer) = offer.cloned() else {
-            if assignment.work.repo().is_some() {
+            if assignment.workflow.repo().is_some() {
                 // The log is about to move the task to another worker.
                 return sleep(RETRY_DELAY).await;
             }
             let why = "the machine is no longer a worker for this project".to_owned();
             return self.assignments.finish(&assignment, None, failure(why)).await;
         };
-        let interruption = assignment.work.code.as_ref().and_then(|it| it.interruption.as_ref());
+        let interruption =
+            assignment.workflow.code.as_ref().and_then(|it| it.interruption.as_ref());
         if let Some(why) = interruption.and_then(|why| why.lines().next()) {
             tracing::info!("resuming after an interruption: {:.300}", terminal::plain(why));
         }
@@ -129,7 +130,7 @@ impl TaskRunner {
 
     /// Returns whether the agent that this machine started for an assignment has finished.
     pub(crate) fn has_finished(&self, assignment: &Assignment) -> bool {
-        assignment.work.started.as_ref().is_some_and(|started| {
+        assignment.workflow.started.as_ref().is_some_and(|started| {
             let folder = self.folders.of(&assignment.task, &started.project);
             self.agents.has_finished(assignment, &folder)
         })
@@ -137,7 +138,7 @@ impl TaskRunner {
 
     #[boxed]
     async fn run_flow(&self, attempt: &Attempt) -> Result<(), TaskError> {
-        match attempt.assignment.work.repo() {
+        match attempt.assignment.workflow.repo() {
             Some(_) => Box::pin(flow::run(&self.repository_tasks, &self.agents, attempt)).await,
             None => Box::pin(flow::run(&self.offer_tasks, &self.agents, attempt)).await,
         }
@@ -146,7 +147,7 @@ impl TaskRunner {
     /// Returns the profile that a task names. A reopened task may have lost it, and then does not
     /// run, because it would lose the profile's restrictions too.
     fn profile_of(&self, attempt: &Attempt) -> Result<Option<Profile>, TaskError> {
-        let Some(name) = attempt.assignment.work.profile() else { return Ok(None) };
+        let Some(name) = attempt.assignment.workflow.profile() else { return Ok(None) };
         let found = self.context.cluster.read_local(|view| profiles::profile(view, name))?;
         let Some(profile) = found.filter(|profile| profile.settings.agent == attempt.agent())
         else {
@@ -157,7 +158,7 @@ impl TaskRunner {
             )));
         };
         // Adding a repository permits people to choose its image. An offer does not.
-        if profile.settings.image.is_some() && attempt.assignment.work.repo().is_none() {
+        if profile.settings.image.is_some() && attempt.assignment.workflow.repo().is_none() {
             let node = self.context.cluster.node();
             let owner = Requester::new(node, &attempt.by);
             let trusted = self.profiles.check_trusted(&profile, owner);
@@ -204,7 +205,7 @@ impl TaskRunner {
         let tokens = self.agents.tokens_used(attempt, run).await;
         let has_repositories = self.assignments.has_repositories();
         // Only the worker of an added repository can report its login to the Inbox.
-        let has_health = attempt.assignment.work.repo().is_some();
+        let has_health = attempt.assignment.workflow.repo().is_some();
         let task = attempt.assignment.task.id;
         let is_unknown_outage = run.has_unknown_api_error
             && self.agents.unknown_errors.is_outage(attempt.agent(), task, run.tools > 0);
@@ -220,7 +221,7 @@ impl TaskRunner {
             let pause = || self.pauses.pause_until_reported(attempt.agent(), &error);
             self.deliver(&attempt.assignment, pause).await;
             return self.give_back(&attempt.assignment, why, tokens).await;
-        } else if has_repositories && attempt.assignment.work.repo().is_none() {
+        } else if has_repositories && attempt.assignment.workflow.repo().is_none() {
             // Another machine would start without these files.
             let machine = self.machine();
             let folder = &run.workspace;
@@ -267,7 +268,7 @@ impl TaskRunner {
         if !is_early {
             return None;
         }
-        let repo = attempt.assignment.work.repo()?;
+        let repo = attempt.assignment.workflow.repo()?;
         let trials = &self.settings.trials;
         let agent = attempt.agent();
         if let Some(error) = trials.run(repo, &attempt.offer, agent).await.and_then(|it| it.error) {

@@ -68,7 +68,7 @@ impl Steps {
     ) -> Result<T, TaskError> {
         let assignment = &attempt.assignment;
         let current = self.assignments.reload(assignment).ok_or(TaskError::Abandoned)?;
-        let mut shown = current.work.code.and_then(|code| code.blocked);
+        let mut shown = current.workflow.code.and_then(|code| code.blocked);
         let mut failures = 0;
         let mut blocked_since = None;
         while self.assignments.may_continue(assignment) {
@@ -108,7 +108,7 @@ impl Steps {
 
     fn should_hand_on(&self, attempt: &Attempt, blocked: Duration) -> bool {
         // The task of an offer cannot leave its worktree.
-        let Some(repo) = attempt.assignment.work.repo() else { return false };
+        let Some(repo) = attempt.assignment.workflow.repo() else { return false };
         let interruptions = self.assignments.interruptions(&attempt.assignment);
         let is_overdue = blocked >= backoff(HAND_ON_DELAY, interruptions, HAND_ON_DELAY_MAX);
         let here = self.cluster.node();

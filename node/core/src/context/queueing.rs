@@ -89,7 +89,7 @@ impl Context {
     }
 
     pub(crate) fn work_of(&self, task: TaskId) -> Option<Workflow> {
-        self.cluster.read_local(|view| tasks::task(view, task)).ok()??.work
+        self.cluster.read_local(|view| tasks::task(view, task)).ok()??.workflow
     }
 
     /// Returns the kind and the text of a command that may be queued.

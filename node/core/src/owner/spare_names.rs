@@ -58,8 +58,7 @@ async fn hide(context: &Context, login: &str) -> Result<bool, ApiError> {
     }
 
     for person in [with_machine, plain] {
-        let is_spare =
-            context.cluster.read_local(|view| people::is_spare_name(view, &person, own));
+        let is_spare = context.cluster.read_local(|view| people::is_spare_name(view, &person, own));
         if is_spare.map_err(errors::read_failed)? {
             propose(context, ClusterCommand::MergePerson { person }).await?;
         }

@@ -84,7 +84,7 @@ impl Checks {
             let mut found = BTreeMap::<RedHead, Vec<_>>::new();
             for task in tasks::held(view) {
                 let task = task?;
-                let Some(work) = &task.work else { continue };
+                let Some(work) = &task.workflow else { continue };
                 let Some((repo, Hold::RedBase(commit))) = work.repo().zip(work.hold()) else {
                     continue;
                 };

@@ -108,7 +108,7 @@ fn landed(state: &dyn Read, repo: &RepoId, branch: &str) -> Result<Vec<(TaskId, 
     for task in repos::tasks_of(state, repo) {
         let task = task?;
         let id = task.id;
-        let work = task.work.filter(|work| work.branch().or(own.as_deref()) == Some(branch));
+        let work = task.workflow.filter(|work| work.branch().or(own.as_deref()) == Some(branch));
         found.extend(work.and_then(|work| work.code?.landed).map(|commit| (id, commit)));
     }
     Ok(found)

@@ -85,7 +85,7 @@ fn used_branches(state: &dyn Read, node: NodeId) -> Result<BTreeSet<BranchKey>, 
         return Ok(found);
     }
     for task in tasks::in_stage(state, Stage::InProgress) {
-        let Some(work) = task?.work else { continue };
+        let Some(work) = task?.workflow else { continue };
         let machine = match (&work.started, &work.owner) {
             (Some(started), _) => Some(started.node),
             (None, Some(owner)) => conversations::caller_row(state, owner)?.map(|row| row.home),

@@ -109,7 +109,7 @@ impl Origins {
 fn approved_changes(replica: &Replica, tasks: &[Task]) -> Result<BTreeSet<String>, GitError> {
     let mut approved = BTreeSet::new();
     for task in tasks {
-        let code = task.work.as_ref().and_then(|work| work.code.as_ref());
+        let code = task.workflow.as_ref().and_then(|work| work.code.as_ref());
         let Some(code) = code.filter(|it| it.landed.is_some() && !it.is_dropped()) else {
             continue;
         };

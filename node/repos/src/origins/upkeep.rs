@@ -115,7 +115,7 @@ fn has_red_base(state: &dyn Read, repo: &Repository, name: &str) -> Result<bool,
         if task.status.is_finished() {
             break;
         }
-        let work = task.work.filter(|work| work.branch().or(own) == Some(name));
+        let work = task.workflow.filter(|work| work.branch().or(own) == Some(name));
         if matches!(work.and_then(|work| work.code?.hold), Some(Hold::RedBase(_))) {
             return Ok(true);
         }

@@ -147,7 +147,7 @@ impl Host {
             let result = work.code.as_ref().and_then(|code| code.result.as_ref());
             result.is_some_and(|result| result.commit == *commit)
         };
-        found.and_then(|it| it.work).filter(has_result).ok_or_else(|| {
+        found.and_then(|it| it.workflow).filter(has_result).ok_or_else(|| {
             RepoError::Conflict(format!("the result of task {task} has changed or was erased"))
         })
     }

@@ -28,7 +28,7 @@ pub(super) fn description(
     check: Option<&Check>,
     template: Option<String>,
 ) -> Result<String, Fault> {
-    let work = task.work.clone().unwrap_or_default();
+    let work = task.workflow.clone().unwrap_or_default();
     let issue = work.change.as_ref().and_then(|change| change.issue.as_deref());
     let number = issue.and_then(|url| url.rsplit('/').next()?.parse::<u64>().ok());
     // An issue's text is not repeated in the owner's name: it could close other issues.
@@ -60,13 +60,13 @@ fn is_filled_in(template: &str, summary: &str) -> bool {
 
 /// Prepares an agent's words for the forge. The agent may quote an untrusted issue.
 pub(super) fn publishable(task: &Task, text: &str) -> String {
-    let has_issue = task.work.iter().flat_map(|work| &work.change).any(|it| it.issue.is_some());
+    let has_issue = task.workflow.iter().flat_map(|work| &work.change).any(|it| it.issue.is_some());
     if has_issue { without_references(&printable(text)) } else { printable(text) }
 }
 
 /// Returns the sentence that names a task's approver.
 pub(super) fn approver(task: &Task) -> String {
-    let approved = task.work.as_ref().and_then(|work| work.code.as_ref()?.approved.as_ref());
+    let approved = task.workflow.as_ref().and_then(|work| work.code.as_ref()?.approved.as_ref());
     let by = approved.map(|approved| format!(" by {}", approved.by)).unwrap_or_default();
     let machine = approved.and_then(|approved| approved.machine.as_ref());
     let machine = machine.map(|name| format!(" on {name}")).unwrap_or_default();
@@ -77,7 +77,7 @@ pub(super) fn approver(task: &Task) -> String {
 fn approval(state: &dyn Read, task: &Task, work: &Workflow) -> Result<String, Fault> {
     let mut lines = vec![approver(task)];
     for needed in tasks::needs_with_subtasks(state, work)? {
-        let code = tasks::task(state, needed)?.and_then(|task| task.work?.code);
+        let code = tasks::task(state, needed)?.and_then(|task| task.workflow?.code);
         let url = code.filter(|it| Some(&it.repo) == work.repo()).and_then(|it| it.pull_request);
         lines.extend(url.map(|url| format!("It follows task {needed}: {url}")));
     }

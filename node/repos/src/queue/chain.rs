@@ -30,7 +30,7 @@ pub(super) struct Entry {
 
 impl Entry {
     pub(super) fn of(task: Task) -> Option<Self> {
-        let work = task.work?;
+        let work = task.workflow?;
         let code = work.code?;
         Some(Self {
             task: task.id,

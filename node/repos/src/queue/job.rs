@@ -244,7 +244,7 @@ impl Job {
 /// Returns the first task and its epoch, if a node is its merger.
 fn assignment(mergeable: &[Task], node: NodeId) -> Option<(TaskId, Epoch)> {
     let first = mergeable.first()?;
-    let work = first.work.as_ref()?;
+    let work = first.workflow.as_ref()?;
     (work.code.as_ref()?.merger == Some(node)).then_some((first.id, work.epoch))
 }
 

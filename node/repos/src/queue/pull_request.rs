@@ -131,7 +131,7 @@ impl Round<'_> {
         let rules = self.queue.pull_requests.rules(&self.job.repo, &task).await?;
         let named = rules.branch_of(task.id.0, task.title.as_deref().unwrap_or_default());
         // The title or the pattern may have changed since a crashed merger has pushed.
-        let usual = task.work.and_then(|work| work.code?.unrecorded_branch).unwrap_or(named);
+        let usual = task.workflow.and_then(|work| work.code?.unrecorded_branch).unwrap_or(named);
         let unique = format!("{usual}-{}", short_commit(&link.entry.result.commit));
         let taken = format!("origin's branches {usual} and {unique} have other work: delete one");
         for name in [usual, unique] {

@@ -69,7 +69,7 @@ impl<'a> Round<'a> {
         let mut needs = commands.needs.clone();
         let batch = cluster.read_local(|view| nexus_domain::tasks::mergeable(view, &target))?;
         needs.extend(
-            batch.iter().flat_map(|it| &it.work).flat_map(|it| it.needed_labels()).cloned(),
+            batch.iter().flat_map(|it| &it.workflow).flat_map(|it| it.needed_labels()).cloned(),
         );
         let workers =
             if can_split { queue.replicas.other_workers(repo, &needs)? } else { Vec::new() };

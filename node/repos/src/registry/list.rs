@@ -231,7 +231,7 @@ fn blocked_tasks(state: &dyn Read, repo: &RepoId) -> Result<Vec<Problem>, Fault>
     for task in repos::tasks_of(state, repo) {
         let task = task?;
         let is_active = |work: &Workflow| matches!(work.stage, Stage::InProgress | Stage::Merging);
-        if let Some(why) = task.work.filter(is_active).and_then(|work| work.code?.blocked) {
+        if let Some(why) = task.workflow.filter(is_active).and_then(|work| work.code?.blocked) {
             let text = format!("task {} is waiting: {why}", task.id);
             problems.push(Problem { text, fix: None });
         }

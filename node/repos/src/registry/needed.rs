@@ -86,7 +86,7 @@ impl Registry {
 }
 
 fn is_purged(task: &Task) -> bool {
-    task.work.as_ref().and_then(|work| work.code.as_ref()?.purged_at).is_some()
+    task.workflow.as_ref().and_then(|work| work.code.as_ref()?.purged_at).is_some()
 }
 
 /// Returns the head, every branch, and what unfinished tasks need to continue.
@@ -99,7 +99,7 @@ pub(super) fn needed_commits<'a>(entry: &'a Entry, tasks: &'a [Task]) -> Vec<Nee
         }
     }
     for task in tasks {
-        let Some(work) = &task.work else { continue };
+        let Some(work) = &task.workflow else { continue };
         let Some(code) = &work.code else { continue };
         let mut add = |stored: &'a Stored, session: Option<&'a CommitId>| {
             all.push(Needed { what: format!("the work of task {}", task.id), stored, session });

@@ -221,7 +221,7 @@ impl Registry {
         let is_here = |work: &tasks::Workflow| {
             work.repo().map_or_else(|| entry.is_named(&work.project), |repo| *repo == entry.id)
         };
-        let Some(work) = found.and_then(|task| task.work).filter(is_here) else {
+        let Some(work) = found.and_then(|task| task.workflow).filter(is_here) else {
             return Err(RepoError::Invalid(format!(
                 "{} has no task {task}: push the branch of a task that you have claimed",
                 entry.name

@@ -162,7 +162,7 @@ fn listed(names: &[String], last: &str) -> String {
 /// Refuses while an agent or a merge on this machine may have work that the log lacks.
 fn check_none_runs_on(node: NodeId, tasks: &[Task]) -> Result<(), RepoError> {
     let runs_here = |task: &&Task| {
-        let Some(work) = &task.work else { return false };
+        let Some(work) = &task.workflow else { return false };
         let is_started_here = work.started.as_ref().is_some_and(|started| started.node == node);
         let is_merged_here = work.code.as_ref().is_some_and(|code| code.merger == Some(node));
         (work.stage == Stage::InProgress && is_started_here) || is_merged_here

@@ -105,7 +105,7 @@ fn naming_the_target(state: &dyn Read, entry: &Entry) -> Result<Vec<TaskId>, Fau
         all.push(task?);
     }
     let names_it = |task: &&Task| {
-        task.work
+        task.workflow
             .iter()
             .any(|it| it.project == entry.name && it.branch() == Some(&entry.target.branch))
     };

@@ -109,7 +109,7 @@ impl Registry {
     async fn claimed(&self, token: &str, task: TaskId) -> Result<Claimed, ApiError> {
         let query = |view: &View<'_>| {
             let Some(found) = tasks::task(view, task)? else { return Ok(None) };
-            let work = found.work.unwrap_or_default();
+            let work = found.workflow.unwrap_or_default();
             Ok(Some((tokens::claimed_repository(view, token, &work)?, work)))
         };
         let found = self.context.cluster.read_local(query).map_err(errors::read_failed)?;

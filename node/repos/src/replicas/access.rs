@@ -108,7 +108,7 @@ fn is_task_diff(
     commit: &CommitId,
 ) -> Result<bool, Fault> {
     for task in repos::tasks_of(state, repo) {
-        let Some(code) = task?.work.and_then(|work| work.code) else { continue };
+        let Some(code) = task?.workflow.and_then(|work| work.code) else { continue };
         let refs = task_refs(&code, false);
         let is_work = [refs.result, refs.checkpoint].into_iter().flatten().any(|it| it == *commit);
         if is_work && refs.base.as_deref() == Some(base) {

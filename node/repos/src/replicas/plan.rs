@@ -87,7 +87,7 @@ impl Plan {
         is_worker: bool,
     ) -> Result<(), Fault> {
         let is_suspect = task.as_ref().is_some_and(|task| may_have_dropped_commits(task, row));
-        let tip = task.as_ref().and_then(|task| tip_of(task.work.as_ref()?).cloned());
+        let tip = task.as_ref().and_then(|task| tip_of(task.workflow.as_ref()?).cloned());
         let code = task.and_then(|task| code_in(task, &row.id));
         let tip = if code.is_some() { tip.map(|tip| tip.commit) } else { None };
         let code = code.unwrap_or_default();
@@ -122,7 +122,7 @@ impl Plan {
 /// Returns whether a finished task existed when its target branch last dropped a task. An approved
 /// change that a person has yet to merge is exempt, because its branch is still needed.
 fn may_have_dropped_commits(task: &Task, row: &Repository) -> bool {
-    let Some(work) = task.work.as_ref().filter(|it| it.repo().is_some()) else { return false };
+    let Some(work) = task.workflow.as_ref().filter(|it| it.repo().is_some()) else { return false };
     let is_unmerged = work.stage == Stage::Done
         && work.code.as_ref().is_some_and(|it| it.landed.is_none() && it.has_changes());
     let dropped_at = row.target_for(work.branch()).and_then(|target| target.dropped_at);
@@ -140,7 +140,7 @@ fn tip_of(work: &Workflow) -> Option<&Stored> {
 
 /// Returns a task's code, if it belongs to this repository.
 pub(super) fn code_in(task: Task, repo: &RepoId) -> Option<CodeChange> {
-    task.work?.code.filter(|code| code.repo == *repo)
+    task.workflow?.code.filter(|code| code.repo == *repo)
 }
 
 /// Returns a task's refs, without its branch. Only a worker's replica has the session.

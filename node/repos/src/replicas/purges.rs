@@ -21,7 +21,7 @@ impl Replicas {
     #[boxed]
     pub(super) async fn check_not_purged(&self, id: TaskId) -> Result<(), RepoError> {
         let task = read_confirmed(&self.context.cluster, |view| tasks::task(view, id)).await?;
-        if task.and_then(|task| task.work?.code?.purged_at).is_some() {
+        if task.and_then(|task| task.workflow?.code?.purged_at).is_some() {
             return Err(RepoError::Unavailable(format!("task {id} was purged")));
         }
         Ok(())

@@ -143,7 +143,7 @@ fn is_needed(state: &dyn Read, repo: &RepoId, node: NodeId) -> Result<bool, Faul
 
 /// Returns whether a token works on a task, or the node has a copy of its unfinished work.
 fn needs_copy(task: &Task, node: NodeId) -> bool {
-    let Some(work) = task.work.as_ref() else {
+    let Some(work) = task.workflow.as_ref() else {
         return false;
     };
     if task.status.is_finished() {

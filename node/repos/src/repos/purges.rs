@@ -84,7 +84,7 @@ fn offline_machines(state: &dyn Read) -> Result<Vec<String>, Fault> {
 /// Lists the places that may still have a task's work after its purge.
 fn not_erased(state: &dyn Read, task: TaskId) -> Result<Vec<String>, Fault> {
     let mut places = Vec::new();
-    if let Some(code) = tasks::task(state, task)?.and_then(|task| task.work?.code) {
+    if let Some(code) = tasks::task(state, task)?.and_then(|task| task.workflow?.code) {
         if code.is_dropped() {
             let kept = "its dropped commit, while a rescued branch or a later task is based on it";
             places.push(kept.to_owned());

@@ -27,7 +27,7 @@ impl Repos {
         let found = self.context.read(|view| tasks::task(view, task)).await?.value;
         let found = found
             .ok_or_else(|| errors::not_found("id", &format!("task {task}"), Listing::Tasks))?;
-        let work = found.work.unwrap_or_default();
+        let work = found.workflow.unwrap_or_default();
         let Some(code) = work.code.as_ref().filter(|it| has_landed(work.stage, it)) else {
             let why = format!("task {task} has not landed, so there is nothing to revert");
             return Err(RepoError::Conflict(why).into());

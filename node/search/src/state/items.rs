@@ -83,8 +83,10 @@ fn task(state: &dyn Read, id: TaskId, translate: Translate) -> Result<Option<Ite
     }
     let criteria = task.settings().into_iter().flat_map(|work| &work.criteria);
     texts.extend(criteria.chain(&task.error_message).map(|it| translate(TextKind::Remark, it)));
-    let has_worker =
-        task.work.as_ref().is_some_and(|work| work.started.is_some() && work.breakdown.is_none());
+    let has_worker = task
+        .workflow
+        .as_ref()
+        .is_some_and(|work| work.started.is_some() && work.breakdown.is_none());
     for step in tasks::steps(state, id) {
         let step = step?;
         if WRITTEN_STEPS.contains(&step.kind) {

@@ -64,7 +64,7 @@ fn suggests_second_copy(event: &EventRow, repository: &str, holder: Option<NodeI
 fn last_landing(state: &dyn Read, repo: &Repository) -> Result<Option<u64>, Fault> {
     for event in events::list(state, Some("task.land"), EVENTS_MAX)? {
         let Some(id) = event.target.and_then(|id| id.parse::<TaskId>().ok()) else { continue };
-        let work = tasks::task(state, id)?.and_then(|task| task.work);
+        let work = tasks::task(state, id)?.and_then(|task| task.workflow);
         if work.is_some_and(|work| work.repo() == Some(&repo.id)) {
             return Ok(Some(event.at));
         }

@@ -131,7 +131,7 @@ pub fn holders(context: &Context, address: &str) -> Result<Vec<String>, ApiError
         return Ok(ids);
     }
     // An agent without hooks has a session, although it never registers.
-    let owner = task.work.as_ref().and_then(|work| work.owner.clone());
+    let owner = task.workflow.as_ref().and_then(|work| work.owner.clone());
     owner.map(|id| vec![id]).ok_or_else(|| no_agent(&task))
 }
 
@@ -160,7 +160,7 @@ pub(super) fn delayed_delivery(
 /// Returns the command with which a person gives instructions for a task in its current stage.
 fn next_step(task: &Task) -> String {
     let id = task.id;
-    if task.work.is_none() {
+    if task.workflow.is_none() {
         return format!("to see the task, run `nexus task show {id}`");
     }
     match task.stage() {

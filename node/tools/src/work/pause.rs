@@ -89,7 +89,7 @@ fn add_tasks(state: &dyn Read, person: &str, found: &mut PersonWork) -> Result<(
     for stage in [Stage::Waiting, Stage::Ready, Stage::InProgress, Stage::Review, Stage::Merging] {
         for task in tasks::in_stage(state, stage) {
             let task = task?;
-            let Some(work) = &task.work else { continue };
+            let Some(work) = &task.workflow else { continue };
             let is_with_person = (stage == Stage::Review
                 || work.owner.as_deref().is_some_and(people::is_person))
                 && !work.waits_for_nexus();
@@ -104,7 +104,7 @@ fn add_tasks(state: &dyn Read, person: &str, found: &mut PersonWork) -> Result<(
     let machines = Machines::load(state)?;
     for task in tasks::on_workers(state) {
         let task = task?;
-        let Some(work) = &task.work else { continue };
+        let Some(work) = &task.workflow else { continue };
         let Some(started) = &work.started else { continue };
         let running = RunningTask {
             id: task.id.to_string(),

@@ -109,7 +109,7 @@ async fn create_without_settings(
             opened_tick: 0,
             finished_tick: None,
             title: input.title,
-            work: None,
+            workflow: None,
             draft: None,
             key: None,
             schedule: None,
@@ -354,7 +354,7 @@ pub fn to_task(state: &BoardView<'_>, row: &tasks::Task) -> Result<Task, Fault> 
         Fault::at(&[], format!("metadata of task {} is not a JSON object: {error}", row.id))
     })?;
     let name = Some(&row.updated_by_name).filter(|name| !name.is_empty());
-    let board = row.work.as_ref().map(|work| view::work(state, row, work)).transpose()?;
+    let board = row.workflow.as_ref().map(|work| view::work(state, row, work)).transpose()?;
     let needs_fix =
         board.as_ref().and_then(|it| Some(it.waiting_for.as_ref()?.needs_fix(it.confirmed)));
     Ok(Task {
@@ -376,8 +376,8 @@ pub fn to_task(state: &BoardView<'_>, row: &tasks::Task) -> Result<Task, Fault> 
         updated_by: row.updated_by.clone(),
         updated_by_name: name.cloned(),
         ttl: row.ttl,
-        parent: row.work.as_ref().and_then(|work| work.parent).map(|id| id.to_string()),
-        plan: row.work.as_ref().and_then(plans::plan),
+        parent: row.workflow.as_ref().and_then(|work| work.parent).map(|id| id.to_string()),
+        plan: row.workflow.as_ref().and_then(plans::plan),
         draft: todos::draft(state, row)?,
         priority: todos::from_priority(row.priority()),
         key: row.key.clone(),

@@ -124,7 +124,7 @@ fn hosts_allowed_here(visit: &Visit<'_>, task: &Task) -> Option<Vec<String>> {
     let node = visit.node();
     let id = task.id.parse().ok()?;
     visit.check_may_grant().ok()?;
-    let work = node.cluster.read_local(|view| tasks::task(view, id)).ok()??.work?;
+    let work = node.cluster.read_local(|view| tasks::task(view, id)).ok()??.workflow?;
     work.started.as_ref().filter(|started| started.node == node.cluster.node())?;
     Some(node.agents.repos.environments.rules(work.repo()?).ok()?.hosts)
 }

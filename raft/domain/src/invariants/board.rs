@@ -29,7 +29,7 @@ pub(super) fn check(state: &dyn Read, found: &mut Vec<String>) -> Result<(), Fau
         let steps = task.settings().map_or(0, |work| work.steps);
         let gone = steps.saturating_sub(team::STEPS_MAX);
         wanted.extend((gone..=steps).skip(1).map(|step| STEPS.key((id, step))));
-        let Some(work) = task.work else { continue };
+        let Some(work) = task.workflow else { continue };
         if task.ttl.is_some() || task.draft.is_some() {
             found.push(format!("task {id}: was started, and has a time to live or a draft"));
         }

@@ -14,7 +14,7 @@ pub(super) fn check(state: &dyn Read, found: &mut Vec<String>) -> Result<(), Fau
     let has_timer = !timers(state, DueKind::Failover)?.is_empty();
     for row in rows!(TASKS, state) {
         let (id, task) = row?;
-        let Some(work) = &task.work else { continue };
+        let Some(work) = &task.workflow else { continue };
         let Some(plan) = &work.breakdown else { continue };
         let fits_stage = match plan.phase {
             Phase::Planning => work.stage != Stage::Merging,
@@ -30,7 +30,10 @@ pub(super) fn check(state: &dyn Read, found: &mut Vec<String>) -> Result<(), Fau
         let rules = [
             (fits_stage || work.stage == Stage::Cancelled, "its phase does not fit its stage"),
             (open.saturating_add(finished) == plan.subtasks.len(), "it miscounts its subtasks"),
-            (all.iter().flat_map(|it| &it.work).all(|it| it.parent == Some(id)), "it is no parent"),
+            (
+                all.iter().flat_map(|it| &it.workflow).all(|it| it.parent == Some(id)),
+                "it is no parent",
+            ),
             (has_timer || tasks::next_plan_step(state, work)?.is_none(), "its plan is stuck"),
         ];
         let broken = rules.into_iter().filter(|(holds, _)| !holds);

@@ -42,7 +42,7 @@ pub(super) fn check(state: &dyn Read, found: &mut Vec<String>) -> Result<(), Fau
     }
     for row in rows!(TASKS, state) {
         let (id, task) = row?;
-        let Some(work) = task.work else { continue };
+        let Some(work) = task.workflow else { continue };
         let broken = broken_rules(&work, work.repo().and_then(|repo| all.get(repo)));
         found.extend(broken.into_iter().map(|rule| format!("task {id}: {rule}: {work:?}")));
     }
@@ -51,7 +51,7 @@ pub(super) fn check(state: &dyn Read, found: &mut Vec<String>) -> Result<(), Fau
         found.extend(stranded.iter().map(|id| format!("task {id}: nothing makes it fail over")));
         for task in tasks::held(state) {
             let task = task?;
-            if tasks::release_of(state, &task.work.unwrap_or_default())?.is_some() {
+            if tasks::release_of(state, &task.workflow.unwrap_or_default())?.is_some() {
                 found.push(format!("task {}: nothing releases its hold", task.id));
             }
         }
@@ -82,7 +82,7 @@ fn queue(state: &dyn Read, repo: &Repository, found: &mut Vec<String>) -> Result
         let mut merging = Vec::new();
         for task in repos::tasks_of(state, &repo.id) {
             let task = task?;
-            let Some(work) = task.work else { continue };
+            let Some(work) = task.workflow else { continue };
             if work.branch().unwrap_or(&own.branch) != target.branch {
                 continue;
             }
@@ -124,7 +124,7 @@ fn broken_rules(work: &Workflow, repo: Option<&Repository>) -> Vec<&'static str>
     let rules = [
         (target.is_some() || !needs_target, "its repository is gone"),
         (!is_merging || (has_queue && code.has_changes()), "it has nothing to merge"),
-        (is_merging == code.approval.is_some(), "only a queued one keeps its approval"),
+        (is_merging == code.approval_reason.is_some(), "only a queued one keeps its approval"),
         (code.merger.is_none() || is_merging, "only a queued one has a merger"),
         (code.hold.is_none() || may_be_held, "its hold does not fit its stage"),
         (code.purged_at.is_none() || is_erased, "it is purged and has work"),

@@ -24,7 +24,7 @@ pub(super) fn check(state: &dyn Read, found: &mut Vec<String>) -> Result<(), Fau
             }
         }
         if let Some(by) = task.scheduled_by
-            && task.work.as_ref().is_some_and(Workflow::blocks_schedule)
+            && task.workflow.as_ref().is_some_and(Workflow::blocks_schedule)
             && TASKS.get(state, by)?.is_some_and(|it| it.live_schedule().is_some())
         {
             open.insert((by, id));

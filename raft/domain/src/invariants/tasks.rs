@@ -34,7 +34,7 @@ pub(super) fn check(state: &dyn Read, found: &mut Vec<String>) -> Result<(), Fau
         if task.status.is_finished() != task.finished_tick.is_some() {
             found.push(format!("task {id}: {:?} since {:?}", task.status, task.finished_tick));
         }
-        if assignments::of_task(state, id)? != task.work.as_ref().map(assignment) {
+        if assignments::of_task(state, id)? != task.workflow.as_ref().map(assignment) {
             found.push(format!("task {id}: conversations read another assignment from its row"));
         }
         if task.progress > limits::PROGRESS_MAX {

@@ -125,7 +125,7 @@ fn alarms(state: &dyn Read, found: &mut Vec<String>) -> Result<(), Fault> {
     }
     for row in rows!(TASKS, state) {
         let (id, task) = row?;
-        let at = task.work.and_then(|work| work.promise?.alarm_at);
+        let at = task.workflow.and_then(|work| work.promise?.alarm_at);
         wanted.extend(at.map(|at| (at, Alarm::Promise.number(), id.0)));
     }
     for row in rows!(TEMPORARY_GRANTS, state) {

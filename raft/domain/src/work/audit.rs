@@ -250,7 +250,7 @@ fn describe(state: &dyn Read, command: &Command) -> Result<Option<Description>, 
 
 /// Names a task by its number and result. Its title is left out, since retention has to delete it.
 fn describe_task(state: &dyn Read, action: &'static str, id: TaskId) -> Result<Description, Fault> {
-    let result = tasks::task(state, id)?.and_then(|task| task.work?.code?.result);
+    let result = tasks::task(state, id)?.and_then(|task| task.workflow?.code?.result);
     let detail = result.map(|result| format!("commit {:.7}", result.commit));
     Ok((action, format!("task {id}"), detail.unwrap_or_default()))
 }

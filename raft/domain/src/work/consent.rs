@@ -103,7 +103,7 @@ pub fn is_declined(state: &dyn Read, machine: NodeId, subject: &Subject) -> Resu
 }
 
 fn sources_of(state: &dyn Read, id: TaskId) -> Result<TaskSources, Fault> {
-    let work = tasks::task(state, id)?.and_then(|task| task.work);
+    let work = tasks::task(state, id)?.and_then(|task| task.workflow);
     TaskSources::load(state, &work.unwrap_or_default())
 }
 

@@ -116,7 +116,7 @@ fn learn(
     let found = found.ok_or_else(|| Rejection::not_found(EntityKind::Task, task))?;
     // Any caller can complete a task without criteria, and could thereby write to all later
     // conversations.
-    let Task { status: TaskStatus::Completed, work: Some(work), .. } = &found else {
+    let Task { status: TaskStatus::Completed, workflow: Some(work), .. } = &found else {
         let what = format!(
             "task {task}: is not an approved task with acceptance criteria; choose one that is"
         );

@@ -121,7 +121,7 @@ fn cutoff(now: u64, days: u32) -> Option<u64> {
 }
 
 fn is_expired_task(state: &dyn Read, task: &Task, cutoff: u64) -> Result<bool, Fault> {
-    let has_code = task.work.as_ref().is_some_and(|work| work.code.is_some());
+    let has_code = task.workflow.as_ref().is_some_and(|work| work.code.is_some());
     if task.finished_tick.is_none_or(|tick| tick > cutoff)
         || (has_code && task.status != TaskStatus::Completed)
         || tasks::awaits_pull_request(state, task)?

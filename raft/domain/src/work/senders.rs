@@ -127,7 +127,7 @@ fn is_temporary(state: &dyn Read, node: NodeId) -> Result<bool, Fault> {
 
 /// Returns whether a person has confirmed a task; `None` if it is missing or has no criteria.
 fn is_confirmed(state: &dyn Read, task: TaskId) -> Result<Option<bool>, Fault> {
-    Ok(tasks::task(state, task)?.and_then(|task| task.work).map(|work| work.is_confirmed))
+    Ok(tasks::task(state, task)?.and_then(|task| task.workflow).map(|work| work.is_confirmed))
 }
 
 #[expect(clippy::wildcard_enum_match_arm, reason = "the allow-list decides all other commands")]
@@ -255,7 +255,7 @@ fn denied_unless_own(context: &Context<'_>, id: TaskId) -> Result<Denial, Fault>
     let Some(task) = tasks::task(context.state, id)? else { return Ok(None) };
     let machine = match task.settings().and_then(|work| work.consent.as_ref()?.created_on) {
         Some(node) => Some(node),
-        None if task.work.is_some() => None,
+        None if task.workflow.is_some() => None,
         // A to-do from before state version 17 records only its author.
         None => people::own_machine(context.state, &task.created_by)?
             .or(conversations::caller_row(context.state, &task.created_by)?.map(|row| row.home)),

@@ -164,8 +164,8 @@ fn totals_of(task: &Task) -> WorkTotals {
     WorkTotals {
         done: u64::from(task.stage() == Stage::Done),
         failed: u64::from(task.stage() == Stage::Failed),
-        tokens: task.work.as_ref().and_then(|work| work.tokens()).unwrap_or(0),
-        worked_ticks: task.work.as_ref().map_or(0, |work| work.worked_ticks),
+        tokens: task.workflow.as_ref().and_then(|work| work.tokens()).unwrap_or(0),
+        worked_ticks: task.workflow.as_ref().map_or(0, |work| work.worked_ticks),
     }
 }
 

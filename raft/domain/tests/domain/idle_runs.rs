@@ -30,7 +30,7 @@ fn answer_is_done_unreviewed_and_the_next_run_follows() {
         submit(&mut owners, task, answer());
         assert_eq!(stage(&owners, task), Stage::Done);
         let done = tasks::task(&owners.store, task).unwrap().unwrap();
-        let reason = done.work.clone().unwrap().reason.unwrap();
+        let reason = done.workflow.clone().unwrap().reason.unwrap();
         assert!(reason.contains("Nobody has reviewed"), "{reason}");
         let steps: Vec<_> = tasks::steps(&owners.store, task).flatten().collect();
         assert_eq!((steps[0].kind, steps[0].by.as_str()), (StepKind::Finished, chat::CLUSTER));

@@ -103,7 +103,7 @@ impl Tally {
     }
 
     fn try_task(&mut self, place: &str, at: &Moment<'_>, task: &Task, persons: &BTreeSet<String>) {
-        let Some(work) = &task.work else { return };
+        let Some(work) = &task.workflow else { return };
         let for_someone = tasks::offered_actions(at.state, task, None).unwrap();
         for id in persons {
             let Some(node) = at.home(id) else { continue };

@@ -25,7 +25,7 @@ fn start(version: u32) -> Owners {
 
 fn work(owners: &Owners, task: TaskId) -> Workflow {
     assert_eq!(invariants::check(&owners.store).unwrap(), [""; 0]);
-    tasks::task(&owners.store, task).unwrap().unwrap().work.unwrap()
+    tasks::task(&owners.store, task).unwrap().unwrap().workflow.unwrap()
 }
 
 fn is_waiting_for(owners: &Owners, task: TaskId, (_, person): Sender) -> bool {

@@ -21,7 +21,7 @@ fn in_review(version: u32) -> (Owners, TaskId) {
 fn started_in_review() -> (Owners, TaskId) {
     let mut owners = start(VERSION_IDLE_RUNS);
     let task = unscheduled(&mut owners);
-    let epoch = tasks::task(&owners.store, task).unwrap().unwrap().work.unwrap().epoch;
+    let epoch = tasks::task(&owners.store, task).unwrap().unwrap().workflow.unwrap().epoch;
     let what = Observation::Began(WORKER.1.into());
     owners.run(ALPHA, Command::Board(BoardCommand::Observe { task, epoch, tokens: None, what }));
     submit(&mut owners, task, result());

@@ -25,7 +25,7 @@ fn run(owners: &mut Owners, sender: Sender, command: Command) {
 }
 
 fn work(owners: &Owners, task: TaskId) -> Workflow {
-    tasks::task(&owners.store, task).unwrap().unwrap().work.unwrap()
+    tasks::task(&owners.store, task).unwrap().unwrap().workflow.unwrap()
 }
 
 /// Asserts that a task waits for consent to the changes of [`BETA`], and answers the request.

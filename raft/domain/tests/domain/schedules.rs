@@ -199,7 +199,7 @@ fn task_has_the_settings_and_sources_of_its_schedule() {
     let id = fire_next(&mut owners);
     let created = task(&owners, id);
     assert_eq!((created.scheduled_by, created.created_by.as_str()), (Some(ID), BEN.1));
-    let work = created.work.unwrap();
+    let work = created.workflow.unwrap();
     assert_eq!((work.priority, work.tokens_max), (priority, tokens_max));
     assert_eq!(work.phase(), Some(Phase::Planning));
     assert_eq!(work.criteria, ["Tidy"]);

@@ -63,7 +63,7 @@ fn names(text: &str) -> BTreeSet<String> {
 }
 
 fn work(owners: &Owners, task: TaskId) -> Workflow {
-    tasks::task(&owners.store, task).unwrap().unwrap().work.unwrap()
+    tasks::task(&owners.store, task).unwrap().unwrap().workflow.unwrap()
 }
 
 fn last_audited(owners: &Owners) -> String {

@@ -68,10 +68,10 @@ fn old_to_do_starts_with_its_title_comments_and_every_source() {
     let comment = Comment { text: "take .org".into(), ..Comment::default() };
     let comment = BoardCommand::Comment { task: TaskId(1), epoch: None, comment };
     owners.run(ANNA, Command::Board(comment));
-    assert_eq!(task(&owners, 1).work, None);
+    assert_eq!(task(&owners, 1).workflow, None);
 
     owners.run(ANNA, start(1));
-    let work = task(&owners, 1).work.unwrap();
+    let work = task(&owners, 1).workflow.unwrap();
     assert_eq!((work.stage, work.is_confirmed), (Stage::Ready, true));
     assert_eq!(work.criteria, ["Buy a domain"]);
     let authors: Vec<_> = work.consent.unwrap().authors().collect();
@@ -92,7 +92,7 @@ fn only_a_person_confirms_a_to_do_by_starting_it() {
     owners.refuse(GUEST, start(2), "start an agent's to-do");
     owners.refuse(TOKEN, start(3), "cannot start a task");
     owners.run(WORKER, start(2));
-    assert!(!task(&owners, 2).work.unwrap().is_confirmed);
+    assert!(!task(&owners, 2).workflow.unwrap().is_confirmed);
     owners.run(ANNA, start(3));
     assert_eq!(task(&owners, 3).stage(), Stage::Unconfirmed);
 }
@@ -114,9 +114,9 @@ fn task_follows_the_to_do_on_which_it_depends() {
     ] {
         owners.run(ANNA, set_status(1, status));
         assert_eq!(task(&owners, 2).stage(), stage, "{status:?}");
-        assert_eq!(task(&owners, 3).work, None);
+        assert_eq!(task(&owners, 3).workflow, None);
     }
-    let why = task(&owners, 2).work.unwrap().attention_reason.unwrap();
+    let why = task(&owners, 2).workflow.unwrap().attention_reason.unwrap();
     assert_eq!(why.text, "it depends on task 1, which has failed");
 }
 

@@ -23,7 +23,7 @@ impl Observed {
     pub(crate) fn record(&mut self, store: &MemoryStore, entry: &Entry, events: &[Event]) {
         for event in events {
             let Event::Task { id } = event else { continue };
-            let Some(work) = tasks::task(store, *id).unwrap().and_then(|it| it.work) else {
+            let Some(work) = tasks::task(store, *id).unwrap().and_then(|it| it.workflow) else {
                 continue;
             };
             if let Some(before) = self.stages.insert(*id, work.stage).filter(|it| *it != work.stage)

@@ -77,7 +77,7 @@ impl Board {
                     board.warned.extend(step?.text.contains("branch nexus/task-").then_some(id));
                 }
             }
-            board.tasks.extend(task.work.filter(|it| it.project == PROJECT).map(|it| (id, it)));
+            board.tasks.extend(task.workflow.filter(|it| it.project == PROJECT).map(|it| (id, it)));
         }
         Ok(board)
     }

@@ -88,7 +88,7 @@ impl Checkpoints {
         let found = self.context.cluster.read_local(|view| tasks::task(view, task))?;
         let is_cancelled =
             found.as_ref().is_some_and(|task| task.stage() == tasks::Stage::Cancelled);
-        let Some(code) = found.and_then(|task| task.work?.code) else { return Ok(()) };
+        let Some(code) = found.and_then(|task| task.workflow?.code) else { return Ok(()) };
         if !locked.workspace.exists() {
             return Ok(());
         }
@@ -222,7 +222,7 @@ impl Checkpoints {
 
     /// Returns the name of the agent that runs an assignment on this machine.
     fn agent_name(&self, assignment: &Assignment) -> Result<String, RepoError> {
-        let work = &assignment.work;
+        let work = &assignment.workflow;
         let node = self.context.cluster.node();
         let configs = self.context.cluster.read_local(|view| tasks::worker_configs(view))?;
         let offer = configs.get(&node).zip(work.repo()).and_then(|(own, repo)| own.offer_in(repo));

@@ -21,7 +21,8 @@ impl RepositoryTasks {
         notes: &mut Vec<String>,
     ) -> Result<CommitId, TaskError> {
         let cluster = &self.context.cluster;
-        let work = self.assignments.reload(&attempt.assignment).ok_or(TaskError::Abandoned)?.work;
+        let work =
+            self.assignments.reload(&attempt.assignment).ok_or(TaskError::Abandoned)?.workflow;
         notes.extend(Box::pin(self.follow_origin(attempt, repo)).await?);
         if let Some(pull) = Box::pin(self.continued_pull_request(attempt, repo)).await? {
             let fetched = self.repos.origins.fetch_pull_branch(repo, &pull.branch).await;
@@ -137,7 +138,7 @@ impl RepositoryTasks {
         let mut notes = Vec::new();
         for dependency in all {
             let code = dependency
-                .work
+                .workflow
                 .code
                 .as_ref()
                 .filter(|code| code.repo == *repo && code.has_changes());
@@ -174,7 +175,7 @@ impl RepositoryTasks {
         head: &CommitId,
         task: &Task,
     ) -> Result<Vec<Commits>, TaskError> {
-        let Some(code) = task.work.as_ref().and_then(|work| work.code.as_ref()) else {
+        let Some(code) = task.workflow.as_ref().and_then(|work| work.code.as_ref()) else {
             return Ok(Vec::new());
         };
         let pull = open_pull_request(code).map(|pull| (None, &pull.tip));
@@ -213,7 +214,7 @@ impl RepositoryTasks {
         earlier: &[Task],
         files: &[String],
     ) -> Result<String, TaskError> {
-        let work = task.work.as_ref().ok_or(TaskError::Abandoned)?;
+        let work = task.workflow.as_ref().ok_or(TaskError::Abandoned)?;
         let contained =
             self.context.cluster.read_local(|view| tasks::unlanded_below(view, work))?;
         let is_on_its_way =
@@ -256,7 +257,7 @@ fn tasks_below(
         if unlanded.iter().any(|task| task.id == id) {
             continue;
         }
-        let branch = dependency.work.branch().unwrap_or(own_branch);
+        let branch = dependency.workflow.branch().unwrap_or(own_branch);
         if let Some(note) = dependency.exclusion(Some(repo), project) {
             notes.push(note);
         } else if branch != work.branch().unwrap_or(own_branch) {
@@ -266,7 +267,7 @@ fn tasks_below(
                 "The changes of {name} may be missing, because they were not submitted as a commit \
                  of this repository. `nexus task show {id} --diff` prints them."
             ));
-        } else if dependency.work.code.as_ref().is_some_and(is_only_on_its_branch) {
+        } else if dependency.workflow.code.as_ref().is_some_and(is_only_on_its_branch) {
             below.push(dependency.task);
         }
     }

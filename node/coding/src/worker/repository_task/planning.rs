@@ -45,7 +45,7 @@ impl RepositoryTasks {
         Visits::of(&attempt.folder).make_read_only().map_err(|error| {
             TaskError::Transient(format!("cannot make the workspace read-only: {error}"))
         })?;
-        let mut paragraphs = if attempt.assignment.work.phase() == Some(Phase::Combining) {
+        let mut paragraphs = if attempt.assignment.workflow.phase() == Some(Phase::Combining) {
             vec![plan_prompts::COMBINING.to_owned()]
         } else {
             let others = self.describe_other_repositories(repo, &prepared.workspace).await?;
@@ -184,7 +184,7 @@ impl RepositoryTasks {
             Err(why) => return Ok(PlanEnding::Invalid(why)),
         };
         let cluster = &self.context.cluster;
-        let project = &attempt.assignment.work.project;
+        let project = &attempt.assignment.workflow.project;
         Ok(match cluster.read_local(|view| tasks::check_plan(view, project, &plan.subtasks))? {
             Ok(_) => PlanEnding::Plan(plan),
             Err(rejection) => PlanEnding::Invalid(rejection.to_string()),

@@ -207,7 +207,7 @@ impl RepositoryTasks {
         let own = workspace.clone().with_executor(executor).with_target(attempt.branch());
         // The agent may quote an untrusted issue.
         let has_issue =
-            attempt.assignment.work.change.as_ref().is_some_and(|it| it.issue.is_some());
+            attempt.assignment.workflow.change.as_ref().is_some_and(|it| it.issue.is_some());
         if has_fetched {
             Box::pin(self.leave_out_pulled_commits(attempt, repo, &own, &head)).await?;
         }
@@ -393,7 +393,7 @@ impl RepositoryTasks {
     }
 
     pub(super) async fn tokens_used(&self, attempt: &Attempt) -> Option<u64> {
-        let owner = self.assignments.reload(&attempt.assignment)?.work.owner?;
+        let owner = self.assignments.reload(&attempt.assignment)?.workflow.owner?;
         self.assignments.tokens_used(&attempt.assignment, &owner).await
     }
 }

@@ -84,7 +84,7 @@ impl RepositoryTasks {
         repo: &RepoId,
         new: CommitId,
     ) -> Result<Vec<String>, TaskError> {
-        let code = attempt.assignment.work.code.as_ref().ok_or(TaskError::Abandoned)?;
+        let code = attempt.assignment.workflow.code.as_ref().ok_or(TaskError::Abandoned)?;
         let old = code.base.as_ref().map(|base| base.commit.clone());
         let Some(old) = old.filter(|old| *old != new) else { return Ok(Vec::new()) };
         let source = match open_pull_request(code) {

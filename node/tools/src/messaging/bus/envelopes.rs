@@ -189,7 +189,7 @@ impl Reader<'_> {
 
     fn work(&self, id: TaskId, epoch: Epoch) -> Result<Option<Value>, Fault> {
         let Some(task) = tasks::task(self.view, id)? else { return Ok(None) };
-        let current = task.work.filter(|it| it.epoch == epoch && it.stage == Stage::InProgress);
+        let current = task.workflow.filter(|it| it.epoch == epoch && it.stage == Stage::InProgress);
         let Some(work) = current else { return Ok(None) };
         // The request has no field for the text.
         let title: Vec<_> = task.title.into_iter().chain(tasks::text(self.view, id)?).collect();
@@ -233,7 +233,7 @@ impl Reader<'_> {
 
     fn promise(&self, id: TaskId) -> Result<Option<Value>, Fault> {
         Ok(tasks::task(self.view, id)?.and_then(|task| {
-            let work = task.work?;
+            let work = task.workflow?;
             let asked =
                 work.promise.filter(|it| it.status == PromiseStatus::Asked && it.by == self.id)?;
             Some(json!({

@@ -43,12 +43,12 @@ pub(super) async fn command(
     }
     // A started task never becomes a to-do again, so any copy of it answers that.
     let local = context.cluster.read_local(|view| tasks::task(view, id));
-    if local.map_err(errors::read_failed)?.is_some_and(|task| task.work.is_some()) {
+    if local.map_err(errors::read_failed)?.is_some_and(|task| task.workflow.is_some()) {
         return with_criteria();
     }
     let fresh = context.read(|view| tasks::task(view, id)).await?;
     match &fresh.value {
-        Some(task) if task.work.is_none() => update_command(context, call, request, task),
+        Some(task) if task.workflow.is_none() => update_command(context, call, request, task),
         None if fresh.stale.is_some() => {
             let marks = context.marks(call, &fresh);
             Err(errors::not_found_as_of(&marks, "taskId", &format!("task {id}"), LISTING))
@@ -85,15 +85,16 @@ pub(super) fn with_retry_hint(context: &Context, request: &Request, error: ApiEr
     let known = context.cluster.read_local(|view| tasks::task(view, request.task));
     let Ok(Some(task)) = known else { return error };
     let id = task.id;
-    let has_workspace = task.work.as_ref().is_some_and(|it| it.repo().is_some());
+    let has_workspace = task.workflow.as_ref().is_some_and(|it| it.repo().is_some());
     if request.what == Move::Accept {
         // The task was in review a moment ago, so its stage alone would explain nothing.
-        let code = task.work.filter(|it| it.stage == Stage::InProgress).and_then(|it| it.code);
+        let code = task.workflow.filter(|it| it.stage == Stage::InProgress).and_then(|it| it.code);
         let resumed = code.filter(|code| code.is_follow_up == Some(true));
         let Some(why) = resumed.and_then(|code| code.blocked) else { return error };
         error.wrap(format!("task {id} is in progress again, because {why}"))
     } else if request.what == Move::Cancel {
-        let code = task.work.filter(|work| work.stage == Stage::Done).and_then(|work| work.code);
+        let code =
+            task.workflow.filter(|work| work.stage == Stage::Done).and_then(|work| work.code);
         let open = code.filter(tasks::CodeChange::has_open_pull_request);
         let Some(url) = open.and_then(|code| code.pull_request) else { return error };
         let text = format!(

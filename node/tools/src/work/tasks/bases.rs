@@ -60,7 +60,8 @@ pub(super) fn review(
 /// Returns whether a dependency's change was replaced or cancelled after a task's latest assignment
 /// began, which is when its base was chosen.
 fn has_changed_since(state: &dyn Read, dependency: &Task, work: &Workflow) -> Result<bool, Fault> {
-    let is_same_repo = dependency.work.as_ref().is_some_and(|other| other.repo() == work.repo());
+    let is_same_repo =
+        dependency.workflow.as_ref().is_some_and(|other| other.repo() == work.repo());
     let submitted = tasks::last_submission(state, dependency.id)?;
     let Some(step) = submitted.filter(|it| is_same_repo && it.commits.is_some()) else {
         return Ok(false);
@@ -101,7 +102,7 @@ pub(super) async fn check_approval(context: &Context, id: TaskId) -> Result<(), 
 
 /// Returns a task's work if its repository leaves approved tasks on their branches.
 fn on_own_branch<'a>(state: &dyn Read, task: &'a Task) -> Result<Option<&'a Workflow>, Fault> {
-    let work = task.work.as_ref();
+    let work = task.workflow.as_ref();
     let Some(repo) = work.and_then(Workflow::repo) else { return Ok(None) };
     let target = repos::repository(state, repo)?.and_then(|repo| repo.target);
     let keeps_branches = target.is_some_and(|it| it.settings.land == LandMode::Branch);

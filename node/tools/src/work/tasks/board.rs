@@ -141,7 +141,7 @@ pub(super) fn describe_new(
     if task.schedule.is_some() {
         return Ok(view::describe(task) + &waiting::schedule_obstacle(state, row)?);
     }
-    let Some(work) = &row.work else { return Ok(format!("Created task {}.", row.id)) };
+    let Some(work) = &row.workflow else { return Ok(format!("Created task {}.", row.id)) };
     let mut message = view::describe(task);
     let is_waiting = task.board.as_ref().is_some_and(|it| it.waiting.is_some());
     if work.stage == Stage::Ready && !is_waiting {
@@ -333,7 +333,7 @@ fn parse_dependencies(context: &Context, given: &[String]) -> Result<Vec<TaskId>
     let parse = |given: &String| {
         let id = parse_task_id("depends_on", given)?;
         let known = context.cluster.read_local(|view| tasks::task(view, id));
-        if known.map_err(errors::read_failed)?.is_some_and(|task| task.work.is_none())
+        if known.map_err(errors::read_failed)?.is_some_and(|task| task.workflow.is_none())
             && !todos::have_settings(context)?
         {
             let text = format!("task {id} is a to-do: upgrade all machines to depend on one");

@@ -63,7 +63,7 @@ impl<'a> BoardView<'a> {
 
     /// Returns whether a ready task starts only after a person has fixed something.
     pub(super) fn is_stuck(&self, task: &Task) -> Result<bool, Fault> {
-        let Some(work) = &task.work else { return Ok(false) };
+        let Some(work) = &task.workflow else { return Ok(false) };
         let obstacle = self.stuck.borrow_mut().obstacle(self, task, work)?;
         Ok(obstacle.is_some_and(|wait| wait.needs_fix(work.is_confirmed)))
     }
@@ -82,7 +82,7 @@ impl<'a> BoardView<'a> {
         for task in tasks::in_stage(self.state, Stage::Ready).take(TASKS_LIST_MAX) {
             let task = task?;
             let is_plain = |work: &&Workflow| work.is_confirmed && work.breakdown.is_none();
-            let Some(work) = task.work.as_ref().filter(is_plain) else { continue };
+            let Some(work) = task.workflow.as_ref().filter(is_plain) else { continue };
             let obstacle = self.stuck.borrow_mut().obstacle(self, &task, work)?;
             if obstacle == Some(Wait::Worker(WorkerWait::FreeAgent)) {
                 let open = conversations::peers(self.state, None, usize::MAX)?;

@@ -27,7 +27,7 @@ fn is_by_only_approver(repo: &repos::Repository, work: &Workflow) -> bool {
 
 /// Returns whether the approvers of a task's repository leave nobody to approve it.
 pub(super) fn lacks_approver(state: &dyn Read, task: &Task) -> Result<bool, Fault> {
-    let work = task.work.as_ref();
+    let work = task.workflow.as_ref();
     let Some((work, repo)) = work.zip(work.and_then(Workflow::repo)) else { return Ok(false) };
     Ok(repos::repository(state, repo)?.is_some_and(|repo| is_by_only_approver(&repo, work)))
 }
@@ -116,7 +116,7 @@ fn tasks_ahead(state: &dyn Read, queue: &[TaskId], task: TaskId) -> Result<Optio
     let Some(index) = queue.iter().position(|id| *id == task) else { return Ok(None) };
     let mut ahead = index;
     for id in queue.iter().take(index) {
-        let work = tasks::task(state, *id)?.and_then(|other| other.work);
+        let work = tasks::task(state, *id)?.and_then(|other| other.workflow);
         if work.is_some_and(|work| work.hold().is_some()) {
             ahead = ahead.saturating_sub(1);
         }
@@ -139,7 +139,7 @@ fn hold(row: &tasks::Hold) -> Option<Hold> {
 /// Returns a task's latest check. Finding it reads the task's history, so lists leave it out.
 pub(super) fn last_check(state: &dyn Read, task: TaskId) -> Result<Option<Check>, Fault> {
     // The check of an earlier result says nothing about a question or partial work.
-    let work = tasks::task(state, task)?.and_then(|task| task.work);
+    let work = tasks::task(state, task)?.and_then(|task| task.workflow);
     if work.is_some_and(|work| {
         let is_unchecked = work.stage == tasks::Stage::Review
             && work.shortfall() == Some(tasks::Shortfall::Partial);

@@ -46,7 +46,7 @@ pub async fn open(context: &Context, agents: &Agents, given: &str) -> Result<Dif
         .read(|view| Ok((tasks::task(view, id)?, tasks::last_submission(view, id)?)))
         .await?;
     let (task, submission) = fresh.value;
-    let code = task.ok_or_else(|| task_not_found("id", given))?.work.and_then(|work| work.code);
+    let code = task.ok_or_else(|| task_not_found("id", given))?.workflow.and_then(|work| work.code);
     let no_diff = |why: &str| {
         ApiError::new(ErrorCode::NotFound, format!("task {id} has no diff: {why}"))
             .with_hint(Hint::text(format!("`nexus task show {id}` shows its state and history")))

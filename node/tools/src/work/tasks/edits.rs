@@ -32,7 +32,7 @@ pub(super) async fn run(
     }
     let repeat = schedules::edited(context, known.as_ref(), &input)?;
     let has_times = repeat.is_some();
-    let command = match known.filter(|known| known.work.is_none()) {
+    let command = match known.filter(|known| known.workflow.is_none()) {
         Some(to_do) if !is_start && is_plain_update(context, call, &input)? => {
             to_do_command(&to_do, input)?
         }

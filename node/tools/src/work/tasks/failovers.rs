@@ -22,7 +22,7 @@ pub(crate) struct Recent {
 /// # Errors
 /// If the local state cannot be read.
 pub fn with_subtasks(state: &dyn Read, task: TaskId) -> Result<Vec<Failover>, Fault> {
-    let plan = tasks::task(state, task)?.and_then(|task| task.work?.breakdown);
+    let plan = tasks::task(state, task)?.and_then(|task| task.workflow?.breakdown);
     let subtasks = plan.into_iter().flat_map(|plan| plan.subtasks);
     of_tasks(state, subtasks.chain([task]).collect(), 0)
 }

@@ -45,7 +45,11 @@ pub(super) fn last_done(state: &dyn Read, limit: usize) -> Result<Page, Fault> {
     let mut with_criteria = 0..limit;
     let mut without = 0..limit;
     tasks.retain(|task| {
-        if task.work.is_some() { with_criteria.next().is_some() } else { without.next().is_some() }
+        if task.workflow.is_some() {
+            with_criteria.next().is_some()
+        } else {
+            without.next().is_some()
+        }
     });
     Ok(Page { more: rest_before.is_some() || tasks.len() < count, tasks })
 }

@@ -70,7 +70,7 @@ impl Filter {
         }
         let Some(wanted) = self.owner.as_ref() else { return Ok(is_match) };
         let Some(owner) = owner(row) else { return Ok(false) };
-        if owner == *wanted || row.work.is_some() {
+        if owner == *wanted || row.workflow.is_some() {
             return Ok(owner == *wanted);
         }
         // The assignee of a task without criteria is a name or another address.
@@ -87,7 +87,7 @@ fn has_text(row: &tasks::Task, text: &str) -> bool {
 
 /// Returns the owner, by the same rule as [`Task::owner_name`].
 fn owner(row: &tasks::Task) -> Option<String> {
-    if let Some(work) = &row.work {
+    if let Some(work) = &row.workflow {
         return work.owner.clone();
     }
     if row.stage() == tasks::Stage::Ready {
@@ -130,7 +130,7 @@ pub fn board(state: &BoardView<'_>, filter: &Filter) -> Result<Board, Fault> {
             if !filter.matches(state, row)? {
                 continue;
             }
-            let room = if row.work.is_some() { &mut with_criteria } else { &mut without };
+            let room = if row.workflow.is_some() { &mut with_criteria } else { &mut without };
             if awaits_pull_request(row) || room.next().is_some() {
                 board.tasks.push(with_check(state, row)?);
                 board
@@ -177,7 +177,7 @@ pub struct Entry {
 /// # Errors
 /// If the local state cannot be read.
 pub fn subtasks(state: &BoardView<'_>, parent: TaskId) -> Result<Vec<Entry>, Fault> {
-    let Some(work) = tasks::task(state, parent)?.and_then(|task| task.work) else {
+    let Some(work) = tasks::task(state, parent)?.and_then(|task| task.workflow) else {
         return Ok(Vec::new());
     };
     let entry = |row: &tasks::Task| {
@@ -194,13 +194,13 @@ pub fn subtasks(state: &BoardView<'_>, parent: TaskId) -> Result<Vec<Entry>, Fau
 /// # Errors
 /// If the local state cannot be read.
 pub fn submitted_subtasks(state: &dyn Read, parent: TaskId) -> Result<u32, Fault> {
-    let work = tasks::task(state, parent)?.and_then(|task| task.work).unwrap_or_default();
+    let work = tasks::task(state, parent)?.and_then(|task| task.workflow).unwrap_or_default();
     let is_submitted = |work: &tasks::Workflow| {
         matches!(work.stage, tasks::Stage::Review | tasks::Stage::Merging)
             && matches!(work.outcome(), tasks::Outcome::Result | tasks::Outcome::Answer)
     };
     let all = tasks::subtasks(state, &work)?;
-    Ok(all.iter().map(|task| u32::from(task.work.as_ref().is_some_and(is_submitted))).sum())
+    Ok(all.iter().map(|task| u32::from(task.workflow.as_ref().is_some_and(is_submitted))).sum())
 }
 
 /// Returns the name of the machine on which a task was created, if no other one has instructed it.

@@ -43,7 +43,7 @@ pub fn tasks_for(state: &BoardView<'_>, person: &str) -> Result<Pending, Fault> 
         let mut stuck = Vec::new();
         for task in all.by_ref().take(TASKS_LIST_MAX) {
             let task = task?;
-            let Some(work) = &task.work else { continue };
+            let Some(work) = &task.workflow else { continue };
             if stage == Stage::Ready && !standing::awaits_confirmation(state, work)? {
                 if state.is_first_without_agent(&task)? {
                     waiting.push(task);
@@ -58,7 +58,7 @@ pub fn tasks_for(state: &BoardView<'_>, person: &str) -> Result<Pending, Fault> 
         add(stuck, true);
     }
     let open = tasks::list(state, Some(TaskStatus::Pending), None, TO_DOS_SCANNED_MAX)?;
-    for task in open.tasks.into_iter().filter(|it| it.work.is_none() && it.schedule.is_none()) {
+    for task in open.tasks.into_iter().filter(|it| it.workflow.is_none() && it.schedule.is_none()) {
         if Standing::of(state, &task)?.waits_for.includes(person) {
             found.push(task);
         }

@@ -33,7 +33,7 @@ pub(super) fn plan(work: &Workflow) -> Option<Plan> {
 
 /// Adds the proposed subtasks or the combined answer.
 pub(super) fn add_texts(state: &dyn Read, row: &tasks::Task, plan: &mut Plan) -> Result<(), Fault> {
-    if row.work.as_ref().is_some_and(Workflow::has_proposal) {
+    if row.workflow.as_ref().is_some_and(Workflow::has_proposal) {
         let convert = |given: board::Subtask| {
             let board::Subtask { title, text, criteria, project, after } = given;
             Subtask { title, text, criteria, project, after }

@@ -194,7 +194,7 @@ fn review(state: &BoardView<'_>, id: TaskId, number: Option<u32>) -> Result<Opti
     let (Some(row), Some(task)) = (tasks::task(state, id)?, task_with_text(state, id)?) else {
         return Ok(None);
     };
-    let work = row.work.unwrap_or_default();
+    let work = row.workflow.unwrap_or_default();
     let submissions = submissions(state, id, &work)?;
     let result =
         work.code.as_ref().and_then(tasks::CodeChange::commits).and_then(|it| git(&work, it));

@@ -96,7 +96,7 @@ pub(super) fn situation(
             None => Situation::Scheduled,
         });
     }
-    let work = task.work.as_ref();
+    let work = task.workflow.as_ref();
     let phase = work.and_then(Workflow::phase);
     let shortfall = work.and_then(Workflow::shortfall);
     let has_subtasks =
@@ -140,12 +140,12 @@ pub(super) fn situation(
 }
 
 fn land_mode(state: &BoardView<'_>, task: &Task) -> Result<Option<LandMode>, Fault> {
-    let Some(repo) = task.work.as_ref().and_then(Workflow::repo) else { return Ok(None) };
+    let Some(repo) = task.workflow.as_ref().and_then(Workflow::repo) else { return Ok(None) };
     Ok(repos::repository(state, repo)?.and_then(|repo| Some(repo.target?.settings.land)))
 }
 
 fn party(state: &BoardView<'_>, task: &Task, situation: Situation) -> Result<Party, Fault> {
-    let work = task.work.as_ref();
+    let work = task.workflow.as_ref();
     let party = match situation {
         Situation::Stalled
         | Situation::PausedByFailure

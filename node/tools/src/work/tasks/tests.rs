@@ -11,7 +11,7 @@ use super::*;
 fn known() -> tasks::Task {
     tasks::Task {
         id: TaskId(7),
-        work: None,
+        workflow: None,
         draft: None,
         key: None,
         schedule: None,

@@ -58,7 +58,7 @@ pub(super) fn have_settings(context: &Context) -> Result<bool, ApiError> {
 
 /// Returns whether a task is a to-do that can be started.
 pub(super) fn can_start(state: &dyn Read, task: &Task) -> Result<bool, Fault> {
-    Ok(task.work.is_none()
+    Ok(task.workflow.is_none()
         && task.stage() == tasks::Stage::Ready
         && Rule::ToDosHaveSettings.holds_in(state)?)
 }

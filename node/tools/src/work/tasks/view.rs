@@ -320,7 +320,7 @@ pub(super) fn token_limit_note(state: &dyn Read, tasks: &[Task]) -> Result<Strin
 /// Returns the newest 50 messages in the reader's rooms since its work on a task began.
 pub(super) fn digest(state: &dyn Read, reader: &str, task: TaskId) -> Result<Vec<String>, Fault> {
     let began =
-        tasks::task(state, task)?.and_then(|task| task.work).map_or(0, |work| work.began_at);
+        tasks::task(state, task)?.and_then(|task| task.workflow).map_or(0, |work| work.began_at);
     let joined = meetings::news(state, reader, &[])?.into_iter().map(|news| news.meeting.room());
     let mut lines = Vec::new();
     let mut has_more = false;

@@ -216,7 +216,7 @@ pub(super) fn schedule_obstacle(state: &BoardView<'_>, schedule: &Task) -> Resul
     work.stage = Stage::Ready;
     work.is_confirmed = true;
     let mut occurrence = schedule.clone();
-    occurrence.work = Some(work.clone());
+    occurrence.workflow = Some(work.clone());
     let wait = reason(state, &occurrence, &work)?.filter(|wait| wait.needs_fix(true));
     let why = wait.map(|wait| describe_wait(&schedule.id.to_string(), &wait));
     Ok(why.map(|why| format!(" Its tasks cannot start yet. {why}")).unwrap_or_default())

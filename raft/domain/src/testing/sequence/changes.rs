@@ -129,7 +129,7 @@ impl Sequence {
         let tip = self.stored(repo);
         let mut candidates = Vec::new();
         for task in tasks::mergeable(&self.state, &target).ok()? {
-            let result = task.work?.code?.result?.commit;
+            let result = task.workflow?.code?.result?.commit;
             candidates.push(Candidate { task: task.id, result, commit: tip.commit.clone() });
         }
         let Candidate { task, result, .. } = self.random.one(&candidates)?.clone();

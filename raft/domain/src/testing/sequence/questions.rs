@@ -36,7 +36,7 @@ impl Sequence {
             return Some(self.wrap(self.position_of(home)?, Actor::Node, Command::Mail(report)));
         }
         let working =
-            tasks::on_workers(&self.state).filter_map(|task| task.ok()?.work?.owner).next();
+            tasks::on_workers(&self.state).filter_map(|task| task.ok()?.workflow?.owner).next();
         if let Some(agent) = working
             && self.random.chance(50)
         {

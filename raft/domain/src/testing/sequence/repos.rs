@@ -150,7 +150,7 @@ impl Sequence {
         task: TaskId,
         holder: NodeId,
     ) -> Option<(NodeId, Proposal)> {
-        let work = tasks::task(&self.state, task).ok()??.work?;
+        let work = tasks::task(&self.state, task).ok()??.workflow?;
         if work.breakdown.is_some() && self.wants_plan(75) {
             return self.advance_plan(task, &work);
         }

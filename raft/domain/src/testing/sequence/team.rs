@@ -60,7 +60,8 @@ impl Sequence {
             }
             _ => {
                 let newest = tasks::list(&self.state, None, None, 12).ok()?.tasks.into_iter();
-                let cards: Vec<_> = newest.filter_map(|task| Some((task.id, task.work?))).collect();
+                let cards: Vec<_> =
+                    newest.filter_map(|task| Some((task.id, task.workflow?))).collect();
                 match self.random.one(&cards) {
                     None => Command::Board(self.plan()),
                     Some((

@@ -187,7 +187,7 @@ impl TaskSources {
         // A merge applies only the task's own change to the head.
         if work.consent.is_some() && work.stage != Stage::Merging {
             let unlanded = tasks::unlanded_below(state, work)?.into_iter();
-            below.extend(unlanded.filter_map(|task| Some(*task.work?.consent?)));
+            below.extend(unlanded.filter_map(|task| Some(*task.workflow?.consent?)));
         }
         let load = |name: Option<&str>| match name {
             Some(name) => profiles::profile(state, name).map(Option::unwrap_or_default),
@@ -326,7 +326,7 @@ pub fn given_for_tasks(
     };
     for key in keys.by_ref().filter(is_foreign).take(SCAN_MAX) {
         let id = key?.1;
-        let ledger = tasks::task(state, id)?.and_then(|task| task.work?.consent);
+        let ledger = tasks::task(state, id)?.and_then(|task| task.workflow?.consent);
         let Some(ledger) = ledger.filter(|it| it.runs.contains_key(&machine)) else { continue };
         let changes = ledger.sources.iter().map(|(node, source)| (*node, source.index));
         for (source, index) in changes.chain(ledger.approval) {

@@ -152,7 +152,7 @@ impl Asked<'_> {
     /// Returns a task's request. One for a push also covers running the task's check.
     fn about_task(&self, routing: &Routing, id: TaskId) -> Result<Option<Request>, Fault> {
         let Some(task) = tasks::task(self.state, id)? else { return Ok(None) };
-        let Some(work) = &task.work else { return Ok(None) };
+        let Some(work) = &task.workflow else { return Ok(None) };
         let mut awaited = routing.awaited(self.state, &task, work)?;
         awaited.retain(|it| it.is_asked() && self.machines.contains(&it.node));
         if awaited.is_empty() {
@@ -275,7 +275,8 @@ fn describe_task(
         let title = parent.title.unwrap_or_default();
         lines.push(format!("Its agent also gets the goal of task {}: {title}", parent.id));
         lines.extend(tasks::text(state, parent.id)?);
-        lines.extend(parent.work.iter().flat_map(|it| &it.criteria).map(|it| format!("- {it}")));
+        lines
+            .extend(parent.workflow.iter().flat_map(|it| &it.criteria).map(|it| format!("- {it}")));
     }
     Ok(lines.join("\n"))
 }

@@ -76,7 +76,7 @@ pub fn alerts(state: &dyn Read) -> Result<Vec<Alert>, Fault> {
         found.extend(repo.forge_problem.clone().map(|it| Alert::stuck(repo, &key, it.text)));
         for task in tasks::followed_pull_requests(state, &repo.id)? {
             let id = task.id;
-            let code = task.work.and_then(|work| work.code).unwrap_or_default();
+            let code = task.workflow.and_then(|work| work.code).unwrap_or_default();
             let Some(pull) = code.pull else { continue };
             let Some(problem) = pull.problem else { continue };
             let link = code.pull_request.map(|url| format!(". See {url}")).unwrap_or_default();
@@ -144,7 +144,7 @@ fn no_merger(state: &dyn Read, repo: &Repository, target: &Target) -> Result<Opt
     let why = problems.first().copied().unwrap_or(offline);
     let text = format!("approved tasks cannot land on {branch}: {why}");
     // Each merger gets a new epoch. Faulty machines pass the merge around during one problem.
-    let work = tasks::task(state, first)?.and_then(|task| task.work);
+    let work = tasks::task(state, first)?.and_then(|task| task.workflow);
     let epoch = if problems.is_empty() { work.map_or(0, |work| work.epoch.0) } else { 0 };
     Ok(Some(Alert::stuck(repo, &format!("merger:{branch}:{first}:{epoch}"), text)))
 }
@@ -155,7 +155,7 @@ fn missing_labels(state: &dyn Read, repo: &Repository) -> Result<Vec<Alert>, Fau
     let stages = [Stage::Review, Stage::Merging];
     for task in stages.into_iter().flat_map(|it| tasks::in_stage(state, it).take(SCAN_MAX)) {
         let task = task?;
-        let has_needs = task.work.as_ref().is_some_and(|work| {
+        let has_needs = task.workflow.as_ref().is_some_and(|work| {
             work.repo() == Some(&repo.id)
                 && !(work.needed_labels().is_empty() && repo.needed_labels().is_empty())
         });
@@ -188,7 +188,7 @@ fn declined_changes(state: &dyn Read, repo: &Repository) -> Result<Vec<Alert>, F
     let stages = [Stage::Ready, Stage::Review, Stage::Merging];
     for task in stages.into_iter().flat_map(|it| tasks::in_stage(state, it).take(SCAN_MAX)) {
         let task = task?;
-        let Some(work) = &task.work else { continue };
+        let Some(work) = &task.workflow else { continue };
         for node in routing.blockers(state, repo, &task, work)? {
             let declined = consent::declined_change(repo, work.branch(), node);
             let Some((change, revision)) = declined else { continue };
@@ -213,7 +213,9 @@ fn red_bases(state: &dyn Read, repo: &Repository) -> Result<Vec<Alert>, Fault> {
     for task in tasks::held(state).take(SCAN_MAX) {
         let task = task?;
         let id = task.id;
-        let Some(work) = task.work.filter(|work| work.repo() == Some(&repo.id)) else { continue };
+        let Some(work) = task.workflow.filter(|work| work.repo() == Some(&repo.id)) else {
+            continue;
+        };
         let Some(Hold::RedBase(commit)) = work.hold() else { continue };
         let Some(Target { branch, head, .. }) = repo.target_for(work.branch()) else { continue };
         let text = format!(
@@ -234,7 +236,9 @@ fn refusals(state: &dyn Read, repo: &Repository) -> Result<Vec<Alert>, Fault> {
     let mut groups = BTreeMap::<_, Vec<(TaskId, Epoch, String)>>::new();
     for task in tasks::in_stage(state, Stage::Escalated).take(SCAN_MAX) {
         let task = task?;
-        let Some(work) = task.work.filter(|work| work.repo() == Some(&repo.id)) else { continue };
+        let Some(work) = task.workflow.filter(|work| work.repo() == Some(&repo.id)) else {
+            continue;
+        };
         let why =
             work.attention_reason.as_ref().filter(|it| it.cause() == Some(Cause::PushRefused));
         let Some(why) = why else { continue };
@@ -276,7 +280,7 @@ fn single_copy(state: &dyn Read, repo: &Repository) -> Result<Option<Alert>, Fau
         return Ok(None);
     }
     for task in tasks_of(state, &repo.id).take(SCAN_MAX) {
-        if task?.work.and_then(|work| work.code?.landed).is_some() {
+        if task?.workflow.and_then(|work| work.code?.landed).is_some() {
             let text = format!(
                 "landed work has a single copy, on {}: push it to origin, or run `nexus repo add \
                  --max-agents 0` in a clone on another machine",

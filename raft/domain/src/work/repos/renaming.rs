@@ -40,7 +40,7 @@ pub(super) fn rename_target(
         check_is_free(&repo, new)?;
         for task in active_tasks(context.state, id) {
             let task = TASKS.require(context.state, task?)?;
-            if !following.contains(&task.id) && task.work.as_ref().is_some_and(names_old) {
+            if !following.contains(&task.id) && task.workflow.as_ref().is_some_and(names_old) {
                 let what = format!("branch: task {} still names {old}; try again", task.id);
                 return Err(Rejection::conflict(what).into());
             }
@@ -50,7 +50,7 @@ pub(super) fn rename_target(
         let Some(mut task) = TASKS.get(context.state, *id)? else { continue };
         // The task keeps its target, so its queue and its indexes stay as they are.
         if let Some(plan) =
-            task.work.as_mut().filter(|it| names_old(it)).and_then(|it| it.change.as_mut())
+            task.workflow.as_mut().filter(|it| names_old(it)).and_then(|it| it.change.as_mut())
         {
             plan.branch = None;
             TASKS.put(context.state, *id, &task)?;

@@ -105,7 +105,7 @@ fn refuse_approval(context: &Context<'_>, id: TaskId) -> Result<Option<Rejection
     else {
         return Ok(None);
     };
-    let Some(work) = &task.work else { return Ok(None) };
+    let Some(work) = &task.workflow else { return Ok(None) };
     let Some(settings) = settings_of(context.state, work.repo())? else { return Ok(None) };
     match settings.listed_approvers() {
         [] => Ok(needs_person(&settings, &task, work, caller).then(|| {

@@ -137,7 +137,7 @@ fn refuse_purge(state: &dyn Read, id: TaskId, sender: NodeId) -> Result<Option<S
 /// Returns the machines of a task's author and approvers.
 fn responsible_machines(state: &dyn Read, task: &Task) -> Result<BTreeSet<NodeId>, Fault> {
     let mut found = BTreeSet::from_iter(author_machine(state, task)?);
-    let Some(work) = &task.work else { return Ok(found) };
+    let Some(work) = &task.workflow else { return Ok(found) };
     for person in work.approver.iter().filter(|id| people::is_person(id)) {
         found.extend(people::own_machine(state, person)?);
     }
@@ -148,7 +148,7 @@ fn responsible_machines(state: &dyn Read, task: &Task) -> Result<BTreeSet<NodeId
 
 fn author_machine(state: &dyn Read, task: &Task) -> Result<Option<NodeId>, Fault> {
     let author = &task.created_by;
-    let recorded = task.work.as_ref().and_then(|work| work.consent.as_ref()?.created_on);
+    let recorded = task.workflow.as_ref().and_then(|work| work.consent.as_ref()?.created_on);
     match recorded {
         Some(node) if tokens::token_of(author).is_none() => Ok(Some(node)),
         _ if people::is_person(author) => people::own_machine(state, author),
@@ -169,7 +169,7 @@ pub(crate) fn tell_of_purge(context: &mut Context<'_>, task: &Task) -> Result<()
     if let Some(node) = author_machine(context.state, task)? {
         told.extend(cluster::owner_of(context.state, node)?);
     }
-    if let Some(work) = &task.work {
+    if let Some(work) = &task.workflow {
         told.extend(work.approver.clone());
         let settings = settings_of(context.state, work.repo())?.unwrap_or_default();
         told.extend(settings.listed_approvers().iter().map(|approver| approver.person.clone()));

@@ -44,7 +44,7 @@ pub(super) fn create(
     }
     let schedule = Schedule { repeat: repeat.clone(), ..Schedule::default() };
     update.task = schedule_rows::write(context, &update.task, schedule)?;
-    Ok(check_needs(&update.task, &update.work.needs)?)
+    Ok(check_needs(&update.task, &update.workflow.needs)?)
 }
 
 /// Sets a schedule's times, and returns the field's name if they changed.
@@ -183,12 +183,12 @@ fn create_occurrence(context: &mut Context<'_>, task: &Task) -> Result<TaskId, C
 /// Refuses to retry or reopen an occurrence while its schedule has another unfinished one.
 pub(super) fn check_retry(state: &dyn Read, update: &TaskUpdate) -> Result<(), CommandError> {
     // A plan that has stopped at its budget continues as soon as the budget is raised.
-    let has_budget_again = update.work.stage == Stage::Escalated
-        && !update.work.subtask_ids().is_empty()
-        && model::over_limit(&update.work).is_none();
-    let resumes = update.task.work.as_ref().is_some_and(|before| !before.blocks_schedule())
-        && (update.work.blocks_schedule() || has_budget_again)
-        && update.work.stage != Stage::Merging;
+    let has_budget_again = update.workflow.stage == Stage::Escalated
+        && !update.workflow.subtask_ids().is_empty()
+        && model::over_limit(&update.workflow).is_none();
+    let resumes = update.task.workflow.as_ref().is_some_and(|before| !before.blocks_schedule())
+        && (update.workflow.blocks_schedule() || has_budget_again)
+        && update.workflow.stage != Stage::Merging;
     if !resumes {
         return Ok(());
     }

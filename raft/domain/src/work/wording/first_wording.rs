@@ -13,7 +13,7 @@ use crate::work::wording::{Approval, Brief, Reason, TaskNews, TaskNotification};
 impl Legacy for TaskNotification<'_> {
     fn legacy(&self) -> Option<String> {
         let id = self.task.id;
-        let epoch = self.work.epoch;
+        let epoch = self.workflow.epoch;
         let title = self.task.title.as_deref().unwrap_or_default();
         let heading = format!("Task {id} ({})", texts::truncate(title, 40));
         let tool = |advice: &str| {
@@ -33,7 +33,7 @@ impl Legacy for TaskNotification<'_> {
                     "board takes action accept or return, with taskId {id}, epoch {epoch}, and why \
                      as text."
                 ));
-                let criteria = criteria(&self.work.criteria);
+                let criteria = criteria(&self.workflow.criteria);
                 let parts = submission(by, comment, evidence);
                 format!("{heading} waits for your review.\n\n{criteria}{parts}{advice}")
             }
@@ -114,7 +114,7 @@ impl Legacy for Reason<'_> {
 
 impl Legacy for Approval<'_> {
     fn legacy(&self) -> Option<String> {
-        let Self { task, work, by, why, evidence } = self;
+        let Self { task, workflow: work, by, why, evidence } = self;
         Some(format!(
             "Asked: {} (criteria: {}). Accepted by {by}: {why}. Returned before: {}. Evidence: \
              {evidence}. Reopened only with new evidence.",

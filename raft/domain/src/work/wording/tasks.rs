@@ -20,7 +20,7 @@ const TITLE_CHARS_MAX: usize = 40;
 /// A notification about a task.
 pub(crate) struct TaskNotification<'a> {
     pub(crate) task: &'a Task,
-    pub(crate) work: &'a Workflow,
+    pub(crate) workflow: &'a Workflow,
     /// True if the reader is a person, who needs no advice about tools.
     pub(crate) is_for_person: bool,
     /// True if the reader delivers commits with an agent token. State version 16.
@@ -67,12 +67,12 @@ impl TaskNotification<'_> {
             TaskNews::Unassigned { why } => {
                 format!("{task} is no longer assigned to you: {why}\nStop working on it.")
             }
-            TaskNews::Submitted { evidence, .. } if self.work.outcome() != Outcome::Result => {
+            TaskNews::Submitted { evidence, .. } if self.workflow.outcome() != Outcome::Result => {
                 format!("{task} waits for your reply.\n\n{}", evidence.output)
             }
             TaskNews::Submitted { by, comment, evidence, check } => format!(
                 "{task} is ready for your review.\nSubmitted by {by}.\n\n{}{}{}",
-                criteria(&self.work.criteria),
+                criteria(&self.workflow.criteria),
                 self.check_paragraph(check),
                 submission(comment, evidence)
             ),
@@ -102,8 +102,8 @@ impl TaskNotification<'_> {
     /// Returns a paragraph that tells the owner of a repository's task how to deliver commits.
     fn push_advice(&self) -> String {
         let id = self.task.id;
-        let project = &self.work.project;
-        let Some(code) = self.work.code.as_ref().filter(|code| !code.is_offered) else {
+        let project = &self.workflow.project;
+        let Some(code) = self.workflow.code.as_ref().filter(|code| !code.is_offered) else {
             return String::new();
         };
         let first = if code.must_merge_head { "merge its target branch, " } else { "" };
@@ -122,12 +122,12 @@ impl TaskNotification<'_> {
 
     /// Returns a paragraph that sets what nexus has verified apart from the owner's own words.
     fn check_paragraph(&self, check: Option<&Check>) -> String {
-        if let Some(code) = self.work.code.as_ref()
-            && self.work.started.is_none()
+        if let Some(code) = self.workflow.code.as_ref()
+            && self.workflow.started.is_none()
         {
             return pushed_paragraph(self.task.id, code);
         }
-        let outcome = match (check, self.work.repo()) {
+        let outcome = match (check, self.workflow.repo()) {
             (Some(check), _) => check_outcome(check),
             (None, Some(_)) => "none so far".into(),
             (None, None) => return String::new(),
@@ -138,7 +138,7 @@ impl TaskNotification<'_> {
     /// Returns the tool calls with which an agent responds.
     fn tool_advice(&self) -> Option<String> {
         let id = self.task.id;
-        let epoch = self.work.epoch;
+        let epoch = self.workflow.epoch;
         Some(match self.news {
             TaskNews::Assigned { .. } => format!(
                 "To submit your work, call board with action hand_in, taskId {id}, epoch {epoch}, \
@@ -288,7 +288,7 @@ impl Text for Reason<'_> {
 /// The summary that is stored with an approved task.
 pub(crate) struct Approval<'a> {
     pub(crate) task: &'a Task,
-    pub(crate) work: &'a Workflow,
+    pub(crate) workflow: &'a Workflow,
     pub(crate) by: &'a str,
     /// The approver's reason, on one line and without a full stop.
     pub(crate) why: &'a str,
@@ -299,7 +299,7 @@ pub(crate) struct Approval<'a> {
 impl Text for Approval<'_> {
     fn current(&self) -> String {
         let Self { by, why, evidence, .. } = self;
-        let earlier = self.work.submissions.saturating_sub(1);
+        let earlier = self.workflow.submissions.saturating_sub(1);
         format!("Approved by {by}: {why}. Earlier submissions: {earlier}. Evidence: {evidence}.")
     }
 }

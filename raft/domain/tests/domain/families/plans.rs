@@ -77,7 +77,7 @@ fn part(after: &[u32]) -> Subtask {
 }
 
 fn work(cluster: &Cluster, task: u64) -> Workflow {
-    tasks::task(&cluster.store, TaskId(task)).unwrap().unwrap().work.unwrap()
+    tasks::task(&cluster.store, TaskId(task)).unwrap().unwrap().workflow.unwrap()
 }
 
 fn stages<const N: usize>(cluster: &Cluster) -> [Stage; N] {

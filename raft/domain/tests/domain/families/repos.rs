@@ -44,7 +44,7 @@ fn with_repository() -> Cluster {
 }
 
 fn work(cluster: &Cluster, task: TaskId) -> Workflow {
-    tasks::task(&cluster.store, task).unwrap().unwrap().work.unwrap()
+    tasks::task(&cluster.store, task).unwrap().unwrap().workflow.unwrap()
 }
 
 fn target(cluster: &Cluster) -> Target {

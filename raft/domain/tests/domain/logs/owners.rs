@@ -131,7 +131,7 @@ impl Owners {
 
     /// Returns a report for a task's current epoch.
     pub(crate) fn report(&self, task: TaskId, report: Report) -> Command {
-        let epoch = tasks::task(&self.store, task).unwrap().unwrap().work.unwrap().epoch;
+        let epoch = tasks::task(&self.store, task).unwrap().unwrap().workflow.unwrap().epoch;
         Command::Repo(RepoCommand::Report { task, epoch, tokens: None, report })
     }
 

@@ -82,7 +82,7 @@ fn comments_during_turns(owners: &mut Owners) {
     answer(owners, task);
     fire_timers(owners);
     owners.run(ANNA, comment(task));
-    assert_eq!(load(owners, task).work.unwrap().has_new_comment, Some(true));
+    assert_eq!(load(owners, task).workflow.unwrap().has_new_comment, Some(true));
 }
 
 /// Leaves one plan proposed, and another in the middle of its cancellation.
@@ -235,7 +235,7 @@ pub(crate) fn act(task: TaskId, what: ScheduleAction) -> Command {
 fn propose(owners: &mut Owners) -> TaskId {
     let task = create(owners, goal());
     fire_timers(owners);
-    let epoch = load(owners, task).work.unwrap().epoch;
+    let epoch = load(owners, task).workflow.unwrap().epoch;
     let tokens = Some(300);
     let what = Observation::Proposed { text: "It takes two steps.".into(), subtasks: subtasks() };
     owners.run(ALPHA, Command::Board(BoardCommand::Observe { task, epoch, tokens, what }));
@@ -245,7 +245,7 @@ fn propose(owners: &mut Owners) -> TaskId {
 /// Lets a task's agent start, use tokens, and answer without changing files.
 fn answer(owners: &mut Owners, task: TaskId) {
     fire_timers(owners);
-    let epoch = load(owners, task).work.unwrap().epoch;
+    let epoch = load(owners, task).workflow.unwrap().epoch;
     let what = Observation::Progress;
     let progress = BoardCommand::Observe { task, epoch, tokens: Some(70), what };
     owners.run(ALPHA, Command::Board(progress));
@@ -274,13 +274,13 @@ fn tokens_reported_after_a_budget_stop_are_counted_once() {
     finished_plan(&mut owners);
     let task = create(&mut owners, Plan { is_planned: None, ..goal() });
     fire_timers(&mut owners);
-    let epoch = load(&owners, task).work.unwrap().epoch;
+    let epoch = load(&owners, task).workflow.unwrap().epoch;
     let report = |tokens, what| Command::Board(BoardCommand::Observe { task, epoch, tokens, what });
     owners.run(ALPHA, report(Some(9_000), Observation::Progress));
     let late = report(Some(13_500), Observation::Cost);
     owners.refuse(super::owners::BETA, late.clone(), "not on this machine");
     owners.run(ALPHA, late.clone());
     owners.run(ALPHA, late);
-    let work = load(&owners, task).work.unwrap();
+    let work = load(&owners, task).workflow.unwrap();
     assert_eq!((work.stage, work.tokens()), (tasks::Stage::Escalated, Some(13_500)));
 }

@@ -68,7 +68,7 @@ fn conversation(owners: &mut Owners) -> TaskId {
 fn dependent_plan(owners: &mut Owners, needed: TaskId) {
     let task = create(owners, Plan { needs: vec![needed], ..goal() });
     fire_timers(owners);
-    let epoch = load(owners, task).work.unwrap().epoch;
+    let epoch = load(owners, task).workflow.unwrap().epoch;
     let what = Observation::Proposed { text: "It takes two steps.".into(), subtasks: subtasks() };
     owners.run(ALPHA, Command::Board(BoardCommand::Observe { task, epoch, tokens: None, what }));
     owners.run(ANNA, step(task, Move::Confirm));

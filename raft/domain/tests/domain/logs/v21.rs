@@ -56,7 +56,7 @@ fn wait_in_a_task(owners: &mut Owners) {
     let task = create(owners, Plan { project: "shop".into(), ..titled("Add the fee") });
     fire_timers(owners);
     owners.register(STARTED);
-    let epoch = load(owners, task).work.unwrap().epoch;
+    let epoch = load(owners, task).workflow.unwrap().epoch;
     let what = Observation::Began(STARTED.1.into());
     owners.run(ALPHA, Command::Board(BoardCommand::Observe { task, epoch, tokens: None, what }));
     owners.run(STARTED, send(PEER, "Which fee?"));

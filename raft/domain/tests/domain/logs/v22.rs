@@ -35,7 +35,7 @@ pub(crate) fn log() -> Vec<Entry> {
     begin_round(&mut owners, task, "thread");
     submit(&mut owners, task, ["2", "3"], Some(true));
     publish(&mut owners, task, ["2", "3"]);
-    let pull = load(&owners, task).work.unwrap().code.unwrap().pull.unwrap();
+    let pull = load(&owners, task).workflow.unwrap().code.unwrap().pull.unwrap();
     observe(
         &mut owners,
         task,

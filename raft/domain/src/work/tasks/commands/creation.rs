@@ -61,12 +61,12 @@ pub(super) fn create(context: &mut Context<'_>, plan: &Plan) -> Result<Reply, Co
         title: Some(title),
         text: plan.text.as_deref(),
     };
-    let mut update = TaskUpdate { task: new_tasks::new(context, &wanted)?, work, by };
+    let mut update = TaskUpdate { task: new_tasks::new(context, &wanted)?, workflow: work, by };
     let id = update.task.id;
-    update.work.needs = settings::needs(context, id, &plan.needs)?;
-    settings::check_plan_settings(context.state, &mut update.work)?;
+    update.workflow.needs = settings::needs(context, id, &plan.needs)?;
+    settings::check_plan_settings(context.state, &mut update.workflow)?;
     keys::assign(context.state, &mut update.task, plan.key.as_deref())?;
-    consent::record_creation(context, &mut update.work)?;
+    consent::record_creation(context, &mut update.workflow)?;
     if let Some(repeat) = &plan.repeat {
         schedules::create(context, &mut update, repeat)?;
     }
@@ -85,7 +85,7 @@ pub(super) fn depend(
     given: &[TaskId],
 ) -> Result<(), CommandError> {
     schedules::check_needs(&update.task, given)?;
-    update.work.needs = settings::needs(context, update.task.id, given)?;
+    update.workflow.needs = settings::needs(context, update.task.id, given)?;
     if context.has(Rule::TasksLandAsChanges)
         && stacks::builds_on(context.state, given, update.task.id)?
     {
@@ -95,10 +95,10 @@ pub(super) fn depend(
     if update.is_to_do() {
         return Ok(());
     }
-    if matches!(update.work.stage, Stage::Waiting | Stage::Ready) {
+    if matches!(update.workflow.stage, Stage::Waiting | Stage::Ready) {
         update.enqueue_and_begin(context)?;
     }
-    if update.work.consent.is_some() {
+    if update.workflow.consent.is_some() {
         // A removed dependency may have been the one that needed consent.
         timers::schedule_assignment_from(context, update.task.id)?;
     }

@@ -36,19 +36,19 @@ pub(super) fn edit(
     check_editor(context, &update, &edit)?;
     let mut changed = Vec::from_iter(set_project(&mut update, edit.project)?);
     if !changed.is_empty() {
-        settings::check_plan_settings(context.state, &mut update.work)?;
+        settings::check_plan_settings(context.state, &mut update.workflow)?;
     }
     changed.extend(set_placement(context.state, &mut update, edit.placement.unwrap_or_default())?);
     changed.extend(schedules::edit(context, &mut update, edit.repeat.as_ref())?);
     let is_unstarted =
-        !update.is_to_do() && matches!(update.work.stage, Stage::Waiting | Stage::Ready);
-    if is_unstarted && update.work.is_stacked() && changed.contains(&"project") {
+        !update.is_to_do() && matches!(update.workflow.stage, Stage::Waiting | Stage::Ready);
+    if is_unstarted && update.workflow.is_stacked() && changed.contains(&"project") {
         // A task stacks only on dependencies in its own repository.
         update.enqueue(context)?;
     }
-    if is_unstarted && !changed.is_empty() && update.work.stage == Stage::Ready {
-        if let Some(project) = lifecycle::inherited_project(context.state, &update.work)? {
-            update.work.project = project;
+    if is_unstarted && !changed.is_empty() && update.workflow.stage == Stage::Ready {
+        if let Some(project) = lifecycle::inherited_project(context.state, &update.workflow)? {
+            update.workflow.project = project;
         }
         timers::schedule_assignment_from(context, task)?;
     }
@@ -56,24 +56,24 @@ pub(super) fn edit(
     let old_details = lookup::text(context.state, task)?.unwrap_or_default();
     let details = edit.details.filter(|details| *details != old_details);
     rows::save_text(context.state, task, details.as_deref())?;
-    if edit.criteria.as_ref().is_some_and(|criteria| *criteria != update.work.criteria) {
-        update.work.withdraw_approval();
+    if edit.criteria.as_ref().is_some_and(|criteria| *criteria != update.workflow.criteria) {
+        update.workflow.withdraw_approval();
     }
     let priority = edit.priority.map(priorities::stored);
     let changes = [
         ("title", replace(&mut update.task.title, edit.title.map(Some))),
         ("description", details.is_some()),
-        ("acceptance criteria", replace(&mut update.work.criteria, edit.criteria)),
-        ("idle timeout", replace(&mut update.work.lease_ticks, edit.lease_ticks)),
-        ("token budget", replace(&mut update.work.tokens_max, edit.tokens_max.map(Some))),
-        ("priority", replace(&mut update.work.priority, priority)),
+        ("acceptance criteria", replace(&mut update.workflow.criteria, edit.criteria)),
+        ("idle timeout", replace(&mut update.workflow.lease_ticks, edit.lease_ticks)),
+        ("token budget", replace(&mut update.workflow.tokens_max, edit.tokens_max.map(Some))),
+        ("priority", replace(&mut update.workflow.priority, priority)),
     ];
     changed.extend(changed_names(changes));
     if ["title", "description", "acceptance criteria"].iter().any(|it| changed.contains(it)) {
         task_update::check_goal_is_editable(&update)?;
     }
     if changed.is_empty() {
-        return Ok(Reply::Moved { stage: update.work.stage, epoch: update.work.epoch });
+        return Ok(Reply::Moved { stage: update.workflow.stage, epoch: update.workflow.epoch });
     }
     schedules::check_retry(context.state, &update)?;
     let mut summary = changed.join(", ");
@@ -87,7 +87,7 @@ pub(super) fn edit(
     }
     // The priority is no part of the agent's instructions.
     if changed != ["priority"] {
-        consent::record_instructions(context, &mut update.work)?;
+        consent::record_instructions(context, &mut update.workflow)?;
         notifications::notify_edited(context, &update, &summary)?;
     }
     update.save_any(context)
@@ -119,10 +119,10 @@ fn set_project(
     update: &mut TaskUpdate,
     given: Option<String>,
 ) -> Result<Option<&'static str>, Rejection> {
-    if !replace(&mut update.work.project, given) {
+    if !replace(&mut update.workflow.project, given) {
         return Ok(None);
     }
-    if update.work.epoch > Epoch(0) {
+    if update.workflow.epoch > Epoch(0) {
         let why = "its project cannot change after work has begun, so add a new task";
         return Err(update.conflict(why));
     }
@@ -138,7 +138,7 @@ fn set_placement(
     if given.is_empty() {
         return Ok(Vec::new());
     }
-    let old = update.work.placement.clone().unwrap_or_default();
+    let old = update.workflow.placement.clone().unwrap_or_default();
     let part = |given: Option<String>, old: &Option<String>| {
         given.or_else(|| old.clone()).filter(|value| !value.is_empty())
     };
@@ -153,15 +153,16 @@ fn set_placement(
         profile,
         needs: given.needs.or_else(|| old.needs.clone()),
     };
-    update.work.placement = settings::placement(state, Some(&wanted))?;
-    let new = update.work.placement.clone().unwrap_or_default();
-    if new != old && update.work.started.is_some() {
-        if update.work.stage == Stage::InProgress {
+    update.workflow.placement = settings::placement(state, Some(&wanted))?;
+    let new = update.workflow.placement.clone().unwrap_or_default();
+    if new != old && update.workflow.started.is_some() {
+        if update.workflow.stage == Stage::InProgress {
             let why = "its agent, model and machine cannot change while an agent runs";
             return Err(update.conflict(why).into());
         }
         // An escalated task is reassigned next, which chooses a machine again.
-        let is_pinned = update.work.repo().is_none() && update.work.stage != Stage::Escalated;
+        let is_pinned =
+            update.workflow.repo().is_none() && update.workflow.stage != Stage::Escalated;
         if is_pinned && (new.agent != old.agent || new.machine != old.machine) {
             let why = "a task of `nexus task offer` stays with its agent and machine";
             return Err(update.conflict(why).into());
@@ -185,11 +186,11 @@ fn changed_names<const N: usize>(
 
 fn check_editor(context: &Context<'_>, update: &TaskUpdate, edit: &Edit) -> Result<(), Rejection> {
     update.check_can_manage()?;
-    if update.work.stage.status().is_finished() {
+    if update.workflow.stage.status().is_finished() {
         return Err(update.conflict("a finished task cannot be edited"));
     }
     // Workers start agents only for what a person has written or confirmed.
-    if update.work.is_confirmed && !update.is_by_person() {
+    if update.workflow.is_confirmed && !update.is_by_person() {
         return Err(Rejection::forbidden(
             "caller: only a person may edit a task that a person wrote or confirmed; add a comment \
              instead",
@@ -218,7 +219,7 @@ pub(super) fn comment(
     settings::check_comment(comment)?;
     let mut update = TaskUpdate::load_any(context, task)?;
     epoch.map_or(Ok(()), |epoch| task_update::check_epoch(&update, epoch))?;
-    if update.work.owner.as_ref() != Some(&update.by) && update.check_can_manage().is_err() {
+    if update.workflow.owner.as_ref() != Some(&update.by) && update.check_can_manage().is_err() {
         let what = "caller: only a person or the task's author, approver or owner may comment";
         return Err(Rejection::forbidden(what).into());
     }
@@ -234,22 +235,22 @@ pub(super) fn comment(
     let step = update.step(context, StepKind::Commented, text)?;
     let is_pending = context.has(Rule::ReviewCommentsArePending)
         && update.is_by_person()
-        && update.work.stage == Stage::Review
+        && update.workflow.stage == Stage::Review
         && comment.file.is_some();
     let detail = is_pending.then_some(StepDetail::Pending);
     let step = Step { file: comment.file.clone(), line: comment.line, detail, ..step };
     update.push_step(context.state, &step)?;
-    consent::record_instructions(context, &mut update.work)?;
+    consent::record_instructions(context, &mut update.workflow)?;
     if context.has(Rule::CommentsGetATurn)
         && update.is_by_person()
-        && update.work.epoch != Epoch(0)
+        && update.workflow.epoch != Epoch(0)
         && matches!(
-            update.work.stage,
+            update.workflow.stage,
             Stage::Waiting | Stage::Ready | Stage::InProgress | Stage::Escalated
         )
     {
-        update.work.has_new_comment = Some(true);
-        if update.work.hold() == Some(&Hold::Answer) {
+        update.workflow.has_new_comment = Some(true);
+        if update.workflow.hold() == Some(&Hold::Answer) {
             timers::schedule_release(context)?;
         }
     }
@@ -257,7 +258,7 @@ pub(super) fn comment(
     if !is_pending {
         notifications::notify_commented(context, &update, &step)?;
     }
-    let mut open = lookup::subtasks(context.state, &update.work)?;
+    let mut open = lookup::subtasks(context.state, &update.workflow)?;
     open.retain(|it| {
         update.is_by_person() && !it.status.is_finished() && it.stage() != Stage::Merging
     });
@@ -279,7 +280,7 @@ pub(super) fn edit_comment(
         settings::check_comment(&Comment { text: text.into(), file: None, line: None })?;
     }
     let mut update = TaskUpdate::load(context, task)?;
-    let pending = briefs::pending_comments(context.state, task, &update.work)?;
+    let pending = briefs::pending_comments(context.state, task, &update.workflow)?;
     let Some((_, old)) = pending.into_iter().find(|(found, _)| *found == number) else {
         let what = "the comment was sent or deleted, or its review has ended; add a new comment";
         return Err(Rejection::conflict(what).into());
@@ -294,6 +295,6 @@ pub(super) fn edit_comment(
         None => Step { at: old.at, ..update.step(context, StepKind::Deleted, "")? },
     };
     tables::STEPS.put(context.state, (task, number), &step)?;
-    consent::record_instructions(context, &mut update.work)?;
+    consent::record_instructions(context, &mut update.workflow)?;
     update.save(context)
 }

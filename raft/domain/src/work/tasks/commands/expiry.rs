@@ -36,7 +36,7 @@ pub(crate) fn expire(context: &mut Context<'_>, due: &Due) -> Result<Reply, Comm
         }
         return Ok(Reply::fired(1));
     }
-    if before.work.is_some() {
+    if before.workflow.is_some() {
         return end_lease(context, id, due);
     }
     let now = context.now;
@@ -78,27 +78,28 @@ fn was_paused(context: &Context<'_>, work: &Workflow) -> Result<bool, Fault> {
 fn end_lease(context: &mut Context<'_>, id: TaskId, due: &Due) -> Result<Reply, CommandError> {
     let mut update = TaskUpdate::load(context, id)?;
     let tick = context.now.tick;
-    if was_paused(context, &update.work)? {
+    if was_paused(context, &update.workflow)? {
         update.set_deadline(tick);
-    } else if tick.saturating_sub(due.due) > team::MINUTE_TICKS && !update.work.is_deadline_extended
+    } else if tick.saturating_sub(due.due) > team::MINUTE_TICKS
+        && !update.workflow.is_deadline_extended
     {
         // The cluster was stalled, so no lease could have been renewed.
         update.set_deadline(tick);
-        update.work.is_deadline_extended = true;
-    } else if update.work.stage == Stage::InProgress {
+        update.workflow.is_deadline_extended = true;
+    } else if update.workflow.stage == Stage::InProgress {
         let why = context.render(&Reason::TimedOut);
         tally::count(context.state, "leases_ended")?;
         update.record_outcome(context.state, false)?;
         notifications::notify_unassigned(context, &update, &why)?;
         releases::release(context, &mut update, &why)?;
-    } else if update.work.stage == Stage::Merging {
+    } else if update.workflow.stage == Stage::Merging {
         queue::expire(context, &mut update)?;
-    } else if update.work.first_reviewer.is_some() {
+    } else if update.workflow.first_reviewer.is_some() {
         first_review::expire(context, &mut update)?;
-    } else if update.work.stage == Stage::Review {
+    } else if update.workflow.stage == Stage::Review {
         let why = context.render(&Reason::ReviewTimedOut);
         submissions::open_review_to_people(context, &mut update, &why)?;
-    } else if plan_steps::stopped_by(context.state, &update.work)?.is_some()
+    } else if plan_steps::stopped_by(context.state, &update.workflow)?.is_some()
         || update.overlapping_task(context.state)?.is_some()
     {
         // The parent is in the Inbox already, or the other task has a lease of its own.

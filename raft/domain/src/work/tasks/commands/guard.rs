@@ -44,16 +44,16 @@ pub(super) fn permit(
     comment: Comment,
 ) -> Result<(), CommandError> {
     match action {
-        Action::Confirm | Action::Accept if update.work.has_proposal() => {
+        Action::Confirm | Action::Accept if update.workflow.has_proposal() => {
             people::check_person(context)?;
             let proposed = lookup::proposal(context.state, update.task.id)?;
-            plan_checks::check_plan(context.state, &update.work.project, &proposed)??;
+            plan_checks::check_plan(context.state, &update.workflow.project, &proposed)??;
         }
         Action::Confirm => {
             people::check_person(context)?;
             let why = "there is nothing to confirm";
             update.check_stage(action, why)?;
-            if !update.work.needs_confirmation() {
+            if !update.workflow.needs_confirmation() {
                 return Err(update.conflict(why).into());
             }
         }
@@ -61,7 +61,7 @@ pub(super) fn permit(
         Action::Renew | Action::Release => check_own(context.state, update)?,
         Action::Submit => {
             check_own(context.state, update)?;
-            if update.work.started.is_some() {
+            if update.workflow.started.is_some() {
                 let why = "end your turn instead: your last answer and your changes are submitted \
                     automatically";
                 return Err(update.conflict(why).into());
@@ -80,7 +80,7 @@ pub(super) fn permit(
         Action::Assign => {
             update.check_can_manage()?;
             update.check_stage(action, "it cannot be assigned now")?;
-            if !matches!(update.work.stage, Stage::Waiting | Stage::Ready) {
+            if !matches!(update.workflow.stage, Stage::Waiting | Stage::Ready) {
                 people::check_person(context)?;
             }
         }
@@ -100,14 +100,16 @@ pub(super) fn permit(
 
 /// Checks that the caller is currently working on the task.
 fn check_own(state: &dyn Read, update: &TaskUpdate) -> Result<(), CommandError> {
-    if update.work.workers().contains(&update.by) {
+    if update.workflow.workers().contains(&update.by) {
         return Ok(());
     }
-    let why = match &update.work.owner {
+    let why = match &update.workflow.owner {
         Some(owner) if *owner != update.by => {
             format!("it is assigned to {}", people::name_of(state, owner)?)
         }
-        None if update.work.stage == Stage::Ready => "it is unassigned, so claim it first".into(),
+        None if update.workflow.stage == Stage::Ready => {
+            "it is unassigned, so claim it first".into()
+        }
         Some(_) | None => "you are not working on it".into(),
     };
     Err(update.conflict(&why).into())
@@ -115,18 +117,18 @@ fn check_own(state: &dyn Read, update: &TaskUpdate) -> Result<(), CommandError> 
 
 fn permit_claim(state: &dyn Read, update: &TaskUpdate) -> Result<(), CommandError> {
     let by = &update.by;
-    if let Some(owner) = update.work.owner.as_ref().filter(|owner| *owner != by) {
+    if let Some(owner) = update.workflow.owner.as_ref().filter(|owner| *owner != by) {
         let why =
             format!("it is assigned to {}, so claim another task", people::name_of(state, owner)?);
         return Err(update.conflict(&why).into());
     }
     update.check_stage(Action::Claim, "only a ready task can be claimed")?;
-    settings::check_owner(&update.work, Some(by))?;
+    settings::check_owner(&update.workflow, Some(by))?;
     if let Some(other) = update.overlapping_task(state)? {
         let why = format!("task {other} of the same schedule is in progress, so wait for it");
         return Err(update.conflict(&why).into());
     }
-    if let Some(refusal) = token_access::refuse_task(state, by, &update.work)? {
+    if let Some(refusal) = token_access::refuse_task(state, by, &update.workflow)? {
         return Err(refusal.into());
     }
     if !update.is_by_person() && assignments::load(state, by)? >= team::IN_PROGRESS_MAX {
@@ -145,18 +147,18 @@ fn permit_claim(state: &dyn Read, update: &TaskUpdate) -> Result<(), CommandErro
 
 /// Checks that the caller may review the task: a person or its reviewer, and never its owner.
 fn check_reviewer(update: &TaskUpdate, action: Action) -> Result<(), Rejection> {
-    if action != Action::Accept || !update.work.can_be_requeued() {
+    if action != Action::Accept || !update.workflow.can_be_requeued() {
         update.check_stage(action, "only a submitted task can be reviewed")?;
     }
-    if update.work.owner.as_ref() == Some(&update.by) {
+    if update.workflow.owner.as_ref() == Some(&update.by) {
         return Err(Rejection::forbidden(
             "caller: you worked on this task, so someone else must review it",
         ));
     }
-    if update.is_by_person() || update.work.reviewer.as_ref() == Some(&update.by) {
+    if update.is_by_person() || update.workflow.reviewer.as_ref() == Some(&update.by) {
         return Ok(());
     }
-    Err(Rejection::forbidden(if update.work.reviewer.is_some() {
+    Err(Rejection::forbidden(if update.workflow.reviewer.is_some() {
         "caller: only the task's approver or a person can review it"
     } else {
         "caller: only a person can review this task now"
@@ -172,9 +174,9 @@ fn permit_approval(
     if !update.is_by_person() {
         comment.require("must say why the criteria are met")?;
     }
-    let code = update.work.code.as_ref();
+    let code = update.workflow.code.as_ref();
     let checkpoint = code.and_then(|code| code.checkpoint.as_ref());
-    if matches!(update.work.outcome(), Outcome::Question | Outcome::GaveUp)
+    if matches!(update.workflow.outcome(), Outcome::Question | Outcome::GaveUp)
         && checkpoint.is_some_and(|checkpoint| !checkpoint.changed.is_empty())
     {
         let why = "its agent has unfinished changes, so reply to it or cancel the task";
@@ -196,7 +198,7 @@ fn permit_approval(
 fn permit_promise(update: &TaskUpdate) -> Result<(), Rejection> {
     update.check_stage(Action::Promise, "there is nothing to promise")?;
     if let Some(given) =
-        update.work.promise.as_ref().filter(|it| it.status == PromiseStatus::Confirmed)
+        update.workflow.promise.as_ref().filter(|it| it.status == PromiseStatus::Confirmed)
     {
         let why = format!(
             "it is already promised for {}, and that date cannot be changed",

@@ -46,10 +46,10 @@ pub(super) fn run(
         what,
         Move::Confirm | Move::Return | Move::Reopen | Move::Assign { .. } | Move::Depend(_)
     ) {
-        consent::record_instructions(context, &mut update.work)?;
+        consent::record_instructions(context, &mut update.workflow)?;
     }
     match what {
-        Move::Confirm | Move::Accept if update.work.has_proposal() => {
+        Move::Confirm | Move::Accept if update.workflow.has_proposal() => {
             parents::confirm(context, &mut update, text, None)?;
         }
         Move::Confirm => confirm(context, &mut update, text)?,
@@ -82,11 +82,11 @@ pub(super) fn follow_update(
     task: Task,
     change: &TaskChange,
 ) -> Result<Task, CommandError> {
-    if task.work.is_none() {
+    if task.workflow.is_none() {
         return Ok(task);
     }
     let mut update = TaskUpdate::load(context, task.id)?;
-    let is_author = update.by == task.created_by && !update.work.is_confirmed;
+    let is_author = update.by == task.created_by && !update.workflow.is_confirmed;
     if (change.title.is_some() || change.text.is_some()) && !update.is_by_person() && !is_author {
         let what =
             "caller: only a person may change this task's title or text; create a new task instead";
@@ -94,9 +94,9 @@ pub(super) fn follow_update(
     }
     if change.title.is_some() || change.text.is_some() {
         task_update::check_goal_is_editable(&update)?;
-        consent::record_instructions(context, &mut update.work)?;
+        consent::record_instructions(context, &mut update.workflow)?;
     }
-    let is_own = update.work.workers().contains(&update.by);
+    let is_own = update.workflow.workers().contains(&update.by);
     match change.status.status() {
         None | Some(TaskStatus::Running) if is_own => {
             lifecycle::renew(&mut update, context.now.tick);
@@ -121,17 +121,17 @@ fn confirm(
     update: &mut TaskUpdate,
     text: &str,
 ) -> Result<(), CommandError> {
-    update.work.is_confirmed = true;
+    update.workflow.is_confirmed = true;
     // The agent that wrote the task may have exited by the time of the review.
     if context.has(Rule::ConfirmerApproves)
         && !people::is_person(&update.task.created_by)
-        && (update.work.approver.is_none() && update.work.owner.is_none())
-        && repos::by_name(context.state, &update.work.project)?.is_some()
+        && (update.workflow.approver.is_none() && update.workflow.owner.is_none())
+        && repos::by_name(context.state, &update.workflow.project)?.is_some()
     {
-        update.work.approver = Some(update.by.clone());
+        update.workflow.approver = Some(update.by.clone());
     }
     update.add_step(context, StepKind::Confirmed, text, None)?;
-    if update.work.stage == Stage::Unconfirmed {
+    if update.workflow.stage == Stage::Unconfirmed {
         update.enqueue_and_begin(context)?;
     }
     Ok(timers::schedule_assignment(context)?)
@@ -139,7 +139,7 @@ fn confirm(
 
 fn claim(context: &mut Context<'_>, update: &mut TaskUpdate) -> Result<(), CommandError> {
     let by = update.by.clone();
-    consent::record_claim(context, &mut update.work, &by);
+    consent::record_claim(context, &mut update.workflow, &by);
     Ok(update.assign_to(context, &by)?)
 }
 
@@ -154,30 +154,30 @@ fn assign(
     }
     let owner =
         owner.map(|name| people::resolve(context.state, EntityKind::Owner, name)).transpose()?;
-    settings::check_owner(&update.work, owner.as_deref())?;
-    settings::check_plan_owner(&update.work, owner.as_deref())?;
-    update.work.tokens_max = tokens_max.or(update.work.tokens_max);
-    if let Some(why) = model::over_limit(&update.work) {
+    settings::check_owner(&update.workflow, owner.as_deref())?;
+    settings::check_plan_owner(&update.workflow, owner.as_deref())?;
+    update.workflow.tokens_max = tokens_max.or(update.workflow.tokens_max);
+    if let Some(why) = model::over_limit(&update.workflow) {
         return Err(Rejection::invalid("max_tokens", format!("{why}; give a higher limit")).into());
     }
-    if owner != update.work.owner {
+    if owner != update.workflow.owner {
         let why = context.render(&Reason::Reassigned);
         notifications::notify_unassigned(context, update, &why)?;
     }
     if update.is_by_person() {
-        update.work.returns = 0;
-        update.work.is_confirmed = true;
-        update.work.former.clear();
+        update.workflow.returns = 0;
+        update.workflow.is_confirmed = true;
+        update.workflow.former.clear();
     }
-    lifecycle::drop_cancelled_needs(context.state, &mut update.work)?;
-    if owner.is_none() && matches!(update.work.hold(), Some(Hold::RedBase(_))) {
+    lifecycle::drop_cancelled_needs(context.state, &mut update.workflow)?;
+    if owner.is_none() && matches!(update.workflow.hold(), Some(Hold::RedBase(_))) {
         return holds::resume(context, update);
     }
-    if let Some(code) = &mut update.work.code {
+    if let Some(code) = &mut update.workflow.code {
         code.is_recheck = None;
     }
-    update.work.owner = owner;
-    update.work.started = None;
+    update.workflow.owner = owner;
+    update.workflow.started = None;
     update.enqueue_and_begin(context)?;
     Ok(timers::schedule_assignment(context)?)
 }
@@ -196,6 +196,6 @@ fn cancel(
         update.record_outcome(context.state, false)?;
     }
     update.enter(Stage::Cancelled, context.now.tick);
-    update.work.reason = Some(why.into());
+    update.workflow.reason = Some(why.into());
     Ok(update.add_step(context, StepKind::Cancelled, why, None)?)
 }

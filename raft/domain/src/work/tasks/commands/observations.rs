@@ -32,18 +32,18 @@ pub(super) fn observe(
     task_update::check_epoch(&update, epoch)?;
     if context.has(Rule::FinalCostsCount)
         && matches!(what, Observation::Cost)
-        && update.work.stage != Stage::InProgress
-        && update.work.started.is_some()
+        && update.workflow.stage != Stage::InProgress
+        && update.workflow.started.is_some()
     {
         check_observer(context, &update, what)?;
         return Ok(record_final_cost(context, &mut update, tokens)?);
     }
     update.check_stage(Action::Renew, "nobody is working on it")?;
     check_observer(context, &update, what)?;
-    update.work.latest_tokens = update.work.latest_tokens.max(tokens);
+    update.workflow.latest_tokens = update.workflow.latest_tokens.max(tokens);
     match what {
         Observation::Cost => {}
-        Observation::Progress => match model::over_limit(&update.work) {
+        Observation::Progress => match model::over_limit(&update.workflow) {
             Some(why) => {
                 notifications::notify_unassigned(context, &update, &why)?;
                 update.escalate(context, &why)?;
@@ -55,17 +55,17 @@ pub(super) fn observe(
             if !is_hex || !matches!(commit.len(), 40 | 64) {
                 return Err(Rejection::invalid("base", "must be the id of a commit").into());
             }
-            update.work.base = Some(commit.clone());
+            update.workflow.base = Some(commit.clone());
         }
         Observation::Began(conversation) => {
             conversations::check_id(conversation)?;
-            settings::check_owner(&update.work, Some(conversation))?;
-            update.work.owner = Some(conversation.clone());
+            settings::check_owner(&update.workflow, Some(conversation))?;
+            update.workflow.owner = Some(conversation.clone());
         }
         Observation::Ended { text, evidence } => {
-            update.by = update.work.owner.clone().unwrap_or(update.by);
+            update.by = update.workflow.owner.clone().unwrap_or(update.by);
             let text = texts::truncate(text, team::NOTE_CHARS_MAX);
-            if let Some(code) = &mut update.work.code {
+            if let Some(code) = &mut update.workflow.code {
                 // This submission has no commit, so an earlier one must not pass for it.
                 code.result = None;
             }
@@ -94,12 +94,12 @@ fn record_final_cost(
     update: &mut TaskUpdate,
     tokens: Option<u64>,
 ) -> Result<Reply, Fault> {
-    update.work.latest_tokens = update.work.latest_tokens.max(tokens);
+    update.workflow.latest_tokens = update.workflow.latest_tokens.max(tokens);
     let updated_at = model::next_updated_at(&update.task, context.now);
-    let after = Task { work: Some(update.work.clone()), updated_at, ..update.task.clone() };
+    let after = Task { workflow: Some(update.workflow.clone()), updated_at, ..update.task.clone() };
     rows::save(context, Some(&update.task), &after)?;
     saving::update_parent(context, update)?;
-    Ok(Reply::Moved { stage: update.work.stage, epoch: update.work.epoch })
+    Ok(Reply::Moved { stage: update.workflow.stage, epoch: update.workflow.epoch })
 }
 
 /// Checks that a node is in a position to make the observation.
@@ -108,7 +108,7 @@ fn check_observer(
     update: &TaskUpdate,
     what: &Observation,
 ) -> Result<(), CommandError> {
-    let node = match (&update.work.started, &update.work.owner, what) {
+    let node = match (&update.workflow.started, &update.workflow.owner, what) {
         (Some(started), _, _) => Some(started.node),
         (None, Some(owner), Observation::Progress | Observation::Cost) => {
             conversations::caller_row(context.state, owner)?.map(|row| row.home)

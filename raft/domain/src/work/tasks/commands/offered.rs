@@ -40,9 +40,9 @@ pub fn offered_actions(
     person: Option<Person<'_>>,
 ) -> Result<Vec<Action>, Fault> {
     let fits_stage = |action: &Action| {
-        let requeues =
-            *action == Action::Accept && task.work.as_ref().is_some_and(Workflow::can_be_requeued);
-        requeues || action.stages(task.work.is_some()).contains(&task.stage())
+        let requeues = *action == Action::Accept
+            && task.workflow.as_ref().is_some_and(Workflow::can_be_requeued);
+        requeues || action.stages(task.workflow.is_some()).contains(&task.stage())
     };
     let mut trial = Trial::new(state, task, person)?;
     let mut offered = Vec::new();
@@ -67,7 +67,7 @@ pub fn refusal_of(
 /// Returns whether a permitted action would lead nowhere.
 fn is_futile(state: &dyn Read, task: &Task, action: Action) -> Result<bool, Fault> {
     use StepKind::{Accepted, Conflicted, Landed, Submitted};
-    if action == Action::Accept && task.work.as_ref().is_some_and(Workflow::can_be_requeued) {
+    if action == Action::Accept && task.workflow.as_ref().is_some_and(Workflow::can_be_requeued) {
         // After an unresolved conflict, the same change would conflict again.
         let mut kinds = lookup::steps(state, task.id).map(|step| step.map(|step| step.kind));
         let last =
@@ -94,11 +94,11 @@ struct Trial<'a> {
 
 impl<'a> Trial<'a> {
     fn new(state: &'a dyn Read, task: &'a Task, person: Option<Person<'a>>) -> Result<Self, Fault> {
-        let load = |work| TaskUpdate { task: task.clone(), work, by: String::new() };
+        let load = |work| TaskUpdate { task: task.clone(), workflow: work, by: String::new() };
         Ok(Self {
             state,
             task,
-            update: task.work.clone().map(load),
+            update: task.workflow.clone().map(load),
             person,
             is_restricted: person.map_or(Ok(false), |it| senders::is_restricted(state, it.node))?,
             now: clock::clock(state)?,
@@ -113,7 +113,7 @@ impl<'a> Trial<'a> {
             return Ok(is_too_new.then(|| Rejection::conflict("a to-do has no dependencies yet")));
         };
         update.by =
-            self.person.map_or_else(|| best_placed(&update.work, action), |it| it.id).into();
+            self.person.map_or_else(|| best_placed(&update.workflow, action), |it| it.id).into();
         let context = Context {
             state: &mut Overlay::new(self.state),
             events: &mut Vec::new(),

@@ -36,7 +36,9 @@ pub(super) fn make(
     }
     let (status, alarm_at) = if by == update.by {
         // A third party's date would block the owner's.
-        if update.work.owner.as_ref().is_some_and(|owner| *owner != by) && asked(update).is_err() {
+        if update.workflow.owner.as_ref().is_some_and(|owner| *owner != by)
+            && asked(update).is_err()
+        {
             update.check_can_manage()?;
         }
         let date = calendar::text(at);
@@ -47,7 +49,7 @@ pub(super) fn make(
         notifications::send(context, update, &by, TaskNews::DueDateRequested { at })?;
         (PromiseStatus::Asked, at)
     };
-    update.work.promise =
+    update.workflow.promise =
         Some(Promise { by, at, status, alarm_at: Some(alarm_at), reminders_sent: 0 });
     Ok(())
 }
@@ -56,14 +58,14 @@ pub(super) fn decline(
     context: &mut Context<'_>,
     update: &mut TaskUpdate,
 ) -> Result<(), CommandError> {
-    update.work.promise =
+    update.workflow.promise =
         Some(Promise { status: PromiseStatus::Void, alarm_at: None, ..asked(update)? });
     Ok(update.add_step(context, StepKind::Promised, "declined", None)?)
 }
 
 /// Returns the promise for which the caller was asked.
 pub(super) fn asked(update: &TaskUpdate) -> Result<Promise, Rejection> {
-    let promise = update.work.promise.clone();
+    let promise = update.workflow.promise.clone();
     let own = promise.filter(|it| it.status == PromiseStatus::Asked && it.by == update.by);
     own.ok_or_else(|| Rejection::invalid("at", "is missing, and nobody has asked you for a date"))
 }
@@ -74,9 +76,9 @@ pub(crate) fn fire_promise_alarm(
     task: TaskId,
 ) -> Result<(), CommandError> {
     let mut update = TaskUpdate::load(context, task)?;
-    let Some(mut promise) = update.work.promise.take() else { return Ok(()) };
+    let Some(mut promise) = update.workflow.promise.take() else { return Ok(()) };
     promise.alarm_at = (context.now.at < promise.at).then_some(promise.at);
-    if !update.work.stage.is_submitted() {
+    if !update.workflow.stage.is_submitted() {
         if promise.alarm_at.is_some() {
             let news = TaskNews::DueDateNear { at: promise.at };
             notifications::send(context, &update, &promise.by, news)?;
@@ -84,6 +86,6 @@ pub(crate) fn fire_promise_alarm(
             due_dates::notify_broken(context, &update, &mut promise)?;
         }
     }
-    update.work.promise = Some(promise);
+    update.workflow.promise = Some(promise);
     update.save(context).map(drop)
 }

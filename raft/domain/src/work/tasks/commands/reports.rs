@@ -45,26 +45,26 @@ pub(crate) fn report(
     }
     if let Report::Checked { check: Some(check) } = report
         && check.passed()
-        && matches!(update.work.hold(), Some(Hold::RedBase(base)) if *base == check.commit)
+        && matches!(update.workflow.hold(), Some(Hold::RedBase(base)) if *base == check.commit)
     {
         let repo = repos::existing(context.state, &code_of(&mut update)?.repo)?;
         repos::check_holder(&repo, context.node)?;
         holds::resume(context, &mut update)?;
         return update.save(context);
     }
-    if update.work.stage == Stage::Merging {
+    if update.workflow.stage == Stage::Merging {
         queue::report(context, &mut update, report)?;
         return update.save(context);
     }
-    if update.work.awaits_check() {
+    if update.workflow.awaits_check() {
         result_checks::report(context, &mut update, report)?;
         return update.save(context);
     }
     update.check_stage(Action::Renew, "nobody is working on it")?;
-    if update.work.started.as_ref().is_none_or(|started| started.node != context.node) {
+    if update.workflow.started.as_ref().is_none_or(|started| started.node != context.node) {
         return Err(update.conflict("its agent is not on this machine").into());
     }
-    update.work.latest_tokens = update.work.latest_tokens.max(tokens);
+    update.workflow.latest_tokens = update.workflow.latest_tokens.max(tokens);
     from_worker(context, &mut update, report)?;
     update.save(context)
 }
@@ -75,7 +75,7 @@ fn from_worker(
     report: &Report,
 ) -> Result<(), CommandError> {
     if matches!(report, Report::Checkpoint(_) | Report::Submitted(_)) {
-        consent::record_work(context, &mut update.work, context.node);
+        consent::record_work(context, &mut update.workflow, context.node);
     }
     match report {
         Report::Prepared { repo, base, notes } => {
@@ -93,7 +93,7 @@ fn from_worker(
             result_checks::try_again(context, update)?;
         }
         Report::Blocked { why } => {
-            if let Some(code) = &mut update.work.code {
+            if let Some(code) = &mut update.workflow.code {
                 code.blocked.clone_from(why);
             }
             lifecycle::renew(update, context.now.tick);
@@ -101,8 +101,8 @@ fn from_worker(
         Report::Interrupted { why } => {
             failover::interrupt(context, update, why.clone())?;
             // A paused task prefers its machine, which also has its ignored files.
-            let is_paused = Work::Task(&update.work).is_paused(context.state)?;
-            if let Some(code) = &mut update.work.code {
+            let is_paused = Work::Task(&update.workflow).is_paused(context.state)?;
+            if let Some(code) = &mut update.workflow.code {
                 code.is_handed_over = !is_paused;
             }
         }
@@ -128,27 +128,27 @@ fn follow_up(
     update: &mut TaskUpdate,
     text: &str,
 ) -> Result<(), CommandError> {
-    if !matches!(update.work.stage, Stage::Review | Stage::Merging | Stage::Escalated)
-        && update.work.hold().is_none()
+    if !matches!(update.workflow.stage, Stage::Review | Stage::Merging | Stage::Escalated)
+        && update.workflow.hold().is_none()
     {
         return Err(update.conflict("it takes no follow-up now").into());
     }
-    if update.work.breakdown.is_some() {
+    if update.workflow.breakdown.is_some() {
         return Err(update.conflict("its agent only plans, so reply to the task instead").into());
     }
-    let is_here = update.work.started.as_ref().is_some_and(|it| it.node == context.node);
+    let is_here = update.workflow.started.as_ref().is_some_and(|it| it.node == context.node);
     // The agent of an offer takes its folder along when it moves.
     let has_worktree = context.has(Rule::OffersTakeFollowUps)
-        && update.work.code.as_ref().is_some_and(|code| code.is_offered)
-        && whereabouts::moved_to(context.state, &update.work)?.is_none();
-    if !is_here || (update.work.repo().is_none() && !has_worktree) {
+        && update.workflow.code.as_ref().is_some_and(|code| code.is_offered)
+        && whereabouts::moved_to(context.state, &update.workflow)?.is_none();
+    if !is_here || (update.workflow.repo().is_none() && !has_worktree) {
         return Err(update.conflict("its workspace is not on this machine").into());
     }
     notifications::send_pending_comments(context, update)?;
     update.add_detailed_step(context, StepKind::Returned, Some(StepDetail::FollowUp), text)?;
-    update.work.check_failures = None;
-    update.work.withdraw_approval();
-    consent::record_instructions(context, &mut update.work)?;
+    update.workflow.check_failures = None;
+    update.workflow.withdraw_approval();
+    consent::record_instructions(context, &mut update.workflow)?;
     update.begin(context)?;
     code_of(update)?.is_follow_up = Some(true);
     // The machine may have stopped being a worker during the review.
@@ -162,13 +162,13 @@ fn prepare(
     repo: &RepoId,
     base: &Stored,
 ) -> Result<bool, CommandError> {
-    if update.work.repo().is_some_and(|own| own != repo) {
+    if update.workflow.repo().is_some_and(|own| own != repo) {
         return Err(update.conflict("it belongs to another repository").into());
     }
     // The history of an offer's folder is not known until now.
-    update.work.code.take_if(|code| code.repo != *repo);
+    update.workflow.code.take_if(|code| code.repo != *repo);
     let offered = || CodeChange { repo: repo.clone(), is_offered: true, ..CodeChange::default() };
-    let code = update.work.code.get_or_insert_with(offered);
+    let code = update.workflow.code.get_or_insert_with(offered);
     commits::check_stored(context.state, code, base)?;
     let is_new = code.base.as_ref().is_none_or(|known| known.commit != base.commit);
     if is_new {
@@ -177,7 +177,7 @@ fn prepare(
         code.result = None;
     }
     code.blocked = None;
-    update.work.base = Some(base.commit.clone());
+    update.workflow.base = Some(base.commit.clone());
     Ok(is_new)
 }
 
@@ -216,12 +216,12 @@ fn submit(
     if change.is_some() || (is_result && code.has_changes()) {
         code.change.clone_from(change);
     }
-    update.work.base = Some(base.clone());
+    update.workflow.base = Some(base.clone());
     if let Some(check) = check.as_ref().filter(|check| !check.passed()) {
         return result_checks::fail(context, update, check);
     }
-    update.work.check_failures = None;
-    if let Some(owner) = &update.work.owner {
+    update.workflow.check_failures = None;
+    if let Some(owner) = &update.workflow.owner {
         update.by.clone_from(owner);
     }
     submissions::submit(context, update, text, evidence, check.as_ref())

@@ -79,7 +79,7 @@ fn update(
     drafts::record_update(context, &mut after, change)?;
     // With criteria, `follow_update` has already set the stage.
     if let Some(status) = change.status.status()
-        && after.work.is_none()
+        && after.workflow.is_none()
     {
         after.set_stage(Stage::from_status(status), context.now);
     }
@@ -116,7 +116,7 @@ fn cancel(
         return Err(changed(&before).into());
     }
     schedules::check_update(context, &before, None)?;
-    if before.work.is_some() {
+    if before.workflow.is_some() {
         let what = "taskId: has acceptance criteria, so cancelling needs a reason; call board with \
             action cancel";
         return Err(Rejection::conflict(what).into());
@@ -169,23 +169,23 @@ pub(super) fn start(
         update = TaskUpdate::load_any(context, task)?;
     }
     if let Some(name) = owner {
-        update.work.owner = Some(people::resolve(context.state, EntityKind::Owner, name)?);
+        update.workflow.owner = Some(people::resolve(context.state, EntityKind::Owner, name)?);
     }
-    settings::check_owner(&update.work, update.work.owner.as_deref())?;
+    settings::check_owner(&update.workflow, update.workflow.owner.as_deref())?;
     conversations::mark_active(context)?;
     // Anyone can rewrite a to-do, so only the start confirms it, and not its creation.
-    update.work.is_confirmed = update.is_by_person();
+    update.workflow.is_confirmed = update.is_by_person();
     if update.is_by_person()
         && !people::is_person(&update.task.created_by)
-        && update.work.owner.as_ref() != Some(&update.by)
+        && update.workflow.owner.as_ref() != Some(&update.by)
     {
         // The agent that wrote the to-do may have exited by the time of the review.
-        update.work.approver.get_or_insert_with(|| update.by.clone());
+        update.workflow.approver.get_or_insert_with(|| update.by.clone());
     }
     update.task.progress = 0;
     update.task.result_uri = None;
     update.task.error_message = None;
-    consent::record_instructions(context, &mut update.work)?;
+    consent::record_instructions(context, &mut update.workflow)?;
     update.launch(context)
 }
 
@@ -194,7 +194,7 @@ fn check_startable(update: &TaskUpdate) -> Result<(), Rejection> {
         "it was started already"
     } else if update.task.status.is_finished() {
         "reopen it first"
-    } else if update.work.stage == Stage::InProgress {
+    } else if update.workflow.stage == Stage::InProgress {
         "it was claimed, so release it first"
     } else {
         return Ok(());

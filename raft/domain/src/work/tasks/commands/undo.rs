@@ -49,7 +49,7 @@ pub(crate) fn revert(
     let mut landed = TaskUpdate::load(context, task)?;
     check_revertible(context.state, &mut landed)?;
     let repo = repos::existing(context.state, &code_of(&mut landed)?.repo)?;
-    let branch = landed.work.branch();
+    let branch = landed.workflow.branch();
     repo.target_for(branch).ok_or_else(|| repo.no_target(branch))?;
     repos::check_stored(context.state, &repo, result, &[])?;
     let mut code = CodeChange { repo: repo.id, change: Some(change), ..CodeChange::default() };
@@ -77,23 +77,26 @@ pub(crate) fn revert(
         title: Some(&title),
         text: None,
     };
-    let mut update =
-        TaskUpdate { task: new_tasks::new(context, &wanted)?, work, by: landed.by.clone() };
+    let mut update = TaskUpdate {
+        task: new_tasks::new(context, &wanted)?,
+        workflow: work,
+        by: landed.by.clone(),
+    };
     let id = update.task.id;
     let step = update.step(context, StepKind::Submitted, &title)?;
     update.push_step(context.state, &Step { commits, ..step })?;
-    consent::record_creation(context, &mut update.work)?;
+    consent::record_creation(context, &mut update.workflow)?;
     guard::permit(context, &update, Action::Accept, Comment::Missing)?;
     verdicts::accept(context, &mut update, "")?;
     update.save(context)?;
-    code_of(&mut landed)?.tracking.get_or_insert_default().reverted_by = Some(id);
+    code_of(&mut landed)?.landing_notes.get_or_insert_default().reverted_by = Some(id);
     landed.save(context)?;
     Ok(lookup::answer(context.state, &tables::TASKS.require(context.state, id)?)?)
 }
 
 fn check_revertible(state: &dyn Read, update: &mut TaskUpdate) -> Result<(), CommandError> {
-    let is_done = update.work.stage == Stage::Done;
-    let is_cancelled = update.work.stage == Stage::Cancelled;
+    let is_done = update.workflow.stage == Stage::Done;
+    let is_cancelled = update.workflow.stage == Stage::Cancelled;
     let code = code_of(update)?;
     if code.is_dropped() {
         let why = "its target branch has dropped its commit, so there is nothing to revert";
@@ -105,7 +108,7 @@ fn check_revertible(state: &dyn Read, update: &mut TaskUpdate) -> Result<(), Com
     if code.landed.is_none() && !may_be_merged && !was_merged {
         return Err(update.conflict("it has not landed, so there is nothing to revert").into());
     }
-    let Some(id) = code.tracking.as_ref().and_then(|it| it.reverted_by) else { return Ok(()) };
+    let Some(id) = code.landing_notes.as_ref().and_then(|it| it.reverted_by) else { return Ok(()) };
     let other = lookup::task(state, id)?;
     if other.is_some_and(|other| !other.status.is_finished() || other.has_open_pull_request()) {
         return Err(update.conflict(&format!("task {id} already reverts it")).into());
@@ -124,7 +127,7 @@ pub(crate) fn mark_dropped(
     let code = code.filter(|code| code.repo == *repo && !code.is_dropped());
     let Some(commit) = code.and_then(|code| code.landed) else { return Ok(()) };
     let mut update = TaskUpdate::load(context, task)?;
-    let tracking = code_of(&mut update)?.tracking.get_or_insert_default();
+    let tracking = code_of(&mut update)?.landing_notes.get_or_insert_default();
     tracking.is_dropped = Some(true);
     let revert = tracking.reverted_by;
     let text = context.render(&ChangeText::Dropped { branch, commit: &commit });
@@ -136,7 +139,7 @@ pub(crate) fn mark_dropped(
     {
         let mut update = TaskUpdate::load(context, id)?;
         let why = context.render(&ChangeText::RevertsDropped(task));
-        update.work.withdraw_approval();
+        update.workflow.withdraw_approval();
         update.escalate(context, &why)?;
         update.save_in_batch(context)?;
     }
@@ -157,13 +160,13 @@ pub(crate) fn purge(context: &mut Context<'_>, task: TaskId) -> Result<Reply, Co
     tables::PROPOSED_PLANS.delete_if_present(context.state, task)?;
     update.enter(Stage::Cancelled, context.now.tick);
     update.add_step(context, StepKind::Cancelled, &why, None)?;
-    update.work.reason = Some(why);
-    update.work.base = None;
+    update.workflow.reason = Some(why);
+    update.workflow.base = None;
     let CodeChange { repo, is_offered, pull_request, unrecorded_branch, .. } = old;
     context.events.push(Event::Repo { id: repo.clone() });
     let purged_at = Some(context.now.at);
     let erased = CodeChange { repo, is_offered, purged_at, ..CodeChange::default() };
-    update.work.code = Some(CodeChange { pull_request, unrecorded_branch, ..erased });
+    update.workflow.code = Some(CodeChange { pull_request, unrecorded_branch, ..erased });
     if update.task.status.is_finished() {
         // The earlier warning was erased, and saving warns only when a task finishes.
         notifications::notify_unrecorded_branch(context, &mut update)?;
@@ -173,7 +176,7 @@ pub(crate) fn purge(context: &mut Context<'_>, task: TaskId) -> Result<Reply, Co
     // A machine that is away learns of the purge from this row, so its retention starts again.
     let saved = tables::TASKS.require(context.state, task)?;
     rows::keep_longer(context, &saved)?;
-    if let Some(parent) = saved.work.and_then(|work| work.parent) {
+    if let Some(parent) = saved.workflow.and_then(|work| work.parent) {
         replace_combined_answer(context, parent, task)?;
     }
     Ok(reply)
@@ -250,9 +253,9 @@ fn tasks_above(
     code: &CodeChange,
 ) -> Result<BTreeSet<TaskId>, Fault> {
     let mut found = BTreeSet::new();
-    let was_done = update.work.stage == Stage::Done || code.pull_request.is_some();
+    let was_done = update.workflow.stage == Stage::Done || code.pull_request.is_some();
     let mut above = lookup::dependents(state, update.task.id)?;
-    if let Some(parent) = update.work.parent
+    if let Some(parent) = update.workflow.parent
         && (code.has_changes() || code.pull.is_some())
     {
         above.extend(lookup::dependents(state, parent)?);
@@ -261,14 +264,14 @@ fn tasks_above(
         if let Some(work) = lookup::work_of(state, id)?
             && (was_done || work.is_stacked())
             && work.code.as_ref().is_some_and(|it| it.landed.is_none() && it.purged_at.is_none())
-            && stacks::has_same_target(state, &work, &update.work)?
+            && stacks::has_same_target(state, &work, &update.workflow)?
         {
             found.insert(id);
         }
     }
     for task in Group::Stacked.tasks(state, TaskId(0)) {
         let task = task?;
-        let below = task.work.as_ref().and_then(Workflow::stacked_on);
+        let below = task.workflow.as_ref().and_then(Workflow::stacked_on);
         found.extend((below == Some(update.task.id)).then_some(task.id));
     }
     Ok(found)

@@ -45,7 +45,7 @@ pub(crate) fn passed(
     let mut movers = Vec::from([Mover::Merger(context.node)]);
     for Candidate { task, result, .. } in &batch.candidates {
         let update = queued(context, &target, *task, result)?;
-        if !routing::may_run(context.state, &trust, &update.work, context.node)? {
+        if !routing::may_run(context.state, &trust, &update.workflow, context.node)? {
             return Err(update.conflict("it lacks this machine's consent, so merge again").into());
         }
         movers.push(Mover::Task(*task));
@@ -119,9 +119,9 @@ fn queued(
     result: &CommitId,
 ) -> Result<TaskUpdate, CommandError> {
     let update = TaskUpdate::load(context, task)?;
-    let has_result = update.work.code.as_ref().is_some_and(|code| code.has_result(result));
-    let is_held =
-        update.work.hold().is_some() || Work::Task(&update.work).is_paused(context.state)?;
+    let has_result = update.workflow.code.as_ref().is_some_and(|code| code.has_result(result));
+    let is_held = update.workflow.hold().is_some()
+        || Work::Task(&update.workflow).is_paused(context.state)?;
     if !has_result || is_held || !target.queue.contains(&task) {
         return Err(update.conflict("it has changed during the merge, so merge again").into());
     }
@@ -136,7 +136,7 @@ fn renew(context: &mut Context<'_>, mut first: TaskUpdate) -> Result<TaskId, Com
 }
 
 fn reply(context: &Context<'_>, first: TaskId) -> Result<Reply, CommandError> {
-    let work = TaskUpdate::load(context, first)?.work;
+    let work = TaskUpdate::load(context, first)?.workflow;
     Ok(Reply::Moved { stage: work.stage, epoch: work.epoch })
 }
 
@@ -151,9 +151,9 @@ pub(crate) fn finish_batch(
             continue;
         }
         let mut update = TaskUpdate::load(context, *task)?;
-        if update.work.stage != Stage::Done {
+        if update.workflow.stage != Stage::Done {
             tally::count(context.state, "tasks_landed")?;
-            let is_complete = update.work.has_only(result);
+            let is_complete = update.workflow.has_only(result);
             record(context, &mut update, branch, commit, is_complete, batch.check.as_ref())?;
             update.save_in_batch(context)?;
         }
@@ -172,7 +172,7 @@ pub(super) fn record(
 ) -> Result<(), CommandError> {
     let text = if !is_complete {
         context.render(&ChangeText::LandedInPart { branch, commit })
-    } else if update.work.stage == Stage::Cancelled {
+    } else if update.workflow.stage == Stage::Cancelled {
         context.render(&ChangeText::LandedDespiteCancel { branch, commit })
     } else {
         context.render(&RepoText::Landed { branch, commit })
@@ -180,14 +180,14 @@ pub(super) fn record(
     update.add_check_step(context, StepKind::Landed, &text, check)?;
     let code = code_of(update)?;
     if !is_complete {
-        code.tracking.get_or_insert_default().landed_part = Some(commit.clone());
+        code.landing_notes.get_or_insert_default().landed_part = Some(commit.clone());
         return Ok(());
     }
     let reason = code.approval_reason().unwrap_or_else(|| format!("Landed {text}."));
     code.landed = Some(commit.clone());
     code.must_merge_head = false;
     code.end_change();
-    if update.work.stage != Stage::Done {
+    if update.workflow.stage != Stage::Done {
         notifications::notify_unassigned(context, update, &format!("it has landed {text}"))?;
         lifecycle::finish(context, update, reason)?;
     }

@@ -77,21 +77,21 @@ pub(crate) fn push_result(
     repos::check_commit("base", base)?;
     let mut update = TaskUpdate::load(context, task)?;
     update.check_stage(Action::Submit, "only the branch of a task in progress can be pushed")?;
-    if update.work.started.is_some() {
+    if update.workflow.started.is_some() {
         let why = "a started agent works on it, so reassign it before you push";
         return Err(update.conflict(why).into());
     }
     // The repository may have been added after the task was assigned.
-    lifecycle::bind_by_project(context.state, &mut update.work)?;
+    lifecycle::bind_by_project(context.state, &mut update.workflow)?;
     let pusher = match token {
-        Some(name) => token_access::check_push(context, name, &update.work)?,
+        Some(name) => token_access::check_push(context, name, &update.workflow)?,
         None => context.node,
     };
     // No machine runs a token's code for a task that no person has seen.
-    let may_check = token.is_none() || update.work.is_confirmed;
+    let may_check = token.is_none() || update.workflow.is_confirmed;
     // A push need not continue a checkpoint, which is kept as a rescued branch.
     let is_from_result = from == code_of(&mut update)?.result.as_ref().map(|it| &it.commit);
-    if !is_from_result && from != update.work.branch_tip().map(|tip| &tip.commit) {
+    if !is_from_result && from != update.workflow.branch_tip().map(|tip| &tip.commit) {
         return Err(update.conflict("its branch has moved, so fetch it and push again").into());
     }
     let code = code_of(&mut update)?;
@@ -109,7 +109,7 @@ pub(crate) fn push_result(
     code.change = None;
     code.pushed_from = (context.has(Rule::PushedResultsAreChecked) && may_check).then_some(pusher);
     code.retire_checkpoint(task);
-    crate::work::consent::record_work(context, &mut update.work, pusher);
+    crate::work::consent::record_work(context, &mut update.workflow, pusher);
     lifecycle::renew(&mut update, context.now.tick);
     update.save(context)
 }
@@ -129,7 +129,7 @@ pub(crate) fn check_diff_is_pushed(
     update: &TaskUpdate,
     diff: &str,
 ) -> Result<(), CommandError> {
-    if !is_unpushed(context, &update.work, diff)? {
+    if !is_unpushed(context, &update.workflow, diff)? {
         return Ok(());
     }
     let push = match crate::conversation::tokens::token_of(&update.by) {
@@ -150,7 +150,7 @@ pub(crate) fn check_submission_is_pushed(
     }
     let step = lookup::last_submission(context.state, update.task.id)?;
     let evidence = step.filter(|step| step.commits.is_none()).and_then(|step| step.evidence);
-    if is_unpushed(context, &update.work, &evidence.unwrap_or_default().diff)? {
+    if is_unpushed(context, &update.workflow, &evidence.unwrap_or_default().diff)? {
         let why = "its diff is in no pushed commit, so request changes or cancel the task";
         return Err(update.conflict(why).into());
     }
@@ -176,7 +176,7 @@ pub(crate) fn keep_rescued(
     }
     if let Some((_, known)) = code.rescued.iter().find(|(known, _)| *known == branch) {
         if known.commit == commit.commit {
-            return Ok(Reply::Moved { stage: update.work.stage, epoch: update.work.epoch });
+            return Ok(Reply::Moved { stage: update.workflow.stage, epoch: update.workflow.epoch });
         }
         return Err(Rejection::conflict("branch: already holds other work; choose another").into());
     }

@@ -44,11 +44,11 @@ pub(super) fn begin_round(
     if new.is_empty() {
         return Ok(());
     }
-    if update.work.stage != Stage::Done || !update.task.has_open_pull_request() {
+    if update.workflow.stage != Stage::Done || !update.task.has_open_pull_request() {
         return Err(update.conflict("it takes no feedback now").into());
     }
     let task = update.task.id;
-    let step = update.work.steps.saturating_add(1);
+    let step = update.workflow.steps.saturating_add(1);
     let has_landed = code_of(update)?.landed.is_some();
     let key_count = u32::try_from(new.len()).unwrap_or(u32::MAX);
     let pull = pull(update)?;
@@ -68,15 +68,15 @@ pub(super) fn begin_round(
         return Ok(update.add_step(context, StepKind::Commented, text, None)?);
     }
     update.add_step(context, StepKind::Reopened, text, None)?;
-    consent::record_work(context, &mut update.work, context.node);
-    commits::reopen(context, &mut update.work)?;
+    consent::record_work(context, &mut update.workflow, context.node);
+    commits::reopen(context, &mut update.workflow)?;
     Ok(scheduler::give_back(context, update)?)
 }
 
 /// Returns whether the agent has finished a round without changes, and no person has had a say in
 /// that round. Such a person would wait for the answer.
 pub(super) fn is_idle_turn(context: &Context<'_>, update: &TaskUpdate) -> Result<bool, Fault> {
-    let work = &update.work;
+    let work = &update.workflow;
     let code = work.code.as_ref().filter(|it| !it.has_changes() && !it.has_closed_pull_request());
     let Some(round) = code.and_then(|code| code.pull.as_ref()?.round.as_ref()) else {
         return Ok(false);
@@ -99,7 +99,7 @@ pub(super) fn is_idle_turn(context: &Context<'_>, update: &TaskUpdate) -> Result
 /// Returns whether a submission needs no approval, because it has nothing to publish.
 pub(crate) fn needs_no_approval(context: &Context<'_>, update: &TaskUpdate) -> Result<bool, Fault> {
     let may_post = |code: &CodeChange| has_replies(code) && code.has_open_pull_request();
-    Ok(!update.work.code.as_ref().is_some_and(may_post) && is_idle_turn(context, update)?)
+    Ok(!update.workflow.code.as_ref().is_some_and(may_post) && is_idle_turn(context, update)?)
 }
 
 /// Ends a round for which [`needs_no_approval`] holds, and gives that round back.
@@ -122,11 +122,12 @@ pub(crate) fn approve_answer(
     context: &Context<'_>,
     update: &mut TaskUpdate,
 ) -> Result<bool, CommandError> {
-    let is_open = update.work.code.as_ref().is_some_and(CodeChange::has_open_pull_request);
+    let is_open = update.workflow.code.as_ref().is_some_and(CodeChange::has_open_pull_request);
     if !is_open || !context.has(Rule::PullRequestsAreAnswered) {
         return Ok(false);
     }
-    let mut steps = (0..=update.work.steps).rev().zip(lookup::steps(context.state, update.task.id));
+    let mut steps =
+        (0..=update.workflow.steps).rev().zip(lookup::steps(context.state, update.task.id));
     let submitted =
         steps.find(|(_, it)| it.as_ref().is_ok_and(|it| it.kind == StepKind::Submitted));
     let step = submitted.map(|(number, _)| number);
@@ -184,7 +185,8 @@ fn return_to_forge(context: &Context<'_>, update: &mut TaskUpdate) -> Result<(),
     let published = pull.published.clone().map(|it| *it);
     let copies = pull.tip.copies.clone();
     update.enter(Stage::Done, context.now.tick);
-    update.work.reason = Some(published.as_ref().map(|it| it.reason.clone()).unwrap_or_default());
+    update.workflow.reason =
+        Some(published.as_ref().map(|it| it.reason.clone()).unwrap_or_default());
     let code = code_of(update)?;
     let is_open = code.has_open_pull_request();
     if !is_open {
@@ -195,9 +197,9 @@ fn return_to_forge(context: &Context<'_>, update: &mut TaskUpdate) -> Result<(),
     code.set_result(&base, &Stored { commit: result.clone(), copies });
     code.change.clone_from(&published.change);
     if is_open {
-        code.tracking.get_or_insert_default().proposed = Some(result);
+        code.landing_notes.get_or_insert_default().proposed = Some(result);
         code.approved = Some(published);
     }
-    update.work.base = Some(base);
+    update.workflow.base = Some(base);
     Ok(())
 }

@@ -47,7 +47,7 @@ pub(crate) fn update_dependents(
     for id in &outdated {
         let mut update = TaskUpdate::load(context, *id)?;
         update.enqueue(context)?;
-        if let Some(why) = &update.work.attention_reason {
+        if let Some(why) = &update.workflow.attention_reason {
             notifications::notify_escalated(context, &update, why)?;
         }
         update.save(context)?;
@@ -72,7 +72,7 @@ pub(crate) fn release_some(
         }
         first = TaskId(task.id.0.saturating_add(1));
         let mut update = TaskUpdate::load(context, task.id)?;
-        match release_of(context.state, &update.work)? {
+        match release_of(context.state, &update.workflow)? {
             None => continue,
             Some(Release::Resume) => resume(context, &mut update)?,
             Some(Release::Escalate(needed)) => escalate_orphan(context, &mut update, needed)?,
@@ -103,7 +103,8 @@ pub(crate) fn release_of(state: &dyn Read, work: &Workflow) -> Result<Option<Rel
         Hold::Consent => routing::lacks_consent_to_merge(state, work)?,
         Hold::Pause => Work::Task(work).is_paused(state)?,
         Hold::RedBase(commit) => repos::repository(state, &code.repo)?.is_some_and(|repo| {
-            repo.settings_revision == code.tracking.as_ref().and_then(|it| it.settings_revision)
+            repo.settings_revision
+                == code.landing_notes.as_ref().and_then(|it| it.settings_revision)
                 && repo.target_for(work.branch()).is_some_and(|it| it.head.commit == *commit)
         }),
     };
@@ -131,10 +132,10 @@ pub(crate) fn resume(
     context: &mut Context<'_>,
     update: &mut TaskUpdate,
 ) -> Result<(), CommandError> {
-    if update.work.stage == Stage::Merging {
+    if update.workflow.stage == Stage::Merging {
         return hold_for_dependency(context, update);
     }
-    if update.work.hold() == Some(&Hold::Answer) {
+    if update.workflow.hold() == Some(&Hold::Answer) {
         return Ok(peer_waits::end(context, update)?);
     }
     let code = code_of(update)?;
@@ -149,7 +150,7 @@ pub(super) fn hold_for_dependency(
     context: &mut Context<'_>,
     update: &mut TaskUpdate,
 ) -> Result<(), CommandError> {
-    match stacks::blocker(context.state, &update.work)? {
+    match stacks::blocker(context.state, &update.workflow)? {
         Some((needed, Stage::Cancelled)) => escalate_orphan(context, update, needed)?,
         blocker => code_of(update)?.hold = blocker.map(|(needed, _)| Hold::Dependency(needed)),
     }
@@ -172,13 +173,13 @@ pub(super) fn hold_on_red_base(
     base: &CommitId,
 ) -> Result<(), CommandError> {
     let repo = repos::existing(context.state, &code_of(update)?.repo)?;
-    let branch = update.work.branch();
+    let branch = update.workflow.branch();
     let head = repo.target_for(branch).ok_or_else(|| repo.no_target(branch))?.head.commit;
-    if update.work.stage != Stage::Merging {
+    if update.workflow.stage != Stage::Merging {
         update.enter(Stage::Waiting, context.now.tick);
     }
     let code = code_of(update)?;
-    let tracking = code.tracking.get_or_insert_default();
+    let tracking = code.landing_notes.get_or_insert_default();
     // A base other than the head is outdated, or has other tasks' changes. A hold on such a base
     // ends at once, so the task is tried again, but only once for each head.
     let was_tried = tracking.tried_head.replace(head.clone()).is_some_and(|tried| tried == head);
@@ -196,7 +197,7 @@ pub(super) fn order_conflict(
 ) -> Result<(), CommandError> {
     let first = last_resolver(context.state, update, files)?;
     let code = code_of(update)?;
-    code.tracking.get_or_insert_default().conflict = Some((context.index, files.to_vec()));
+    code.landing_notes.get_or_insert_default().conflict = Some((context.index, files.to_vec()));
     let Some(first) = first else { return queue::send_back(context, update) };
     code.hold = Some(Hold::Conflict(first));
     let text = context.render(&ChangeText::BehindConflict(first));
@@ -210,17 +211,19 @@ fn last_resolver(
     update: &TaskUpdate,
     files: &[String],
 ) -> Result<Option<TaskId>, Fault> {
-    if update.work.started.is_none() {
+    if update.workflow.started.is_none() {
         return Ok(None);
     }
     let mut last = None;
     for task in Group::Conflicted.tasks(state, TaskId(0)).take(SCAN_MAX) {
         let task = task?;
-        let Some(work) = task.work.as_ref().filter(|work| work.started.is_some()) else { continue };
+        let Some(work) = task.workflow.as_ref().filter(|work| work.started.is_some()) else {
+            continue;
+        };
         let code = work.code.as_ref().filter(|code| code.approved.is_some());
         if let Some((index, theirs)) = code.and_then(|code| code.conflict())
             && theirs.iter().any(|file| files.contains(file))
-            && stacks::has_same_target(state, &update.work, work)?
+            && stacks::has_same_target(state, &update.workflow, work)?
         {
             last = last.max(Some((*index, task.id)));
         }

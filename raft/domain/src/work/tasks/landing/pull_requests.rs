@@ -65,7 +65,7 @@ pub(super) fn open(
     let state = PullRequestState::Open;
     code.pull = Some(PullRequest { number, branch, tip, state, problem: None, ..known });
     code.pull_request = Some(url.into());
-    code.tracking.get_or_insert_default().proposed = code.commits().map(|it| it.result);
+    code.landing_notes.get_or_insert_default().proposed = code.commits().map(|it| it.result);
     let reason = code.approval_reason().unwrap_or_default();
     let text = context.render(&RepoText::PullRequest { url });
     update.add_check_step(context, StepKind::Landed, &text, check)?;
@@ -98,11 +98,11 @@ pub(crate) fn observe_pull_request(
             pull.seen = Vec::new();
             pull.status = None;
             pull.unposted = None;
-            let branch = String::from(update.work.branch().unwrap_or(&own.branch));
+            let branch = String::from(update.workflow.branch().unwrap_or(&own.branch));
             let has_only_replies =
-                update.work.stage == Stage::Review && feedback::is_idle_turn(context, &update)?;
-            let is_complete = update.work.stage == Stage::Done
-                || is_all_proposed(&update.work)
+                update.workflow.stage == Stage::Review && feedback::is_idle_turn(context, &update)?;
+            let is_complete = update.workflow.stage == Stage::Done
+                || is_all_proposed(&update.workflow)
                 || has_only_replies;
             batches::record(context, &mut update, &branch, commit, is_complete, None)?;
         }
@@ -127,8 +127,8 @@ pub(crate) fn observe_pull_request(
     if pull(&mut update)?.problem != before.problem {
         pull(&mut update)?.problem_index = Some(context.index);
     }
-    if update.task.work.as_ref() == Some(&update.work) {
-        return Ok(Reply::Moved { stage: update.work.stage, epoch: update.work.epoch });
+    if update.task.workflow.as_ref() == Some(&update.workflow) {
+        return Ok(Reply::Moved { stage: update.workflow.stage, epoch: update.workflow.epoch });
     }
     update.save(context)
 }
@@ -140,7 +140,8 @@ pub(super) fn pull(update: &mut TaskUpdate) -> Result<&mut PullRequest, Rejectio
 
 /// Returns whether the pull request has all of a task's work, and no more work is under way.
 fn is_all_proposed(work: &Workflow) -> bool {
-    let proposed = work.code.as_ref().and_then(|code| code.tracking.as_ref()?.proposed.as_ref());
+    let proposed =
+        work.code.as_ref().and_then(|code| code.landing_notes.as_ref()?.proposed.as_ref());
     matches!(work.stage, Stage::Escalated | Stage::Cancelled | Stage::Merging)
         && proposed.is_some_and(|result| work.has_only(result))
 }
@@ -156,7 +157,7 @@ fn close(
     pull.problem = None;
     pull.rounds = 0;
     pull.status = None;
-    if was_open && update.work.stage != Stage::Cancelled && code_of(update)?.landed.is_none() {
+    if was_open && update.workflow.stage != Stage::Cancelled && code_of(update)?.landed.is_none() {
         code_of(update)?.must_merge_head = true;
         notifications::notify_unassigned(context, update, why)?;
         update.escalate(context, why)?;
@@ -182,8 +183,8 @@ fn keep_open(
         code_of(update)?.unrecorded_branch.take_if(|name| *name == branch);
     }
     if was_closed
-        && update.work.stage == Stage::Escalated
-        && is_all_proposed(&update.work)
+        && update.workflow.stage == Stage::Escalated
+        && is_all_proposed(&update.workflow)
         && let Some(reason) = code_of(update)?.approval_reason()
     {
         let url = code_of(update)?.pull_request.clone().unwrap_or_default();

@@ -31,16 +31,16 @@ pub(crate) fn target_to_land_on(
     state: &dyn Read,
     update: &TaskUpdate,
 ) -> Result<Option<Target>, CommandError> {
-    let has_changes = update.work.code.as_ref().is_some_and(CodeChange::has_changes);
+    let has_changes = update.workflow.code.as_ref().is_some_and(CodeChange::has_changes);
     if !has_changes {
         return Ok(None);
     }
-    let Some(repo) = update.work.repo() else { return Ok(None) };
+    let Some(repo) = update.workflow.repo() else { return Ok(None) };
     let repo = repos::repository(state, repo)?.unwrap_or_default();
     if repo.target.as_ref().is_none_or(|own| own.settings.land == LandMode::Branch) {
         return Ok(None);
     }
-    let branch = update.work.branch();
+    let branch = update.workflow.branch();
     Ok(Some(repo.target_for(branch).ok_or_else(|| repo.no_target(branch))?))
 }
 
@@ -64,7 +64,7 @@ pub(crate) fn enqueue(
     check_room(target)?;
     update.enter(Stage::Merging, context.now.tick);
     let code = code_of(update)?;
-    code.approval = Some(approval);
+    code.approval_reason = Some(approval);
     code.merge_timeouts = 0;
     update.add_step(context, StepKind::Queued, text, None)?;
     if context.has(Rule::TasksLandAsChanges) {
@@ -80,7 +80,7 @@ fn replace_merger(
     why: &str,
 ) -> Result<(), CommandError> {
     let repo = repos::existing(context.state, &code_of(update)?.repo)?;
-    let candidates = routing::mergers(context.state, &repo, &update.work)?;
+    let candidates = routing::mergers(context.state, &repo, &update.workflow)?;
     queue_order::choose_merger(update, &candidates, context.now.tick);
     Ok(update.add_step(context, StepKind::Interrupted, why, None)?)
 }
@@ -105,10 +105,10 @@ pub(super) fn merged_here(
     context: &Context<'_>,
     update: &TaskUpdate,
 ) -> Result<(Repository, Target), CommandError> {
-    let code = update.work.code.as_ref().filter(|code| code.merger == Some(context.node));
+    let code = update.workflow.code.as_ref().filter(|code| code.merger == Some(context.node));
     let code = code.ok_or_else(|| update.conflict("this machine does not merge it"))?;
     let repo = repos::existing(context.state, &code.repo)?;
-    let target = repo.target_for(update.work.branch()).unwrap_or_default();
+    let target = repo.target_for(update.workflow.branch()).unwrap_or_default();
     Ok((repo, target))
 }
 
@@ -123,7 +123,7 @@ pub(crate) fn report(
         Report::Landed { landing, check } => {
             let text = land(context, update, &branch, settings.land, landing, check.as_ref())?;
             update.add_check_step(context, StepKind::Landed, &text, check.as_ref())?;
-            let approval = code_of(update)?.approval.take().unwrap_or_default();
+            let approval = code_of(update)?.approval_reason.take().unwrap_or_default();
             tally::count(context.state, "tasks_landed")?;
             Ok(lifecycle::finish(context, update, approval)?)
         }

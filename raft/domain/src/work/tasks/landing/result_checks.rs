@@ -36,7 +36,7 @@ pub(crate) fn report(
     update: &mut TaskUpdate,
     report: &Report,
 ) -> Result<(), CommandError> {
-    if reviewers::checker(context.state, &update.work)? != Some(context.node) {
+    if reviewers::checker(context.state, &update.workflow)? != Some(context.node) {
         return Err(update.conflict("this machine does not check it").into());
     }
     if let Report::Blocked { why } = report {
@@ -56,7 +56,7 @@ pub(crate) fn report(
     if !check.passed() {
         return fail(context, update, check);
     }
-    update.work.check_failures = None;
+    update.workflow.check_failures = None;
     Ok(add_to_submission(context.state, update.task.id, check)?)
 }
 
@@ -80,7 +80,7 @@ pub(crate) fn fail(
 ) -> Result<(), CommandError> {
     tally::count(context.state, "checks_failed")?;
     if let Some(base) = check.red_base.as_ref()
-        && update.work.repo().is_some()
+        && update.workflow.repo().is_some()
     {
         return fail_on_red_base(context, update, check, base);
     }
@@ -98,7 +98,7 @@ pub(super) fn fail_on_red_base(
     base: &CommitId,
 ) -> Result<(), CommandError> {
     repos::check_commit("red_base", base)?;
-    let tracking = code_of(update)?.tracking.get_or_insert_default();
+    let tracking = code_of(update)?.landing_notes.get_or_insert_default();
     let was_told = core::mem::replace(&mut tracking.knows_red_base, true);
     let text = if was_told {
         context.render(&ChangeText::StillRedBase { check, base })
@@ -106,12 +106,12 @@ pub(super) fn fail_on_red_base(
         context.render(&ChangeText::RedBase { check, base })
     };
     update.add_check_step(context, StepKind::CheckFailed, &text, Some(check))?;
-    if was_told && update.work.stage == Stage::Review {
+    if was_told && update.workflow.stage == Stage::Review {
         // No worker updates the base of a pushed result, so the merge queue's check decides.
         Ok(add_to_submission(context.state, update.task.id, check)?)
     } else if was_told {
         holds::hold_on_red_base(context, update, base)
-    } else if update.work.stage == Stage::Merging {
+    } else if update.workflow.stage == Stage::Merging {
         code_of(update)?.must_merge_head = true;
         Ok(scheduler::give_back(context, update)?)
     } else {
@@ -124,10 +124,10 @@ pub(crate) fn try_again(
     context: &mut Context<'_>,
     update: &mut TaskUpdate,
 ) -> Result<(), CommandError> {
-    let failures = update.work.check_failures.unwrap_or_default().saturating_add(1);
-    update.work.check_failures = Some(failures);
+    let failures = update.workflow.check_failures.unwrap_or_default().saturating_add(1);
+    update.workflow.check_failures = Some(failures);
     if failures > CHECK_FAILURES_MAX {
-        update.work.check_failures = None;
+        update.workflow.check_failures = None;
         update.record_outcome(context.state, false)?;
         let why = context.render(&RepoText::CheckFailedTooOften);
         return Ok(update.escalate(context, &why)?);
@@ -141,10 +141,10 @@ pub(crate) fn deliver_comments(
     context: &mut Context<'_>,
     update: &mut TaskUpdate,
 ) -> Result<bool, CommandError> {
-    if update.work.has_new_comment.take().is_none() || update.work.started.is_none() {
+    if update.workflow.has_new_comment.take().is_none() || update.workflow.started.is_none() {
         return Ok(false);
     }
-    if let Some(code) = &mut update.work.code {
+    if let Some(code) = &mut update.workflow.code {
         code.remarks = None;
         code.interruption = None;
     }
@@ -152,10 +152,10 @@ pub(crate) fn deliver_comments(
 }
 
 fn next_turn(context: &mut Context<'_>, update: &mut TaskUpdate) -> Result<(), CommandError> {
-    if let Some(code) = &mut update.work.code {
+    if let Some(code) = &mut update.workflow.code {
         code.is_recheck = None;
     }
-    match model::over_limit(&update.work) {
+    match model::over_limit(&update.workflow) {
         Some(why) => update.escalate(context, &why)?,
         None => update.begin(context)?,
     }

@@ -60,7 +60,7 @@ pub struct CodeChange {
     pub is_handed_over: bool,
     /// In the merge queue: the approval, which becomes the task's reason once it has landed.
     #[n(14)]
-    pub approval: Option<String>,
+    pub approval_reason: Option<String>,
     /// The number of returns from the merge queue since a person was last asked.
     #[n(15)]
     pub queue_returns: u32,
@@ -106,7 +106,7 @@ pub struct CodeChange {
     pub purged_at: Option<u64>,
     /// The state machine's own notes. State version 15.
     #[n(29)]
-    pub tracking: Option<Box<LandingNotes>>,
+    pub landing_notes: Option<Box<LandingNotes>>,
     /// The branch that a merger may have pushed, until its pull request is recorded. State
     /// version 16.
     #[n(30)]

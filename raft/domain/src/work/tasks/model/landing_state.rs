@@ -89,7 +89,7 @@ impl CodeChange {
     /// again. `landed` stays set, so that no dependent task brings the change back.
     #[must_use]
     pub fn is_dropped(&self) -> bool {
-        self.tracking.as_ref().is_some_and(|it| it.is_dropped == Some(true))
+        self.landing_notes.as_ref().is_some_and(|it| it.is_dropped == Some(true))
             && !self.has_open_pull_request()
     }
 
@@ -114,23 +114,23 @@ impl CodeChange {
     }
 
     pub(crate) fn conflict(&self) -> Option<&(u64, Vec<String>)> {
-        self.tracking.as_ref()?.conflict.as_ref()
+        self.landing_notes.as_ref()?.conflict.as_ref()
     }
 
     /// Returns the approval that becomes the task's reason.
     pub(crate) fn approval_reason(&self) -> Option<String> {
-        self.approval.clone().or_else(|| Some(self.approved.as_ref()?.reason.clone()))
+        self.approval_reason.clone().or_else(|| Some(self.approved.as_ref()?.reason.clone()))
     }
 
     /// Forgets the state of a change that has reached its end.
     pub(crate) fn end_change(&mut self) {
         if self.landed.is_none() && !self.has_changes() {
             // The further work has added nothing, so the part that landed is the whole change.
-            self.landed = self.tracking.take().and_then(|tracking| tracking.landed_part);
+            self.landed = self.landing_notes.take().and_then(|tracking| tracking.landed_part);
         }
         self.approved = None;
         self.stacked_on = None;
-        self.tracking = None;
+        self.landing_notes = None;
     }
 }
 

@@ -69,7 +69,7 @@ pub struct Task {
     pub title: Option<String>,
     /// The criteria, assignment and review, if the task has criteria.
     #[n(17)]
-    pub work: Option<Workflow>,
+    pub workflow: Option<Workflow>,
     /// The settings with which a to-do will start. State version 17.
     #[n(18)]
     pub draft: Option<Box<Workflow>>,
@@ -88,13 +88,13 @@ impl Task {
     /// Returns the task's stage.
     #[must_use]
     pub fn stage(&self) -> Stage {
-        self.work.as_ref().map_or_else(|| Stage::from_status(self.status), |work| work.stage)
+        self.workflow.as_ref().map_or_else(|| Stage::from_status(self.status), |work| work.stage)
     }
 
     /// Returns the task's settings, whether or not it was started.
     #[must_use]
     pub fn settings(&self) -> Option<&Workflow> {
-        self.work.as_ref().or(self.draft.as_deref())
+        self.workflow.as_ref().or(self.draft.as_deref())
     }
 
     /// Moves the task to a stage. This is the only function that changes the status.
@@ -111,7 +111,7 @@ impl Task {
             (false, false) | (true, true) => {}
         }
         self.status = stage.status();
-        if let Some(work) = &mut self.work {
+        if let Some(work) = &mut self.workflow {
             work.stage = stage;
         }
     }
@@ -132,7 +132,7 @@ impl Task {
     /// Returns whether the task has a pull request that is open.
     #[must_use]
     pub fn has_open_pull_request(&self) -> bool {
-        let code = self.work.as_ref().and_then(|work| work.code.as_ref());
+        let code = self.workflow.as_ref().and_then(|work| work.code.as_ref());
         code.is_some_and(CodeChange::has_open_pull_request)
     }
 

@@ -37,16 +37,17 @@ pub(crate) fn propose(
     text: &str,
     given: &[Subtask],
 ) -> Result<(), CommandError> {
-    let Some(plan) = update.work.breakdown.as_mut().filter(|it| it.phase == Phase::Planning) else {
+    let Some(plan) = update.workflow.breakdown.as_mut().filter(|it| it.phase == Phase::Planning)
+    else {
         return Err(Rejection::invalid("subtasks", "the task is not being planned").into());
     };
-    let checked = plan_checks::check_plan(context.state, &update.work.project, given)??;
+    let checked = plan_checks::check_plan(context.state, &update.workflow.project, given)??;
     plan.phase = Phase::Proposed;
     plan.revision = plan.revision.saturating_add(1);
     plan.total = count(&checked);
     PROPOSED_PLANS.put(context.state, update.task.id, &checked)?;
-    consent::record_instructions(context, &mut update.work)?;
-    if let Some(owner) = &update.work.owner {
+    consent::record_instructions(context, &mut update.workflow)?;
+    if let Some(owner) = &update.workflow.owner {
         update.by.clone_from(owner);
     }
     lifecycle::add_submission(
@@ -56,12 +57,12 @@ pub(crate) fn propose(
         texts::truncate(text, team::OUTPUT_CHARS_MAX),
     )?;
     update.enter(Stage::Review, context.now.tick);
-    let asked = update.work.approver.as_ref().unwrap_or(&update.task.created_by);
+    let asked = update.workflow.approver.as_ref().unwrap_or(&update.task.created_by);
     // Without a reviewer, the plan appears in every person's Inbox.
     if people::is_person(asked)
-        && senders::can_review(context.state, &update.task, &update.work, asked)?
+        && senders::can_review(context.state, &update.task, &update.workflow, asked)?
     {
-        update.work.reviewer = Some(asked.clone());
+        update.workflow.reviewer = Some(asked.clone());
     }
     Ok(())
 }
@@ -81,8 +82,8 @@ pub(crate) fn confirm_plan(
     let note = note.unwrap_or_default();
     texts::check_length("text", note, team::NOTE_CHARS_MAX)?;
     let mut update = TaskUpdate::load(context, task)?;
-    let plan = match &update.work.breakdown {
-        Some(plan) if update.work.has_proposal() => plan,
+    let plan = match &update.workflow.breakdown {
+        Some(plan) if update.workflow.has_proposal() => plan,
         Some(_) | None => return Err(update.conflict("it has no proposed plan to confirm").into()),
     };
     if plan.revision != revision {
@@ -104,23 +105,26 @@ pub(crate) fn confirm(
 ) -> Result<(), CommandError> {
     people::check_person(context)?;
     let proposed = lookup::proposal(context.state, update.task.id)?;
-    let plan =
-        plan_checks::check_plan(context.state, &update.work.project, edited.unwrap_or(&proposed))??;
-    consent::record_instructions(context, &mut update.work)?;
+    let plan = plan_checks::check_plan(
+        context.state,
+        &update.workflow.project,
+        edited.unwrap_or(&proposed),
+    )??;
+    consent::record_instructions(context, &mut update.workflow)?;
     let ids = create_subtasks(context, update, &plan)?;
     PROPOSED_PLANS.delete(context.state, update.task.id)?;
-    let breakdown = update.work.breakdown.get_or_insert_default();
+    let breakdown = update.workflow.breakdown.get_or_insert_default();
     breakdown.phase = Phase::Running;
     breakdown.subtasks = ids;
     breakdown.total = count(&plan);
     // From now on, only its subtasks decide when the parent continues.
-    let needs = core::mem::take(&mut update.work.needs);
+    let needs = core::mem::take(&mut update.workflow.needs);
     breakdown.needs =
         (context.has(Rule::SubtasksBuildOnParent) && !needs.is_empty()).then_some(needs);
-    update.work.former.clear();
+    update.workflow.former.clear();
     update.enter(Stage::Waiting, context.now.tick);
     update.add_detailed_step(context, StepKind::Confirmed, Some(StepDetail::Plan), text)?;
-    update.work.breakdown.get_or_insert_default().confirmed_step = Some(update.work.steps);
+    update.workflow.breakdown.get_or_insert_default().confirmed_step = Some(update.workflow.steps);
     Ok(())
 }
 
@@ -146,8 +150,9 @@ fn create_subtasks(
     }
     for position in plan_checks::dependency_order(plan)? {
         let Some((mut update, after)) = updates.remove(&position) else { continue };
-        update.work.needs = after.iter().filter_map(|needed| ids.get(needed).copied()).collect();
-        consent::record_creation(context, &mut update.work)?;
+        update.workflow.needs =
+            after.iter().filter_map(|needed| ids.get(needed).copied()).collect();
+        consent::record_creation(context, &mut update.workflow)?;
         update.launch(context)?;
     }
     Ok(ids.into_values().collect())
@@ -155,7 +160,7 @@ fn create_subtasks(
 
 /// Returns the settings of a subtask.
 fn settings(parent: &TaskUpdate, subtask: &Subtask) -> Workflow {
-    let work = &parent.work;
+    let work = &parent.workflow;
     let is_same_repo = subtask.project.is_empty();
     let placement = work.placement.clone().map(|given| Placement { machine: None, ..given });
     let branch = if is_same_repo { work.branch().map(String::from) } else { None };
@@ -182,8 +187,8 @@ pub(crate) fn take_answer(
     text: &str,
     evidence: &Evidence,
 ) -> Result<bool, CommandError> {
-    let Some(phase) = update.work.phase() else { return Ok(false) };
-    if update.work.code.as_ref().is_some_and(CodeChange::has_changes) {
+    let Some(phase) = update.workflow.phase() else { return Ok(false) };
+    if update.workflow.code.as_ref().is_some_and(CodeChange::has_changes) {
         return Err(Rejection::invalid("result", "a planning agent cannot change files").into());
     }
     if phase != Phase::Combining {
@@ -191,7 +196,7 @@ pub(crate) fn take_answer(
     }
     let answer = [evidence.output.trim(), text.trim()].into_iter().find(|it| !it.is_empty());
     match answer {
-        Some(answer) if update.work.outcome() != Outcome::GaveUp => {
+        Some(answer) if update.workflow.outcome() != Outcome::GaveUp => {
             lifecycle::finish_with_answer(context, update, answer.into())?;
         }
         Some(_) | None => {
@@ -203,13 +208,13 @@ pub(crate) fn take_answer(
 
 /// Gives the parent's agent its last turn, if the budget allows it.
 pub(super) fn combine(context: &mut Context<'_>, update: &mut TaskUpdate) -> Result<(), Fault> {
-    update.work.set_phase(Phase::Combining);
+    update.workflow.set_phase(Phase::Combining);
     for subtask in
-        lookup::subtasks(context.state, &update.work)?.into_iter().filter_map(|it| it.work)
+        lookup::subtasks(context.state, &update.workflow)?.into_iter().filter_map(|it| it.workflow)
     {
-        consent::record_subtask_authors(context, &mut update.work, &subtask);
+        consent::record_subtask_authors(context, &mut update.workflow, &subtask);
     }
-    match model::over_limit(&update.work) {
+    match model::over_limit(&update.workflow) {
         Some(why) => lifecycle::finish_with_list(context, update, &why),
         None => update.enqueue(context),
     }

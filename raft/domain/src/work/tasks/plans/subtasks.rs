@@ -30,11 +30,11 @@ pub(crate) fn fire(context: &mut Context<'_>, parent: TaskId) -> Result<Reply, C
         match step {
             PlanStep::Cancel(_) => cancel(context, &mut update, parent)?,
             PlanStep::EndCancellation => {
-                update.work.breakdown.get_or_insert_default().is_cancelling = false;
+                update.workflow.breakdown.get_or_insert_default().is_cancelling = false;
             }
             PlanStep::Combine => parents::combine(context, &mut update)?,
             PlanStep::Wait => {
-                update.work.set_phase(Phase::Running);
+                update.workflow.set_phase(Phase::Running);
                 update.enqueue(context)?;
             }
             PlanStep::Escalate(why) => update.escalate(context, &why)?,
@@ -57,6 +57,6 @@ fn cancel(context: &mut Context<'_>, update: &mut TaskUpdate, parent: TaskId) ->
     notifications::notify_unassigned(context, update, &format!("it was cancelled: {why}"))?;
     update.enter(Stage::Cancelled, context.now.tick);
     update.add_step(context, StepKind::Cancelled, &why, None)?;
-    update.work.reason = Some(why);
+    update.workflow.reason = Some(why);
     Ok(())
 }

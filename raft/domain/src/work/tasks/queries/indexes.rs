@@ -67,7 +67,7 @@ impl Group {
 pub(crate) fn index_keys(task: &Task) -> Vec<Vec<u8>> {
     let needs = task.settings().into_iter().flat_map(|work| &work.needs);
     let mut keys: Vec<_> = needs.map(|needed| tables::DEPENDENTS.key((*needed, task.id))).collect();
-    let Some(work) = &task.work else { return keys };
+    let Some(work) = &task.workflow else { return keys };
     keys.extend(priorities::stage_keys(task.id, work));
     keys.extend(work.workers().iter().map(|worker| IN_PROGRESS.key((worker, task.id))));
     keys.extend(consent::index_key(task.id, work));
@@ -87,12 +87,12 @@ pub(crate) fn index_keys(task: &Task) -> Vec<Vec<u8>> {
 /// its deletion.
 pub(crate) fn timer(task: &Task) -> Option<Due> {
     let due = match (task.finished_tick, task.ttl) {
-        (Some(finished), _) if task.work.is_some() => {
+        (Some(finished), _) if task.workflow.is_some() => {
             finished.saturating_add(limits::team::KEPT_TICKS)
         }
         (Some(finished), _) => finished.saturating_add(limits::TASK_KEPT_TICKS),
         (None, Some(ttl)) => task.opened_tick.saturating_add(ttl),
-        (None, None) => task.work.as_ref()?.until_tick?,
+        (None, None) => task.workflow.as_ref()?.until_tick?,
     };
     Some(Due { due, kind: DueKind::Task, id: task.id.to_string(), generation: 1 })
 }

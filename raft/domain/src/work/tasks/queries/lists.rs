@@ -73,7 +73,7 @@ pub fn list_stage(state: &dyn Read, stage: Stage, limit: usize) -> Result<Page, 
         let mut rows = newest(state, Some(stage.status()), None);
         let scanned = rows.by_ref().take(limits::TASKS_LIST_MAX);
         let mut unindexed =
-            scanned.filter(|row| !row.as_ref().is_ok_and(|task| task.work.is_some()));
+            scanned.filter(|row| !row.as_ref().is_ok_and(|task| task.workflow.is_some()));
         for task in unindexed.by_ref().take(limit) {
             tasks.push(task?);
         }
@@ -135,7 +135,7 @@ pub fn with_profile(state: &dyn Read, name: &str, limit: usize) -> Result<Vec<Ta
 /// Returns the tasks of a repository whose pull request is open, and the unfinished ones whose pull
 /// request is closed.
 pub fn followed_pull_requests(state: &dyn Read, repo: &RepoId) -> Result<Vec<Task>, Fault> {
-    let is_foreign = |task: &Task| task.work.as_ref().and_then(Workflow::repo) != Some(repo);
+    let is_foreign = |task: &Task| task.workflow.as_ref().and_then(Workflow::repo) != Some(repo);
     let tasks = Group::Followed.tasks(state, TaskId(0));
     tasks.filter(|task| !task.as_ref().is_ok_and(is_foreign)).collect()
 }
@@ -145,7 +145,7 @@ pub fn followed_pull_requests(state: &dyn Read, repo: &RepoId) -> Result<Vec<Tas
 pub fn overlaps(state: &dyn Read, task: &Task) -> Result<Vec<(TaskId, Vec<String>)>, Fault> {
     let mut found = Vec::new();
     let own = changed_files(task);
-    let repo = task.work.as_ref().and_then(Workflow::repo);
+    let repo = task.workflow.as_ref().and_then(Workflow::repo);
     let Some(repo) = repo else {
         return Ok(found);
     };
@@ -164,6 +164,7 @@ pub fn overlaps(state: &dyn Read, task: &Task) -> Result<Vec<(TaskId, Vec<String
 }
 
 fn changed_files(task: &Task) -> &[String] {
-    let checkpoint = task.work.as_ref().and_then(|work| work.code.as_ref()?.checkpoint.as_ref());
+    let checkpoint =
+        task.workflow.as_ref().and_then(|work| work.code.as_ref()?.checkpoint.as_ref());
     checkpoint.map(|checkpoint| checkpoint.changed.as_slice()).unwrap_or_default()
 }

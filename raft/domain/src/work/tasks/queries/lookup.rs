@@ -79,7 +79,7 @@ impl Workflow {
 
 /// Returns a task's criteria, assignment and review; `None` if it is gone or has none.
 pub(crate) fn work_of(state: &dyn Read, id: TaskId) -> Result<Option<Workflow>, Fault> {
-    Ok(task(state, id)?.and_then(|task| task.work))
+    Ok(task(state, id)?.and_then(|task| task.workflow))
 }
 
 /// Returns the stage of a task; `None` if it is gone. A failed to-do counts as cancelled.
@@ -99,7 +99,7 @@ pub fn proposal(state: &dyn Read, task: TaskId) -> Result<Vec<Subtask>, Fault> {
 
 /// Returns whether a task is a to-do on which others depend.
 pub fn is_awaited_to_do(state: &dyn Read, id: TaskId) -> Result<bool, Fault> {
-    let is_to_do = task(state, id)?.is_some_and(|task| task.work.is_none());
+    let is_to_do = task(state, id)?.is_some_and(|task| task.workflow.is_none());
     Ok(is_to_do && !dependents(state, id)?.is_empty())
 }
 
@@ -111,7 +111,7 @@ pub fn deleted_with_key(state: &dyn Read, id: TaskId) -> Result<Option<Task>, Fa
 /// Returns whether a finished task has to be kept, because its pull request is being followed.
 pub(crate) fn awaits_pull_request(state: &dyn Read, task: &Task) -> Result<bool, Fault> {
     let repo = if task.has_open_pull_request() {
-        task.work.as_ref().and_then(Workflow::repo)
+        task.workflow.as_ref().and_then(Workflow::repo)
     } else {
         None
     };

@@ -42,7 +42,7 @@ pub fn mergeable(state: &dyn Read, target: &Target) -> Result<Vec<Task>, Fault> 
     let mut found = Vec::new();
     for id in batch {
         let task = tables::TASKS.require(state, id?)?;
-        let Some(work) = &task.work else { continue };
+        let Some(work) = &task.workflow else { continue };
         merger = merger.or(merger_of(work.code.as_ref()));
         let may_merge = |node| {
             Ok::<_, Fault>(
@@ -64,7 +64,7 @@ pub(crate) fn needing_merger(state: &dyn Read) -> Result<Vec<TaskId>, Fault> {
     for repo in repos::all(state)? {
         for target in repo.stored_targets() {
             let Some(first) = first_in_queue(state, target)? else { continue };
-            let work = tables::TASKS.require(state, first)?.work.unwrap_or_default();
+            let work = tables::TASKS.require(state, first)?.workflow.unwrap_or_default();
             if !is_fitting(merger_of(work.code.as_ref()), &routing::mergers(state, &repo, &work)?)
                 || routing::needed_hold(state, &work)?.is_some()
             {

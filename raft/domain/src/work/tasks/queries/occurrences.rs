@@ -43,7 +43,7 @@ pub fn overlapping_task(
     }
     for other in lists::in_stage(state, Stage::InProgress).take(SCAN_MAX) {
         let other = other?;
-        let Some(work) = &other.work else { continue };
+        let Some(work) = &other.workflow else { continue };
         let found = occurrence_of(state, &other, work)?;
         if found.is_some_and(|it| it.schedule == own.schedule && it.id != own.id) {
             return Ok(Some(other.id));

@@ -47,7 +47,8 @@ pub(crate) fn next_plan_step(
         let mut open = lookup::subtasks(state, parent)?;
         open.retain(|task| !task.status.is_finished());
         // Dependents go first, so that none is escalated for its cancelled dependency.
-        let is_needed = |id| open.iter().flat_map(|it| &it.work).any(|it| it.needs.contains(&id));
+        let is_needed =
+            |id| open.iter().flat_map(|it| &it.workflow).any(|it| it.needs.contains(&id));
         let next = open.iter().map(|task| task.id).find(|id| !is_needed(*id));
         return Ok(Some(next.map_or(PlanStep::EndCancellation, PlanStep::Cancel)));
     }
@@ -66,7 +67,7 @@ pub(crate) fn next_plan_step(
         return Ok(Some(PlanStep::Escalate(why)));
     }
     let mut all = lookup::subtasks(state, parent)?.into_iter();
-    let running = all.find(|task| task.work.as_ref().is_some_and(is_unattended));
+    let running = all.find(|task| task.workflow.as_ref().is_some_and(is_unattended));
     Ok(running.map(|task| PlanStep::Stop(task.id)))
 }
 

@@ -332,7 +332,7 @@ pub(crate) fn first_declined_by_all(state: &dyn Read) -> Result<Option<TaskId>, 
     let routing = Routing::load(state)?;
     for key in keys {
         let task = TASKS.require(state, key?.1)?;
-        let Some(work) = &task.work else { continue };
+        let Some(work) = &task.workflow else { continue };
         let all = routing.candidates(state, &task, work)?;
         if !all.is_empty() && all.iter().all(Candidate::has_declined_task) {
             return Ok(Some(task.id));

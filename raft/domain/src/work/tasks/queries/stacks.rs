@@ -41,7 +41,7 @@ pub(crate) fn unmet_needs(
     for id in &work.needs {
         let Some(needed) = lookup::task(state, *id)? else { continue };
         let stage = needed.stage_as_dependency();
-        let other = needed.work.unwrap_or_default();
+        let other = needed.workflow.unwrap_or_default();
         let can_stack = work.is_stacked()
             && other.has_checked_result()
             && has_same_target(state, work, &other)?;
@@ -86,7 +86,7 @@ fn directly_below(state: &dyn Read, work: &Workflow) -> Result<Vec<Task>, Fault>
     let mut found = Vec::new();
     for id in needs.iter().copied().chain(work.stacked_on()) {
         let Some(below) = lookup::task(state, id)? else { continue };
-        let Some(other) = &below.work else { continue };
+        let Some(other) = &below.workflow else { continue };
         let has_landed = other.code.as_ref().is_some_and(|code| code.landed.is_some());
         let is_dropped =
             !needs.contains(&id) && matches!(other.stage, Stage::Cancelled | Stage::Escalated);
@@ -110,7 +110,7 @@ pub fn unlanded_below(state: &dyn Read, work: &Workflow) -> Result<Vec<Task>, Fa
         if is_visited {
             found.extend(with_change(state, below)?);
         } else if below.stage() != Stage::Cancelled && seen.insert(below.id) {
-            let Some(work) = &below.work else { continue };
+            let Some(work) = &below.workflow else { continue };
             let next = unvisited(work)?;
             stack.push((below, true));
             stack.extend(next);
@@ -121,7 +121,9 @@ pub fn unlanded_below(state: &dyn Read, work: &Workflow) -> Result<Vec<Task>, Fa
 
 /// Returns a task with its latest submitted change; `None` if it has none.
 fn with_change(state: &dyn Read, mut task: Task) -> Result<Option<Task>, Fault> {
-    let Some(Workflow { stage, code: Some(code), .. }) = &mut task.work else { return Ok(None) };
+    let Some(Workflow { stage, code: Some(code), .. }) = &mut task.workflow else {
+        return Ok(None);
+    };
     let was_published = code.pull.is_some() || (code.change.is_none() && code.result.is_none());
     if !matches!(stage, Stage::Review | Stage::Merging | Stage::Done)
         && !was_published
@@ -145,7 +147,7 @@ pub(crate) fn blocker(state: &dyn Read, work: &Workflow) -> Result<Option<(TaskI
     while let Some(below) = next.pop()
         && seen.len() < SCAN_MAX
     {
-        let Some(other) = &below.work else { continue };
+        let Some(other) = &below.workflow else { continue };
         if other.stage != Stage::Done || below.has_open_pull_request() {
             return Ok(Some((below.id, other.stage)));
         }

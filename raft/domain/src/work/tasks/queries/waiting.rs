@@ -96,7 +96,7 @@ pub enum Waiting {
 /// Returns why a task waits; `None` if it is being worked on, about to be assigned, checked and in
 /// review, escalated or finished.
 pub fn waiting_for(state: &dyn Read, task: &Task) -> Result<Option<Waiting>, Fault> {
-    let Some(work) = &task.work else { return Ok(None) };
+    let Some(work) = &task.workflow else { return Ok(None) };
     if work.waits_for_nexus()
         && let Some(person) = Work::Task(work).paused_by(state)?
     {

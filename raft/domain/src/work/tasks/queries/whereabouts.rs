@@ -75,7 +75,7 @@ pub fn started_for(state: &dyn Read, agent: &str, session: &str) -> Result<Optio
     let range = IN_PROGRESS.prefix_range::<String>(&format!("{agent}:{session}"));
     for key in IN_PROGRESS.keys(state, range, Direction::Forward).take(team::SCAN_MAX) {
         let task = TASKS.require(state, key?.1)?;
-        if task.work.as_ref().is_some_and(|work| work.started.is_some()) {
+        if task.workflow.as_ref().is_some_and(|work| work.started.is_some()) {
             return Ok(Some(task));
         }
     }

@@ -28,31 +28,32 @@ use crate::work::{consent, repos};
 
 /// Requests the first review of a task that was just submitted. Returns `false` if there is none.
 pub(super) fn request(context: &mut Context<'_>, update: &mut TaskUpdate) -> Result<bool, Fault> {
-    let has_changes = update.work.code.as_ref().is_some_and(CodeChange::has_changes);
+    let has_changes = update.workflow.code.as_ref().is_some_and(CodeChange::has_changes);
     if !has_changes {
         return Ok(false);
     }
-    let Some(repo) = update.work.repo() else { return Ok(false) };
+    let Some(repo) = update.workflow.repo() else { return Ok(false) };
     let target = repos::repository(context.state, repo)?.and_then(|repo| repo.target);
     let Some(name) = target.and_then(|target| target.reviewer) else { return Ok(false) };
-    update.work.first_reviewer = Some(name.clone());
-    let why = if !update.work.is_confirmed {
+    update.workflow.first_reviewer = Some(name.clone());
+    let why = if !update.workflow.is_confirmed {
         "workers start agents only for tasks that a person has added or confirmed"
     } else if tokens::token_of(&update.by).is_some() {
         "it was submitted with an agent token, which cannot start agents"
-    } else if reviewers::first_review_machine(context.state, &update.work)?.is_none() {
-        let without_reviewer = Workflow { first_reviewer: None, ..update.work.clone() };
-        if reviewers::choose_machine(context.state, &update.work, &without_reviewer)?.is_some() {
+    } else if reviewers::first_review_machine(context.state, &update.workflow)?.is_none() {
+        let without_reviewer = Workflow { first_reviewer: None, ..update.workflow.clone() };
+        if reviewers::choose_machine(context.state, &update.workflow, &without_reviewer)?.is_some()
+        {
             "an untrusted machine changed the profile; accept it with `nexus profile trust` on a \
              worker"
         } else {
             "no worker that has its agent is available"
         }
     } else {
-        update.work.until_tick = Some(context.now.tick.saturating_add(limits::REVIEW_TICKS));
+        update.workflow.until_tick = Some(context.now.tick.saturating_add(limits::REVIEW_TICKS));
         return Ok(true);
     };
-    update.work.first_reviewer = None;
+    update.workflow.first_reviewer = None;
     record_failure(context, update, &name, why)?;
     Ok(false)
 }
@@ -67,8 +68,8 @@ pub(crate) fn report_first_review(
     let mut update = TaskUpdate::load(context, task)?;
     task_update::check_epoch(&update, epoch)?;
     let is_here =
-        reviewers::first_review_machine(context.state, &update.work)? == Some(context.node);
-    let name = match &update.work.first_reviewer {
+        reviewers::first_review_machine(context.state, &update.workflow)? == Some(context.node);
+    let name = match &update.workflow.first_reviewer {
         Some(name) if is_here => name.clone(),
         Some(_) | None => {
             return Err(update.conflict("it waits for no first review by this machine").into());
@@ -88,17 +89,17 @@ pub(crate) fn report_first_review(
         return update.save(context);
     }
     if has_comments || result.verdict == Verdict::ChangesRequested {
-        consent::record_work(context, &mut update.work, context.node);
+        consent::record_work(context, &mut update.workflow, context.node);
     }
-    let returns = update.work.first_review_returns.unwrap_or_default();
+    let returns = update.workflow.first_review_returns.unwrap_or_default();
     let may_return =
-        returns < limits::REVIEW_RETURNS_MAX && model::over_limit(&update.work).is_none();
+        returns < limits::REVIEW_RETURNS_MAX && model::over_limit(&update.workflow).is_none();
     if result.verdict == Verdict::ChangesRequested && may_return {
-        update.work.first_review_returns = Some(returns.saturating_add(1));
+        update.workflow.first_review_returns = Some(returns.saturating_add(1));
         tally::count(context.state, "tasks_returned")?;
         let text = if text.is_empty() { "see the comments" } else { text.as_str() };
         update.add_step(context, StepKind::Returned, text, None)?;
-        update.work.withdraw_approval();
+        update.workflow.withdraw_approval();
         scheduler::give_back(context, &mut update)?;
         return update.save(context);
     }
@@ -119,7 +120,7 @@ pub(crate) fn report_first_review(
 
 /// Handles the deadline of a first review.
 pub(crate) fn expire(context: &mut Context<'_>, update: &mut TaskUpdate) -> Result<(), Fault> {
-    let name = update.work.first_reviewer.clone().unwrap_or_default();
+    let name = update.workflow.first_reviewer.clone().unwrap_or_default();
     record_failure(context, update, &name, "it did not finish within 20 minutes")?;
     ask_approver(context, update)
 }
@@ -155,7 +156,7 @@ fn record_failure(
 
 /// Ends the first review, and does what a submission without one does at once.
 fn ask_approver(context: &mut Context<'_>, update: &mut TaskUpdate) -> Result<(), Fault> {
-    let work = &mut update.work;
+    let work = &mut update.workflow;
     work.first_reviewer = None;
     work.until_tick = None;
     work.is_deadline_extended = false;

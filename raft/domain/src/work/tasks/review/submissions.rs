@@ -41,17 +41,17 @@ pub(crate) fn submit(
     let is_idle = feedback::needs_no_approval(context, update)?;
     let is_shown = is_idle
         || evidence::shows_something(evidence, context.version)
-        || update.work.code.as_ref().is_some_and(CodeChange::has_changes)
-        || matches!(update.work.outcome(), Outcome::Question | Outcome::GaveUp)
-        || update.work.shortfall().is_some();
-    if !is_shown && update.work.refusals < team::STRIKES_MAX {
-        update.work.refusals = update.work.refusals.saturating_add(1);
+        || update.workflow.code.as_ref().is_some_and(CodeChange::has_changes)
+        || matches!(update.workflow.outcome(), Outcome::Question | Outcome::GaveUp)
+        || update.workflow.shortfall().is_some();
+    if !is_shown && update.workflow.refusals < team::STRIKES_MAX {
+        update.workflow.refusals = update.workflow.refusals.saturating_add(1);
         tally::count(context.state, "evidence_refused")?;
         let why = context.render(&Reason::NoEvidence);
         update.add_step(context, StepKind::Refused, &why, None)?;
-        if update.work.started.is_some() {
+        if update.workflow.started.is_some() {
             // The started agent has ended its turn, so it needs a new assignment.
-            match model::over_limit(&update.work) {
+            match model::over_limit(&update.workflow) {
                 Some(why) => update.escalate(context, &why)?,
                 None => update.begin(context)?,
             }
@@ -59,19 +59,19 @@ pub(crate) fn submit(
         return Ok(());
     }
     update.enter(Stage::Review, context.now.tick);
-    if let Some(agent) = update.work.owner.as_ref()
-        && update.work.started.is_some()
+    if let Some(agent) = update.workflow.owner.as_ref()
+        && update.workflow.started.is_some()
     {
         questions::end_agent(context, agent)?;
     }
-    result_checks::request(&mut update.work, context.version);
-    update.work.refusals = 0;
-    update.work.submissions = update.work.submissions.saturating_add(1);
+    result_checks::request(&mut update.workflow, context.version);
+    update.workflow.refusals = 0;
+    update.workflow.submissions = update.workflow.submissions.saturating_add(1);
     let step = update.step(context, StepKind::Submitted, text)?;
-    let commits = update.work.code.as_ref().and_then(CodeChange::commits);
+    let commits = update.workflow.code.as_ref().and_then(CodeChange::commits);
     let commits = if context.has(Rule::StepsHaveCommits) { commits } else { None };
     let detail =
-        if context.has(Rule::StepsHaveDetails) { update.work.outcome().detail() } else { None };
+        if context.has(Rule::StepsHaveDetails) { update.workflow.outcome().detail() } else { None };
     let step =
         Step { evidence: Some(evidence.clone()), check: check.cloned(), commits, detail, ..step };
     update.push_step(context.state, &step)?;
@@ -87,9 +87,9 @@ pub(crate) fn submit(
         update.add_step(context, StepKind::Finished, "", None)?;
         return Ok(lifecycle::finish(context, update, wording::plans::nothing_to_do())?);
     }
-    if update.work.outcome() == Outcome::Result
-        && update.work.shortfall() != Some(Shortfall::Partial)
-        && update.work.breakdown.is_none()
+    if update.workflow.outcome() == Outcome::Result
+        && update.workflow.shortfall() != Some(Shortfall::Partial)
+        && update.workflow.breakdown.is_none()
         && (requeue_unchanged(context, update)? || first_review::request(context, update)?)
     {
         return Ok(());
@@ -100,7 +100,7 @@ pub(crate) fn submit(
 /// Returns whether the agent of a schedule's task has found nothing to do, and no person has had a
 /// say in that task. Such a person would wait for the answer.
 fn is_idle_run(context: &Context<'_>, update: &TaskUpdate) -> Result<bool, Fault> {
-    let TaskUpdate { task, work, .. } = update;
+    let TaskUpdate { task, workflow: work, .. } = update;
     let Some(code) = &work.code else { return Ok(false) };
     // With a refused host, the agent may have been unable to look.
     let is_plain_answer = code.remarks.as_ref().is_some_and(|it| {
@@ -142,15 +142,20 @@ pub(super) fn ask_approver(
     let author = Some(&update.task.created_by)
         .filter(|id| id.caller_kind().is_conversation() && **id != update.by);
     let author = author.filter(|id| tokens::token_at_version(context.version, id).is_none());
-    update.work.reviewer = update.work.approver.as_ref().or(author).cloned();
+    update.workflow.reviewer = update.workflow.approver.as_ref().or(author).cloned();
     if context.has(Rule::SendersAreRestricted)
-        && let Some(reviewer) = &update.work.reviewer
-        && !crate::work::senders::can_review(context.state, &update.task, &update.work, reviewer)?
+        && let Some(reviewer) = &update.workflow.reviewer
+        && !crate::work::senders::can_review(
+            context.state,
+            &update.task,
+            &update.workflow,
+            reviewer,
+        )?
     {
         // Without a reviewer, the review appears in every person's Inbox.
-        update.work.reviewer = None;
+        update.workflow.reviewer = None;
     }
-    if update.work.reviewer.as_ref().is_some_and(|id| !people::is_person(id)) {
+    if update.workflow.reviewer.as_ref().is_some_and(|id| !people::is_person(id)) {
         update.set_deadline(context.now.tick);
     }
     notifications::notify_submitted(context, update, text, evidence, check)
@@ -163,7 +168,7 @@ pub(crate) fn open_review_to_people(
     why: &str,
 ) -> Result<(), Fault> {
     update.enter(Stage::Review, context.now.tick);
-    update.work.attention_reason = Some(why.into());
+    update.workflow.attention_reason = Some(why.into());
     notifications::notify_escalated(context, update, why)
 }
 
@@ -172,10 +177,10 @@ fn requeue_unchanged(
     context: &mut Context<'_>,
     update: &mut TaskUpdate,
 ) -> Result<bool, CommandError> {
-    let Some(code) = update.work.code.as_ref() else {
+    let Some(code) = update.workflow.code.as_ref() else {
         return Ok(false);
     };
-    if update.work.started.is_none() {
+    if update.workflow.started.is_none() {
         return Ok(false);
     }
     let approved =

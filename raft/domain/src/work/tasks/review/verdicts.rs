@@ -26,22 +26,22 @@ pub(crate) fn accept(
 ) -> Result<(), CommandError> {
     let approval = reason(context, update, why)?;
     update.add_step(context, StepKind::Accepted, why, None)?;
-    consent::record_approval(context, &mut update.work, &update.by);
+    consent::record_approval(context, &mut update.workflow, &update.by);
     if feedback::approve_answer(context, update)? {
         return Ok(());
     }
     let Some(target) = queue::target_to_land_on(context.state, update)? else {
         return Ok(lifecycle::finish(context, update, approval)?);
     };
-    if update.work.stage == Stage::Escalated {
-        lifecycle::drop_cancelled_needs(context.state, &mut update.work)?;
+    if update.workflow.stage == Stage::Escalated {
+        lifecycle::drop_cancelled_needs(context.state, &mut update.workflow)?;
     }
     if context.has(Rule::TasksLandAsChanges) {
         let by = people::name_of(context.state, &update.by)?;
         let reason = approval.clone();
         let machine = update.machine(context)?;
         let node = machine.is_some().then_some(context.node);
-        let is_result = update.work.outcome() == Outcome::Result;
+        let is_result = update.workflow.outcome() == Outcome::Result;
         let code = code_of(update)?;
         let change = if is_result { code.change.clone() } else { None };
         code.approved =
@@ -61,15 +61,15 @@ fn reason(context: &Context<'_>, update: &TaskUpdate, why: &str) -> Result<Strin
     let kinds: Vec<_> = kinds.iter().filter(|(_, size)| *size > 0).map(|(kind, _)| *kind).collect();
     let kinds: String = if kinds.is_empty() { "none".into() } else { kinds.join(", ") };
     let why = why.split_whitespace().collect::<Vec<_>>().join(" ");
-    let why = match (why.as_str(), update.work.shortfall()) {
+    let why = match (why.as_str(), update.workflow.shortfall()) {
         ("", None) => "the criteria are met",
         ("", Some(_)) => "the work may be unfinished",
         (given, _) => given.trim_end_matches('.'),
     };
     let by = people::name_of(context.state, &update.by)?;
     let task = &update.task;
-    let work = &update.work;
-    Ok(context.render(&Approval { task, work, by: &by, why, evidence: &kinds }))
+    let work = &update.workflow;
+    Ok(context.render(&Approval { task, workflow: work, by: &by, why, evidence: &kinds }))
 }
 
 pub(crate) fn request_changes(
@@ -78,12 +78,12 @@ pub(crate) fn request_changes(
     why: &str,
 ) -> Result<(), CommandError> {
     // The brief of an open agent is a message, which may be too short for all comments.
-    let comments = briefs::comments_with_notes(context.state, update.task.id, &update.work)?;
+    let comments = briefs::comments_with_notes(context.state, update.task.id, &update.workflow)?;
     let is_cut = comments.is_some_and(|it| it.chars().count() > team::COMMENTS_CHARS_MAX);
-    if is_cut && update.work.started.is_none() {
+    if is_cut && update.workflow.started.is_none() {
         notifications::send_pending_comments(context, update)?;
     }
-    let detail = (update.work.outcome() != Outcome::Result).then_some(StepDetail::Reply);
+    let detail = (update.workflow.outcome() != Outcome::Result).then_some(StepDetail::Reply);
     update.add_detailed_step(context, StepKind::Returned, detail, why)?;
     Ok(rework(context, update)?)
 }
@@ -94,8 +94,8 @@ pub(crate) fn reopen(
     why: &str,
 ) -> Result<(), CommandError> {
     update.add_step(context, StepKind::Reopened, why, None)?;
-    commits::reopen(context, &mut update.work)?;
-    if let Some(CodeChange { pull: Some(pull), .. }) = &mut update.work.code {
+    commits::reopen(context, &mut update.workflow)?;
+    if let Some(CodeChange { pull: Some(pull), .. }) = &mut update.workflow.code {
         pull.rounds = 0;
         pull.problem = None;
         pull.status = None;
@@ -105,13 +105,13 @@ pub(crate) fn reopen(
 
 fn rework(context: &mut Context<'_>, update: &mut TaskUpdate) -> Result<(), Fault> {
     tally::count(context.state, "tasks_returned")?;
-    update.work.withdraw_approval();
-    update.work.returns = update.work.returns.saturating_add(1);
+    update.workflow.withdraw_approval();
+    update.workflow.returns = update.workflow.returns.saturating_add(1);
     if update.is_by_person() {
-        update.work.returns = 0;
-        update.work.former.clear();
+        update.workflow.returns = 0;
+        update.workflow.former.clear();
     }
-    if update.work.returns > team::STRIKES_MAX {
+    if update.workflow.returns > team::STRIKES_MAX {
         update.record_outcome(context.state, false)?;
         let why = context.render(&Reason::ChangesRequestedThreeTimes);
         return update.escalate(context, &why);

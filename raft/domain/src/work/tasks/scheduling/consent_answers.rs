@@ -25,10 +25,10 @@ pub(crate) fn save_answer(
     ledger: Ledger,
 ) -> Result<(), CommandError> {
     let mut update = TaskUpdate::load(context, id)?;
-    update.work.consent = Some(Box::new(ledger));
+    update.workflow.consent = Some(Box::new(ledger));
     let all =
-        Routing::load(context.state)?.candidates(context.state, &update.task, &update.work)?;
-    if update.work.stage != Stage::Review && all.iter().all(Candidate::has_declined_task) {
+        Routing::load(context.state)?.candidates(context.state, &update.task, &update.workflow)?;
+    if update.workflow.stage != Stage::Review && all.iter().all(Candidate::has_declined_task) {
         let name = cluster::display_name(context.state, context.node)?;
         let why = format!("consent was declined on {name}, and no other machine can take it");
         update.escalate(context, &why)?;

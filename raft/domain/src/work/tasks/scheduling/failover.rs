@@ -50,7 +50,7 @@ pub(crate) fn fail_over(context: &mut Context<'_>) -> Result<Reply, CommandError
     }
     for id in &stranded {
         let mut update = TaskUpdate::load(context, *id)?;
-        if let Some((node, absence)) = absence(context.state, &update.work)? {
+        if let Some((node, absence)) = absence(context.state, &update.workflow)? {
             let machine = cluster::display_name(context.state, node)?;
             let why = context.render(&RepoText::Absent { machine: &machine, absence });
             interrupt(context, &mut update, why)?;
@@ -67,7 +67,7 @@ pub(crate) fn stranded(state: &dyn Read) -> Result<Vec<TaskId>, Fault> {
     let mut stranded = mergers::needing_merger(state)?;
     for task in whereabouts::on_workers(state) {
         let task = task?;
-        if let Some(work) = &task.work
+        if let Some(work) = &task.workflow
             && absence(state, work)?.is_some()
         {
             stranded.push(task.id);
@@ -104,7 +104,7 @@ pub(crate) fn interrupt(
     tally::count(context.state, "tasks_interrupted")?;
     update.add_step(context, StepKind::Interrupted, &why, None)?;
     update.enter(Stage::Ready, context.now.tick);
-    if let Some(code) = &mut update.work.code {
+    if let Some(code) = &mut update.workflow.code {
         code.interruption = Some(why);
     }
     Ok(())
@@ -117,14 +117,14 @@ pub(super) fn resume(
     update: &mut TaskUpdate,
     machines: &Machines,
 ) -> Result<bool, Fault> {
-    let last = update.work.started.as_ref().map(|started| started.node);
-    let previous = whereabouts::moved_to(context.state, &update.work)?.or(last);
-    let Some((node, offer)) = machines.choose(context.state, &update.work, previous)? else {
+    let last = update.workflow.started.as_ref().map(|started| started.node);
+    let previous = whereabouts::moved_to(context.state, &update.workflow)?.or(last);
+    let Some((node, offer)) = machines.choose(context.state, &update.workflow, previous)? else {
         return Ok(false);
     };
-    update.work.started = Some(Started { node, project: offer.project.clone() });
+    update.workflow.started = Some(Started { node, project: offer.project.clone() });
     if let Some(session) =
-        update.work.owner.as_ref().and_then(|owner| owner.caller_kind().conversation())
+        update.workflow.owner.as_ref().and_then(|owner| owner.caller_kind().conversation())
     {
         agents::follow_task(context, session, node)?;
     }
@@ -134,7 +134,7 @@ pub(super) fn resume(
         update.add_step(context, StepKind::Assigned, &text, None)?;
         let from = cluster::display_name(context.state, last)?;
         let why = context.render(&RepoText::Moved { from: &from, to: &machine });
-        if let Some(code) = &mut update.work.code {
+        if let Some(code) = &mut update.workflow.code {
             code.interruption.get_or_insert(why);
         }
     }

@@ -114,12 +114,12 @@ fn move_tasks(context: &mut Context<'_>, absence: NodeChange) -> Result<(), Comm
 
 fn fate(state: &dyn Read, id: TaskId, absent: NodeId) -> Result<Fate, Fault> {
     let task = TASKS.require(state, id)?;
-    if task.work.as_ref().is_some_and(|work| work.stage != Stage::InProgress) {
+    if task.workflow.as_ref().is_some_and(|work| work.stage != Stage::InProgress) {
         return Ok(Fate::Waits(waiting_for(state, &task)?));
     }
     Ok(worker_of(&task).filter(|node| *node != absent).map_or(Fate::Stays, Fate::Resumes))
 }
 
 fn worker_of(task: &Task) -> Option<NodeId> {
-    Some(task.work.as_ref()?.started.as_ref()?.node)
+    Some(task.workflow.as_ref()?.started.as_ref()?.node)
 }

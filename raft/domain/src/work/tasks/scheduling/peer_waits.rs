@@ -57,22 +57,23 @@ pub(crate) fn begin(
     text: &str,
 ) -> Result<(), CommandError> {
     code_of(update)?.interruption = None;
-    let agent = update.work.owner.clone().ok_or_else(|| update.conflict("it has no agent yet"))?;
+    let agent =
+        update.workflow.owner.clone().ok_or_else(|| update.conflict("it has no agent yet"))?;
     update.by.clone_from(&agent);
     update.add_step(context, StepKind::Waited, text, None)?;
-    let count = update.work.waits.as_ref().map_or(0, |waits| waits.count).saturating_add(1);
+    let count = update.workflow.waits.as_ref().map_or(0, |waits| waits.count).saturating_add(1);
     if count > WAITS_MAX {
         update.by = crate::conversation::chat::CLUSTER.into();
         return Ok(update.escalate(context, TOO_MANY_WAITS)?);
     }
     // A reply may ask back without a question mark.
-    if !awaits_answer(context.state, &update.work)?
+    if !awaits_answer(context.state, &update.workflow)?
         && let Some((recipient, message)) = mail::newest_question(context.state, &agent)?
     {
         questions::open(context, &agent, &recipient, None, message)?;
     }
-    let upto = known(&update.work, &agent);
-    update.work.waits = Some(Box::new(PeerWaits { agent, count, after: upto, upto }));
+    let upto = known(&update.workflow, &agent);
+    update.workflow.waits = Some(Box::new(PeerWaits { agent, count, after: upto, upto }));
     update.enter(Stage::Waiting, context.now.tick);
     let code = code_of(update)?;
     code.is_recheck = None;
@@ -90,7 +91,7 @@ pub(crate) fn lasts(state: &dyn Read, work: &Workflow) -> Result<bool, Fault> {
 
 /// Gives a task back to its agent, with the messages that have come.
 pub(crate) fn end(context: &mut Context<'_>, update: &mut TaskUpdate) -> Result<(), Fault> {
-    if let Some(waits) = update.work.waits.as_deref_mut() {
+    if let Some(waits) = update.workflow.waits.as_deref_mut() {
         let all = mail::next_after(context.state, &waits.agent, waits.upto)?;
         let range = mail::unheard(context.state, &waits.agent, waits.upto)?.unwrap_or(all);
         waits.after = range.after;
@@ -98,7 +99,7 @@ pub(crate) fn end(context: &mut Context<'_>, update: &mut TaskUpdate) -> Result<
         let agent: String = waits.agent.clone();
         mail::mark_announced(context, &agent, range.upto)?;
     }
-    let messages = heard_messages(context.state, &update.work)?;
+    let messages = heard_messages(context.state, &update.workflow)?;
     // A step for each would not fit the entry.
     if let Some(Message { envelope, text, .. }) = messages.into_iter().next_back() {
         let step =

@@ -20,8 +20,8 @@ pub(crate) fn follow_profile(
     let ids = lists::with_profile(context.state, name, FOLLOWING_TASKS_MAX.saturating_add(1))?;
     for id in &ids {
         let mut update = TaskUpdate::load(context, *id)?;
-        let is_started = update.work.started.is_some();
-        let placement = update.work.placement.get_or_insert_default();
+        let is_started = update.workflow.started.is_some();
+        let placement = update.workflow.placement.get_or_insert_default();
         if placement.agent.as_deref() == Some(agent) {
             continue;
         }

@@ -13,20 +13,20 @@ pub(crate) fn release(
     update: &mut TaskUpdate,
     why: &str,
 ) -> Result<(), Fault> {
-    if update.work.phase() == Some(Phase::Combining) {
+    if update.workflow.phase() == Some(Phase::Combining) {
         return lifecycle::finish_with_list(context, update, why);
     }
-    let is_second = !update.work.former.is_empty();
+    let is_second = !update.workflow.former.is_empty();
     update.add_step(context, StepKind::Released, why, None)?;
     if is_second {
         let why = context.render(&Reason::ReleasedTwice(why));
         return update.escalate(context, &why);
     }
-    if let Some(why) = model::over_limit(&update.work) {
+    if let Some(why) = model::over_limit(&update.workflow) {
         return update.escalate(context, &why);
     }
-    update.work.former = update.work.workers();
-    update.work.owner = None;
-    update.work.started = None;
+    update.workflow.former = update.workflow.workers();
+    update.workflow.owner = None;
+    update.workflow.started = None;
     update.enqueue(context)
 }

@@ -39,10 +39,10 @@ fn resume(
     if must_wait(context.state, update)? {
         return Ok(false);
     }
-    if update.work.started.is_some() && update.work.repo().is_some() {
+    if update.workflow.started.is_some() && update.workflow.repo().is_some() {
         return failover::resume(context, update, machines);
     }
-    match find_capacity(context.state, machines, &mut update.work)? {
+    match find_capacity(context.state, machines, &mut update.workflow)? {
         None => {
             let why = context.render(&Reason::NoWorker);
             update.escalate(context, &why)?;
@@ -55,7 +55,7 @@ fn resume(
 
 /// Returns whether a task is paused, or another task of its schedule is in progress.
 fn must_wait(state: &dyn Read, update: &TaskUpdate) -> Result<bool, Fault> {
-    Ok(Work::Task(&update.work).is_paused(state)? || update.overlapping_task(state)?.is_some())
+    Ok(Work::Task(&update.workflow).is_paused(state)? || update.overlapping_task(state)?.is_some())
 }
 
 /// Moves a task to the machine where its started agent is, and returns whether that machine has
@@ -81,19 +81,19 @@ fn start(
     update: &mut TaskUpdate,
     machines: &Machines,
 ) -> Result<bool, Fault> {
-    if !update.work.is_confirmed || update.work.owner.is_some() {
+    if !update.workflow.is_confirmed || update.workflow.owner.is_some() {
         return Ok(false);
     }
-    let Some((node, offer)) = machines.choose(context.state, &update.work, None)? else {
+    let Some((node, offer)) = machines.choose(context.state, &update.workflow, None)? else {
         return Ok(false);
     };
     if let Some(repo) = &offer.repo {
-        update.work.bind(repo, &offer.project);
+        update.workflow.bind(repo, &offer.project);
     }
     let started = Started { node, project: offer.project.clone() };
-    update.work.started = Some(started);
-    update.work.refusals = 0;
-    update.work.check_failures = None;
+    update.workflow.started = Some(started);
+    update.workflow.refusals = 0;
+    update.workflow.check_failures = None;
     let text = format!("to a new agent on {}", cluster::display_name(context.state, node)?);
     update.add_step(context, StepKind::Assigned, &text, None)?;
     update.begin(context)?;
@@ -114,7 +114,7 @@ pub(crate) fn assign_ready(context: &mut Context<'_>, due: &Due) -> Result<Reply
         }
         first = position.after();
         let mut update = TaskUpdate::load(context, position.id)?;
-        if update.work.started.is_some() {
+        if update.workflow.started.is_some() {
             if !resume(context, &mut update, &candidates.machines)? {
                 continue;
             }
@@ -125,7 +125,7 @@ pub(crate) fn assign_ready(context: &mut Context<'_>, due: &Due) -> Result<Reply
         } else if !start(context, &mut update, &candidates.machines)? {
             continue;
         }
-        if update.work.stage == Stage::InProgress {
+        if update.workflow.stage == Stage::InProgress {
             tally::count(context.state, "tasks_handed_out")?;
         }
         update.save(context)?;
@@ -174,7 +174,7 @@ impl Candidates {
         state: &dyn Read,
         update: &TaskUpdate,
     ) -> Result<Option<String>, Fault> {
-        let TaskUpdate { task, work, .. } = update;
+        let TaskUpdate { task, workflow: work, .. } = update;
         if let Some(owner) = &work.owner {
             let may_begin = !machines::is_machine_over_budget(state, owner)?
                 && Gate::new(state, &self.machines.trust, work)?.admits(state, owner)?;
@@ -210,12 +210,12 @@ fn score(load: usize, history: &History) -> u64 {
 
 /// Gives a submitted task back to its owner, or makes it wait for a machine that can resume it.
 pub(crate) fn give_back(context: &mut Context<'_>, update: &mut TaskUpdate) -> Result<(), Fault> {
-    if let Some(why) = model::over_limit(&update.work) {
+    if let Some(why) = model::over_limit(&update.workflow) {
         return update.escalate(context, &why);
     }
     if context.has(Rule::TasksLandAsChanges)
-        && update.work.owner.is_none()
-        && update.work.started.is_none()
+        && update.workflow.owner.is_none()
+        && update.workflow.started.is_none()
     {
         // A revert has no owner until it needs one.
         return update.enqueue(context);

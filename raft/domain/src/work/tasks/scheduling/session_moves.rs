@@ -33,15 +33,15 @@ pub(crate) fn follow_session(
         None,
     )?;
     let machines = Machines::load(context.state)?;
-    let has_capacity = if update.work.repo().is_some() {
-        failover::follow(&machines, &mut update.work, to)
-            && routing::may_run(context.state, &machines.trust, &update.work, to)?
+    let has_capacity = if update.workflow.repo().is_some() {
+        failover::follow(&machines, &mut update.workflow, to)
+            && routing::may_run(context.state, &machines.trust, &update.workflow, to)?
     } else {
-        scheduler::find_capacity(context.state, &machines, &mut update.work)? == Some(true)
+        scheduler::find_capacity(context.state, &machines, &mut update.workflow)? == Some(true)
     };
     if has_capacity {
         // Late reports from the old machine must not count, but tokens and time keep accumulating.
-        update.work.epoch = update.work.epoch.next();
+        update.workflow.epoch = update.workflow.epoch.next();
         lifecycle::renew(&mut update, context.now.tick);
     } else {
         update.enter(Stage::Ready, context.now.tick);

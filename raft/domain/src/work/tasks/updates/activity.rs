@@ -52,12 +52,12 @@ pub(super) fn record(
 }
 
 fn step_count(task: &Task) -> u64 {
-    task.work.as_ref().map_or(0, |work| work.steps)
+    task.workflow.as_ref().map_or(0, |work| work.steps)
 }
 
 /// Returns the machine on which an agent was started for the task.
 fn machine(task: &Task) -> Option<NodeId> {
-    Some(task.work.as_ref()?.started.as_ref()?.node)
+    Some(task.workflow.as_ref()?.started.as_ref()?.node)
 }
 
 fn action_of_step(kind: StepKind) -> Option<&'static str> {
@@ -93,7 +93,7 @@ fn action_of_step(kind: StepKind) -> Option<&'static str> {
 /// Returns the action for entering a stage, unless a step has it. Only tasks with criteria have
 /// steps.
 fn action_of_stage(task: &Task) -> Option<&'static str> {
-    match (task.stage(), task.work.is_some()) {
+    match (task.stage(), task.workflow.is_some()) {
         (Stage::Done, _) => Some("task.finish"),
         (Stage::InProgress, false) => Some("task.assign"),
         (Stage::Cancelled, false) => Some("task.cancel"),

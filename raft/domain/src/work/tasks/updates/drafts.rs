@@ -56,7 +56,7 @@ pub(crate) fn record_update(
     task: &mut Task,
     change: &TaskChange,
 ) -> Result<(), Fault> {
-    if !context.has(Rule::ToDosHaveSettings) || task.work.is_some() {
+    if !context.has(Rule::ToDosHaveSettings) || task.workflow.is_some() {
         return Ok(());
     }
     let mut draft = settings(context, task)?;

@@ -15,10 +15,10 @@ use crate::work::wording::TaskNews;
 
 /// Ends the promise of a task that is being saved, if it is kept or broken now, and sets its alarm.
 pub(super) fn settle(context: &mut Context<'_>, update: &mut TaskUpdate) -> Result<(), Fault> {
-    let Some(mut promise) = update.work.promise.clone() else { return Ok(()) };
+    let Some(mut promise) = update.workflow.promise.clone() else { return Ok(()) };
     let is_over = context.now.at >= promise.at;
-    let stage = update.work.stage;
-    let was_submitted = update.task.work.as_ref().is_some_and(|work| work.stage.is_submitted());
+    let stage = update.workflow.stage;
+    let was_submitted = update.task.workflow.as_ref().is_some_and(|work| work.stage.is_submitted());
     let status = match (promise.status, stage) {
         (PromiseStatus::Asked, _) if is_over || stage.status().is_finished() => PromiseStatus::Void,
         (PromiseStatus::Confirmed, Stage::Cancelled) => PromiseStatus::Void,
@@ -42,9 +42,9 @@ pub(super) fn settle(context: &mut Context<'_>, update: &mut TaskUpdate) -> Resu
         }
     }
     promise.alarm_at = if stage.status().is_finished() { None } else { promise.alarm_at };
-    let before = update.task.work.as_ref().and_then(|work| work.promise.as_ref()?.alarm_at);
+    let before = update.task.workflow.as_ref().and_then(|work| work.promise.as_ref()?.alarm_at);
     alarms::set(context, Alarm::Promise, update.task.id.0, before, promise.alarm_at)?;
-    update.work.promise = Some(promise);
+    update.workflow.promise = Some(promise);
     Ok(())
 }
 

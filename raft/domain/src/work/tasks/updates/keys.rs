@@ -44,7 +44,7 @@ pub(super) fn keep(state: &mut dyn Store, task: &Task) -> Result<(), Fault> {
             DELETED_TASKS.delete(state, id)?;
         }
     }
-    let mut remains = Task { title: None, work: None, draft: None, ..task.clone() };
+    let mut remains = Task { title: None, workflow: None, draft: None, ..task.clone() };
     remains.metadata = None;
     remains.result_uri = None;
     remains.error_message = None;

@@ -23,7 +23,7 @@ use crate::work::{repos, wording};
 impl TaskUpdate {
     /// Moves the task to a stage, and clears the state of the previous one.
     pub(crate) fn enter(&mut self, stage: Stage, tick: u64) {
-        let work = &mut self.work;
+        let work = &mut self.workflow;
         if work.stage == Stage::InProgress {
             let took = tick.saturating_sub(work.began_tick);
             work.worked_ticks = work.worked_ticks.saturating_add(took);
@@ -40,7 +40,7 @@ impl TaskUpdate {
         }
         if let Some(code) = &mut work.code {
             code.merger = None;
-            code.approval = None;
+            code.approval_reason = None;
             code.blocked = None;
             code.is_handed_over = false;
             code.is_follow_up = None;
@@ -51,7 +51,7 @@ impl TaskUpdate {
             if !matches!(stage, Stage::Ready | Stage::InProgress) {
                 code.is_recheck = None;
             }
-            if let Some(tracking) = &mut code.tracking
+            if let Some(tracking) = &mut code.landing_notes
                 && (stage == Stage::Escalated || stage.status().is_finished())
             {
                 tracking.conflict = None;
@@ -61,17 +61,17 @@ impl TaskUpdate {
 
     /// Sets the task's deadline to one lease from now.
     pub(crate) fn set_deadline(&mut self, tick: u64) {
-        self.work.until_tick = Some(tick.saturating_add(self.work.lease()));
+        self.workflow.until_tick = Some(tick.saturating_add(self.workflow.lease()));
     }
 
     /// Begins an assignment, and notifies the owner unless it is the caller or a machine runs the
     /// task. If an open agent's machine does not consent, or the task is paused, it waits instead.
     pub(crate) fn begin(&mut self, context: &mut Context<'_>) -> Result<(), Fault> {
-        if self.work.started.is_none() && !may_give_to_owner(context.state, &self.work)? {
+        if self.workflow.started.is_none() && !may_give_to_owner(context.state, &self.workflow)? {
             return self.enqueue(context);
         }
         self.enter(Stage::InProgress, context.now.tick);
-        let work = &mut self.work;
+        let work = &mut self.workflow;
         work.earlier_tokens = work.tokens();
         work.latest_tokens = None;
         work.epoch = work.epoch.next();
@@ -90,14 +90,14 @@ impl TaskUpdate {
 
     /// Assigns the task to a conversation or person.
     pub(crate) fn assign_to(&mut self, context: &mut Context<'_>, to: &str) -> Result<(), Fault> {
-        self.work.owner = Some(to.into());
-        self.work.started = None;
-        self.work.refusals = 0;
+        self.workflow.owner = Some(to.into());
+        self.workflow.started = None;
+        self.workflow.refusals = 0;
         if context.has(Rule::PushedResultsAreChecked) {
-            self.work.check_failures = None;
+            self.workflow.check_failures = None;
         }
-        bind_by_project(context.state, &mut self.work)?;
-        if let Some(remarks) = self.work.code.as_mut().and_then(|code| code.remarks.as_mut()) {
+        bind_by_project(context.state, &mut self.workflow)?;
+        if let Some(remarks) = self.workflow.code.as_mut().and_then(|code| code.remarks.as_mut()) {
             // The next submission is not the question of the previous owner.
             remarks.outcome = Outcome::Result;
             remarks.shortfall = None;
@@ -109,16 +109,16 @@ impl TaskUpdate {
 
     /// Moves a task without a worker to the stage that its dependencies allow.
     pub(crate) fn enqueue(&mut self, context: &mut Context<'_>) -> Result<(), Fault> {
-        if self.work.phase() == Some(Phase::Running) {
+        if self.workflow.phase() == Some(Phase::Running) {
             self.enter(Stage::Waiting, context.now.tick);
             return Ok(());
         }
         self.enter(Stage::Ready, context.now.tick);
         if context.has(Rule::MachinesConsent) {
             // A task from an earlier state version may build on tasks that have sources.
-            self.work.consent.get_or_insert_default();
+            self.workflow.consent.get_or_insert_default();
         }
-        for (needed, stage) in stacks::unmet_needs(context.state, &self.work)? {
+        for (needed, stage) in stacks::unmet_needs(context.state, &self.workflow)? {
             if stage == Stage::Cancelled {
                 let other = lookup::task(context.state, needed)?;
                 let why = if other.is_some_and(|it| it.stage() == Stage::Failed) {
@@ -128,17 +128,17 @@ impl TaskUpdate {
                 };
                 return self.escalate_silently(context, &why);
             }
-            self.work.stage = Stage::Waiting;
+            self.workflow.stage = Stage::Waiting;
         }
-        if self.work.stage == Stage::Ready
+        if self.workflow.stage == Stage::Ready
             && context.has(Rule::TasksInheritProjects)
-            && let Some(project) = inherited_project(context.state, &self.work)?
+            && let Some(project) = inherited_project(context.state, &self.workflow)?
         {
-            self.work.project = project;
+            self.workflow.project = project;
             // The task may have been ready before, for other machines.
             timers::schedule_assignment_from(context, self.task.id)?;
         }
-        if self.work.stage == Stage::Ready && !self.work.former.is_empty() {
+        if self.workflow.stage == Stage::Ready && !self.workflow.former.is_empty() {
             self.set_deadline(context.now.tick);
         }
         Ok(())
@@ -147,14 +147,14 @@ impl TaskUpdate {
     /// Queues the task, and begins it immediately if it is ready and has an owner.
     pub(crate) fn enqueue_and_begin(&mut self, context: &mut Context<'_>) -> Result<(), Fault> {
         self.enqueue(context)?;
-        let may_begin = self.work.stage == Stage::Ready
-            && self.work.started.is_none()
-            && may_give_to_owner(context.state, &self.work)?
+        let may_begin = self.workflow.stage == Stage::Ready
+            && self.workflow.started.is_none()
+            && may_give_to_owner(context.state, &self.workflow)?
             && self.overlapping_task(context.state)?.is_none();
         if !may_begin {
             return Ok(());
         }
-        match self.work.owner.clone() {
+        match self.workflow.owner.clone() {
             Some(owner) if !machines::is_machine_over_budget(context.state, &owner)? => {
                 self.assign_to(context, &owner)
             }
@@ -165,7 +165,7 @@ impl TaskUpdate {
     /// Escalates the task to a person, and notifies its author. A parent whose subtasks are
     /// finished needs no person, and is done instead.
     pub(crate) fn escalate(&mut self, context: &mut Context<'_>, why: &str) -> Result<(), Fault> {
-        if self.work.phase() == Some(Phase::Combining) {
+        if self.workflow.phase() == Some(Phase::Combining) {
             return finish_with_list(context, self, why);
         }
         self.escalate_silently(context, why)?;
@@ -179,14 +179,14 @@ impl TaskUpdate {
         problem: &Problem,
     ) -> Result<(), Fault> {
         self.escalate(context, problem)?;
-        self.work.attention_reason.iter_mut().for_each(|reason| reason.clone_from(problem));
+        self.workflow.attention_reason.iter_mut().for_each(|reason| reason.clone_from(problem));
         Ok(())
     }
 
     /// Escalates the task without a notification.
     fn escalate_silently(&mut self, context: &mut Context<'_>, why: &str) -> Result<(), Fault> {
         self.enter(Stage::Escalated, context.now.tick);
-        self.work.attention_reason = Some(why.into());
+        self.workflow.attention_reason = Some(why.into());
         tally::count(context.state, "tasks_escalated")?;
         self.add_step(context, StepKind::Escalated, why, None)
     }
@@ -201,7 +201,7 @@ fn may_give_to_owner(state: &dyn Read, work: &Workflow) -> Result<bool, Fault> {
 
 /// Renews the lease, up to the maximum duration of an assignment.
 pub(crate) fn renew(update: &mut TaskUpdate, tick: u64) {
-    let work = &mut update.work;
+    let work = &mut update.workflow;
     let last = work.began_tick.saturating_add(team::ASSIGNMENT_TICKS_MAX);
     let wanted = tick.saturating_add(work.lease()).min(last);
     if work.until_tick.is_some_and(|until| until < wanted) {
@@ -217,8 +217,8 @@ pub(crate) fn finish(
     approval: String,
 ) -> Result<(), Fault> {
     update.enter(Stage::Done, context.now.tick);
-    update.work.reason = Some(approval);
-    if let Some(code) = update.work.code.as_mut().filter(|code| !code.has_open_pull_request()) {
+    update.workflow.reason = Some(approval);
+    if let Some(code) = update.workflow.code.as_mut().filter(|code| !code.has_open_pull_request()) {
         code.end_change();
     }
     update.record_outcome(context.state, true)?;
@@ -232,7 +232,7 @@ pub(crate) fn finish_with_list(
     update: &mut TaskUpdate,
     why: &str,
 ) -> Result<(), Fault> {
-    let list = list_answers(context.state, &update.work)?;
+    let list = list_answers(context.state, &update.workflow)?;
     update.add_step(context, StepKind::Interrupted, &wording::plans::not_combined(why), None)?;
     finish_with_answer(context, update, list)
 }
@@ -264,7 +264,7 @@ pub(crate) fn finish_with_answer(
     answer: String,
 ) -> Result<(), Fault> {
     add_submission(context, update, StepDetail::CombinedAnswer, answer)?;
-    let (done, total) = update.work.breakdown.as_ref().map_or((0, 0), |it| (it.done, it.total));
+    let (done, total) = update.workflow.breakdown.as_ref().map_or((0, 0), |it| (it.done, it.total));
     finish(context, update, wording::plans::finished(done, total))
 }
 
@@ -275,13 +275,13 @@ pub(crate) fn add_submission(
     detail: StepDetail,
     output: String,
 ) -> Result<(), Fault> {
-    if let Some(code) = &mut update.work.code {
+    if let Some(code) = &mut update.workflow.code {
         code.result = None;
         code.remarks = None;
         code.interruption = None;
     }
-    update.work.refusals = 0;
-    update.work.submissions = update.work.submissions.saturating_add(1);
+    update.workflow.refusals = 0;
+    update.workflow.submissions = update.workflow.submissions.saturating_add(1);
     let text = texts::truncate(&output, team::NOTE_CHARS_MAX);
     let evidence = Some(Evidence { output, ..Evidence::default() });
     let detail = (context.has(Rule::StepsHaveDetails)).then_some(detail);
@@ -314,7 +314,7 @@ pub(crate) fn inherited_project(
         return Ok(None);
     }
     for needed in &work.needs {
-        let needed = lookup::task(state, *needed)?.and_then(|task| task.work);
+        let needed = lookup::task(state, *needed)?.and_then(|task| task.workflow);
         if let Some(needed) = needed.filter(|needed| needed.repo().is_some()) {
             return Ok(Some(needed.project));
         }

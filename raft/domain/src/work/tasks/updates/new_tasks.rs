@@ -87,7 +87,7 @@ fn new_by(
         opened_tick: context.now.tick,
         finished_tick: None,
         title: wanted.title.map(ToOwned::to_owned),
-        work: None,
+        workflow: None,
         draft: None,
         key: None,
         schedule: None,
@@ -109,30 +109,31 @@ pub(crate) fn derive(
     let task = new_by(context, wanted, Some(author))?;
     work.needs = settings::needs(context, task.id, &work.needs)?;
     let by = context.caller.map_or(crate::conversation::chat::CLUSTER, |caller| &caller.id).into();
-    Ok(TaskUpdate { task, work, by })
+    Ok(TaskUpdate { task, workflow: work, by })
 }
 
 impl TaskUpdate {
     /// Starts a new task or a to-do, and writes it. Without criteria, its title is the criterion.
     pub(crate) fn launch(mut self, context: &mut Context<'_>) -> Result<Reply, CommandError> {
-        if self.work.criteria.is_empty() {
+        if self.workflow.criteria.is_empty() {
             let missing = || Rejection::invalid("title", "is missing; give the task one first");
-            self.work.criteria.push(self.task.title.clone().ok_or_else(missing)?);
+            self.workflow.criteria.push(self.task.title.clone().ok_or_else(missing)?);
         }
         if context.has(Rule::ToDosHaveSettings)
-            && let Some(placement) = self.work.placement.as_mut().filter(|it| it.profile.is_some())
+            && let Some(placement) =
+                self.workflow.placement.as_mut().filter(|it| it.profile.is_some())
         {
             // The profile may have changed since the settings were stored.
             placement.agent = None;
             settings::resolve_profile(context.state, placement)?;
         }
-        settings::check_plan_settings(context.state, &mut self.work)?;
-        if context.has(Rule::PeoplePauseTheirWork) && self.work.person.is_none() {
+        settings::check_plan_settings(context.state, &mut self.workflow)?;
+        if context.has(Rule::PeoplePauseTheirWork) && self.workflow.person.is_none() {
             let starter = context.caller.map_or(&self.task.created_by, |caller| &caller.id);
-            self.work.person = Work::Caller(starter).person(context.state)?;
+            self.workflow.person = Work::Caller(starter).person(context.state)?;
         }
-        self.work.stage = Stage::Unconfirmed;
-        if !self.work.is_risky {
+        self.workflow.stage = Stage::Unconfirmed;
+        if !self.workflow.is_risky {
             self.enqueue_and_begin(context)?;
         }
         self.save(context)

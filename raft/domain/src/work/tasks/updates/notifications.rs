@@ -28,9 +28,15 @@ fn short_brief(context: &Context<'_>, update: &TaskUpdate) -> Result<String, Fau
         start
     };
     let description = lookup::text(context.state, update.task.id)?.map(shorten);
-    let comments = briefs::comments_with_notes(context.state, update.task.id, &update.work)?;
+    let comments = briefs::comments_with_notes(context.state, update.task.id, &update.workflow)?;
     let comments = comments.map(|it| texts::truncate(&it, team::COMMENTS_CHARS_MAX));
-    briefs::brief_with(context.state, &update.task, &update.work, description, comments.as_deref())
+    briefs::brief_with(
+        context.state,
+        &update.task,
+        &update.workflow,
+        description,
+        comments.as_deref(),
+    )
 }
 
 /// Sends a notification about a task.
@@ -41,7 +47,7 @@ pub(crate) fn send(
     news: TaskNews<'_>,
 ) -> Result<(), Fault> {
     let task = &update.task;
-    let work = &update.work;
+    let work = &update.workflow;
     if matches!(news, TaskNews::Edited { .. } | TaskNews::Commented { .. })
         && !routing::may_instruct(context.state, work)?
     {
@@ -63,17 +69,23 @@ pub(crate) fn send(
     let is_for_person = people::is_person(to);
     let is_for_token = context.has(Rule::TokensHaveOwnNotices)
         && crate::conversation::tokens::token_of(to).is_some();
-    let text = context.render(&TaskNotification { task, work, is_for_person, is_for_token, news });
+    let text = context.render(&TaskNotification {
+        task,
+        workflow: work,
+        is_for_person,
+        is_for_token,
+        news,
+    });
     mail::notify(context, to, &subject, &text, wakes)
 }
 
 /// Returns the owner to notify, unless it is the caller or is driven by its machine.
 fn owner(update: &TaskUpdate) -> Option<&str> {
     update
-        .work
+        .workflow
         .owner
         .as_deref()
-        .filter(|owner| *owner != update.by && update.work.started.is_none())
+        .filter(|owner| *owner != update.by && update.workflow.started.is_none())
 }
 
 pub(super) fn assigned(context: &mut Context<'_>, update: &TaskUpdate) -> Result<(), Fault> {
@@ -92,7 +104,7 @@ pub(crate) fn notify_unassigned(
     let Some(to) = owner(update) else {
         return Ok(());
     };
-    if update.work.stage != Stage::InProgress {
+    if update.workflow.stage != Stage::InProgress {
         return Ok(());
     }
     send(context, update, to, TaskNews::Unassigned { why })
@@ -105,7 +117,7 @@ pub(crate) fn notify_submitted(
     evidence: &Evidence,
     check: Option<&Check>,
 ) -> Result<(), Fault> {
-    let Some(to) = &update.work.reviewer else { return Ok(()) };
+    let Some(to) = &update.workflow.reviewer else { return Ok(()) };
     let by = people::name_of(context.state, &update.by)?;
     send(context, update, to, TaskNews::Submitted { by: &by, comment, evidence, check })
 }
@@ -121,8 +133,9 @@ pub(crate) fn notify_edited(
     update: &TaskUpdate,
     summary: &str,
 ) -> Result<(), Fault> {
-    let is_working = update.work.stage == Stage::InProgress;
-    let Some(to) = update.work.owner.as_ref().filter(|owner| is_working && **owner != update.by)
+    let is_working = update.workflow.stage == Stage::InProgress;
+    let Some(to) =
+        update.workflow.owner.as_ref().filter(|owner| is_working && **owner != update.by)
     else {
         return Ok(());
     };
@@ -136,7 +149,7 @@ pub(crate) fn notify_commented(
     update: &TaskUpdate,
     comment: &Step,
 ) -> Result<(), Fault> {
-    let Some(to) = update.work.owner.as_ref().filter(|owner| **owner != update.by) else {
+    let Some(to) = update.workflow.owner.as_ref().filter(|owner| **owner != update.by) else {
         return Ok(());
     };
     let by = people::name_of(context.state, &update.by)?;
@@ -148,8 +161,8 @@ pub(crate) fn send_pending_comments(
     context: &mut Context<'_>,
     update: &TaskUpdate,
 ) -> Result<(), Fault> {
-    let Some(to) = &update.work.owner else { return Ok(()) };
-    for (_, comment) in briefs::pending_comments(context.state, update.task.id, &update.work)? {
+    let Some(to) = &update.workflow.owner else { return Ok(()) };
+    for (_, comment) in briefs::pending_comments(context.state, update.task.id, &update.workflow)? {
         let by = people::name_of(context.state, &comment.by)?;
         send(context, update, to, TaskNews::Commented { by: &by, comment: &comment })?;
     }
@@ -172,7 +185,7 @@ pub(crate) fn notify_unrecorded_branch(
     context: &mut Context<'_>,
     update: &mut TaskUpdate,
 ) -> Result<(), Fault> {
-    let branch = update.work.code.as_ref().and_then(|code| code.unrecorded_branch.as_deref());
+    let branch = update.workflow.code.as_ref().and_then(|code| code.unrecorded_branch.as_deref());
     let Some(branch) = branch else { return Ok(()) };
     let task = update.task.id;
     let text = context.render(&ChangeText::UnrecordedBranch { task, branch });

@@ -22,15 +22,17 @@ pub(super) fn follow_task(
     update: &mut TaskUpdate,
 ) -> Result<Option<TaskId>, Fault> {
     let was_queued = update.task.stage() == Stage::Merging;
-    let is_queued = update.work.stage == Stage::Merging;
-    let Some(id) = update.work.repo() else { return Ok(None) };
+    let is_queued = update.workflow.stage == Stage::Merging;
+    let Some(id) = update.workflow.repo() else { return Ok(None) };
     if !was_queued && !is_queued {
         return Ok(None);
     }
     let mut repo = REPOS.require(context.state, id)?;
-    let Ok(Target { queue, .. }) = repo.target_mut(update.work.branch()) else { return Ok(None) };
+    let Ok(Target { queue, .. }) = repo.target_mut(update.workflow.branch()) else {
+        return Ok(None);
+    };
     let task = update.task.id;
-    let can_merge = is_queued && update.work.hold().is_none();
+    let can_merge = is_queued && update.workflow.hold().is_none();
     let before = mergers::unheld(context.state, queue).take(2).collect::<Result<Vec<_>, _>>()?;
     let first = before.first().copied().unwrap_or(task);
     if !is_queued {
@@ -43,18 +45,18 @@ pub(super) fn follow_task(
     repos::save(context, &repo)?;
     if first == task && is_queued {
         let candidates = if can_merge {
-            routing::mergers(context.state, &repo, &update.work)?
+            routing::mergers(context.state, &repo, &update.workflow)?
         } else {
             Vec::new()
         };
         if can_merge
             && candidates.is_empty()
-            && routing::needed_hold(context.state, &update.work)?.is_some()
+            && routing::needed_hold(context.state, &update.workflow)?.is_some()
         {
             // A timer holds the task, because every task behind it may need the same.
             timers::schedule_failover(context)?;
         }
-        if !mergers::is_fitting(mergers::merger_of(update.work.code.as_ref()), &candidates) {
+        if !mergers::is_fitting(mergers::merger_of(update.workflow.code.as_ref()), &candidates) {
             choose_merger(update, &candidates, context.now.tick);
         }
     }
@@ -80,7 +82,7 @@ pub(super) fn advance(
     previous: &Task,
 ) -> Result<(), CommandError> {
     let mut update = TaskUpdate { by: chat::CLUSTER.into(), ..TaskUpdate::load(context, id)? };
-    let merger = previous.work.as_ref().and_then(|work| mergers::merger_of(work.code.as_ref()));
+    let merger = previous.workflow.as_ref().and_then(|work| mergers::merger_of(work.code.as_ref()));
     if let Some(merger) = merger
         && context.has(Rule::TasksLandAsChanges)
     {
@@ -93,7 +95,7 @@ pub(super) fn advance(
 /// Begins a new merge. In this order, it prefers a machine other than the current merger, the
 /// task's own machine, one that has the result, and an earlier candidate.
 pub(crate) fn choose_merger(update: &mut TaskUpdate, candidates: &[NodeId], tick: u64) {
-    let work = &mut update.work;
+    let work = &mut update.workflow;
     let own = work.started.as_ref().map(|started| started.node);
     let Some(code) = &mut work.code else { return };
     let merger = candidates.iter().copied().min_by_key(|node| {
@@ -116,8 +118,8 @@ pub(crate) fn hold_if_needed(
     state: &dyn Read,
     update: &mut TaskUpdate,
 ) -> Result<(), CommandError> {
-    if update.work.hold().is_none()
-        && let Some(hold) = routing::needed_hold(state, &update.work)?
+    if update.workflow.hold().is_none()
+        && let Some(hold) = routing::needed_hold(state, &update.workflow)?
     {
         code_of(update)?.hold = Some(hold);
     }

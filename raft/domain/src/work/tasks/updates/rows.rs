@@ -81,7 +81,7 @@ pub(crate) fn forget(context: &mut Context<'_>, task: &Task) -> Result<(), Fault
     totals.count = totals.count.saturating_sub(1);
     tables::TASK_TOTALS.put(context.state, (), &totals)?;
     context.events.push(Event::Task { id: task.id });
-    let code = task.work.as_ref().and_then(|work| work.code.as_ref());
+    let code = task.workflow.as_ref().and_then(|work| work.code.as_ref());
     timers::schedule_release(context)?;
     code.map_or(Ok(()), |code| repos::release_unused(context, &code.repo))
 }

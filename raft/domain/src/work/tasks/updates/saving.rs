@@ -25,11 +25,11 @@ impl TaskUpdate {
     /// Writes the task, and requeues its dependents if it became finished or was reopened.
     pub(crate) fn save(mut self, context: &mut Context<'_>) -> Result<Reply, CommandError> {
         self.write_with_queue(context)?;
-        if self.task.status.is_finished() != self.work.stage.status().is_finished() {
+        if self.task.status.is_finished() != self.workflow.stage.status().is_finished() {
             Self::enqueue_dependents(context, self.task.id)?;
         }
         schedule_followers(context, &self)?;
-        Ok(Reply::Moved { stage: self.work.stage, epoch: self.work.epoch })
+        Ok(Reply::Moved { stage: self.workflow.stage, epoch: self.workflow.epoch })
     }
 
     /// Writes a repository's task in an entry that changes many rows. A timer requeues its
@@ -40,14 +40,14 @@ impl TaskUpdate {
     ) -> Result<Reply, CommandError> {
         self.write_with_queue(context)?;
         schedule_followers(context, &self)?;
-        Ok(Reply::Moved { stage: self.work.stage, epoch: self.work.epoch })
+        Ok(Reply::Moved { stage: self.workflow.stage, epoch: self.workflow.epoch })
     }
 
     fn write_with_queue(&mut self, context: &mut Context<'_>) -> Result<(), CommandError> {
         fit_plan(context, self)?;
         due_dates::settle(context, self)?;
         forget_old_session(self);
-        if self.work.stage.status().is_finished() && !self.task.status.is_finished() {
+        if self.workflow.stage.status().is_finished() && !self.task.status.is_finished() {
             notifications::notify_unrecorded_branch(context, self)?;
         }
         let next_to_merge = queue_order::follow_task(context, self)?;
@@ -61,13 +61,13 @@ impl TaskUpdate {
         for id in lookup::dependents(context.state, task)? {
             let mut other = Self { by: chat::CLUSTER.into(), ..Self::load_any(context, id)? };
             if !other.is_to_do()
-                && matches!(other.work.stage, Stage::Waiting | Stage::Ready)
-                && other.work.hold().is_none()
+                && matches!(other.workflow.stage, Stage::Waiting | Stage::Ready)
+                && other.workflow.hold().is_none()
             {
                 other.enqueue(context)?;
                 other.write(context)?;
                 timers::schedule_release(context)?;
-                if let Some(why) = &other.work.attention_reason
+                if let Some(why) = &other.workflow.attention_reason
                     && notifications_left.next().is_some()
                 {
                     notifications::notify_escalated(context, &other, why)?;
@@ -78,11 +78,11 @@ impl TaskUpdate {
     }
 
     fn write(&self, context: &mut Context<'_>) -> Result<(), Fault> {
-        let mut after = Task { work: Some(self.work.clone()), ..self.task.clone() };
+        let mut after = Task { workflow: Some(self.workflow.clone()), ..self.task.clone() };
         after.draft = None;
         after.ttl = None;
-        after.set_stage(self.work.stage, context.now);
-        if self.work.stage == Stage::Done {
+        after.set_stage(self.workflow.stage, context.now);
+        if self.workflow.stage == Stage::Done {
             after.progress = PROGRESS_MAX;
         } else if self.task.status.is_finished() && !after.status.is_finished() {
             after.progress = 0;
@@ -92,13 +92,13 @@ impl TaskUpdate {
         let name = caller_row(context.state, &self.by)?.map(|row| row.name);
         after.updated_by_name = name.unwrap_or_default();
         rows::reindex(context.state, &self.task, &after)?;
-        if let Some(owner) = self.task.work.as_ref().and_then(|work| work.owner.clone()) {
+        if let Some(owner) = self.task.workflow.as_ref().and_then(|work| work.owner.clone()) {
             // The owner may have no task in progress any more, which releases its deferred news.
             context.events.push(Event::Inbox { conversation: owner });
         }
         rows::save(context, Some(&self.task), &after)?;
         update_parent(context, self)?;
-        match (self.task.work.as_ref().map(|work| work.stage), self.work.stage) {
+        match (self.task.workflow.as_ref().map(|work| work.stage), self.workflow.stage) {
             (before, now) if before == Some(now) => Ok(()),
             (Some(Stage::InProgress), _) => timers::schedule_assignment(context),
             // No candidate has become free, so older tasks need no rescan.
@@ -113,8 +113,8 @@ impl TaskUpdate {
             return self.save(context);
         }
         let stage = self.task.stage();
-        let epoch = self.work.epoch;
-        let draft = Some(Box::new(Workflow { stage: Stage::default(), ..self.work }));
+        let epoch = self.workflow.epoch;
+        let draft = Some(Box::new(Workflow { stage: Stage::default(), ..self.workflow }));
         let mut after = Task { draft, ..self.task.clone() };
         // Once a to-do is claimed, the author of its last change counts as its owner.
         match context.caller {
@@ -137,7 +137,7 @@ pub(crate) fn update_dependents(
 ) -> Result<(), CommandError> {
     let ending = |task: &Task| task.status.is_finished().then_some(task.status);
     if !context.has(Rule::ToDosHaveSettings)
-        || after.work.is_some()
+        || after.workflow.is_some()
         || ending(before) == ending(after)
     {
         return Ok(());
@@ -147,10 +147,10 @@ pub(crate) fn update_dependents(
 
 /// Drops the checkpoint's session if the task has lost the owner whose session it is.
 fn forget_old_session(update: &mut TaskUpdate) {
-    let before = update.task.work.as_ref().and_then(|work| work.owner.as_ref());
+    let before = update.task.workflow.as_ref().and_then(|work| work.owner.as_ref());
     if before.is_some()
-        && before != update.work.owner.as_ref()
-        && let Some(CodeChange { checkpoint: Some(checkpoint), .. }) = &mut update.work.code
+        && before != update.workflow.owner.as_ref()
+        && let Some(CodeChange { checkpoint: Some(checkpoint), .. }) = &mut update.workflow.code
     {
         checkpoint.session = None;
     }
@@ -159,7 +159,7 @@ fn forget_old_session(update: &mut TaskUpdate) {
 /// Sets the timers for the tasks that may wait for a task which has just been written.
 fn schedule_followers(context: &mut Context<'_>, update: &TaskUpdate) -> Result<(), Fault> {
     if !context.has(Rule::TasksLandAsChanges)
-        || (update.work.code.is_none() && update.work.parent.is_none())
+        || (update.workflow.code.is_none() && update.workflow.parent.is_none())
     {
         return Ok(());
     }
@@ -167,11 +167,12 @@ fn schedule_followers(context: &mut Context<'_>, update: &TaskUpdate) -> Result<
         let ending = work.code.as_ref().map(|it| (it.landed.is_some(), it.has_open_pull_request()));
         (work.stage, work.awaits_check(), work.started.is_some(), work.hold().cloned(), ending)
     };
-    if update.task.work.as_ref().map(progress) == Some(progress(&update.work)) {
+    if update.task.workflow.as_ref().map(progress) == Some(progress(&update.workflow)) {
         return Ok(());
     }
-    let is_decided = update.task.stage().is_submitted() || update.work.stage.status().is_finished();
-    if is_decided && update.work.consent.is_some() {
+    let is_decided =
+        update.task.stage().is_submitted() || update.workflow.stage.status().is_finished();
+    if is_decided && update.workflow.consent.is_some() {
         // The tasks that build on this one may no longer need consent for its sources.
         timers::schedule_assignment(context)?;
     }
@@ -199,14 +200,14 @@ pub(crate) fn outdated_dependents(state: &dyn Read, task: TaskId) -> Result<Vec<
 
 /// Fits a parent's plan to the stage and budget that a command has given it.
 fn fit_plan(context: &mut Context<'_>, update: &mut TaskUpdate) -> Result<(), Fault> {
-    let stage = update.work.stage;
-    let Some(plan) = &mut update.work.breakdown else { return Ok(()) };
+    let stage = update.workflow.stage;
+    let Some(plan) = &mut update.workflow.breakdown else { return Ok(()) };
     if stage == Stage::Cancelled {
         plan.is_cancelling |= !update.task.status.is_finished() && !plan.subtasks.is_empty();
     } else if plan.phase == Phase::Proposed && stage != Stage::Review {
         plan.phase = Phase::Planning;
-    } else if update.task.work.as_ref().is_some_and(plan_steps::stops_subtasks)
-        && !plan_steps::stops_subtasks(&update.work)
+    } else if update.task.workflow.as_ref().is_some_and(plan_steps::stops_subtasks)
+        && !plan_steps::stops_subtasks(&update.workflow)
     {
         if stage == Stage::Escalated {
             update.enter(Stage::Waiting, context.now.tick);
@@ -218,13 +219,13 @@ fn fit_plan(context: &mut Context<'_>, update: &mut TaskUpdate) -> Result<(), Fa
 
 /// Updates the counters of a written subtask's parent, and sets the timer of a plan that needs it.
 pub(crate) fn update_parent(context: &mut Context<'_>, update: &TaskUpdate) -> Result<(), Fault> {
-    let (Some(id), Some(old)) = (update.work.parent, &update.task.work) else {
-        return schedule_plan_step(context, update.task.id, &update.work);
+    let (Some(id), Some(old)) = (update.workflow.parent, &update.task.workflow) else {
+        return schedule_plan_step(context, update.task.id, &update.workflow);
     };
     let Some(before) = lookup::task(context.state, id)? else { return Ok(()) };
     let mut after = before.clone();
-    let new = &update.work;
-    let Some(Workflow { breakdown: Some(plan), .. }) = &mut after.work else { return Ok(()) };
+    let new = &update.workflow;
+    let Some(Workflow { breakdown: Some(plan), .. }) = &mut after.workflow else { return Ok(()) };
     for (count, stage) in [(&mut plan.done, Stage::Done), (&mut plan.cancelled, Stage::Cancelled)] {
         let was = u32::from(old.stage == stage);
         let is = u32::from(new.stage == stage);
@@ -242,7 +243,7 @@ pub(crate) fn update_parent(context: &mut Context<'_>, update: &TaskUpdate) -> R
         after.updated_at = model::next_updated_at(&before, context.now);
         rows::save(context, Some(&before), &after)?;
     }
-    after.work.map_or(Ok(()), |parent| schedule_plan_step(context, id, &parent))
+    after.workflow.map_or(Ok(()), |parent| schedule_plan_step(context, id, &parent))
 }
 
 fn schedule_plan_step(

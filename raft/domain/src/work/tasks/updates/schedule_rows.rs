@@ -26,8 +26,8 @@ pub(super) fn on_saved(
         old.map_or(Ok(()), |key| SCHEDULES.delete(context.state, key))?;
         new.map_or(Ok(()), |key| SCHEDULES.put(context.state, key, &()))?;
     }
-    let (Some(id), Some(work)) = (after.scheduled_by, &after.work) else { return Ok(()) };
-    let was_open = before.and_then(|task| task.work.as_ref()).map(Workflow::blocks_schedule);
+    let (Some(id), Some(work)) = (after.scheduled_by, &after.workflow) else { return Ok(()) };
+    let was_open = before.and_then(|task| task.workflow.as_ref()).map(Workflow::blocks_schedule);
     if was_open == Some(work.blocks_schedule()) {
         return Ok(());
     }

@@ -25,7 +25,7 @@ pub(crate) struct TaskUpdate {
     /// The task as it is stored.
     pub(crate) task: Task,
     /// The task's new criteria, assignment and review.
-    pub(crate) work: Workflow,
+    pub(crate) workflow: Workflow,
     /// The id of the caller.
     pub(crate) by: String,
 }
@@ -40,9 +40,9 @@ impl TaskUpdate {
                 "task {id}: has no acceptance criteria, which this action needs; use update_task"
             )
         };
-        let work = task.work.clone().ok_or_else(|| Rejection::conflict(what()))?;
+        let work = task.workflow.clone().ok_or_else(|| Rejection::conflict(what()))?;
         let by = context.caller.map_or(chat::CLUSTER, |caller| &caller.id).into();
-        Ok(Self { task, work, by })
+        Ok(Self { task, workflow: work, by })
     }
 
     /// Returns whether the caller is a person.
@@ -52,20 +52,20 @@ impl TaskUpdate {
 
     /// Returns the refusal of an action that is not possible in the task's current state.
     pub(crate) fn conflict(&self, why: &str) -> Rejection {
-        Rejection::conflict(format!("task {}: {}; {why}", self.task.id, self.work.words()))
+        Rejection::conflict(format!("task {}: {}; {why}", self.task.id, self.workflow.words()))
     }
 
     /// Checks that the task's stage allows an action.
     pub(crate) fn check_stage(&self, action: Action, why: &str) -> Result<(), Rejection> {
-        let is_allowed = action.stages(true).contains(&self.work.stage);
-        let refusal = if is_allowed { self.work.plan_refusal(action) } else { Some(why) };
+        let is_allowed = action.stages(true).contains(&self.workflow.stage);
+        let refusal = if is_allowed { self.workflow.plan_refusal(action) } else { Some(why) };
         refusal.map_or(Ok(()), |why| Err(self.conflict(why)))
     }
 
     /// Checks that the caller is a person, the task's author or its approver.
     pub(crate) fn check_can_manage(&self) -> Result<(), Rejection> {
         let is_named =
-            self.by == self.task.created_by || self.work.approver.as_ref() == Some(&self.by);
+            self.by == self.task.created_by || self.workflow.approver.as_ref() == Some(&self.by);
         if self.is_by_person() || is_named {
             return Ok(());
         }
@@ -76,7 +76,7 @@ impl TaskUpdate {
 
     /// Returns the task of the same schedule whose turn has to end before this one may begin.
     pub(crate) fn overlapping_task(&self, state: &dyn Read) -> Result<Option<TaskId>, Fault> {
-        occurrences::overlapping_task(state, &self.task, &self.work)
+        occurrences::overlapping_task(state, &self.task, &self.workflow)
     }
 
     /// Adds a step to the task's history.
@@ -149,17 +149,17 @@ impl TaskUpdate {
 
     /// Appends a step to the history, and deletes the oldest one if there are too many.
     pub(crate) fn push_step(&mut self, state: &mut dyn Store, step: &Step) -> Result<(), Fault> {
-        self.work.steps = self.work.steps.saturating_add(1);
-        if let Some(oldest) = self.work.steps.checked_sub(team::STEPS_MAX) {
+        self.workflow.steps = self.workflow.steps.saturating_add(1);
+        if let Some(oldest) = self.workflow.steps.checked_sub(team::STEPS_MAX) {
             tables::STEPS.delete_if_present(state, (self.task.id, oldest))?;
         }
-        tables::STEPS.put(state, (self.task.id, self.work.steps), step)
+        tables::STEPS.put(state, (self.task.id, self.workflow.steps), step)
     }
 
     /// Records a success or failure in the owner's history.
     pub(crate) fn record_outcome(&self, state: &mut dyn Store, is_done: bool) -> Result<(), Fault> {
-        let Some(owner) = &self.work.owner else { return Ok(()) };
-        if self.work.epoch == Epoch(0) || !CALLERS.has(state, owner)? {
+        let Some(owner) = &self.workflow.owner else { return Ok(()) };
+        if self.workflow.epoch == Epoch(0) || !CALLERS.has(state, owner)? {
             return Ok(());
         }
         let mut history = HISTORIES.get(state, owner)?.unwrap_or_default();
@@ -177,29 +177,29 @@ impl TaskUpdate {
         let task = task.ok_or_else(|| Rejection::not_found(EntityKind::Task, id))?;
         let work = Workflow { stage: task.stage(), ..drafts::settings(context, &task)? };
         let by = context.caller.map_or(chat::CLUSTER, |caller| &caller.id).into();
-        Ok(Self { task, work, by })
+        Ok(Self { task, workflow: work, by })
     }
 
     /// Returns whether the stored task was not started.
     pub(crate) fn is_to_do(&self) -> bool {
-        self.task.work.is_none()
+        self.task.workflow.is_none()
     }
 }
 
 /// Returns a task's commits, or the refusal if it has no repository.
 pub(crate) fn code_of(update: &mut TaskUpdate) -> Result<&mut CodeChange, Rejection> {
     let id = update.task.id;
-    update.work.code.as_mut().ok_or_else(|| {
+    update.workflow.code.as_mut().ok_or_else(|| {
         Rejection::conflict(format!("task {id}: belongs to no repository, so it has no commits"))
     })
 }
 
 /// Checks that an assignment is the latest.
 pub(crate) fn check_epoch(update: &TaskUpdate, epoch: Epoch) -> Result<(), Rejection> {
-    if epoch == update.work.epoch {
+    if epoch == update.workflow.epoch {
         return Ok(());
     }
-    let now = update.work.epoch;
+    let now = update.workflow.epoch;
     Err(update.conflict(&format!(
         "the assignment has changed (its epoch is {now}, not {epoch}): read the task again"
     )))
@@ -208,7 +208,7 @@ pub(crate) fn check_epoch(update: &TaskUpdate, epoch: Epoch) -> Result<(), Rejec
 /// Checks that a task's goal may change. The prompts of subtasks quote their parent's goal, and
 /// their sources would not include its editor.
 pub(crate) fn check_goal_is_editable(update: &TaskUpdate) -> Result<(), Rejection> {
-    if update.work.subtask_ids().is_empty() {
+    if update.workflow.subtask_ids().is_empty() {
         return Ok(());
     }
     Err(update.conflict("its plan is confirmed, so edit its subtasks instead"))

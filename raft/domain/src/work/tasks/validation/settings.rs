@@ -124,7 +124,8 @@ pub(crate) fn needs(
         }
         let missing = || Rejection::not_found(EntityKind::Dependency, needed);
         let other = lookup::task(state, *needed)?;
-        let other = other.filter(|it| it.work.is_some() || context.has(Rule::ToDosHaveSettings));
+        let other =
+            other.filter(|it| it.workflow.is_some() || context.has(Rule::ToDosHaveSettings));
         let other = other.ok_or_else(missing)?;
         if other.live_schedule().is_some() {
             return refuse(format!(
