@@ -150,7 +150,7 @@ pub(crate) async fn prepare(
     let protected = request.protected.as_ref();
     let confinement = describe(agent_home, folder, protected, is_strict, jobs).await?;
     let Some(protected) = protected else { return Ok(confinement) };
-    let sandbox = driver.sandbox(&confinement, &protected.data, request.freedom)?;
+    let sandbox = driver.sandbox(&confinement, &protected.data, request.permission_mode)?;
     let mut has_sandbox = sandbox.is_built_in;
     for (program, arguments) in &sandbox.probes {
         has_sandbox = has_sandbox || succeeds(program, arguments, path).await;

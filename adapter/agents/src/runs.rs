@@ -225,7 +225,7 @@ impl Runs {
             device: None,
             steps: Vec::new(),
             seq: 0,
-            freedom: request.freedom,
+            permission_mode: request.permission_mode,
             usage: None,
             outage: None,
             final_message: None,

@@ -313,8 +313,8 @@ pub struct Run {
     #[serde(default)]
     pub seq: u64,
     /// The permission mode: the actions that need no approval.
-    #[serde(default)]
-    pub freedom: PermissionMode,
+    #[serde(default, rename = "freedom")]
+    pub permission_mode: PermissionMode,
     /// The usage so far, if the agent reports it.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub usage: Option<Usage>,

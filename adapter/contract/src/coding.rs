@@ -220,8 +220,8 @@ pub struct SendRequest {
     #[serde(default, skip_serializing_if = "is_false")]
     pub wait: bool,
     /// The permission mode.
-    #[serde(default)]
-    pub freedom: PermissionMode,
+    #[serde(default, rename = "freedom")]
+    pub permission_mode: PermissionMode,
     /// The sender, as `person:NAME`. Default: the node's owner.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub by: Option<String>,

@@ -50,7 +50,7 @@ pub struct Turn<'a> {
     /// The working directory.
     pub folder: &'a Path,
     /// The permission mode.
-    pub freedom: PermissionMode,
+    pub permission_mode: PermissionMode,
     /// The prompt.
     pub text: &'a str,
     /// The model, in the agent's own spelling; `None` for the agent's default.
@@ -153,7 +153,7 @@ pub trait Driver: Debug + Sync {
         &self,
         _confinement: &Confinement,
         _hidden: &Path,
-        _freedom: PermissionMode,
+        _permission_mode: PermissionMode,
     ) -> io::Result<Sandbox> {
         Ok(Sandbox::default())
     }

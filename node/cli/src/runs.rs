@@ -175,7 +175,7 @@ async fn start_run(args: StartArgs, out: &mut Out) -> Result<Exit, Failure> {
         text: crate::send::text(words)?,
         workspace,
         device: args.machine.on.clone(),
-        freedom: match (args.read_only, args.full) {
+        permission_mode: match (args.read_only, args.full) {
             (true, _) => PermissionMode::ReadOnly,
             (_, true) => PermissionMode::Full,
             _ => PermissionMode::Edit,

@@ -322,7 +322,7 @@ impl MeetingTurns {
             by,
             machines: &[machine],
             allowed,
-            freedom: PermissionMode::ReadOnly,
+            permission_mode: PermissionMode::ReadOnly,
             prompt: &prompt,
             is_needed: &|| self.is_member(meeting, &member.id) && !self.is_paused(meeting),
         };

@@ -160,7 +160,7 @@ impl Mentions {
             machines: &mention.machines,
             allowed: allowed.as_ref(),
             // A yes to a read-only run stays that, even if the profile is edited meanwhile.
-            freedom: if may_edit { PermissionMode::Edit } else { PermissionMode::ReadOnly },
+            permission_mode: if may_edit { PermissionMode::Edit } else { PermissionMode::ReadOnly },
             prompt: &prompt,
             is_needed: &|| self.is_current(mention) && !self.is_paused(mention),
         };

@@ -315,16 +315,20 @@ impl Move<'_> {
         };
         let remote_sender =
             work.interrupted_run.as_ref().filter(|run| run.from_node.is_some()).map(sender);
-        let turn = work.turn_mode.map(|freedom| (remote_sender, resume_prompt.to_owned(), freedom));
-        let queued = work.queued.into_iter().map(|run| (Some(sender(&run)), run.text, run.freedom));
+        let turn = work
+            .turn_mode
+            .map(|permission_mode| (remote_sender, resume_prompt.to_owned(), permission_mode));
+        let queued =
+            work.queued.into_iter().map(|run| (Some(sender(&run)), run.text, run.permission_mode));
         let trusted = [self.from.id, on.id, self.mover.context.cluster.node()];
         let mut first = None;
         let mut dropped = Vec::new();
-        for (sender, text, freedom) in turn.into_iter().chain(queued) {
+        for (sender, text, permission_mode) in turn.into_iter().chain(queued) {
             let start: String = text.chars().take(DROPPED_PROMPT_CHARS).collect();
             let agent = agent.id().to_owned();
             let session_id = Some(id.clone());
-            let prompt = SendRequest { agent, text, session_id, freedom, ..SendRequest::default() };
+            let prompt =
+                SendRequest { agent, text, session_id, permission_mode, ..SendRequest::default() };
             let (name, request) =
                 match sender.filter(|it| it.by != self.by || !trusted.contains(&it.node)) {
                     Some(sender) => {

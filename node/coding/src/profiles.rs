@@ -266,7 +266,11 @@ pub(crate) fn apply(profile: &Profile, mut request: SendRequest) -> SendRequest 
         agent: settings.agent.clone(),
         model: settings.model.clone(),
         image: settings.image.clone(),
-        freedom: if settings.is_read_only { PermissionMode::ReadOnly } else { request.freedom },
+        permission_mode: if settings.is_read_only {
+            PermissionMode::ReadOnly
+        } else {
+            request.permission_mode
+        },
         // The current turn of a session has other settings.
         now: false,
         ..request
@@ -303,8 +307,9 @@ mod tests {
 
     #[test]
     fn profile_lowers_the_permission_mode_but_never_raises_it() {
-        let mode = |is_read_only, freedom| {
-            apply(&critic(is_read_only), SendRequest { freedom, ..SendRequest::default() }).freedom
+        let mode = |is_read_only, permission_mode| {
+            apply(&critic(is_read_only), SendRequest { permission_mode, ..SendRequest::default() })
+                .permission_mode
         };
         assert_eq!(mode(true, PermissionMode::Full), PermissionMode::ReadOnly);
         assert_eq!(mode(false, PermissionMode::ReadOnly), PermissionMode::ReadOnly);

@@ -64,7 +64,7 @@ pub(crate) struct ReplyRequest<'a> {
     pub(crate) machines: &'a [NodeId],
     /// The permission from [`Replies::permit`].
     pub(crate) allowed: Option<&'a Terms>,
-    pub(crate) freedom: PermissionMode,
+    pub(crate) permission_mode: PermissionMode,
     /// Builds the prompt for a session that has seen the room up to a message.
     pub(crate) prompt: &'a (dyn Fn(u64) -> Result<String, ApiError> + Sync),
     /// Returns whether the answer is still needed.
@@ -246,7 +246,7 @@ impl Replies {
             text: (reply.prompt)(seen)?,
             session_id: session.map(|session| session.id),
             workspace: Some(folder),
-            freedom: reply.freedom,
+            permission_mode: reply.permission_mode,
             ..SendRequest::default()
         };
         let request = apply(&profile, request);
@@ -328,7 +328,7 @@ fn for_session(
         agent: agent.id().to_owned(),
         text: (reply.prompt)(0)?,
         session_id: Some(id.to_owned()),
-        freedom: reply.freedom,
+        permission_mode: reply.permission_mode,
         ..SendRequest::default()
     })
 }

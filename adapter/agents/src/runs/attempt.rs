@@ -284,7 +284,7 @@ impl Runner<'_> {
         let programs = &self.shared.programs;
         let agent = request.agent;
         let protected = request.protected.as_ref();
-        let is_strict = match request.freedom {
+        let is_strict = match request.permission_mode {
             PermissionMode::ReadOnly => true,
             PermissionMode::Edit => protected.is_some_and(|protected| !protected.is_sender_trusted),
             PermissionMode::Full => false,
@@ -329,14 +329,14 @@ fn turn<'a>(
     text: &'a str,
     is_shared: bool,
 ) -> driver::Turn<'a> {
-    let freedom = task.request.freedom;
+    let permission_mode = task.request.permission_mode;
     let model = task.request.model.as_deref();
     let is_fork = task.request.fork_of.is_some();
     driver::Turn {
         session,
         is_fork,
         folder,
-        freedom,
+        permission_mode,
         text,
         model,
         is_shared,

@@ -200,7 +200,7 @@ impl Place<'_> {
         if let Some(scratch) = self.scratch {
             container.show(scratch, scratch);
         }
-        container.is_read_only = request.freedom == PermissionMode::ReadOnly;
+        container.is_read_only = request.permission_mode == PermissionMode::ReadOnly;
         if container.is_read_only {
             // A pager would let a permitted `git log` start other programs.
             container.variables.0.insert("GIT_PAGER".to_owned(), "cat".to_owned());

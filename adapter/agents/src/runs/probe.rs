@@ -29,7 +29,7 @@ impl Runs {
     pub async fn probe(
         &self,
         agent: AgentKind,
-        freedom: PermissionMode,
+        permission_mode: PermissionMode,
         mut place: Place,
         folder: PathBuf,
     ) -> Result<(), String> {
@@ -53,7 +53,7 @@ impl Runs {
             fork_of: None,
             workspace: Some(folder),
             within: Vec::new(),
-            freedom,
+            permission_mode,
             is_restricted: false,
             protected: None,
             place,

@@ -62,7 +62,7 @@ pub(super) enum ReadOnly {
 impl ReadOnly {
     /// Returns the rules for a run; `None` if a person answers its requests.
     pub(super) fn of(request: &RunRequest, confinement: Option<&Confinement>) -> Option<Self> {
-        if request.freedom != PermissionMode::ReadOnly {
+        if request.permission_mode != PermissionMode::ReadOnly {
             return None;
         }
         if let Some(RunContainer { folder, .. }) = request.place.container() {

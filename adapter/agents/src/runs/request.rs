@@ -41,7 +41,7 @@ pub struct RunRequest {
     /// The canonical folders that the working directory must be inside; empty for no limit.
     pub within: Vec<PathBuf>,
     /// The permission mode.
-    pub freedom: PermissionMode,
+    pub permission_mode: PermissionMode,
     /// True if the run must not get more permissions, as it would in an open session.
     pub is_restricted: bool,
     /// The node's data, if the run is started for someone else and must not access it.
@@ -225,7 +225,9 @@ impl RunRequest {
         let limit = match self.place {
             Place::Container(_) => "a container",
             Place::Sandbox(_) => "a sandbox",
-            Place::Host(_) if self.freedom == PermissionMode::ReadOnly => "read-only access",
+            Place::Host(_) if self.permission_mode == PermissionMode::ReadOnly => {
+                "read-only access"
+            }
             Place::Host(_) if self.is_restricted => "your permissions",
             Place::Host(_) => return None,
         };

@@ -86,9 +86,9 @@ impl Sandboxed {
         let folders = std::env::split_paths(&sandbox.path).chain(program.parent().map(Into::into));
         sandbox.path = std::env::join_paths(folders).map_err(io::Error::other)?;
         for mount in &mut sandbox.mounts {
-            mount.is_writable &= task.request.freedom != PermissionMode::ReadOnly;
+            mount.is_writable &= task.request.permission_mode != PermissionMode::ReadOnly;
         }
-        if task.request.freedom == PermissionMode::ReadOnly {
+        if task.request.permission_mode == PermissionMode::ReadOnly {
             sandbox.additions.services.clear();
         }
         let mut variables = variables(wanted, &sandbox);

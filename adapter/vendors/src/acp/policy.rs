@@ -25,7 +25,7 @@ pub(super) enum Verdict {
 /// The rules of one run.
 #[derive(Debug)]
 pub(super) struct Policy {
-    freedom: PermissionMode,
+    permission_mode: PermissionMode,
     /// The working directory, with symbolic links resolved.
     folder: PathBuf,
     confinement: Option<Arc<Confinement>>,
@@ -34,7 +34,11 @@ pub(super) struct Policy {
 impl Policy {
     pub(super) fn new(turn: &Turn<'_>) -> Self {
         let folder = turn.folder.canonicalize().unwrap_or_else(|_| turn.folder.to_owned());
-        Self { freedom: turn.freedom, folder, confinement: turn.confinement.cloned() }
+        Self {
+            permission_mode: turn.permission_mode,
+            folder,
+            confinement: turn.confinement.cloned(),
+        }
     }
 
     pub(super) fn decide(&self, call: &ToolCall) -> Verdict {
@@ -53,7 +57,7 @@ impl Policy {
             let is_safe = |path: &Path| path.starts_with(&self.folder) && is_safe(path);
             !paths.is_empty() && paths.iter().all(|path| path.as_deref().is_some_and(is_safe))
         };
-        let is_allowed = match (self.freedom, kind) {
+        let is_allowed = match (self.permission_mode, kind) {
             (PermissionMode::Full, _) => true,
             (_, "read" | "search") if are_all(&|path| !self.encloses_hidden(path)) => true,
             (PermissionMode::Edit, "edit") if are_all(&|path| self.is_writable(path)) => true,

@@ -74,7 +74,7 @@ impl Fixture {
             session: None,
             is_fork: false,
             folder: &self.folder,
-            freedom: PermissionMode::Edit,
+            permission_mode: PermissionMode::Edit,
             text: "Make a cart",
             model: None,
             is_shared: false,

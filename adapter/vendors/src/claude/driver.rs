@@ -52,7 +52,7 @@ pub(crate) struct ClaudeDriver;
 
 impl Driver for ClaudeDriver {
     fn arguments(&self, turn: &Turn<'_>) -> Vec<OsString> {
-        let mode = match turn.freedom {
+        let mode = match turn.permission_mode {
             // Plan mode would tell the model to write a plan file, and to ask for its approval.
             PermissionMode::ReadOnly => "default",
             PermissionMode::Edit => "acceptEdits",
@@ -67,7 +67,7 @@ impl Driver for ClaudeDriver {
         all.extend(model.as_deref());
         // Nothing would wake the agent after its turn.
         all.extend(turn.is_task.then_some("--disallowedTools=ScheduleWakeup,CronCreate"));
-        all.extend((turn.freedom == PermissionMode::ReadOnly).then_some(NO_EDITS));
+        all.extend((turn.permission_mode == PermissionMode::ReadOnly).then_some(NO_EDITS));
         let schema = turn.schema.map(Value::to_string);
         all.extend(schema.iter().flat_map(|schema| [SCHEMA_OPTION, schema]));
         let confined = match turn.sandbox {
@@ -114,13 +114,13 @@ impl Driver for ClaudeDriver {
         &self,
         confinement: &Confinement,
         hidden: &Path,
-        freedom: PermissionMode,
+        permission_mode: PermissionMode,
     ) -> io::Result<Sandbox> {
         if confinement.built_in.is_some() {
             built_in_sandbox::write_probe(confinement)?;
             return Ok(Sandbox { is_built_in: true, ..Sandbox::default() });
         }
-        let shell = policy::write_shell(confinement, hidden, freedom)?;
+        let shell = policy::write_shell(confinement, hidden, permission_mode)?;
         let probes = vec![(shell.clone(), ["-c", "true"].as_slice())];
         Ok(Sandbox { is_built_in: false, probes, shell: Some(shell) })
     }
@@ -150,7 +150,10 @@ impl Driver for ClaudeDriver {
 }
 
 fn policy(turn: &Turn<'_>) -> Option<Policy> {
-    Some(Policy { confinement: Arc::clone(turn.confinement?), freedom: turn.freedom })
+    Some(Policy {
+        confinement: Arc::clone(turn.confinement?),
+        permission_mode: turn.permission_mode,
+    })
 }
 
 /// The state of a `stream-json` exchange.

@@ -128,7 +128,7 @@ struct AppServerTurn {
     turn: String,
     text: String,
     /// The highest permission mode that the thread may have. A shared thread keeps its own.
-    freedom: PermissionMode,
+    permission_mode: PermissionMode,
     confinement: Option<Arc<Confinement>>,
     sandbox: Option<Arc<TaskSandbox>>,
     background: BackgroundWork,
@@ -182,11 +182,14 @@ enum Request {
 impl AppServerTurn {
     fn new(turn: &Turn<'_>) -> Self {
         let container = turn.confinement.filter(|confinement| confinement.is_in_container);
-        let policy = if turn.freedom == PermissionMode::Full { "never" } else { "on-request" };
+        let policy =
+            if turn.permission_mode == PermissionMode::Full { "never" } else { "on-request" };
         let permissions = match container {
-            Some(confinement) => container::permissions(confinement, turn.freedom),
+            Some(confinement) => container::permissions(confinement, turn.permission_mode),
             None => json!({
-                "sandbox": sandbox(turn.freedom), "approvalPolicy": policy, "cwd": turn.folder,
+                "sandbox": sandbox(turn.permission_mode),
+                "approvalPolicy": policy,
+                "cwd": turn.folder,
             }),
         };
         let is_in_container = container.is_some();
@@ -212,10 +215,10 @@ impl AppServerTurn {
             thread: String::new(),
             turn: String::new(),
             text: turn.text.to_owned(),
-            freedom: if turn.is_shared || is_in_container || turn.sandbox.is_some() {
+            permission_mode: if turn.is_shared || is_in_container || turn.sandbox.is_some() {
                 PermissionMode::Full
             } else {
-                turn.freedom
+                turn.permission_mode
             },
             confinement: turn
                 .confinement
@@ -267,7 +270,10 @@ impl AppServerTurn {
             fields.remove("sandbox");
             fields.insert("permissions".into(), json!(profile::PROFILE));
             fields.insert("approvalsReviewer".into(), json!("user"));
-            fields.insert("config".into(), profile::overrides(confinement, self.freedom, config));
+            fields.insert(
+                "config".into(),
+                profile::overrides(confinement, self.permission_mode, config),
+            );
             let own = text_at(config, "/config/developer_instructions");
             if let Some(text) = with_agents_file(own, &confinement.instructions) {
                 fields.insert("developerInstructions".into(), json!(text));
@@ -316,8 +322,8 @@ impl AppServerTurn {
             let error = "Codex did not apply the restrictions of this run: update Codex";
             return vec![Event::Finished(Err(error.to_owned()))];
         }
-        if is_more_permissive(answer, self.freedom) {
-            let asked = sandbox(self.freedom);
+        if is_more_permissive(answer, self.permission_mode) {
+            let asked = sandbox(self.permission_mode);
             let text = format!(
                 "Codex opened the session with more access than {asked}, so the prompt was not sent"
             );
@@ -492,8 +498,8 @@ pub(super) fn is_unknown_session(error: &str) -> bool {
     ["no saved session found", "no rollout found"].iter().any(|phrase| error.contains(phrase))
 }
 
-pub(super) fn sandbox(freedom: PermissionMode) -> &'static str {
-    match freedom {
+pub(super) fn sandbox(permission_mode: PermissionMode) -> &'static str {
+    match permission_mode {
         PermissionMode::ReadOnly => "read-only",
         PermissionMode::Edit => "workspace-write",
         PermissionMode::Full => "danger-full-access",

@@ -18,8 +18,8 @@ impl Driver for CursorDriver {
         // Without this flag it exits in any folder that was not trusted interactively.
         all.push("--trust");
         // Cursor either asks for every command or for none.
-        all.extend((turn.freedom == PermissionMode::Full).then_some("--force"));
-        if turn.freedom == PermissionMode::ReadOnly {
+        all.extend((turn.permission_mode == PermissionMode::Full).then_some("--force"));
+        if turn.permission_mode == PermissionMode::ReadOnly {
             all.extend(["--mode", "ask"]);
         }
         all.extend(turn.session.into_iter().flat_map(|id| ["--resume", id]));

@@ -12,11 +12,11 @@ fn of(agent: AgentKind) -> &'static dyn Driver {
     crate::driver_of(agent).unwrap()
 }
 
-fn turn<'a>(freedom: PermissionMode, session: Option<&'a str>, text: &'a str) -> Turn<'a> {
+fn turn<'a>(permission_mode: PermissionMode, session: Option<&'a str>, text: &'a str) -> Turn<'a> {
     Turn {
         session,
         folder: Path::new("/w"),
-        freedom,
+        permission_mode,
         text,
         model: None,
         is_shared: false,
@@ -60,7 +60,7 @@ fn claude_code_tool_result_ends_a_tool_call() {
 fn claude_code_gets_the_permission_mode() {
     let begin = "-p --input-format stream-json --output-format stream-json --verbose \
                  --permission-prompt-tool stdio --replay-user-messages --include-partial-messages";
-    let of = |freedom, session| line(&ClaudeDriver, &turn(freedom, session, "-x"));
+    let of = |permission_mode, session| line(&ClaudeDriver, &turn(permission_mode, session, "-x"));
     assert_eq!(of(PermissionMode::Edit, None), format!("{begin} --permission-mode acceptEdits"));
     let read = of(PermissionMode::ReadOnly, Some("s"));
     let no_edits = "Edit,Write,NotebookEdit,EnterPlanMode,ExitPlanMode,EnterWorktree";
@@ -99,7 +99,7 @@ fn every_driver_passes_the_model() {
 #[test]
 fn codex_gets_its_sandbox_also_on_resume() {
     let options = "--json --skip-git-repo-check -c sandbox_mode";
-    let of = |freedom, session| line(&CodexExec, &turn(freedom, session, "-x"));
+    let of = |permission_mode, session| line(&CodexExec, &turn(permission_mode, session, "-x"));
     let new = of(PermissionMode::Edit, None);
     assert_eq!(new, format!("exec {options}=\"workspace-write\" -C /w -- -x"));
     let on = of(PermissionMode::ReadOnly, Some("s"));
@@ -111,9 +111,9 @@ fn codex_gets_its_sandbox_also_on_resume() {
 }
 
 #[test]
-fn cursor_is_forced_only_with_full_freedom() {
+fn cursor_is_forced_only_with_full_permissions() {
     let begin = "-p --output-format stream-json --stream-partial-output --trust";
-    let of = |freedom, session| line(&CursorDriver, &turn(freedom, session, "-x"));
+    let of = |permission_mode, session| line(&CursorDriver, &turn(permission_mode, session, "-x"));
     let edit = of(PermissionMode::Edit, Some("s"));
     assert_eq!(edit, format!("{begin} --resume s --workspace /w -- -x"));
     assert_eq!(of(PermissionMode::Full, None), format!("{begin} --force --workspace /w -- -x"));

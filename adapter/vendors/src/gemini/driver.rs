@@ -63,7 +63,9 @@ fn prepare(
 ) -> io::Result<Preparation> {
     let mut prepared = Preparation::default();
     // Gemini CLI starts no MCP server in a folder that it does not trust.
-    if turn.freedom == PermissionMode::Full || !has_settings(turn.folder, &context.user_home) {
+    if turn.permission_mode == PermissionMode::Full
+        || !has_settings(turn.folder, &context.user_home)
+    {
         prepared.variables.push((ENV_TRUST, "true".into()));
     } else if turn.is_strict() {
         prepared.variables.push((ENV_TRUST, "false".into()));

@@ -50,13 +50,13 @@ fn prepare(
     set(&mut config, "permission", "question", json!("deny"));
     if turn.is_strict() {
         config.retain(|key, _| !REPLACED_KEYS.contains(&key.as_str()));
-        let permission = strict_rules(turn.freedom, &nexus_tools);
+        let permission = strict_rules(turn.permission_mode, &nexus_tools);
         set(&mut config, "agent", "build", json!({"permission": permission}));
         // Formatters and language servers run code of the folder after an edit.
         config.extend(["formatter", "lsp"].map(|key| (key.to_owned(), json!(false))));
         config.insert("shell".to_owned(), json!(write_guarded_shell(context)?.to_string_lossy()));
         prepared.variables.extend(ENV_NO_PROJECT.map(|name| (name, OsString::from("1"))));
-    } else if turn.freedom != PermissionMode::Full {
+    } else if turn.permission_mode != PermissionMode::Full {
         for tool in ["bash", nexus_tools.as_str()] {
             set(&mut config, "permission", tool, json!("ask"));
         }
@@ -66,8 +66,8 @@ fn prepare(
 }
 
 /// Returns the rules of a restricted run. The last matching one applies, and `*` sorts first.
-fn strict_rules(freedom: PermissionMode, nexus_tools: &str) -> Value {
-    let edit = match freedom {
+fn strict_rules(permission_mode: PermissionMode, nexus_tools: &str) -> Value {
+    let edit = match permission_mode {
         PermissionMode::ReadOnly => json!("deny"),
         PermissionMode::Edit | PermissionMode::Full => {
             json!({"*": "ask", "*/.git/*": "deny", "../*": "deny", ".git/*": "deny", "/*": "deny"})

@@ -73,8 +73,8 @@ impl fmt::Display for Permissions {
 }
 
 /// Returns the permission that a run in this permission mode needs.
-pub(crate) fn required_for(freedom: PermissionMode) -> Access {
-    match freedom {
+pub(crate) fn required_for(permission_mode: PermissionMode) -> Access {
+    match permission_mode {
         PermissionMode::ReadOnly | PermissionMode::Edit => Access::Send,
         PermissionMode::Full => Access::Full,
     }

@@ -6,7 +6,9 @@ use nexus_contract::agents::{PermissionMode, Purpose, Run};
 pub(crate) fn purpose(run: &Run) -> Purpose {
     let mut lines = run.text.lines();
     let heading = lines.next().unwrap_or_default();
-    if run.freedom == PermissionMode::ReadOnly && heading.starts_with("Your turn in the meeting") {
+    if run.permission_mode == PermissionMode::ReadOnly
+        && heading.starts_with("Your turn in the meeting")
+    {
         return Purpose::MeetingTurn;
     }
     task(heading, lines.next()).or_else(|| mention(heading)).unwrap_or(Purpose::Prompt)

@@ -131,7 +131,7 @@ impl RunControl {
             let allowed = submission.and_then(|known| known.allowed.as_ref());
             let sender = Requester { allowed, ..Requester::new(node, &run.by) };
             let permissions = self.control.permissions(sender).unwrap_or_default();
-            if !permissions.covers(required_for(run.freedom), run.agent, &run.workspace) {
+            if !permissions.covers(required_for(run.permission_mode), run.agent, &run.workspace) {
                 self.runs.stop_with_reason(&run.id, Some(PERMISSION_ENDED));
             }
         }

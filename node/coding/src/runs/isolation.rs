@@ -81,11 +81,13 @@ impl RunIsolation {
         let session = session.map(|id| session_key(request.agent, id));
         let named = request.workspace.as_deref().or(last.as_deref());
         let folder = named.or(recorded).unwrap_or(&self.user_home);
-        if request.freedom != PermissionMode::ReadOnly && self.is_read_only(folder) {
-            request.freedom = PermissionMode::ReadOnly;
+        if request.permission_mode != PermissionMode::ReadOnly && self.is_read_only(folder) {
+            request.permission_mode = PermissionMode::ReadOnly;
             request.remark = Some(PLANS_ONLY);
         }
-        if !request.purpose.has_built_prompt() && request.freedom != PermissionMode::ReadOnly {
+        if !request.purpose.has_built_prompt()
+            && request.permission_mode != PermissionMode::ReadOnly
+        {
             self.refuse_overlap(folder)?;
         }
         let workspace = self.find_workspace(folder);
@@ -140,7 +142,7 @@ impl RunIsolation {
                 passed: environments.rules(&repo).unwrap_or_default().variables,
             });
             if let (Some(protected), PermissionMode::Edit) =
-                (&mut request.protected, request.freedom)
+                (&mut request.protected, request.permission_mode)
             {
                 let rules = environments.built_in_sandbox(&repo).boxed();
                 protected.built_in = rules.await.map_err(ApiError::invalid)?;

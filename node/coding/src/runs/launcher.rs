@@ -92,8 +92,8 @@ impl RunLauncher {
         let session_id = request.session_id.filter(|id| !id.is_empty());
         let (agent, added) = self.resolve(&request.agent, session_id.as_deref()).await?;
         // A read-only agent must not gain write access through another agent.
-        let freedom =
-            if requester.is_person() { request.freedom } else { PermissionMode::ReadOnly };
+        let permission_mode =
+            if requester.is_person() { request.permission_mode } else { PermissionMode::ReadOnly };
         // Joining a turn inherits its permission mode, so it requires `steer`.
         let may_join = request.now && requester.is_person() && permissions.has(Access::Steer);
         if may_join
@@ -103,13 +103,14 @@ impl RunLauncher {
             return Ok(run);
         }
         let mut workspace = self.absolute_folder(request.workspace);
-        let within = permissions.allowed_folders(required_for(freedom), agent);
+        let within = permissions.allowed_folders(required_for(permission_mode), agent);
         if session_id.is_none() && workspace.is_none() {
             workspace = within.first().map(|root| root.display().to_string());
         }
         let target =
             Target { agent, session: session_id.as_deref(), workspace: workspace.as_deref() };
-        let is_restricted = self.check_folders(requester, permissions, freedom, target).await?;
+        let is_restricted =
+            self.check_folders(requester, permissions, permission_mode, target).await?;
         let (_claim, prior) = match &session_id {
             // A fork only reads the session, which may therefore be open or busy.
             Some(id) if request.is_fork => (None, Some(self.store.origin_of(agent, id).await?)),
@@ -119,8 +120,9 @@ impl RunLauncher {
             ),
             None => (None, None),
         };
-        let lacks_folder = freedom == PermissionMode::Edit && is_restricted && within.is_empty();
-        let freedom = if lacks_folder { PermissionMode::ReadOnly } else { freedom };
+        let lacks_folder =
+            permission_mode == PermissionMode::Edit && is_restricted && within.is_empty();
+        let permission_mode = if lacks_folder { PermissionMode::ReadOnly } else { permission_mode };
         let fork_of = if request.is_fork { session_id.clone() } else { None };
         let session_id = if request.is_fork { None } else { session_id };
         let added = self.models.added_for(agent, added, prior.as_ref().map(|it| &it.session))?;
@@ -128,7 +130,7 @@ impl RunLauncher {
             protected: self.protected_data(
                 requester,
                 permissions,
-                freedom,
+                permission_mode,
                 workspace.as_deref(),
             )?,
             place: Place::default(),
@@ -144,7 +146,7 @@ impl RunLauncher {
             fork_of,
             workspace: workspace.map(PathBuf::from),
             within,
-            freedom,
+            permission_mode,
             is_restricted,
             by: requester.by.to_owned(),
             from_node: Some(requester.node)
@@ -185,7 +187,7 @@ impl RunLauncher {
         let start = |request| self.runs.start(request).map_err(api_error);
         let is_built_prompt = request.purpose.has_built_prompt();
         let run = self.isolation.start(request, image, start).await?;
-        let is_follow_up = !is_built_prompt && run.freedom != PermissionMode::ReadOnly;
+        let is_follow_up = !is_built_prompt && run.permission_mode != PermissionMode::ReadOnly;
         if is_follow_up && let Some(folder) = self.isolation.workspace_of(run.workspace.as_ref()) {
             // The actor of this step in the task's history is nexus, so its text names the person.
             let name = shown_name(&run.by, "");
@@ -219,7 +221,7 @@ impl RunLauncher {
         &self,
         requester: Requester<'_>,
         permissions: &Permissions,
-        freedom: PermissionMode,
+        permission_mode: PermissionMode,
         target: Target<'_>,
     ) -> Result<bool, ApiError> {
         let Target { agent, session, workspace } = target;
@@ -229,8 +231,12 @@ impl RunLauncher {
         let folders = self.affected_folders(agent, session, workspace).await?;
         let covers =
             |access| folders.iter().all(|folder| permissions.covers(access, agent, folder));
-        if !covers(required_for(freedom)) {
-            return Err(self.control.denied_error(requester, permissions, required_for(freedom)));
+        if !covers(required_for(permission_mode)) {
+            return Err(self.control.denied_error(
+                requester,
+                permissions,
+                required_for(permission_mode),
+            ));
         }
         Ok(!covers(Access::Full))
     }
@@ -241,7 +247,7 @@ impl RunLauncher {
         &self,
         requester: Requester<'_>,
         permissions: &Permissions,
-        freedom: PermissionMode,
+        permission_mode: PermissionMode,
         workspace: Option<&str>,
     ) -> Result<Option<Protected>, ApiError> {
         let real = |path: &Path| path.canonicalize().unwrap_or_else(|_| path.to_owned());
@@ -252,7 +258,8 @@ impl RunLauncher {
             || workspace.is_some_and(|it| real(Path::new(it)).starts_with(&worktrees));
         let is_sender_trusted = !is_task && requester.is_person() && permissions.has(Access::Steer);
         let is_owner = is_sender_trusted
-            && (requester.node == self.context.cluster.node() || freedom == PermissionMode::Full);
+            && (requester.node == self.context.cluster.node()
+                || permission_mode == PermissionMode::Full);
         if is_owner {
             return Ok(None);
         }

@@ -75,7 +75,7 @@ impl MoveSource {
         self.store.check_movable(agent, id)?;
         queued.retain(|run| run.agent == agent && run.session_id == id);
         let running = queued.iter().find(|run| run.status == RunStatus::Running);
-        let freedom = running.map_or(PermissionMode::Edit, |run| run.freedom);
+        let permission_mode = running.map_or(PermissionMode::Edit, |run| run.permission_mode);
         let interrupted_run = running.cloned().map(with_short_output);
         // An older node would send other senders' prompts in its own name.
         let is_carried =
@@ -90,7 +90,7 @@ impl MoveSource {
         });
         queued.reverse();
         let interrupted = self.interrupts.interrupt(requester, (agent, id), Some(&reason)).await?;
-        let turn_mode = interrupted.stopped.then_some(freedom);
+        let turn_mode = interrupted.stopped.then_some(permission_mode);
         if turn_mode.is_some() {
             // Otherwise commands would finish here while the agent repeats them on the target.
             self.runs.end_commands(agent, id).await;

@@ -157,7 +157,7 @@ impl AgentRuns {
             text: prompt::build(attempt, &brief, paragraphs),
             session_id: session.map(|(_, id)| id.to_owned()),
             workspace: Some(folder.display().to_string()),
-            freedom: self.permission_mode(attempt),
+            permission_mode: self.permission_mode(attempt),
             ..SendRequest::default()
         };
         let purpose = purposes::assignment(task.id, work.epoch, &comments, work.phase().is_some());

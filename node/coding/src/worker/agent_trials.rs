@@ -76,10 +76,10 @@ impl AgentTrials {
     ) -> Option<AgentTrial> {
         let _turn = self.turn.lock().await;
         let (kind, inputs) = self.inputs(repo, agent)?;
-        let freedom =
+        let permission_mode =
             if offer.skips_approvals { PermissionMode::Full } else { PermissionMode::Edit };
         let (place, folder) = self.place(repo)?;
-        let error = self.runs.probe(kind, freedom, place, folder).await.err();
+        let error = self.runs.probe(kind, permission_mode, place, folder).await.err();
         self.record(repo, agent, Some(inputs), error.clone());
         Some(AgentTrial { name: agent.to_owned(), error })
     }

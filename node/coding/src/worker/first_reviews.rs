@@ -218,7 +218,7 @@ impl FirstReviews {
             text,
             session_id,
             workspace: Some(folder.display().to_string()),
-            freedom: PermissionMode::ReadOnly,
+            permission_mode: PermissionMode::ReadOnly,
             ..SendRequest::default()
         };
         let request = apply(&job.profile, request);

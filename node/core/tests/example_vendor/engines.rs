@@ -45,7 +45,7 @@ fn request(text: &str) -> RunRequest {
         fork_of: None,
         workspace: None,
         within: Vec::new(),
-        freedom: PermissionMode::Edit,
+        permission_mode: PermissionMode::Edit,
         is_restricted: false,
         protected: None,
         place: Place::default(),
@@ -92,7 +92,8 @@ async fn a_new_vendor_is_detected_run_listed_and_searched() {
     let resume = RunRequest { session_id: Some(first.session_id), prior, ..request("glaze") };
     assert_done(&finish(&runs, resume).await, "echo glaze");
     let read_only =
-        finish(&runs, RunRequest { freedom: PermissionMode::ReadOnly, ..request("x") }).await;
+        finish(&runs, RunRequest { permission_mode: PermissionMode::ReadOnly, ..request("x") })
+            .await;
     assert!(read_only.error.contains("Example CLI cannot be restricted"), "{read_only:?}");
     runs.shutdown().await;
 

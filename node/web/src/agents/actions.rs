@@ -25,7 +25,7 @@ pub(super) async fn start(visit: &Visit<'_>, form: &Form) -> Result<Outcome, Api
         agent: agent.to_owned(),
         text: form.get("text").to_owned(),
         workspace: form.optional("folder").map(|folder| folder.trim().to_owned()),
-        freedom: permission_mode(form),
+        permission_mode: permission_mode(form),
         ..SendRequest::default()
     };
     let run: Run = ask(visit, machine, AgentRequest::send(form.request_id("run"), prompt)).await?;
@@ -90,7 +90,7 @@ fn prompt(form: &Form, place: &Place) -> SendRequest {
         agent: place.agent.id().to_owned(),
         text: form.get("text").to_owned(),
         session_id: Some(place.id.clone()),
-        freedom: permission_mode(form),
+        permission_mode: permission_mode(form),
         now: !form.is_checked("wait"),
         ..SendRequest::default()
     }

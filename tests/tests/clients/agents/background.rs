@@ -77,9 +77,9 @@ async fn claude_code_in_the_background_is_written_to_as_its_user() {
         if all.contains("jobId") && all.contains("\"shell\"") { Ok(()) } else { Err(all) }
     })
     .await;
-    let prompt = async |words: &str, freedom: &str| {
+    let prompt = async |words: &str, permission_mode: &str| {
         let prompt =
-            json!({"agent": "claude", "text": words, "session_id": id, "freedom": freedom});
+            json!({"agent": "claude", "text": words, "session_id": id, "freedom": permission_mode});
         desk.http().post("/api/coding/send", &prompt).await.unwrap()
     };
 
@@ -110,9 +110,10 @@ async fn claude_code_in_the_background_is_written_to_as_its_user() {
     }
     let read = desk.nexus(&["sessions", &id, "--json"]).await.json();
     assert_eq!(read["transcript"][2], json!({"role": "user", "text": words}), "{read}");
-    for (words, freedom, why) in [("/clear", "edit", "command"), ("look", "read-only", "read-only")]
+    for (words, permission_mode, why) in
+        [("/clear", "edit", "command"), ("look", "read-only", "read-only")]
     {
-        prompt(words, freedom).await;
+        prompt(words, permission_mode).await;
         let run = last_run(&desk).await;
         assert!(text(&run["error"]).contains(why), "{run}");
     }

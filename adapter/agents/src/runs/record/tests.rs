@@ -24,7 +24,7 @@ fn record() -> Record {
         device: None,
         steps: Vec::new(),
         seq: 0,
-        freedom: nexus_contract::agents::PermissionMode::Edit,
+        permission_mode: nexus_contract::agents::PermissionMode::Edit,
         usage: None,
         outage: None,
         final_message: None,

@@ -100,7 +100,8 @@ async fn acp_agent_that_cannot_load_sessions_gets_a_new_one() {
 #[tokio::test]
 async fn restricted_run_of_an_added_agent_is_refused_before_it_starts() {
     let machine = Machine::new("");
-    let run = machine.finish(RunRequest { freedom: PermissionMode::ReadOnly, ..added("") }).await;
+    let run =
+        machine.finish(RunRequest { permission_mode: PermissionMode::ReadOnly, ..added("") }).await;
     assert!(run.error.contains("kiln cannot be restricted"), "{run:?}");
     assert!(!machine.home("pid").exists());
 }

@@ -182,7 +182,7 @@ pub(crate) fn request(agent: AgentKind, text: &str) -> RunRequest {
         remark: None,
         schema: None,
         from_node: None,
-        freedom: PermissionMode::Edit,
+        permission_mode: PermissionMode::Edit,
         by: "a test".to_owned(),
         prior: None,
         endpoint: None,

@@ -36,8 +36,10 @@ async fn a_text_arrives_whole_whatever_it_begins_with() {
 async fn codex_keeps_its_sandbox_on_resume() {
     let machine = Machine::new(WRITE_TEXT);
     let session_id = Some(SESSION.to_owned());
-    let freedom = PermissionMode::Edit;
-    machine.finish(RunRequest { session_id, freedom, ..request(AgentKind::Codex, "x") }).await;
+    let permission_mode = PermissionMode::Edit;
+    machine
+        .finish(RunRequest { session_id, permission_mode, ..request(AgentKind::Codex, "x") })
+        .await;
     let arguments = machine.written("arguments").await;
     assert!(arguments.starts_with(&format!("exec\nresume\n{SESSION}\n")), "{arguments}");
     assert!(arguments.contains("\n-c\nsandbox_mode=\"workspace-write\"\n"), "{arguments}");
@@ -48,7 +50,7 @@ async fn read_only_runs_are_refused_for_agents_that_cannot_be_restricted() {
     let machine = Machine::new(WRITE_TEXT);
     for agent in [AgentKind::Codex, AgentKind::Cursor] {
         let run = machine
-            .finish(RunRequest { freedom: PermissionMode::ReadOnly, ..request(agent, "x") })
+            .finish(RunRequest { permission_mode: PermissionMode::ReadOnly, ..request(agent, "x") })
             .await;
         assert!(run.error.contains("cannot be restricted"), "{run:?}");
         assert!(!machine.home("text").exists());

@@ -18,8 +18,8 @@ fn call(kind: &str, paths: &[&str]) -> Value {
 }
 
 /// Returns the option that nexus chooses for a call, or `ask`.
-fn answer(fixture: &Fixture, freedom: PermissionMode, call: &Value) -> String {
-    let (mut protocol, _) = fixture.open(&Turn { freedom, ..fixture.turn() });
+fn answer(fixture: &Fixture, permission_mode: PermissionMode, call: &Value) -> String {
+    let (mut protocol, _) = fixture.open(&Turn { permission_mode, ..fixture.turn() });
     let responses = sent(&protocol.on_line(&request(0, call)));
     let option = responses.first().map(|response| &response["result"]["outcome"]["optionId"]);
     option.map_or("ask", |option| option.as_str().unwrap()).to_owned()
@@ -86,7 +86,7 @@ fn only_the_everyday_tools_of_nexus_need_no_approval() {
 #[test]
 fn approval_shows_the_changed_lines_and_covers_only_a_repeat_of_the_same_call() {
     let fixture = Fixture::new(AgentKind::Acp);
-    let (mut protocol, _) = fixture.open(&Turn { freedom: ReadOnly, ..fixture.turn() });
+    let (mut protocol, _) = fixture.open(&Turn { permission_mode: ReadOnly, ..fixture.turn() });
     let mut edit = call("edit", &["/a"]);
     edit["rawInput"] = json!({"new": "2"});
     edit["content"] =
@@ -157,10 +157,14 @@ fn node_withdraws_the_approval_of_a_command_that_has_ended() {
     }
 }
 
-fn prepare(fixture: &Fixture, freedom: PermissionMode, inherited: (&str, &str)) -> Preparation {
+fn prepare(
+    fixture: &Fixture,
+    permission_mode: PermissionMode,
+    inherited: (&str, &str),
+) -> Preparation {
     let driver = crate::driver_of(fixture.context.agent).unwrap();
     let environment = [(inherited.0.into(), inherited.1.into())];
-    driver.prepare(&Turn { freedom, ..fixture.turn() }, &environment).unwrap()
+    driver.prepare(&Turn { permission_mode, ..fixture.turn() }, &environment).unwrap()
 }
 
 #[test]
@@ -179,9 +183,9 @@ fn gemini_cli_loads_no_settings_of_the_folder_in_a_restricted_run() {
 
 #[test]
 fn opencode_asks_unless_it_has_full_access_and_keeps_other_inherited_settings() {
-    let config = |fixture: &Fixture, freedom| {
+    let config = |fixture: &Fixture, permission_mode| {
         let inherited = r#"{"model": "m", "permission": "allow", "agents": {"build": {}}}"#;
-        let prepared = prepare(fixture, freedom, ("OPENCODE_CONFIG_CONTENT", inherited));
+        let prepared = prepare(fixture, permission_mode, ("OPENCODE_CONFIG_CONTENT", inherited));
         let (_, text) = prepared.variables.last().unwrap();
         serde_json::from_str::<Value>(text.to_str().unwrap()).unwrap()
     };

@@ -39,7 +39,7 @@ const AVOID_COMMANDS: &str =
 #[derive(Debug)]
 pub(super) struct Policy {
     pub(super) confinement: Arc<Confinement>,
-    pub(super) freedom: PermissionMode,
+    pub(super) permission_mode: PermissionMode,
 }
 
 impl Policy {
@@ -55,7 +55,8 @@ impl Policy {
         if let Some(rules) = &self.confinement.built_in {
             env.insert("CLAUDE_ENV_FILE".into(), json!(built_in_sandbox::probe(&self.confinement)));
             settings.insert("sandbox".into(), built_in_sandbox::settings(&self.confinement, rules));
-        } else if self.freedom != PermissionMode::ReadOnly || !self.confinement.has_sandbox {
+        } else if self.permission_mode != PermissionMode::ReadOnly || !self.confinement.has_sandbox
+        {
             prompt.insert_str(0, AVOID_COMMANDS);
         }
         let mut deny = self.data_rules();
@@ -143,7 +144,7 @@ impl Policy {
         if (reads || writes) && hidden.as_deref().is_some_and(is_in) && !is_in_worktree {
             return Some(("deny", "this run has no access to the data folder of nexus"));
         }
-        if writes && self.freedom == PermissionMode::ReadOnly {
+        if writes && self.permission_mode == PermissionMode::ReadOnly {
             return Some(("deny", "this run is read-only: give your answer as the final message"));
         }
         if tool == "Bash" && self.confinement.built_in.is_some() {
@@ -155,7 +156,7 @@ impl Policy {
             || NEXUS_TOOLS.iter().any(|prefix| tool.starts_with(prefix))
             || (["Agent", "Task"].contains(&tool) && field("isolation").is_none())
             || (reads && path.is_some())
-            || (writes && self.freedom == PermissionMode::Edit && is_writable);
+            || (writes && self.permission_mode == PermissionMode::Edit && is_writable);
         (!is_safe).then_some(("ask", "this run needs approval for this tool"))
     }
 }
@@ -188,7 +189,7 @@ pub(super) fn deny_flags(rules: &[String]) -> impl Iterator<Item = OsString> {
 pub(super) fn write_shell(
     confinement: &Confinement,
     data: &Path,
-    freedom: PermissionMode,
+    permission_mode: PermissionMode,
 ) -> io::Result<PathBuf> {
     let temporary = confinement.temporary.path();
     let folder = &confinement.folder;
@@ -202,7 +203,7 @@ pub(super) fn write_shell(
     }
     let mut launcher = "bwrap".to_owned();
     let mut read_only = String::new();
-    if freedom == PermissionMode::ReadOnly {
+    if permission_mode == PermissionMode::ReadOnly {
         launcher.insert_str(0, r#"env -i PATH="$PATH" HOME="$HOME" LANG="${LANG-C.UTF-8}" "#);
         read_only = format!("--unshare-net --ro-bind {0} {0}", quoted(folder));
         worktree = worktree.replacen("--bind", "--ro-bind", 1);
@@ -240,7 +241,7 @@ mod tests {
             built_in: None,
             instructions: crate::driver::ProjectInstructions::default(),
         };
-        Policy { confinement: Arc::new(confinement), freedom: PermissionMode::Edit }
+        Policy { confinement: Arc::new(confinement), permission_mode: PermissionMode::Edit }
     }
 
     #[test]
@@ -280,7 +281,8 @@ mod tests {
         let rules = policy.data_rules().join(" ");
         assert!(rules.contains("/a.git/refs/**") && rules.contains("/b.git/**"), "{rules}");
         assert!(!rules.contains("shared") && !rules.contains("/repos/**"), "{rules}");
-        let shell = write_shell(&policy.confinement, &root.join("data"), policy.freedom).unwrap();
+        let shell =
+            write_shell(&policy.confinement, &root.join("data"), policy.permission_mode).unwrap();
         let shared = root.join("data/repos/a.git/shared");
         let mount = format!("--ro-bind '{0}' '{0}'", shared.display());
         assert!(fs::read_to_string(shell).unwrap().contains(&mount));

@@ -10,10 +10,10 @@ use super::{sandbox, with_agents_file};
 use crate::driver::Confinement;
 
 /// Returns the parameters that open the thread.
-pub(super) fn permissions(confinement: &Confinement, freedom: PermissionMode) -> Value {
+pub(super) fn permissions(confinement: &Confinement, permission_mode: PermissionMode) -> Value {
     let folder = &confinement.folder;
     let sandbox = sandbox(PermissionMode::Full);
-    if freedom == PermissionMode::Full {
+    if permission_mode == PermissionMode::Full {
         return json!({"sandbox": sandbox, "approvalPolicy": "never", "cwd": folder});
     }
     // The rules and hooks of a trusted folder would run commands without approval.
@@ -37,7 +37,7 @@ mod tests {
     use crate::driver::{Event, Protocol as _, Turn};
 
     /// Returns the parameters with which a turn in a container opens its thread.
-    fn opened(freedom: PermissionMode) -> Value {
+    fn opened(permission_mode: PermissionMode) -> Value {
         let confinement = Arc::new(Confinement {
             folder: "/shop".into(),
             hidden: None,
@@ -47,7 +47,7 @@ mod tests {
             temporary: tempfile::tempdir().unwrap(),
             shell: None,
             has_sandbox: false,
-            is_strict: freedom != PermissionMode::Full,
+            is_strict: permission_mode != PermissionMode::Full,
             is_in_container: true,
             built_in: None,
             instructions: crate::driver::ProjectInstructions::default(),
@@ -56,7 +56,7 @@ mod tests {
             session: None,
             is_fork: false,
             folder: &confinement.folder,
-            freedom,
+            permission_mode,
             text: "add a cart",
             model: None,
             is_shared: false,

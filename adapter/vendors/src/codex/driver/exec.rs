@@ -19,7 +19,7 @@ impl Driver for CodexExec {
         let mut all = vec!["exec"];
         all.extend(turn.session.into_iter().flat_map(|id| ["resume", id]));
         // `exec resume` has no sandbox option, and must not keep the session's earlier sandbox.
-        let sandbox = format!("sandbox_mode=\"{}\"", sandbox(turn.freedom));
+        let sandbox = format!("sandbox_mode=\"{}\"", sandbox(turn.permission_mode));
         all.extend(["--json", "--skip-git-repo-check", "-c", &sandbox]);
         let model = turn.model_option();
         all.extend(model.as_deref());

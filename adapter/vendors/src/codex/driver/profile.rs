@@ -21,16 +21,16 @@ const GIT_LINK_BYTES_MAX: u64 = 8 << 10;
 /// Returns the configuration overrides of a thread; `current` is the result of `config/read`.
 pub(super) fn overrides(
     confinement: &Confinement,
-    freedom: PermissionMode,
+    permission_mode: PermissionMode,
     current: &Value,
 ) -> Value {
     let key = |path: &Path| path.to_string_lossy().into_owned();
     let folder = &confinement.folder;
     let temporary = confinement.temporary.path();
-    let is_full = freedom == PermissionMode::Full;
+    let is_full = permission_mode == PermissionMode::Full;
     let mut files = Map::new();
     files.insert(":root".into(), json!(if is_full { "write" } else { "read" }));
-    match freedom {
+    match permission_mode {
         PermissionMode::ReadOnly => drop(files.insert(key(folder), json!("read"))),
         PermissionMode::Edit => {
             files.extend([folder, temporary].map(|it| (key(it), json!("write"))));
@@ -47,7 +47,7 @@ pub(super) fn overrides(
     let roots = setting("writable_roots").and_then(Value::as_array).into_iter().flatten();
     files.extend(roots.filter_map(Value::as_str).map(|root| (root.to_owned(), json!("write"))));
     let has_network = is_full || setting("network_access") == Some(&Value::Bool(true));
-    if freedom != PermissionMode::ReadOnly {
+    if permission_mode != PermissionMode::ReadOnly {
         let rules = borrowed_objects(confinement).into_iter().chain(read_only_paths(confinement));
         files.extend(rules.map(|(path, access)| (key(&path), json!(access))));
     }

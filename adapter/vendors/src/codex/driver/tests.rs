@@ -12,7 +12,7 @@ fn mid_turn(session: Option<&str>) -> (Box<dyn Protocol>, Vec<Value>) {
     let mut protocol = CodexDriver.protocol(&Turn {
         session,
         folder,
-        freedom: PermissionMode::Edit,
+        permission_mode: PermissionMode::Edit,
         text: "fix it",
         is_shared: false,
         is_fork: false,
@@ -90,7 +90,7 @@ fn a_gated_thread_trusts_only_its_own_hook_and_opens_without_hooks_too() {
         is_task: false,
         schema: None,
         folder: Path::new("/w"),
-        freedom: PermissionMode::Full,
+        permission_mode: PermissionMode::Full,
         text: "x",
         is_shared: false,
         is_fork: false,
@@ -134,11 +134,11 @@ fn a_usage_limit_is_reported_with_its_reset_time() {
 #[test]
 fn a_shared_thread_keeps_its_own_permissions() {
     let folder = Path::new("/w");
-    let freedom = PermissionMode::Full;
+    let permission_mode = PermissionMode::Full;
     let turn = Turn {
         session: Some("t-1"),
         folder,
-        freedom,
+        permission_mode,
         text: "x",
         is_shared: true,
         is_fork: false,
@@ -255,7 +255,7 @@ fn a_turn_can_be_interrupted_also_before_it_has_an_id() {
     let mut early = CodexDriver.protocol(&Turn {
         session: None,
         folder,
-        freedom: PermissionMode::Full,
+        permission_mode: PermissionMode::Full,
         text: "x",
         is_shared: false,
         is_fork: false,
@@ -359,7 +359,7 @@ proptest::proptest! {
 fn a_thread_with_a_wider_sandbox_gets_no_prompt() {
     let folder = Path::new("/w");
     let kinds = ["readOnly", "workspaceWrite", "dangerFullAccess"];
-    for (freedom, is_shared, widest) in [
+    for (permission_mode, is_shared, widest) in [
         (PermissionMode::ReadOnly, false, 0),
         (PermissionMode::Edit, false, 1),
         (PermissionMode::Full, false, 2),
@@ -369,7 +369,7 @@ fn a_thread_with_a_wider_sandbox_gets_no_prompt() {
             let mut protocol = CodexDriver.protocol(&Turn {
                 session: Some("t"),
                 folder,
-                freedom,
+                permission_mode,
                 text: "x",
                 is_shared,
                 is_fork: false,
@@ -386,7 +386,7 @@ fn a_thread_with_a_wider_sandbox_gets_no_prompt() {
             let opened = json!({"thread": {"id": "t"}, "sandbox": {"type": kind}});
             let events = protocol.on_line(&json!({"id": 2, "result": opened}));
             let is_refused = matches!(events[..], [Event::Finished(Err(_))]);
-            assert_eq!(is_refused, width > widest, "{freedom:?} {kind}: {events:?}");
+            assert_eq!(is_refused, width > widest, "{permission_mode:?} {kind}: {events:?}");
         }
     }
 }
