@@ -31,6 +31,7 @@ mod meetings;
 mod newer_n2n;
 mod node;
 mod notifications;
+mod problems;
 mod profiles;
 mod projects;
 mod queueing;

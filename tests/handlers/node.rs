@@ -11,6 +11,7 @@ use std::time::Duration;
 use nexus_domain::command::{Role, Status};
 use nexus_domain::{MemoryStore, SUPPORTED, cluster, conversations, system};
 use nexus_node::InMemoryNode;
+use nexus_raft::Cluster;
 use nexus_tests::api::{self, Endpoint};
 use nexus_tests::call::Http;
 use nexus_tests::process::{Setup, TIMEOUT};
@@ -98,6 +99,11 @@ impl Node {
         let read =
             self.running.cluster().read_local(|view| conversations::caller_row(view, caller));
         read.unwrap().map(|row| row.status)
+    }
+
+    /// Returns the node's handle of the log, for a command that no tool proposes.
+    pub(crate) fn cluster(&self) -> &Cluster {
+        self.running.cluster()
     }
 
     /// Returns the data folder.

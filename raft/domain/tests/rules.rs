@@ -7,7 +7,7 @@ use std::path::PathBuf;
 
 use nexus_domain::Rule;
 
-use Coverage::{Script, Test, Untested};
+use Coverage::{Script, Test};
 
 /// The test that depends on a rule.
 enum Coverage {
@@ -16,8 +16,6 @@ enum Coverage {
     /// A test's file and name, for a rule that only code outside the state machine reads. Only its
     /// existence is checked here.
     Test(&'static str, &'static str),
-    /// No test depends on the rule.
-    Untested,
 }
 
 /// Defines the list of all rules together with a `match`, so that a missing rule does not compile.
@@ -102,7 +100,10 @@ coverage! {
     RequestIdsArePaced => Script("requests/expiry_is_paced"),
     StepsHaveDetails => Script("repos/offer_takes_follow_up"),
     // Without a stored cause, the same one is inferred from each text that a node writes today.
-    ProblemsHaveCauses => Untested,
+    ProblemsHaveCauses => Test(
+        "tests/handlers/problems.rs",
+        "cause_of_a_problem_is_stored_whatever_its_text",
+    ),
     SubtasksBuildOnParent => Script("plans/subtasks_build_on_dependencies"),
     OccurrencesTakeTurns => Script("schedules/tasks_take_turns"),
     PausesAreRecorded => Script("schedules/pauses"),
@@ -187,7 +188,6 @@ fn switching_off_a_rule_fails_its_test() {
                 let exists = read(file).contains(&format!("fn {name}("));
                 assert!(exists, "{rule:?}: {file} has no test {name}");
             }
-            Untested => {}
         }
     }
 }

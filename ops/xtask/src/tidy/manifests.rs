@@ -99,7 +99,9 @@ const ARROWS: &[(&str, &[&str])] = &[
         &[
             "nexus-node",
             "nexus-node-format",
+            "nexus-node-repos",
             "nexus-node-tools",
+            "nexus-raft",
             "nexus-tests",
             "nexus-fuzz",
             "nexus-script",

@@ -268,7 +268,7 @@ impl Rule {
     #[must_use]
     pub fn holds_at(self, version: u32) -> bool {
         #[cfg(feature = "testing")]
-        if self.off_switch().is_some_and(|is_off| is_off.load(Ordering::Relaxed)) {
+        if self.switch().is_some_and(|is_on| !is_on.load(Ordering::Relaxed)) {
             return false;
         }
         version >= self.version()
@@ -281,13 +281,13 @@ impl Rule {
     ///
     /// This affects the whole process, so only a test with a binary of its own may call it.
     pub fn set_switched_off(self, is_off: bool) {
-        if let Some(switch) = self.off_switch() {
-            switch.store(is_off, Ordering::Relaxed);
+        if let Some(is_on) = self.switch() {
+            is_on.store(!is_off, Ordering::Relaxed);
         }
     }
 
-    fn off_switch(self) -> Option<&'static AtomicBool> {
-        static SWITCHES: [AtomicBool; 256] = [const { AtomicBool::new(false) }; 256];
+    fn switch(self) -> Option<&'static AtomicBool> {
+        static SWITCHES: [AtomicBool; 256] = [const { AtomicBool::new(true) }; 256];
         SWITCHES.get(self as usize)
     }
 }
