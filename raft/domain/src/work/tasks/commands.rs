@@ -2,6 +2,7 @@
 
 pub(super) mod board;
 pub(super) mod creation;
+pub(super) mod dry_run;
 pub(super) mod edits;
 pub(super) mod expiry;
 mod guard;

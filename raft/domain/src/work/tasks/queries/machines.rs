@@ -178,6 +178,27 @@ impl Machines {
         work.placement.is_some() || work.breakdown.is_some() || self.repo_of(work).is_some()
     }
 
+    /// Returns the machines that can start a task now and consent to it, each with its offer.
+    pub(crate) fn able(
+        &self,
+        state: &dyn Read,
+        work: &Workflow,
+    ) -> Result<Vec<(&Machine, &Offer)>, Fault> {
+        let repo = self.repo_of(work);
+        // An offer with the name of a removed repository would not keep a planning agent read-only.
+        if (work.breakdown.is_some() && repo.is_none())
+            || plan_steps::stopped_by(state, work)?.is_some()
+        {
+            return Ok(Vec::new());
+        }
+        let gate = Gate::new(state, &self.trust, work)?;
+        let fitting = self.all.iter().filter_map(|it| Some((it, it.check(work, repo).ok()?)));
+        let consenting = fitting.filter(|(it, offer)| {
+            gate.worker(it.node, self.repository(offer.repo.as_ref())).consents()
+        });
+        Ok(consenting.collect())
+    }
+
     /// Chooses a machine that consents to a task. In this order, it prefers one that has not failed
     /// at the task, the `previous` one, one with the same agent, one with the checkpoint, a
     /// stationary one, one that is plugged in, and a low load.
@@ -187,23 +208,11 @@ impl Machines {
         work: &Workflow,
         previous: Option<NodeId>,
     ) -> Result<Option<(NodeId, &Offer)>, Fault> {
-        let repo = self.repo_of(work);
-        // An offer with the name of a removed repository would not keep a planning agent read-only.
-        if (work.breakdown.is_some() && repo.is_none())
-            || plan_steps::stopped_by(state, work)?.is_some()
-        {
-            return Ok(None);
-        }
-        let gate = Gate::new(state, &self.trust, work)?;
         let code = work.code.as_ref();
         let is_handed_over = code.is_some_and(|code| code.is_handed_over);
         let checkpoint = code.and_then(|code| code.checkpoint.as_ref());
         let session_agent = work.owner.as_deref().and_then(|owner| owner.caller_kind().program());
-        let fitting = self.all.iter().filter_map(|it| Some((it, it.check(work, repo).ok()?)));
-        let consenting = fitting.filter(|(it, offer)| {
-            gate.worker(it.node, self.repository(offer.repo.as_ref())).consents()
-        });
-        let best = consenting.min_by_key(|(it, offer)| {
+        let best = self.able(state, work)?.into_iter().min_by_key(|(it, offer)| {
             let is_previous = previous == Some(it.node);
             (
                 work.former.contains(&model::machine(it.node)),
