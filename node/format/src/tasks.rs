@@ -165,7 +165,14 @@ pub fn unchecked_warning(work: &Work, situation: Situation) -> Option<String> {
     let is_checked = code.check.as_ref().is_some_and(|check| check.commit == *commit);
     let is_pending = matches!(
         work.waiting_for.as_deref(),
-        Some(Wait::Check { .. } | Wait::Worker(_) | Wait::Retrying { .. })
+        Some(
+            Wait::Check { .. }
+                | Wait::Worker(_)
+                | Wait::Retrying { .. }
+                | Wait::WorkPaused { .. }
+                | Wait::Consent { .. }
+                | Wait::Declined { .. }
+        )
     );
     let why = if is_pending {
         "the check is still pending"
@@ -360,9 +367,17 @@ mod tests {
     #[test]
     fn pending_check_is_not_called_missing() {
         let code = Some(Code { commit: Some("bb".to_owned()), ..Code::default() });
-        let waiting_for = Some(Wait::Check { machine: None }.into());
-        let work = Work { stage: Stage::Review, code, waiting_for, ..Work::default() };
-        assert!(unchecked_warning(&work, Situation::InReview).unwrap().ends_with("still pending."));
+        let mut work = Work { stage: Stage::Review, code, ..Work::default() };
+        for wait in [
+            Wait::Check { machine: None },
+            Wait::WorkPaused { person: "ann".to_owned() },
+            Wait::Consent { machines: vec!["desk".to_owned()] },
+            Wait::Declined { machines: vec!["desk".to_owned()] },
+        ] {
+            work.waiting_for = Some(wait.into());
+            let warning = unchecked_warning(&work, Situation::InReview).unwrap();
+            assert!(warning.ends_with("still pending."), "{warning}");
+        }
     }
 
     #[test]

@@ -394,8 +394,8 @@ fn exit_of(task: &Task, person: &str) -> Option<Exit> {
         Some(Wait::Check { machine: Some(_) } | Wait::FirstReview { machine: Some(_), .. }) => {
             return None;
         }
-        // In a review, these two reasons mean that the check has not run.
-        Some(Wait::Retrying { .. }) if is_in_review => return None,
+        // In a review, these reasons mean that the check or the first review has not run.
+        Some(Wait::Retrying { .. } | Wait::WorkPaused { .. }) if is_in_review => return None,
         Some(Wait::Worker(_)) if is_in_review => return Some(Exit::NeedsPerson),
         Some(Wait::Check { machine: None } | Wait::Approval | Wait::Consent { .. }) => {
             return Some(Exit::NeedsPerson);
@@ -505,6 +505,7 @@ mod tests {
         let offline = json!({"kind": "worker", "cause": "offline", "machines": ["desk"]});
         for (wait, expected) in [
             (json!({"kind": "retrying", "error": "the disk is full"}), None),
+            (json!({"kind": "work_paused", "person": "ann"}), None),
             (json!({"kind": "check", "machine": null}), Some(Exit::NeedsPerson)),
             (label, Some(Exit::NeedsPerson)),
             (offline.clone(), Some(Exit::NeedsPerson)),
