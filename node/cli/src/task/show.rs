@@ -2,7 +2,7 @@
 
 use nexus_contract::CallerId as _;
 use nexus_contract::board::{
-    Action, Board, BoardInput, BoardOutput, Code, Participant, Situation, Stage, Step, Work,
+    Action, Board, BoardInput, BoardOutput, Code, Participant, Situation, Stage, Step, Wait, Work,
 };
 use nexus_contract::tasks::{CreateTaskOutput, ListTasksOutput, Task};
 use nexus_node_format::names::shown_name;
@@ -111,8 +111,13 @@ fn note(work: &Work, situation: Situation) -> String {
     let overlaps = work.code.iter().flat_map(|code| &code.overlaps);
     let others: Vec<_> = overlaps.map(|overlap| overlap.task.as_str()).collect();
     let overlaps = (!others.is_empty()).then(|| format!("overlaps {}", others.join(", ")));
-    let after = (situation == Situation::Waiting && !work.depends_on.is_empty())
-        .then(|| format!("after {}", work.depends_on.join(", ")));
+    let awaited: &[String] = match work.waiting_for.as_deref() {
+        Some(Wait::Dependencies { tasks, .. }) => tasks,
+        // An older node does not say which dependencies are unfinished.
+        None if situation == Situation::Waiting => &work.depends_on,
+        Some(_) | None => &[],
+    };
+    let after = (!awaited.is_empty()).then(|| format!("after {}", awaited.join(", ")));
     let problem = work.code.as_ref().and_then(|code| code.pull_request_problem.clone());
     let phrases = work.code.as_ref().map(nexus_node_format::tasks::pull_request_phrases);
     let problem = problem.or(phrases.filter(|it| !it.is_empty()).map(|it| it.join("; ")));

@@ -364,9 +364,8 @@ fn why(task: &Task, render: fn(&str) -> Markup) -> Option<Markup> {
     if let Some(trouble) = &work.trouble {
         return Some(html! { span.task-trouble { (render(&reasons::sentence(trouble))) } });
     }
-    let awaits_answer = matches!(work.waiting_for.as_deref(), Some(Wait::Answer { .. }));
-    if work.stage == Stage::Waiting && task.situation() != Situation::OnHold && !awaits_answer {
-        let numbers: Vec<_> = work.depends_on.iter().map(|id| format!("#{id}")).collect();
+    if let Some(Wait::Dependencies { tasks, .. }) = work.waiting_for.as_deref() {
+        let numbers: Vec<_> = tasks.iter().map(|id| format!("#{id}")).collect();
         return Some(html! { (strings::waits_for(numbers.join(", "))) });
     }
     if task.situation() == Situation::NeedsApproval {
