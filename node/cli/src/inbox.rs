@@ -103,9 +103,11 @@ pub async fn run(args: InboxArgs, out: &mut Out) -> Result<Exit, Failure> {
             );
         }
     }
-    if read.messages.is_empty() && has_agent_token() {
+    // A whole page can consist of notifications that the items above replace.
+    let has_none = read.messages.is_empty() && read.remaining == 0;
+    if has_none && has_agent_token() {
         out.line("No new messages.");
-    } else if read.messages.is_empty() {
+    } else if has_none {
         out.line(&format!("No new messages for {}.", args.person.name(&args.local)));
     }
     for message in &mut read.messages {
