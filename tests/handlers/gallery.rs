@@ -8,6 +8,7 @@ mod outline;
 use std::fmt::Write as _;
 use std::path::PathBuf;
 
+use nexus_contract::outbox::QueuedAction;
 use nexus_domain::MemoryStore;
 use nexus_tests::command;
 use nexus_tests::web::Session;
@@ -23,6 +24,17 @@ pub(crate) struct Exhibit {
     pub(crate) name: String,
     pub(crate) task: String,
     pub(crate) state: MemoryStore,
+    script: Vec<String>,
+    /// The changes in the outbox of pia's machine, which are not in the state.
+    queued: Vec<QueuedAction>,
+}
+
+impl Exhibit {
+    /// Returns the state after pia has read her messages.
+    fn state_after_reading(&self) -> MemoryStore {
+        let script = self.script.iter().map(String::as_str);
+        nexus_script::state(script.chain(["read limit=50 as=pia"])).unwrap()
+    }
 }
 
 /// Runs the scripts. Each begins with `## NAME TASK`.
@@ -34,13 +46,41 @@ pub(crate) fn exhibits() -> Vec<Exhibit> {
     for section in text.split("\n## ").skip(1) {
         let mut lines = section.lines().filter(|line| !line.is_empty() && !line.starts_with('#'));
         let (name, task) = lines.next().unwrap().split_once(' ').unwrap();
-        match nexus_script::state(lines) {
-            Ok(state) => exhibits.push(Exhibit { name: name.into(), task: task.into(), state }),
+        let mut script = Vec::new();
+        let mut queued = Vec::new();
+        for line in lines {
+            match line.strip_prefix("outbox ") {
+                Some(fields) => queued.push(queued_action(queued.len() + 1, fields)),
+                None => script.push(line.to_owned()),
+            }
+        }
+        if script[0].contains("version=") && !name.starts_with("old_") {
+            faults.push(format!("{name}: only a script named old_... may pin its state version"));
+        }
+        match nexus_script::state(script.iter().map(String::as_str)) {
+            Ok(state) => {
+                exhibits.push(Exhibit {
+                    name: name.into(),
+                    task: task.into(),
+                    state,
+                    script,
+                    queued,
+                });
+            }
             Err(error) => faults.push(format!("{name}: {error}")),
         }
     }
     assert!(faults.is_empty(), "{faults:#?}");
     exhibits
+}
+
+/// Completes the JSON of an `outbox` line.
+fn queued_action(id: usize, fields: &str) -> QueuedAction {
+    let mut action: Value = serde_json::from_str(fields).unwrap();
+    action["id"] = id.into();
+    action["by"] = "person:pia".into();
+    action["queuedAt"] = "1970-01-01T00:20:00.000Z".into();
+    serde_json::from_value(action).unwrap()
 }
 
 async fn run(node: &Node, arguments: &[&str]) -> String {
@@ -67,7 +107,9 @@ async fn page(session: &Session, path: &str, language: &str) -> Page {
     Page::parse(&request.send().await.unwrap().text().await.unwrap())
 }
 
-async fn render(node: &Node, session: &Session, task: &str) -> String {
+async fn render(node: &Node, session: &Session, exhibit: &Exhibit) -> String {
+    node.show(&exhibit.state);
+    let task = exhibit.task.as_str();
     let mut text = "get_task\n".to_owned();
     let call = serde_json::json!({"tool": "get_task", "args": {"taskId": task}});
     write_fields(
@@ -82,9 +124,14 @@ async fn render(node: &Node, session: &Session, task: &str) -> String {
         writeln!(text, "{item}").unwrap();
     }
 
-    for arguments in [&["task", "show", task][..], &["task", "list"], &["inbox"]] {
-        text += &run(node, arguments).await;
-    }
+    text += &run(node, &["task", "show", task]).await;
+    text += &run(node, &["task", "list"]).await;
+
+    // `nexus inbox` takes the messages with a write, which does not reach a shown state. They would
+    // be neither printed nor read, so the command sees the state in which pia has read them.
+    node.show(&exhibit.state_after_reading());
+    text += &run(node, &["inbox"]).await;
+    node.show(&exhibit.state);
 
     for language in ["en", "zh-CN"] {
         let board = page(session, "/tasks", language).await;
@@ -103,9 +150,15 @@ async fn render(node: &Node, session: &Session, task: &str) -> String {
 async fn every_situation_in_every_interface() {
     let node = Node::without_jobs("alpha").await;
     let session = sign_in(&node, "pia").await;
-    for Exhibit { name, task, state } in exhibits() {
-        node.show(&state);
-        let text = render(&node, &session, &task).await;
+    for exhibit in exhibits() {
+        let text = if exhibit.queued.is_empty() {
+            render(&node, &session, &exhibit).await
+        } else {
+            // A node reads its outbox only when it starts.
+            let node = Node::with_queued_actions("alpha", &exhibit.queued).await;
+            let session = sign_in(&node, "pia").await;
+            render(&node, &session, &exhibit).await
+        };
         let settings = {
             let mut settings = insta::Settings::clone_current();
             settings.set_snapshot_path("gallery/snapshots");
@@ -113,6 +166,15 @@ async fn every_situation_in_every_interface() {
             settings.set_omit_expression(true);
             settings
         };
-        settings.bind(|| insta::assert_snapshot!(name, text));
+        settings.bind(|| insta::assert_snapshot!(exhibit.name.as_str(), text));
     }
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn inbox_does_not_say_no_new_messages_while_some_are_unread() {
+    let node = Node::without_jobs("alpha").await;
+    // The node takes no messages from a shown state, as if the page had only notifications.
+    node.show(&nexus_script::state(["team", "mail pia Hello as=ada"]).unwrap());
+    let output = run(&node, &["inbox"]).await;
+    assert!(output.contains("1 more") && !output.contains("No new messages"), "{output}");
 }

@@ -8,6 +8,7 @@ use std::ops::Deref;
 use std::path::{Path, PathBuf};
 use std::time::Duration;
 
+use nexus_contract::outbox::QueuedAction;
 use nexus_domain::command::{Role, Status};
 use nexus_domain::{MemoryStore, SUPPORTED, cluster, conversations, system};
 use nexus_node::InMemoryNode;
@@ -17,7 +18,7 @@ use nexus_tests::call::Http;
 use nexus_tests::process::{Setup, TIMEOUT};
 use nexus_tests::{command, wait};
 use nexus_transport::memory::LinkRule;
-use serde_json::Value;
+use serde_json::{Value, json};
 use tempfile::TempDir;
 
 use crate::log;
@@ -58,7 +59,19 @@ impl Node {
 
     /// Starts a node that does nothing by itself, for [`Self::show`].
     pub(crate) async fn without_jobs(name: &str) -> Self {
+        Self::with_queued_actions(name, &[]).await
+    }
+
+    /// Like [`Self::without_jobs`], with these actions in its outbox. It never sends them.
+    pub(crate) async fn with_queued_actions(name: &str, actions: &[QueuedAction]) -> Self {
         let start = async |data: &Path, home: &Path| {
+            let outbox = data.join("local/outbox");
+            for action in actions {
+                let id = action.id;
+                let file = json!({"shown": action, "requestId": format!("r-{id}"), "command": ""});
+                std::fs::create_dir_all(&outbox).unwrap();
+                std::fs::write(outbox.join(format!("action-{id}.json")), file.to_string()).unwrap();
+            }
             Box::pin(InMemoryNode::start_without_jobs(name, data, home)).await.unwrap()
         };
         let node = Self::start_with(name, &Setup::default().settings, start).await;
