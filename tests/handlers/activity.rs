@@ -1,4 +1,4 @@
-//! The sentences of the Activity page.
+//! The sentences and the counts of the Activity page.
 
 use crate::gallery::exhibits;
 use crate::node::Node;
@@ -31,4 +31,19 @@ async fn machine_that_starts_no_agents_has_a_clone() {
     let page = sign_in(node, "anna").await.get("/activity").await.1;
     assert!(page.contains("The repository shop has a clone on desk"), "{page}");
     assert!(!page.contains("at a time") && !page.contains("was set up"), "{page}");
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn task_with_a_pull_request_counts_as_done_only_after_its_merge() {
+    let node = Node::without_jobs("alpha").await;
+    let pia = sign_in(&node, "pia").await;
+    let exhibits = exhibits();
+    for (name, count) in [("landed", 1), ("pull_request_open", 0), ("pull_request_merged", 1)] {
+        node.show(&exhibits.iter().find(|it| it.name == name).unwrap().state);
+        let page = pia.get("/activity?period=all").await.1;
+        // The first tile counts the tasks that are done.
+        let tiles = page.split_once("id=\"summary\"").unwrap().1;
+        let first = tiles.split_once("<b>").unwrap().1.split_once("</b>").unwrap().0;
+        assert_eq!(first, count.to_string(), "{name}");
+    }
 }

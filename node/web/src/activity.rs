@@ -6,10 +6,12 @@ use std::collections::BTreeSet;
 
 use maud::{Markup, html};
 use nexus_contract::ApiError;
+use nexus_contract::board::Situation;
 use nexus_domain::events::{self, EventRow};
-use nexus_domain::tasks::{self, Stage};
-use nexus_domain::{Fault, Read, TaskId};
+use nexus_domain::{Fault, Read, TaskId, tasks};
 use nexus_node_format::time;
+use nexus_node_tools::work::tasks::BoardView;
+use nexus_node_tools::work::tasks::standing::Standing;
 pub(crate) use sentences::Entry;
 use sentences::Topic;
 
@@ -90,7 +92,7 @@ pub(crate) struct Summary {
 
 impl Summary {
     /// Counts from a time on. It reads at most the 10,000 events that are kept.
-    pub(crate) fn load(state: &dyn Read, since: u64) -> Result<Self, Fault> {
+    pub(crate) fn load(state: &BoardView<'_>, since: u64) -> Result<Self, Fault> {
         let mut done = BTreeSet::new();
         let mut left = BTreeSet::new();
         let mut failed_checks = 0;
@@ -106,8 +108,11 @@ impl Summary {
         }
         let mut still_done = 0;
         for id in done {
-            // A finished task may have been deleted since.
-            let is_done = tasks::task(state, id)?.is_none_or(|task| task.stage() == Stage::Done);
+            let is_done = match tasks::task(state, id)? {
+                Some(task) => Standing::of(state, &task)?.situation == Situation::Done,
+                // A finished task may have been deleted since.
+                None => true,
+            };
             still_done += usize::from(is_done);
         }
         Ok(Self { done: still_done, failed_checks, machines_left: left.len() })
@@ -161,8 +166,9 @@ pub(crate) async fn view(visit: &Visit<'_>) -> Result<View, ApiError> {
     let since = period.start(visit);
     let (summary, waiting, mut entries) = visit
         .read(|state| {
-            let waiting = WaitingCards::count(&visit.board(state))?;
-            Ok((Summary::load(state, since)?, waiting, load_feed(state, address, since)?))
+            let board = visit.board(state);
+            let waiting = WaitingCards::count(&board)?;
+            Ok((Summary::load(&board, since)?, waiting, load_feed(state, address, since)?))
         })
         .await?;
     let has_more = entries.len() > PAGE;
