@@ -64,17 +64,63 @@ async fn form_says_who_gets_a_task_and_when() {
     let anna = sign_in(node, "anna").await;
     for (query, expected) in [
         ("mode=start", "works in its own checkout"),
-        ("mode=start&project=blog", "An open agent in blog"),
+        ("mode=start&project=blog", "No worker can take this task"),
         ("mode=start&project=shop", "No worker can take this task"),
-        ("mode=start&assignee=%3Cb%3E", "&lt;b&gt; gets this task"),
+        ("mode=start&assignee=%3Cb%3E", "&lt;b&gt;"),
         ("mode=todo&project=shop", "until you start it"),
-        ("mode=plan", "needs an added repository"),
+        ("mode=plan&project=blog", "needs an added repository"),
         ("every=daily+9:00&browser_zone=Asia/Shanghai", ", 09:00</li>"),
         ("every=sometimes", "not valid"),
         ("every=daily+9:00&time_zone=Mars", "not valid"),
     ] {
         assert_shows(&anna, &format!("/tasks?preview=yes&{query}"), expected).await;
     }
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn form_names_a_recipient_only_if_the_scheduler_would_assign_the_task() {
+    let node = Node::without_jobs("alpha").await;
+    let pia = sign_in(&node, "pia").await;
+    let worker = "one-worker tasks=0";
+    let needs_gpu = "report-project 1 labels=gpu";
+    let only_beta = ["two-workers", "repo-remove as=pia"];
+    let trusts_alpha = "always 1 node=50";
+    let gpu_on_beta = ["two-workers", trusts_alpha, "labels labels=gpu node=50 as=pat", needs_gpu];
+    let cases: [(&[&str], &str, &str); 15] = [
+        (&[worker], "", "Codex on alpha gets this task"),
+        (&[worker, needs_gpu], "", "the labels that it needs: gpu"),
+        (&[worker, needs_gpu, "labels labels=gpu as=pia"], "", "on alpha gets this task"),
+        (&[worker], "&labels=gpu", "the labels that it needs: gpu"),
+        (&[worker, "pause-work as=pia"], "", "It is paused until pia"),
+        (&[worker, "nodes \"1,asleep\""], "", "wake or start alpha"),
+        (&[worker, "pause codex"], "", "usage limit"),
+        (&[worker], "&machine=gamma", "No worker can take this task"),
+        (&[worker], "&assignee=ada", "ada gets this task"),
+        (&[worker], "&assignee=nobody", "class=\"error\""),
+        (&only_beta, "", "It waits for consent on beta"),
+        (&["two-workers"], "", "Codex on alpha gets this task"),
+        (&["two-workers", trusts_alpha], "", "Codex on alpha or beta gets this task"),
+        (&gpu_on_beta, "", "Codex on beta gets this task"),
+        (&["team"], "", "An open agent in shop gets this task"),
+    ];
+    for (script, fields, expected) in cases {
+        node.show(&nexus_script::state(script.iter().copied()).unwrap());
+        let note = pia.get(&format!("/tasks?preview=yes&mode=start&project=shop{fields}")).await.1;
+        let note = note.replace(['\u{2068}', '\u{2069}'], "");
+        assert!(note.contains(expected), "{script:?} {fields}: {note}");
+        let names_recipient = expected.contains("gets this task");
+        assert_eq!(note.contains("gets this task"), names_recipient, "{script:?} {fields}: {note}");
+    }
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn start_dialog_follows_the_labels_of_its_to_do() {
+    let node = Node::without_jobs("alpha").await;
+    let pia = sign_in(&node, "pia").await;
+    let script = ["one-worker tasks=0", "plan Train todo=true labels=gpu as=pia"];
+    node.show(&nexus_script::state(script).unwrap());
+    assert_shows(&pia, "/tasks/1", "the labels that it needs: gpu").await;
+    assert_shows(&pia, "/tasks/1", "name=\"labels\" value=\"gpu\"").await;
 }
 
 #[tokio::test(flavor = "multi_thread")]

@@ -3,7 +3,7 @@ import { closest, strings } from "./dom.js";
 import { fetchPart } from "./parts.js";
 
 /** The fields on which a preview depends. */
-const FIELDS = "mode project assignee machine agent model profile every time_zone browser_zone".split(" ");
+const FIELDS = "mode project assignee machine agent model profile labels every time_zone browser_zone".split(" ");
 /** The pause in typing after which a preview is loaded. */
 const TYPING_DELAY_MS = 200;
 

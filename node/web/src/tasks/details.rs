@@ -82,7 +82,9 @@ pub(super) async fn view(visit: &Visit<'_>, id: &str) -> Result<View, ApiError> 
             (properties(&task, &work, container.as_deref()))
         }
         @for one in main.iter().chain(&others) {
-            @if let Control::Dialog(id) = one.control { (dialogs::of_task(id, &task, &choices)) }
+            @if let Control::Dialog(id) = one.control {
+                (dialogs::of_task(visit, id, &task, &choices))
+            }
         }
     };
     Ok(View::new(format!("#{} {title}", task.id), body)

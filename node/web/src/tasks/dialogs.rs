@@ -11,20 +11,22 @@ use super::{cards, forms, moves, path, preview};
 use crate::strings::tasks::{page, plans};
 use crate::strings::{tasks as strings, ui as words};
 use crate::ui;
+use crate::visit::Visit;
 
 /// Renders the dialog that a `Control::Dialog` names.
-pub(super) fn of_task(id: &str, task: &Task, choices: &Choices) -> Markup {
+pub(super) fn of_task(visit: &Visit<'_>, id: &str, task: &Task, choices: &Choices) -> Markup {
     let work = task.settings().cloned().unwrap_or_default();
     let may_fail = task.board.is_none() && task.allows(Action::Release);
     let (action, title, button, fields) = match id {
-        "edit" => ("edit", strings::edit_task(), words::save(), edit_fields(task, choices)),
+        "edit" => ("edit", strings::edit_task(), words::save(), edit_fields(visit, task, choices)),
         "start" => {
             let first = choices.repositories.first().or(choices.projects.first());
             let project = work.project.as_ref().or(first).map_or("", String::as_str);
+            let current = work.placement.clone().unwrap_or_default();
             let fields = html! {
                 (ui::hidden("mode", "start"))
                 (placement(choices, &project_field(choices, project), work.placement.as_ref()))
-                (preview::initial(choices, "start", project))
+                (preview::initial(visit, "start", project, current))
             };
             ("start", plans::start_task(), plans::start(), fields)
         }
@@ -79,7 +81,7 @@ pub(super) fn of_task(id: &str, task: &Task, choices: &Choices) -> Markup {
     ui::dialog(id, title, &form)
 }
 
-fn edit_fields(task: &Task, choices: &Choices) -> Markup {
+fn edit_fields(visit: &Visit<'_>, task: &Task, choices: &Choices) -> Markup {
     let description = task.text.as_deref().unwrap_or_default();
     let work = task.settings().cloned().unwrap_or_default();
     let is_started = task.board.is_some();
@@ -118,7 +120,7 @@ fn edit_fields(task: &Task, choices: &Choices) -> Markup {
             (ui::hidden("before_every", &schedule.every))
             (ui::hidden("before_time_zone", &schedule.time_zone))
             (repeat_fields(Some(schedule)))
-            (preview::initial(choices, "", ""))
+            (preview::initial(visit, "", "", Placement::default()))
         }
     }
 }

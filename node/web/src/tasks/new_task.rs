@@ -62,7 +62,7 @@ pub(super) fn dialog(visit: &Visit<'_>, choices: &Choices, project: &str) -> Mar
             }
             @if choices.has_plans { (dialogs::repeat_fields(None)) }
             (more_options(choices))
-            (preview::initial(choices, mode, project))
+            (preview::initial(visit, mode, project, Placement::default()))
             div.actions.end { button.primary name="do" value="create" { (strings::create()) } }
         }
     };

@@ -4,55 +4,87 @@
 use std::collections::BTreeMap;
 
 use maud::{Markup, html};
-use nexus_contract::ApiError;
 use nexus_contract::agents::AgentKind;
-use nexus_node_core::errors::read_failed;
+use nexus_contract::board::{Wait, WorkerWait};
+use nexus_contract::{ApiError, board};
+use nexus_domain::command::board::{Placement, Plan};
+use nexus_domain::tasks::{self, DryRun, Person};
+use nexus_node_core::errors::{read_failed, write_failed};
+use nexus_node_core::names;
 use nexus_node_tools::work::schedules;
-use nexus_node_tools::work::tasks::overview::{self, Choices};
+use nexus_node_tools::work::tasks::convert_wait;
+use nexus_raft::ProposeError;
 
 use super::schedule;
-use crate::reasons;
 use crate::strings::tasks::plans as strings;
 use crate::strings::ui as words;
 use crate::ui::{self, Tone};
 use crate::view::View;
 use crate::visit::Visit;
+use crate::{error, reasons};
 
 /// The fields of a form that decide who gets its task.
-#[derive(Debug, Default)]
+#[derive(Debug)]
 struct Fields<'a> {
     mode: &'a str,
     project: &'a str,
     assignee: Option<&'a str>,
-    machine: Option<&'a str>,
-    agent: Option<&'a str>,
-    model: Option<&'a str>,
-    profile: Option<&'a str>,
+    placement: board::Placement,
+}
+
+impl Fields<'_> {
+    /// Returns a task with these fields. Its texts do not affect who gets it.
+    fn plan(&self) -> Plan {
+        let board::Placement { agent, model, machine, profile, needs } = self.placement.clone();
+        let title = words::new_task().to_owned();
+        Plan {
+            criteria: vec![title.clone()],
+            title,
+            project: names::composed(self.project),
+            owner: self.assignee.map(|name| name.trim_start_matches('@').to_owned()),
+            placement: Some(Placement { agent, model, machine, profile, needs: Some(needs) }),
+            is_planned: Some(self.mode == "plan"),
+            ..Plan::default()
+        }
+    }
 }
 
 /// Renders the note for a form's defaults. Without a mode, it names no recipient.
-pub(super) fn initial(choices: &Choices, mode: &str, project: &str) -> Markup {
-    let fields = Fields { mode, project, ..Fields::default() };
-    html! { div.task-preview aria-live="polite" { (note(choices, &fields, None)) } }
+pub(super) fn initial(
+    visit: &Visit<'_>,
+    mode: &str,
+    project: &str,
+    placement: board::Placement,
+) -> Markup {
+    // No field edits the labels of a to-do, but they decide who gets it.
+    let labels = placement.needs.join(",");
+    let fields = Fields { mode, project, assignee: None, placement };
+    html! {
+        @if !labels.is_empty() { (ui::hidden("labels", &labels)) }
+        div.task-preview aria-live="polite" { (note(visit, &fields, None)) }
+    }
 }
 
 /// Renders the note for the fields in the URL.
 pub(super) async fn view(visit: &Visit<'_>) -> Result<View, ApiError> {
-    let choices = visit.node().cluster.read_local(|view| overview::choices(view));
     let get = |name: &str| visit.address.get(name).map(str::trim).filter(|it| !it.is_empty());
+    let labels = get("labels").unwrap_or_default().split_terminator(',');
     let fields = Fields {
         mode: get("mode").unwrap_or_default(),
         project: get("project").unwrap_or_default(),
         assignee: get("assignee"),
-        machine: get("machine"),
-        agent: get("agent"),
-        model: get("model"),
-        profile: get("profile"),
+        placement: board::Placement {
+            agent: get("agent").map(str::to_owned),
+            model: get("model").map(str::to_owned),
+            machine: get("machine").map(str::to_owned),
+            profile: get("profile").map(str::to_owned),
+            needs: labels.map(str::to_owned).collect(),
+        },
     };
     let zone = get("time_zone").or_else(|| get("browser_zone")).unwrap_or("UTC");
-    let every = if fields.mode != "todo" { get("every") } else { None };
+    let every = if fields.mode == "todo" { None } else { get("every") };
     let times = every.map(|every| next_runs(visit, every, zone));
-    let mut body = note(&choices.map_err(read_failed)?, &fields, times);
+    let mut body = note(visit, &fields, times);
     if !["", "todo"].contains(&fields.mode)
         && let Some(branch) =
             visit.node().agents.repos.registry.unshared_branch(fields.project).await
@@ -76,92 +108,114 @@ fn next_runs(visit: &Visit<'_>, every: &str, zone: &str) -> Markup {
     }
 }
 
-fn note(choices: &Choices, fields: &Fields<'_>, times: Option<Markup>) -> Markup {
+fn note(visit: &Visit<'_>, fields: &Fields<'_>, times: Option<Markup>) -> Markup {
     if fields.mode.is_empty() {
         return times.map(|times| ui::callout(Tone::Neutral, &times)).unwrap_or_default();
     }
-    let (tone, text) = recipient(choices, fields);
-    let is_planned = fields.mode == "plan" && tone == Tone::Neutral;
-    let body = html! {
-        p { (text) @if is_planned { " " (strings::plans_first()) } }
-        (times.unwrap_or_default())
-    };
-    ui::callout(tone, &body)
-}
-
-/// Says who gets a task, by the rules of "Assignment" in the task reference.
-fn recipient(choices: &Choices, fields: &Fields<'_>) -> (Tone, String) {
-    let is_added = choices.repositories.iter().any(|it| it.eq_ignore_ascii_case(fields.project));
     if fields.mode == "todo" {
-        return (Tone::Neutral, strings::goes_nowhere().to_owned());
+        return ui::callout(Tone::Neutral, &html! { p { (strings::goes_nowhere()) } });
     }
-    if fields.mode == "plan" && !is_added {
-        return (Tone::Attention, strings::plan_needs_repository().to_owned());
-    }
-    if let Some(name) = fields.assignee {
-        return (Tone::Neutral, strings::goes_to(ui::isolated(name)));
-    }
-    let waits = workers(choices, fields, true).map(strings::workers_offline);
-    let workers = workers(choices, fields, false);
-    let project = ui::isolated(fields.project);
-    if is_added || fields.machine.or(fields.agent).or(fields.model).or(fields.profile).is_some() {
-        return match workers {
-            Some(workers) if project.is_empty() => (Tone::Neutral, strings::goes_to(workers)),
-            Some(workers) => (Tone::Neutral, strings::goes_to_worker(workers, project)),
-            None => (Tone::Attention, waits.unwrap_or_else(|| strings::no_worker().to_owned())),
-        };
-    }
-    let first = if project.is_empty() {
-        strings::goes_to_open_agent().to_owned()
-    } else {
-        strings::goes_to_agent_in(project)
+
+    let (tone, text) = match ask_scheduler(visit, fields) {
+        Ok((found, wait)) => {
+            let (tone, text) = recipient(fields, &found, wait.as_ref());
+            let is_planned = fields.mode == "plan" && tone == Tone::Neutral;
+            (tone, html! { p { (text) @if is_planned { " " (strings::plans_first()) } } })
+        }
+        Err(refusal) => (Tone::Attention, error::render(&refusal, visit.address)),
     };
-    (Tone::Attention, format!("{first} {}", workers.map(strings::otherwise).unwrap_or_default()))
+    ui::callout(tone, &html! { (text) (times.unwrap_or_default()) })
 }
 
-/// Names the online or the offline workers that can take a task, grouped by agent.
-fn workers(choices: &Choices, fields: &Fields<'_>, is_offline: bool) -> Option<String> {
-    let mut by_agent = BTreeMap::<String, Vec<String>>::new();
-    for (machine, config) in &choices.workers {
-        if choices.offline.contains(machine) != is_offline {
-            continue;
-        }
-        let Some(offer) = config.offer_for(fields.project) else { continue };
-        let agent = fields.agent.unwrap_or(&offer.agent);
-        if fields.machine.is_none_or(|it| it == machine) && offer.agents().any(|it| it == agent) {
-            let kind = AgentKind::ALL.into_iter().find(|kind| kind.id() == agent);
-            let name = fields.profile.or(kind.map(AgentKind::name)).unwrap_or(agent);
-            by_agent.entry(ui::isolated(name)).or_default().push(ui::isolated(machine));
-        }
-    }
-    let names: Vec<_> = by_agent
-        .into_iter()
-        .map(|(agent, machines)| strings::agent_on(agent, machines.join(strings::or())))
-        .collect();
-    (!names.is_empty()).then(|| names.join(strings::or()))
-}
-
-#[cfg(test)]
-mod tests {
-    use nexus_domain::command::board::Offer;
-    use nexus_domain::tasks::WorkerConfig;
-
-    use super::*;
-
-    #[test]
-    fn offline_worker_is_named_only_if_the_task_waits_for_it() {
-        let offer = Offer { project: "shop".into(), agent: "codex".into(), ..Offer::default() };
-        let config = WorkerConfig { offers: vec![offer], ..WorkerConfig::default() };
-        let choices = Choices {
-            repositories: ["shop".to_owned()].into(),
-            workers: ["desk", "lap"].map(|name| (name.to_owned(), config.clone())).into(),
-            offline: ["lap".to_owned()].into(),
-            ..Choices::default()
+/// Returns the task as it would be after its creation, and the reason why it would wait.
+fn ask_scheduler(
+    visit: &Visit<'_>,
+    fields: &Fields<'_>,
+) -> Result<(DryRun, Option<Wait>), ApiError> {
+    let cluster = &visit.node().cluster;
+    let person = Person { id: visit.person, node: cluster.node() };
+    let read = cluster.read_local(|view| {
+        let found = match tasks::dry_run(view, person, &fields.plan())? {
+            Ok(found) => found,
+            Err(rejection) => return Ok(Err(rejection)),
         };
-        let fields = Fields { mode: "start", project: "shop", ..Fields::default() };
-        let (_, text) = recipient(&choices, &fields);
-        assert!(text.contains("on desk gets") && !text.contains("lap"), "{text}");
-        let (_, text) = recipient(&choices, &Fields { machine: Some("lap"), ..fields });
-        assert!(text.contains("on lap is back online"), "{text}");
+        let wait = found.waiting.clone().map(|it| convert_wait(view, &found.workflow, it));
+        let wait = wait.transpose()?;
+        Ok(Ok((found, wait)))
+    });
+    let refused = |rejection| write_failed("create_task", ProposeError::Rejected(rejection));
+    read.map_err(read_failed)?.map_err(refused)
+}
+
+/// Puts the scheduler's answer into words.
+fn recipient(fields: &Fields<'_>, found: &DryRun, wait: Option<&Wait>) -> (Tone, Markup) {
+    let neutral = |text: String| (Tone::Neutral, html! { (text) });
+    if let Some(name) = fields.assignee {
+        return wait.map_or_else(|| neutral(strings::goes_to(ui::isolated(name))), waiting);
     }
+
+    let project = ui::isolated(&found.workflow.project);
+    let has_project = !found.workflow.project.is_empty();
+    let workers = workers(found, fields.placement.profile.as_deref());
+
+    let suits_open_agent = match wait {
+        Some(Wait::Worker(WorkerWait::UnknownProject { .. })) => false,
+        // The other reasons about workers do not stop an open agent.
+        None | Some(Wait::Worker(_)) => !found.needs_worker,
+        Some(_) => false,
+    };
+    if suits_open_agent {
+        let first = if has_project {
+            strings::goes_to_agent_in(project)
+        } else {
+            strings::goes_to_open_agent().to_owned()
+        };
+        let otherwise = workers.map(strings::otherwise).unwrap_or_default();
+        return (Tone::Attention, html! { (first) " " (otherwise) });
+    }
+
+    match (wait, workers) {
+        (Some(wait), _) => waiting(wait),
+        (None, Some(workers)) if has_project => neutral(strings::goes_to_worker(workers, project)),
+        (None, Some(workers)) => neutral(strings::goes_to(workers)),
+        (None, None) => (Tone::Attention, html! { (strings::no_worker()) }),
+    }
+}
+
+/// Says that a task will wait, and why.
+fn waiting(wait: &Wait) -> (Tone, Markup) {
+    // The sentences for these reasons have a command with the task's id. A new task has no id yet.
+    let is_about_saved_task = matches!(
+        wait,
+        Wait::Declined { .. }
+            | Wait::Worker(
+                WorkerWait::NoProject { .. }
+                    | WorkerWait::UnknownProject { .. }
+                    | WorkerWait::UnknownMachine { .. }
+                    | WorkerWait::UnknownAgent { .. }
+                    | WorkerWait::AssigneeLimit
+            )
+    );
+    let lacks_worker = matches!(wait, Wait::Worker(cause) if *cause != WorkerWait::AssigneeLimit);
+    let text = html! {
+        @if lacks_worker { (strings::no_worker()) } @else { (strings::will_wait()) }
+        @if !is_about_saved_task { " " (ui::sentence(&reasons::wait("", wait))) }
+    };
+    (Tone::Attention, text)
+}
+
+/// Names the workers that can take a task now, grouped by agent.
+fn workers(found: &DryRun, profile: Option<&str>) -> Option<String> {
+    let mut by_agent = BTreeMap::<String, Vec<String>>::new();
+    for (machine, agent) in &found.workers {
+        let kind = AgentKind::ALL.into_iter().find(|kind| kind.id() == agent);
+        let name = profile.or(kind.map(AgentKind::name)).unwrap_or(agent);
+        by_agent.entry(ui::isolated(name)).or_default().push(ui::isolated(machine));
+    }
+    let mut names = Vec::new();
+    for (agent, mut machines) in by_agent {
+        machines.sort();
+        names.push(strings::agent_on(agent, machines.join(strings::or())));
+    }
+    (!names.is_empty()).then(|| names.join(strings::or()))
 }

@@ -1,12 +1,11 @@
 //! The board and the lists of tasks for the web UI, with filters. Every query reads a bounded
 //! number of rows, and says where more may be.
 
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::BTreeSet;
 
 use nexus_contract::CallerId as _;
 use nexus_contract::board::{Action, Check, Participant, Stage};
 use nexus_contract::tasks::{Task, TaskStatus};
-use nexus_domain::command::presence::NodeState;
 use nexus_domain::{
     Fault, Read, Rule, TaskId, cluster, conversations, people, profiles, repos, rooms, tasks,
 };
@@ -337,10 +336,6 @@ pub struct Choices {
     pub repositories: BTreeSet<String>,
     /// The names of the folders of open agents, which are projects too.
     pub folders: BTreeSet<String>,
-    /// The workers, by the names of their machines.
-    pub workers: BTreeMap<String, tasks::WorkerConfig>,
-    /// The names of the machines that are offline.
-    pub offline: BTreeSet<String>,
     /// True if the cluster's state version has plans, priorities and schedules.
     pub has_plans: bool,
     /// The names of the machines.
@@ -376,23 +371,14 @@ pub fn choices(state: &dyn Read) -> Result<Choices, Fault> {
     let added = repos::all(state)?.into_iter().filter(|repo| repo.target.is_some());
     let repositories: BTreeSet<_> = added.map(|repo| repo.name).collect();
     let members = cluster::members(state)?;
-    let mut configs = tasks::worker_configs(state)?;
+    let configs = tasks::worker_configs(state)?;
     let offered = configs.values().flat_map(|config| &config.offers).map(|offer| &offer.project);
     let projects = repositories.iter().chain(offered).cloned().collect();
-    let workers = members.iter().filter_map(|it| Some((it.name.clone(), configs.remove(&it.id)?)));
-    let mut offline = BTreeSet::new();
-    for member in &members {
-        if conversations::node_state(state, member.id)? != NodeState::Up {
-            offline.insert(member.name.clone());
-        }
-    }
     Ok(Choices {
         participants: participants.collect::<Result<_, _>>()?,
         projects,
         repositories,
         folders: folders.filter(|name| !name.is_empty()).map(str::to_owned).collect(),
-        workers: workers.collect(),
-        offline,
         has_plans: Rule::TasksHavePlans.holds_in(state)?,
         machines: members.into_iter().map(|member| member.name).collect(),
         profiles: profiles::all(state)?.into_iter().map(|profile| profile.name).collect(),

@@ -37,14 +37,12 @@ catalogue! {
         "如果 {project} 中有空闲的智能体，它会接到此任务，并直接在该工作目录中修改，不经检查与合并。";
     otherwise(workers) = "Otherwise, {workers} gets it.", "否则交给 {workers}。";
     no_worker = "No worker can take this task yet, so it will wait.", "目前没有工作机能接手，此任务将等待。";
-    workers_offline(workers) = "This task will wait until {workers} is back online.",
-        "此任务将等待 {workers} 重新上线。";
+    will_wait = "This task will not start yet.", "此任务暂时不会开始。";
     unshared_commits(branch) =
         "Your clone has commits on {branch} that the task will lack. Push them first.",
         "你的克隆在 {branch} 上有此任务不会包含的提交。请先推送这些提交。";
     plans_first = "The agent only reads, and proposes subtasks for you to confirm.",
         "智能体只读取代码，并提出子任务供你确认。";
-    plan_needs_repository = "A plan needs an added repository.", "制定计划需要一个已添加的仓库。";
 
     plan = "Plan", "计划";
     proposal = "Proposed plan", "建议的计划";
