@@ -8,6 +8,7 @@ mod manifests;
 mod modules;
 mod platform;
 mod security;
+mod stages;
 mod statements;
 mod text;
 mod versions;
@@ -20,7 +21,7 @@ pub(crate) const COLUMNS_MAX: usize = 100;
 /// Returns the findings of all rules, sorted by path and line.
 #[must_use]
 pub fn check(tree: &Tree) -> Vec<Finding> {
-    let rules: [fn(&Tree) -> Vec<Finding>; 16] = [
+    let rules: [fn(&Tree) -> Vec<Finding>; 17] = [
         text::sizes,
         text::leftovers,
         text::ignored_tests,
@@ -35,6 +36,7 @@ pub fn check(tree: &Tree) -> Vec<Finding> {
         docs::modules,
         docs::pages_and_limits,
         security::check,
+        stages::check,
         versions::check,
         callers::check,
     ];
