@@ -32,13 +32,16 @@
 //! 4. **The handler.** In its family's module in `node/tools/src`, add the function from `FooInput`
 //!    to `FooOutput`, and a line for it in the table of `node/tools/src/dispatch.rs`. A test fails
 //!    while a tool has no handler.
-//! 5. **Tests.** Add a valid call with every field to `testing/calls.rs` (invalid calls are made
-//!    from it), the rules of `check` to `tests/contract/families/rules.rs`, results to
-//!    `tests/contract/families/results.rs`, and the tool to the table in
+//! 5. **Tests.** Add a valid call with every field to `src/testing/calls.rs` (invalid calls are
+//!    made from it), the rules of `check` to `tests/contract/families/rules.rs`, results to
+//!    `tests/contract/families/results.rs`, and the tool to the table and the counts in
 //!    `tests/contract/golden.rs`. Then run `UPDATE_GOLDENFILES=1 cargo test -p nexus-contract`, and
 //!    read the diff. What running nodes must refuse goes into a table in
 //!    `tests/handlers/bad_input/`. Call the tool in `run_scenario` in `tests/handlers/contract.rs`.
-//!    The list of all tools must fit `ALL_BYTES_MAX` in `tests/contract/golden.rs`.
+//!
+//! The list of all tools must fit `ALL_BYTES_MAX` in `tests/contract/golden.rs`, because a model
+//! reads it in every request. Little room is left: shorten other descriptions, or raise the limit
+//! and say why in the commit.
 //!
 //! Good reading order: [`tool`], [`catalog`], [`chat`], [`validate`], [`error`], [`http`].
 

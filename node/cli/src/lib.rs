@@ -5,8 +5,13 @@
 //! depend on RocksDB.
 //!
 //! To add a command, write a module with its `Args` and `run`. Add it to `Verb`, `dispatch` and
-//! `Verb::json` in `node/src/cli.rs`, and to `GROUPS` in `node/src/cli/help.rs`. Then rewrite the
-//! help snapshot and the reference.
+//! `Verb::json` in `node/src/cli.rs`, and to `GROUPS` in `node/src/cli/help.rs`. A subcommand, such
+//! as `nexus meeting archive`, needs only a variant in its module's own `Verb`, and an arm in that
+//! module's `run`.
+//!
+//! A command with a required argument needs an example in `node/src/cli/help/examples.rs`. Rewrite
+//! the help snapshot with `INSTA_UPDATE=always ops/test cli::tests::help`, and the reference with
+//! `cargo run -p nexus-xtask -- fix`.
 
 pub mod access;
 mod access_request;

@@ -66,29 +66,35 @@
 //!    may propose it (`origin`), and its name in logs (`kind`).
 //! 2. Give it a state version in `protocol/compat/needs.rs`. If clusters with the current version
 //!    are in use, that has to be a new one, so that no node gets a command that it does not know:
-//!    add it to `protocol/compat/versions.rs`, and raise [`SUPPORTED`]. If temporary machines or
+//!    add it to `protocol/compat/versions.rs`, export it from this file, and raise [`SUPPORTED`].
+//!    `ops/docs/dev/state-versions.md` lists the tests that a new version needs. The command needs
+//!    no [`Rule`], unless it also changes what existing commands do. If temporary machines or
 //!    tokens need the command, list it in `work/senders.rs`.
 //! 3. Give it storage, if it needs any. Add an unused number above `0x10` to `TableId` in
 //!    `kernel/tables.rs`, and declare the table in the family's `tables.rs`, or at the top of the
 //!    family's only file. Everything that can grow needs a bound with its reason, in
 //!    `protocol/limits.rs` or `protocol/limits/`.
-//! 4. Implement it. `dispatch` in `apply.rs` names the `run` function for each family's commands;
-//!    that of the cluster is in `apply/membership.rs`. Add a line there, and a function on the
-//!    lowest floor that has everything it needs. The function first makes all checks in a fixed
-//!    order, then all writes, and then adds the events that wake waiters. It depends on nothing but
-//!    its `Context`. Add the queries that read the result.
+//! 4. Implement it. Add a match arm to its family's `run` function; `dispatch` in `apply.rs` lists
+//!    these functions. The arm calls a function on the lowest floor that has everything it needs.
+//!    That function first makes all checks in a fixed order, then all writes, and then adds the
+//!    events that wake waiters. It depends on nothing but its `Context`. Add the queries that read
+//!    the result.
 //! 5. If something is due later, add a `DueKind` in `protocol/command/system.rs`, its state version
 //!    in `needs.rs`, its number in `kernel/due.rs`, and a line in `apply/timers.rs`.
 //! 6. Add to `invariants` what must hold between its rows and others.
 //! 7. Test it: one script for each situation, including every refusal, in
-//!    `tests/scripts/<family>/`; `nexus-script` defines the words of the scripts. Teach
-//!    `testing::Sequence` and `tests/domain/common` to generate the command, and list it in
-//!    `tests/domain/properties.rs`. If its cost could grow with the state, measure that in
-//!    `tests/domain/families/`.
-//! 8. Pin its encoding: add it to `number` in `tests/domain/golden.rs` and to a log in
-//!    `tests/domain/logs/` (a new log, if a longer one would change lines of later families). Then
-//!    write the golden files with `cargo run -p nexus-xtask -- fix`, and review the diff: lines may
-//!    be added, but never change.
+//!    `tests/scripts/<family>/`; `nexus-script` defines the words of the scripts. If its cost could
+//!    grow with the state, measure that in `tests/domain/families/`.
+//! 8. Teach `testing::Sequence` and `tests/domain/common` to generate it, and list it in
+//!    `tests/domain/properties.rs`. The generator must draw no random number for it before its
+//!    state version, or the replay of older versions fails: see `testing/sequence/pauses.rs`. If
+//!    `generated_sequences_are_not_trivial` then misses a rare command, widen its `SEEDS`.
+//! 9. Pin its encoding. Give it an unused number in `number` in `tests/domain/golden.rs`, or in the
+//!    family's function that `number` calls. For a new version, copy the newest
+//!    `tests/domain/logs/vN.rs`, list it in `all` in `logs/mod.rs`, and add its `COMMANDS` to the
+//!    sum in `every_command_keeps_its_bytes`. Then write the golden files with
+//!    `cargo run -p nexus-xtask -- fix`, and review the diff. Lines may be added, but only the
+//!    replay's hashes of scripts that you edited may change.
 #![no_std]
 #![deny(
     clippy::float_arithmetic,

@@ -10,7 +10,7 @@ use super::{Call, base};
 /// The number of commands.
 pub(crate) const COMMANDS: usize = 10;
 
-/// Returns a number for each command; a new one must be added here, and to [`log`].
+/// Returns a number for each command; a new one must be added here, and to its version's log.
 pub(crate) fn number(command: &MeetingCommand) -> usize {
     let number = match command {
         MeetingCommand::Start { .. } => 0,
