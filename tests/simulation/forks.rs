@@ -9,6 +9,7 @@
 
 use std::collections::BTreeMap;
 
+use nexus_domain::cluster;
 use nexus_raft::{Cluster, EntryId};
 
 use crate::director::Director;
@@ -77,7 +78,12 @@ pub(crate) async fn check(director: &Director) -> Result<(), Violation> {
         }
         if write(director, first).await {
             let node = node(director, first);
-            kept.values().try_for_each(|it| require(&node, *it, "no write after a rollback"))?;
+            for (machine, entry) in &kept {
+                // A history that has removed a machine refuses it, and goes on without its entries.
+                if !has_removed(&node, &self::node(director, *machine)) {
+                    require(&node, *entry, "no write after a rollback")?;
+                }
+            }
         }
         let verdict = verdict(director).await;
         for (machine, entry) in kept {
@@ -90,6 +96,15 @@ pub(crate) async fn check(director: &Director) -> Result<(), Violation> {
 
 fn node(director: &Director, machine: usize) -> Node {
     director.world().machines[machine].running().unwrap().clone()
+}
+
+/// Returns whether a node's history has admitted another node, and has removed it since.
+fn has_removed(node: &Node, other: &Node) -> bool {
+    let id = other.cluster.node();
+    let read = node.cluster.read_local(|state| {
+        Ok(cluster::member(state, id)?.is_none() && cluster::may_have_left(state, id)?)
+    });
+    read.unwrap()
 }
 
 fn last_applied(cluster: &Cluster) -> Option<(EntryId, u32)> {

@@ -109,6 +109,11 @@ impl Core {
             return Ok(());
         }
 
+        // A successor may never hear of the conflict, and would accept the writes that it blocks.
+        if self.ends_leadership(&step) && self.conflicts().blocks_writes() {
+            return Ok(());
+        }
+
         tracing::info!(?step, "membership: next step");
         match tokio::time::timeout(CHANGE_TIMEOUT, self.take_step(&step)).await {
             Ok(Ok(())) => tracing::info!(?step, "membership: done"),
@@ -120,6 +125,15 @@ impl Core {
             Err(_elapsed) => tracing::warn!(?step, "membership: still under way, replanning"),
         }
         Ok(())
+    }
+
+    /// Returns whether a step begins to make another member the leader.
+    fn ends_leadership(&self, step: &Step) -> bool {
+        match step {
+            Step::HandOver(_) => true,
+            Step::SetVoters(voters) => !voters.contains(&self.node),
+            Step::Finish(_) | Step::AddLearner(_) | Step::RemoveLearner(_) => false,
+        }
     }
 
     /// Waits for a change of voters that is under way, or finishes an interrupted one.
