@@ -27,21 +27,23 @@
 //!    published (no for a mere acknowledgement). `check` has the rules that a schema cannot
 //!    express, such as two arguments that exclude each other.
 //! 3. **The catalogue.** Add `ToolSpec::of::<Foo>` to the family's `TOOLS`; a new family also needs
-//!    a line in `FAMILIES` in `catalog.rs`. Nothing else lists tools: the command line, the MCP
-//!    server and the golden files all use this list.
+//!    a line in `FAMILIES` in `catalog.rs`. The command line, the MCP server and the golden files
+//!    all use this list. To let agent tokens use the tool, add it to `MORE_FOR_TOKENS` there, and
+//!    to `ALLOWED_TOOLS` in `tests/handlers/tokens/permissions.rs`.
 //! 4. **The handler.** In its family's module in `node/tools/src`, add the function from `FooInput`
 //!    to `FooOutput`, and a line for it in the table of `node/tools/src/dispatch.rs`. A test fails
 //!    while a tool has no handler.
 //! 5. **Tests.** Add a valid call with every field to `src/testing/calls.rs` (invalid calls are
 //!    made from it), the rules of `check` to `tests/contract/families/rules.rs`, results to
-//!    `tests/contract/families/results.rs`, and the tool to the table and the counts in
+//!    `tests/contract/families/results.rs` or `results/`, and the tool to the table and counts in
 //!    `tests/contract/golden.rs`. Then run `UPDATE_GOLDENFILES=1 cargo test -p nexus-contract`, and
 //!    read the diff. What running nodes must refuse goes into a table in
 //!    `tests/handlers/bad_input/`. Call the tool in `run_scenario` in `tests/handlers/contract.rs`.
 //!
 //! The list of all tools must fit `ALL_BYTES_MAX` in `tests/contract/golden.rs`, because a model
 //! reads it in every request. Little room is left: shorten other descriptions, or raise the limit
-//! and say why in the commit.
+//! and say why in the commit. A new argument of an existing tool costs fewer bytes, and needs only
+//! steps 1, 4 and 5.
 //!
 //! Good reading order: [`tool`], [`catalog`], [`chat`], [`validate`], [`error`], [`http`].
 

@@ -64,8 +64,8 @@
 //!
 //! 1. Define it in its family's file in `protocol/command/`: a variant with the next number, who
 //!    may propose it (`origin`), and its name in logs (`kind`).
-//! 2. Give it a state version in `protocol/compat/needs.rs`. If clusters with the current version
-//!    are in use, that has to be a new one, so that no node gets a command that it does not know:
+//! 2. Give it a state version in `protocol/compat/needs.rs`. Unless your own change has added the
+//!    newest version, that has to be a new one, so that no node gets a command it does not know:
 //!    add it to `protocol/compat/versions.rs`, export it from this file, and raise [`SUPPORTED`].
 //!    `ops/docs/dev/state-versions.md` lists the tests that a new version needs. The command needs
 //!    no [`Rule`], unless it also changes what existing commands do. If temporary machines or
@@ -83,11 +83,13 @@
 //!    in `needs.rs`, its number in `kernel/due.rs`, and a line in `apply/timers.rs`.
 //! 6. Add to `invariants` what must hold between its rows and others.
 //! 7. Test it: one script for each situation, including every refusal, in
-//!    `tests/scripts/<family>/`; `nexus-script` defines the words of the scripts. If its cost could
-//!    grow with the state, measure that in `tests/domain/families/`.
+//!    `tests/scripts/<family>/`, and one in `tests/scripts/compat/<family>/` for its refusal at the
+//!    previous version. Scripts need a word for it: add that in the repository's `tests/script/src`.
+//!    If its cost could grow with the state, measure that in `tests/domain/families/`.
 //! 8. Teach `testing::Sequence` and `tests/domain/common` to generate it, and list it in
 //!    `tests/domain/properties.rs`. The generator must draw no random number for it before its
-//!    state version, or the replay of older versions fails: see `testing/sequence/pauses.rs`. If
+//!    state version, or the replay of older versions fails: see `testing/sequence/pauses.rs`, or
+//!    without a [`Rule`], compare `system::state_version` with your version. If
 //!    `generated_sequences_are_not_trivial` then misses a rare command, widen its `SEEDS`.
 //! 9. Pin its encoding. Give it an unused number in `number` in `tests/domain/golden.rs`, or in the
 //!    family's function that `number` calls. For a new version, copy the newest

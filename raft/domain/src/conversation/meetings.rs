@@ -14,6 +14,9 @@
 //!
 //! A meeting with an [`Agenda`] is moderated: it has invitees, says whose [`Turn`] it is, and ends
 //! at a limit if it reaches no decision.
+//!
+//! A named room is stored as a meeting too (`rooms::is_named`), so a new command has to decide
+//! whether it applies to rooms.
 
 mod agenda;
 mod answers;

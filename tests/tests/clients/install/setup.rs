@@ -83,10 +83,11 @@ async fn setup_works_in_an_empty_home_and_is_safe_to_repeat() {
     let user = User::new();
     let empty = written(all(&user.path("home")));
     let first = user.nexus(&["setup", "--yes", "--no-open"]).await.success();
+    let tools = nexus_contract::catalog::all().len();
     for words in [
         "Started the node in the background.",
         "Connected Claude Code.",
-        " of the 46 tools of nexus to permissions.allow",
+        &format!(" of the {tools} tools of nexus to permissions.allow"),
         "Connected Codex.",
         "next     start codex, and choose \"Trust all and continue\"",
         "Try this first",
