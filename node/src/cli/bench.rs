@@ -229,7 +229,8 @@ fn folder(given: Option<&PathBuf>) -> anyhow::Result<PathBuf> {
 /// Returns the command line that runs a command of this binary.
 fn program(verb: &str) -> anyhow::Result<Program> {
     let path = std::env::current_exe().context("cannot find the nexus binary")?;
-    Ok(Program { path, arguments: vec![verb.to_owned()], group: None, environment: Vec::new() })
+    let arguments = vec![verb.to_owned()];
+    Ok(Program { path, arguments, group: None, environment: Vec::new(), timing: None })
 }
 
 /// Returns the command line with which Claude Code runs its hooks.

@@ -10,6 +10,7 @@ use nexus_ops::harness::client::{self, value};
 use tokio::process::Child;
 use tokio::time::{sleep, timeout};
 
+use crate::counts::Probe;
 use crate::flags::Flags;
 use crate::workspace::{Workspace, create_folder, remove_folder};
 use crate::{etcd, nexus};
@@ -79,13 +80,31 @@ impl Cluster {
         flags: &Flags,
         workspace: &Workspace,
     ) -> anyhow::Result<Self> {
+        Self::launch(system, None, flags, workspace).await
+    }
+
+    /// Like [`Self::start`], for nodes of nexus that a probe observes.
+    pub(crate) async fn start_under(
+        probe: Probe,
+        flags: &Flags,
+        workspace: &Workspace,
+    ) -> anyhow::Result<Self> {
+        Self::launch(System::Nexus, Some(probe), flags, workspace).await
+    }
+
+    async fn launch(
+        system: System,
+        probe: Option<Probe>,
+        flags: &Flags,
+        workspace: &Workspace,
+    ) -> anyhow::Result<Self> {
         static NEXT: AtomicUsize = AtomicUsize::new(0);
         let name = format!("{system}-{}", NEXT.fetch_add(1, Ordering::Relaxed));
         let folder = workspace.root().join(name);
         create_folder(&folder)?;
         let start = async {
             let nodes = match system {
-                System::Nexus => nexus::start(workspace, &flags.nexus, &folder).await?,
+                System::Nexus => nexus::start(workspace, &flags.nexus, &folder, probe).await?,
                 System::Etcd => etcd::start(workspace, &flags.etcd, &folder)?,
             };
             let mut cluster = Self { system, nodes, folder: folder.clone() };
@@ -99,6 +118,16 @@ impl Cluster {
         let result = timeout(START_TIMEOUT, Box::pin(start)).await.context("timed out").flatten();
         result
             .with_context(|| format!("cannot start {system}, which logged:\n{}", log_end(&folder)))
+    }
+
+    /// Returns the folder that has the data of all nodes.
+    pub(crate) fn folder(&self) -> &Path {
+        &self.folder
+    }
+
+    /// Returns the process ids of the nodes.
+    pub(crate) fn processes(&self) -> anyhow::Result<Vec<u32>> {
+        self.nodes.iter().map(|node| node.child.id().context("a node has ended")).collect()
     }
 
     /// Waits until all nodes have a leader, and moves it to the front. Returns whether it moved.

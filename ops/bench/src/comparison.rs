@@ -14,6 +14,8 @@ use crate::report::Report;
 use crate::stats::{Summary, number};
 use crate::workspace::Workspace;
 
+/// The default numbers of concurrent clients.
+const CLIENTS: [u16; 4] = [1, 16, 64, 256];
 /// The numbers of connections to each etcd node that are tried.
 const ETCD_CONNECTIONS: [usize; 4] = [1, 4, 16, 64];
 /// The minimum throughput of nexus, as a multiple of etcd's.
@@ -110,7 +112,7 @@ fn selected_loads(flags: &Flags) -> Vec<Load> {
     for (_, operation) in operations.into_iter().filter(|(part, _)| flags.has(*part)) {
         for placement in [Placement::Leader, Placement::Spread] {
             let load = |clients| Load { operation, placement, clients, etcd_connections };
-            loads.extend(flags.clients.iter().copied().map(usize::from).map(load));
+            loads.extend(flags.clients_or(&CLIENTS).iter().copied().map(usize::from).map(load));
         }
     }
     // The largest load shows best what the records of request ids cost.

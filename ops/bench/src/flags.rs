@@ -5,11 +5,13 @@ use std::time::Duration;
 
 use clap::value_parser;
 
+use crate::counts::{Kind, Probe};
+
 /// Measure nexus and etcd from the outside, through their public APIs
 #[derive(Debug, clap::Parser)]
 #[command(name = "ops/benchmark", bin_name = "ops/benchmark", args_override_self = true)]
 pub(crate) struct Flags {
-    /// Parts to run [default: all]
+    /// Parts to run [default: all but counts]
     #[arg(long, value_name = "PART,PART", value_delimiter = ',')]
     only: Vec<Part>,
     /// Number of rounds, in each of which both systems are measured
@@ -19,10 +21,16 @@ pub(crate) struct Flags {
     /// Duration of a write load, in seconds. A read load takes half as long
     #[arg(long, value_name = "S", default_value = "2", value_parser = seconds)]
     pub(crate) seconds: Duration,
-    /// Numbers of concurrent clients, each measured in turn
-    #[arg(long, value_name = "N,N", value_delimiter = ',', default_value = "1,16,64,256",
+    /// Numbers of concurrent clients, each measured in turn [default: 1,16,64,256; for counts 1,64]
+    #[arg(long, value_name = "N,N", value_delimiter = ',',
           value_parser = value_parser!(u16).range(1..=500))]
-    pub(crate) clients: Vec<u16>,
+    clients: Vec<u16>,
+    /// Kinds of writes to count [default: all]
+    #[arg(long, value_name = "KIND,KIND", value_delimiter = ',')]
+    pub(crate) kinds: Vec<Kind>,
+    /// Sources of the counts [default: all]
+    #[arg(long, value_name = "PROBE,PROBE", value_delimiter = ',')]
+    pub(crate) probes: Vec<Probe>,
     /// Connections to each etcd node [default: the fastest of 1, 4, 16 and 64 in a trial]
     #[arg(long, value_name = "N", value_parser = value_parser!(u16).range(1..))]
     pub(crate) etcd_connections: Option<u16>,
@@ -74,12 +82,19 @@ pub(crate) enum Part {
     Idle,
     /// Latency of frequent calls and memory with many messages
     Scale,
+    /// Instructions, lookups, system calls and other counts of one write
+    Counts,
 }
 
 impl Flags {
     /// Returns whether a part is selected.
     pub(crate) fn has(&self, part: Part) -> bool {
-        self.only.is_empty() || self.only.contains(&part)
+        self.only.contains(&part) || (self.only.is_empty() && part != Part::Counts)
+    }
+
+    /// Returns the given numbers of clients, or else a part's own.
+    pub(crate) fn clients_or<'a>(&'a self, default: &'a [u16]) -> &'a [u16] {
+        if self.clients.is_empty() { default } else { &self.clients }
     }
 }
 

@@ -104,10 +104,9 @@ pub(crate) async fn run(cluster: &Cluster, load: Load, time: Duration) -> anyhow
 
 /// Returns the processor time of this process, the leader and the followers.
 fn cpu_times(cluster: &Cluster) -> anyhow::Result<Vec<Duration>> {
-    let nodes = cluster.nodes.iter().map(|node| node.child.id());
-    let ids = std::iter::once(Some(std::process::id())).chain(nodes);
+    let ids = std::iter::once(std::process::id()).chain(cluster.processes()?);
     ids.map(|id| {
-        let usage = id.and_then(process_table::usage).context("a node has ended")?;
+        let usage = process_table::usage(id).context("a node has ended")?;
         Ok(Duration::from_millis(usage.cpu_millis))
     })
     .collect()

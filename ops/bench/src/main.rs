@@ -6,6 +6,7 @@
 
 mod cluster;
 mod comparison;
+mod counts;
 mod etcd;
 mod failover;
 mod figures;
@@ -90,6 +91,10 @@ async fn measure(flags: &Flags, workspace: &Workspace) -> anyhow::Result<Report>
     if flags.has(Part::Scale) {
         let result = nexus_only::scale(flags, workspace, &mut report).await;
         report.record_error("scale", result);
+    }
+    if flags.has(Part::Counts) {
+        let result = counts::measure(flags, workspace, &mut report).await;
+        report.record_error("counts", result);
     }
     report.machine.load_after = nexus_rt::process_table::load_average();
     Ok(report)

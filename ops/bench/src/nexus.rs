@@ -7,19 +7,25 @@ use nexus_ops::harness::members::{self, Member};
 use serde_json::json;
 
 use crate::cluster::{NODE_NAMES, Node, Role};
+use crate::counts::Probe;
 use crate::workspace::Workspace;
 
-/// Starts the nodes.
+/// Starts the nodes, under a probe if one is given.
 pub(crate) async fn start(
     workspace: &Workspace,
     program: &Path,
     folder: &Path,
+    probe: Option<Probe>,
 ) -> anyhow::Result<Vec<Node>> {
+    let mut line = probe.map(|probe| probe.launcher(folder)).unwrap_or_default();
+    line.extend([program.display().to_string(), "up".to_owned()]);
     let up = Program {
-        path: program.into(),
-        arguments: vec!["up".into()],
+        path: line.remove(0).into(),
+        arguments: line,
         group: Some(workspace.group),
         environment: Vec::new(),
+        // A node under callgrind is about fifty times slower, and would lose its leadership.
+        timing: probe.map(|_| "relaxed"),
     };
     let node = |Member { node, caller, .. }| Node {
         child: node.child,

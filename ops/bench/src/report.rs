@@ -9,6 +9,7 @@ use serde::Serialize;
 
 use crate::cluster::System;
 use crate::comparison::Comparison;
+use crate::counts::{Counts, Quantity};
 use crate::figures::Figure;
 use crate::flags::Flags;
 use crate::load::Round;
@@ -34,6 +35,7 @@ pub(crate) struct Report {
     pub(crate) figures: Vec<Figure>,
     pub(crate) loads: Vec<Comparison>,
     pub(crate) calls: Vec<Call>,
+    pub(crate) counts: Vec<Counts>,
     /// Events that may have affected a figure.
     pub(crate) notes: Vec<String>,
     /// Failed operations and parts. Any entry makes the exit code 1.
@@ -51,6 +53,7 @@ impl Report {
             figures: Vec::new(),
             loads: Vec::new(),
             calls: Vec::new(),
+            counts: Vec::new(),
             notes: Vec::new(),
             failures: Vec::new(),
         }
@@ -73,7 +76,8 @@ impl Report {
 
     /// Formats the report for a terminal. The targets come last, where they stay visible.
     pub(crate) fn text(&self) -> String {
-        let tables = [self.load_table(), self.call_table(), self.figure_table()];
+        let tables =
+            [self.load_table(), self.call_table(), self.count_table(), self.figure_table()];
         let mut blocks = vec![self.conditions().join("\n")];
         blocks.extend(tables.iter().filter(|table| table.has_rows()).map(Table::text));
         blocks.extend(self.remarks());
@@ -102,7 +106,7 @@ impl Report {
             write(&name, plot::bars(&heading, group)?)?;
             blocks.push(format!("![{heading}]({name})"));
         }
-        let tables = [self.load_table(), self.call_table()];
+        let tables = [self.load_table(), self.call_table(), self.count_table()];
         blocks.extend(tables.iter().filter(|table| table.has_rows()).map(Table::markdown));
         write("report.md", blocks.join("\n\n"))
     }
@@ -226,6 +230,21 @@ impl Report {
                 cell(call.target().map(|target| target.verdict(call.slowdown(), None))),
             ]
         }));
+        table
+    }
+
+    fn count_table(&self) -> Table {
+        let headings = Quantity::COLUMNS.map(|(_, heading)| heading);
+        let mut table = Table::new("Counts for one write", &[&[""], &headings[..]].concat());
+        for Counts { kind, clients, leader, follower, cluster } in &self.counts {
+            table.rows.push(vec![format!("{kind}, {clients} at a time")]);
+            for (name, counts) in [("leader", leader), ("follower", follower), ("all", cluster)] {
+                let count = |(quantity, _)| cell(counts.get(&quantity).copied().map(number));
+                let mut row = vec![name.to_owned()];
+                row.extend(Quantity::COLUMNS.map(count));
+                table.rows.push(row);
+            }
+        }
         table
     }
 }

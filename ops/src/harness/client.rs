@@ -7,7 +7,7 @@ use std::sync::{Arc, LazyLock};
 
 use anyhow::{Context as _, ensure};
 use serde::Deserialize;
-use serde_json::json;
+use serde_json::{Value, json};
 use tokio::sync::Mutex;
 
 use super::MESSAGE_BYTES;
@@ -78,6 +78,25 @@ impl Client {
         );
         let body = self.connection.send(call).await?;
         check(&body, |output| output.message_id.is_some())
+    }
+
+    /// Calls any tool as a session of Codex, and returns the result.
+    pub async fn call_as(
+        &mut self,
+        session: &str,
+        tool: &str,
+        args: &Value,
+    ) -> anyhow::Result<Value> {
+        self.writes = self.writes.map(|count| count + 1);
+        let id = self.writes.map(|id| format!("r-{id}"));
+        let caller = json!({"client": "codex", "sessionId": session});
+        // An agent is named after its folder.
+        let cwd = format!("/src/{session}");
+        let call =
+            json!({"tool": tool, "caller": caller, "cwd": cwd, "requestId": id, "args": args});
+        let body = self.connection.send(call.to_string()).await?;
+        let mut response: Value = serde_json::from_slice(&body)?;
+        response.get_mut("result").map(Value::take).context("the response has no result")
     }
 
     /// Stores the document that [`Self::read`] reads.

@@ -29,6 +29,8 @@ pub struct Program {
     pub group: Option<i32>,
     /// Additional environment variables.
     pub environment: Vec<(&'static str, OsString)>,
+    /// The timing profile of the nodes that it creates, instead of the default.
+    pub timing: Option<&'static str>,
 }
 
 impl Program {
@@ -109,7 +111,8 @@ impl FullNode {
         arguments: &[String],
     ) -> anyhow::Result<Self> {
         std::fs::create_dir_all(data).with_context(|| data.display().to_string())?;
-        let settings = json!({"rateLimit": 0, "mdns": false}).to_string();
+        let timing = up.timing.unwrap_or("auto");
+        let settings = json!({"rateLimit": 0, "mdns": false, "timing": timing}).to_string();
         std::fs::write(data.join("settings.json"), settings)?;
         Self::start(up, data, arguments).await
     }

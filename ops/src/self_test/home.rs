@@ -77,7 +77,8 @@ impl Home {
     /// Returns a program with the private environment and process group.
     pub(crate) fn program(&self, path: &Path, arguments: Vec<String>) -> Program {
         let environment = self.environment.clone();
-        Program { path: path.to_owned(), arguments, group: Some(self.group), environment }
+        let group = Some(self.group);
+        Program { path: path.to_owned(), arguments, group, environment, timing: None }
     }
 
     /// Returns a command that runs in the home.

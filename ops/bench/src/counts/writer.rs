@@ -1,0 +1,110 @@
+//! The kinds of writes that are counted, and their clients.
+
+use std::fmt;
+
+use anyhow::{Context as _, ensure};
+use nexus_ops::harness::client::{Client, next_value};
+use serde::Serialize;
+use serde_json::{Value, json};
+
+use crate::cluster::Cluster;
+
+/// The session that receives all direct messages.
+const READER: &str = "reader";
+
+/// A kind of write. Each has a request id, and a text of the usual size.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, clap::ValueEnum)]
+#[serde(rename_all = "lowercase")]
+pub(crate) enum Kind {
+    /// A post in the global chat, as in the comparison with etcd
+    Chat,
+    /// A direct message from an agent to another
+    Direct,
+    /// A post in a meeting that all clients have joined
+    Meeting,
+}
+
+impl fmt::Display for Kind {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.write_str(match self {
+            Self::Chat => "chat",
+            Self::Direct => "direct",
+            Self::Meeting => "meeting",
+        })
+    }
+}
+
+/// A client of the leader that makes one kind of write.
+#[derive(Debug)]
+pub(super) struct Writer {
+    client: Client,
+    kind: Kind,
+    session: String,
+    meeting: Value,
+}
+
+impl Writer {
+    /// Connects the clients, and creates the recipient or the meeting that they need.
+    pub(super) async fn connect(
+        cluster: &Cluster,
+        kind: Kind,
+        clients: u16,
+    ) -> anyhow::Result<Vec<Self>> {
+        let leader = cluster.nodes.first().context("the cluster has no node")?;
+        let connect = async || {
+            anyhow::Ok(
+                Client::connect(&leader.address, &leader.token).await?.with_request_ids(true),
+            )
+        };
+
+        let mut reader = connect().await?;
+        let mut meeting = Value::Null;
+        match kind {
+            Kind::Chat => {}
+            Kind::Direct => drop(reader.call_as(READER, "peers", &json!({})).await?),
+            Kind::Meeting => {
+                let topic = json!({"topic": "Counts"});
+                let started = reader.call_as(READER, "start_meeting", &topic).await?;
+                meeting = started.get("meetingId").context("the meeting has no id")?.clone();
+            }
+        }
+
+        let mut writers = Vec::new();
+        for number in 0..clients {
+            let mut client = connect().await?;
+            let session = format!("writer-{number}");
+            if kind == Kind::Meeting {
+                client.call_as(&session, "join_meeting", &json!({"meetingId": meeting})).await?;
+            }
+            writers.push(Self { client, kind, session, meeting: meeting.clone() });
+        }
+        Ok(writers)
+    }
+
+    /// Makes several writes, each after the answer to the last.
+    pub(super) async fn write(&mut self, count: u32) -> anyhow::Result<()> {
+        for _ in 0..count {
+            let text = next_value();
+            match self.kind {
+                Kind::Chat => self.client.write(text).await?,
+                Kind::Direct => {
+                    self.send("send", json!({"to": format!("codex:{READER}"), "text": text, "expectsReply": false}))
+                        .await?;
+                }
+                Kind::Meeting => {
+                    let post = json!({"meetingId": self.meeting, "message": text});
+                    self.send("send_message", post).await?;
+                }
+            }
+        }
+        Ok(())
+    }
+
+    async fn send(&mut self, tool: &str, args: Value) -> anyhow::Result<()> {
+        let result = self.client.call_as(&self.session, tool, &args).await?;
+        let is_queued = result.get("state") == Some(&json!("queued-local"));
+        let is_written = result.get("messageId").is_some() && !is_queued;
+        ensure!(is_written, "{tool} has written nothing: {result}");
+        Ok(())
+    }
+}
