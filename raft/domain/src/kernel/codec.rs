@@ -18,9 +18,8 @@
 use alloc::vec::Vec;
 
 use minicbor::decode::Decoder;
-use minicbor::encode::{Encoder, Write};
+use minicbor::encode::Write;
 use minicbor::{Decode, Encode};
-use sha2::{Digest as _, Sha256};
 
 use crate::kernel::store::Fault;
 use crate::protocol::command::Command;
@@ -33,6 +32,9 @@ const LOG_FORMAT: u8 = 1;
 
 /// The version byte of stored values.
 const VALUE_FORMAT: u8 = 1;
+
+/// The initial size of a buffer for encoding. A typical message fits without a reallocation.
+const INITIAL_CAPACITY: usize = 512;
 
 /// A failure to decode a proposal or entry.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
@@ -188,25 +190,17 @@ pub fn decode_value<'b, T: Decode<'b, ()>>(key: &[u8], bytes: &'b [u8]) -> Resul
 /// Returns the hash that distinguishes calls with the same request id: half a SHA-256 of the actor
 /// and of the command as given.
 pub(crate) fn call_hash(actor: &Actor, command: &Command) -> [u8; 16] {
-    let mut hash = Hashing(Sha256::new());
-    let mut encoder = Encoder::new(&mut hash);
-    // Hashing cannot fail.
-    let given = command.as_given();
-    let _hashed = encoder.encode(actor).and_then(|encoder| encoder.encode(&*given)).is_ok();
-    let full: [u8; 32] = hash.0.finalize().into();
-    let (half, _) = full.split_first_chunk::<16>().unwrap_or((&[0; 16], &[]));
-    *half
+    let mut call = Vec::with_capacity(INITIAL_CAPACITY);
+    append(actor, &mut call);
+    append(&*command.as_given(), &mut call);
+    sha256(&call).first_chunk().copied().unwrap_or_default()
 }
 
-struct Hashing(Sha256);
-
-impl Write for Hashing {
-    type Error = core::convert::Infallible;
-
-    fn write_all(&mut self, bytes: &[u8]) -> Result<(), Self::Error> {
-        self.0.update(bytes);
-        Ok(())
-    }
+/// Hashes bytes with `ring`, which is twice as fast as `sha2` on a processor without SHA
+/// instructions.
+pub(crate) fn sha256(bytes: &[u8]) -> [u8; 32] {
+    let hash = ring::digest::digest(&ring::digest::SHA256, bytes);
+    hash.as_ref().try_into().unwrap_or_default()
 }
 
 fn append<T: Encode<()>>(value: &T, out: &mut Vec<u8>) {

@@ -17,10 +17,8 @@
 
 use alloc::vec::Vec;
 
-use sha2::{Digest as _, Sha256};
-
 use crate::kernel::store::{Direction, Fault, KeyRange, Overlay, Read, Store};
-use crate::kernel::{requests, tables};
+use crate::kernel::{codec, requests, tables};
 use crate::protocol::limits::{DIGEST_MARKS_MAX, DIGEST_STRIDE};
 
 /// The format byte of the stored sums.
@@ -200,11 +198,7 @@ fn row(key: &[u8], value: &[u8]) -> Sum {
     let refused = requests::refused_code(key, value);
     let value = refused.as_deref().unwrap_or(value);
     let length = u64::try_from(key.len()).unwrap_or(u64::MAX);
-    let mut hash = Sha256::new();
-    hash.update(length.to_be_bytes());
-    hash.update(key);
-    hash.update(value);
-    Sum::from_bytes(hash.finalize().into())
+    Sum::from_bytes(codec::sha256(&[&length.to_be_bytes(), key, value].concat()))
 }
 
 fn mark_key(index: u64) -> [u8; 9] {
