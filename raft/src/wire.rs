@@ -288,7 +288,12 @@ const INITIAL_CAPACITY: usize = 512;
 
 /// Encodes the value of a frame, without a checksum: the transport checks its frames.
 pub(crate) fn encode<T: Encode<()>>(value: &T) -> Bytes {
-    let mut bytes = Vec::with_capacity(INITIAL_CAPACITY);
+    encode_with_capacity(value, INITIAL_CAPACITY)
+}
+
+/// Like [`encode`], with an estimate of the frame's size.
+pub(crate) fn encode_with_capacity<T: Encode<()>>(value: &T, capacity: usize) -> Bytes {
+    let mut bytes = Vec::with_capacity(capacity.max(INITIAL_CAPACITY));
     let _infallible = minicbor::encode(value, &mut bytes);
     bytes.into()
 }

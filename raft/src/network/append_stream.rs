@@ -24,9 +24,10 @@ use tokio::sync::Notify;
 use crate::messages::{WireAppend, WireStreamAnswer};
 use crate::network::commit_notice::Coalesced;
 use crate::peers::raft_view::RaftView;
+use crate::store::log::entry_bytes;
 use crate::transport::{Duplex, FrameReceiver, FrameSender};
 use crate::types::{LogId, TypeConfig};
-use crate::wire::{decode, encode};
+use crate::wire::{decode, encode_with_capacity};
 
 /// The timeout for an answer, without the time to send the request. An fsync on a slow disk takes
 /// seconds.
@@ -136,7 +137,8 @@ impl<S: Stream<Item = Request> + Unpin> AppendStream<S> {
 }
 
 fn frame_of(request: &Request) -> Bytes {
-    encode(&WireAppend::new(request, None))
+    let bytes = request.entries.iter().map(entry_bytes).sum();
+    encode_with_capacity(&WireAppend::new(request, None), bytes)
 }
 
 /// Returns whether the answer to a request can tell openraft more than `acknowledged` did.

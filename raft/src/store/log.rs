@@ -272,7 +272,8 @@ impl Memory {
     }
 }
 
-fn entry_bytes(entry: &LogEntry) -> usize {
+/// Returns an estimate of an entry's size, in memory or encoded.
+pub(crate) fn entry_bytes(entry: &LogEntry) -> usize {
     const OVERHEAD: usize = 64;
     match &entry.payload {
         openraft::EntryPayload::Normal(data) => data.0.len().saturating_add(OVERHEAD),
@@ -281,15 +282,11 @@ fn entry_bytes(entry: &LogEntry) -> usize {
 }
 
 pub(crate) fn entry_key(index: u64) -> Vec<u8> {
-    let mut key = vec![b'e'];
-    key.extend_from_slice(&index.to_be_bytes());
-    key
+    [b"e".as_slice(), &index.to_be_bytes()].concat()
 }
 
 fn meta_key(name: &str) -> Vec<u8> {
-    let mut key = vec![b'm'];
-    key.extend_from_slice(name.as_bytes());
-    key
+    [b"m", name.as_bytes()].concat()
 }
 
 fn decode_entry(bytes: &[u8]) -> Result<LogEntry, LogRowError> {

@@ -54,7 +54,7 @@ pub enum DecodeError {
 /// Encodes a proposal.
 #[must_use]
 pub fn encode_proposal(proposal: &Proposal) -> Vec<u8> {
-    let mut out = Vec::with_capacity(128);
+    let mut out = Vec::with_capacity(INITIAL_CAPACITY);
     out.push(LOG_FORMAT);
     append(proposal, &mut out);
     out
@@ -72,7 +72,7 @@ pub fn decode_proposal(bytes: &[u8]) -> Result<Proposal, DecodeError> {
 /// Encodes an entry.
 #[must_use]
 pub fn encode_entry(stamp: &Stamp, proposal: &Proposal) -> Vec<u8> {
-    let mut out = Vec::with_capacity(160);
+    let mut out = Vec::with_capacity(INITIAL_CAPACITY);
     out.push(LOG_FORMAT);
     append(stamp, &mut out);
     append(proposal, &mut out);
@@ -168,7 +168,7 @@ impl Write for Comparison<'_> {
 /// Encodes a stored value.
 #[must_use]
 pub fn encode_value<T: Encode<()>>(value: &T) -> Vec<u8> {
-    let mut out = Vec::with_capacity(64);
+    let mut out = Vec::with_capacity(INITIAL_CAPACITY);
     out.push(VALUE_FORMAT);
     append(value, &mut out);
     out
