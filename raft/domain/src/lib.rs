@@ -160,6 +160,7 @@ pub use protocol::reply::Reply;
 #[cfg(feature = "testing")]
 pub use kernel::store::MemoryStore;
 pub use kernel::store::{Direction, Fault, KeyRange, Overlay, Read, Rows, Store};
+pub use kernel::tables::is_write_once;
 
 // A higher floor adds a few queries to each of these families.
 

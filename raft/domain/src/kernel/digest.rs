@@ -53,7 +53,7 @@ pub fn seal<R: Read>(batch: &mut Overlay<R>, last_index: u64) -> Result<(), Faul
     let mut sums = load(batch)?;
     for (key, change) in batch.changes() {
         let Some(sum) = sums.of(key) else { continue };
-        let before = batch.base().get(key)?;
+        let before = value_before(batch, key, change.is_some())?;
         if before == *change {
             continue;
         }
@@ -77,6 +77,17 @@ pub fn seal<R: Read>(batch: &mut Overlay<R>, last_index: u64) -> Result<(), Faul
         }
     }
     Ok(())
+}
+
+/// Returns the value that a changed row had before the batch.
+fn value_before<R: Read>(
+    batch: &Overlay<R>,
+    key: &[u8],
+    is_put: bool,
+) -> Result<Option<Vec<u8>>, Fault> {
+    // Looking for a row that does not exist is the most expensive lookup: no cache has it.
+    let is_new = is_put && tables::is_write_once(key) && !batch.has_reused_key();
+    if is_new { Ok(None) } else { batch.base().get(key) }
 }
 
 /// Returns the digests after the last batch.
@@ -256,6 +267,20 @@ mod tests {
         assert_eq!(other.0, [u64::MAX; 4]);
         other.add(Sum([1, 0, 0, 0]));
         assert_eq!(other.0, [0; 4]);
+    }
+
+    #[test]
+    fn write_once_key_that_a_batch_reuses_loses_its_old_row() {
+        let key = [tables::TableId::ClientRecords as u8, 7];
+        let mut state = crate::MemoryStore::default();
+        for (index, value) in [(1, b"old"), (2, b"new")] {
+            let mut batch = Overlay::new(&state);
+            batch.delete(&key).unwrap();
+            batch.put(&key, value.to_vec()).unwrap();
+            seal(&mut batch, index).unwrap();
+            state.absorb(batch.into_changes());
+        }
+        assert_eq!(read(&state), recompute(&state));
     }
 
     #[test]

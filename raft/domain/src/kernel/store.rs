@@ -224,17 +224,52 @@ fn bounds(range: &KeyRange) -> (Bound<&Vec<u8>>, Bound<&Vec<u8>>) {
 pub struct Overlay<R> {
     base: R,
     changes: BTreeMap<Vec<u8>, Option<Vec<u8>>>,
+    /// The tables that have changes. Most reads are of other tables, and need not search `changes`.
+    changed_tables: TableSet,
+    /// True if a deleted key was written again.
+    has_reused_key: bool,
+}
+
+/// A set of tables, each given by any of its keys.
+#[derive(Debug, Default)]
+struct TableSet([u128; 2]);
+
+impl TableSet {
+    fn insert(&mut self, key: &[u8]) {
+        let (half, bit) = Self::position(key);
+        if let Some(bits) = self.0.get_mut(half) {
+            *bits |= bit;
+        }
+    }
+
+    fn contains(&self, key: &[u8]) -> bool {
+        let (half, bit) = Self::position(key);
+        self.0.get(half).is_some_and(|bits| bits & bit != 0)
+    }
+
+    fn position(key: &[u8]) -> (usize, u128) {
+        let table = key.first().copied().unwrap_or_default();
+        (usize::from(table >> 7), 1 << (table & 0x7f))
+    }
 }
 
 impl<R: Read> Overlay<R> {
     /// Creates an overlay without changes.
     pub fn new(base: R) -> Self {
-        Self { base, changes: BTreeMap::new() }
+        let changes = BTreeMap::new();
+        Self { base, changes, changed_tables: TableSet::default(), has_reused_key: false }
     }
 
-    /// Creates an overlay with changes that were made earlier on the same base.
-    pub fn with(base: R, changes: BTreeMap<Vec<u8>, Option<Vec<u8>>>) -> Self {
-        Self { base, changes }
+    /// Returns whether any key was deleted and then written again.
+    pub(crate) fn has_reused_key(&self) -> bool {
+        self.has_reused_key
+    }
+
+    fn change(&mut self, key: Vec<u8>, change: Option<Vec<u8>>) {
+        self.changed_tables.insert(&key);
+        let is_put = change.is_some();
+        let replaced = self.changes.insert(key, change);
+        self.has_reused_key |= is_put && replaced == Some(None);
     }
 
     /// Returns the store below.
@@ -255,6 +290,9 @@ impl<R: Read> Overlay<R> {
 
 impl<R: Read> Read for Overlay<R> {
     fn get(&self, key: &[u8]) -> Result<Option<Vec<u8>>, Fault> {
+        if !self.changed_tables.contains(key) {
+            return self.base.get(key);
+        }
         match self.changes.get(key) {
             Some(change) => Ok(change.clone()),
             None => self.base.get(key),
@@ -276,17 +314,19 @@ impl<R: Read> Read for Overlay<R> {
 
 impl<R: Read> Store for Overlay<R> {
     fn put(&mut self, key: &[u8], value: Vec<u8>) -> Result<(), Fault> {
-        self.changes.insert(key.to_owned(), Some(value));
+        self.change(key.to_owned(), Some(value));
         Ok(())
     }
 
     fn delete(&mut self, key: &[u8]) -> Result<(), Fault> {
-        self.changes.insert(key.to_owned(), None);
+        self.change(key.to_owned(), None);
         Ok(())
     }
 
     fn write_changes(&mut self, changes: BTreeMap<Vec<u8>, Option<Vec<u8>>>) -> Result<(), Fault> {
-        self.changes.extend(changes);
+        for (key, change) in changes {
+            self.change(key, change);
+        }
         Ok(())
     }
 }

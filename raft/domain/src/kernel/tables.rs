@@ -256,6 +256,24 @@ pub(crate) enum TableId {
     DeletedTasks = 0xb9,
 }
 
+/// The large tables whose rows are never overwritten, and whose keys no single command deletes and
+/// writes again. The digests rely on that, and `invariants` would find them wrong otherwise.
+const WRITE_ONCE: [u8; 7] = [
+    TableId::NodeRecords as u8,
+    TableId::ClientRecords as u8,
+    TableId::ClientHours as u8,
+    TableId::Messages as u8,
+    TableId::Texts as u8,
+    TableId::MailIds as u8,
+    TableId::Sent as u8,
+];
+
+/// Returns whether a key belongs to a table whose rows are written once, and rarely read by key.
+#[must_use]
+pub fn is_write_once(key: &[u8]) -> bool {
+    key.first().is_some_and(|table| WRITE_ONCE.contains(table))
+}
+
 /// A table: keys of one type, values of one type.
 #[derive(Debug)]
 pub(crate) struct Table<K, V> {
