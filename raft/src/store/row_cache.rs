@@ -1,20 +1,24 @@
-//! A bounded cache of the rows that were last read from or written to one state database.
+//! A bounded cache of the rows that were last read from one state database.
 //!
 //! Every entry and every call reads the same few rows: the clock, the version, the caller, the
-//! room. Each key has exactly one slot, which holds the key's current value or another key.
+//! room. A write updates the rows that are cached, and adds none. Messages and request records are
+//! never cached, because they would only evict the others.
 //!
-//! The cache cannot differ from its database. A write changes both under one lock. A slot records
+//! The cache cannot differ from its database. A write changes both under one lock. A row records
 //! the sequence number since which it is valid, so an older view ignores it, and a view that is
 //! older than the last write adds nothing. A snapshot is installed as a new database with an empty
 //! cache. Readers never wait for the lock: they read the database instead.
 
 use std::collections::BTreeMap;
+use std::num::NonZeroUsize;
 use std::sync::Mutex;
 
+use lru::LruCache;
+use nexus_domain::is_write_once;
 use nexus_rt::lock;
 
-/// The number of slots.
-const SLOTS: usize = 4_096;
+/// The maximum number of rows.
+const ROWS_MAX: NonZeroUsize = NonZeroUsize::new(4_096).unwrap();
 /// The size in bytes of the largest row that is cached, including its key.
 const ROW_BYTES_MAX: usize = 1_024;
 
@@ -22,16 +26,15 @@ const ROW_BYTES_MAX: usize = 1_024;
 pub(crate) type Changes = BTreeMap<Vec<u8>, Option<Vec<u8>>>;
 
 /// The cached rows of one database.
-pub(super) struct RowCache(Mutex<Slots>);
+pub(super) struct RowCache(Mutex<Cached>);
 
-struct Slots {
-    rows: Vec<Option<Row>>,
+struct Cached {
+    rows: LruCache<Vec<u8>, Row>,
     /// The database's sequence number after the last write; 0 before the first one.
     sequence: u64,
 }
 
 struct Row {
-    key: Vec<u8>,
     /// `None` if the database has no such key.
     value: Option<Vec<u8>>,
     /// The sequence number since which the value has not changed.
@@ -46,8 +49,11 @@ impl std::fmt::Debug for RowCache {
 
 impl RowCache {
     pub(super) fn new() -> Self {
-        let rows = std::iter::repeat_with(|| None).take(SLOTS).collect();
-        Self(Mutex::new(Slots { rows, sequence: 0 }))
+        Self::with_capacity(ROWS_MAX)
+    }
+
+    fn with_capacity(rows: NonZeroUsize) -> Self {
+        Self(Mutex::new(Cached { rows: LruCache::sparse(rows), sequence: 0 }))
     }
 
     /// Returns a key's value for a reader at a sequence number. `load` reads it from the database.
@@ -60,10 +66,11 @@ impl RowCache {
         sequence: u64,
         load: impl FnOnce() -> Result<Option<Vec<u8>>, E>,
     ) -> Result<Option<Vec<u8>>, E> {
-        let slot = slot_of(key);
-        if let Ok(slots) = self.0.try_lock()
-            && let Some(Some(row)) = slots.rows.get(slot)
-            && row.key == key
+        if is_write_once(key) {
+            return load();
+        }
+        if let Ok(mut cached) = self.0.try_lock()
+            && let Some(row) = cached.rows.get(key)
             && row.since <= sequence
         {
             return Ok(row.value.clone());
@@ -72,10 +79,11 @@ impl RowCache {
         let value = load()?;
         // A reader from before the last write may have loaded a value that is no longer current.
         if fits(key, value.as_deref())
-            && let Ok(mut slots) = self.0.try_lock()
-            && slots.sequence <= sequence
+            && let Ok(mut cached) = self.0.try_lock()
+            && cached.sequence <= sequence
         {
-            slots.set(slot, key.to_vec(), value.clone());
+            let row = Row { value: value.clone(), since: cached.sequence };
+            cached.rows.put(key.to_vec(), row);
         }
         Ok(value)
     }
@@ -87,32 +95,24 @@ impl RowCache {
     /// Returns the error of `store`. The cache is unchanged then.
     pub(super) fn write<E>(
         &self,
-        changes: Changes,
+        changes: &Changes,
         store: impl FnOnce() -> Result<u64, E>,
     ) -> Result<(), E> {
         // Locked across the database write, so that no reader finds the old row in the cache once
         // the database has the new one.
-        let mut slots = lock(&self.0);
-        slots.sequence = store()?;
-        for (key, value) in changes {
-            slots.set(slot_of(&key), key, value);
+        let mut cached = lock(&self.0);
+        let sequence = store()?;
+        cached.sequence = sequence;
+        for (key, value) in changes.iter().filter(|(key, _)| !is_write_once(key)) {
+            if !fits(key, value.as_deref()) {
+                cached.rows.pop(key);
+            } else if let Some(row) = cached.rows.peek_mut(key) {
+                row.value.clone_from(value);
+                row.since = sequence;
+            }
         }
         Ok(())
     }
-}
-
-impl Slots {
-    /// Replaces the row in a slot. A row that is too large empties it.
-    fn set(&mut self, slot: usize, key: Vec<u8>, value: Option<Vec<u8>>) {
-        let since = self.sequence;
-        if let Some(row) = self.rows.get_mut(slot) {
-            *row = fits(&key, value.as_deref()).then_some(Row { key, value, since });
-        }
-    }
-}
-
-fn slot_of(key: &[u8]) -> usize {
-    usize::try_from(crc32c::crc32c(key)).unwrap_or_default() % SLOTS
 }
 
 fn fits(key: &[u8], value: Option<&[u8]>) -> bool {
@@ -125,15 +125,6 @@ mod tests {
 
     use super::*;
 
-    /// Returns eight keys in each of two slots.
-    fn colliding_keys() -> Vec<Vec<u8>> {
-        let in_slot = |slot: usize| {
-            let keys = (0_u32..).map(|number| number.to_be_bytes().to_vec());
-            keys.filter(move |key| slot_of(key) == slot).take(8)
-        };
-        in_slot(1).chain(in_slot(2)).collect()
-    }
-
     /// Returns a deletion, a small value or one that is too large to be cached.
     fn random_value(random: &mut Random) -> Option<Vec<u8>> {
         let repeats = if random.chance(20) { ROW_BYTES_MAX } else { 1 };
@@ -142,11 +133,11 @@ mod tests {
 
     #[test]
     fn readers_of_any_age_see_their_own_version() {
-        let all_keys = colliding_keys();
+        let all_keys: Vec<_> = (0..16_u8).map(|number| vec![0, number]).collect();
         for seed in 0..64 {
             let mut random = Random::new(seed);
             let keys: Vec<_> = all_keys.iter().step_by(1 << (seed % 4)).collect();
-            let cache = RowCache::new();
+            let cache = RowCache::with_capacity(NonZeroUsize::new(4).unwrap());
             // The database at each sequence number.
             let mut versions = vec![Changes::new()];
             for _ in 0..500 {
@@ -155,7 +146,7 @@ mod tests {
                 if random.chance(30) {
                     let changes = Changes::from([(key.clone(), random_value(&mut random))]);
                     let stored = if random.chance(90) { Ok(newest + 1) } else { Err(()) };
-                    if cache.write(changes.clone(), || stored).is_ok() {
+                    if cache.write(&changes, || stored).is_ok() {
                         let mut next = versions.last().unwrap().clone();
                         next.extend(changes);
                         versions.push(next);
@@ -172,12 +163,13 @@ mod tests {
     }
 
     #[test]
-    fn rows_are_loaded_once_and_written_rows_never() {
+    fn row_is_loaded_once_however_many_rows_are_written() {
         let cache = RowCache::new();
-        assert_eq!(cache.read(b"absent", 0, || Ok::<_, ()>(None)), Ok(None));
-        assert_eq!(cache.read(b"absent", 0, || Err(())), Ok(None));
-        let changes = Changes::from([(b"key".to_vec(), Some(vec![1]))]);
-        assert_eq!(cache.write(changes, || Ok::<_, ()>(1)), Ok(()));
+        assert_eq!(cache.read(b"key", 0, || Ok::<_, ()>(None)), Ok(None));
+        assert_eq!(cache.read(b"key", 0, || Err(())), Ok(None));
+        let others = (0..2 * ROWS_MAX.get()).map(|number| number.to_be_bytes().to_vec());
+        let changes = others.chain([b"key".to_vec()]).map(|key| (key, Some(vec![1]))).collect();
+        assert_eq!(cache.write(&changes, || Ok::<_, ()>(1)), Ok(()));
         assert_eq!(cache.read(b"key", 1, || Err(())), Ok(Some(vec![1])));
     }
 
@@ -185,11 +177,11 @@ mod tests {
     fn reads_that_overlap_a_write_leave_nothing_stale() {
         let cache = RowCache::new();
         let set = |value: u8| Changes::from([(b"key".to_vec(), Some(vec![value]))]);
-        let overtaken = cache.read(b"key", 0, || cache.write(set(1), || Ok(1)).map(|()| None));
+        let overtaken = cache.read(b"key", 0, || cache.write(&set(1), || Ok(1)).map(|()| None));
         assert_eq!(overtaken, Ok::<_, ()>(None));
-        assert_eq!(cache.read(b"key", 1, || Err(())), Ok(Some(vec![1])));
+        assert_eq!(cache.read(b"key", 1, || Ok::<_, ()>(Some(vec![1]))), Ok(Some(vec![1])));
         // The database already has the next value, and the cache does not.
-        let written = cache.write(set(2), || {
+        let written = cache.write(&set(2), || {
             assert_eq!(cache.read(b"key", 2, || Ok::<_, ()>(Some(vec![2]))), Ok(Some(vec![2])));
             Ok::<_, ()>(2)
         });

@@ -187,7 +187,7 @@ impl Generation {
                 None => batch.delete(key),
             }
         }
-        self.rows.write(changes, || {
+        self.rows.write(&changes, || {
             self.write_opt(batch, &rocksdb::WriteOptions::default()).map_err(io_error)?;
             Ok(self.latest_sequence_number())
         })
