@@ -197,13 +197,14 @@ impl Core {
         // The permits and the open id are held until this call returns, or its caller drops it.
         let busy = |_full| ProposeError::Busy { retry_after: BUSY_RETRY };
         let _slot = self.requests.reserve_slot().map_err(busy)?;
-        let mut open = OpenRequest::new(&self.requests);
+        let mut open = None;
         let this_node = self.peers.this_node();
         let id = match request.id {
             // An id that was reported with an unknown outcome comes back as it was given.
             Some(text) => self.parse_given_id(text)?,
             None => {
-                RequestId::Node { node: self.node, boot: this_node.boot, counter: open.counter() }
+                let counter = open.insert(OpenRequest::new(&self.requests)).counter();
+                RequestId::Node { node: self.node, boot: this_node.boot, counter }
             }
         };
 
@@ -212,7 +213,7 @@ impl Core {
             version: request.command.needs(),
             request: id.clone(),
             actor: request.actor,
-            answered: Answered { boot: this_node.boot, below: open.below() },
+            answered: Answered { boot: this_node.boot, below: self.requests.below() },
             not_after: last_tick,
             command: request.command,
         };
@@ -243,7 +244,7 @@ impl Core {
 
         // The caller may retry with this id, so the state must keep its result. A retry does not
         // close the id, since the retry's answer may be lost too.
-        if matches!(result, Err(ProposeError::Unknown { .. })) {
+        if let (Err(ProposeError::Unknown { .. }), Some(open)) = (&result, &mut open) {
             open.park();
         }
         let (index, outcome) = result?;

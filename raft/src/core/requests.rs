@@ -4,8 +4,8 @@
 //! open for long while others are made.
 
 use std::collections::BTreeMap;
-use std::sync::Mutex;
 use std::sync::atomic::{AtomicU32, AtomicU64, Ordering};
+use std::sync::{Mutex, MutexGuard};
 use std::time::Duration;
 
 use nexus_rt::lock;
@@ -83,7 +83,26 @@ impl Requests {
 
     /// Returns whether a request ended with an unknown outcome, and may still be retried.
     pub(crate) fn is_parked(&self, counter: u64) -> bool {
-        lock(&self.open).get(&counter).is_some_and(|it| it.is_parked)
+        self.open_requests().get(&counter).is_some_and(|it| it.is_parked)
+    }
+
+    /// Returns the counter below which all requests have been answered.
+    pub(crate) fn below(&self) -> u64 {
+        let open = self.open_requests();
+        let next = self.next_counter.load(Ordering::Relaxed);
+        open.first_key_value().map_or(next, |(counter, _)| *counter)
+    }
+
+    /// Locks the open requests, and abandons the oldest ones if they have been open for too long.
+    fn open_requests(&self) -> MutexGuard<'_, BTreeMap<u64, Unanswered>> {
+        let mut open = lock(&self.open);
+        let newest = self.next_counter.load(Ordering::Relaxed).saturating_sub(1);
+        while open.first_key_value().is_some_and(|(oldest, it)| {
+            is_abandoned(it.is_parked, it.since.elapsed(), newest.saturating_sub(*oldest))
+        }) {
+            open.pop_first();
+        }
+        open
     }
 
     /// Returns the highest state version that a write has found so far; 0 before the first.
@@ -106,18 +125,13 @@ pub(crate) struct OpenRequest<'a> {
 }
 
 impl<'a> OpenRequest<'a> {
-    /// Opens the next id, and abandons the oldest ones if they have been open for too long.
+    /// Opens the next id.
     pub(crate) fn new(requests: &'a Requests) -> Self {
         // The counter is drawn under the lock. Otherwise a later request could report this one as
         // answered before it is in the table, and the state would refuse its id.
         let mut open = lock(&requests.open);
         let counter = requests.next_counter.fetch_add(1, Ordering::Relaxed);
         open.insert(counter, Unanswered { since: Instant::now(), is_parked: false });
-        while open.first_key_value().is_some_and(|(oldest, it)| {
-            is_abandoned(it.is_parked, it.since.elapsed(), counter.saturating_sub(*oldest))
-        }) {
-            open.pop_first();
-        }
         Self { requests, counter, parked: false }
     }
 
@@ -129,12 +143,6 @@ impl<'a> OpenRequest<'a> {
     /// Keeps the id open after this value is dropped, so that the caller can retry with it.
     pub(crate) fn park(&mut self) {
         self.parked = true;
-    }
-
-    /// Returns the counter below which all requests have been answered.
-    pub(crate) fn below(&self) -> u64 {
-        let open = lock(&self.requests.open);
-        open.first_key_value().map_or(self.counter, |(counter, _)| *counter)
     }
 }
 
@@ -180,9 +188,18 @@ mod tests {
         unknown.park();
         drop(unknown);
         for _ in 0..DISTANCE_MAX {
-            assert_eq!(OpenRequest::new(&requests).below(), first);
+            let _open = OpenRequest::new(&requests);
+            assert_eq!(requests.below(), first);
         }
         let next = OpenRequest::new(&requests);
-        assert_eq!(next.below(), next.counter);
+        assert_eq!(requests.below(), next.counter);
+    }
+
+    #[test]
+    fn all_ids_count_as_answered_while_none_is_open() {
+        let requests = Requests::new();
+        let counter = OpenRequest::new(&requests).counter;
+        assert_eq!([requests.below(), requests.below()], [counter + 1; 2]);
+        assert_eq!(OpenRequest::new(&requests).counter, counter + 1);
     }
 }
