@@ -85,7 +85,7 @@ pub fn apply(
     let outcome = match requests::look_up(store, entry, hash, watermark.as_ref())? {
         Lookup::Answered(outcome) => outcome,
         Lookup::Refused(refusal) => Err(refusal),
-        Lookup::New => run_new(store, entry, now, hash, &mut watermark, events)?,
+        Lookup::New => run_new(store, entry, now, version, hash, &mut watermark, events)?,
     };
 
     // Every proposal says which of its node's requests were answered, so that their records can be
@@ -120,6 +120,7 @@ fn run_new(
     store: &mut dyn Store,
     entry: &Entry,
     now: Clock,
+    version: u32,
     hash: [u8; 16],
     watermark: &mut Option<Watermark>,
     events: &mut Vec<Event>,
@@ -138,7 +139,7 @@ fn run_new(
     let outcome = if late {
         Err(Rejection::TooLate)
     } else {
-        let outcome = run_command(store, entry, now, caller.as_ref(), events)?;
+        let outcome = run_command(store, entry, now, version, caller.as_ref(), events)?;
         if matches!(entry.proposal.command, Command::System(_) | Command::Cluster(_)) {
             // These may have changed the watermark: by a boot, a removal, or the founding of the
             // cluster.
@@ -207,10 +208,10 @@ fn run_command(
     store: &mut dyn Store,
     entry: &Entry,
     now: Clock,
+    version: u32,
     caller: Option<&CallerRow>,
     events: &mut Vec<Event>,
 ) -> Result<Result<Reply, Rejection>, Fault> {
-    let version = system::state_version(store)?;
     let mut state = Overlay::new(&*store);
     let mut caused = Vec::new();
     let context = &mut Context {

@@ -80,7 +80,9 @@ pub(crate) enum Silence {
 #[must_use]
 pub fn has_question_mark(text: &str) -> bool {
     let continues = |next: char| next.is_ascii_alphanumeric() || ".;=&".contains(next);
-    text.contains(['？', '؟']) || text.split('?').skip(1).any(|rest| !rest.starts_with(continues))
+    // A search for one character is a fast byte search, while one for several decodes the text.
+    let has_other_mark = text.contains('？') || text.contains('؟');
+    has_other_mark || text.split('?').skip(1).any(|rest| !rest.starts_with(continues))
 }
 
 /// Returns the open questions of an asker.

@@ -109,8 +109,9 @@ pub(crate) fn refusal(
         let what = format!("an agent token cannot {action}; ask a person");
         return Ok(Some(Rejection::forbidden(what)));
     }
-    if is_temporary(context.state, context.node)?
-        && let Some(action) = denied_to_temporary(context, command)?
+    // In this order, messages need no lookup of their machine.
+    if let Some(action) = denied_to_temporary(context, command)?
+        && is_temporary(context.state, context.node)?
     {
         let what = format!("this machine is temporary, so it cannot {action}; use a permanent one");
         return Ok(Some(Rejection::forbidden(what)));

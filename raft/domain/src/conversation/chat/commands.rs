@@ -43,7 +43,7 @@ pub(crate) fn send(
         Room::Global => None,
         Room::Meeting(id) => Some(meetings::active_with_capacity(context.state, id)?),
     };
-    let next = next_id(context.state, room)?;
+    let next = next_id(last_id(context.state, room)?)?;
 
     // A gate that holds the message changes its own state, so its answer is a reply, not a refusal.
     let caller = conversations::mark_active(context)?;
@@ -84,9 +84,8 @@ impl<'a> Post<'a> {
     }
 }
 
-/// Returns the number of a room's next message.
-fn next_id(state: &dyn Read, room: &Room) -> Result<u64, CommandError> {
-    let last = last_id(state, room)?;
+/// Returns the number of the message after a room's last one.
+fn next_id(last: u64) -> Result<u64, CommandError> {
     let lost = || Rejection::Impossible { what: format!("message {last}, the last one") };
     Ok(last.checked_add(1).ok_or_else(lost)?)
 }
@@ -98,7 +97,7 @@ pub(crate) fn append(
     post: Post<'_>,
 ) -> Result<u64, CommandError> {
     let before = room_state(context.state, room)?;
-    let id = next_id(context.state, room)?;
+    let id = next_id(before.last)?;
     let message = Message {
         id,
         from: post.from.into(),
