@@ -44,7 +44,9 @@ fn common(cache: &Cache) -> Options {
 
     let mut options = Options::default();
     options.set_block_based_table_factory(&tables);
-    options.set_compression_type(DBCompressionType::Lz4);
+    // Flushed files are soon merged into the next level, so compressing them would be wasted. The
+    // last type applies to all further levels.
+    options.set_compression_per_level(&[DBCompressionType::None, DBCompressionType::Lz4]);
     options.set_write_buffer_size(BUFFER_BYTES);
     options.set_max_write_buffer_number(BUFFERS);
     options.set_max_background_jobs(2);
