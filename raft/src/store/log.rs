@@ -34,6 +34,9 @@ const CACHE_BYTES_MAX: usize = 4 << 20;
 /// returned.
 pub(crate) const READ_BYTES_MAX: usize = 1 << 20;
 
+/// An estimate of the bytes that a row needs in a write batch, besides its value.
+const ROW_OVERHEAD_BYTES: usize = 32;
+
 /// The number of remembered starts of the folder. A copy of the folder can pass for the original
 /// only if it is started more often than this, after all others have seen the original (decision
 /// 60).
@@ -54,6 +57,16 @@ struct Inner {
     _guard: Arc<DatabaseGuard>,
 }
 
+impl Drop for Inner {
+    fn drop(&mut self) {
+        let mut batch = WriteBatch::default();
+        lock(&self.memory).put_commit(&mut batch);
+        if let Err(error) = self.db.write_opt(batch, &no_sync()) {
+            tracing::debug!("log: the committed marker was not written: {error}");
+        }
+    }
+}
+
 /// The part of the log's state that is kept in memory.
 #[derive(Debug, Default)]
 struct Memory {
@@ -61,6 +74,8 @@ struct Memory {
     purged: Option<LogId>,
     vote: Option<Vote>,
     committed: Option<LogId>,
+    /// True if the database does not have `committed` yet.
+    is_commit_unwritten: bool,
     /// The newest entries, without gaps up to the last one.
     cache: BTreeMap<u64, LogEntry>,
     cache_bytes: usize,
@@ -262,6 +277,13 @@ impl Memory {
         }
     }
 
+    /// Adds the committed marker to a batch, if it has changed.
+    fn put_commit(&mut self, batch: &mut WriteBatch) {
+        if std::mem::take(&mut self.is_commit_unwritten) {
+            batch.put(meta_key("committed"), seal(&self.committed.map(WireLogId::from)));
+        }
+    }
+
     fn clear(&mut self) {
         self.cache.clear();
         self.cache_bytes = 0;
@@ -418,11 +440,12 @@ impl RaftLogStorage<TypeConfig> for LogStore {
         Ok(())
     }
 
-    /// Writes the marker without a flush and without waiting, since openraft tolerates its loss.
+    /// Leaves the marker to the next append, since openraft tolerates its loss. A write of its own
+    /// would reach the file no earlier, because only a sync writes out the database's buffer.
     async fn save_committed(&mut self, committed: Option<LogId>) -> Result<(), io::Error> {
-        let value = seal(&committed.map(WireLogId::from));
-        self.inner.db.put_opt(meta_key("committed"), value, &no_sync()).map_err(io_error)?;
-        lock(&self.inner.memory).committed = committed;
+        let mut memory = lock(&self.inner.memory);
+        memory.committed = committed;
+        memory.is_commit_unwritten = true;
         Ok(())
     }
 
@@ -436,16 +459,19 @@ impl RaftLogStorage<TypeConfig> for LogStore {
         I::IntoIter: Send,
     {
         let entries: Vec<LogEntry> = entries.into_iter().collect();
-        let sealed = |entry: &LogEntry| (entry.log_id().index, seal(&WireEntry::from(entry)));
-        let rows: Vec<(u64, Vec<u8>)> = entries.iter().map(sealed).collect();
-        let mut batch = WriteBatch::default();
-        for (index, value) in &rows {
-            batch.put(entry_key(*index), value);
-        }
         let Some(last) = entries.last().map(|entry| entry.log_id) else {
             callback.io_completed(Ok(()));
             return Ok(());
         };
+
+        let sealed = |entry: &LogEntry| (entry.log_id().index, seal(&WireEntry::from(entry)));
+        let rows: Vec<(u64, Vec<u8>)> = entries.iter().map(sealed).collect();
+        let bytes: usize = rows.iter().map(|(_, value)| value.len() + ROW_OVERHEAD_BYTES).sum();
+        let mut batch = WriteBatch::with_capacity_bytes(bytes + 2 * ROW_OVERHEAD_BYTES);
+        lock(&self.inner.memory).put_commit(&mut batch);
+        for (index, value) in &rows {
+            batch.put(entry_key(*index), value);
+        }
 
         // This returns before the sync. The flush thread runs the callback, and only then does
         // openraft count the entries as stored.
