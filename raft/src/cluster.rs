@@ -20,7 +20,6 @@ use bytes::Bytes;
 use nexus_domain::command::ClusterCommand;
 use nexus_domain::{Actor, Command, Fault, NodeId, digest};
 use nexus_rt::boxed;
-use openraft::async_runtime::WatchReceiver as _;
 use tokio::sync::{broadcast, watch};
 
 use crate::calls::forward;
@@ -30,7 +29,7 @@ use crate::core::Core;
 use crate::core::ask_handler::{AskError, AskHandler};
 use crate::core::condition::LeaveStage;
 use crate::core::credentials::CertificateStatus;
-use crate::jobs::{conflicts, duties, renewal, upkeep};
+use crate::jobs::{conflicts, duties, raft_status, renewal, upkeep};
 use crate::leader::{campaigns, catch_up, compare, disk, ticks, timing};
 use crate::membership::{runner, signers};
 use crate::messages::Call;
@@ -525,7 +524,7 @@ pub(crate) fn spawn_jobs(
     jobs.spawn_core("compare", until_stopped(core, compare::run(core.clone())));
     jobs.spawn_core("upkeep", until_stopped(core, upkeep::run(core.clone())));
     jobs.spawn_core("disk", until_stopped(core, disk::watch_disk(core.clone())));
-    jobs.spawn("watch raft", until_stopped(core, watch_raft(core.clone())));
+    jobs.spawn("watch raft", until_stopped(core, raft_status::run(core.clone())));
     let announce = duties::announce(core.clone(), founding, describe);
     jobs.spawn("announce", until_stopped(core, announce));
 }
@@ -545,36 +544,4 @@ fn until_stopped(
             () = job => {}
         }
     }
-}
-
-/// Reports when Raft stops by itself, and counts changes of leader.
-///
-/// It watches the server metrics, which rarely change, instead of the full metrics, which change
-/// with each write. When Raft stops, the server metrics close and the full metrics hold the reason.
-async fn watch_raft(core: Arc<Core>) {
-    let mut metrics = core.raft().server_metrics();
-    let mut leader = None;
-    let mut has_known_leader = false;
-    loop {
-        let now = metrics.borrow_and_update().current_leader;
-        if let Some(leads) = now.filter(|leads| leader != Some(*leads)) {
-            core.reach.leader_changed(leads);
-            metrics::counter!("nexus_leader_changes_total").increment(1);
-            // The first leader that this node learns of is not a change.
-            if std::mem::replace(&mut has_known_leader, true) {
-                tracing::info!(leader = now.map(u64::from), "leader changed");
-            } else {
-                tracing::debug!(leader = now.map(u64::from), "leader known");
-            }
-            core.freshness.clear_failures();
-        }
-        leader = now;
-        if metrics.changed().await.is_err() {
-            break;
-        }
-    }
-
-    let state = core.raft().metrics().borrow_watched().running_state.clone();
-    let why = state.map_or_else(|error| error.to_string(), |()| "without a reason".to_owned());
-    core.progress.stop_node(&format!("raft has stopped: {why}"));
 }

@@ -24,6 +24,7 @@ use nexus_domain::NodeId;
 use nexus_rt::{Clock, Jobs};
 use openraft::Instant as _;
 use openraft::async_runtime::WatchReceiver as _;
+use tokio::sync::watch;
 
 use crate::core::ask_handler::Handlers;
 use crate::core::condition::Condition;
@@ -72,6 +73,8 @@ pub(crate) struct Core {
     pub(crate) jobs: Jobs,
     pub(crate) timing: CurrentTiming,
     pub(crate) raft: Raft,
+    /// Signals that the vote, the leader or the membership may have changed (`jobs/raft_status.rs`).
+    pub(crate) raft_status: watch::Sender<()>,
 
     // Writes.
     pub(crate) ticks: TickCounter,

@@ -1,9 +1,10 @@
 //! A node's background jobs: timers and announcements (`duties`), snapshots and purging (`upkeep`,
-//! by the rules in `retention`), certificate renewal (`renewal`), and the comparison of histories
-//! (`conflicts`).
+//! by the rules in `retention`), certificate renewal (`renewal`), the comparison of histories
+//! (`conflicts`), and changes of Raft's status (`raft_status`).
 
 pub(crate) mod conflicts;
 pub(crate) mod duties;
+pub(crate) mod raft_status;
 pub(crate) mod renewal;
 pub(crate) mod retention;
 pub(crate) mod upkeep;

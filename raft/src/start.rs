@@ -218,6 +218,7 @@ pub(crate) async fn build_core(
         jobs: config.jobs.clone(),
         timing,
         raft,
+        raft_status: tokio::sync::watch::Sender::new(()),
         ticks: TickCounter::default(),
         requests: Requests::new(),
         forwards: Forwards::new(),

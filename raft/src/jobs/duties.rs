@@ -62,11 +62,12 @@ pub(crate) async fn follow_state(core: Arc<Core>) {
 /// version.
 pub(crate) async fn run_leader_duties(core: Arc<Core>) {
     let mut duties = core.progress.duties.subscribe();
+    let mut raft = core.raft_status.subscribe();
     loop {
         // Before the check: whatever changes in the meantime causes another one.
         duties.mark_unchanged();
         let Some(wait) = core.do_next_duty().await else {
-            core.leader_change(core.leader(), CHECK_INTERVAL_MAX).await;
+            let _earlier = tokio::time::timeout(CHECK_INTERVAL_MAX, raft.changed()).await;
             continue;
         };
         let _earlier = tokio::time::timeout(wait, duties.changed()).await;

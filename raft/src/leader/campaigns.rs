@@ -13,7 +13,6 @@ use std::ops::Range;
 use std::sync::Arc;
 use std::time::Duration;
 
-use openraft::async_runtime::WatchReceiver as _;
 use tokio::time::Instant;
 
 use crate::core::Core;
@@ -43,15 +42,14 @@ enum Campaigns {
 pub(crate) async fn run(core: Arc<Core>) {
     let mut timing = core.timing.changes();
     let mut conflicts = core.conflicts().changes();
-    let mut raft = core.raft().server_metrics();
+    let mut raft = core.raft_status.subscribe();
     let started = Instant::now();
     let mut was_allowed = None;
     let mut chance = random();
     loop {
         timing.mark_unchanged();
         conflicts.mark_unchanged();
-        // The set of voters is part of the metrics.
-        drop(raft.borrow_and_update());
+        raft.mark_unchanged();
 
         let campaigns = core.campaigns(&core.profile().quiet_millis, chance, started);
         if campaigns == Campaigns::Now {
@@ -85,7 +83,7 @@ pub(crate) async fn run(core: Arc<Core>) {
             () = again => {}
             Ok(()) = timing.changed() => {}
             Ok(()) = conflicts.changed() => {}
-            changed = raft.changed() => if changed.is_err() { return },
+            Ok(()) = raft.changed() => {}
         }
     }
 }

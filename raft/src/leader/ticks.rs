@@ -31,11 +31,13 @@ const LEASE_MARGIN: Duration = Duration::from_millis(80);
 
 /// Runs until the node stops.
 pub(crate) async fn run(core: Arc<Core>) {
-    let mut raft = core.raft().server_metrics();
+    let metrics = core.raft().server_metrics();
+    let mut raft = core.raft_status.subscribe();
     let mut had_leader = false;
     loop {
+        raft.mark_unchanged();
         let (leads, followed) = {
-            let now = raft.borrow_and_update();
+            let now = metrics.borrow_watched();
             let mut voters = now.membership_config.voter_ids();
             let leader = now.current_leader.filter(|leader| *leader != core.node);
             let followed = leader.filter(|leader| voters.any(|voter| voter == *leader));
@@ -77,7 +79,7 @@ pub(crate) async fn run(core: Arc<Core>) {
             () = wait => {}
             // Postpone the timer while the process is awake anyway, so that it never fires.
             () = core.reach.idle_append(), if !leads => {}
-            changed = raft.changed() => if changed.is_err() { return },
+            Ok(()) = raft.changed() => {}
         }
     }
 }
