@@ -127,6 +127,8 @@ pub struct QuicConfig {
 /// The state shared by all parts of the transport.
 pub(crate) struct Shared {
     endpoint: Endpoint,
+    /// The settings with which connections of the log lane are accepted.
+    log_server: Arc<ServerConfig>,
     directory: Arc<dyn Directory>,
     jobs: Jobs,
     tls: Tls,
@@ -196,6 +198,8 @@ impl QuicTransport {
         let QuicConfig { bind: address, identity, jobs, clock } = config;
         let tls = Tls::new(&identity, clock, &directory)?;
         let mut server = ServerConfig::with_crypto(Arc::new(tls.server()?));
+        server.transport_config(member_transport());
+        let log_server = Arc::new(server.clone());
         server.transport_config(answering_transport());
         let endpoint = bind(ids::endpoint_config(identity.key()), Some(server))
             .map_err(|source| StartError::Bind { address, source })?;
@@ -203,6 +207,7 @@ impl QuicTransport {
         let stop = jobs.token().child_token();
         let shared = Shared {
             endpoint,
+            log_server,
             directory,
             jobs,
             tls,
@@ -441,7 +446,7 @@ fn describe(error: &ConnectionError) -> String {
     error.to_string()
 }
 
-/// Returns the settings of connections that this node dials, which are made once.
+/// Returns the settings of the log lane and of connections that this node dials, which are made once.
 fn member_transport() -> Arc<TransportConfig> {
     static CONFIG: OnceLock<Arc<TransportConfig>> = OnceLock::new();
     Arc::clone(CONFIG.get_or_init(|| Arc::new(transport())))
@@ -452,6 +457,9 @@ fn member_transport() -> Arc<TransportConfig> {
 /// The dialling side is asked to acknowledge answers immediately. It is awake when an answer
 /// arrives, and otherwise both machines would wake again 25 ms later just for the acknowledgement.
 /// A request does not need this, because its answer acknowledges it.
+///
+/// The log lane is accepted without this. It is silent in an idle cluster, and in a busy one the
+/// next request carries the acknowledgement, which saves a third of a write's packets.
 fn answering_transport() -> Arc<TransportConfig> {
     static CONFIG: OnceLock<Arc<TransportConfig>> = OnceLock::new();
     Arc::clone(CONFIG.get_or_init(|| {

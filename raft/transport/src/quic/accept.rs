@@ -19,7 +19,7 @@ use super::stream::{QuicReceiver, QuicSender};
 use super::tls::{ALPN, ALPN_JOIN};
 use super::{
     ANSWER_DONE, ANSWER_REFUSED, HELLO_BYTES_MAX, PRIORITY_CALL, STREAM_CALL, STREAM_LONG, Shared,
-    close, describe,
+    close, describe, ids,
 };
 use crate::frame::{Duplex, FrameReceiver, FrameSender, StreamError, pieces};
 use crate::{Handler, JOIN_BYTES_MAX, Lane, NodeId, Peer, Refusal, code, hello};
@@ -216,7 +216,12 @@ impl Acceptor {
         from: SocketAddr,
         permit: OwnedSemaphorePermit,
     ) {
-        let handshake = timeout(HANDSHAKE_TIMEOUT, incoming.into_future());
+        let connecting = if ids::is_of_log_lane(incoming.orig_dst_cid()) {
+            incoming.accept_with(Arc::clone(&self.shared.log_server))
+        } else {
+            incoming.accept()
+        };
+        let handshake = timeout(HANDSHAKE_TIMEOUT, async { connecting?.await });
         let connection = match handshake.await {
             Ok(Ok(connection)) => connection,
             Ok(Err(error)) => {

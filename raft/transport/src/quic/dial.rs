@@ -13,7 +13,7 @@ use super::pool::Link;
 use super::socket::canonical;
 use super::stream::{QuicReceiver, QuicSender};
 use super::tls::{plain_text, server_name};
-use super::{HELLO_BYTES_MAX, PRIORITY_CALL, Shared, close, describe, member_transport};
+use super::{HELLO_BYTES_MAX, PRIORITY_CALL, Shared, close, describe, ids, member_transport};
 use crate::frame::pieces;
 use crate::identity::Subject;
 use crate::{CallError, Hello, Lane, NodeId, Refusal, code, hello};
@@ -197,6 +197,9 @@ async fn attempt(
     let (crypto, other) = shared.tls.client(node).map_err(|error| failed(&error))?;
     let mut config = ClientConfig::new(Arc::new(crypto));
     config.transport_config(member_transport());
+    if lane == Lane::Log {
+        config.initial_dst_cid_provider(Arc::new(ids::first_of_log_lane));
+    }
     let connecting = shared
         .endpoint
         .connect_with(config, address, server_name(&shared.directory.hello().cluster))

@@ -1,6 +1,6 @@
-//! Reset tokens that survive a restart.
+//! Connection ids, and reset tokens that survive a restart.
 //!
-//! They are derived from the node's key and the connection id. After a restart, a peer that still
+//! Tokens are derived from the node's key and the connection id. After a restart, a peer that still
 //! uses a connection to the old process gets a stateless reset at once, instead of waiting for the
 //! idle timeout.
 
@@ -15,6 +15,26 @@ use crate::identity::NodeKey;
 
 /// The length of an id: random, so that an old id never occurs again.
 const ID_BYTES: usize = 8;
+/// The length of the id with which the log lane is dialled; quinn dials with 20 bytes. The other
+/// side chooses its settings before the hello names the lane, so it needs this hint.
+const LOG_LANE_ID_BYTES: usize = 16;
+
+/// Returns an id with which to dial the log lane.
+pub(super) fn first_of_log_lane() -> ConnectionId {
+    random_id::<LOG_LANE_ID_BYTES>()
+}
+
+/// Returns whether a connection was dialled as the log lane. Older nodes do not say so.
+pub(super) fn is_of_log_lane(first_id: ConnectionId) -> bool {
+    first_id.len() == LOG_LANE_ID_BYTES
+}
+
+fn random_id<const BYTES: usize>() -> ConnectionId {
+    let mut bytes = [0; BYTES];
+    // If the generator fails, ids repeat and connections fail, which is safe.
+    SystemRandom::new().fill(&mut bytes).ok();
+    ConnectionId::new(&bytes)
+}
 
 /// Returns the settings of the endpoint.
 pub(super) fn endpoint_config(key: &NodeKey) -> EndpointConfig {
@@ -30,10 +50,7 @@ struct RandomIds;
 
 impl ConnectionIdGenerator for RandomIds {
     fn generate_cid(&mut self) -> ConnectionId {
-        let mut bytes = [0; ID_BYTES];
-        // If the generator fails, ids repeat and connections fail, which is safe.
-        SystemRandom::new().fill(&mut bytes).ok();
-        ConnectionId::new(&bytes)
+        random_id::<ID_BYTES>()
     }
 
     fn cid_len(&self) -> usize {
