@@ -52,7 +52,7 @@ use nexus_node_config::{Config, FolderError, SettingsError, VERSION};
 use nexus_node_core::{Context, owner, posting};
 use nexus_node_http::compat::bus::BusPort;
 use nexus_node_http::node::{self, Node};
-use nexus_node_http::socket::{ClientConnection, HttpListener};
+use nexus_node_http::socket::HttpListener;
 use nexus_node_http::{AgentServer, BodyLimits, BootstrapServer, Guard, Limiter, Shared, Spool};
 use nexus_node_web::{WebUi, server};
 use nexus_rt::{Clock, Jobs};
@@ -296,7 +296,7 @@ impl App {
     fn serve(self) -> Result<Running, StartError> {
         let Self { listener, bus, url, shared, web, config, mut lock, jobs, .. } = self;
         let node = Arc::clone(&shared.node);
-        let mut served = vec![serve(&node, listener, server::router(Arc::clone(&web)))];
+        let mut served = vec![serve(&node, listener, server::Server::new(Arc::clone(&web)))];
         served.extend(bus.map(|bus| bus.serve(Arc::clone(&shared), &jobs)));
         web.resume();
         config.folder.write_endpoint(&EndpointFile {
@@ -360,11 +360,11 @@ fn shared_state(
 }
 
 /// Starts to answer requests; the receiver turns true when the last one is answered.
-fn serve(node: &Node, listener: TcpListener, router: axum::Router) -> watch::Receiver<bool> {
+fn serve(node: &Node, listener: TcpListener, server: server::Server) -> watch::Receiver<bool> {
     let (ended, served) = watch::channel(false);
     let stopping = node.stopping.clone();
     let listener = HttpListener::for_api(listener);
-    let service = router.into_make_service_with_connect_info::<ClientConnection>();
+    let service = server.for_listener();
     node.context.jobs.spawn_core("http", async move {
         let stop = async move { stopping.cancelled().await };
         if let Err(error) = axum::serve(listener, service).with_graceful_shutdown(stop).await {

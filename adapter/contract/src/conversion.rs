@@ -14,7 +14,7 @@ use crate::schema::BASE64;
 /// Converts a value to a type that the schema has, if it has none of them and is unambiguous.
 pub(crate) fn convert(schema: &Map<String, Value>, value: &mut Value) {
     convert_type(schema, value);
-    if has_type(schema, "integer") {
+    if value.is_f64() && has_type(schema, "integer") {
         float_to_integer(value);
     }
 }

@@ -63,6 +63,9 @@ pub(crate) fn unknown<'a>(schema: &Map<String, Value>, body: &'a Value) -> Optio
 /// Renames fields that differ from a known name only in case, `_` and `-`. A field that is also
 /// given under the known name is left unchanged.
 pub(crate) fn correct_keys(known: &Map<String, Value>, fields: &mut Map<String, Value>) {
+    if known.is_empty() {
+        return;
+    }
     let others: Vec<String> =
         fields.keys().filter(|key| !known.contains_key(*key)).cloned().collect();
     if others.is_empty() {

@@ -8,6 +8,7 @@ use axum::body::Bytes;
 use axum::extract::rejection::BytesRejection;
 use axum::extract::{ConnectInfo, State};
 use axum::http::HeaderMap;
+use axum::response::Response;
 use nexus_adapter::waiting;
 use nexus_contract::directory::{AgentList, ListedAgent};
 use nexus_contract::http::{ToolAnswer, ToolCall, ToolList};
@@ -23,7 +24,7 @@ use tokio::time::Instant;
 
 use crate::compat::coding::caller_or_owner;
 use crate::query::{self, ByPerson, Query};
-use crate::respond::{ErrorResponse, parse_body};
+use crate::respond::{ErrorResponse, parse_body, tool_response};
 use crate::{Shared, tokenless};
 
 /// `GET /api/tools`.
@@ -37,13 +38,13 @@ pub(super) async fn call(
     ConnectInfo(peer): ConnectInfo<SocketAddr>,
     headers: HeaderMap,
     body: Result<Bytes, BytesRejection>,
-) -> Result<Json<ToolAnswer>, ErrorResponse> {
+) -> Result<Response, ErrorResponse> {
     let call: ToolCall = parse_body(body)?;
     if !tokenless::has_token(&headers) {
         tokenless::check(&call)?;
         Box::pin(tokenless::check_dependents(&shared.node.context, &call)).await?;
     }
-    Ok(Json(ToolAnswer::new(shared.call(call, peer.ip()).await?)))
+    Ok(tool_response(&ToolAnswer::new(shared.call(call, peer.ip()).await?)))
 }
 
 impl Shared {

@@ -16,7 +16,7 @@ use std::time::Duration;
 
 use certificate::Certificate;
 use nexus_discovery::{interfaces, mdns};
-use nexus_node_http::socket::{ClientConnection, HttpListener};
+use nexus_node_http::socket::HttpListener;
 use nexus_node_http::tls::{TlsListener, bind_everywhere};
 use nexus_rt::{Jobs, next_aligned_tick};
 use tokio::net::TcpListener;
@@ -180,8 +180,7 @@ impl PhoneServer {
             ends.run_until_cancelled(accept).await;
             drop(is_open);
         });
-        let router = crate::server::router(Arc::clone(web));
-        let service = router.into_make_service_with_connect_info::<ClientConnection>();
+        let service = crate::server::Server::new(Arc::clone(web)).for_listener();
         let stopping = web.node.stopping.clone();
         let ends = shutdown.clone();
         let served = axum::serve(listener, service);

@@ -6,12 +6,15 @@
 use std::convert::Infallible;
 use std::panic::AssertUnwindSafe;
 use std::sync::Arc;
+use std::task::{Context, Poll};
 
 use axum::Router;
+use axum::extract::connect_info::IntoMakeServiceWithConnectInfo;
 use axum::extract::{ConnectInfo, DefaultBodyLimit, Request, State};
 use axum::http::{HeaderMap, Method, Uri};
 use axum::response::{IntoResponse as _, Response};
 use futures::FutureExt as _;
+use futures::future::BoxFuture;
 use nexus_adapter::proof;
 use nexus_contract::approvals::PATH_ASK;
 use nexus_contract::board::PATH_TASKS;
@@ -37,7 +40,7 @@ use nexus_contract::{ApiError, ErrorCode, Reason};
 use nexus_node_http::respond::{ErrorResponse, panicked};
 use nexus_node_http::route_table::{INTERNAL, Route, Routes};
 use nexus_node_http::socket::ClientConnection;
-use tower::{ServiceExt as _, service_fn};
+use tower::{Service, ServiceExt as _};
 
 use crate::notifications::api as notifications;
 use crate::strings::Language;
@@ -81,18 +84,44 @@ pub fn listing() -> Vec<Route> {
     [nexus_node_http::listing(), api_routes().listing].concat()
 }
 
-/// Returns the router of a listener.
-pub fn router(web: Arc<WebUi>) -> Router {
-    let routes: Router = nexus_node_http::routes(Arc::clone(&web.api))
-        .with_state(())
-        .merge(api_routes().router)
-        .merge(crate::routes())
-        .fallback(fallback)
-        .method_not_allowed_fallback(wrong_method)
-        .with_state(Arc::clone(&web));
-    Router::new().fallback_service(service_fn(move |request: Request| {
-        serve(Arc::clone(&web), routes.clone(), request)
-    }))
+/// The service of a listener. It is no [`Router`], because that would route each request twice.
+#[derive(Clone, Debug)]
+pub struct Server {
+    web: Arc<WebUi>,
+    routes: Router,
+}
+
+impl Server {
+    /// Creates the service.
+    pub fn new(web: Arc<WebUi>) -> Self {
+        let routes = nexus_node_http::routes(Arc::clone(&web.api))
+            .with_state(())
+            .merge(api_routes().router)
+            .merge(crate::routes())
+            .fallback(fallback)
+            .method_not_allowed_fallback(wrong_method)
+            .with_state(Arc::clone(&web));
+        Self { web, routes }
+    }
+
+    /// Returns the form that `axum::serve` takes.
+    pub fn for_listener(self) -> IntoMakeServiceWithConnectInfo<Self, ClientConnection> {
+        axum::ServiceExt::into_make_service_with_connect_info(self)
+    }
+}
+
+impl Service<Request> for Server {
+    type Response = Response;
+    type Error = Infallible;
+    type Future = BoxFuture<'static, Result<Response, Infallible>>;
+
+    fn poll_ready(&mut self, _context: &mut Context<'_>) -> Poll<Result<(), Infallible>> {
+        Poll::Ready(Ok(()))
+    }
+
+    fn call(&mut self, request: Request) -> Self::Future {
+        Box::pin(serve(Arc::clone(&self.web), self.routes.clone(), request))
+    }
 }
 
 /// Does everything that all requests share, and then routes the request.
