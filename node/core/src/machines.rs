@@ -76,17 +76,30 @@ impl Machines {
 
     /// Like [`Self::status`], given the reported status and the home node.
     pub fn status_of(&self, own: command::Status, home: NodeId) -> Status {
-        let own = match own {
-            command::Status::Working => Status::Working,
-            command::Status::Idle => Status::Idle,
-            command::Status::Listening => Status::Listening,
-            command::Status::Offline => Status::Offline,
-        };
-        match self.states.get(&home) {
-            Some(NodeState::Asleep) if own != Status::Offline => Status::Asleep,
-            Some(NodeState::Down) => Status::Offline,
-            Some(NodeState::Up | NodeState::Asleep) | None => own,
-        }
+        status_on(self.states.get(&home).copied().unwrap_or_default(), own)
+    }
+}
+
+/// Like [`Machines::status`], without loading the other machines.
+///
+/// # Errors
+/// If the local state cannot be read.
+pub fn status(view: &dyn Read, row: &CallerRow) -> Result<Status, Fault> {
+    Ok(status_on(conversations::node_state(view, row.home)?, row.status))
+}
+
+/// Returns the status of a conversation that has reported `own` from a machine in this state.
+fn status_on(machine: NodeState, own: command::Status) -> Status {
+    let own = match own {
+        command::Status::Working => Status::Working,
+        command::Status::Idle => Status::Idle,
+        command::Status::Listening => Status::Listening,
+        command::Status::Offline => Status::Offline,
+    };
+    match machine {
+        NodeState::Asleep if own != Status::Offline => Status::Asleep,
+        NodeState::Down => Status::Offline,
+        NodeState::Up | NodeState::Asleep => own,
     }
 }
 

@@ -15,7 +15,7 @@ use nexus_domain::conversations::{self, CallerRow, caller_row};
 use nexus_domain::pauses::Work;
 use nexus_domain::rejection::EntityKind;
 use nexus_domain::{Command, Fault, Reply, Rule, command, mail};
-use nexus_node_core::machines::Machines;
+use nexus_node_core::machines;
 use nexus_node_core::outbox::{Address, Post, QueuedMessage};
 use nexus_node_core::posting::{self, Posted, named_or_id, when_sent};
 use nexus_node_core::{Call, Context, ToolResult, clients, errors, with_note, write_marks};
@@ -278,7 +278,7 @@ fn expected_delivery(reader: &CallerRow, status: Status, wakes: bool) -> &'stati
 /// Resolves a name or id that differs only in case, if there is no exact match and only one
 /// candidate.
 fn resolve_ignoring_case(view: &View<'_>, to: &str) -> Result<Option<String>, Fault> {
-    if conversations::by_address(view, to)?.is_some() || caller_row(view, to)?.is_some() {
+    if is_known(view, to)? {
         return Ok(None);
     }
 
@@ -304,16 +304,22 @@ fn resolve_ignoring_case(view: &View<'_>, to: &str) -> Result<Option<String>, Fa
 /// Returns the instance that last had a name which is now unused. Unlike a session, an instance
 /// comes back under the same id.
 fn offline_client(view: &View<'_>, name: &str) -> Result<Option<String>, Fault> {
-    if conversations::by_address(view, name)?.is_some() || caller_row(view, name)?.is_some() {
+    if is_known(view, name)? {
         return Ok(None);
     }
     let last = offline_with_name(view, name)?.into_iter().next();
     Ok(last.filter(|id| !id.caller_kind().is_conversation()))
 }
 
+/// Returns whether a text is an id or an address. The id comes first, because a search for an
+/// address that does not exist scans all machines.
+fn is_known(view: &View<'_>, to: &str) -> Result<bool, Fault> {
+    Ok(caller_row(view, to)?.is_some() || conversations::by_address(view, to)?.is_some())
+}
+
 fn recipient(view: &View<'_>, row: &CallerRow) -> Result<Recipient, Fault> {
     let name = conversations::shown_address(view, row)?;
-    Ok(Recipient { id: row.id.clone(), name, status: Machines::load(view)?.status(row) })
+    Ok(Recipient { id: row.id.clone(), name, status: machines::status(view, row)? })
 }
 
 /// Returns the hint for an address such as `codex@shop`, if that agent can be open without one.

@@ -44,10 +44,10 @@ pub(crate) fn next_if_moderated(
     id: &str,
     member: &str,
 ) -> Result<Option<String>, ApiError> {
-    let wakeup = Wakeup::of(context, member);
     let found = context.cluster.read_local(|view| {
         let meeting = meetings::meeting(view, id)?.filter(|meeting| meeting.agenda.is_some());
-        meeting.map(|meeting| next(view, &meeting, member, wakeup)).transpose()
+        let Some(meeting) = meeting else { return Ok(None) };
+        next(view, &meeting, member, Wakeup::of(context, member)).map(Some)
     });
     found.map_err(errors::read_failed)
 }
