@@ -22,6 +22,7 @@
 
 mod budget;
 pub(crate) mod checksums;
+pub(crate) mod counters;
 pub(crate) mod database_guard;
 pub(crate) mod failpoint;
 pub(crate) mod flush;

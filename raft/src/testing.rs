@@ -70,6 +70,15 @@ impl Cluster {
     pub fn show_state(&self, rows: Vec<(Vec<u8>, Vec<u8>)>) -> std::io::Result<()> {
         self.core.state.show(rows.into_iter().map(|(key, value)| (key, Some(value))).collect())
     }
+
+    /// Returns the work on the state so far: reads by key, those that reached RocksDB, scans, and
+    /// written rows.
+    #[cfg(feature = "testing")]
+    #[must_use]
+    pub fn state_counts(&self) -> [u64; 4] {
+        let counters = &self.core.state.current().counters;
+        [&counters.reads, &counters.lookups, &counters.scans, &counters.rows].map(|it| it.get())
+    }
 }
 
 /// Starts a member as [`Cluster::open`] does, and returns its parts.

@@ -52,3 +52,4 @@ mod task_stages;
 mod tasks;
 mod threads;
 mod tokens;
+mod write_budget;

@@ -26,6 +26,7 @@ use tokio::time::Instant;
 
 use super::StoreError;
 use super::budget::Budget;
+use super::counters::Counters;
 use super::database_guard::DatabaseGuard;
 use super::failpoint::failpoint;
 use super::folder::{sync_folder, write_file};
@@ -86,6 +87,7 @@ pub(crate) struct Generation {
     db: Option<DB>,
     /// Every write to the database must go through this cache.
     rows: RowCache,
+    pub(crate) counters: Counters,
     /// True if the folder is deleted when the last reader is gone.
     delete_on_drop: AtomicBool,
     /// Released after the database and the folder.
@@ -133,6 +135,7 @@ impl Generation {
             path,
             db: Some(db),
             rows: RowCache::new(),
+            counters: Counters::default(),
             delete_on_drop: AtomicBool::new(false),
             _guard: guard,
         })
@@ -176,12 +179,27 @@ impl Generation {
     ) -> Result<T, Fault> {
         let snapshot = DB::snapshot(self);
         let budget = limit.map(|limit| Budget::new(limit, Instant::now()));
-        query(&View { snapshot: &snapshot, rows: &self.rows, budget })
+        query(&View { snapshot: &snapshot, generation: self, budget })
+    }
+
+    /// Reads a row as it was at a sequence number: from the cache, or else with `load`.
+    fn read_row(
+        &self,
+        key: &[u8],
+        sequence: u64,
+        load: impl FnOnce() -> Result<Option<Vec<u8>>, Fault>,
+    ) -> Result<Option<Vec<u8>>, Fault> {
+        self.counters.reads.add_one();
+        self.rows.read(key, sequence, || {
+            self.counters.lookups.add_one();
+            load()
+        })
     }
 
     fn write_rows(&self, changes: Changes) -> io::Result<()> {
         let mut batch = WriteBatch::with_capacity_bytes(BATCH_CAPACITY_BYTES);
         for (key, change) in &changes {
+            self.counters.rows.add_one();
             match change {
                 Some(value) => batch.put(key, value),
                 None => batch.delete(key),
@@ -411,7 +429,7 @@ fn sweep(root: &Path, keep: u64) -> io::Result<()> {
 /// One unchanging view of the state: a query on it never sees parts of two batches.
 pub struct View<'a> {
     snapshot: &'a rocksdb::Snapshot<'a>,
-    rows: &'a RowCache,
+    generation: &'a Generation,
     /// The time limit. While a view exists, the disk keeps everything that was deleted or replaced
     /// since it was opened.
     budget: Option<Budget>,
@@ -452,13 +470,14 @@ impl Read for View<'_> {
     fn get(&self, key: &[u8]) -> Result<Option<Vec<u8>>, Fault> {
         self.check_time(key)?;
         let load = || self.snapshot.get(key).map_err(|error| Fault::at(key, error.into_string()));
-        self.rows.read(key, self.snapshot.sequence_number(), load)
+        self.generation.read_row(key, self.snapshot.sequence_number(), load)
     }
 
     fn scan(&self, range: KeyRange, direction: Direction) -> nexus_domain::store::Rows<'_> {
         if range.is_empty() {
             return Box::new(std::iter::empty());
         }
+        self.generation.counters.scans.add_one();
         let rows = lazy_rows(self.snapshot.raw_iterator_opt(bounded(&range)), direction);
         Box::new(rows.map(move |row| {
             let row = row?;
@@ -470,10 +489,11 @@ impl Read for View<'_> {
 
 impl Read for Generation {
     fn get(&self, key: &[u8]) -> Result<Option<Vec<u8>>, Fault> {
-        self.rows.read(key, self.latest_sequence_number(), || Direct(self).get(key))
+        self.read_row(key, self.latest_sequence_number(), || Direct(self).get(key))
     }
 
     fn scan(&self, range: KeyRange, direction: Direction) -> nexus_domain::store::Rows<'_> {
+        self.counters.scans.add_one();
         scan(self, &range, direction)
     }
 }
