@@ -73,7 +73,7 @@ pub(crate) struct Core {
     pub(crate) jobs: Jobs,
     pub(crate) timing: CurrentTiming,
     pub(crate) raft: Raft,
-    /// Signals that the vote, the leader or the membership may have changed (`jobs/raft_status.rs`).
+    /// Signals a change of the vote, the leader or the membership (`jobs/raft_status.rs`).
     pub(crate) raft_status: watch::Sender<()>,
 
     // Writes.

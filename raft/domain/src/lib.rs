@@ -84,7 +84,7 @@
 //! 6. Add to `invariants` what must hold between its rows and others.
 //! 7. Test it: one script for each situation, including every refusal, in
 //!    `tests/scripts/<family>/`, and one in `tests/scripts/compat/<family>/` for its refusal at the
-//!    previous version. Scripts need a word for it: add that in the repository's `tests/script/src`.
+//!    previous version. Add a word for it to the scripts, in the repository's `tests/script/src`.
 //!    If its cost could grow with the state, measure that in `tests/domain/families/`.
 //! 8. Teach `testing::Sequence` and `tests/domain/common` to generate it, and list it in
 //!    `tests/domain/properties.rs`. The generator must draw no random number for it before its

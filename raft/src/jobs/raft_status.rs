@@ -2,7 +2,7 @@
 //! leader, and reports when Raft stops by itself.
 //!
 //! On a follower, these metrics change with every append, because they include the last contact
-//! with the leader. Jobs therefore wait for `Core::raft_status`, so that a write wakes only this one.
+//! with the leader. Other jobs wait for `Core::raft_status`, so that a write wakes only this one.
 
 use std::sync::Arc;
 use std::time::Duration;

@@ -446,7 +446,7 @@ fn describe(error: &ConnectionError) -> String {
     error.to_string()
 }
 
-/// Returns the settings of the log lane and of connections that this node dials, which are made once.
+/// Returns the settings of the log lane and of dialled connections, which are made once.
 fn member_transport() -> Arc<TransportConfig> {
     static CONFIG: OnceLock<Arc<TransportConfig>> = OnceLock::new();
     Arc::clone(CONFIG.get_or_init(|| Arc::new(transport())))

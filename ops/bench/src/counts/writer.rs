@@ -88,8 +88,9 @@ impl Writer {
             match self.kind {
                 Kind::Chat => self.client.write(text).await?,
                 Kind::Direct => {
-                    self.send("send", json!({"to": format!("codex:{READER}"), "text": text, "expectsReply": false}))
-                        .await?;
+                    let to = format!("codex:{READER}");
+                    let message = json!({"to": to, "text": text, "expectsReply": false});
+                    self.send("send", message).await?;
                 }
                 Kind::Meeting => {
                     let post = json!({"meetingId": self.meeting, "message": text});
