@@ -4,6 +4,7 @@ use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 use serde_json::{Map, Value};
 
+use crate::keywords::Keywords;
 use crate::mail::Receipt;
 use crate::marks::is_false;
 use crate::schema::KnownId;
@@ -271,7 +272,8 @@ impl Tool for ReadMessages {
 /// Turns n2n-nexus's `global: true` into `meetingId: "global"`.
 fn expand_global(arguments: &mut Map<String, Value>) -> Result<(), Violation> {
     let Some(mut given) = arguments.remove("global") else { return Ok(()) };
-    conversion::convert(&Map::from_iter([("type".to_owned(), "boolean".into())]), &mut given);
+    let schema = Map::from_iter([("type".to_owned(), "boolean".into())]);
+    conversion::convert(&Keywords::of(&schema), &mut given);
     if given.is_null() || given == false {
         return Ok(());
     }

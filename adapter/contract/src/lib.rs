@@ -74,6 +74,7 @@ pub mod http;
 pub mod ids;
 pub mod inbox;
 pub mod json;
+mod keywords;
 pub mod limits;
 pub mod mail;
 pub mod maintenance;

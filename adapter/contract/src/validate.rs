@@ -12,13 +12,13 @@ use std::fmt;
 use serde::{Deserialize, Serialize};
 use serde_json::{Map, Value};
 
-use crate::conversion::{self, types};
 use crate::error::{ApiError, ErrorCode, Hint};
+use crate::keywords::Keywords;
 use crate::limits::{ID_PATTERN, NAME_PATTERN, PROJECT_ID_PATTERN, VIOLATIONS_SHOWN_MAX};
 use crate::remarks::Remarks;
 use crate::schema::TOO_LONG_HINT;
 use crate::tool::{Tool, ToolSpec};
-use crate::{spelling, text};
+use crate::{conversion, spelling, text};
 
 /// An invalid field.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
@@ -105,7 +105,7 @@ fn check_schema(
     if arguments.is_null() {
         arguments = Value::Object(Map::new());
     }
-    conversion::convert(&spec.input_schema, &mut arguments);
+    conversion::convert(&Keywords::of(&spec.input_schema), &mut arguments);
     if let Some(fields) = arguments.as_object_mut() {
         (spec.expand_aliases)(fields)
             .map_err(|violation| ApiError::invalid_arguments(spec.name, violation))?;
@@ -171,7 +171,7 @@ impl Checker {
 
     fn root(&mut self, schema: &Map<String, Value>, value: &mut Value, name: &str) {
         if self.is_lenient() {
-            conversion::convert(schema, value);
+            conversion::convert(&Keywords::of(schema), value);
         }
         if let Some(fields) = value.as_object_mut() {
             self.fields(schema, fields, "");
@@ -191,30 +191,31 @@ impl Checker {
 
     fn value(&mut self, schema: &Value, value: &mut Value, path: &str) {
         let Some(schema) = schema.as_object() else { return };
-        if let Some(choices) = schema.get("anyOf").and_then(Value::as_array) {
+        let keywords = Keywords::of(schema);
+        if let Some(choices) = keywords.any_of {
             return self.any_of(schema, choices, value, path);
         }
-        if let Some(choices) = schema.get("oneOf").and_then(Value::as_array) {
+        if let Some(choices) = keywords.one_of {
             return self.one_of(choices, value, path);
         }
         if self.is_lenient() {
-            conversion::convert(schema, value);
+            conversion::convert(&keywords, value);
         }
-        if !conversion::fits(schema, value) {
+        if !conversion::fits(&keywords, value) {
             return self.report(path, &shown(value), &expected(schema));
         }
-        if let Some(words) = schema.get("enum").and_then(Value::as_array)
+        if let Some(words) = keywords.words
             && !words.contains(value)
         {
             return self.report(path, &shown(value), &expected(schema));
         }
-        if value.is_string() && !schema.contains_key("pattern") {
+        if value.is_string() && keywords.pattern.is_none() {
             self.clean_texts(value, path);
         }
         match value {
             Value::Object(fields) => self.fields(schema, fields, path),
             Value::Array(items) => self.items(schema, items, path),
-            Value::String(text) => self.text(schema, text, path),
+            Value::String(text) => self.text(schema, &keywords, text, path),
             Value::Number(_) => self.number(schema, value, path),
             Value::Null | Value::Bool(_) => {}
         }
@@ -230,7 +231,7 @@ impl Checker {
         // A choice that fits as it is takes precedence over one that needs a conversion.
         let mut choices: Vec<&Value> = choices.iter().collect();
         choices.sort_by_key(|choice| {
-            !choice.as_object().is_some_and(|choice| conversion::fits(choice, value))
+            !choice.as_object().is_some_and(|choice| conversion::fits(&Keywords::of(choice), value))
         });
         for choice in choices {
             let mut copy = value.clone();
@@ -329,7 +330,8 @@ impl Checker {
 
     fn items(&mut self, schema: &Map<String, Value>, items: &mut [Value], path: &str) {
         let count = u64::try_from(items.len()).unwrap_or(u64::MAX);
-        if !is_within(schema, "minItems", "maxItems", count) {
+        let bound = |key: &str| schema.get(key).and_then(Value::as_u64);
+        if !is_within(bound("minItems"), bound("maxItems"), count) {
             return self.report(path, &format!("has {count} items"), &expected(schema));
         }
         if let Some(schema) = schema.get("items") {
@@ -355,9 +357,15 @@ impl Checker {
         }
     }
 
-    fn text(&mut self, schema: &Map<String, Value>, text: &str, path: &str) {
+    fn text(
+        &mut self,
+        schema: &Map<String, Value>,
+        keywords: &Keywords<'_>,
+        text: &str,
+        path: &str,
+    ) {
         let count = u64::try_from(text.chars().count()).unwrap_or(u64::MAX);
-        if !is_within(schema, "minLength", "maxLength", count) {
+        if !is_within(keywords.min_length, keywords.max_length, count) {
             let problem =
                 if count == 0 { "is empty".into() } else { format!("has {count} characters") };
             let hint =
@@ -365,7 +373,7 @@ impl Checker {
             let hint = hint.map(|text| format!("; {text}")).unwrap_or_default();
             return self.report(path, &problem, &format!("{}{hint}", expected(schema)));
         }
-        let Some(pattern) = schema.get("pattern").and_then(Value::as_str) else {
+        let Some(pattern) = keywords.pattern else {
             if self.kind == ValueKind::Arguments
                 && let Err(error) = text::check(text)
             {
@@ -427,10 +435,9 @@ fn alphabet(pattern: &str) -> Option<Alphabet> {
     }
 }
 
-/// Returns whether a count is within two bounds of a schema, given by their keys.
-fn is_within(schema: &Map<String, Value>, min: &str, max: &str, count: u64) -> bool {
-    let bound = |key: &str| schema.get(key).and_then(Value::as_u64);
-    bound(min).is_none_or(|min| count >= min) && bound(max).is_none_or(|max| count <= max)
+/// Returns whether a count is within two optional bounds.
+fn is_within(min: Option<u64>, max: Option<u64>, count: u64) -> bool {
+    min.is_none_or(|min| count >= min) && max.is_none_or(|max| count <= max)
 }
 
 /// Returns a key that the caller chose, shortened and escaped.
@@ -473,7 +480,8 @@ fn expected(schema: &Map<String, Value>) -> String {
         (None, Some(max)) => format!("at most {max}{unit}"),
         (None, None) => String::new(),
     };
-    let kinds: Vec<String> = types(schema)
+    let kinds: Vec<String> = Keywords::of(schema)
+        .types()
         .map(|name| match name {
             "string" => {
                 let length = range("minLength", "maxLength", " characters");
