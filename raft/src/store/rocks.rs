@@ -25,6 +25,9 @@ const FILE_BYTES: u64 = 16 << 20;
 const BASE_LEVEL_BYTES: u64 = 32 << 20;
 /// The size of the bloom filter of a write buffer of the state, as a share of the buffer.
 const BUFFER_FILTER_SHARE: f64 = 0.02;
+/// Begins each insert into a write buffer at the last one of the same table, which is named by the
+/// first byte of a key. Most tables grow at their end.
+const INSERT_HINT: &str = "memtable_insert_with_hint_prefix_extractor=rocksdb.FixedPrefix.1";
 
 /// Makes the block cache that both databases share.
 pub(crate) fn cache() -> Cache {
@@ -42,7 +45,8 @@ fn common(cache: &Cache) -> Options {
     // for every lookup.
     tables.set_cache_index_and_filter_blocks(false);
 
-    let mut options = Options::default();
+    // The option has no setter, and changes only the speed.
+    let mut options = Options::default().get_options_from_string(INSERT_HINT).unwrap_or_default();
     options.set_block_based_table_factory(&tables);
     // Flushed files are soon merged into the next level, so compressing them would be wasted. The
     // last type applies to all further levels.
