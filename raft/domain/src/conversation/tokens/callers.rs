@@ -34,7 +34,9 @@ pub fn caller_id(claimed: &str, token: &str) -> String {
 /// Returns the name of the token that a conversation or instance belongs to, if any.
 #[must_use]
 pub fn token_of(id: &str) -> Option<&str> {
-    id.rsplit_once(SEPARATOR).map(|(_, name)| name).filter(|name| is_name(name))
+    // A name has no `~`, and a search for one character needs no preparation.
+    let suffix = id.get(id.rfind('~')?..)?;
+    suffix.strip_prefix(SEPARATOR).filter(|name| is_name(name))
 }
 
 /// Like [`token_of`], for a command: before state version 11, such an id has no special meaning.
