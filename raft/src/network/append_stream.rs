@@ -108,11 +108,15 @@ impl<S: Stream<Item = Request> + Unpin> AppendStream<S> {
         let last = request.entries.last().map(|entry| entry.log_id).or(request.prev_log_id);
         let mut notice = Request { prev_log_id: last, entries: Vec::new(), ..request };
         let mut notices = 0;
+        let mut is_notice_owed = false;
         loop {
             tokio::select! {
                 biased;
                 answer = self.answers.next() => {
                     self.answers.ignored = notices;
+                    if is_notice_owed {
+                        self.urgent.notify_one();
+                    }
                     return answer;
                 }
                 () = self.urgent.notified() => {}
@@ -121,7 +125,9 @@ impl<S: Stream<Item = Request> + Unpin> AppendStream<S> {
             let committed = self.raft.with_metrics(|metrics| metrics.local_committed).flatten();
             // The metrics may describe a later leader already.
             let committed = committed.filter(|id| id.leader_id == notice.vote.leader_id);
-            if committed > notice.leader_commit {
+            // They may also lack the awaited commit yet. Then the next notice must not be delayed.
+            is_notice_owed = committed <= notice.leader_commit;
+            if !is_notice_owed {
                 notice.leader_commit = committed;
                 if let Err(error) = self.send(frame_of(&notice)).await {
                     return Some(Err(error));
