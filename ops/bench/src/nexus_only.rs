@@ -19,7 +19,7 @@ use crate::workspace::Workspace;
 /// The number of wake-ups in one round.
 const WAKES: u32 = 100;
 /// The maximum median time to a wake-up.
-const WAKE_MILLIS_MAX: f64 = 4.0;
+const WAKE_MILLIS_MAX: f64 = 3.0;
 /// The limit of an idle node's processor use, in percent of a core.
 const IDLE_PERCENT_MAX: f64 = 0.3;
 /// The limit of a nearly empty node's resident memory.
