@@ -4,7 +4,9 @@
 use std::time::Duration;
 
 use nexus_domain::NodeId;
+use nexus_domain::clock::{self, Clock};
 use nexus_domain::command::ClusterCommand;
+use nexus_domain::limits::TRIP_MILLIS_MAX;
 use nexus_rt::boxed;
 
 use crate::calls::propose::ProposeError;
@@ -26,13 +28,11 @@ impl Cluster {
         duration: Option<Duration>,
         timeout: Duration,
     ) -> Result<bool, ProposeError> {
-        let request = match duration {
-            Some(duration) => ClusterCommand::BeginTrip {
-                millis: u64::try_from(duration.as_millis()).unwrap_or(u64::MAX),
-            },
+        let request = || match duration {
+            Some(duration) => ClusterCommand::BeginTrip { millis: self.trip_millis(duration) },
             None => ClusterCommand::SetAway { is_away: true },
         };
-        self.act(request.clone()).await?;
+        self.act(request()).await?;
 
         let core = &self.core;
         let arrival = async {
@@ -40,9 +40,21 @@ impl Cluster {
                 tokio::time::sleep(POLL_INTERVAL).await;
             }
             // This also renews a trip that another machine has ended meanwhile.
-            self.act(request).await
+            self.act(request()).await
         };
         Ok(tokio::time::timeout(timeout, arrival).await.is_ok_and(|written| written.is_ok()))
+    }
+
+    /// Returns a trip's duration from the cluster's time. After an outage, that time is behind
+    /// until the leader corrects it, and the correction must not shorten the trip.
+    fn trip_millis(&self, duration: Duration) -> u64 {
+        let millis = u64::try_from(duration.as_millis()).unwrap_or(u64::MAX);
+        let (tick, at) = self.core.stamp();
+        let corrected = clock::needs_step(Clock { tick, at }, self.core.clock.wall_millis());
+        let lag = corrected.map_or(0, |wall| wall.saturating_sub(at));
+
+        // The log refuses a duration above its limit, for which the lag must not be the reason.
+        millis + lag.min(TRIP_MILLIS_MAX.saturating_sub(millis))
     }
 
     /// Ends this node's trip, so that the usual rules choose the voter again.
