@@ -415,6 +415,10 @@ impl Origins {
             return Err(RepoError::Unavailable(why));
         }
         let replica = self.replicas.open(repo).await?.until(self.context.jobs.token());
+        let fetch_origin = match name {
+            BranchName::OfOrigin(_) => OwnerClone::fetch_origin_with_tags,
+            BranchName::OfPullRequest(_) => OwnerClone::fetch_origin,
+        };
         let (owner, branch, name) = self.remote_of(repo, name).await?;
         let cluster = self.context.cluster.clone();
         let repo = repo.clone();
@@ -432,7 +436,7 @@ impl Origins {
                 began,
                 before,
                 seen,
-                tip: owner.fetch_origin(&replica, &name)?,
+                tip: fetch_origin(&owner, &replica, &name)?,
             })
         };
         let _transfer = branch.begin("fetch");

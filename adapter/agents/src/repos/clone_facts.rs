@@ -3,12 +3,14 @@
 //! A clone from `nexus repo clone` has neither, and others may be stale. So each worker keeps the
 //! facts of the other machines' clones beside its replica.
 
+use std::collections::BTreeMap;
 use std::fs;
 use std::path::PathBuf;
 
 use nexus_git::{GitError, at, files, quoted};
 use nexus_ids::CommitId;
 
+use super::owner_clone::FETCHED_TAGS;
 use super::{OwnerClone, Replica, is_object_id};
 use crate::sandbox::without_credentials;
 
@@ -39,7 +41,8 @@ impl CloneFacts {
     /// The size limit of the encoded facts.
     pub const BYTES_MAX: u64 = 32 << 20;
 
-    /// Reads a clone's tags of a commit of the replica, and of its ancestors.
+    /// Reads a clone's tags of a commit of the replica, and of its ancestors. Origin's tags add
+    /// those that the owner has not fetched.
     ///
     /// # Errors
     /// If git fails.
@@ -55,8 +58,13 @@ impl CloneFacts {
         let origin =
             origin.map(|it| if it.starts_with("http") { without_credentials(&it) } else { it });
         let format = "--format=%(refname) %(objectname) %(*objectname)";
-        let list = git.text(&["for-each-ref", "--merged", commit, format, "refs/tags"])?;
-        let tags = Vec::from_iter(list.lines().filter_map(parse_tag));
+        let list = ["for-each-ref", "--merged", commit, format, FETCHED_TAGS, "refs/tags"];
+        let list = git.text(&list)?.replace(FETCHED_TAGS, "refs/tags");
+        // git lists the owner's own tags last, so they win.
+        let named = list.lines().filter_map(parse_tag).map(|tag| (tag.name.clone(), tag));
+        let mut by_name = BTreeMap::new();
+        by_name.extend(named);
+        let tags = Vec::from_iter(by_name.into_values());
         let annotated = tags.iter().filter(|tag| tag.id != tag.commit);
         let ids: String = annotated.flat_map(|tag| [&tag.id, "\n"]).collect();
         let pack = match ids.as_bytes() {

@@ -19,6 +19,7 @@ use std::sync::{Arc, OnceLock};
 pub use divergence::Divergence;
 use nexus_git::{Checkout, Git, GitError};
 use nexus_ids::{CommitId, RepoId};
+pub(super) use origin::FETCHED_TAGS;
 pub use origin::PushOutcome;
 use settings::Settings;
 use stamp::Stamp;

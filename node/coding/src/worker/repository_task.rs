@@ -284,6 +284,7 @@ impl RepositoryTasks {
             let notes = prepared.notes.clone();
             let report = Report::Prepared { repo: repo.to_owned(), base, notes };
             self.report(attempt, None, report).await?;
+            self.repos.replicas.refresh_tags(repo).await;
             let branch = format!("task/{}", assignment.task.id);
             blocking(&self.context.jobs, move || workspace.create(&branch, &commit)).await?
         };

@@ -2,17 +2,22 @@
 
 use std::collections::BTreeMap;
 use std::io::Read as _;
+use std::time::Duration;
 
 use futures::future::join_all;
 use nexus_agents::GitError;
 use nexus_agents::repos::{CloneFacts, Replica};
 use nexus_domain::{Event, RepoId, tasks};
+use nexus_rt::boxed;
 
 use super::Replicas;
 use super::channel::BlockingChannel;
 use super::protocol::Request;
 use crate::error::{RepoError, blocking};
 use crate::log::{repository, target, wait_for_event};
+
+/// The time for which a task waits for the tags of other machines.
+const REFRESH_TIMEOUT: Duration = Duration::from_secs(2);
 
 impl Replicas {
     /// Fetches the facts whenever a head, or the machines of a repository, change. Never returns.
@@ -34,6 +39,16 @@ impl Replicas {
                 }
             }
             wait_for_event(&mut hints, |it| matches!(it, Event::Repo { .. } | Event::Team)).await;
+        }
+    }
+
+    /// Brings the tags up to date for a new workspace, if this machine's clone has no origin from
+    /// which it fetches them. A new tag moves no head, so the log does not tell of it.
+    #[boxed]
+    pub async fn refresh_tags(&self, repo: &RepoId) {
+        let Ok(owner) = self.owner_clone(repo).await else { return };
+        if matches!(blocking(&self.context.jobs, move || owner.has_origin()).await, Ok(false)) {
+            tokio::time::timeout(REFRESH_TIMEOUT, self.fetch_clone_facts(repo)).await.ok();
         }
     }
 

@@ -159,6 +159,34 @@ async fn worker_whose_clone_lacks_a_file_pauses_and_its_task_moves() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
+async fn tasks_follow_the_tags_that_a_colleague_pushes_and_deletes_later() {
+    let team = team_with_clones(&[]).await;
+    let [desk, lap, colleague] = &team.machines[..] else { unreachable!() };
+    desk.git(&["config", "fetch.pruneTags", "true"]).await;
+    desk.git(&["tag", "own"]).await;
+    desk.add_repository(&["--check", "git tag"]).await;
+    lap.git(&["remote", "remove", "origin"]).await;
+    lap.add_repository(&[]).await;
+    let tags_on = async |machine: &str| {
+        let id = team.add_task("Write", "echo note > NOTE", &["--on", machine]).await;
+        team.wait_for_stage(&id, "review").await.code()["check"]["output"].clone()
+    };
+    assert_eq!(tags_on("lap").await, "own\n");
+
+    colleague.git(&["tag", "-am", "Second", "v2.0"]).await;
+    colleague.git(&["push", "origin", "v2.0"]).await;
+    desk.add_repository(&["--check", "git tag; git describe HEAD~"]).await;
+    for machine in ["desk", "lap"] {
+        assert_eq!(tags_on(machine).await, "own\nv2.0\nv2.0\n", "{machine}");
+    }
+
+    colleague.git(&["push", "origin", ":v2.0"]).await;
+    desk.add_repository(&["--check", "git tag --list"]).await;
+    assert_eq!(tags_on("desk").await, "own\n");
+    assert_eq!(desk.git(&["tag"]).await.trim(), "own");
+}
+
+#[tokio::test(flavor = "multi_thread")]
 async fn worker_gets_the_tags_that_its_clone_lacks() {
     let team = team_with_clones(&[]).await;
     let desk = &team.machines[DESK];

@@ -12,6 +12,8 @@ use crate::repos::{Replica, lfs_objects};
 /// The references that record origin's branches. A fetch leaves the user's remote-tracking branches
 /// alone, because `git push --force-with-lease` relies on them.
 pub(super) const FETCHED: &str = "refs/nexus/origin";
+/// The references that record origin's tags. The user's own tags stay as they are.
+pub(crate) const FETCHED_TAGS: &str = "refs/nexus/origin-tags";
 /// Timeout for a fetch.
 const FETCH_TIMEOUT: Duration = Duration::from_secs(120);
 /// Timeout for downloading Git LFS objects or the commit of a submodule.
@@ -58,12 +60,49 @@ impl OwnerClone {
         replica: &Replica,
         branch: &str,
     ) -> Result<Option<CommitId>, GitError> {
+        self.fetch_branch(replica, branch, |refspec| self.fetch(&[refspec], FETCH_TIMEOUT))
+    }
+
+    /// Like [`Self::fetch_origin`], and records origin's tags for workspaces, unless the clone's
+    /// settings say to fetch none.
+    ///
+    /// # Errors
+    /// As [`Self::fetch_origin`].
+    pub fn fetch_origin_with_tags(
+        &self,
+        replica: &Replica,
+        branch: &str,
+    ) -> Result<Option<CommitId>, GitError> {
+        if self.remote_setting(&self.origin_name()?, "tagopt")?.as_deref() == Some("--no-tags") {
+            return self.fetch_origin(replica, branch);
+        }
+        let tags = format!("+refs/tags/*:{FETCHED_TAGS}/*");
+        self.fetch_branch(replica, branch, |refspec| {
+            // Without the second option, `fetch.pruneTags` would delete the user's own tags.
+            let with_tags = ["--prune", "--no-prune-tags", refspec, &tags];
+            match self.fetch(&with_tags, FETCH_TIMEOUT) {
+                // Tags must not keep nexus from following the branch.
+                Err(GitError::Failed { stderr, .. }) if stderr.contains(FETCHED_TAGS) => {}
+                Err(GitError::TimedOut { .. }) => {}
+                result => return result,
+            }
+            self.fetch(&[refspec], FETCH_TIMEOUT)
+        })
+    }
+
+    /// Passes a branch's refspec to `fetch`, and imports the tip.
+    fn fetch_branch(
+        &self,
+        replica: &Replica,
+        branch: &str,
+        fetch: impl FnOnce(&str) -> Result<(), GitError>,
+    ) -> Result<Option<CommitId>, GitError> {
         if !self.has_origin()? {
             return Ok(None);
         }
         let source = self.branch_reference(branch)?;
         let fetched = format!("{FETCHED}/{branch}");
-        match self.fetch(&format!("+{source}:{fetched}"), FETCH_TIMEOUT) {
+        match fetch(&format!("+{source}:{fetched}")) {
             Err(GitError::Failed { stderr, .. }) if stderr.contains("couldn't find remote ref") => {
                 return Ok(None);
             }
@@ -164,7 +203,7 @@ impl OwnerClone {
 
     /// Fetches a commit of a submodule from its origin, without changing any reference.
     pub(crate) fn fetch_commit(&self, commit: &CommitId) -> Result<(), GitError> {
-        self.fetch(commit, DOWNLOAD_TIMEOUT)
+        self.fetch(&[commit], DOWNLOAD_TIMEOUT)
     }
 
     /// Downloads into the clone the Git LFS objects of a commit that is in the folder `objects`.
@@ -191,10 +230,10 @@ impl OwnerClone {
         git.run(&["lfs", "push", &origin, commit]).map(drop)
     }
 
-    fn fetch(&self, refspec: &str, timeout: Duration) -> Result<(), GitError> {
+    fn fetch(&self, wanted: &[&str], timeout: Duration) -> Result<(), GitError> {
         // The reflog remembers commits that origin drops later.
         let git = self.connecting().set("core.logAllRefUpdates", "always");
-        git.timeout(timeout).run(&[&FETCH[..], &[&self.origin_name()?, refspec]].concat()).map(drop)
+        git.timeout(timeout).run(&[&FETCH[..], &[&self.origin_name()?], wanted].concat()).map(drop)
     }
 
     /// Returns the URL of origin, as it is configured.
