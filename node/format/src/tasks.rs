@@ -27,8 +27,11 @@ const ABANDONED_IN_LOG: &str = "rescued/task-";
 
 /// Converts a check from the state's type to the contract's.
 pub fn check_view(check: repos::Check) -> Check {
-    let at_least = check.output.lines().any(|line| line.ends_with(" bytes omitted]"));
-    let tests = test_counts::count(&check.output).filter(|it| it.ran > 0 || !at_least);
+    let is_cut = check.output.lines().any(|line| line.ends_with(" bytes omitted]"));
+    let total = if is_cut { test_counts::total(&check.output) } else { None };
+    let at_least = is_cut && total.is_none();
+    let tests = total.or_else(|| test_counts::count(&check.output));
+    let tests = tests.filter(|it| it.ran > 0 || !at_least);
     Check {
         tests: tests.map(|it| TestCounts { ran: it.ran, skipped: it.skipped, at_least }),
         passed: check.passed(),

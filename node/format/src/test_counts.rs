@@ -9,6 +9,11 @@ const LINE_BYTES_MAX: usize = 1_000;
 /// The number of prefixes, such as `web test: ` or `[INFO] `, that a line may have.
 const PREFIXES_MAX: usize = 3;
 
+/// The start of a [`total_line`].
+const TOTAL: &str = "[nexus counted before it cut the output: ";
+/// The maximum length of a [`total_line`].
+pub const TOTAL_CHARS_MAX: usize = 100;
+
 /// The number of tests in a check, over all its runners.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
 pub struct Counts {
@@ -136,6 +141,19 @@ impl Tally {
         *count = count.saturating_add(number);
         self
     }
+}
+
+/// Returns the end for an output that is cut, with the counts of the whole.
+#[must_use]
+pub fn total_line(Counts { ran, skipped }: Counts) -> String {
+    format!("\n{TOTAL}{ran} ran, {skipped} skipped]\n")
+}
+
+/// Reads the [`total_line`] that an output ends with.
+pub(crate) fn total(output: &str) -> Option<Counts> {
+    let numbers = output.lines().next_back()?.strip_prefix(TOTAL)?.strip_suffix(" skipped]")?;
+    let (ran, skipped) = numbers.split_once(" ran, ")?;
+    Some(Counts { ran: ran.parse().ok()?, skipped: skipped.parse().ok()? })
 }
 
 /// Adds up the summaries of all test runners in a check's output.

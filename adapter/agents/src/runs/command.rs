@@ -35,6 +35,8 @@ const CUT_NOTE_BYTES_MAX: usize = 40;
 const ENGINE_ERRORS_BYTES_MAX: u64 = 4_096;
 /// The exit code of a shell whose command has got `SIGKILL`.
 const KILLED: i32 = 137;
+/// The size up to which [`CommandOutput::uncut`] is kept.
+const UNCUT_BYTES_MAX: usize = 8 << 20;
 /// The size of one read.
 const READ_BYTES: usize = 64 * 1024;
 
@@ -47,6 +49,8 @@ pub struct CommandOutput {
     pub timed_out: bool,
     /// Standard output and standard error, in the order of writing.
     pub output: String,
+    /// All of it, if `output` is cut and the whole has at most 8 MiB.
+    pub uncut: Option<String>,
     /// The time until the command exited or timed out.
     pub duration: Duration,
 }
@@ -163,12 +167,8 @@ async fn run_in(
     } else if is_sandboxed && exit_code == Some(KILLED) {
         excerpt.push(b"\nnexus: the command was killed, most likely because memory ran out\n");
     }
-    Ok(CommandOutput {
-        exit_code,
-        timed_out: status.is_none(),
-        output: excerpt.into_text(),
-        duration,
-    })
+    let (output, uncut) = excerpt.into_texts();
+    Ok(CommandOutput { exit_code, timed_out: status.is_none(), output, uncut, duration })
 }
 
 /// Returns the arguments with which `sh` runs a command. CRLF is read as LF.
@@ -225,13 +225,16 @@ struct Excerpt {
     end: VecDeque<u8>,
     bytes_max: usize,
     bytes_cut: usize,
+    /// All output, until it exceeds its own limit.
+    whole: Option<Vec<u8>>,
     /// Sees the output before it is cut, because a cut can split a secret.
     redactor: Redactor,
 }
 
 impl Excerpt {
     fn new(bytes_max: usize, redactor: Redactor) -> Self {
-        Self { start: Vec::new(), end: VecDeque::new(), bytes_max, bytes_cut: 0, redactor }
+        let whole = Some(Vec::new());
+        Self { start: Vec::new(), end: VecDeque::new(), bytes_max, bytes_cut: 0, whole, redactor }
     }
 
     /// Reads until the pipe closes. Cancelling it loses nothing.
@@ -257,6 +260,9 @@ impl Excerpt {
     }
 
     fn keep(&mut self, bytes: &[u8]) {
+        self.whole.take_if(|whole| whole.len() + bytes.len() > UNCUT_BYTES_MAX);
+        self.whole.iter_mut().for_each(|whole| whole.extend(bytes));
+
         let room = self.bytes_max / 4 - self.start.len();
         let (first, rest) = bytes.split_at(room.min(bytes.len()));
         self.start.extend(first);
@@ -270,16 +276,19 @@ impl Excerpt {
         self.bytes_cut = self.bytes_cut.saturating_add(bytes);
     }
 
-    fn into_text(mut self) -> String {
+    /// Returns the excerpt, and the whole output if that is longer and was kept.
+    fn into_texts(mut self) -> (String, Option<String>) {
         let rest = self.redactor.push(&[], true);
         self.keep(&rest);
+        let mut uncut = None;
         if self.bytes_cut > 0 {
+            uncut = self.whole.take().map(|whole| String::from_utf8_lossy(&whole).into_owned());
             self.cut(CUT_NOTE_BYTES_MAX);
             self.start.extend(format!("\n[{} bytes omitted]\n", self.bytes_cut).bytes());
         }
         self.start.extend(self.end);
         let text = without_colours(&String::from_utf8_lossy(&self.start));
-        text.chars().take(self.bytes_max).collect()
+        (text.chars().take(self.bytes_max).collect(), uncut)
     }
 }
 

@@ -17,6 +17,7 @@ use nexus_domain::CommitId;
 use nexus_domain::command::repos::Check;
 use nexus_domain::limits::team::{NOTE_CHARS_MAX, OUTPUT_CHARS_MAX};
 use nexus_domain::tasks::Commits;
+use nexus_node_format::test_counts;
 use nexus_rt::disk::Space;
 use nexus_rt::{Jobs, error_chain};
 
@@ -250,7 +251,8 @@ impl CheckWorkspace {
         (executor, fence): (&Executor, Option<&Fence>),
         preface: String,
     ) -> Result<Check, RepoError> {
-        let room = OUTPUT_CHARS_MAX.saturating_sub(preface.chars().count());
+        let reserved = preface.chars().count() + test_counts::TOTAL_CHARS_MAX;
+        let room = OUTPUT_CHARS_MAX.saturating_sub(reserved);
         let folder = self.workspace.folder();
         self.report(&format!("`{}`", clipped(command, STEP_CHARS_MAX)));
         // Erasing the type keeps the callers' futures within the compiler's depth limit.
@@ -267,12 +269,17 @@ impl CheckWorkspace {
         {
             return Err(RepoError::Unavailable(format!("`{command:.200}` {}", faults::DISK_FULL)));
         }
+        let mut output = preface + &ran.output;
+        if let Some(uncut) = ran.uncut {
+            let count = move || Ok(test_counts::count(&uncut).map(test_counts::total_line));
+            output.extend(blocking(&self.jobs, count).await?);
+        }
         Ok(Check {
             command: command.to_owned(),
             commit: commit.to_owned(),
             exit_code: ran.exit_code,
             timed_out: ran.timed_out,
-            output: preface + &ran.output,
+            output,
             millis: u64::try_from(ran.duration.as_millis()).unwrap_or(u64::MAX),
             ..Check::default()
         })
