@@ -8,7 +8,7 @@
 //! The node describes both in a `plan`, for one `instance`: `layout` chooses the mounts with
 //! `toolchains` and `downloads`, and `packages` the registries and variables. The `helper`
 //! processes, which are the nexus binary under a hidden argument, carry the plan out. `hosts` has
-//! the proxy's rules, `additions` what a project adds, and `misses` the files that it has lacked.
+//! the proxy's rules, `additions` what a project adds, and `watched` what commands have lacked.
 //! macOS has no bubblewrap, and uses the agents' `built_in` sandboxes.
 
 mod additions;
@@ -18,10 +18,10 @@ pub mod helper;
 mod hosts;
 mod instance;
 mod layout;
-mod misses;
 mod packages;
 mod plan;
 mod toolchains;
+mod watched;
 
 use std::ffi::OsString;
 use std::path::{Path, PathBuf};
@@ -32,11 +32,11 @@ pub use hosts::{ALL_PUBLIC, NetworkLog, parse_host};
 pub(crate) use instance::{AgentSide, Instance, connect};
 pub use instance::{ServerPort, probe, remove_folder};
 pub use layout::node_folders;
-pub use misses::Miss;
 use nexus_contract::repos::WorkerRules;
 use packages::Settings;
 pub(crate) use packages::without_credentials;
 pub use plan::PROXY_PORT;
+pub use watched::{Miss, Watched};
 
 use crate::containers::Mount;
 use crate::runs::environment::looks_secret;
@@ -46,12 +46,23 @@ use crate::runs::environment::looks_secret;
 pub struct SandboxWorkspace {
     /// The top of the work tree, with symbolic links resolved.
     pub folder: PathBuf,
+    /// The path at which commands work in it: as a rule, that of the clone.
+    pub path: PathBuf,
     /// The folder that keeps the commands' home and `/var/tmp`.
     pub own: PathBuf,
     /// The owner's clone, which stays hidden even inside a visible folder.
     pub clone: PathBuf,
+    /// The allowed paths inside the clone, which are shown inside the workspace.
+    pub allowed: Vec<PathBuf>,
     /// The first content of `~/.gitconfig`.
     pub git_settings: String,
+}
+
+impl SandboxWorkspace {
+    /// Returns the path at which commands find a file of the workspace; `None` for other files.
+    fn path_of(&self, file: &Path) -> Option<PathBuf> {
+        Some(self.path.iter().chain(file.strip_prefix(&self.folder).ok()?).collect())
+    }
 }
 
 /// The description of a sandbox.
@@ -79,8 +90,9 @@ pub struct Sandbox {
     pub lock: Option<PathBuf>,
     /// The file of the [`NetworkLog`].
     pub network_log: Option<PathBuf>,
-    /// The log of each [`Miss`]. Watching files slows commands down, so only a trial has one.
-    pub miss_log: Option<PathBuf>,
+    /// The file for [`Watched`]. Watching can make a correct command fail, so only a run that
+    /// decides nothing has one.
+    pub watch_log: Option<PathBuf>,
 }
 
 impl Sandbox {

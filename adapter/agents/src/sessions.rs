@@ -18,6 +18,7 @@ mod segments;
 mod threads;
 mod timeline;
 mod usage;
+mod workspaces;
 
 #[cfg(test)]
 mod tests;
@@ -43,6 +44,7 @@ use ledger::Ledgers;
 use outline::TEXT_BYTES_MAX;
 use scan::Depth;
 pub use usage::RemotePeriods;
+use workspaces::Workspaces;
 
 /// Maximum number of messages in a page.
 const PAGE_MESSAGES_MAX: usize = 400;
@@ -56,6 +58,7 @@ pub struct Sessions {
     cache: Cache,
     ledgers: Ledgers,
     folders: Mutex<BTreeMap<String, FolderOverride>>,
+    workspaces: Workspaces,
     history_only: Mutex<BTreeSet<String>>,
 }
 
@@ -121,8 +124,24 @@ impl Sessions {
             homes,
             ledgers: Ledgers::default(),
             folders: Mutex::default(),
+            workspaces: Workspaces::default(),
             history_only: Mutex::default(),
         }
+    }
+
+    /// Keeps the records of [`Self::record_workspace`] in a folder, and reads those that it has.
+    #[must_use]
+    pub fn with_workspaces_in(self, folder: PathBuf) -> Self {
+        Self { workspaces: Workspaces::open(folder), ..self }
+    }
+
+    /// Records that a session runs in the sandbox of a workspace, which is then its working
+    /// directory, whatever its file says.
+    ///
+    /// # Errors
+    /// If the record cannot be written.
+    pub fn record_workspace(&self, id: &str, workspace: &Path) -> std::io::Result<()> {
+        self.workspaces.record(id, workspace)
     }
 
     /// Overrides the working directory that a session's file records. Save the result, and pass it
@@ -236,7 +255,7 @@ impl Sessions {
                 && is_visible(agent, folder)
         };
         let is_filtered = workspace.is_some() || visible.is_some();
-        let describer = Describer::new(&self.homes, &self.folders);
+        let describer = Describer::new(self);
         let mut files = self.files(filter.agent);
         files.retain(|file| file.id.starts_with(prefix));
         let mut files = files.as_slice();
@@ -271,8 +290,7 @@ impl Sessions {
         now: SystemTime,
     ) -> Option<Transcript> {
         let scanned = self.scanned(agent, id, Depth::Whole)?;
-        let mut session =
-            Describer::new(&self.homes, &self.folders).session(&scanned.file, &scanned.scan, now);
+        let mut session = Describer::new(self).session(&scanned.file, &scanned.scan, now);
         let (first, transcript) = messages(&scanned, page)?;
         session.truncated |= first > 0;
         let last_turn = self.last_turn(&scanned.file);
@@ -289,8 +307,7 @@ impl Sessions {
         now: SystemTime,
     ) -> Option<Timeline> {
         let scanned = self.scanned(agent, id, Depth::Whole)?;
-        let session =
-            Describer::new(&self.homes, &self.folders).session(&scanned.file, &scanned.scan, now);
+        let session = Describer::new(self).session(&scanned.file, &scanned.scan, now);
         let timeline::Page { entries, earlier, later } = timeline::read(&scanned, anchor).ok()?;
         let last_turn = (anchor == Anchor::Latest).then(|| self.last_turn(&scanned.file)).flatten();
         Some(Timeline { session, entries, earlier, later, runs: Vec::new(), last_turn })
@@ -300,7 +317,7 @@ impl Sessions {
     #[must_use]
     pub fn describe(&self, agent: AgentKind, id: &str, now: SystemTime) -> Option<Session> {
         let scanned = self.scanned(agent, id, Depth::Summary)?;
-        Some(Describer::new(&self.homes, &self.folders).session(&scanned.file, &scanned.scan, now))
+        Some(Describer::new(self).session(&scanned.file, &scanned.scan, now))
     }
 
     /// Returns the facts needed to resume a session; `None` also for a session of another home.
@@ -308,8 +325,7 @@ impl Sessions {
     pub fn origin(&self, agent: AgentKind, id: &str) -> Option<Origin> {
         let scanned = self.scanned(agent, id, Depth::Summary)?;
         let file = Some(&scanned.file).filter(|file| file.other_home.is_none())?;
-        let session =
-            Describer::new(&self.homes, &self.folders).session(file, &scanned.scan, file.modified);
+        let session = Describer::new(self).session(file, &scanned.scan, file.modified);
         let folder = Some(PathBuf::from(&session.workspace)).filter(|folder| folder.is_absolute());
         let (_, last) = messages(&scanned, Page { before: None, limit: 2 })?;
         Some(Origin { file: file.path.clone(), folder, session, last })
@@ -318,7 +334,7 @@ impl Sessions {
     /// Returns the titles of sessions, in the same order. A missing session has an empty title.
     #[must_use]
     pub fn titles(&self, sessions: &[(AgentKind, String)]) -> Vec<String> {
-        let describer = Describer::new(&self.homes, &self.folders);
+        let describer = Describer::new(self);
         let files = self.files(None);
         let title = |(agent, id): &(AgentKind, String)| {
             let file = files.iter().find(|file| file.agent() == *agent && file.id == *id)?;

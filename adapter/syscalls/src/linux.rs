@@ -38,9 +38,9 @@ enum Form {
     PathAt(bool),
 }
 
-const SOCKET_CALLS: &[(c_long, Form)] =
-    &[(libc::SYS_connect, Form::Connect), (libc::SYS_bind, Form::Bind)];
-const FILE_CALLS: &[(c_long, Form)] = &[
+const CALLS: &[(c_long, Form)] = &[
+    (libc::SYS_connect, Form::Connect),
+    (libc::SYS_bind, Form::Bind),
     (libc::SYS_openat, Form::PathAt(true)),
     (libc::SYS_openat2, Form::PathAt(false)),
     (libc::SYS_newfstatat, Form::PathAt(false)),
@@ -65,15 +65,13 @@ const FILE_CALLS: &[(c_long, Form)] = &[
 pub struct Watcher(OwnedFd);
 
 impl Watcher {
-    /// Starts to hold the calling thread's calls on sockets, and with `with_files` those on files.
-    /// The process must have given up new privileges, as it has in bubblewrap.
+    /// Starts to hold the calling thread's calls on sockets and files. The process must have given
+    /// up new privileges, as it has in bubblewrap.
     ///
     /// # Errors
     /// Before Linux 5.7, or if another watcher has these calls already. Nothing is held then.
-    pub fn install(with_files: bool) -> io::Result<Self> {
-        let file_calls = if with_files { FILE_CALLS } else { &[] };
-        let calls = SOCKET_CALLS.iter().chain(file_calls);
-        let mut program = filter(&Vec::from_iter(calls.map(|(number, _)| *number as u32)));
+    pub fn install() -> io::Result<Self> {
+        let mut program = filter(&Vec::from_iter(CALLS.iter().map(|(number, _)| *number as u32)));
         let program = libc::sock_fprog { len: program.len() as u16, filter: program.as_mut_ptr() };
         let install = |version_flag: c_ulong| {
             let flags = libc::SECCOMP_FILTER_FLAG_NEW_LISTENER
@@ -142,7 +140,7 @@ fn filter(numbers: &[u32]) -> Vec<sock_filter> {
 /// Reads a call's arguments. The kernel may deny that, such as for a daemon that has left its
 /// parent.
 fn read(held: &seccomp_notif) -> Option<Call> {
-    let mut known = SOCKET_CALLS.iter().chain(FILE_CALLS);
+    let mut known = CALLS.iter();
     let (_, form) = known.find(|(number, _)| *number == c_long::from(held.data.nr))?;
     let process = PathBuf::from(format!("/proc/{}", held.pid));
     let bytes_at = |address: u64, length: usize| {

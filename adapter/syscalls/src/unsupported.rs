@@ -15,7 +15,7 @@ impl Watcher {
     ///
     /// # Errors
     /// Always.
-    pub fn install(_with_files: bool) -> io::Result<Self> {
+    pub fn install() -> io::Result<Self> {
         Err(io::ErrorKind::Unsupported.into())
     }
 

@@ -56,7 +56,8 @@ impl Components {
         let folder = context.data.join("coding");
         let AgentPaths { homes, home, search_path } = paths;
         let homes = homes.with_transcripts(folder.join("transcripts"));
-        let sessions = Arc::new(Sessions::new(homes.clone()));
+        let sessions = Sessions::new(homes.clone());
+        let sessions = Arc::new(sessions.with_workspaces_in(folder.join("sandboxed-sessions")));
         let repos = Repos::new(context, &homes);
         let programs = Arc::new(Programs::new(homes, Some(search_path), &home));
         let runs = Runs::with_limits(

@@ -2,7 +2,7 @@
 //!
 //! The commands come from the settings or from the head, never from the commit under test, though
 //! a task can change the scripts that they run. `commands` resolves them, and `baseline` tries them
-//! on the head, in a `trial` that a `running_trial` tracks. `hidden` names what it has missed.
+//! on the head, in a `trial` that a `running_trial` tracks. Its `explanation` names what is `hidden`.
 //! `runner` finds the cause
 //! of a failure, with `faults`, `other_workers` and its `memory`, and `pauses` keeps work away from
 //! a machine that is the cause. `pool` bounds the workspaces, and `workspace` works in one of them.
@@ -11,6 +11,7 @@
 
 mod baseline;
 mod commands;
+mod explanation;
 mod faults;
 mod hidden;
 mod leftovers;

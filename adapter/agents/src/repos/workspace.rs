@@ -13,7 +13,8 @@
 //!    `markers` finds unresolved conflicts, and `draft` carries them and the base in a snapshot.
 //! 4. `removal`: deletes the workspace with its `caches`, and sets aside what exists nowhere else.
 //! 5. `isolation`: lets sandboxes and containers work in it, with `exports` of objects, commit
-//!    `hooks`, `pre_push`, their `hook_copies`, and `trusted_settings`.
+//!    `hooks`, `pre_push`, their `hook_copies`, and `trusted_settings`. A sandbox has it at the
+//!    `clone_path`.
 //! 6. `rehearsal`: tries the hooks, and breaks the sources, in the workspace of a trial.
 //!
 //! Operations on one workspace wait for each other, and each can be repeated after a crash.
@@ -23,6 +24,7 @@ mod apply;
 mod borrowers;
 mod caches;
 mod checkout;
+mod clone_path;
 mod clone_refs;
 mod commit;
 mod draft;

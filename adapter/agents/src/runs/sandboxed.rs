@@ -68,12 +68,23 @@ impl Sandboxed {
         let to_node = listen().await?;
         let to_service = listen().await?;
         let token = HEXLOWER.encode(&nexus_rt::unique_bytes::<32>());
+        let agent_home = shared.programs.homes().of(task.request.agent);
+        let program = std::path::absolute(program)?;
+        let mut sandbox = wanted.sandbox.clone();
+        // The workspace must not cover the agent's own files, if those lie in the clone.
+        if let Some(workspace) = &mut sandbox.workspace
+            && [agent_home, &program].iter().any(|path| path.starts_with(&workspace.path))
+        {
+            workspace.path.clone_from(&workspace.folder);
+        }
+
         let facts = Arc::new(TaskSandbox {
-            folder: wanted.folder.clone(),
+            folder: sandbox.workspace.as_ref().map_or(&wanted.folder, |it| &it.path).clone(),
+            host_folder: wanted.folder.clone(),
             project: wanted.project.path().canonicalize()?,
             user_home: wanted.sandbox.home.clone(),
-            agent_home: shared.programs.homes().of(task.request.agent).to_owned(),
-            program: std::path::absolute(program)?,
+            agent_home: agent_home.to_owned(),
+            program: program.clone(),
             mcp_servers: wanted.sandbox.rules.mcp_servers.clone(),
             hosts: wanted.sandbox.rules.hosts.clone(),
             mcp_url: format!("http://{}{PATH_MCP}", to_node.local_addr()?),
@@ -81,7 +92,7 @@ impl Sandboxed {
             service_token_hash: HEXLOWER.encode(digest(&SHA256, token.as_bytes()).as_ref()),
             service_token: token,
         });
-        let mut sandbox = wanted.sandbox.clone();
+
         // The agent may be a script beside its interpreter.
         let folders = std::env::split_paths(&sandbox.path).chain(program.parent().map(Into::into));
         sandbox.path = std::env::join_paths(folders).map_err(io::Error::other)?;

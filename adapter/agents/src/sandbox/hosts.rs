@@ -37,9 +37,8 @@ const WEB_PORTS: [u16; 2] = [80, 443];
 const HOST_BYTES_MAX: usize = 260;
 /// The size at which a [`NetworkLog`] stops growing.
 const LOG_BYTES_MAX: u64 = 16 * 1024;
-/// The starts of its lines for ports. No host has them.
-const TRIED: char = '@';
-const BOUND: char = '+';
+/// The starts of the lines for ports, which earlier releases wrote into it. No host has them.
+const PORT_MARKS: [char; 2] = ['@', '+'];
 /// The hosts that Chromium tries at each start, whatever page it opens. They stay refused, but no
 /// test needs them.
 const BROWSER_HOSTS: [&str; 7] = [
@@ -186,8 +185,7 @@ pub(super) fn is_public(address: IpAddr) -> bool {
 /// The connections that the proxies of a workspace did not make.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
 pub struct NetworkLog {
-    /// The hosts that are not allowed, and the host's own ports that commands have tried, as
-    /// `--allow-host` takes them.
+    /// The hosts that are not allowed, as `--allow-host` takes them.
     pub refused: BTreeSet<String>,
     /// The allowed hosts that did not answer, each with the address that was tried for it.
     pub unreachable: BTreeSet<(String, String)>,
@@ -198,13 +196,7 @@ impl NetworkLog {
     pub(crate) fn read(file: &Path) -> Self {
         let mut log = Self::default();
         let text = std::fs::read_to_string(file).unwrap_or_default();
-        // A command that waits for its own server tries the port before it is open.
-        let is_bound = |port: &str| text.lines().any(|it| it.strip_prefix(BOUND) == Some(port));
-        for line in text.lines().filter(|line| !line.starts_with(BOUND)) {
-            if let Some(port) = line.strip_prefix(TRIED) {
-                log.refused.extend((!is_bound(port)).then(|| format!("localhost:{port}")));
-                continue;
-            }
+        for line in text.lines().filter(|line| !line.starts_with(PORT_MARKS)) {
             match line.split_once(' ') {
                 Some((host, address)) => log.unreachable.insert((host.into(), address.into())),
                 None if BROWSER_HOSTS.contains(&line) => false,
@@ -212,11 +204,6 @@ impl NetworkLog {
             };
         }
         log
-    }
-
-    /// Records that commands have tried a port on which the host listens, or serve it themselves.
-    pub(super) fn append_port(file: &Path, port: u16, is_bound: bool) -> std::io::Result<()> {
-        Self::append(file, &format!("{}{port}", if is_bound { BOUND } else { TRIED }), None)
     }
 
     /// Records a refused host, or with an address an unreachable one.

@@ -10,7 +10,7 @@ use std::process::{Command, Stdio};
 
 use nexus_git::preserve::is_folder;
 use nexus_rt::{platform, secrets};
-use nexus_vendors::driver::task_sandbox::{AGENT_FILES, PROXY_SOCKET};
+use nexus_vendors::driver::task_sandbox::{AGENT_FILES, KeptFolder, PROXY_SOCKET, WORKSPACE_LINK};
 use nexus_vendors::driver::{SandboxNeeds, TaskSandbox};
 use tokio::io::{AsyncReadExt as _, AsyncWriteExt as _};
 use tokio::net::UnixStream;
@@ -23,13 +23,15 @@ use super::plan::{
     FAILURE_FILE, HELPER, INSIDE, Inside, PLAN_FILE, PROXY_FILE, Plan, SERVER_FILE, SERVER_SOCKET,
     TO_COMMAND, TO_SERVICE,
 };
-use super::{Sandbox, toolchains};
+use super::{Sandbox, SandboxWorkspace, toolchains};
 use crate::containers::RUN_FOLDER;
 use crate::runs::environment::ENV_RUN;
 
 const HOOK_BINARY: &str = "nexus-hook";
 /// The setting with which Ubuntu denies user namespaces to programs without a profile.
 const APPARMOR_SETTING: &str = "sys/kernel/apparmor_restrict_unprivileged_userns";
+/// The files by which Docker and Podman mark a container.
+const CONTAINER_MARKS: [&str; 2] = ["/.dockerenv", "/run/.containerenv"];
 
 /// The description of an agent's own sandbox.
 #[derive(Debug, Clone, Copy)]
@@ -45,6 +47,7 @@ pub(crate) struct AgentSide<'a> {
 pub(crate) struct Instance {
     folder: PathBuf,
     helper: PathBuf,
+    workspace: Option<SandboxWorkspace>,
 }
 
 impl Instance {
@@ -53,7 +56,8 @@ impl Instance {
         let bwrap = find_bwrap().map_err(io::Error::other)?;
         let helper = helper_binary()?;
         let folder = nexus_git::scratch_folder().map_err(io::Error::other)?.keep();
-        let instance = Self { folder: folder.canonicalize()?, helper };
+        let workspace = sandbox.workspace.clone();
+        let instance = Self { folder: folder.canonicalize()?, helper, workspace };
         let folder = &instance.folder;
         fs::set_permissions(folder, Permissions::from_mode(0o700))?;
         let settings = Settings::read(sandbox);
@@ -68,8 +72,8 @@ impl Instance {
         of_project.extend(sandbox.additions.variables.clone().into_iter().filter(unpassed));
         let inside = Inside {
             services: sandbox.additions.services.clone(),
-            folder: sandbox.workspace.as_ref().map_or("/".into(), |it| it.folder.clone()),
-            watches_files: sandbox.miss_log.is_some(),
+            folder: sandbox.workspace.as_ref().map_or("/".into(), |it| it.path.clone()),
+            is_watched: sandbox.watch_log.is_some(),
             requires_services: sandbox.requires_services,
             variables: of_project,
             canary: folder.join(PLAN_FILE),
@@ -98,8 +102,7 @@ impl Instance {
             variables,
             hosts,
             network_log: sandbox.network_log.clone(),
-            miss_log: sandbox.miss_log.clone(),
-            twins: sandbox.workspace.as_ref().map(|it| [it.folder.clone(), it.clone.clone()]),
+            watch_log: sandbox.watch_log.clone(),
             lock: sandbox.lock.clone(),
         };
         fs::write(inside.canary, serde_json::to_vec(&plan)?)?;
@@ -115,6 +118,7 @@ impl Instance {
     ) -> io::Result<Layout> {
         toolchains::of_program(&facts.program, &sandbox.home).inspect(|it| commands.show(it));
         commands.show(&facts.program);
+        commands.link(WORKSPACE_LINK, &facts.folder);
         let mut agent = commands.for_agent();
         fs::create_dir_all(&facts.agent_home)?;
         agent.bind(facts.agent_home.canonicalize()?, &facts.agent_home, true);
@@ -124,6 +128,7 @@ impl Instance {
         needs.shared.iter().for_each(|path| commands.show_with_links(path));
         needs.shared.iter().chain(&needs.read_only).for_each(|path| agent.show_with_links(path));
         writable.iter().for_each(|folder| agent.make_writable(folder));
+        needs.logins.iter().for_each(|file| agent.bind_link_target(file));
         for (number, file) in needs.copied.iter().filter(|file| file.is_file()).enumerate() {
             let copy = self.folder.join(format!("copy-{number}"));
             fs::copy(file, &copy)?;
@@ -140,19 +145,23 @@ impl Instance {
             let real = if target.is_symlink() { target.canonicalize()? } else { target.clone() };
             agent.bind_new_folder(source.clone(), &real)?;
             commands.bind(&source, target, false);
-            for name in needs.kept.iter().flat_map(|kept| kept.strip_prefix(target)) {
+            for KeptFolder { on_host, inside } in &needs.kept {
+                let Ok(name) = inside.strip_prefix(target) else { continue };
                 fs::create_dir_all(source.join(name))?;
-                agent.bind_new_folder(target.join(name), real.join(name))?;
-                commands.bind(target.join(name), target.join(name), false);
+                agent.bind_new_folder(on_host.clone(), real.join(name))?;
+                commands.bind(on_host, inside, false);
             }
         }
         if let Some(name) = needs.overlay {
             let trusted = facts.project.join(name);
-            let own = facts.folder.join(name);
+            let own = facts.host_folder.join(name);
             [&trusted, &own].into_iter().try_for_each(fs::create_dir_all)?;
-            agent.bind(trusted, &own, false);
-            // As a mount point, it cannot be renamed from under the overlay.
-            commands.bind(&own, &own, sandbox.mounts.iter().any(|mount| mount.is_writable));
+            let is_writable = sandbox.mounts.iter().any(|mount| mount.is_writable);
+            for target in [&own, &facts.folder.join(name)] {
+                agent.bind(&trusted, target, false);
+                // As a mount point, it cannot be renamed from under the overlay.
+                commands.bind(&own, target, is_writable);
+            }
         }
         let files = self.write_agent_files(needs)?;
         // The agent runs git by itself, which would start commands from the workspace's config.
@@ -190,11 +199,12 @@ impl Instance {
         self.folder.join("run")
     }
 
-    /// Returns the command of the supervisor. The caller appends the program and its arguments, and
-    /// sets the variables of an agent.
+    /// Returns the command of the supervisor, for a folder of the host. The caller appends the
+    /// program and its arguments, and sets the variables of an agent.
     pub(crate) fn command(&self, mark: &str, folder: &Path) -> Command {
+        let inside = self.workspace.as_ref().and_then(|workspace| workspace.path_of(folder));
         let mut command = Command::new(&self.helper);
-        command.args([ARGUMENT, "supervise"]).arg(folder);
+        command.args([ARGUMENT, "supervise"]).arg(inside.as_deref().unwrap_or(folder));
         command.current_dir(&self.folder).env_clear().env(ENV_RUN, mark);
         command
     }
@@ -273,7 +283,8 @@ pub fn remove_folder(top: &Path) -> io::Result<()> {
 /// # Errors
 /// The reason, and its fix.
 pub fn probe() -> Result<(), String> {
-    let mut bwrap = Command::new(find_bwrap()?);
+    let program = find_bwrap()?;
+    let mut bwrap = Command::new(&program);
     bwrap.args("--unshare-all --unshare-user --ro-bind / / --proc /proc true".split(' '));
     let error = match bwrap.stdin(Stdio::null()).output() {
         Ok(output) if output.status.success() => return Ok(()),
@@ -283,12 +294,22 @@ pub fn probe() -> Result<(), String> {
     let fix = if fs::read_to_string(process_file(APPARMOR_SETTING))
         .is_ok_and(|value| value.trim() == "1")
     {
-        "AppArmor denies it user namespaces, so run `echo 'abi <abi/4.0>, profile bwrap \
-         /usr/bin/bwrap flags=(unconfined) { userns, }' | sudo tee /etc/apparmor.d/bwrap && sudo \
-         systemctl reload apparmor`"
+        // AppArmor matches the file, not a link to it.
+        let file = program.canonicalize().unwrap_or(program);
+        format!(
+            "AppArmor denies it user namespaces. To allow them for every program that starts \
+             bubblewrap, run `echo 'abi <abi/4.0>, profile bwrap {} flags=(unconfined) {{ userns, \
+             }}' | sudo tee /etc/apparmor.d/bwrap && sudo systemctl reload apparmor`",
+            file.display()
+        )
+    } else if CONTAINER_MARKS.iter().any(|file| Path::new(file).exists()) {
+        "this node runs in a container, which can be the sandbox itself: use `nexus repo add \
+         --sandbox=false --full`"
+            .to_owned()
     } else {
         "allow unprivileged user namespaces (sysctl user.max_user_namespaces and \
-         kernel.unprivileged_userns_clone, or the options of the container that nexus runs in)"
+         kernel.unprivileged_userns_clone)"
+            .to_owned()
     };
     Err(format!("bubblewrap cannot run ({error}): {fix}"))
 }

@@ -5,8 +5,11 @@ use std::fs::{self, File};
 use std::io::{self, Write as _};
 use std::path::{Path, PathBuf};
 
+use nexus_git::files;
+use nexus_vendors::driver::task_sandbox::link_target;
+
 use super::packages::{Settings, filtered};
-use super::{Downloads, Sandbox, downloads, remove_folder, toolchains};
+use super::{Downloads, Sandbox, SandboxWorkspace, downloads, remove_folder, toolchains};
 
 /// The parents of workspaces in the data folder.
 const WORKSPACES: [&str; 2] = ["task-worktrees", "repos/checks"];
@@ -47,6 +50,14 @@ fn with_home(users: &str, home: &Path) -> Option<String> {
         .filter(|it| it != users && !home.contains(':'))
 }
 
+/// Returns whether a workspace has nothing at a path but, at most, an earlier mount point.
+fn is_vacant(workspace: &Path, name: &Path) -> bool {
+    let path = workspace.join(name);
+    let has_link = name.ancestors().any(|part| workspace.join(part).is_symlink());
+    let has_content = path.metadata().is_ok_and(|it| it.is_file() && it.len() > 0);
+    !has_link && !has_content && !files::has_entries(&path)
+}
+
 #[derive(Debug, Clone)]
 enum Content {
     ReadOnly(PathBuf),
@@ -62,6 +73,8 @@ pub(super) struct Layout {
     mounts: BTreeMap<PathBuf, Content>,
     /// The host's folder of the home and of `/var/tmp`, which commands may have changed at will.
     own: PathBuf,
+    /// The path of the clone, once the workspace has taken its place.
+    covered: Option<PathBuf>,
 }
 
 impl Layout {
@@ -69,7 +82,7 @@ impl Layout {
     pub(super) fn new(sandbox: &Sandbox, settings: &Settings, folder: &Path) -> io::Result<Self> {
         let own =
             sandbox.workspace.as_ref().map_or_else(|| folder.join("own"), |it| it.own.clone());
-        let mut layout = Self { mounts: BTreeMap::new(), own };
+        let mut layout = Self { mounts: BTreeMap::new(), own, covered: None };
         let home = &sandbox.home;
         for path in toolchains::SYSTEM.map(Path::new) {
             match fs::read_link(path).ok().filter(|it| it.starts_with("usr")) {
@@ -121,10 +134,35 @@ impl Layout {
         // dotfiles is the home itself.
         let clone = sandbox.workspace.iter().map(|workspace| &workspace.clone);
         clone.filter(|clone| !home.starts_with(clone)).for_each(|clone| layout.hide(clone));
+        if let Some(workspace) = sandbox.workspace.as_ref().filter(|it| it.path != it.folder) {
+            layout.cover_clone(sandbox, workspace);
+        }
+        // The workspace stays at its own path too, which its environments and sessions may name.
         for mount in &sandbox.mounts {
             layout.bind(&mount.source, &mount.target, mount.is_writable);
         }
         Ok(layout)
+    }
+
+    /// Replaces the clone with the workspace and the mounts inside it.
+    fn cover_clone(&mut self, sandbox: &Sandbox, workspace: &SandboxWorkspace) {
+        let clone = &workspace.path;
+        self.mounts.retain(|target, _| !target.starts_with(clone));
+        self.covered = Some(clone.clone());
+
+        for mount in &sandbox.mounts {
+            if let Some(target) = workspace.path_of(&mount.target) {
+                self.bind(&mount.source, target, mount.is_writable);
+            }
+        }
+
+        for path in &workspace.allowed {
+            let Ok(name) = path.strip_prefix(clone) else { continue };
+            if path.exists() && is_vacant(&workspace.folder, name) {
+                let is_writable = sandbox.rules.paths.contains(&format!("{}:rw", path.display()));
+                self.bind(path, path, is_writable);
+            }
+        }
     }
 
     /// Mounts the workspace's own home and `/var/tmp`, and the shared downloads in that home.
@@ -177,6 +215,10 @@ impl Layout {
         self.mounts.insert(target.into(), content(source.into()));
     }
 
+    pub(super) fn link(&mut self, path: &str, target: &Path) {
+        self.mounts.insert(path.into(), Content::Link(target.into()));
+    }
+
     /// Creates a folder if necessary, and mounts it for writing.
     pub(super) fn bind_new_folder(
         &mut self,
@@ -191,9 +233,25 @@ impl Layout {
         let Ok(real) = path.canonicalize() else { return };
         // A link that is visible already needs only its target.
         let target = if self.access(path).is_some() { &real } else { path };
-        if self.access(target) != Some(false) {
+        if self.access(target) != Some(false) && !self.is_covered(target) {
             self.bind(&real, target, false);
         }
+    }
+
+    /// If a visible file is a link, mounts what it leads to for writing. Only the link's own target
+    /// has to exist, however many other links follow on the host.
+    pub(super) fn bind_link_target(&mut self, link: &Path) {
+        let Some(next) = link_target(link) else { return };
+        let Ok(real) = link.canonicalize() else { return };
+        let target = if self.access(&next).is_some() { &real } else { &next };
+        if real.is_file() && !self.is_covered(target) {
+            self.bind(&real, target, true);
+        }
+    }
+
+    /// Returns whether a mount at a path would change the workspace.
+    fn is_covered(&self, path: &Path) -> bool {
+        self.covered.as_ref().is_some_and(|clone| path.starts_with(clone))
     }
 
     /// Like [`Self::show`], with the targets of the links in a folder, as dotfile managers make

@@ -39,9 +39,7 @@ pub(super) struct Plan {
     pub(super) variables: BTreeMap<String, String>,
     pub(super) hosts: Hosts,
     pub(super) network_log: Option<PathBuf>,
-    pub(super) miss_log: Option<PathBuf>,
-    /// The workspace, and the owner's clone.
-    pub(super) twins: Option<[PathBuf; 2]>,
+    pub(super) watch_log: Option<PathBuf>,
     pub(super) lock: Option<PathBuf>,
 }
 
@@ -63,8 +61,8 @@ pub(super) struct Inside {
     pub(super) folder: PathBuf,
     /// True if a command fails with a service.
     pub(super) requires_services: bool,
-    /// True if the server reports the files that commands miss.
-    pub(super) watches_files: bool,
+    /// True if the server reports the files and ports that commands miss.
+    pub(super) is_watched: bool,
     /// The project's variables. bubblewrap must not get them, because it starts on the host.
     pub(super) variables: BTreeMap<String, String>,
 }

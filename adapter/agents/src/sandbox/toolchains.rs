@@ -6,6 +6,8 @@ use std::fs;
 use std::iter::successors;
 use std::path::{Path, PathBuf};
 
+use nexus_vendors::driver::task_sandbox::link_target;
+
 /// The system's programs and settings. A read-only mount leaves sockets usable, so `/run` and
 /// `/var` stay out.
 pub(super) const SYSTEM: [&str; 12] = [
@@ -102,15 +104,7 @@ pub(super) fn settings(home: &Path, path: &OsStr) -> BTreeSet<PathBuf> {
 
 /// Returns the paths through which the links in `path` lead, each with the program at its end.
 pub(super) fn link_chains(path: &OsStr) -> Vec<(PathBuf, PathBuf)> {
-    let next = |link: &PathBuf| {
-        let mut target = link.parent()?.to_owned();
-        for name in &fs::read_link(link).ok()? {
-            if name != ".." || !target.pop() {
-                target.push(name);
-            }
-        }
-        Some(target)
-    };
+    let next = |link: &PathBuf| link_target(link);
     let chains = links(path).flat_map(|link| successors(next(&link), next).take(CHAIN_MAX));
     let ends = chains.filter_map(|step| step.canonicalize().ok().map(|real| (step, real)));
     ends.filter(|(step, real)| step != real && real.is_file()).collect()

@@ -163,7 +163,7 @@ impl Sessions {
     /// Returns the source of titles and folders for bookmarked sessions.
     #[must_use]
     pub fn labels(&self) -> Labels<'_> {
-        Labels { sessions: self, describer: Describer::new(&self.homes, &self.folders) }
+        Labels { sessions: self, describer: Describer::new(self) }
     }
 }
 

@@ -6,14 +6,14 @@ use std::sync::Mutex;
 use std::time::{Duration, SystemTime, UNIX_EPOCH};
 
 use nexus_contract::agents::{AgentKind, Session, SessionStatus};
-use nexus_vendors::Homes;
 use nexus_vendors::sessions::files::SessionFile;
 use nexus_vendors::sessions::text::one_line;
 use nexus_vendors::sessions::{Lookup, Metadata};
 
-use super::FolderOverride;
 use super::outline::TITLE_CHARS;
 use super::scan::Scan;
+use super::workspaces::Workspaces;
+use super::{FolderOverride, Sessions};
 
 /// Time after the last write for which a session counts as active.
 pub const ACTIVE_WINDOW: Duration = Duration::from_secs(180);
@@ -24,20 +24,18 @@ pub(super) struct Describer<'a> {
     lookups: Vec<(AgentKind, Option<&'a Path>, Lookup<'a>)>,
     /// The folders of sessions that came from other machines.
     folders: &'a Mutex<BTreeMap<String, FolderOverride>>,
+    workspaces: &'a Workspaces,
 }
 
 impl<'a> Describer<'a> {
-    pub(super) fn new(
-        homes: &'a Homes,
-        folders: &'a Mutex<BTreeMap<String, FolderOverride>>,
-    ) -> Self {
+    pub(super) fn new(Sessions { homes, folders, workspaces, .. }: &'a Sessions) -> Self {
         let others = homes.others().iter().map(|other| (other, Some(other.user.as_path())));
         let mut lookups = Vec::new();
         for (home, other_home) in std::iter::once((homes, None)).chain(others) {
             let agents = home.session_vendors().map(|vendor| vendor.kind());
             lookups.extend(agents.map(|agent| (agent, other_home, Lookup::new(home.of(agent)))));
         }
-        Self { lookups, folders }
+        Self { lookups, folders, workspaces }
     }
 
     fn lookup(&self, file: &SessionFile) -> &Lookup<'a> {
@@ -93,7 +91,8 @@ impl<'a> Describer<'a> {
         if let Some(new) = new.filter(|new| new.stated == recorded) {
             return new.folder;
         }
-        file.reader().folder(self.lookup(file), file, recorded)
+        let workspace = self.workspaces.of(&file.id);
+        workspace.unwrap_or_else(|| file.reader().folder(self.lookup(file), file, recorded))
     }
 }
 

@@ -80,7 +80,7 @@ impl Sessions {
     ) -> Listing<Hit> {
         let mut listing = Listing { found: Vec::new(), unreadable: Vec::new() };
         let Some(words) = Words::new(words) else { return listing };
-        let describer = Describer::new(&self.homes, &self.folders);
+        let describer = Describer::new(self);
         let files = self.files(agent);
         let mut files = files.as_slice();
         let mut batch = BATCH_SIZE;

@@ -104,6 +104,9 @@ pub struct Baseline {
     /// The things that commands have looked for, and that the sandbox hides.
     #[serde(skip_serializing_if = "Vec::is_empty")]
     pub hidden: Vec<Hidden>,
+    /// The reason why nexus could not see which files and ports a failed or incomplete run missed.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub unwatched: Option<String>,
     /// The variables that the output names, and that neither the sandbox nor the node has.
     #[serde(skip_serializing_if = "Vec::is_empty")]
     pub unset_variables: Vec<String>,
@@ -154,8 +157,8 @@ pub struct Hidden {
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
 #[serde(rename_all = "snake_case")]
 pub enum HiddenKind {
-    /// The owner's clone, which no check may read.
-    Clone,
+    /// The socket of Docker or Podman, whose use is the same as the owner's own access.
+    Engine,
     /// A port on which this machine listens.
     Port,
     /// Another host.

@@ -3,7 +3,8 @@
 //! nexus starts two sandboxes. The agent runs in one, with its login and the host's network. Its
 //! driver must send every command into the other, which has neither.
 
-use std::path::PathBuf;
+use std::fs;
+use std::path::{Component, Path, PathBuf};
 
 use super::Event;
 
@@ -11,6 +12,8 @@ use super::Event;
 pub const ENTER: &str = "/nexus/agent/enter";
 /// The read-only folder with [`SandboxNeeds::files`]. Only the agent sees it.
 pub const AGENT_FILES: &str = "/nexus/agent";
+/// A link to [`TaskSandbox::folder`], in both sandboxes. The host has nothing at this path.
+pub const WORKSPACE_LINK: &str = "/nexus/workspace";
 /// The proxy's socket. Only commands see it.
 pub const PROXY_SOCKET: &str = "/nexus/proxy";
 /// The port of [`SandboxNeeds::service`]. It is above the ports that Linux assigns.
@@ -18,11 +21,16 @@ pub const SERVICE_PORT: u16 = 61_500;
 /// The agent's variable with the token for [`TaskSandbox::mcp_url`].
 pub const ENV_MCP_TOKEN: &str = "NEXUS_RUN_TOKEN";
 
+/// The number of links in one path that Linux follows.
+const LINKS_MAX: usize = 40;
+
 /// The facts of a sandboxed run.
 #[derive(Debug, Default)]
 pub struct TaskSandbox {
-    /// The working directory.
+    /// The working directory. On the host, the owner's clone usually has this path.
     pub folder: PathBuf,
+    /// The path that the working directory has on the host. The sandboxes have it there too.
+    pub host_folder: PathBuf,
     /// A copy of the agents' settings on the target branch, which the driver may change.
     pub project: PathBuf,
     /// The user's home.
@@ -52,13 +60,38 @@ impl TaskSandbox {
             Some(below) => self.user_home.join(below),
             None => self.agent_home.join(value),
         };
-        let mut plain = PathBuf::new();
-        for part in &path {
-            if part != ".." || !plain.pop() {
-                plain.push(part);
+        Some(without_dots(&path)).filter(|it| it.is_file() && !it.starts_with(&self.agent_home))
+    }
+
+    /// Follows the links in an absolute path of the sandboxes, which need not exist. The host would
+    /// follow those of the clone instead. Returns `None` for a loop.
+    pub(crate) fn resolve(&self, path: &Path) -> Option<PathBuf> {
+        let mut resolved = PathBuf::new();
+        let mut rest = path.to_owned();
+        let mut links = 0;
+        while links <= LINKS_MAX {
+            let mut parts = rest.components();
+            match parts.next() {
+                None => return Some(resolved),
+                Some(Component::ParentDir) => drop(resolved.pop()),
+                Some(Component::CurDir) => {}
+                Some(part) => resolved.push(part),
+            }
+            rest = parts.as_path().to_owned();
+
+            if let Ok(target) = fs::read_link(self.on_host(&resolved)) {
+                resolved.pop();
+                rest = target.join(rest);
+                links += 1;
             }
         }
-        Some(plain).filter(|it| it.is_file() && !it.starts_with(&self.agent_home))
+        None
+    }
+
+    /// Returns the host's path of a file in the sandboxes.
+    pub(crate) fn on_host(&self, path: &Path) -> PathBuf {
+        let below = path.strip_prefix(&self.folder);
+        below.map_or_else(|_| path.to_owned(), |name| self.host_folder.iter().chain(name).collect())
     }
 
     /// Returns a warning for each allowed MCP server that does not work.
@@ -71,6 +104,35 @@ impl TaskSandbox {
         };
         self.mcp_servers.iter().filter(|name| !works(name)).map(warning).collect()
     }
+}
+
+/// Returns the path that a link names, without following further links.
+#[must_use]
+pub fn link_target(link: &Path) -> Option<PathBuf> {
+    Some(without_dots(&link.parent()?.join(fs::read_link(link).ok()?)))
+}
+
+/// Removes each `..` together with the name before it.
+#[must_use]
+pub fn without_dots(path: &Path) -> PathBuf {
+    let mut plain = PathBuf::new();
+    for part in path.components() {
+        if part == Component::ParentDir {
+            plain.pop();
+        } else {
+            plain.push(part);
+        }
+    }
+    plain
+}
+
+/// A folder of the host inside one of [`SandboxNeeds::emptied`].
+#[derive(Debug)]
+pub struct KeptFolder {
+    /// Its path on the host.
+    pub on_host: PathBuf,
+    /// Its path in the sandboxes.
+    pub inside: PathBuf,
 }
 
 /// A driver's additions to the two sandboxes. The agent always gets its configuration folder.
@@ -92,6 +154,8 @@ pub struct SandboxNeeds {
     pub shared: Vec<PathBuf>,
     /// Folders below those in which the agent itself can write.
     pub writable: Vec<PathBuf>,
+    /// The login's files in the agent's folder. The agent renews them, even through a link.
+    pub logins: Vec<PathBuf>,
     /// Files of which the agent gets a copy.
     pub copied: Vec<PathBuf>,
     /// Files that have another content for the agent.
@@ -99,7 +163,7 @@ pub struct SandboxNeeds {
     /// Folders that start empty. The agent writes them, and commands read them.
     pub emptied: Vec<PathBuf>,
     /// Folders inside those that stay the host's.
-    pub kept: Vec<PathBuf>,
+    pub kept: Vec<KeptFolder>,
     /// The folder of the workspace that the agent sees as [`TaskSandbox::project`] has it.
     pub overlay: Option<&'static str>,
 }

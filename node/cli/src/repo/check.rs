@@ -64,11 +64,14 @@ fn show(found: &Baseline, out: &mut Out) {
         }
     }
     match found.fails_on_broken_sources {
-        Some(true) => out.line("The check catches errors that nexus adds to the code as a test."),
+        Some(true) => out.line(
+            "The check fails when every source file has a syntax error, so it reads a task's \
+             sources. That says nothing about what its tests cover.",
+        ),
         None if found.passed() && found.result.is_some() => {
             out.line(
-                "nexus could not test whether the check catches errors: no check is set, or nexus \
-                 found no source file in a language that it knows.",
+                "nexus could not test whether the check reads the sources: no check is set, or \
+                 nexus found no source file in a language that it knows.",
             );
         }
         Some(false) | None => {}
@@ -85,6 +88,9 @@ fn show(found: &Baseline, out: &mut Out) {
             out.line(&format!("The agent {name} does not start: {error}"));
         }
         None => {}
+    }
+    if let Some(why) = &found.unwatched {
+        out.line(&format!("nexus cannot see which files and ports the commands miss: {why}."));
     }
     show_hidden(found, out);
     show_consequences(found, out);
@@ -124,10 +130,11 @@ fn show_hidden(found: &Baseline, out: &mut Out) {
 fn describe(Hidden { kind, name, flag, .. }: &Hidden) -> [String; 3] {
     let mut action = flag.as_ref().map(|flag| format!("nexus repo add {flag}")).unwrap_or_default();
     let (what, effect) = match kind {
-        HiddenKind::Clone => (
-            "a path in your clone,",
-            "A check must test the workspace instead. If the project is installed from your clone, \
-             as by `pip install -e`, have the setup install it into a new environment",
+        HiddenKind::Engine => (
+            "Docker or Podman, at",
+            "The sandbox has no containers. Start the server as a service in .nexus.toml; or start \
+             it yourself, and run `nexus repo add --allow-host localhost:PORT`; or let checks run \
+             the code of agents as you, with `nexus repo add --host-checks`",
         ),
         HiddenKind::Port => (
             "the server at",
@@ -192,6 +199,8 @@ fn show_consequences(found: &Baseline, out: &mut Out) {
     let tests = found.result.as_ref().filter(|it| it.passed).and_then(|it| it.tests);
     if tests.is_some_and(TestCounts::is_none_run) {
         out.warning("the check ran no test, and each review says so");
+    } else if tests.is_some_and(|it| it.skipped > 0) {
+        out.warning("the check skipped tests, and each review says so");
     }
     if found.fails_on_broken_sources == Some(false) {
         out.warning("the check also passes if the sources are broken, and each review says so");

@@ -45,6 +45,21 @@ struct TaskWorkspace {
     root: PathBuf,
 }
 
+/// The place of a run with a token, and its folder on the host.
+enum Confined {
+    Container(PathBuf),
+    Sandbox(PathBuf),
+}
+
+impl Confined {
+    fn record_session(&self, store: &SessionStore, agent: AgentKind, session: &str) {
+        match self {
+            Self::Container(folder) => store.record_container(agent, session, folder),
+            Self::Sandbox(folder) => store.record_sandbox(session, folder),
+        }
+    }
+}
+
 /// Starts runs in their containers and sandboxes.
 #[derive(Debug)]
 pub(super) struct RunIsolation {
@@ -121,7 +136,7 @@ impl RunIsolation {
         request.workspace = request.workspace.take().or(last);
         request.place = Place::Container(Box::new(container));
         let run = start(request);
-        self.follow(run.as_ref().ok(), Some(folder), token.name);
+        self.follow(run.as_ref().ok(), Confined::Container(folder), token.name);
         run
     }
 
@@ -150,17 +165,17 @@ impl RunIsolation {
             return start(request);
         }
         let mut sandbox = self.sandbox(&repo, root).boxed().await.map_err(ApiError::invalid)?;
-        let folder = &sandbox.folder;
+        let folder = sandbox.folder.clone();
         let resumes = request.session_id.as_deref().map(|id| session_key(request.agent, id));
         let token =
-            agent_tokens::issue_for_run(&self.context, folder, resumes.as_deref(), TOKEN_VALIDITY)
+            agent_tokens::issue_for_run(&self.context, &folder, resumes.as_deref(), TOKEN_VALIDITY)
                 .await?;
         let variables =
             [(ENV_URL, client_url(token.secret.clone())), (ENV_MCP_TOKEN, token.secret)];
         sandbox.variables.0.extend(variables.map(|(name, value)| (name.to_owned(), value)));
         request.place = Place::Sandbox(Box::new(sandbox));
         let run = start(request);
-        self.follow(run.as_ref().ok(), None, token.name);
+        self.follow(run.as_ref().ok(), Confined::Sandbox(folder), token.name);
         run
     }
 
@@ -308,20 +323,19 @@ impl RunIsolation {
         container.variables.0.insert(ENV_URL.to_owned(), client_url(token));
     }
 
-    /// Revokes a run's token when it ends, or if it did not start. With the folder of a container,
-    /// also records its sessions.
-    fn follow(&self, run: Option<&Run>, folder: Option<PathBuf>, token: String) {
+    /// Records the place of a run's sessions. Revokes its token when it ends, or if it did not start.
+    fn follow(&self, run: Option<&Run>, place: Confined, token: String) {
         let context = self.context.clone();
         let runs = self.runs.clone();
         let store = Arc::clone(&self.store);
-        if let Some((run, folder)) = run.zip(folder.as_ref()) {
+        if let Some(run) = run {
             // A move must not take a queued run to another host.
-            store.record_container(run.agent, &run.session_id, folder);
+            place.record_session(&store, run.agent, &run.session_id);
         }
         let run = run.map(|run| (run.id.clone(), run.agent));
         self.context.jobs.spawn("token of a run", async move {
             if let Some((id, agent)) = run {
-                let record = record_sessions(&runs, &store, &id, agent, folder.as_deref());
+                let record = record_sessions(&runs, &store, &id, agent, &place);
                 context.jobs.token().run_until_cancelled(record).await;
             }
             // A person may have revoked it already.
@@ -336,13 +350,12 @@ async fn record_sessions(
     store: &SessionStore,
     run: &str,
     agent: AgentKind,
-    folder: Option<&Path>,
+    place: &Confined,
 ) {
     let mut after = 0;
     while let Some(events) = runs.follow(run, after, EVENTS_TIMEOUT).await {
-        for (session, folder) in events.iter().filter_map(|it| it.session_id.as_deref().zip(folder))
-        {
-            store.record_container(agent, session, folder);
+        for session in events.iter().filter_map(|it| it.session_id.as_deref()) {
+            place.record_session(store, agent, session);
         }
         match events.last() {
             Some(last) if last.is_final => return,

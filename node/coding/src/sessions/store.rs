@@ -86,6 +86,13 @@ impl SessionStore {
         }
     }
 
+    /// Records that a session runs in the sandbox of this workspace.
+    pub(crate) fn record_sandbox(&self, id: &str, workspace: &Path) {
+        if let Err(error) = self.sessions.record_workspace(id, workspace) {
+            tracing::warn!(%error, session = id, "cannot record the workspace of a session");
+        }
+    }
+
     /// Refuses to move or copy the session of a container. The other machine would resume it on its
     /// host, and the archive would have the folder that the container has named in the transcript.
     pub(crate) fn check_movable(&self, agent: AgentKind, id: &str) -> Result<(), ApiError> {

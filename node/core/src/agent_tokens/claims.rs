@@ -4,7 +4,7 @@
 //!   ids instead, and are checked against the ones that it owns.
 //! - A tool use or process becomes a hash together with the token's name. It then matches only what
 //!   the same token has reported, and cannot be read as a process id.
-//! - Paths are dropped, except the working directory. A run that names none has that of its token.
+//! - Paths are dropped, except the working directory. A run has that of its token.
 //!
 //! Each body is built anew from the fields that are known here, so a new field is dropped.
 
@@ -59,8 +59,6 @@ impl Bearer {
             None => None,
         };
         let conversation = call.conversation.map(|id| self.conversation(context, &id));
-        // Calls to `/mcp` name no folder, and only the folder identifies a task's new agent.
-        let cwd = call.cwd.or_else(|| Some(context.tokens.run(&self.hash)?.folder));
         Ok(ToolCall {
             tool: call.tool,
             args: call.args,
@@ -72,7 +70,7 @@ impl Bearer {
             request_id: call.request_id,
             request_id_is_optional: call.request_id_is_optional,
             process: call.process,
-            cwd,
+            cwd: self.folder(context, call.cwd),
             client_process: self.known_process(context, call.client_process.as_deref())?,
             client_session,
             result_bytes_max: call.result_bytes_max,
@@ -92,7 +90,7 @@ impl Bearer {
         let input = HookInput {
             hook_event_name: input.hook_event_name,
             session_id: self.session(context, client, &input.session_id)?,
-            cwd: input.cwd,
+            cwd: self.folder(context, input.cwd),
             stop_hook_active: input.stop_hook_active,
             tool_use_id: input.tool_use_id.map(|id| self.opaque(&id)),
             tool_name: input.tool_name,
@@ -124,6 +122,12 @@ impl Bearer {
             shown: call.shown,
             failed: call.failed,
         })
+    }
+
+    /// Returns a client's working directory. Only that identifies a task's new agent, but calls to
+    /// `/mcp` name none, and in a sandbox the workspace has the path of the owner's clone.
+    fn folder(&self, context: &Context, claimed: Option<String>) -> Option<String> {
+        context.tokens.run(&self.hash).map(|grant| grant.folder).or(claimed)
     }
 
     /// Returns the id of the instance that a client names. A run has only one.

@@ -16,6 +16,9 @@ use crate::environments::Local;
 use crate::error::{RepoError, blocking};
 use crate::log::{target, wait_for_event};
 
+/// The number of the trial's method. After an upgrade that changes it, each trial is repeated.
+const TRIAL_REVISION: u32 = 2;
+
 impl Checks {
     /// Runs setup and check on the head, in a fresh workspace. With `may_reuse`, returns an earlier
     /// result for the same commands and settings instead.
@@ -267,7 +270,7 @@ impl Commands {
     }
 
     fn additions_text(&self) -> String {
-        format!("{:?}", self.additions)
+        format!("{TRIAL_REVISION} {:?}", self.additions)
     }
 }
 

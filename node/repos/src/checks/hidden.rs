@@ -35,7 +35,7 @@ const ENGINES: [&str; 3] = ["docker.sock", "podman.sock", "containerd.sock"];
 /// The observations of a trial.
 pub(super) struct Observed<'a> {
     pub(super) sandbox: &'a Sandbox,
-    pub(super) workspace: &'a Path,
+    /// The owner's clone, whose path the workspace has.
     pub(super) clone: &'a Path,
     /// The refused hosts and ports.
     pub(super) refused: &'a BTreeSet<String>,
@@ -58,8 +58,7 @@ impl Observed<'_> {
         }));
         let mut groups = BTreeMap::<&Path, Vec<&Path>>::new();
         for miss in self.misses.iter().filter(|miss| self.matters(miss)) {
-            let top = if miss.path.starts_with(self.clone) { self.clone } else { &miss.top };
-            groups.entry(top).or_default().push(&miss.path);
+            groups.entry(&miss.top).or_default().push(&miss.path);
         }
         all.extend(groups.iter().filter_map(|(top, paths)| self.path(top, paths)));
         all.extend(self.logins());
@@ -129,10 +128,14 @@ impl Observed<'_> {
         let is_of_system =
             SYSTEM.iter().any(|top| path.starts_with(top) && !path.starts_with(home));
         let is_noise = ALWAYS_TRIED.split_whitespace().any(|it| path.starts_with(home.join(it)))
-            || (is_of_system && !is_device(path) && !path.starts_with(self.clone));
-        let is_of_node =
-            [self.workspace, data, Path::new(DESCRIPTORS)].iter().any(|it| path.starts_with(it));
-        !is_of_node && !self.sandbox.is_cache(miss) && (!is_noise || self.names_path(path))
+            || (is_of_system && !is_device(path));
+        let is_of_node = [data, Path::new(DESCRIPTORS)].iter().any(|it| path.starts_with(it));
+        // A clone of dotfiles is the home itself.
+        let is_of_project = path.starts_with(self.clone) && !home.starts_with(self.clone);
+        !is_of_node
+            && !is_of_project
+            && !self.sandbox.is_cache(miss)
+            && (!is_noise || self.names_path(path))
     }
 
     /// Describes the missed paths below one hidden folder.
@@ -150,14 +153,10 @@ impl Observed<'_> {
             Some(format!("--allow-path {}", quoted(&format!("{}{end}", path.display()))))
         };
         // The repository chooses what its commands try, so it must not make nexus recommend a key.
-        let (kind, flag) = if top == self.clone {
-            return Some(Hidden {
-                kind: HiddenKind::Clone,
-                name: first.display().to_string(),
-                flag: None,
-                is_in_output,
-            });
-        } else if exposes_logins(path, home) || ENGINES.iter().any(|name| first.ends_with(name)) {
+        let (kind, flag) = if ENGINES.iter().any(|name| first.ends_with(name)) {
+            let name = first.display().to_string();
+            return Some(Hidden { kind: HiddenKind::Engine, name, flag: None, is_in_output });
+        } else if exposes_logins(path, home) {
             (self.has_failed || is_in_output).then_some((HiddenKind::Login, None))?
         } else if is_device(first) {
             (HiddenKind::Device, allow(":rw"))
@@ -216,7 +215,6 @@ mod tests {
         let sandbox = Sandbox { home: home.into(), data: home.join("data"), ..Sandbox::default() };
         let observed = Observed {
             sandbox: &sandbox,
-            workspace: &home.join("workspace"),
             clone: &home.join("code/shop"),
             refused: &["git.test".into(), "localhost:5432".into()].into(),
             misses: &Vec::from_iter(files.iter().map(miss)),
@@ -248,12 +246,10 @@ mod tests {
     }
 
     #[test]
-    fn keys_and_the_clone_are_named_without_a_flag_and_caches_not_at_all() {
+    fn keys_and_engines_are_named_without_a_flag_and_caches_and_sources_not_at_all() {
         let files = ["code/shop/src/a.py", ".ssh/id", ".bashrc", ".cache/tool/a", "data/token"];
-        assert_eq!(
-            find(&files, "").0,
-            ["Clone ~/code/shop/src/a.py false", "Login ~/.ssh/id false"]
-        );
+        assert_eq!(find(&files, "").0, ["Login ~/.ssh/id false"]);
+        assert_eq!(find(&["run/docker.sock"], "").0, ["Engine ~/run/docker.sock false"]);
         assert_eq!(find(&["code/a.csv"], "").0, ["Path ~/code/a.csv true"]);
     }
 

@@ -1,17 +1,14 @@
 //! Rehearses a task on the head: setup, services, the check, a commit, and a check that must fail.
 
-use std::collections::BTreeSet;
-use std::path::PathBuf;
-
 use futures::FutureExt as _;
 use nexus_agents::Executor;
-use nexus_agents::sandbox::{Miss, PROXY_PORT, Sandbox, remove_folder};
+use nexus_agents::sandbox::{Sandbox, remove_folder};
 use nexus_contract::board::Check;
-use nexus_contract::repos::{Baseline, HiddenKind};
+use nexus_contract::repos::Baseline;
 use nexus_domain::{CommitId, RepoId};
 use nexus_node_format::tasks::check_view;
 
-use super::hidden::{self, Observed};
+use super::explanation::Tried;
 use super::workspace::{CheckWorkspace, Checkout};
 use super::{Checks, Commands, faults};
 use crate::consent_gate::Admission;
@@ -21,9 +18,6 @@ use crate::text::clipped;
 
 /// The length of a hook's output that is kept.
 const HOOK_OUTPUT_CHARS_MAX: usize = 6_000;
-
-/// The start of a check that does without the sandbox's proxy.
-const NO_PROXY: &str = "unset http_proxy https_proxy HTTP_PROXY HTTPS_PROXY; ";
 
 /// The commands that are tried, and their place.
 pub(super) struct Trial<'a> {
@@ -43,7 +37,8 @@ impl Trial<'_> {
             return self.try_broken_sources(found, executor).boxed().await;
         };
         let has_caches = sandbox.downloads.0.exists();
-        let first = self.observe(sandbox).boxed().await?;
+        let tried = self.try_sandbox(sandbox).boxed().await?;
+        let first = self.explain(sandbox, tried).boxed().await?;
         if first.passed() || first.missing_tool.is_some() {
             return self.try_broken_sources(first, executor).boxed().await;
         }
@@ -69,7 +64,7 @@ impl Trial<'_> {
         Ok(outside)
     }
 
-    fn report(&self, circumstances: &'static str) {
+    pub(super) fn report(&self, circumstances: &'static str) {
         self.checks.pool(self.repo).trial.set_circumstances(circumstances);
     }
 
@@ -86,10 +81,7 @@ impl Trial<'_> {
             return Ok(None);
         }
         let found = Baseline { result, failed_in_sandbox: inside.result.clone(), ..inside.clone() };
-        let found = self.try_broken_sources(found, host).await?;
-        let tests_clone = found.fails_on_broken_sources == Some(false)
-            && found.hidden.iter().any(|it| it.kind == HiddenKind::Clone);
-        Ok(if tests_clone { None } else { Some(found) })
+        self.try_broken_sources(found, host).await.map(Some)
     }
 
     /// Adds the program that a failed command lacks.
@@ -107,15 +99,12 @@ impl Trial<'_> {
         Ok(Baseline { result, missing_tool, ..Baseline::default() })
     }
 
-    /// Runs the commands and the commit hooks in a sandbox, and names what they miss there.
-    async fn observe(&self, sandbox: &Sandbox) -> Result<Baseline, RepoError> {
-        let scratch = nexus_git::scratch_folder()?;
-        let log = scratch.path().join("misses");
-        let mut sandbox = Sandbox { miss_log: Some(log.clone()), ..sandbox.clone() };
-        sandbox.additions.clone_from(&self.commands.additions);
+    /// Runs the commands and the commit hooks in a sandbox.
+    async fn try_sandbox(&self, sandbox: &Sandbox) -> Result<Tried, RepoError> {
         let executor = Executor::Sandbox(Box::new(sandbox.clone()));
         let mut found = self.judge(self.run_in(executor.clone()).await?, &executor)?;
         let mut output = found.result.as_ref().map(|it| it.output.clone()).unwrap_or_default();
+
         // A hook may need what the setup installs, or run the tests too.
         if found.passed() {
             sandbox.downloads.record_pass();
@@ -132,33 +121,7 @@ impl Trial<'_> {
                 found.failed_hook = Some(clipped(&output, HOOK_OUTPUT_CHARS_MAX));
             }
         }
-        let misses = Miss::read_log(&log);
-        let workspace = self.workspace.real_folder();
-        let in_workspace = misses.iter().filter_map(|miss| miss.top.strip_prefix(&workspace).ok());
-        let in_workspace = BTreeSet::from_iter(in_workspace.map(PathBuf::from));
-        let observed = Observed {
-            sandbox: &sandbox,
-            workspace: &workspace,
-            clone: self.workspace.clone_folder(),
-            refused: &self.workspace.network_log().refused,
-            misses: &misses,
-            ignored: &self.workspace.ignored_in_clone(Vec::from_iter(in_workspace)).await?,
-            output: &output,
-            has_failed: !found.passed() || found.failed_hook.is_some(),
-        };
-        found.hidden = observed.hidden();
-        // Tests of proxy settings expect to find none.
-        let names_proxy = !found.passed() && output.contains(&format!(":{PROXY_PORT}"));
-        let check =
-            self.commands.check.as_ref().filter(|it| names_proxy && !it.starts_with(NO_PROXY));
-        found.check_without_proxy = check.map(|check| format!("{NO_PROXY}{check}"));
-        found.unset_variables = observed.variables();
-        found.unset_variables.retain(|name| found.hidden.iter().all(|it| it.name != *name));
-        if observed.has_failed && found.missing_tool.is_none() {
-            found.missing_rules = hidden::missing_rules(&found.hidden);
-            found.hook_stops_tasks |= found.passed() && !found.missing_rules.is_empty();
-        }
-        Ok(found)
+        Ok(Tried { found, output, refused: self.workspace.network_log().refused })
     }
 
     /// Breaks the sources of the workspace in which a check has just passed, and checks again.
@@ -191,16 +154,19 @@ impl Trial<'_> {
         self.report("with empty caches");
         let current = old.downloads.clone();
         let new = old.downloads.candidate();
-        let found = self.observe(&Sandbox { downloads: new.clone(), ..old.clone() }).await?;
-        let has_passed = found.passed();
+        let tried = self.try_sandbox(&Sandbox { downloads: new.clone(), ..old.clone() }).await?;
+        let has_passed = tried.found.passed();
         let settle = move || {
             let done = if has_passed { current.replace(Some(&new)) } else { remove_folder(&new.0) };
             done.map_err(file_error(&current.0))
         };
         blocking(&self.checks.context.jobs, settle).await?;
-        let found =
-            self.try_broken_sources(found, Executor::Sandbox(Box::new(old.clone()))).await?;
-        Ok(has_passed.then_some(found))
+        if !has_passed {
+            return Ok(None);
+        }
+
+        let found = self.explain(old, tried).boxed().await?;
+        self.try_broken_sources(found, Executor::Sandbox(Box::new(old.clone()))).await.map(Some)
     }
 
     pub(super) async fn run_in(&self, executor: Executor) -> Result<Option<Check>, RepoError> {

@@ -1,8 +1,10 @@
 //! The sandbox of setup and check, as `nexus repo check` shows it.
 
+mod clone_path;
 mod memory;
 mod services;
 mod trial;
+mod watcher;
 
 use std::os::unix::fs::symlink;
 use std::process::Command;
@@ -151,7 +153,7 @@ async fn temporary_fault_does_not_keep_checks_on_the_host() {
     assert_has(&full.to_string(), "the disk is full");
     assert!(!desk.home().join("ran").exists());
 
-    let found = try_check(desk, "touch ~/ran; ls ~/bin/fixed || ls ~/shop", &[]).await;
+    let found = try_check(desk, "touch ~/ran; ls ~/bin/fixed || ls ~/shop/.git/hooks", &[]).await;
     assert!(found["failedInSandbox"].is_object(), "{found}");
     std::fs::rename(desk.home().join("ran"), desk.home().join("bin/fixed")).unwrap();
     let id = team.add_plain_task("By hand", &[]).await;

@@ -137,14 +137,16 @@ impl Workspace {
                 sandbox.lock = Some(lock);
                 sandbox.workspace = Some(SandboxWorkspace {
                     folder: folder.clone(),
+                    path: self.path_in(sandbox, &folder),
                     own: state.join(SANDBOX_HOME),
                     clone: self.owner.root().to_owned(),
+                    allowed: self.allowed_in_clone(sandbox)?,
                     git_settings: git_settings(&self.owner),
                 });
                 sandbox.additions = self.trusted_additions()?;
-                // git-crypt fails without its key, even in `git status`.
-                let keys = fs::read_link(self.private.directory.join("git-crypt"));
-                sandbox.rules.paths.extend(keys.map(|keys| keys.display().to_string()));
+                if let Some(keys) = self.mount_keys()? {
+                    executor.add_mount(keys);
+                }
             }
             Executor::Container(container) => {
                 container.home = Some(state.join(HOME));

@@ -62,9 +62,9 @@ pub(super) fn run() -> io::Result<u8> {
         forward(*port, Some(format!("{host}:{port}"))).ok();
     }
     give_way_to_the_owner();
-    let paths = Paths::watch(&inside);
     // The supervisor takes all further output for reports of the watcher.
     io::stdout().write_all(b"\n")?;
+    let paths = if inside.is_watched { Paths::watch(&inside) } else { Paths::default() };
     let service = inside.service.split_first().map(|(program, arguments)| {
         let mut service = Command::new(program);
         service.envs(&inside.variables);

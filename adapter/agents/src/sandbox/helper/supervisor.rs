@@ -39,9 +39,8 @@ fn supervise(folder: &Path, program: &[String]) -> io::Result<u8> {
     let rules = Arc::clone(&plan);
     serve_each(move || listener.accept(), move |(client, _)| proxy::serve(client, &rules));
     let mut server = start_server(&plan)?;
-    let reports = server.stdout.take();
-    let rules = Arc::clone(&plan);
-    let recorder = thread::spawn(move || reports.map(|reports| watch::record(reports, &rules)));
+    let watched = server.stdout.take().zip(plan.watch_log.clone());
+    let recorder = thread::spawn(|| watched.map(|(reports, log)| watch::record(reports, &log)));
     let Some(mounts) = &plan.agent else {
         let request = Request { program: program.into(), folder: folder.into(), variables: vec![] };
         // The command may be the cause, so it fails, and is not retried.

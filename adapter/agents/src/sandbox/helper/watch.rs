@@ -7,42 +7,35 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::fs::File;
 use std::io::{self, BufRead as _, BufReader, Read, Write as _};
 use std::net::SocketAddr;
-use std::path::{Component, Path, PathBuf};
+use std::path::{Path, PathBuf};
 use std::sync::{Arc, Mutex, mpsc};
 use std::thread;
 
 use nexus_syscalls::{Call, Watcher, listening_ports};
-use serde::{Deserialize, Serialize};
+use nexus_vendors::driver::task_sandbox::without_dots;
 
-use crate::sandbox::hosts::NetworkLog;
-use crate::sandbox::misses::{Miss, host_path};
-use crate::sandbox::plan::{Inside, PROXY_PORT, Plan};
+use crate::sandbox::plan::{Inside, PROXY_PORT};
+use crate::sandbox::watched::{Miss, Seen};
 
 /// The number of paths that one sandbox remembers.
 const PATHS_MAX: usize = 300_000;
-/// The number of paths that are recorded below one missing folder, and in all.
+/// The number of paths that are recorded below one missing folder.
 const MISSES_IN_FOLDER_MAX: usize = 8;
-const MISSES_MAX: usize = 500;
+/// The number of lines that one sandbox records.
+const LINES_MAX: usize = 600;
 /// The size limit of one line from the server.
 const LINE_BYTES_MAX: u64 = 16 * 1024;
 /// The port of name servers, which every lookup tries.
 const DNS_PORT: u16 = 53;
 
-/// A line from the server.
-#[derive(Debug, Serialize, Deserialize)]
-enum Seen {
-    /// A command has connected to this port of the loopback.
-    Tried(u16),
-    /// A command serves this port itself.
-    Bound(u16),
-    Missed(Miss),
-}
-
 impl Seen {
+    fn line(&self) -> String {
+        serde_json::to_string(self).unwrap_or_default() + "\n"
+    }
+
     fn print(&self) {
-        let line = serde_json::to_string(self).unwrap_or_default();
         // The supervisor may have ended.
-        writeln!(io::stdout(), "{line}").ok();
+        io::stdout().write_all(self.line().as_bytes()).ok();
     }
 }
 
@@ -52,12 +45,11 @@ pub(super) struct Paths(Arc<Mutex<BTreeMap<PathBuf, bool>>>);
 
 impl Paths {
     /// Watches this thread, and the threads and processes that it starts from now on. On a system
-    /// that cannot do that, commands run all the same.
+    /// that cannot do that, reports the reason, and commands run all the same.
     pub(super) fn watch(inside: &Inside) -> Self {
         let paths = Self::default();
         let (sender, receiver) = mpsc::channel::<Watcher>();
         let seen = paths.clone();
-        let with_files = inside.watches_files;
         let allowed = inside.forwarded.iter().map(|(_, port)| *port).chain([PROXY_PORT, DNS_PORT]);
         let mut ports = BTreeSet::from_iter(allowed.map(|port| (port, false)));
         let mut report = move |call| match call {
@@ -65,14 +57,15 @@ impl Paths {
                 Seen::Tried(to.port()).print();
             }
             Call::Bind(own) if ports.insert((own.port(), true)) => Seen::Bound(own.port()).print(),
-            Call::Find(path) if with_files => seen.add(&path, false),
+            Call::Find(path) => seen.add(&path, false),
             Call::Create(path) => seen.add(&path, true),
-            Call::Connect(_) | Call::Bind(_) | Call::Find(_) => {}
+            Call::Connect(_) | Call::Bind(_) => {}
         };
         thread::spawn(move || receiver.recv().map(|watcher| watcher.run(&mut report)));
-        if let Ok(watcher) = Watcher::install(with_files) {
+        match Watcher::install() {
             // The thread ends only after it has received.
-            sender.send(watcher).ok();
+            Ok(watcher) => drop(sender.send(watcher)),
+            Err(error) => Seen::Refused(error.raw_os_error().unwrap_or_default()).print(),
         }
         paths
     }
@@ -102,55 +95,54 @@ pub(super) fn is_loopback(address: SocketAddr) -> bool {
     ip.is_loopback() || ip.is_unspecified()
 }
 
-fn without_dots(path: &Path) -> PathBuf {
-    let mut plain = PathBuf::new();
-    for part in path.components() {
-        if part != Component::ParentDir {
-            plain.push(part);
-        } else {
-            plain.pop();
-        }
-    }
-    plain
-}
-
 /// Records what the server has seen and the host has, until the server ends.
-pub(super) fn record(server: impl Read, plan: &Plan) -> io::Result<()> {
+pub(super) fn record(server: impl Read, log: &Path) -> io::Result<()> {
     let mut server = BufReader::new(server);
+    let mut filter = HostFilter { listening: listening_ports(), ..HostFilter::default() };
     let mut line = Vec::new();
-    let mut listening = None;
-    let mut counts = BTreeMap::<PathBuf, usize>::new();
     loop {
         line.clear();
         if (&mut server).take(LINE_BYTES_MAX).read_until(b'\n', &mut line)? == 0 {
             return Ok(());
         }
-        // A full disk must not make the server wait for its pipe.
-        match serde_json::from_slice(&line) {
-            Ok(seen @ (Seen::Tried(port) | Seen::Bound(port))) => {
-                if let Some(log) = &plan.network_log
-                    && listening.get_or_insert_with(listening_ports).contains(&port)
-                {
-                    NetworkLog::append_port(log, port, matches!(seen, Seen::Bound(_))).ok();
-                }
-            }
-            Ok(Seen::Missed(miss)) => {
-                let Some(log) = &plan.miss_log else { continue };
-                let on_host = host_path(&miss.path, plan.twins.as_ref());
-                let is_plain = miss.path == without_dots(&miss.path) && miss.path.is_absolute();
-                if !is_plain || !miss.path.starts_with(&miss.top) || !on_host.exists() {
-                    continue;
-                }
-                let has_room = counts.values().sum::<usize>() < MISSES_MAX;
-                let count = counts.get(&miss.top).copied().unwrap_or_default();
-                if has_room && count < MISSES_IN_FOLDER_MAX {
-                    counts.insert(miss.top.clone(), count + 1);
-                    let text = serde_json::to_string(&miss).unwrap_or_default() + "\n";
-                    let file = File::options().append(true).create(true).open(log);
-                    file.and_then(|mut file| file.write_all(text.as_bytes())).ok();
-                }
-            }
-            Err(_) => {}
+        if let Ok(seen) = serde_json::from_slice(&line)
+            && filter.admit(&seen)
+        {
+            // A full disk must not make the server wait for its pipe.
+            let file = File::options().append(true).create(true).open(log);
+            file.and_then(|mut file| file.write_all(seen.line().as_bytes())).ok();
         }
+    }
+}
+
+/// Selects the reports about things that the host has. Commands can forge reports.
+#[derive(Default)]
+struct HostFilter {
+    listening: BTreeSet<u16>,
+    /// The number of admitted paths below each missing folder.
+    misses: BTreeMap<PathBuf, usize>,
+    admitted: usize,
+}
+
+impl HostFilter {
+    fn admit(&mut self, seen: &Seen) -> bool {
+        let is_admitted = self.admitted < LINES_MAX
+            && match seen {
+                Seen::Tried(port) | Seen::Bound(port) => self.listening.contains(port),
+                Seen::Missed(miss) => self.admit_miss(miss),
+                Seen::Refused(_) => true,
+            };
+        self.admitted += usize::from(is_admitted);
+        is_admitted
+    }
+
+    fn admit_miss(&mut self, Miss { path, top }: &Miss) -> bool {
+        let is_plain = *path == without_dots(path) && path.is_absolute();
+        if !is_plain || !path.starts_with(top) || !path.exists() {
+            return false;
+        }
+        let count = self.misses.entry(top.clone()).or_default();
+        *count += 1;
+        *count <= MISSES_IN_FOLDER_MAX
     }
 }

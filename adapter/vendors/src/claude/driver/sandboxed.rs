@@ -13,15 +13,17 @@ use serde_json::{Map, Value, json};
 use super::policy::{HARMLESS, deny_flags, path_rules};
 use super::{configured_files, logins, shell_hooks};
 use crate::driver::events::text_at;
-use crate::driver::task_sandbox::{AGENT_FILES, ENTER, ENV_MCP_TOKEN, PROXY_SOCKET};
-use crate::driver::{
-    ApprovalRequest, Decision, Event, SandboxNeeds, TaskSandbox, UNATTENDED, resolve,
+use crate::driver::task_sandbox::{
+    AGENT_FILES, ENTER, ENV_MCP_TOKEN, KeptFolder, PROXY_SOCKET, link_target, without_dots,
 };
+use crate::driver::{ApprovalRequest, Decision, Event, SandboxNeeds, TaskSandbox, UNATTENDED};
 use crate::sessions::files::within;
 use crate::sessions::slug;
 
 /// The project's folder of settings.
 const SETTINGS: &str = ".claude";
+/// The file with the login, in Claude Code's folder.
+const LOGIN: &str = ".credentials.json";
 /// The script to which hooks among the commands add variables for later commands.
 const HOOK_VARIABLES: &str = "/tmp/claude-env.sh";
 /// Tools that act only inside the sandboxes. Others, including future ones, are refused.
@@ -56,6 +58,12 @@ pub(super) fn needs(sandbox: &TaskSandbox) -> io::Result<SandboxNeeds> {
          [ ! -f {HOOK_VARIABLES} ] || . {HOOK_VARIABLES}\n"
     );
     let files = [("guard.sh", guard), ("mcp.json", mcp_servers(sandbox).to_string())];
+    // Under the name of the clone, `claude --continue` there would resume the task's session.
+    let sessions_of = |it: &Path| own("projects").join(slug::project(&it.to_string_lossy()));
+    let sessions = KeptFolder {
+        on_host: sessions_of(&sandbox.host_folder),
+        inside: sessions_of(&sandbox.folder),
+    };
     Ok(SandboxNeeds {
         variables: variables().into(),
         command_variables,
@@ -77,10 +85,11 @@ pub(super) fn needs(sandbox: &TaskSandbox) -> io::Result<SandboxNeeds> {
         shared: INSTRUCTIONS.map(own).into(),
         // Claude Code runs a plugin's hook only after it has created a folder there.
         writable: vec![own("plugins/data")],
+        logins: vec![own(LOGIN)],
         copied: vec![sandbox.user_home.join(".claude.json")],
         rewritten: shell_hooks::rewritten_user_files(&sandbox.agent_home),
         emptied: SESSION_DATA.map(own).into(),
-        kept: vec![own("projects").join(slug::project(&sandbox.folder.to_string_lossy()))],
+        kept: vec![sessions],
         overlay: can_overlay(sandbox).then_some(SETTINGS),
         ..SandboxNeeds::default()
     })
@@ -96,7 +105,7 @@ fn variables() -> [(&'static str, String); 3] {
 
 /// Returns false if the settings are a link or a file, which a command could replace.
 fn can_overlay(sandbox: &TaskSandbox) -> bool {
-    !sandbox.folder.join(SETTINGS).symlink_metadata().is_ok_and(|found| !found.is_dir())
+    !sandbox.host_folder.join(SETTINGS).symlink_metadata().is_ok_and(|found| !found.is_dir())
 }
 
 /// Returns the paths that Claude Code needs for itself, and that the model must not read.
@@ -106,7 +115,10 @@ fn secret_paths(sandbox: &TaskSandbox) -> Vec<PathBuf> {
         |path: &PathBuf| INSTRUCTIONS.iter().chain(&SESSION_DATA).any(|name| path.ends_with(name));
     let entries = fs::read_dir(agent_home).into_iter().flatten().flatten().map(|it| it.path());
     let mut secrets: Vec<_> = entries.filter(|path| !is_public(path)).collect();
-    secrets.extend([".credentials.json", "backups"].map(|name| agent_home.join(name)));
+    secrets.extend([LOGIN, "backups"].map(|name| agent_home.join(name)));
+    if let Some(target) = link_target(&agent_home.join(LOGIN)) {
+        secrets.extend(target.canonicalize().into_iter().chain([target]));
+    }
     secrets.extend([user_home.join(".claude.json"), "/proc".into(), "/nexus".into()]);
     secrets.extend(logins::cloud_paths(sandbox));
     secrets.extend(configured_files::of_settings(sandbox));
@@ -175,16 +187,9 @@ fn reaches_secret(sandbox: &TaskSandbox, event: &Value) -> bool {
         Err(_) => sandbox.folder.join(text_at(event, "/cwd")).join(named),
     };
     // Claude Code removes `..` before it follows links.
-    let mut path = PathBuf::new();
-    for part in joined.components() {
-        if part == Component::ParentDir {
-            path.pop();
-        } else {
-            path.push(part);
-        }
-    }
+    let path = without_dots(&joined);
+    let paths = Vec::from_iter(sandbox.resolve(&path).into_iter().chain([path]));
     let with_target = |path: PathBuf| path.canonicalize().into_iter().chain([path]);
-    let paths: Vec<_> = with_target(path).collect();
     secret_paths(sandbox).into_iter().flat_map(with_target).any(|secret| {
         paths.iter().any(|path| path.starts_with(&secret) || secret.starts_with(path))
     })
@@ -194,16 +199,26 @@ fn reaches_secret(sandbox: &TaskSandbox, event: &Value) -> bool {
 pub(super) fn decide(sandbox: &TaskSandbox, request: &ApprovalRequest) -> Decision {
     let field = |name: &str| request.input.get(name)?.as_str();
     let named = field("file_path").or_else(|| field("notebook_path"));
-    let path = named.and_then(|named| resolve(&sandbox.folder, named));
-    let is_writable = path.is_some_and(|path| {
-        path.starts_with(&sandbox.folder) && !path.starts_with(sandbox.folder.join(SETTINGS))
-    });
+    let is_writable = named.is_some_and(|named| may_write(sandbox, named));
     if WRITING.contains(&request.tool.as_str()) && !is_writable {
         let why = "This tool writes only in the working directory and in /tmp. To change the \
                    project's .claude folder, use a shell command.";
         return Decision::Deny(why.to_owned());
     }
     Decision::Allow(request.input.clone())
+}
+
+/// Returns whether a tool may write to a path. It may not if Claude Code could read the path in
+/// another way than the kernel.
+fn may_write(sandbox: &TaskSandbox, named: &str) -> bool {
+    let path = sandbox.folder.join(named);
+    let goes_up = path.components().any(|part| part == Component::ParentDir);
+    if goes_up || named.starts_with('~') || named.trim() != named {
+        return false;
+    }
+    let Some(path) = sandbox.resolve(&path).map(|it| sandbox.on_host(&it)) else { return false };
+    let workspace = &sandbox.host_folder;
+    path.starts_with(workspace) && !path.starts_with(workspace.join(SETTINGS))
 }
 
 /// Returns warnings about the allowed MCP servers, if a line lists those of the session.
@@ -305,21 +320,29 @@ mod tests {
         let home = tempfile::tempdir().unwrap();
         let sandbox = TaskSandbox {
             folder: home.path().join("shop"),
+            host_folder: home.path().join("data/tasks/1"),
             user_home: home.path().to_owned(),
             agent_home: home.path().join(".claude"),
             ..TaskSandbox::default()
         };
         let login = sandbox.agent_home.join(".credentials.json");
         fs::create_dir_all(sandbox.agent_home.join("skills")).unwrap();
-        fs::create_dir(&sandbox.folder).unwrap();
+        fs::create_dir_all(&sandbox.host_folder).unwrap();
         fs::write(&login, "{}").unwrap();
-        std::os::unix::fs::symlink(&login, sandbox.folder.join("link")).unwrap();
+        // On the host, the last two links lead nowhere.
+        let links = [("link", login.clone()), ("up", "../.claude".into())];
+        for (name, target) in links.into_iter().chain([("via", sandbox.folder.join("link"))]) {
+            std::os::unix::fs::symlink(target, sandbox.host_folder.join(name)).unwrap();
+            assert!(!may_write(&sandbox, name), "{name}");
+        }
+        assert!(may_write(&sandbox, "src/new.rs") && !may_write(&sandbox, ".claude/settings.json"));
         let is_refused = |path: &str| {
             refusal(&sandbox, &json!({"tool_name": "Grep", "tool_input": {"path": path}})).is_some()
         };
         for path in [login.to_str().unwrap(), " ~/.claude.json", "a/../../.claude", "link", "/"] {
             assert!(is_refused(path), "{path}");
         }
+        assert!(is_refused("up/.credentials.json") && is_refused("via"));
         for path in [".", "a/../b", "~/.claude/skills/a.md", "/usr/include"] {
             assert!(!is_refused(path), "{path}");
         }

@@ -14,7 +14,7 @@ use toml::de::DeTable;
 use super::approvals::Approvals;
 use super::profile;
 use crate::driver::events::text_at;
-use crate::driver::task_sandbox::{ENV_MCP_TOKEN, SERVICE_PORT};
+use crate::driver::task_sandbox::{ENV_MCP_TOKEN, SERVICE_PORT, WORKSPACE_LINK};
 use crate::driver::{ApprovalRequest, Decision, Event, SandboxNeeds, TaskSandbox, UNATTENDED};
 use crate::sessions::files::within;
 
@@ -50,6 +50,7 @@ pub(super) fn needs(sandbox: &TaskSandbox) -> SandboxNeeds {
         // A resumed thread would otherwise regain the local environment.
         variables: vec![("CODEX_EXEC_SERVER_URL", "none".to_owned())],
         read_only: settings.map(own).into_iter().chain(configured_files(sandbox)).collect(),
+        logins: vec![own("auth.json")],
         shared: vec![own("skills"), sandbox.user_home.join(".agents/skills")],
         ..SandboxNeeds::default()
     }
@@ -100,10 +101,16 @@ pub(super) fn is_permitted(found: &Value) -> bool {
     modes.is_none_or(|modes| modes.iter().any(|mode| mode == "danger-full-access"))
 }
 
+/// Returns the environment with its working directory. Codex records that path, and if it were the
+/// clone's, `codex exec resume --last` there would resume the task's session.
+fn environments() -> Value {
+    json!([{"environmentId": ENVIRONMENT, "cwd": WORKSPACE_LINK}])
+}
+
 /// Returns the parameters that each turn needs.
-pub(super) fn turn(sandbox: &TaskSandbox) -> Value {
+pub(super) fn turn() -> Value {
     json!({
-        "environments": [{"environmentId": ENVIRONMENT, "cwd": sandbox.folder}],
+        "environments": environments(),
         "sandboxPolicy": {"type": "externalSandbox", "networkAccess": "enabled"},
     })
 }
@@ -118,10 +125,10 @@ pub(super) fn thread(sandbox: &TaskSandbox, current: &Value) -> Value {
         // With "never", Codex refuses commands such as `rm -rf build` by itself.
         "sandbox": "danger-full-access", "approvalPolicy": "on-request",
         "approvalsReviewer": "user",
-        "environments": [{"environmentId": ENVIRONMENT, "cwd": sandbox.folder}],
+        "environments": environments(),
         "developerInstructions": project.map(|project| format!("{own}{project}")),
         "config": {
-            "projects": profile::untrusted_projects(&sandbox.folder, current),
+            "projects": profile::untrusted_projects(&sandbox.host_folder, current),
             "features": profile::unconfined_features(),
             "mcp_servers": mcp_servers(sandbox, current),
             "agents": subagents(&sandbox.project),

@@ -80,10 +80,23 @@ pub(super) fn of_changes(
 
 /// Returns the reasons to doubt a passed check. `trial` is this machine's last one.
 pub(super) fn of_check(check: &Check, trial: Option<&Baseline>) -> Vec<String> {
-    let cannot_fail = trial.is_some_and(|it| it.fails_on_broken_sources == Some(false));
-    let has_no_tests = check_view(check.clone()).tests.is_some_and(TestCounts::is_none_run);
-    let all = [(cannot_fail, CANNOT_FAIL), (has_no_tests, NO_TESTS)].into_iter();
-    all.filter(|(applies, _)| *applies && check.passed()).map(|(_, it)| it.to_owned()).collect()
+    let mut warnings = Vec::new();
+    if !check.passed() {
+        return warnings;
+    }
+    if trial.is_some_and(|it| it.fails_on_broken_sources == Some(false)) {
+        warnings.push(CANNOT_FAIL.to_owned());
+    }
+    match check_view(check.clone()).tests {
+        Some(tests) if tests.is_none_run() => warnings.push(NO_TESTS.to_owned()),
+        Some(TestCounts { ran, skipped: skipped @ 1.., .. }) => warnings.push(format!(
+            "The check skipped {skipped} of {} tests. `nexus repo check` on the worker looks for \
+             the cause.",
+            ran.saturating_add(skipped)
+        )),
+        _ => {}
+    }
+    warnings
 }
 
 /// Returns a sentence with the first names, unless there are none.

@@ -1,5 +1,7 @@
 //! The real agents in a task's sandbox, with the default settings.
 
+use std::fs::read_to_string as read;
+use std::os::unix::fs::symlink;
 use std::path::Path;
 
 use nexus_tests::command::Running;
@@ -109,6 +111,76 @@ async fn claude_code_has_the_instructions_and_no_secrets() {
 #[tokio::test(flavor = "multi_thread")]
 async fn codex_has_the_instructions_and_no_secrets() {
     Box::pin(agent_is_confined_in_each_turn(LAP, &["INSTRUCTIONS", "SKILL"])).await;
+}
+
+/// Returns the text of all files below a folder.
+fn all_text(folder: &Path) -> String {
+    let paths = std::fs::read_dir(folder).into_iter().flatten().map(|it| it.unwrap().path());
+    paths.map(|path| std::fs::read_to_string(&path).unwrap_or_else(|_| all_text(&path))).collect()
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn agent_works_at_the_clones_path_but_its_session_belongs_to_the_workspace() {
+    let script = |program: Program, folder: &Path| {
+        let write = match program {
+            Program::Claude => {
+                let file = folder.join("desk/shop/written");
+                json!({"tool": "Write", "input": {"file_path": file, "content": "by a tool"}})
+            }
+            _ => program.shell("touch written"),
+        };
+        let [first, second] = ["pwd -P > first", "pwd -P > second"].map(|it| program.shell(it));
+        json!([first, write, {"text": "First turn."}, second, {"text": "Second turn."}])
+    };
+    let Some(real) = start(script).await else { return };
+    for at in [DESK, LAP] {
+        let machine = &real.team.machines[at];
+        let clone = machine.clone_folder();
+        real.add_worker(at, &[]).await;
+        let id = real.team.add_plain_task("Write", &["--on", NAMES[at]]).await;
+        let task = real.wait_for_review(&id, "First turn.").await;
+        assert_eq!(task.0["evidence"]["files"], json!(["first", "written"]), "{task}");
+
+        // A message that names only the session continues it in the sandbox.
+        let session = text(&task.board()["owner"]["id"]);
+        let attach = machine.command(&["attach", &session]);
+        let _sent = Running::with_stdin(attach, b"One more file.\n").wait(TIMEOUT).await.success();
+        real.team.wait_for(&id, "a second result", |it| it.steps("handed in").len() == 2).await;
+        let workspace = machine.workspace(&id).unwrap();
+        for name in ["first", "second"] {
+            assert_eq!(read(workspace.join(name)).unwrap().trim(), clone.display().to_string());
+        }
+        assert_eq!(machine.git(&["status", "--porcelain"]).await, "");
+
+        // `claude --continue` and `codex resume --last` look for the sessions of their folder.
+        let projects = machine.home().join(".claude/projects");
+        let mut names = std::fs::read_dir(projects).into_iter().flatten().flatten();
+        assert!(!names.any(|it| it.file_name().to_string_lossy().ends_with("desk-shop")));
+        let rollouts = all_text(&machine.home().join(".codex/sessions"));
+        let lines = rollouts.lines().map(|line| serde_json::from_str::<Value>(line).unwrap());
+        for line in lines {
+            assert_ne!(line["payload"]["cwd"], json!(clone), "{line}");
+        }
+    }
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn login_that_is_a_link_reaches_the_agent_and_no_command() {
+    let look = "cat ~/dotfiles/*/* ~/.codex/auth.json > seen; true";
+    let script = |it: Program, _: &_| json!([it.shell(look), {"text": "Done."}]);
+    let Some(real) = start(script).await else { return };
+    let home = real.team.machines[LAP].home();
+    write_file(&home.join("dotfiles/v2/auth.json"), r#"{"OPENAI_API_KEY": "PRIVATE-MARK"}"#);
+    symlink("v2", home.join("dotfiles/current")).unwrap();
+    symlink("../dotfiles/current/auth.json", home.join(".codex/auth.json")).unwrap();
+    let config = home.join(".codex/config.toml");
+    let settings = read(&config).unwrap();
+    write_file(&config, &settings.replace("wire_api", "requires_openai_auth = true\nwire_api"));
+
+    real.add_worker(LAP, &[]).await;
+    let id = real.team.add_plain_task("Write", &[]).await;
+    assert!(!real.wait_for_review(&id, "Done.").await.0.to_string().contains("PRIVATE-MARK"));
+    assert_eq!(real.models[LAP].requests().pop().unwrap()["key"], "Bearer PRIVATE-MARK");
 }
 
 #[tokio::test(flavor = "multi_thread")]

@@ -12,10 +12,13 @@ use serde_json::{Value, json};
 use super::{output_of, try_check, wait_for_inbox};
 use crate::repos::{DESK, assert_has};
 
-const TEST: &str = "import unittest, shop\nclass Cart(unittest.TestCase):\n    \
+pub(super) const TEST: &str = "import unittest, shop\nclass Cart(unittest.TestCase):\n    \
     def test_sum(self): assert shop.ONE == 1\n    \
     @unittest.skip('later')\n    def test_tax(self): pass\n";
-const PYTHON: &str = "/usr/bin/python3";
+pub(super) const PYTHON: &str = "/usr/bin/python3";
+
+/// The script of a task for the scripted agent in a sandbox.
+pub(super) const ADD_NOTE: (&str, &str) = (".scripts/Add a note", "echo note > NOTE");
 
 pub(super) async fn pair_with(files: &[(&str, &str)]) -> Team {
     let team = TeamSetup::new(Link::Loopback).start_pair().await;
@@ -55,22 +58,21 @@ async fn check_that_cannot_fail_or_runs_no_test_is_flagged_in_each_review() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn check_never_tests_the_clone_of_the_owner() {
-    let team = pair_with(&[("src/shop.py", "ONE = 1\n"), ("test_shop.py", TEST)]).await;
+async fn skipped_tests_are_counted_before_the_output_is_cut_and_flagged_in_the_review() {
+    let team = pair_with(&[("shop.py", "ONE = 1\n"), ("test_shop.py", TEST), ADD_NOTE]).await;
     let desk = &team.machines[DESK];
-    let clone = desk.clone_folder().display().to_string();
-    // An editable install puts the clone on Python's path in the same way.
-    let check = format!("PYTHONPATH={clone}/src {PYTHON} -B -m unittest");
-    for options in [&[][..], &["--allow-path", &clone], &["--host-checks"]] {
-        let found = try_check(desk, &check, options).await;
-        assert_eq!(found["result"]["passed"], false, "{options:?}: {found}");
-        assert!(hidden(&team, &found)[0].starts_with("clone ~/shop"), "{found}");
-    }
-    assert_has(&desk.try_nexus(&["repo", "check", PROJECT]).await.stdout, "pip install -e");
+    let check = format!("seq 50000; {PYTHON} -B -m unittest && seq 50000");
+    desk.add_repository(&["--sandbox", "--max-agents=1", "--check", &check]).await;
+    let shown = desk.try_nexus(&["repo", "check", PROJECT]).await.success();
+    assert_has(&shown.stdout, "(1 test ran, 1 skipped)");
+
+    let id = team.add_plain_task("Add a note", &[]).await;
+    let warnings = team.wait_for_stage(&id, "review").await.code()["warnings"].to_string();
+    assert_has(&warnings, "The check skipped 1 of 2 tests.");
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn passed_check_names_the_ports_and_files_that_it_has_missed() {
+async fn check_that_skips_tests_names_the_ports_and_files_that_it_has_missed() {
     let team = pair_with(&[(".gitignore", ".env\n")]).await;
     let desk = &team.machines[DESK];
     let servers = [(); 2].map(|()| TcpListener::bind("127.0.0.1:0").unwrap());
@@ -84,7 +86,7 @@ async fn passed_check_names_the_ports_and_files_that_it_has_missed() {
     );
     let check = format!(
         "{PYTHON} -c \"{ports}\"; cat ~/fixtures/a/prices.csv .env ~/.ssh/id ~/.bashrc ~/none \
-         2>/dev/null; true"
+         2>/dev/null; echo '1 passed, 2 skipped in 0.1s'"
     );
     let found = try_check(desk, &check, &[]).await;
     let port = format!("port localhost:{database}");
