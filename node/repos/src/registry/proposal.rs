@@ -1,10 +1,10 @@
-//! Proposes setup and check commands from a project's CI workflows, task runner and lock files.
+//! Makes a first guess at the setup and check commands, from a project's manifests and lock files.
 //!
-//! A *part* is one ecosystem in one folder. Its check is the test command of the CI workflow, else
-//! the task runner's `test` target, else the default in the table of `ecosystems`.
+//! A *part* is one ecosystem in one folder, with the usual commands in the table of `ecosystems`.
+//! Do not teach this module more: where the guess fails its trial, the user's agent reads the
+//! project's own instructions, in the task of `nexus repo configure`.
 //!
-//! Layers: tests → parts → python, scripts, `task_runners` → workflows → ecosystems →
-//! documents, folder, shell.
+//! Layers: tests → parts → python, scripts → ecosystems → documents, folder, shell.
 
 mod documents;
 mod ecosystems;
@@ -13,10 +13,8 @@ mod parts;
 mod python;
 mod scripts;
 mod shell;
-mod task_runners;
 #[cfg(test)]
 mod tests;
-mod workflows;
 
 use std::path::Path;
 
@@ -24,7 +22,6 @@ use nexus_contract::repos::Proposal;
 use nexus_domain::limits::repos::COMMAND_CHARS_MAX;
 
 use self::folder::Folder;
-use self::workflows::Workflows;
 
 /// The maximum number of parts in a proposal.
 const PARTS_MAX: usize = 8;
@@ -33,7 +30,7 @@ const PARTS_MAX: usize = 8;
 pub(super) fn for_project(root: &Path) -> Proposal {
     let top = Folder::top(root);
     let mut proposal = Proposal::default();
-    for part in parts::find(&top, &Workflows::read(&top)).iter().take(PARTS_MAX) {
+    for part in parts::find(&top).iter().take(PARTS_MAX) {
         let append = |before: &Option<String>, commands: &[String]| {
             let added = shell::in_folder(&part.folder.name, commands);
             let all = Vec::from_iter(before.iter().cloned().chain(added));

@@ -1,13 +1,9 @@
-//! Parses JSON, TOML and YAML into one kind of value. An invalid document becomes null.
+//! Parses JSON and TOML into one kind of value. An invalid document becomes null.
 
 use std::collections::BTreeMap;
 
-use saphyr_parser::{Event, Parser};
-use serde_json::{Map, Value};
+use serde_json::Value;
 use toml::de::{DeTable, DeValue};
-
-/// The maximum nesting of a YAML document.
-const DEPTH_MAX: usize = 32;
 
 pub(super) fn json(text: &str) -> Value {
     serde_json::from_str(text).unwrap_or_default()
@@ -29,39 +25,6 @@ fn from_toml(value: &DeValue<'_>) -> Value {
             .collect(),
         DeValue::Integer(_) | DeValue::Float(_) | DeValue::Datetime(_) => Value::Null,
     }
-}
-
-/// Parses the first YAML document. Scalars stay strings. Aliases become null, because expanding
-/// them can take exponential memory.
-pub(super) fn yaml(text: &str) -> Value {
-    let mut open: Vec<Vec<Value>> = Vec::new();
-    for (event, _) in Parser::new_from_str(text).map_while(Result::ok) {
-        let value = match event {
-            Event::SequenceStart(..) | Event::MappingStart(..) if open.len() == DEPTH_MAX => break,
-            Event::SequenceStart(..) | Event::MappingStart(..) => {
-                open.push(Vec::new());
-                continue;
-            }
-            Event::SequenceEnd => open.pop().unwrap_or_default().into(),
-            Event::MappingEnd => {
-                let mut items = open.pop().unwrap_or_default().into_iter();
-                let mut map = Map::new();
-                while let (Some(key), Some(value)) = (items.next(), items.next()) {
-                    map.insert(key.as_str().unwrap_or_default().to_owned(), value);
-                }
-                map.into()
-            }
-            Event::Scalar(text, ..) => text.into(),
-            Event::Alias(_) => Value::Null,
-            Event::Nothing | Event::StreamStart | Event::DocumentStart(_) => continue,
-            Event::DocumentEnd | Event::StreamEnd => break,
-        };
-        match open.last_mut() {
-            Some(items) => items.push(value),
-            None => return value,
-        }
-    }
-    Value::Null
 }
 
 /// Returns the value at a JSON pointer, or null.

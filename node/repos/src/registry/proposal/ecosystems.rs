@@ -50,26 +50,14 @@ pub(super) struct Test {
     pub(super) command: &'static str,
     /// Markers, any of which makes this the default. An empty list always matches.
     markers: &'static [&'static str],
-    /// The spellings in a workflow or a task runner's recipe, separated by `|`.
-    pub(super) spellings: &'static str,
-    /// The arguments that are taken from a workflow. A flag that ends with `=` has a value, and
-    /// `PATH` stands for an existing path.
-    pub(super) arguments: &'static str,
 }
 
-const fn test(
-    command: &'static str,
-    markers: &'static [&'static str],
-    spellings: &'static str,
-    arguments: &'static str,
-) -> Test {
-    Test { command, markers, spellings, arguments }
+const fn test(command: &'static str, markers: &'static [&'static str]) -> Test {
+    Test { command, markers }
 }
 
 /// The marker of a Django project. Flask applications also have a `manage.py`.
 pub(super) const DJANGO: &str = "manage.py:django";
-const CARGO_ARGUMENTS: &str =
-    "--workspace --all --exclude= --all-features --features= --no-default-features --all-targets";
 const CMAKE_TEST: &str = "cmake --build .cmake-build && \
     ctest --test-dir .cmake-build --output-on-failure --no-tests=error";
 const CMAKE_MARKERS: &[&str] =
@@ -97,15 +85,8 @@ const JAVASCRIPT: Ecosystem = Ecosystem {
     outputs: &["node_modules"],
     ..DEFAULTS
 };
-const PYTHON: Ecosystem = Ecosystem {
-    language: Language::Python,
-    // `python` chooses among these by the test files, and adds the interpreter.
-    tests: &[
-        test("-m pytest", &[], "pytest|py.test", "PATH -m= -k= --ignore= --doctest-modules --ds="),
-        test("manage.py test", &[], "manage.py test", "--settings= --exclude-tag="),
-    ],
-    ..DEFAULTS
-};
+/// The module `python` chooses the test command by the test files.
+const PYTHON: Ecosystem = Ecosystem { language: Language::Python, ..DEFAULTS };
 
 /// The first matching row of each language applies.
 const ECOSYSTEMS: &[Ecosystem] = &[
@@ -116,7 +97,7 @@ const ECOSYSTEMS: &[Ecosystem] = &[
         workspaces: &["Cargo.toml:[workspace"],
         locks: &["Cargo.lock"],
         lock_flags: [" --locked", ""],
-        tests: &[test("cargo test{lock}", &[], "cargo test", CARGO_ARGUMENTS)],
+        tests: &[test("cargo test{lock}", &[])],
         test_members: "cargo test{lock} --workspace",
         outputs: &["target"],
         ..DEFAULTS
@@ -219,7 +200,6 @@ const ECOSYSTEMS: &[Ecosystem] = &[
         ],
         locks: &["requirements.txt"],
         install: "python3 -m venv .venv && echo '*' >.venv/.gitignore",
-        run: "PATH=\"$PWD/.venv/bin:$PATH\" ",
         ..PYTHON
     },
     Ecosystem {
@@ -228,7 +208,7 @@ const ECOSYSTEMS: &[Ecosystem] = &[
         markers: &["go.mod"],
         // `./...` leaves out nested modules, so each module is a part of its own.
         locks: &["go.mod"],
-        tests: &[test("go test ./...", &[], "go test", "-short -tags= -timeout=")],
+        tests: &[test("go test ./...", &[])],
         ..DEFAULTS
     },
     Ecosystem {
@@ -237,10 +217,7 @@ const ECOSYSTEMS: &[Ecosystem] = &[
         wrapper: "mvnw",
         markers: &["pom.xml"],
         workspaces: &["pom.xml:<module>"],
-        tests: &[
-            test("{tool} -B test", &[], "mvn test|mvnw test", ""),
-            test("{tool} -B verify", &[], "mvn verify|mvnw verify", ""),
-        ],
+        tests: &[test("{tool} -B test", &[])],
         outputs: &["target"],
         ..DEFAULTS
     },
@@ -250,10 +227,7 @@ const ECOSYSTEMS: &[Ecosystem] = &[
         wrapper: "gradlew",
         markers: &["build.gradle", "build.gradle.kts", "settings.gradle", "settings.gradle.kts"],
         workspaces: &["settings.gradle", "settings.gradle.kts"],
-        tests: &[
-            test("{tool} --no-daemon test", &[], "gradle test|gradlew test", ""),
-            test("{tool} --no-daemon check", &[], "gradle check|gradlew check", ""),
-        ],
+        tests: &[test("{tool} --no-daemon test", &[])],
         outputs: &[".gradle", "build"],
         ..DEFAULTS
     },
@@ -267,15 +241,10 @@ const ECOSYSTEMS: &[Ecosystem] = &[
         install: "BUNDLE_PATH=.gems{lock} bundle install",
         run: "BUNDLE_PATH=.gems bundle exec ",
         tests: &[
-            test(
-                "{run}rspec",
-                &[".rspec", "spec/spec_helper.rb", "Gemfile:rspec"],
-                "rspec",
-                "PATH",
-            ),
-            test("{run}rails test", &["bin/rails"], "rails test", ""),
-            test("{run}rake test", &["Rakefile:TestTask", "Rakefile::test"], "rake test", ""),
-            test("{run}rake spec", &["Rakefile::spec"], "rake spec", ""),
+            test("{run}rspec", &[".rspec", "spec/spec_helper.rb", "Gemfile:rspec"]),
+            test("{run}rails test", &["bin/rails"]),
+            test("{run}rake test", &["Rakefile:TestTask", "Rakefile::test"]),
+            test("{run}rake spec", &["Rakefile::spec"]),
         ],
         outputs: &[".gems"],
         ..DEFAULTS
@@ -288,7 +257,7 @@ const ECOSYSTEMS: &[Ecosystem] = &[
         // `build` may be a tracked folder.
         install: "mkdir -p .cmake-build && echo '*' >.cmake-build/.gitignore && \
                   cmake -S . -B .cmake-build",
-        tests: &[test(CMAKE_TEST, CMAKE_MARKERS, "", "")],
+        tests: &[test(CMAKE_TEST, CMAKE_MARKERS)],
         ..DEFAULTS
     },
 ];
@@ -305,11 +274,6 @@ pub(super) fn detect(folder: &Folder) -> Vec<&'static Ecosystem> {
         named.or_else(|| rows.iter().find(|row| has_marker(folder, row.markers)))
     });
     chosen.filter(|row| row.language != Language::JavaScript || package.is_object()).collect()
-}
-
-/// Returns whether a script contains a test command of any ecosystem.
-pub(super) fn has_test_command(script: &str) -> bool {
-    ECOSYSTEMS.iter().any(|row| row.is_tested_by(script))
 }
 
 pub(super) fn has_marker(folder: &Folder, markers: &[&str]) -> bool {
@@ -335,12 +299,6 @@ impl Ecosystem {
 
     pub(super) fn default_test(&self, folder: &Folder) -> Option<&Test> {
         self.tests.iter().find(|test| test.markers.is_empty() || has_marker(folder, test.markers))
-    }
-
-    /// Returns whether a script contains one of this ecosystem's test commands.
-    pub(super) fn is_tested_by(&self, script: &str) -> bool {
-        let mut spellings = self.tests.iter().flat_map(|test| test.spellings.split('|'));
-        spellings.any(|spelling| !spelling.is_empty() && script.contains(spelling))
     }
 
     /// Replaces the placeholders in one of the table's commands.

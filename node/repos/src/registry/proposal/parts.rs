@@ -7,8 +7,6 @@ use super::folder::{Folder, file_name};
 use super::python::{self, Dependencies};
 use super::scripts;
 use super::shell::{Commands, mentions, with_arguments};
-use super::task_runners::Target;
-use super::workflows::{TestJob, Workflows};
 
 /// The number of subfolders that are examined at each of the two levels.
 const FOLDERS_MAX: usize = 100;
@@ -17,16 +15,16 @@ const PROJECTS_MAX: usize = 32;
 /// The number of Rust files that are searched for a test.
 const SOURCES_MAX: usize = 50;
 
-/// One ecosystem in one folder, or a task runner alone.
+/// One ecosystem in one folder.
 #[derive(Debug)]
 pub(super) struct Part {
     pub(super) folder: Folder,
     pub(super) commands: Commands,
-    ecosystem: Option<&'static Ecosystem>,
+    ecosystem: &'static Ecosystem,
 }
 
 /// Returns the parts that have a command, outermost first.
-pub(super) fn find(top: &Folder, workflows: &Workflows) -> Vec<Part> {
+pub(super) fn find(top: &Folder) -> Vec<Part> {
     // The manifests in a folder of tests belong to test data.
     let is_candidate = |it: &Folder| {
         !mentions(file_name(&it.name), "test tests spec e2e bench benches benchmarks fuzz")
@@ -37,33 +35,13 @@ pub(super) fn find(top: &Folder, workflows: &Workflows) -> Vec<Part> {
     let found = [top].into_iter().chain(&below).map(|it| (it, ecosystems::detect(it)));
     let mut parts: Vec<Part> = Vec::new();
     for (folder, ecosystems) in found.filter(|(_, it)| !it.is_empty()).take(PROJECTS_MAX) {
-        let target = Target::find(folder, workflows);
         for ecosystem in ecosystems {
-            let project = Project { ecosystem, folder, workflows, target: target.as_ref() };
-            let (ecosystem, mut commands) = project.among(&parts, &below);
-            // One `make test` may cover several languages.
-            let siblings = || parts.iter().filter(|part| part.folder.name == folder.name);
-            commands.check.retain(|it| !siblings().any(|part| part.commands.check.contains(it)));
-            parts.push(Part { folder: folder.clone(), commands, ecosystem: Some(ecosystem) });
+            let (ecosystem, commands) = Project { ecosystem, folder }.among(&parts, &below);
+            parts.push(Part { folder: folder.clone(), commands, ecosystem });
         }
-    }
-    if parts.iter().all(|part| part.commands.check.is_empty()) {
-        parts.extend(task_runner_alone(top, workflows, &parts));
     }
     parts.retain(|part| !part.commands.setup.is_empty() || !part.commands.check.is_empty());
     parts
-}
-
-/// Returns the `test` target at the top, for a project in which no ecosystem has found tests.
-fn task_runner_alone(top: &Folder, workflows: &Workflows, parts: &[Part]) -> Option<Part> {
-    // An ecosystem has already found that its own runner would run no test.
-    let target = Target::find(top, workflows).filter(|it| it.is_custom() || parts.is_empty())?;
-    let installed =
-        parts.iter().filter(|it| it.folder.name.is_empty() && !it.commands.setup.is_empty());
-    let run = installed.filter_map(|part| part.ecosystem).find(|it| !it.run.is_empty());
-    let run = run.map(|it| it.fill(it.run, top)).unwrap_or_default();
-    let commands = Commands { setup: vec![], check: vec![format!("{run}{} test", target.program)] };
-    Some(Part { folder: top.clone(), commands, ecosystem: None })
 }
 
 fn is_below(folder: &Folder, outer: &Folder) -> bool {
@@ -76,17 +54,16 @@ fn is_below(folder: &Folder, outer: &Folder) -> bool {
 struct Project<'a> {
     ecosystem: &'static Ecosystem,
     folder: &'a Folder,
-    workflows: &'a Workflows,
-    target: Option<&'a Target>,
 }
 
 impl Project<'_> {
     /// Returns the ecosystem that manages the folder, and the commands that `parts` do not cover.
     fn among(self, parts: &[Part], below: &[Folder]) -> (&'static Ecosystem, Commands) {
-        let Self { ecosystem, folder, .. } = self;
+        let Self { ecosystem, folder } = self;
         let as_workspace = |part: &Part| {
-            let outer = part.ecosystem.filter(|it| it.language == ecosystem.language)?;
-            (is_below(folder, &part.folder) && outer.is_workspace(&part.folder))
+            let outer = part.ecosystem;
+            let is_around = outer.language == ecosystem.language && is_below(folder, &part.folder);
+            (is_around && outer.is_workspace(&part.folder))
                 .then_some((outer, !part.commands.check.is_empty()))
         };
         let is_locked = ecosystem.is_locked(folder);
@@ -114,40 +91,34 @@ impl Project<'_> {
     }
 
     fn commands(self, is_member: bool, below: &[Folder]) -> Commands {
-        let Self { ecosystem, folder, workflows, .. } = self;
+        let Self { ecosystem, folder } = self;
         let fill = |command: &str| ecosystem.fill(command, folder);
-        let job = workflows.find_tests(folder, ecosystem.tests);
         let members = Some(fill(ecosystem.test_members))
             .filter(|command| !command.is_empty() && ecosystem.is_workspace(folder));
         let mut setup = Vec::from_iter((!is_member).then(|| fill(ecosystem.install)));
         setup.retain(|command| !command.is_empty());
-        let (used, default) = match ecosystem.language {
-            Language::Python => return self.python(&job, is_member),
+
+        let mut check = match ecosystem.language {
+            Language::Python => return self.python(is_member),
             Language::JavaScript => {
                 let is_tested = |it: &Folder| is_below(it, folder) && scripts::has_test(it);
                 let members = if below.iter().any(is_tested) { members } else { None };
                 let own = scripts::default_test(ecosystem.tool, folder);
-                let default = if scripts::has_test(folder) { own } else { members.or(own) };
-                (scripts::from_workflows(ecosystem.tool, folder, workflows), default)
+                if scripts::has_test(folder) { own } else { members.or(own) }
             }
             Language::Rust | Language::Go | Language::Java | Language::Ruby | Language::C => {
                 if !self.may_have_tests() {
                     return Commands { setup, check: Vec::new() };
                 }
-                let used =
-                    job.runs.iter().map(|(it, args)| with_arguments(&fill(it.command), args));
-                let default = ecosystem.default_test(folder).map(|test| fill(test.command));
-                (used.collect(), members.or(default))
+                members.or_else(|| ecosystem.default_test(folder).map(|test| fill(test.command)))
             }
         };
+
         if ecosystem.tool == "cmake" {
             setup = setup.iter().map(|it| with_arguments(it, &self.cmake_options())).collect();
+            check = check.or_else(|| self.cmake_programs());
         }
-        let target = self.target_command(&fill(ecosystem.run));
-        let default =
-            default.or_else(|| (ecosystem.tool == "cmake").then(|| self.cmake_programs())?);
-        let check = if used.is_empty() { Vec::from_iter(target.or(default)) } else { used };
-        Commands { setup, check }
+        Commands { setup, check: Vec::from_iter(check) }
     }
 
     /// Returns the check of a project without `ctest`: its build, and its test programs.
@@ -162,51 +133,31 @@ impl Project<'_> {
         (!runs.is_empty()).then(|| format!("cmake --build .cmake-build{runs}"))
     }
 
-    fn target_command(self, run: &str) -> Option<String> {
-        let target = self.target.filter(|target| target.replaces(self.ecosystem))?;
-        Some(format!("{run}{} test", target.program))
-    }
-
-    fn python(self, job: &TestJob<'_>, is_member: bool) -> Commands {
-        let Self { ecosystem, folder, workflows, .. } = self;
+    fn python(self, is_member: bool) -> Commands {
+        let Self { ecosystem, folder } = self;
         let (mut commands, run) = match ecosystem.tool {
-            "pixi" => scripts::pixi(ecosystem, folder, workflows),
+            "pixi" => scripts::pixi(ecosystem, folder),
+            "pip" => (Commands::default(), ".venv/bin/".to_owned()),
             _ => (Commands::default(), ecosystem.run.to_owned()),
         };
-        let default = python::default_test(folder);
+
         let mut needs_pytest = false;
-        if let Some(default) = default
-            && commands.check.is_empty()
+        if commands.check.is_empty()
+            && let Some(test) = python::default_test(folder)
         {
-            let prefix = if ecosystem.tool == "pip" { ".venv/bin/" } else { &run };
-            let used = job.runs.iter().map(|(test, args)| with_arguments(test.command, args));
-            let mut tests = Vec::from_iter(used);
-            let target = if tests.is_empty() { self.target_command(&run) } else { None };
-            tests.extend(tests.is_empty().then_some(default));
-            let recipe = if target.is_some() { self.target.map(|it| &it.recipe) } else { None };
-            needs_pytest = tests.iter().chain(recipe).any(|it| it.contains("pytest"));
+            needs_pytest = test.contains("pytest");
             // Otherwise a run of the tests leaves `__pycache__` folders for the commit. The
             // sample names match the usual patterns, whose brackets `ignores` takes literally.
             let is_ignored = ["__pycache__", "a.pyc", "a.py[cod]", "a.py[co]", "a.py[oc]"];
             let flag = if is_ignored.iter().any(|it| folder.ignores(it)) { "" } else { " -B" };
-            let tests = tests.iter().map(|it| format!("{prefix}python{flag} {it}"));
-            commands.check = target.map_or_else(|| tests.collect(), |it| vec![it]);
             if python::needs_static_files(folder) {
-                let collect = format!("{prefix}python{flag} manage.py collectstatic --noinput");
-                commands.check.insert(0, collect);
+                commands.check.push(format!("{run}python{flag} manage.py collectstatic --noinput"));
             }
+            commands.check.push(format!("{run}python{flag} {test}"));
         }
+
         if ecosystem.tool != "pixi" {
-            // The job that runs `make test` also shows what to install.
-            let other = if job.runs.is_empty() {
-                let mut jobs = workflows.jobs(folder);
-                jobs.find(|job| job.iter().any(|it| it.essence().get(1) == Some(&"test")))
-            } else {
-                None
-            };
-            let installs = other.as_ref().unwrap_or(&job.commands);
-            let dependencies = Dependencies::select(folder, installs, needs_pytest);
-            commands.setup = dependencies.setup(ecosystem, is_member);
+            commands.setup = Dependencies::select(folder, needs_pytest).setup(ecosystem, is_member);
         }
         commands
     }
@@ -241,12 +192,8 @@ impl Project<'_> {
             let rest = line.trim().strip_prefix("option")?.trim_start().strip_prefix('(')?;
             if rest.ends_with("OFF)") { rest.split_whitespace().next() } else { None }
         });
-        let commands = self.workflows.jobs(self.folder).flatten();
-        let words = commands.filter(|it| it.essence().first() == Some(&"cmake"));
-        let used = words.flat_map(|it| &it.words);
-        let used = used.filter_map(|it| it.strip_prefix("-D")?.strip_suffix("=ON"));
         // Options such as `X_FUZZ_TESTS` turn on more than the ordinary tests.
-        let names = declared.chain(used).filter(|name| {
+        let names = declared.filter(|name| {
             let mut words = name.rsplit('_');
             words.next().is_some_and(|it| mentions(it, "test tests testing"))
                 && (words.clone().count() < 2

@@ -8,7 +8,6 @@ use super::documents::{at, fields, items, strings, toml};
 use super::ecosystems::{DJANGO, Ecosystem, has_marker};
 use super::folder::{Folder, file_name, join, parents};
 use super::shell::{mentions, with_arguments};
-use super::workflows::Command;
 
 /// The names of extras, groups and requirements files for tests. The second set is the fallback.
 const TEST_NAMES: [&[&str]; 2] = [&["test", "tests", "testing"], &["dev", "develop", "local"]];
@@ -101,8 +100,6 @@ pub(super) struct Dependencies<'a> {
     manifest: Value,
     extras: BTreeSet<String>,
     groups: BTreeSet<String>,
-    /// The commands of the workflow's test job that install something.
-    installs: Vec<&'a Command>,
     needs_pytest: bool,
 }
 
@@ -114,26 +111,8 @@ fn for_tests(exists: impl Fn(&str) -> bool) -> BTreeSet<String> {
 }
 
 impl<'a> Dependencies<'a> {
-    pub(super) fn select(folder: &'a Folder, job: &[&'a Command], needs_pytest: bool) -> Self {
+    pub(super) fn select(folder: &'a Folder, needs_pytest: bool) -> Self {
         let manifest = toml(&folder.read("pyproject.toml"));
-        let installs = Vec::from_iter(job.iter().copied().filter(|command| {
-            let mut words = command.words.iter().map(String::as_str);
-            words.clone().any(|it| ["pip", "pip3", "uv", "poetry"].contains(&it))
-                && words.any(|it| ["install", "sync", "run"].contains(&it))
-        }));
-        let words = || installs.iter().flat_map(|command| &command.words);
-        let select = |known: BTreeSet<&str>, flags: &str, all: &str| {
-            let values = installs.iter().flat_map(|command| command.values(flags));
-            let mut named = Vec::from_iter(values.flat_map(|it| it.split([',', ' '])));
-            if all == "--all-extras" {
-                let lists = words().filter_map(|it| it.strip_prefix(".[")?.strip_suffix(']'));
-                named.extend(lists.flat_map(|it| it.split(',')).map(str::trim));
-            }
-            let is_all = words().any(|it| it == all);
-            let used = known.iter().filter(|it| is_all || named.contains(it));
-            let used = BTreeSet::from_iter(used.map(|it| (*it).to_owned()));
-            if used.is_empty() { for_tests(|name| known.contains(name)) } else { used }
-        };
         let keys = |pointers: [&str; 2]| {
             BTreeSet::from_iter(
                 pointers.iter().flat_map(|it| fields(at(&manifest, it)).into_keys()),
@@ -142,10 +121,10 @@ impl<'a> Dependencies<'a> {
         let legacy = ["setup.cfg", "setup.py"].map(|name| folder.read(name));
         let mut extras = keys(["/project/optional-dependencies", "/tool/poetry/extras"]);
         extras.extend(legacy.iter().flat_map(|text| legacy_extras(text)));
-        let extras = select(extras, "--extra --extras -E", "--all-extras");
+        let extras = for_tests(|name| extras.contains(name));
         let groups = keys(["/dependency-groups", "/tool/poetry/group"]);
-        let groups = select(groups, "--group --with", "--all-groups");
-        Self { folder, manifest, extras, groups, installs, needs_pytest }
+        let groups = for_tests(|name| groups.contains(name));
+        Self { folder, manifest, extras, groups, needs_pytest }
     }
 
     /// Returns the setup commands. A member of a workspace adds to the workspace's environment.
@@ -190,9 +169,6 @@ impl<'a> Dependencies<'a> {
         let is_package = self.is_package();
         let mut packages = self.requirements(!is_package);
         packages.extend(self.poetry_requirements());
-        let named = self.installs.iter().filter(|it| it.words.iter().any(|word| word == "install"));
-        let plugins = named.flat_map(|it| &it.words).filter(|word| word.starts_with("pytest-"));
-        packages.extend(plugins.cloned());
         let texts = files.iter().map(|file| self.folder.read(file));
         let listed = Vec::from_iter(texts.chain(self.requirements(true)).chain(packages.clone()));
         let is_listed = |name: &str| listed.join("\n").lines().any(|it| it.starts_with(name));
@@ -250,14 +226,10 @@ impl<'a> Dependencies<'a> {
             let paths = REQUIREMENTS.split(' ').map(|pattern| pattern.replace('*', name));
             Vec::from_iter(paths.filter(|path| self.folder.has(path)))
         };
-        let used = self.installs.iter().flat_map(|command| command.values("-r --requirement"));
-        let used = used.map(|it| it.trim_start_matches("./")).filter(|it| self.folder.has(it));
-        let mut files = BTreeSet::from_iter(used.map(str::to_owned));
-        if files.is_empty() {
-            let base = ["requirements.txt", "requirements/base.txt"];
-            files.extend(base.into_iter().find(|it| self.folder.has(it)).map(str::to_owned));
-            files.extend(for_tests(|it| !paths(it).is_empty()).iter().flat_map(|it| paths(it)));
-        }
+        let base = ["requirements.txt", "requirements/base.txt"];
+        let base = base.into_iter().find(|it| self.folder.has(it));
+        let mut files = BTreeSet::from_iter(base.map(str::to_owned));
+        files.extend(for_tests(|it| !paths(it).is_empty()).iter().flat_map(|it| paths(it)));
         files.into_iter().collect()
     }
 

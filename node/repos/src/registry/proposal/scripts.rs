@@ -5,34 +5,10 @@ use serde_json::Value;
 use super::documents::{at, fields, json, strings, toml};
 use super::ecosystems::Ecosystem;
 use super::folder::Folder;
-use super::shell::{Commands, is_refused, mentions, quote};
-use super::workflows::{Command, TESTS_MAX, Workflows};
+use super::shell::{Commands, is_refused, quote};
 
 /// The names of test scripts, best first.
 const TEST_NAMES: [&str; 6] = ["test", "test:ci", "test:unit", "test:run", "tests", "test-unit"];
-/// Words in the names of scripts that a workflow may run, but that are not the ordinary tests.
-const OTHER_TESTS: &str = "e2e integration browser watch update lint format types size";
-
-/// Returns the test scripts of a `package.json` that a workflow runs, after the builds that it runs
-/// before them.
-pub(super) fn from_workflows(tool: &str, folder: &Folder, workflows: &Workflows) -> Vec<String> {
-    let package = json(&folder.read("package.json"));
-    let is_test = |name: &&str| name.starts_with("test") && !mentions(name, OTHER_TESTS);
-    // A build would change a tracked `dist`, and is needless if the tests start it.
-    let may_build = (folder.ignores("dist") || !folder.exists("dist"))
-        && !strings(at(&package, "/scripts/pretest")).any(|it| mentions(it, "build"));
-    let is_build = |name: &&str| may_build && ["build", "compile"].contains(name);
-    let jobs = workflows.jobs(folder).filter_map(|job| {
-        let names = job.into_iter().filter_map(script_name).filter(|it| is_usable(&package, it));
-        let names = Vec::from_iter(names);
-        let builds = names.iter().copied().take_while(|it| !is_test(it)).filter(is_build).take(1);
-        let mut tests = Vec::from_iter(names.iter().copied().filter(is_test).take(TESTS_MAX));
-        tests.dedup();
-        (!tests.is_empty()).then(|| Vec::from_iter(builds.chain(tests)))
-    });
-    let names = jobs.min_by_key(|names| !names.contains(&"test")).unwrap_or_default();
-    names.into_iter().map(|name| run_script(tool, name)).collect()
-}
 
 /// Returns the command for the best test script of a `package.json`.
 pub(super) fn default_test(tool: &str, folder: &Folder) -> Option<String> {
@@ -48,15 +24,6 @@ pub(super) fn default_test(tool: &str, folder: &Folder) -> Option<String> {
 /// Returns whether a `package.json` has a usable script named `test`.
 pub(super) fn has_test(folder: &Folder) -> bool {
     is_usable(&json(&folder.read("package.json")), "test")
-}
-
-fn script_name(command: &Command) -> Option<&str> {
-    match *command.essence() {
-        ["npm" | "pnpm" | "yarn" | "bun", "run", name] | ["npm" | "pnpm" | "yarn", name] => {
-            Some(name)
-        }
-        _ => None,
-    }
 }
 
 fn is_usable(package: &Value, name: &str) -> bool {
@@ -81,7 +48,7 @@ fn run_script(tool: &str, name: &str) -> String {
 
 /// Returns the setup of a pixi project and its test task, and the prefix that runs a program in the
 /// environment for tests.
-pub(super) fn pixi(pixi: &Ecosystem, folder: &Folder, workflows: &Workflows) -> (Commands, String) {
+pub(super) fn pixi(pixi: &Ecosystem, folder: &Folder) -> (Commands, String) {
     let own = toml(&folder.read("pixi.toml"));
     let shared = toml(&folder.read("pyproject.toml"));
     let manifest = if own.is_null() { at(&shared, "/tool/pixi") } else { &own };
@@ -98,16 +65,9 @@ pub(super) fn pixi(pixi: &Ecosystem, folder: &Folder, workflows: &Workflows) -> 
     };
     let has_task =
         |it: &Value, name: &str| lookup(it, "tasks", name).is_some_and(|it| !is_refused(&it));
-    let used = workflows.jobs(folder).flatten().filter_map(|command| match *command.essence() {
-        ["pixi", "run", task] => Some((None, task)),
-        ["pixi", "run", "-e" | "--environment", name, task] => Some((Some(name), task)),
-        _ => None,
-    });
-    let used = used.filter(|(_, task)| task.starts_with("test") && !mentions(task, OTHER_TESTS));
-    let found = used.chain(TEST_NAMES.map(|task| (None, task))).find_map(|(wanted, task)| {
-        let mut named = environments.iter().filter(|it| wanted.is_none_or(|name| name == it.0));
-        Some((*named.find(|(_, it)| has_task(it, task))?, task))
-    });
+    let found = TEST_NAMES
+        .into_iter()
+        .find_map(|task| Some((*environments.iter().find(|(_, it)| has_task(it, task))?, task)));
     let with_pytest = environments.iter().copied().find(|(_, it)| {
         ["dependencies", "pypi-dependencies"].iter().any(|key| lookup(it, key, "pytest").is_some())
     });

@@ -11,7 +11,6 @@ type Files<'a> = &'a [(&'a str, &'a str)];
 
 const IGNORED: &str =
     "node_modules/\ntarget\n.venv\n*.egg-info/\n__pycache__\n.gems\n.gradle\nbuild";
-const WORKFLOW: &str = ".github/workflows/ci.yml";
 const JEST: (&str, &str) = ("package.json", r#"{"scripts": {"test": "jest"}}"#);
 const PYTEST: (&str, &str) = ("tests/test_a.py", "def test_a(): pass");
 const CASE: &str = "class A(TestCase):\n  def test_a(self): pass";
@@ -52,12 +51,6 @@ fn tests_get_the_steps_that_their_tools_leave_to_the_developer() {
         "VENV && pip install -r requirements.txt | python manage.py collectstatic --noinput && \
          python manage.py test",
     )]);
-}
-
-/// Returns a workflow with one job.
-fn workflow(steps: &[&str]) -> String {
-    let steps = Vec::from_iter(steps.iter().map(|it| serde_json::json!({"run": it})));
-    format!("on: [push]\njobs:\n  check:\n    steps: {}", serde_json::json!(steps))
 }
 
 #[test]
@@ -250,95 +243,6 @@ fn new_folders_are_hidden_from_git() {
 }
 
 #[test]
-fn task_runners_are_used_if_they_can_run() {
-    let just = ("justfile", "test *args:\n  go test ./...");
-    let ci = workflow(&["just test"]);
-    assert_proposals(&[
-        (&[("Makefile", "test: all\n\t./run\n")], "| make test"),
-        (&[("Makefile", "test := 1\n.PHONY: test")], "|"),
-        (&[("Makefile", "test: db\n\t./run\ndb:\n\tdocker run db")], "|"),
-        (&[("justfile", "test name:\n  ./run")], "|"),
-        (&[("Taskfile.yml", "tasks: {test: {cmds: [{task: a}]}, a: ./run}")], "| task test"),
-        (&[GO[0], GO[1], ("Makefile", "test: a\r\na:\r\n\t@go test ./...")], "| make test"),
-        (&[GO[0], GO[1], just], "| go test ./..."),
-        (&[GO[0], GO[1], just, (WORKFLOW, &ci)], "| just test"),
-        (&[GO[0], ("Makefile", "test:\n\tgo test ./...")], "|"),
-        (
-            &[("setup.py", ""), PYTEST, ("Makefile", "test:\n\tpytest")],
-            "VENV && pip install -e . pytest | PATH=\"$PWD/.venv/bin:$PATH\" make test",
-        ),
-    ]);
-}
-
-#[test]
-fn workflows_supply_test_commands_and_install_flags() {
-    let scripts = r#"{"scripts": {"build": "tsc", "test": "jest", "test:all": "jest a"}}"#;
-    let npm = [("package.json", scripts), ("package-lock.json", "")];
-    let manifest = ("pyproject.toml", "[project.optional-dependencies]\na = ['pytest']\nb = []");
-    let cases: &[(Files<'_>, &[&str], &str)] = &[
-        (
-            &npm,
-            &["npm run build", "npm run test:all"],
-            "npm ci | npm run build && npm run test:all",
-        ),
-        (&npm, &["npm test && npm run build", "npm publish"], "npm ci | npm test"),
-        (
-            &[("Cargo.toml", ""), RUST],
-            &["cargo test --doc", "cargo test --verbose \\\n --features 'a b'"],
-            "| cargo test --features 'a b'",
-        ),
-        (&[("pom.xml", ""), ("src/test/A", "")], &["mvn -B verify"], "| mvn -B verify"),
-        (
-            &[manifest, PYTEST, ("ci.txt", "")],
-            &[
-                "pip install -r ci.txt '.[a,b]' pytest-mock",
-                "pytest --cov tests -m 'not slow' tests",
-            ],
-            "VENV && pip install -r ci.txt && pip install -e '.[a,b]' pytest-mock | \
-             python -m pytest -m 'not slow' tests",
-        ),
-        (
-            &[manifest, PYTEST, ("uv.lock", "")],
-            &["uv run --extra a coverage run -m pytest"],
-            "uv sync --frozen --extra a | uv run --frozen python -m pytest",
-        ),
-    ];
-    for (files, steps, expected) in cases {
-        let ci = workflow(steps);
-        assert_proposals(&[(&[files, &[(WORKFLOW, &*ci)][..]].concat(), expected)]);
-    }
-}
-
-#[test]
-fn uncertain_workflow_steps_are_left_out() {
-    let steps = [
-        "go test -tags ${{ matrix.tags }} ./...",
-        "sudo go test -short ./...",
-        "go test -short ./... | tee log",
-        "go test -short -exec other ./...",
-        "cd $A\ngo test -short ./...",
-        "cd ..\ngo test -short ./...",
-        "if a\nthen\ngo test -short ./...\nfi",
-    ];
-    let usable = workflow(&["go test -short ./..."]);
-    let others = [usable.replace("push", "schedule"), usable.replace("check", "release")];
-    for ci in steps.map(|step| workflow(&[step])).iter().chain(&others) {
-        assert_proposals(&[(&[GO[0], GO[1], (WORKFLOW, ci)], "| go test ./...")]);
-    }
-}
-
-#[test]
-fn workflows_name_the_working_directory() {
-    let github = "on: push\njobs:\n  a:\n    defaults: {run: {working-directory: ./api/}}\n    \
-                  steps:\n    - run: go test -short ./...";
-    let gitlab = "before_script: [cd api]\nunit:\n  script:\n  - go test -short ./...";
-    for ci in [(WORKFLOW, github), (".gitlab-ci.yml", gitlab)] {
-        let files = [GO[0], GO[1], ("api/go.mod", ""), ("api/a_test.go", ""), ci];
-        assert_proposals(&[(&files, "| go test ./... && (cd api && go test ./... -short)")]);
-    }
-}
-
-#[test]
 fn subfolders_are_parts_unless_a_workspace_covers_them() {
     let workspace = [("package.json", r#"{"workspaces": ["a"]}"#), ("a/package.json", JEST.1)];
     let foreign = ["examples/a", "docs", "tests/a", ".hidden", "a/b/c", "node_modules/a"];
@@ -392,16 +296,14 @@ fn links_and_pipes_are_not_read() {
         |from: &Path, name| std::os::unix::fs::symlink(from, root.path().join(name)).unwrap();
     link(&outside.path().join(JEST.0), JEST.0);
     link(outside.path(), "web");
-    let pipe = std::process::Command::new("mkfifo").arg(root.path().join("Makefile")).status();
+    let pipe =
+        std::process::Command::new("mkfifo").arg(root.path().join("CMakeLists.txt")).status();
     assert!(pipe.unwrap().success());
     assert_eq!(for_project(root.path()), Proposal::default());
 }
 
 #[test]
-fn yaml_aliases_and_nesting_are_bounded() {
-    let expected = serde_json::json!({"a": ["x"], "b": [null, null]});
-    assert_eq!(documents::yaml("a: &a [x]\nb: [*a, *a]"), expected);
-    assert!(documents::yaml(&"- ".repeat(100_000)).is_null());
+fn nesting_is_bounded() {
     assert!(documents::toml(&format!("a = {}", "[".repeat(100_000))).is_null());
 }
 
@@ -411,16 +313,5 @@ proptest! {
     #[test]
     fn quoted_words_round_trip(word in r#"(\PC|'|"|\\| |\$){0,12}"#) {
         assert_eq!(shlex::split(&shell::quote(&word)), Some(vec![word]));
-    }
-
-    #[test]
-    fn any_script_yields_only_simple_commands(
-        text in r#"(.|\n|\\| |&&|cd |\.\.|'|\$|--cov|uv run |pytest |test:|- |: |\[|\*a|&a){0,30}"#,
-    ) {
-        documents::yaml(&text);
-        for command in workflows::parse_script(String::new(), &text) {
-            assert!(command.essence().len() <= command.words.len());
-            assert!(!command.words.concat().contains(['$', '`', ';', '|']));
-        }
     }
 }
