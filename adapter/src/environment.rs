@@ -7,7 +7,7 @@ use nexus_rt::platform::{self, HOME_VARIABLE};
 use nexus_vendors::hooks::Environment;
 
 use crate::endpoint::{self, EndpointSource};
-use crate::remote::{Options, Remote};
+use crate::remote::{Options, Remote, container_host};
 
 /// A malformed `NEXUS_URL`.
 #[derive(Debug, thiserror::Error)]
@@ -65,6 +65,7 @@ pub fn remote() -> Result<Option<Remote>, InvalidUrl> {
         no_proxy: variable("no_proxy").or_else(|| variable("NO_PROXY")),
         cache_folder: cache.map(|cache| cache.join("n2n-nexus")),
         uses_mdns: variable("NEXUS_NO_MDNS").is_none_or(|value| value == "0"),
+        container_hosts: container_host::find(),
     };
     Ok(Some(Remote::new(url, options)))
 }

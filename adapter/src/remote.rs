@@ -16,6 +16,7 @@
 //! health checks on a second connection. A request is given up only once another node has answered,
 //! so a slow node that is the only one still gets its full time.
 
+pub(crate) mod container_host;
 mod dial;
 mod exchange;
 mod known_nodes;
@@ -58,6 +59,8 @@ pub struct Options {
     pub cache_folder: Option<PathBuf>,
     /// True to search the LAN when no known node answers.
     pub uses_mdns: bool,
+    /// The addresses of a container's host, which are tried at the same time as that search.
+    pub container_hosts: Vec<String>,
 }
 
 impl std::fmt::Debug for Options {
@@ -148,7 +151,12 @@ impl Remote {
         let cache_folder = if url.authority.is_some() { options.cache_folder } else { None };
         let cache = Cache::new(cache_folder.as_deref(), &url);
         let proxy = Proxy { url: options.proxy, exceptions: options.no_proxy };
-        Self { dialer: Arc::new(Dialer { url, proxy }), cache, uses_mdns: options.uses_mdns }
+        let guesses = container_host::routes(&options.container_hosts, &url);
+        Self {
+            dialer: Arc::new(Dialer { url, proxy, guesses }),
+            cache,
+            uses_mdns: options.uses_mdns,
+        }
     }
 
     /// Sends a `GET` for a path that answers in JSON.

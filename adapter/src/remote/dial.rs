@@ -137,6 +137,8 @@ pub(super) fn describe(error: &Error) -> String {
 pub(super) struct Dialer {
     pub(super) url: ClientUrl,
     pub(super) proxy: Proxy,
+    /// The routes to try when no known one answers.
+    pub(super) guesses: Vec<Route>,
 }
 
 impl Dialer {

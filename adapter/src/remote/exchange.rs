@@ -142,7 +142,9 @@ impl Exchange<'_> {
         }
         let routes = self.known.routes(&dialer.url);
         let first = routes.first().cloned();
-        let link = Race { dialer, routes, excluded, uses_mdns: *uses_mdns, deadline }.run()?;
+        let guesses = dialer.guesses.clone();
+        let race = Race { dialer, routes, excluded, guesses, uses_mdns: *uses_mdns, deadline };
+        let link = race.run()?;
         if first.as_ref() != Some(&link.route) || self.known.outage.is_now() {
             let current = match &link.route {
                 Route::Socket(_) => None,
@@ -223,7 +225,14 @@ impl Exchange<'_> {
     fn dial(&self, route: Route, deadline: Deadline) -> Option<Link> {
         let dialer = &self.remote.dialer;
         let routes = vec![route];
-        let race = Race { dialer, routes, excluded: Vec::new(), uses_mdns: false, deadline };
+        let race = Race {
+            dialer,
+            routes,
+            excluded: Vec::new(),
+            guesses: Vec::new(),
+            uses_mdns: false,
+            deadline,
+        };
         (!deadline.has_passed()).then(|| race.run().ok()).flatten()
     }
 

@@ -1,8 +1,8 @@
 //! Connects to whichever node answers first.
 //!
 //! The first route gets a head start, so that a healthy node keeps its clients. Then all others are
-//! tried at once, and last the LAN is searched. Each attempt has a thread, because a DNS lookup has
-//! no timeout. The threads of the losers end by themselves.
+//! tried at once. Last, the LAN is searched, and a container tries its host. Each attempt has a
+//! thread, because a DNS lookup has no timeout. The threads of the losers end by themselves.
 
 use std::sync::Arc;
 use std::sync::mpsc::{Sender, channel};
@@ -31,6 +31,8 @@ pub(super) struct Race<'a> {
     pub(super) routes: Vec<Route>,
     /// The routes that have just failed. They are not tried, even if they are announced.
     pub(super) excluded: Vec<Route>,
+    /// The routes for the last stage. Their failures would only confuse, and are not reported.
+    pub(super) guesses: Vec<Route>,
     pub(super) uses_mdns: bool,
     pub(super) deadline: Deadline,
 }
@@ -42,6 +44,8 @@ impl Race<'_> {
         let head_start = HEAD_START.min(self.deadline.remaining() / 4);
         let mut later = std::mem::take(&mut self.routes);
         later.retain(|route| !self.excluded.contains(route));
+        self.guesses.retain(|route| !later.contains(route));
+        let guesses = self.guesses.clone();
         let first = (!later.is_empty()).then(|| later.remove(0));
         let mut pending = self.dial(first, &sender);
         let mut next_stage = Deadline::after(head_start);
@@ -51,6 +55,8 @@ impl Race<'_> {
             if pending.is_empty() || next_stage.has_passed() {
                 if later.is_empty() {
                     is_browsing |= std::mem::take(&mut self.uses_mdns) && self.browse(&sender);
+                    let guesses = std::mem::take(&mut self.guesses);
+                    pending.extend(self.dial(guesses, &sender));
                     next_stage = self.deadline;
                 } else {
                     pending.extend(self.dial(std::mem::take(&mut later), &sender));
@@ -74,6 +80,7 @@ impl Race<'_> {
             }
         }
         failures.extend(pending.iter().map(|route| Failure::absent(route, "no answer")));
+        failures.retain(|failure| !guesses.contains(&failure.route));
         Err(failures)
     }
 

@@ -44,6 +44,7 @@ impl Remote {
             dialer: &self.dialer,
             routes: self.cache.load().routes(&self.dialer.url),
             excluded: Vec::new(),
+            guesses: self.dialer.guesses.clone(),
             uses_mdns: self.uses_mdns,
             deadline: Deadline::after(CONNECT_TIMEOUT),
         };

@@ -63,6 +63,18 @@ pub fn network_namespace() -> Option<String> {
     system::network_namespace()
 }
 
+/// Returns whether this process runs in a container of Docker or Podman.
+#[must_use]
+pub fn is_in_container() -> bool {
+    ["/.dockerenv", "/run/.containerenv"].iter().any(|mark| Path::new(mark).exists())
+}
+
+/// Returns the IPv4 routes as `/proc/net/route` lists them, on systems that have that file.
+#[must_use]
+pub fn route_table() -> Option<String> {
+    std::fs::read_to_string(Path::new(PROCESS_FOLDER?).join("net/route")).ok()
+}
+
 /// Returns the name of the namespace in which the PIDs that this process sees are valid.
 #[must_use]
 pub fn pid_namespace() -> Option<String> {

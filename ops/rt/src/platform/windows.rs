@@ -48,6 +48,18 @@ pub fn pid_namespace() -> Option<String> {
     Some("windows".to_owned())
 }
 
+/// Returns false: the client's containers are those of Linux.
+#[must_use]
+pub fn is_in_container() -> bool {
+    false
+}
+
+/// Returns nothing: only a container needs its routes.
+#[must_use]
+pub fn route_table() -> Option<String> {
+    None
+}
+
 /// Opens a running process. One that has exited stays visible while any program has it open.
 fn open_process(id: u32) -> Option<CloseHandleGuard<HPROCESS>> {
     let process = HPROCESS::OpenProcess(PROCESS::QUERY_LIMITED_INFORMATION, false, id).ok()?;
