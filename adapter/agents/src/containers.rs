@@ -8,16 +8,20 @@
 //!    `account`: the image's user; `home`: its files; `tools`: the programs that nexus brings.
 //!    `features`: adds dev container features to an image.
 //! 2. `instance`: one container, from its start to its removal; `arguments`: its command line;
-//!    `proxies`: the options that hide the owner's proxy.
+//!    `proxies`: the options that hide the owner's proxy; `additions`: the project's services.
 //! 3. `sessions`: copies an agent's session into and out of a container.
 //! 4. `user_folder`: keeps the settings in a user's folder read-only; `logins`: passes an agent's
 //!    login and gateway.
+//!
+//! `compose` is about other containers: those that a check on the host starts itself.
 //!
 //! A container can put links anywhere in its folder and its home. The node never writes into that
 //! home, and reads it without following links.
 
 mod account;
+mod additions;
 mod arguments;
+mod compose;
 mod contents;
 mod engine;
 mod features;
@@ -35,6 +39,7 @@ use std::fmt;
 use std::io;
 use std::path::{Path, PathBuf};
 
+pub use compose::ComposeProject;
 pub use contents::Contents;
 pub use engine::{Build, Engine};
 pub use features::FeatureBuild;
@@ -47,6 +52,8 @@ use nexus_contract::agents::AgentKind;
 use nexus_vendors::Info;
 use nexus_vendors::install::CLIENT_BINARY;
 pub use tools::Tool;
+
+use crate::sandbox::Additions;
 
 /// The home folder inside a container.
 pub(crate) const HOME: &str = "/nexus/home";
@@ -149,6 +156,10 @@ pub struct Container {
     pub user: Option<String>,
     /// A second path of the workspace, at which a dev container expects it.
     pub workspace_alias: Option<PathBuf>,
+    /// The project's variables and services.
+    pub(crate) additions: Additions,
+    /// True if the program fails with a service, as a check must.
+    pub(crate) requires_services: bool,
     engine: Engine,
     /// The image's id.
     image: String,
@@ -180,6 +191,8 @@ impl Container {
             variables: Variables::default(),
             user: None,
             workspace_alias: None,
+            additions: Additions::default(),
+            requires_services: false,
             engine,
             image,
             instances,

@@ -12,7 +12,7 @@ use nexus_rt::secrets::{self, Redactor};
 
 use crate::containers::{self, Container, Mount};
 use crate::runs::environment::{self, ENV_RUN};
-use crate::sandbox::{self, Sandbox};
+use crate::sandbox::{self, Additions, Sandbox};
 
 /// The description of a place for commands.
 #[derive(Debug, Clone)]
@@ -23,6 +23,8 @@ pub enum Executor {
         path: Option<OsString>,
         /// The names of the variables and secrets that the owner passes.
         variables: Vec<String>,
+        /// The name of a [`containers::ComposeProject`].
+        compose_project: Option<String>,
     },
     /// A sandbox with the host's toolchains.
     Sandbox(Box<Sandbox>),
@@ -32,7 +34,7 @@ pub enum Executor {
 
 impl Executor {
     /// The host, with the node's `PATH`.
-    pub const HOST: Self = Self::Host { path: None, variables: Vec::new() };
+    pub const HOST: Self = Self::Host { path: None, variables: Vec::new(), compose_project: None };
 
     /// Adds a mount, unless its target has one. The host sees everything already.
     pub(crate) fn add_mount(&mut self, mount: Mount) {
@@ -49,10 +51,23 @@ impl Executor {
     /// Returns the same place without the project's services, which may need what `setup` installs.
     #[must_use]
     pub fn for_setup(mut self) -> Self {
-        if let Self::Sandbox(sandbox) = &mut self {
-            sandbox.additions.services.clear();
+        match &mut self {
+            Self::Host { .. } => {}
+            Self::Sandbox(sandbox) => sandbox.additions.services.clear(),
+            Self::Container(container) => container.additions.services.clear(),
         }
         self
+    }
+
+    /// Gives a check these variables and services, and lets it fail with a service.
+    pub fn require(&mut self, additions: &Additions) {
+        let (own, requires_services) = match self {
+            Self::Host { .. } => return,
+            Self::Sandbox(it) => (&mut it.additions, &mut it.requires_services),
+            Self::Container(it) => (&mut it.additions, &mut it.requires_services),
+        };
+        own.clone_from(additions);
+        *requires_services = true;
     }
 
     /// Returns the same place with the downloads of checks, which no agent can change.
@@ -79,7 +94,9 @@ impl Executor {
     /// Prepares the place for one program.
     pub(crate) fn start(self) -> io::Result<Started> {
         Ok(match self {
-            Self::Host { path, variables } => Started::Host { path, variables },
+            Self::Host { path, variables, compose_project } => {
+                Started::Host { path, variables, compose_project }
+            }
             Self::Sandbox(sandbox) => Started::Sandbox(sandbox::Instance::create(&sandbox, None)?),
             Self::Container(container) => {
                 Started::Container(Box::new(containers::Instance::create(*container)?))
@@ -91,7 +108,7 @@ impl Executor {
 /// A place that is ready for one program. Dropping it removes it.
 #[derive(Debug)]
 pub(crate) enum Started {
-    Host { path: Option<OsString>, variables: Vec<String> },
+    Host { path: Option<OsString>, variables: Vec<String>, compose_project: Option<String> },
     Sandbox(sandbox::Instance),
     Container(Box<containers::Instance>),
 }
@@ -100,11 +117,12 @@ impl Started {
     /// Returns the command that starts a program in a folder. Its processes get `mark`.
     pub(crate) fn command(&self, mark: &str, folder: &Path, program: &Path) -> Command {
         let mut command = match self {
-            Self::Host { path, variables } => {
+            Self::Host { path, variables, compose_project } => {
                 let mut command = Command::new(program);
                 command.env_clear().envs(environment::of_command(std::env::vars_os()));
                 command.envs(secrets::named(variables));
                 command.envs(path.iter().map(|path| ("PATH", path)));
+                command.envs(compose_project.iter().map(|name| ("COMPOSE_PROJECT_NAME", name)));
                 command.env(ENV_RUN, mark).current_dir(folder);
                 return command;
             }

@@ -16,7 +16,7 @@ mod workspace;
 pub use crate::runs::command::{CommandOutput, run_command, run_server};
 pub use clone_facts::CloneFacts;
 pub use owner_clone::{Divergence, OwnerClone, PushOutcome};
-pub use project_file::{PreviewSettings, ProjectFile, PullRequestRules};
+pub use project_file::{Access, PreviewSettings, ProjectFile, PullRequestRules};
 pub use replica::{
     Changes, Garbage, Incoming, LargeFile, LoggedCommit, LoggedRefs, Replica, TaskRefs, TestMerge,
     Wanted, is_object_id,

@@ -15,8 +15,8 @@ use crate::marks::{ReadMarks, is_false};
 use crate::schema;
 pub use container::{ContainerRequest, ContainerView, NetworkAccess};
 pub use environment::{
-    AgentTrial, Baseline, EnvironmentRequest, EnvironmentView, Hidden, HiddenKind, Proposal,
-    TryRequest, WorkerRules,
+    AgentTrial, Baseline, CONFIGURE_CRITERION, EnvironmentRequest, EnvironmentView, Hidden,
+    HiddenKind, Proposal, TryRequest, WorkerRules,
 };
 
 /// `GET` the [`RepoList`]. `POST` an [`AddRequest`]; returns [`Added`].

@@ -3,6 +3,7 @@
 mod add;
 mod check;
 mod clone;
+mod configure;
 mod container;
 pub mod git_service;
 mod overrides;
@@ -18,7 +19,7 @@ use nexus_vendors::install::quoted;
 
 use crate::out::Out;
 use crate::person::CallerArgs;
-pub(crate) use crate::repo::add::{absolute, add_clone};
+pub(crate) use crate::repo::add::{absolute, add_clone, send as send_settings};
 use crate::{Exit, Failure, consent, hint_restart_if_outdated, percent_encoded};
 
 const AFTER_HELP: &str = "\
@@ -53,6 +54,12 @@ enum Verb {
         #[arg(value_name = "NAME", value_parser = parse_name)]
         repository: Option<String>,
     },
+    /// Have your agent work out the setup and the check, in a task whose result is .nexus.toml
+    Configure {
+        /// The repository's name [default: that of this clone]
+        #[arg(value_name = "NAME", value_parser = parse_name)]
+        repository: Option<String>,
+    },
     /// List the repositories
     #[command(alias = "ls")]
     List,
@@ -76,20 +83,39 @@ pub async fn run(args: RepoArgs, out: &mut Out) -> Result<Exit, Failure> {
     let RepoArgs { verb, caller } = args;
     match verb.unwrap_or(Verb::List) {
         Verb::Add(args) => add::run(*args, &caller, out).await,
-        Verb::Check { mut repository } => {
-            if repository.is_none() {
-                repository = crate::task::project::of_current_clone(&caller.local).await;
-            }
-            let usage = "this folder is in no added repository: give a name from `nexus repo list`";
-            let name = repository.ok_or_else(|| Failure::Usage(usage.to_owned()))?;
+        Verb::Check { repository } => {
+            let name = name_or_current(repository, &caller).await?;
             Box::pin(show_overrides_of(&name, &caller, out)).await;
-            return check::run(&name, false, &caller, out).await;
+            return check::run(&name, &caller, out).await;
+        }
+        Verb::Configure { repository } => {
+            let name = name_or_current(repository, &caller).await?;
+            return Box::pin(configure::run(&name, &caller, out)).await;
         }
         Verb::List => list(&caller, out).await,
         Verb::Remove { repository } => remove(&repository, &caller, out).await,
         Verb::Clone(args) => clone::run(args, &caller, out).await,
     }?;
     Ok(Exit::Done)
+}
+
+/// Returns the given name, or else that of the repository of this clone.
+async fn name_or_current(given: Option<String>, caller: &CallerArgs) -> Result<String, Failure> {
+    if let Some(name) = given {
+        return Ok(name);
+    }
+    let current = crate::task::project::of_current_clone(&caller.local).await;
+    let usage = "this folder is in no added repository: give a name from `nexus repo list`";
+    current.ok_or_else(|| Failure::Usage(usage.to_owned()))
+}
+
+/// Returns the repository with this name.
+pub(crate) async fn find(name: &str, caller: &CallerArgs) -> Result<RepoView, Failure> {
+    let node = caller.local.node()?;
+    let list: RepoList = node.get(PATH_REPOS).await.map_err(hint_restart_if_outdated)?;
+    let found = list.repositories.into_iter().find(|it| it.name.eq_ignore_ascii_case(name));
+    let unknown = || anyhow::anyhow!("there is no repository {name:?}: see `nexus repo list`");
+    Ok(found.ok_or_else(unknown)?)
 }
 
 async fn list(caller: &CallerArgs, out: &mut Out) -> Result<(), Failure> {

@@ -1,5 +1,6 @@
 //! `nexus task`: creates, shows and changes tasks.
 
+mod access;
 mod add;
 mod agent_steps;
 pub(crate) mod answer;
@@ -21,7 +22,7 @@ mod several;
 pub(crate) mod show;
 mod start;
 mod undo;
-mod wait;
+pub(crate) mod wait;
 
 use nexus_contract::board::{Action, Board, BoardInput, Priority, Stage};
 use nexus_contract::tasks::{ListTasks, ListTasksInput};

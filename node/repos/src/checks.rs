@@ -1,13 +1,15 @@
 //! Runs a repository's setup and check commands, and applies changes, where no agent works.
 //!
 //! The commands come from the settings or from the head, never from the commit under test, though
-//! a task can change the scripts that they run. `commands` resolves them, and `baseline` tries them
-//! on the head, in a `trial` that a `running_trial` tracks. Its `explanation` names what is `hidden`.
-//! `runner` finds the cause
-//! of a failure, with `faults`, `other_workers` and its `memory`, and `pauses` keeps work away from
-//! a machine that is the cause. `pool` bounds the workspaces, and `workspace` works in one of them.
-//! `red_bases` resumes tasks once a failing head passes again. `project_facts` tells the log
-//! which workers may run the commands at all. `preview` starts a result's server.
+//! a task can change the scripts that they run. The one exception is in `new_commands`.
+//!
+//! - `commands` resolves them, and `baseline` tries them on the head, in a `trial` that a
+//!   `running_trial` tracks. Its `explanation` names what is `hidden`.
+//! - `runner` finds the cause of a failure, with `faults`, `other_workers` and its `memory`, and
+//!   `pauses` keeps work away from a machine that is the cause.
+//! - `pool` bounds the workspaces, `workspace` works in one of them, and `leftovers` deletes them.
+//! - `red_bases` resumes tasks once a failing head passes again. `project_facts` tells the log
+//!   which workers may run the commands at all. `preview` starts a result's server.
 
 mod baseline;
 mod commands;
@@ -16,6 +18,7 @@ mod faults;
 mod hidden;
 mod leftovers;
 mod memory;
+mod new_commands;
 mod other_workers;
 mod pauses;
 mod pool;
@@ -54,6 +57,7 @@ use runner::{Mode, Runner};
 use tokio::sync::{Notify, OwnedSemaphorePermit};
 use workspace::CheckWorkspace;
 
+use crate::configuring::any_is_configuring;
 use crate::consent_gate::ConsentGate;
 use crate::containers::Containers;
 use crate::environments::{Environments, file_error};
@@ -143,6 +147,11 @@ impl Checks {
         }
         let [base, commit] = commits;
         let fence = Some(fence);
+        if any_is_configuring(&self.context.cluster, &[task])? {
+            let target = target_of(&self.context.cluster, repo, branch)?;
+            return self.try_new_commands(repo, &target, task, commits).boxed().await.map(Some);
+        }
+
         let slot = self.pool(repo).for_task().await.with_tasks(vec![task]);
         let target = target_of(&self.context.cluster, repo, branch)?;
         match self.once(repo, &target, &slot, commit, fence).boxed().await? {
@@ -186,7 +195,7 @@ impl Checks {
         commit: &CommitId,
         fence: Option<&Fence>,
     ) -> Result<Option<Check>, RepoError> {
-        let runner = self.runner(repo, target, slot, fence).await?;
+        let runner = self.runner_for(commit, repo, target, slot, fence).await?;
         let replica = self.replicas.open(repo).await?;
         let commits = (target.head.commit.clone(), commit.to_owned());
         let validate = move || commands::validate_file(&replica, &commits.0, &commits.1);
@@ -207,7 +216,7 @@ impl Checks {
         failed: Check,
         fence: Option<&Fence>,
     ) -> Result<Check, RepoError> {
-        let runner = self.runner(repo, target, slot, fence).await?;
+        let runner = self.runner_for(&failed.commit, repo, target, slot, fence).await?;
         if failed.command == commands::BUILT_IN_CHECK || runner.commands.check.is_none() {
             return Ok(failed);
         }
@@ -227,7 +236,7 @@ impl Checks {
         commit: &CommitId,
         fence: Option<&Fence>,
     ) -> Result<Option<Check>, RepoError> {
-        let runner = self.runner(repo, target, slot, fence).await?;
+        let runner = self.runner_for(commit, repo, target, slot, fence).await?;
         runner.pre_push((remote_branch, old), commit).boxed().await
     }
 
@@ -324,8 +333,30 @@ impl Checks {
         Ok(Runner { checks: self, repo, target, admission, tasks, commands, workspace, fence })
     }
 
+    /// Returns the runner for a commit in the queue. Approved new commands replace those of the
+    /// head, which may be the ones that fail.
+    async fn runner_for<'a>(
+        &'a self,
+        commit: &CommitId,
+        repo: &'a RepoId,
+        target: &'a Target,
+        slot: &Slot,
+        fence: Option<&'a Fence>,
+    ) -> Result<Runner<'a>, RepoError> {
+        let mut runner = self.runner(repo, target, slot, fence).await?;
+        if any_is_configuring(&self.context.cluster, &slot.tasks)?
+            && let Ok(commands) = self.commands_in_file(repo, commit).await?
+        {
+            // The trial has passed them. Another merger may lack the hosts that they need.
+            let check = runner.commands.check.take().and(commands.check.clone());
+            runner.commands = Commands { check, ..commands };
+        }
+        Ok(runner)
+    }
+
     /// Waits until commands may run. The commands of a project that installs its artifacts among
-    /// the downloads run alone, and find none of an earlier commit.
+    /// the downloads run alone, and find none of an earlier commit. So do those that use Compose,
+    /// whose ports are the host's.
     async fn turn(&self, repo: &RepoId, is_alone: bool) -> Result<OwnedSemaphorePermit, RepoError> {
         let pool = self.pool(repo);
         let downloads = self.environments.downloads(repo).of_checks();
@@ -333,7 +364,7 @@ impl Checks {
         let own = downloads.clone();
         let has_installed = blocking(jobs, move || Ok(!own.find_installed().is_empty())).await?;
         if !pool.installs_artifacts(has_installed) {
-            return Ok(pool.turn(is_alone).await);
+            return Ok(pool.turn(is_alone || pool.uses_compose()).await);
         }
         let turn = pool.turn(true).await;
         let delete = move || {
@@ -374,7 +405,8 @@ impl Checks {
         let isolation = self.environments.isolation(repo, None)?;
         let workspace =
             Workspace::new(slot.folder().to_owned(), replica, owner).with_isolation(isolation);
-        Ok(CheckWorkspace::new(workspace, slot, self.context.jobs.clone()))
+        let uses_compose = Arc::clone(&self.pool(repo).uses_compose);
+        Ok(CheckWorkspace::new(workspace, slot, self.context.jobs.clone()).reporting(uses_compose))
     }
 
     /// Creates the queue's workspace once a repository has a task, so that the first merge need not

@@ -13,7 +13,7 @@ use std::path::{Path, PathBuf};
 use std::sync::{Arc, Mutex};
 use std::time::Duration;
 
-use nexus_agents::repos::Isolation;
+use nexus_agents::repos::{Access, Isolation, Workspace};
 use nexus_agents::sandbox::Downloads;
 use nexus_agents::sandbox::built_in::{self, BuiltInSandbox};
 use nexus_agents::sandbox::{self, NetworkLog, Sandbox};
@@ -28,6 +28,7 @@ use tokio::net::TcpStream;
 use tokio::sync::Notify;
 use tokio::time::{Instant, timeout};
 
+use crate::configuring::is_being_configured;
 use crate::containers::Containers;
 use crate::error::{RepoError, blocking};
 use crate::log::repository;
@@ -242,7 +243,11 @@ impl Environments {
     }
 
     pub(crate) fn host(&self, repo: &RepoId) -> Result<Executor, RepoError> {
-        Ok(Executor::Host { path: Some(self.path(repo)?), variables: self.rules(repo)?.variables })
+        Ok(Executor::Host {
+            path: Some(self.path(repo)?),
+            variables: self.rules(repo)?.variables,
+            compose_project: None,
+        })
     }
 
     /// Describes a repository's sandbox.
@@ -276,6 +281,27 @@ impl Environments {
 
     pub(crate) fn warnings(&self, allow: &WorkerRules) -> Vec<String> {
         rules::warnings(allow, &self.home)
+    }
+
+    /// Returns the hosts and paths that a workspace's `.nexus.toml` asks for, and the rules lack.
+    ///
+    /// # Errors
+    /// [`RepoError::Invalid`] for a request that nexus does not put to the owner.
+    pub fn requested_access(
+        &self,
+        repo: &RepoId,
+        workspace: &Workspace,
+    ) -> Result<Access, RepoError> {
+        let clone = workspace.clone_folder();
+        let access = Access::read(workspace.folder(), clone, &self.home);
+        let access = access.map_err(RepoError::Invalid)?.beyond(&self.rules(repo)?);
+        match rules::find_excessive(&access, clone, &self.home, &self.context.data) {
+            None => Ok(access),
+            Some(request) => Err(RepoError::Invalid(format!(
+                ".nexus.toml asks for {request}, which would expose the owner's keys or too much \
+                 else: remove that line, and ask only for what the tests need"
+            ))),
+        }
     }
 
     /// Adds to the owner's rules.
@@ -422,6 +448,15 @@ impl Environments {
             }
             self.forget_unreachable(repo);
         }
+        match self.check_trial(repo) {
+            // The task that works out other commands needs this worker.
+            Err(_) if is_being_configured(&self.context.cluster, repo)? => Ok(()),
+            checked => checked,
+        }
+    }
+
+    /// Fails if the last trial has found that no task could pass on this machine.
+    fn check_trial(&self, repo: &RepoId) -> Result<(), RepoError> {
         let (
             _,
             Baseline { missing_tool, missing_rules, result, failed_hook, hook_stops_tasks, .. },

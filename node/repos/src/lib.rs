@@ -8,7 +8,7 @@
 //!
 //! Layers: repos → backups, `consent_reports`, queue, registry → `pull_requests` →
 //! origins → forges → previews, reviews → checks → `consent_gate` → environments →
-//! containers → consent, jobs, landed, lease, replicas → log →
+//! containers → configuring, consent, jobs, landed, lease, replicas → log →
 //! compat, error, text, fixture, `workspace_folders`.
 //!
 //! # Terms
@@ -92,6 +92,7 @@
 pub mod backups;
 mod checks;
 mod compat;
+mod configuring;
 mod consent;
 mod consent_gate;
 mod consent_reports;
@@ -117,6 +118,7 @@ mod text;
 mod workspace_folders;
 
 pub use checks::{Checks, Commands, refused_hosts_note};
+pub use configuring::is_configuring;
 pub use consent_gate::{Admission, ConsentGate};
 pub use containers::{ContainerPlan, Containers};
 pub use environments::Environments;

@@ -32,12 +32,15 @@ impl Account {
     pub(super) fn options(&self, engine: &Engine, node: (u32, u32)) -> Vec<String> {
         let (user, group) = self.ids_with(engine, node);
         let mut all = Vec::new();
+        // Images make folders such as /go writable through a group.
+        if self.ids.0 != 0 && (!engine.is_rootless || engine.maps_users) {
+            all.extend(self.groups.iter().map(|group| format!("--group-add={group}")));
+        }
         if !engine.is_rootless || (engine.is_podman && user == 0) {
             // The engine may otherwise map users to another range. Unlike `keep-id`, this never
             // makes Podman copy the image.
             all.push("--userns=host".to_owned());
         } else if engine.maps_users {
-            all.extend(self.groups.iter().map(|group| format!("--group-add={group}")));
             all.push(format!("--userns=keep-id:uid={user},gid={group}"));
         } else if engine.is_podman {
             all.push("--userns=keep-id".to_owned());
@@ -47,8 +50,10 @@ impl Account {
     }
 
     /// Returns `/etc/passwd`, with this user in its first line. Java and ssh read the home there.
+    /// The image's user keeps its name, whatever id it gets.
     pub(super) fn passwd(&self, (user, group): (u32, u32)) -> String {
-        let own = self.passwd_lines.iter().find(|line| has_id(line, user));
+        let named_after = if self.ids.0 == 0 || user == 0 { user } else { self.ids.0 };
+        let own = self.passwd_lines.iter().find(|line| has_id(line, named_after));
         let field = |at: usize| own.and_then(|line| line.split(':').nth(at));
         let name = field(0).unwrap_or(NAME_DEFAULT);
         let shell = field(6).unwrap_or("/bin/sh");
@@ -87,6 +92,7 @@ mod tests {
         assert_eq!(options(7, &Engine::stub(false, true)), "--user=0:0");
         for rootful in [Engine::stub(true, false), Engine::stub(false, false)] {
             assert_eq!(options(0, &rootful), "--userns=host --user=1234:100");
+            assert_eq!(options(7, &rootful), "--group-add=50 --userns=host --user=1234:100");
         }
     }
 
@@ -96,6 +102,8 @@ mod tests {
         let account = Account { passwd_lines: vec![node.to_owned()], ..Account::default() };
         assert_eq!(account.passwd((1000, 5)), "node:x:1000:5::/nexus/home:/bin/bash\n");
         assert_eq!(account.passwd((7, 5)), format!("nexus:x:7:5::/nexus/home:/bin/sh\n{node}\n"));
+        let named = Account { ids: (1000, 1000), ..account.clone() };
+        assert_eq!(named.passwd((7, 5)), "node:x:7:5::/nexus/home:/bin/bash\n");
         assert_eq!(account.group(5), "nexus:x:5:\n");
     }
 }

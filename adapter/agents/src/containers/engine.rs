@@ -225,7 +225,7 @@ impl Engine {
     #[boxed]
     pub async fn build(&self, build: &Build<'_>, log: &Path) -> Result<(), String> {
         if !self.run_build(build, log).await.map_err(|error| error.to_string())? {
-            return Err(tail(log).unwrap_or_default());
+            return Err(build_error(log));
         }
         self.remove_older_builds(build.name, build.tag).await;
         Ok(())
@@ -272,7 +272,18 @@ pub(super) fn error_of(output: &Output) -> String {
     line.chars().skip(line.chars().count().saturating_sub(ERROR_CHARS_MAX)).collect()
 }
 
-pub(super) fn tail(log: &Path) -> io::Result<String> {
+/// Describes a failed build. It is not repeated on a network that the owner has not chosen.
+pub(super) fn build_error(log: &Path) -> String {
+    let end = tail(log).unwrap_or_default();
+    if end.contains("network mode") && end.contains("not supported by buildkit") {
+        return "Docker builds images only on the networks default, none and host: change \
+                containerNetwork in settings.json, or build the image yourself and use --image"
+            .to_owned();
+    }
+    end
+}
+
+fn tail(log: &Path) -> io::Result<String> {
     let mut file = File::open(log)?;
     let mut bytes = Vec::new();
     let start = file.metadata()?.len().saturating_sub(BUILD_OUTPUT_BYTES_MAX);

@@ -56,8 +56,16 @@ if [ -n "$image_home" ]; then
 fi
 if [ -d /nexus/run/home ]; then cp -Rf /nexus/run/home/. "$HOME" || exit; fi
 
+check_services() { :; }
+if [ -f /nexus/run/services.sh ]; then
+  # shellcheck source=/dev/null
+  . /nexus/run/services.sh
+  await_services
+fi
+
 "$@"
 status=$?
+check_services
 [ "$status" != 0 ] || exit 0
 
 # These are the files of cgroups 2 and 1.

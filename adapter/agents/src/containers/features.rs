@@ -16,7 +16,7 @@ use rustix::process::{Pid, Signal, kill_process_group};
 use tokio::process::Command;
 use tokio::time::timeout;
 
-use super::engine::{BUILD_TIMEOUT, tail};
+use super::engine::{BUILD_TIMEOUT, build_error};
 use super::{Engine, is_variable_name};
 
 /// The variables with which the CLI finds Node.js and reaches registries, in upper case.
@@ -77,7 +77,7 @@ impl Engine {
     pub async fn add_features(&self, build: &FeatureBuild<'_>, log: &Path) -> Result<(), String> {
         if !self.run_cli(build, log).await.map_err(|error| error.to_string())? {
             remove_stack_traces(log).ok();
-            return Err(tail(log).unwrap_or_default());
+            return Err(build_error(log));
         }
         self.remove_older_builds(build.name, build.tag).await;
         Ok(())

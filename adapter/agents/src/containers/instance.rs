@@ -22,8 +22,11 @@ use tokio::time::timeout;
 
 use super::arguments::{self, Start};
 use super::engine::CALL_TIMEOUT;
-use super::{BINARY_FOLDER, Container, HOME, Mount, RUN_FOLDER, is_variable_name, user_folder};
+use super::{
+    BINARY_FOLDER, Container, HOME, Mount, RUN_FOLDER, additions, is_variable_name, user_folder,
+};
 use crate::runs::environment::ENV_RUN;
+use crate::sandbox::Additions;
 
 /// The start of the name of each container, and of its folder.
 const NAME_PREFIX: &str = "nexus-";
@@ -74,6 +77,13 @@ impl Instance {
         fs::write(folder.join(ENGINE_FILE), container.engine.program.as_os_str().as_bytes())?;
         let (guard_input, guard_output) = start_guard(&container, &name, &folder)?;
         fs::write(run.join("entry.sh"), include_str!("entry.sh"))?;
+        if container.is_read_only {
+            // A variable could make a program that only reads start another.
+            container.additions = Additions::default();
+        }
+        if let Some(script) = additions::services_script(&container) {
+            fs::write(run.join("services.sh"), script)?;
+        }
         let pipe = run.join("alive");
         // rustix cannot create a pipe on macOS.
         if !Command::new("mkfifo").arg(&pipe).output()?.status.success() {
@@ -226,7 +236,8 @@ fn start_guard(
 
 /// Returns the script that sets the container's variables. The engine never sees them.
 fn environment(container: &Container) -> String {
-    let given = container.variables.0.iter().map(|(name, value)| (name.as_str(), value.as_str()));
+    let given = container.variables.0.iter().chain(additions::variables(container));
+    let given = given.map(|(name, value)| (name.as_str(), value.as_str()));
     let given = given.filter(|(name, _)| is_variable_name(name) && *name != ENV_RUN);
     // Without capabilities, root cannot give files to the owners that an archive names.
     let all = [("TAR_OPTIONS", "--no-same-owner")].into_iter().chain(given).chain([("HOME", HOME)]);
@@ -247,6 +258,13 @@ pub(crate) fn engine_error(code: Option<i32>, errors: &str) -> Option<String> {
     let line = errors.lines().find(is_error)?;
     if !matches!(code, Some(125..=127)) {
         return None;
+    }
+    if line.contains("bind source path does not exist") && nexus_rt::platform::is_in_container() {
+        return Some(
+            "a node in a container cannot start containers through its host's socket: use `nexus \
+             repo add --no-container --sandbox=false --full` there"
+                .to_owned(),
+        );
     }
     Some(format!("the engine cannot start the container: {line}"))
 }

@@ -1,10 +1,12 @@
 //! `.nexus.toml`: a repository's own defaults for its target branch, setup and check.
 
+mod access;
 mod additions;
 mod pull_requests;
 
 use std::time::Duration;
 
+pub use access::Access;
 pub use pull_requests::PullRequestRules;
 use toml::de::{DeTable, DeValue};
 

@@ -120,6 +120,15 @@ impl Workspace {
         self.private.has(Record::Branch) && is_folder(self.folder())
     }
 
+    /// Returns whether these commands may start Compose in the workspace.
+    ///
+    /// # Errors
+    /// If git fails.
+    pub fn may_use_compose(&self, commands: &str) -> Result<bool, GitError> {
+        let list = ["ls-files", "-z", "--", ":(icase,glob)**/*compose*.y*ml"];
+        Ok(commands.contains("compose") || !self.private.git().paths(&list)?.is_empty())
+    }
+
     /// Writes a file for the agent that no commit will have, and returns its path.
     ///
     /// # Errors

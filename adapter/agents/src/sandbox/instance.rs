@@ -30,8 +30,6 @@ use crate::runs::environment::ENV_RUN;
 const HOOK_BINARY: &str = "nexus-hook";
 /// The setting with which Ubuntu denies user namespaces to programs without a profile.
 const APPARMOR_SETTING: &str = "sys/kernel/apparmor_restrict_unprivileged_userns";
-/// The files by which Docker and Podman mark a container.
-const CONTAINER_MARKS: [&str; 2] = ["/.dockerenv", "/run/.containerenv"];
 
 /// The description of an agent's own sandbox.
 #[derive(Debug, Clone, Copy)]
@@ -302,7 +300,7 @@ pub fn probe() -> Result<(), String> {
              }}' | sudo tee /etc/apparmor.d/bwrap && sudo systemctl reload apparmor`",
             file.display()
         )
-    } else if CONTAINER_MARKS.iter().any(|file| Path::new(file).exists()) {
+    } else if platform::is_in_container() {
         "this node runs in a container, which can be the sandbox itself: use `nexus repo add \
          --sandbox=false --full`"
             .to_owned()

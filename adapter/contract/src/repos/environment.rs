@@ -10,6 +10,10 @@ use crate::board::Check;
 use crate::http::Body;
 use crate::schema;
 
+/// The only criterion of a task in which an agent works out `.nexus.toml`. Nodes recognize such a
+/// task by this text, so it never changes.
+pub const CONFIGURE_CRITERION: &str = "The commands in .nexus.toml pass the trial of nexus";
+
 /// The permissions that a machine's owner has given to the tasks of a repository.
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "camelCase", default)]
@@ -95,6 +99,9 @@ pub struct Baseline {
     pub result: Option<Check>,
     /// The command that failed in the sandbox, if the commands pass only outside it.
     pub failed_in_sandbox: Option<Check>,
+    /// The command that failed on the host too, if the owner has allowed the host.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub failed_on_host: Option<Check>,
     /// The program that the command did not find.
     pub missing_tool: Option<String>,
     /// The flags of `nexus repo add` that allow what the command has missed in the sandbox.

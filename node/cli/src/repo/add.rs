@@ -8,8 +8,8 @@ use nexus_adapter::LocalNode;
 use nexus_agents::repos::OwnerClone;
 use nexus_contract::http::{ClusterView, Health, MemberView, PATH_CLUSTER, PATH_HEALTH};
 use nexus_contract::repos::{
-    AddRequest, Added, EnvironmentRequest, FileKey, LandMode, OriginChoice, PATH_REPOS, Proposal,
-    RepoMachine, RepoView,
+    AddRequest, Added, Baseline, EnvironmentRequest, FileKey, LandMode, OriginChoice, PATH_REPOS,
+    Proposal, RepoMachine, RepoView,
 };
 use nexus_node_config::VERSION;
 use nexus_node_format::tasks::short_commit;
@@ -19,7 +19,7 @@ use nexus_vendors::install::quoted;
 use super::container::ContainerArgs;
 use super::overrides::{self, Setting};
 use super::sandbox::{self, SandboxArgs};
-use super::{check, show_problems, transfer};
+use super::{check, configure, show_problems, transfer};
 use crate::machine::MachineArgs;
 use crate::out::Out;
 use crate::person::CallerArgs;
@@ -204,7 +204,18 @@ pub(super) async fn run(args: AddArgs, caller: &CallerArgs, out: &mut Out) -> Re
         out.hint(&format!("the project's files suggest `nexus repo add{}`", flags(proposal)));
     }
     let may_be_untried = !added.updated || request.container.is_some();
-    Box::pin(try_commands(&added.repository, may_be_untried, caller, out)).await;
+    // A repository may be meant to have no check, and a change of one flag should ask nothing.
+    let may_offer = !added.updated || request.setup.is_some() || request.check.is_some();
+    let view = &added.repository;
+    match Box::pin(try_commands(view, may_be_untried, caller, out)).await {
+        Some(found) if may_offer && configure::may_help(view, &found) => {
+            Box::pin(configure::offer(view, &found, caller, out)).await?;
+        }
+        Some(found) if !found.is_ready() && configure::may_help(view, &found) => {
+            out.hint("`nexus repo configure` lets your agent work out the commands");
+        }
+        Some(_) | None => {}
+    }
     Ok(())
 }
 
@@ -279,20 +290,31 @@ async fn offer_host_checks(
 }
 
 /// Runs a worker's setup and check in a terminal, or else says how to try a new container.
-async fn try_commands(view: &RepoView, may_be_untried: bool, caller: &CallerArgs, out: &mut Out) {
+async fn try_commands(
+    view: &RepoView,
+    may_be_untried: bool,
+    caller: &CallerArgs,
+    out: &mut Out,
+) -> Option<Baseline> {
     let RepoView { name, setup, check, machines, container, environment, .. } = view;
     let has_sandbox = environment.as_ref().is_some_and(|it| it.sandbox);
     if !machines.iter().any(|machine| machine.is_local && machine.agent.is_some()) {
-        return;
+        return None;
     }
     // A script is not kept waiting, and the repository is added whatever the result.
     if (setup.is_some() || check.is_some() || has_sandbox) && prompt::is_interactive(out) {
-        if let Err(Failure::Refused(error)) = check::run(name, true, caller, out).await {
-            out.warning(&error.to_string());
+        match check::request(name, true, caller, out).await {
+            Ok(found) => {
+                check::show(&found, out);
+                return Some(found);
+            }
+            Err(Failure::Refused(error)) => out.warning(&error.to_string()),
+            Err(_) => {}
         }
     } else if may_be_untried && container.is_some() {
         out.hint("the container may not be ready yet: `nexus repo check` builds and tries it now");
     }
+    None
 }
 
 /// Returns the flags that accept a proposal, each after a space.
@@ -320,7 +342,7 @@ async fn warn_of_acp_agent_in_container(repository: &RepoView, caller: &CallerAr
 }
 
 /// Sends the request, and shows its progress.
-pub(super) async fn send(
+pub(crate) async fn send(
     node: &LocalNode,
     request: &AddRequest,
     out: &mut Out,

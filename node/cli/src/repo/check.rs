@@ -12,7 +12,7 @@ use nexus_rt::terminal::revealed;
 use nexus_vendors::install::quoted;
 use tokio::time::{Instant, timeout};
 
-use super::{path_of, transfer};
+use super::{configure, find, path_of, transfer};
 use crate::out::Out;
 use crate::person::CallerArgs;
 use crate::{Exit, Failure, hint_restart_if_outdated};
@@ -20,22 +20,37 @@ use crate::{Exit, Failure, hint_restart_if_outdated};
 /// The interval between notes while the commands run.
 const PROGRESS_INTERVAL: Duration = Duration::from_secs(10);
 
-/// Runs the commands, and fails if one does. With `reuse`, an earlier result may be shown.
-pub(super) async fn run(
+/// Runs the commands, and fails if one does.
+pub(super) async fn run(name: &str, caller: &CallerArgs, out: &mut Out) -> Result<Exit, Failure> {
+    let found = request(name, false, caller, out).await?;
+    if out.is_json() {
+        out.value(&found);
+    } else {
+        show(&found, out);
+        if find(name, caller).await.is_ok_and(|view| configure::may_help(&view, &found)) {
+            out.hint("`nexus repo configure` lets your agent work out the commands");
+        }
+    }
+    Ok(if found.is_ready() { Exit::Done } else { Exit::Failed })
+}
+
+/// Has the node try the commands, and shows its progress. With `reuse`, it may return an earlier
+/// result.
+pub(super) async fn request(
     name: &str,
     reuse: bool,
     caller: &CallerArgs,
     out: &mut Out,
-) -> Result<Exit, Failure> {
+) -> Result<Baseline, Failure> {
     let node = transfer::patient(&caller.local.node()?);
     let path = format!("{}/check", path_of(name));
     let body = TryRequest { reuse };
     let start = Instant::now();
     let mut request = pin!(node.post(&path, &body));
     out.note("Running setup and check in a fresh workspace …");
-    let found: Baseline = loop {
+    loop {
         match timeout(PROGRESS_INTERVAL, &mut request).await {
-            Ok(answer) => break answer.map_err(hint_restart_if_outdated)?,
+            Ok(answer) => return answer.map_err(hint_restart_if_outdated),
             Err(_) => {
                 let progress = timeout(PROGRESS_INTERVAL, node.get::<Progress>(PATH_REPO_PROGRESS));
                 let step = progress.await.ok().and_then(|it| it.ok()?.trials.remove(name));
@@ -43,16 +58,10 @@ pub(super) async fn run(
                 out.note(&format!("After {} s, still running{step} …", start.elapsed().as_secs()));
             }
         }
-    };
-    if out.is_json() {
-        out.value(&found);
-    } else {
-        show(&found, out);
     }
-    Ok(if found.is_ready() { Exit::Done } else { Exit::Failed })
 }
 
-fn show(found: &Baseline, out: &mut Out) {
+pub(super) fn show(found: &Baseline, out: &mut Out) {
     match (&found.failed_in_sandbox, &found.result) {
         (Some(failed), Some(result)) => {
             show_command("In the sandbox, ", failed, out);
@@ -62,6 +71,9 @@ fn show(found: &Baseline, out: &mut Out) {
         (_, None) => {
             out.line("The repository has no setup and no check: set them with `nexus repo add`.");
         }
+    }
+    if let Some(failed) = &found.failed_on_host {
+        show_command("Outside the sandbox, ", failed, out);
     }
     match found.fails_on_broken_sources {
         Some(true) => out.line(

@@ -13,7 +13,7 @@ use nexus_node_format::plans::file;
 use nexus_node_format::tasks::is_out_of_tokens;
 
 use super::changes::Changes;
-use super::{change, diff, own_clone, plan, show};
+use super::{access, change, diff, own_clone, plan, show};
 use crate::out::Out;
 use crate::person::CallerArgs;
 use crate::{Failure, prompt};
@@ -48,6 +48,14 @@ pub(crate) async fn ask(
     comment: &mut Option<String>,
     out: &mut Out,
 ) -> Result<Option<Action>, Failure> {
+    let found = load(caller, id).await?;
+    if let Some(task) = &found.task
+        && let Some(request) = access::Request::of(task, caller).await
+    {
+        present(caller, task, &found, out).await?;
+        return Ok(Box::pin(request.ask(task, caller, out)).await?.then_some(Action::Return));
+    }
+
     let Some((task, answer)) = Box::pin(choose(caller, id, out)).await? else { return Ok(None) };
     let shown = |action| BoardInput {
         action,

@@ -153,7 +153,7 @@ async fn stage_afterwards(
 }
 
 /// Returns this machine's workspace of a task. An earlier cluster may have left an older one.
-fn find(workspaces: &Path, task: &str) -> Option<PathBuf> {
+pub(super) fn find(workspaces: &Path, task: &str) -> Option<PathBuf> {
     let entries = std::fs::read_dir(workspaces).ok()?;
     let prefix = format!("task-{task}-");
     let own = entries.flatten().filter(|it| it.file_name().to_string_lossy().starts_with(&prefix));

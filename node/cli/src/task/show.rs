@@ -50,7 +50,7 @@ pub(crate) fn created(done: CreateTaskOutput, out: &mut Out) {
 
 /// Returns a tool's message without the parts that only agents need: the epoch, and the note on an
 /// incomplete diff, which the command line does not print.
-pub(super) fn summary(message: &str, task: Option<&Task>) -> String {
+pub(crate) fn summary(message: &str, task: Option<&Task>) -> String {
     let message = local_times(&message.replace(INCOMPLETE_DIFF_NOTE, ""));
     let Some(work) = task.and_then(|task| task.board.as_ref()) else { return message };
     message.replacen(&format!(", epoch {}", work.epoch), "", 1)

@@ -119,7 +119,7 @@ struct Follower<'a> {
 }
 
 /// Follows a task, and returns the exit code of its outcome.
-pub(super) async fn follow(
+pub(crate) async fn follow(
     caller: &CallerArgs,
     id: &str,
     timeout_seconds: Option<u64>,

@@ -60,7 +60,7 @@ pub(crate) fn services(services: &[Service]) -> Option<String> {
     let names = Vec::from_iter(services.iter().map(|service| service.name.as_str())).join(", ");
     (!names.is_empty()).then(|| {
         format!(
-            "nexus starts these services of .nexus.toml in your sandbox, and anew for the check: \
+            "nexus starts these services of .nexus.toml for your commands, and anew for the check: \
              {names}. Their logs, with any failure to start, are in {SERVICE_LOGS}."
         )
     })

@@ -3,9 +3,11 @@
 //! `base` chooses the commit on which the work builds, `updates` moves the work to it before each
 //! turn, `environment` prepares the place in which the work runs, `result` submits it with
 //! `warnings`, and `submodules` stops a task that cannot succeed. `planning` has the turns of a
-//! task with a plan, and `pull_request` those on an open pull request.
+//! task with a plan, `pull_request` those on an open pull request, and `configuring` those that
+//! work out the repository's commands.
 
 mod base;
+mod configuring;
 mod environment;
 mod planning;
 mod pull_request;
@@ -27,7 +29,7 @@ use nexus_domain::command::repos::Report;
 use nexus_domain::tasks::{self, CodeChange, Phase, Shortfall};
 use nexus_domain::{CommitId, RepoId};
 use nexus_node_core::Context;
-use nexus_node_repos::{Commands, RepoError, Repos, blocking};
+use nexus_node_repos::{Commands, RepoError, Repos, blocking, is_configuring};
 use updates::Update;
 
 use super::agent_runs::AgentRuns;
@@ -134,8 +136,15 @@ impl Policy for RepositoryTasks {
         let make_ready = || self.make_ready(attempt, repo, &is_stale, &has_failed);
         let update = steps.run(attempt, make_ready).await?;
         prepared.is_up_to_date = update.is_clean;
-        let commands = steps.run(attempt, || self.commands(attempt, repo)).await?;
-        let mut paragraphs = instructions(commands.check.as_deref());
+        let mut paragraphs;
+        let mut commands = Commands::default();
+        if is_configuring(&attempt.assignment.task) {
+            paragraphs = instructions(None);
+            paragraphs.extend(configuring::INSTRUCTIONS.map(str::to_owned));
+        } else {
+            commands = steps.run(attempt, || self.commands(attempt, repo)).await?;
+            paragraphs = instructions(commands.check.as_deref());
+        }
         let is_sandboxed = self.isolation(attempt, repo)? == Isolation::Sandbox
             && self.agents.kind(attempt).is_some_and(nexus_vendors::takes_sandbox);
         paragraphs.extend(is_sandboxed.then(|| prompt::SANDBOX.to_owned()));
@@ -143,7 +152,7 @@ impl Policy for RepositoryTasks {
         if is_sandboxed && trial.is_some_and(|trial| trial.failed_in_sandbox.is_some()) {
             paragraphs.push(prompt::CHECK_OUTSIDE.to_owned());
         }
-        if is_sandboxed {
+        if is_sandboxed || matches!(self.isolation(attempt, repo)?, Isolation::Container { .. }) {
             paragraphs.extend(prompt::services(&commands.additions.services));
         }
         paragraphs.extend(steps.run(attempt, || self.write_attachments(attempt, repo)).await?);

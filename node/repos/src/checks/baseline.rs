@@ -91,7 +91,15 @@ impl Checks {
         Box::pin(self.replicas.fetch_clone_facts(repo)).await;
         let workspace = self.workspace(repo, slot).await?.with_trial(Arc::clone(&running));
         let head = &target.head.commit;
-        let trial = Trial { checks: self, repo, head, admission, commands: &commands, workspace };
+        let trial = Trial {
+            checks: self,
+            repo,
+            head,
+            tasks: &[],
+            admission,
+            commands: &commands,
+            workspace,
+        };
         let found = Box::pin(trial.run()).await;
         trial.workspace.delete().await?;
         let mut found = found?;
@@ -181,7 +189,15 @@ impl Checks {
         let commands = self.commands_at(repo, &target).await?;
         let head = &target.head.commit;
         let workspace = self.workspace(repo, slot).await?;
-        let trial = Trial { checks: self, repo, head, admission, commands: &commands, workspace };
+        let trial = Trial {
+            checks: self,
+            repo,
+            head,
+            tasks: &[],
+            admission,
+            commands: &commands,
+            workspace,
+        };
         let result = Box::pin(trial.run_in(sandbox)).await;
         trial.workspace.delete().await?;
         if result?.is_some_and(|ran| !ran.passed) {

@@ -71,6 +71,14 @@ impl Commands {
         }))
     }
 
+    /// Reads the commands of a commit's file alone. The inner error describes an invalid file.
+    pub(super) fn of_file(
+        replica: &Replica,
+        commit: &CommitId,
+    ) -> Result<Result<Self, String>, GitError> {
+        Ok(Self::resolve(&RepoSettings::default(), read_project_file(replica, commit)?))
+    }
+
     /// Each setting overrides its key in the file, and a blank setting turns the command off.
     fn resolve(settings: &RepoSettings, file: Result<ProjectFile, String>) -> Result<Self, String> {
         let overrides_both = settings.setup.is_some() && settings.check.is_some();

@@ -106,7 +106,7 @@ impl Trial<'_> {
         }
 
         let _turn = self.checks.turn(self.repo, commands.is_serial).await?;
-        self.admission.require(&[], &executor)?;
+        self.admission.require(self.tasks, &executor)?;
         workspace.check(self.head, &Checkout::default(), &commands, None).boxed().await?;
         if found.failed_hook.is_some() {
             workspace.try_hooks(commands.timeout.min(HUNG_WATCH)).await?;

@@ -31,6 +31,24 @@ pub(super) fn is_disk_full(output: &str) -> bool {
     output.to_lowercase().contains("no space left on device")
 }
 
+/// Returns the port of the host that Docker could not publish, because it is in use.
+pub(super) fn taken_port(output: &str) -> Option<u16> {
+    let port = |line: &str| {
+        let ends = [" failed: port is already allocated", ": bind: address already in use"];
+        let (start, _) = ends.iter().find_map(|end| line.split_once(end))?;
+        start.rsplit(':').next()?.parse().ok()
+    };
+    output.lines().filter(|line| line.contains("response from daemon")).find_map(port)
+}
+
+/// Returns the words that follow a command for which a port is in use.
+pub(super) fn port_advice(port: u16) -> String {
+    format!(
+        "needs port {port}, which is in use: stop your own server, or let checks use it with a \
+         check that starts none and `nexus repo add --allow-host localhost:{port}`"
+    )
+}
+
 /// Returns the program that a command did not find. A file of the project does not count, because a
 /// task may exist to write it.
 pub(super) fn missing_tool(exit_code: Option<i32>, output: &str) -> Option<&str> {

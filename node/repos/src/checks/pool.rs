@@ -57,6 +57,8 @@ pub(super) struct Pool {
     evictions: watch::Sender<()>,
     turns: Arc<Semaphore>,
     installs_artifacts: AtomicBool,
+    /// True once a command has left parts of a Compose project.
+    pub(super) uses_compose: Arc<AtomicBool>,
     pub(super) trial: Arc<RunningTrial>,
 }
 
@@ -73,6 +75,7 @@ impl Pool {
             evictions: watch::Sender::new(()),
             turns,
             installs_artifacts: false.into(),
+            uses_compose: Arc::default(),
             trial: Arc::default(),
         }
     }
@@ -80,6 +83,10 @@ impl Pool {
     /// Returns whether a command has installed artifacts, just now or at any earlier time.
     pub(super) fn installs_artifacts(&self, has_installed: bool) -> bool {
         self.installs_artifacts.fetch_or(has_installed, Ordering::Relaxed) || has_installed
+    }
+
+    pub(super) fn uses_compose(&self) -> bool {
+        self.uses_compose.load(Ordering::Relaxed)
     }
 
     /// Waits until commands may run. The holder of a turn must not wait for a slot.

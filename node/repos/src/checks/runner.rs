@@ -243,6 +243,8 @@ impl Runner<'_> {
             )
         } else if faults::is_disk_full(&ran.output) {
             faults::DISK_FULL.to_owned()
+        } else if let Some(port) = faults::taken_port(&ran.output) {
+            faults::port_advice(port)
         } else if isolation != Isolation::Sandbox && faults::is_offline(&ran.output) {
             "cannot reach a server: check this machine's network, and see `nexus repo check`".into()
         } else {

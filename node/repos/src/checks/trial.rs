@@ -5,7 +5,7 @@ use nexus_agents::Executor;
 use nexus_agents::sandbox::{Sandbox, remove_folder};
 use nexus_contract::board::Check;
 use nexus_contract::repos::Baseline;
-use nexus_domain::{CommitId, RepoId};
+use nexus_domain::{CommitId, RepoId, TaskId};
 use nexus_node_format::tasks::check_view;
 
 use super::explanation::Tried;
@@ -24,6 +24,8 @@ pub(super) struct Trial<'a> {
     pub(super) checks: &'a Checks,
     pub(super) repo: &'a RepoId,
     pub(super) head: &'a CommitId,
+    /// The tasks whose code that commit has, unless it is the target's head.
+    pub(super) tasks: &'a [TaskId],
     pub(super) admission: Admission<'a>,
     pub(super) commands: &'a Commands,
     pub(super) workspace: CheckWorkspace,
@@ -56,7 +58,10 @@ impl Trial<'_> {
         }
         // With the host as a way out, the worker does not pause.
         let first = Baseline { missing_rules: Vec::new(), ..first };
-        let Some(outside) = self.try_host(&first).boxed().await? else { return Ok(first) };
+        let outside = self.try_host(first).boxed().await?;
+        if !outside.passed() {
+            return Ok(outside);
+        }
         // One flaky failure must not take the commands out of the sandbox.
         if !may_retry && let Some(passed) = self.retry_with_new_caches(sandbox).boxed().await? {
             return Ok(passed);
@@ -64,24 +69,31 @@ impl Trial<'_> {
         Ok(outside)
     }
 
+    /// Like [`Self::run`], without a second try with new caches or on the host.
+    pub(super) async fn run_confined(&self, sandbox: &Sandbox) -> Result<Baseline, RepoError> {
+        let tried = self.try_sandbox(sandbox).boxed().await?;
+        let found = self.explain(sandbox, tried).boxed().await?;
+        self.try_broken_sources(found, Executor::Sandbox(Box::new(sandbox.clone()))).boxed().await
+    }
+
     pub(super) fn report(&self, circumstances: &'static str) {
         self.checks.pool(self.repo).trial.set_circumstances(circumstances);
     }
 
-    /// Returns the result on the host, if the commands pass there.
-    async fn try_host(&self, inside: &Baseline) -> Result<Option<Baseline>, RepoError> {
+    /// Tries the commands on the host, after they have failed in the sandbox.
+    async fn try_host(&self, inside: Baseline) -> Result<Baseline, RepoError> {
         let host = self.checks.environments.host(self.repo)?;
         self.report("outside the sandbox");
         let result = match self.run_in(host.clone()).await {
             // The commands stay in the sandbox, and the trial is repeated after the consent.
             Err(RepoError::NeedsConsent { .. }) if !self.admission.has_head => None,
-            ran => ran?.filter(|it| it.passed),
+            ran => ran?,
         };
-        if result.is_none() {
-            return Ok(None);
+        if result.as_ref().is_none_or(|it| !it.passed) {
+            return Ok(Baseline { failed_on_host: result, ..inside });
         }
-        let found = Baseline { result, failed_in_sandbox: inside.result.clone(), ..inside.clone() };
-        self.try_broken_sources(found, host).await.map(Some)
+        let found = Baseline { result, failed_in_sandbox: inside.result.clone(), ..inside };
+        self.try_broken_sources(found, host).await
     }
 
     /// Adds the program that a failed command lacks.
@@ -111,7 +123,7 @@ impl Trial<'_> {
             if found.result.is_none() {
                 self.workspace.check_out(self.head, self.commands).await?;
             }
-            self.admission.require(&[], &executor)?;
+            self.admission.require(self.tasks, &executor)?;
             let workspace = self.workspace.clone().with_executor(executor);
             if let Some(failed) = workspace.try_hooks(self.commands.timeout).await? {
                 output = nexus_rt::secrets::redact(&failed.text);
@@ -137,7 +149,7 @@ impl Trial<'_> {
         }
         self.report("on broken sources");
         let _turn = self.checks.turn(self.repo, *is_serial).await?;
-        self.admission.require(&[], &executor)?;
+        self.admission.require(self.tasks, &executor)?;
         let workspace = self.workspace.clone().with_executor(executor);
         let checkout = Checkout::default();
         let only_check = Commands { setup: None, ..self.commands.clone() };
@@ -178,7 +190,7 @@ impl Trial<'_> {
         let workspace = self.workspace.clone().with_executor(executor.clone());
         let checkout = workspace.check_out(self.head, commands).await?;
         let _turn = self.checks.turn(self.repo, commands.is_serial).await?;
-        self.admission.require(&[], &executor)?;
+        self.admission.require(self.tasks, &executor)?;
         let ran = Box::pin(workspace.check(self.head, &checkout, commands, None)).await?;
         // The host has other caches and temporary files, so the commands might pass there.
         if !ran.passed() && faults::is_disk_full(&ran.output) {

@@ -6,12 +6,14 @@ use std::collections::BTreeSet;
 use std::hash::{DefaultHasher, Hasher as _};
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
+use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::Duration;
 
 use futures::FutureExt as _;
+use nexus_agents::containers::ComposeProject;
 use nexus_agents::repos::{HookFailure, Merged, Workspace, run_command};
 use nexus_agents::runs::Fence;
-use nexus_agents::sandbox::{NetworkLog, remove_folder};
+use nexus_agents::sandbox::NetworkLog;
 use nexus_agents::{Executor, GitError};
 use nexus_domain::CommitId;
 use nexus_domain::command::repos::Check;
@@ -21,10 +23,10 @@ use nexus_node_format::test_counts;
 use nexus_rt::disk::Space;
 use nexus_rt::{Jobs, error_chain};
 
+use super::leftovers::clear_away;
 use super::pool::Slot;
 use super::running_trial::RunningTrial;
 use super::{Commands, faults};
-use crate::environments::file_error;
 use crate::error::{RepoError, blocking};
 use crate::text::clipped;
 
@@ -53,11 +55,24 @@ pub(super) struct CheckWorkspace {
     executor: Executor,
     /// The trial that learns of each command.
     trial: Option<Arc<RunningTrial>>,
+    /// Set once a command has used Compose.
+    uses_compose: Arc<AtomicBool>,
 }
 
 impl CheckWorkspace {
     pub(super) fn new(workspace: Workspace, slot: Slot, jobs: Jobs) -> Self {
-        Self { workspace, slot, jobs, executor: Executor::HOST, trial: None }
+        Self {
+            workspace,
+            slot,
+            jobs,
+            executor: Executor::HOST,
+            trial: None,
+            uses_compose: Arc::default(),
+        }
+    }
+
+    pub(super) fn reporting(self, uses_compose: Arc<AtomicBool>) -> Self {
+        Self { uses_compose, ..self }
     }
 
     pub(super) fn with_trial(self, trial: Arc<RunningTrial>) -> Self {
@@ -80,7 +95,7 @@ impl CheckWorkspace {
     /// Deletes the files, including ignored ones.
     pub(super) async fn delete(&self) -> Result<(), RepoError> {
         self.clear_home().await?;
-        self.git(|it| remove_folder(it.folder()).map_err(file_error(it.folder()))).await
+        self.git(|it| clear_away(it.folder())).await
     }
 
     /// Deletes what commands have left in the sandbox's home. The next checkout would, too.
@@ -208,11 +223,23 @@ impl CheckWorkspace {
     pub(super) async fn mounted(&self, commands: &Commands) -> Result<Executor, RepoError> {
         let executor = self.executor.clone();
         let mut executor = self.git(move |workspace| workspace.mount(executor)).await?;
-        if let Executor::Sandbox(sandbox) = &mut executor {
-            sandbox.additions.clone_from(&commands.additions);
-            sandbox.requires_services = true;
-        }
+        executor.require(&commands.additions);
         Ok(executor)
+    }
+
+    /// Gives commands on the host a Compose project of their own, if they may need one.
+    async fn begin_compose(
+        &self,
+        commands: &Commands,
+        executor: &mut Executor,
+    ) -> Result<Option<ComposeProject>, RepoError> {
+        let text = String::from_iter(commands.setup.iter().chain(&commands.check).cloned());
+        let is_on_host = matches!(executor, Executor::Host { .. });
+        if !is_on_host || !self.git(move |workspace| workspace.may_use_compose(&text)).await? {
+            return Ok(None);
+        }
+        let begun = ComposeProject::begin(self.workspace.folder(), executor).await;
+        begun.map_err(|error| RepoError::Unavailable(error.to_string()))
     }
 
     /// Runs the setup and then the check on a checkout, and returns the last command that ran.
@@ -223,7 +250,8 @@ impl CheckWorkspace {
         commands: &Commands,
         fence: Option<&Fence>,
     ) -> Result<Check, RepoError> {
-        let executor = self.mounted(commands).await?;
+        let mut executor = self.mounted(commands).await?;
+        let compose = self.begin_compose(commands, &mut executor).await?;
         let for_setup = executor.clone().for_setup();
         self.workspace.clear_network_log();
         let setup_failed = if commands.check.is_some() { SETUP_FAILED } else { "" };
@@ -238,6 +266,17 @@ impl CheckWorkspace {
                     self.run(commit, command, commands.timeout, (executor, fence), preface).await?;
                 last = Check { millis: ran.millis.saturating_add(last.millis), ..ran };
             }
+        }
+
+        if let Some(compose) = compose
+            && compose.end(last.exit_code.is_some()).await
+        {
+            self.uses_compose.store(true, Ordering::Relaxed);
+        }
+        if !last.passed()
+            && let Some(port) = faults::taken_port(&last.output)
+        {
+            last.output.insert_str(0, &format!("The command {}.\n", faults::port_advice(port)));
         }
         Ok(last)
     }
@@ -310,7 +349,7 @@ fn reset_or_recreate(
     match reset() {
         Err(error) if is_reused => {
             tracing::info!("recreating {}: {}", folder.display(), error_chain(&error));
-            remove_folder(folder).map_err(file_error(folder))?;
+            clear_away(folder)?;
             reset()
         }
         result => result,

@@ -5,6 +5,7 @@ use std::ffi::OsString;
 use std::path::{Path, PathBuf};
 
 use nexus_agents::containers::is_variable_name;
+use nexus_agents::repos::Access;
 use nexus_agents::runs::command_rules::simple_commands;
 use nexus_agents::sandbox::built_in::SECRETS;
 use nexus_agents::sandbox::{ALL_PUBLIC, node_folders, parse_host};
@@ -80,6 +81,36 @@ pub(crate) fn exposes_logins(path: &Path, home: &Path) -> bool {
     places.any(|place| overlap(path, &place) || overlap(&real(path), &real(&place)))
 }
 
+/// Returns a request that an agent must not make nexus recommend.
+pub(super) fn find_excessive<'a>(
+    access: &'a Access,
+    clone: &Path,
+    home: &Path,
+    data: &Path,
+) -> Option<&'a String> {
+    let is_excessive = |rule: &&String| {
+        let path = Path::new(rule.strip_suffix(":rw").unwrap_or(rule));
+        let real = path.canonicalize().unwrap_or_else(|_| path.to_owned());
+        let overlaps = |other: &Path| real.starts_with(other) || other.starts_with(&real);
+        // Through those, a task would run code as the owner.
+        let is_privileged =
+            ["/dev", "/proc", "/run", "/var/run"].map(Path::new).into_iter().any(overlaps);
+        exposes_logins(path, home)
+            || is_privileged
+            || clone.starts_with(&real)
+            || overlaps(&clone.join(".git"))
+            || node_folders(data).any(|folder| overlaps(&folder))
+    };
+    let host =
+        access.hosts.iter().find(|host| host.starts_with(ALL_PUBLIC) && !is_one_domain(host));
+    host.or_else(|| access.paths.iter().find(is_excessive))
+}
+
+/// Returns whether a wildcard is as narrow as `*.example.com`, unlike `*.com`.
+fn is_one_domain(host: &str) -> bool {
+    host.matches('.').count() > 1
+}
+
 /// Returns a warning for each rule that exposes logins.
 pub(super) fn warnings(rules: &WorkerRules, home: &Path) -> Vec<String> {
     let is_risky = |rule: &&String| exposes_logins(Path::new(rule.trim_end_matches(":rw")), home);
@@ -145,6 +176,29 @@ mod tests {
             assert!(exposes_logins(&home.join(name), home), "{name}");
         }
         assert!(!exposes_logins(&home.join(".config/shop"), home));
+    }
+
+    #[test]
+    fn agents_cannot_ask_for_logins_privileges_or_everything() {
+        let folder = tempfile::tempdir().unwrap();
+        let home = folder.path().canonicalize().unwrap();
+        std::fs::create_dir(home.join("data")).unwrap();
+        let is_excessive = |access: Access| {
+            find_excessive(&access, &home.join("code/shop"), &home, &home.join("data")).is_some()
+        };
+        let path = |name: &str| Access {
+            paths: vec![home.join(name).display().to_string()],
+            ..Access::default()
+        };
+        let host = |name: &str| Access { hosts: vec![name.to_owned()], ..Access::default() };
+
+        for name in ["", "/", ".ssh/id", "code", "code/shop/.git/hooks:rw", "data/a", "/run/a.sock"]
+        {
+            assert!(is_excessive(path(name)), "{name}");
+        }
+        assert!(is_excessive(host("*")) && is_excessive(host("*.com")));
+        assert!(!is_excessive(path("code/fixtures")) && !is_excessive(path("code/shop/.env")));
+        assert!(!is_excessive(host("*.example.com")) && !is_excessive(host("localhost:5432")));
     }
 
     #[test]

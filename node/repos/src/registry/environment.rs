@@ -108,6 +108,7 @@ impl Registry {
         let sandbox = isolation == Isolation::Sandbox;
         let agent_sandbox = self.environments.fallback(&repo)? == Some(Fallback::BuiltIn);
         warnings.extend(unset_variables(&local.allow.variables));
+        warnings.extend(self.checks.undeletable_warning(&repo));
         if sandbox || agent_sandbox {
             warnings.extend(self.environments.warnings(&local.allow));
         }

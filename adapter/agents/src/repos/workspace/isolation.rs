@@ -151,6 +151,7 @@ impl Workspace {
             Executor::Container(container) => {
                 container.home = Some(state.join(HOME));
                 container.lock = Some(lock);
+                container.additions = self.trusted_additions()?;
             }
         }
         executor.add_mount(Mount { source: folder.clone(), target: folder, is_writable: true });

@@ -4,10 +4,11 @@ use std::fs;
 
 use nexus_agents::Executor;
 use nexus_agents::GitError;
+use nexus_agents::containers::ComposeProject;
 use nexus_agents::repos::{CommandOutput, Isolation, Workspace, run_command, state_folder};
 use nexus_agents::runs::Fence;
 use nexus_domain::RepoId;
-use nexus_node_repos::{Commands, blocking, refused_hosts_note, target_of};
+use nexus_node_repos::{Commands, blocking, is_configuring, refused_hosts_note, target_of};
 
 use super::RepositoryTasks;
 use crate::worker::attachments;
@@ -142,6 +143,28 @@ impl RepositoryTasks {
         Ok(problem.map(|problem| format!("{opening}, because {problem}")))
     }
 
+    /// Gives a setup that has left the sandbox a Compose project of its own. The workspace has the
+    /// clone's name, and so that of the owner's project. The agent could not use the containers.
+    async fn begin_compose(
+        &self,
+        attempt: &Attempt,
+        repo: &RepoId,
+        setup: &str,
+        executor: &mut Executor,
+    ) -> Result<Option<ComposeProject>, TaskError> {
+        let is_on_host = matches!(executor, Executor::Host { .. });
+        if !is_on_host || self.isolation(attempt, repo)? != Isolation::Sandbox {
+            return Ok(None);
+        }
+        let workspace = self.workspace(attempt, repo).await?;
+        let setup = setup.to_owned();
+        if !blocking(&self.context.jobs, move || workspace.may_use_compose(&setup)).await? {
+            return Ok(None);
+        }
+        let begun = ComposeProject::begin(&attempt.folder, executor).await;
+        begun.map_err(|error| TaskError::Transient(error.to_string()))
+    }
+
     /// Runs `setup`, and describes its failure.
     async fn run_setup(
         &self,
@@ -149,13 +172,19 @@ impl RepositoryTasks {
         repo: &RepoId,
         workspace: &Workspace,
     ) -> Result<Option<String>, TaskError> {
+        // That task exists because the setup may be wrong.
+        if is_configuring(&attempt.assignment.task) {
+            return Ok(None);
+        }
         let target = target_of(&self.context.cluster, repo, attempt.branch())?;
         let admission = self.repos.gate.admit(repo, &target)?;
         let commands = self.repos.checks.commands_at(repo, &target).await?;
         let Commands { setup: Some(setup), timeout, .. } = commands else { return Ok(None) };
         let executor = self.setup_executor(attempt, repo).await?;
         let own = workspace.clone();
-        let executor = blocking(&self.context.jobs, move || own.mount(executor)).await?.for_setup();
+        let mut executor =
+            blocking(&self.context.jobs, move || own.mount(executor)).await?.for_setup();
+        let compose = self.begin_compose(attempt, repo, &setup, &mut executor).await?;
         let folder = &attempt.folder;
         let fence = Fence::new(&self.context.clock);
         let own = workspace.clone();
@@ -168,6 +197,9 @@ impl RepositoryTasks {
         let ran = self.fenced(attempt, &fence, Box::pin(run)).await?.map_err(|error| {
             TaskError::Transient(format!("cannot start the setup command: {error}"))
         })?;
+        if let Some(compose) = compose {
+            compose.end(ran.exit_code.is_some()).await;
+        }
         if let Some(work) = work {
             let own = workspace.clone();
             blocking(&self.context.jobs, move || own.record_repeated_setup(&work)).await?;

@@ -10,7 +10,7 @@ use nexus_domain::limits::team;
 use nexus_domain::tasks::{Outcome, Remarks, Shortfall};
 use nexus_domain::{CommitId, RepoId};
 use nexus_node_repos::{
-    Answer, answers_pull_requests, blocking, refused_hosts_note, without_references,
+    Answer, answers_pull_requests, blocking, is_configuring, refused_hosts_note, without_references,
 };
 
 use super::{Commit, RepositoryTasks, warnings};
@@ -57,6 +57,12 @@ impl RepositoryTasks {
                 stated = None;
             }
             saved => saved?,
+        }
+        if is_configuring(&attempt.assignment.task)
+            && stated != Some(Outcome::GaveUp)
+            && Box::pin(self.ask_for_access(attempt, repo, ending)).await?
+        {
+            return Ok(());
         }
         if stated.is_some() && self.agents.may_wait(attempt, ending)? {
             let report = Report::AwaitsAnswer { text: ending.words.clone() };
@@ -134,7 +140,8 @@ impl RepositoryTasks {
             return self.refuse(attempt, &why, ending).await;
         }
         // A passed check would make partial work look finished. The merge queue checks it.
-        let check = if has_changes && ending.claim != Some(Claim::Partial) {
+        let is_partial = ending.claim == Some(Claim::Partial);
+        let check = if has_changes && (!is_partial || is_configuring(&attempt.assignment.task)) {
             steps.run(attempt, || self.check(attempt, repo, [&commit.base, &commit.id])).await?
         } else {
             None
@@ -144,7 +151,12 @@ impl RepositoryTasks {
     }
 
     /// Gives the task back to its agent.
-    async fn refuse(&self, attempt: &Attempt, why: &str, ending: &Ending) -> Result<(), TaskError> {
+    pub(super) async fn refuse(
+        &self,
+        attempt: &Attempt,
+        why: &str,
+        ending: &Ending,
+    ) -> Result<(), TaskError> {
         let report =
             Report::NotCommitted { why: prompt::refusal_with_answer(why, &ending.words).into() };
         let tokens = self.tokens_used(attempt).await;
@@ -221,7 +233,9 @@ impl RepositoryTasks {
         };
         let committed = blocking(&self.context.jobs, commit).await?;
         // Hooks such as pre-commit download their tools, with which the agent cannot help.
-        if let Committed::RefusedByHook(why) = &committed {
+        if let Committed::RefusedByHook(why) = &committed
+            && !is_configuring(&attempt.assignment.task)
+        {
             let mut log = workspace.network_log();
             let environments = &self.repos.environments;
             environments.check_network(repo, &log, why)?;
@@ -351,7 +365,9 @@ impl RepositoryTasks {
         let allowed = environments.rules(repo).unwrap_or_default().hosts;
         refused_hosts.retain(|host| !allowed.contains(host));
         let replica = self.repos.replicas.open(repo).await?;
-        let files = files.to_vec();
+        let is_configuring = is_configuring(&attempt.assignment.task);
+        // Changing the check is that task's purpose.
+        let files = if is_configuring { Vec::new() } else { files.to_vec() };
         let base = judged.commit.base.clone();
         let id = judged.commit.id.clone();
         let inspect = move || {
@@ -370,15 +386,20 @@ impl RepositoryTasks {
         if judged.check.as_ref().is_some_and(|check| check.flake.is_some()) {
             warnings.push(warnings::FLAKY_CHECK.to_owned());
         }
-        if let Some(check) = &judged.check {
-            let has_sandbox = environments.isolation(repo, None)? == Isolation::Sandbox;
+        if let Some(check) = &judged.check
+            && is_configuring
+        {
+            warnings.extend(warnings::of_new_commands(check));
+        } else if let Some(check) = &judged.check {
+            let isolation = environments.isolation(repo, None)?;
+            let has_sandbox = isolation == Isolation::Sandbox;
             let trial = match environments.has_trial(repo)? {
                 true => Some(checks.baseline(repo, true).await?),
                 false => checks.last_baseline(repo).await?,
             };
             let has_left = has_sandbox && trial.iter().any(|it| it.failed_in_sandbox.is_some());
             warnings.extend(has_left.then(|| warnings::UNCONFINED_CHECK.to_owned()));
-            if has_additions && (has_left || !has_sandbox) {
+            if has_additions && (has_left || isolation == Isolation::Host) {
                 warnings.push(warnings::NO_SERVICES.to_owned());
             }
             warnings.extend(warnings::of_check(check, trial.as_ref()));

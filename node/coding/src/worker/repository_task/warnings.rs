@@ -23,8 +23,9 @@ pub(super) const POSTED_ANSWER: &str =
 const CANNOT_FAIL: &str = "The check also passes if the sources are broken, so it may not have \
     tested this change. See `nexus repo check` on the worker.";
 const NO_TESTS: &str = "The check ran no test.";
-pub(super) const NO_SERVICES: &str =
-    "The check ran without the services and variables of .nexus.toml, which need the sandbox.";
+const UNCOUNTED: &str = "nexus cannot tell from the check's output that it runs tests.";
+pub(super) const NO_SERVICES: &str = "The check ran on the host, without the services and \
+    variables of .nexus.toml.";
 /// The label for the files in which a merge has dropped a change.
 pub(super) const ONE_SIDED: &str =
     "The target branch changed these files too, and the commit keeps only one side's version";
@@ -95,6 +96,15 @@ pub(super) fn of_check(check: &Check, trial: Option<&Baseline>) -> Vec<String> {
             ran.saturating_add(skipped)
         )),
         _ => {}
+    }
+    warnings
+}
+
+/// Like [`of_check`], for the trial of commands that an agent has worked out.
+pub(super) fn of_new_commands(check: &Check) -> Vec<String> {
+    let mut warnings = of_check(check, None);
+    if check.passed() && check_view(check.clone()).tests.is_none() {
+        warnings.push(UNCOUNTED.to_owned());
     }
     warnings
 }

@@ -1,0 +1,157 @@
+//! `nexus repo configure`: has this machine's agent work out a repository's `.nexus.toml`.
+
+use std::fmt::Write as _;
+
+use anyhow::anyhow;
+use nexus_contract::board::Priority;
+use nexus_contract::repos::{AddRequest, Baseline, CONFIGURE_CRITERION, FileKey, RepoView};
+use nexus_contract::tasks::{CreateTask, CreateTaskInput};
+use nexus_rt::terminal::revealed;
+
+use super::{add, check, find};
+use crate::out::Out;
+use crate::person::CallerArgs;
+use crate::task::{show, wait};
+use crate::{Exit, Failure, prompt};
+
+const TITLE: &str = "Work out the commands of .nexus.toml";
+/// The length of the end of a failed command's output that the agent gets.
+const OUTPUT_CHARS_MAX: usize = 2_500;
+
+/// Returns whether an agent might find better commands than those of a trial.
+pub(super) fn may_help(view: &RepoView, found: &Baseline) -> bool {
+    let ran_no_test = found.result.iter().flat_map(|it| it.tests).any(|it| it.is_none_run());
+    let is_useless = view.check.is_none() || found.fails_on_broken_sources == Some(false);
+    let has_failed = !found.passed() || found.hook_stops_tasks;
+    let can_start = found.agent.iter().all(|agent| agent.error.is_none());
+    (has_failed || is_useless || ran_no_test)
+        && found.passes_on.is_none()
+        && can_start
+        && own_agent(view).is_some()
+}
+
+/// Returns the name of this machine and of its agent, if that works in a sandbox.
+fn own_agent(view: &RepoView) -> Option<(&str, &str)> {
+    let own = view.machines.iter().find(|machine| machine.is_local)?;
+    let has_sandbox = view.environment.as_ref().is_some_and(|it| it.sandbox);
+    if has_sandbox { Some((&own.name, own.agent.as_deref()?)) } else { None }
+}
+
+/// Asks in a terminal whether to start the task, after a trial for which that may help.
+pub(super) async fn offer(
+    view: &RepoView,
+    found: &Baseline,
+    caller: &CallerArgs,
+    out: &mut Out,
+) -> Result<(), Failure> {
+    let Some((_, agent)) = own_agent(view) else { return Ok(()) };
+    let question = format!(
+        "Let {} work out the commands? That is a task in the sandbox, whose result you review.",
+        revealed(agent)
+    );
+    if prompt::confirm_without_typeahead(&question, true, out)? {
+        Box::pin(start(view, found, caller, out)).await?;
+    } else {
+        out.hint("`nexus repo configure` does that later");
+    }
+    Ok(())
+}
+
+pub(super) async fn run(name: &str, caller: &CallerArgs, out: &mut Out) -> Result<Exit, Failure> {
+    let view = find(name, caller).await?;
+    if own_agent(&view).is_none() {
+        let fix = "run `nexus repo add --sandbox --max-agents 1` in the clone";
+        return Err(anyhow!("this machine starts no agent for {name} in a sandbox: {fix}").into());
+    }
+
+    let found = check::request(name, true, caller, out).await?;
+    if let Some(machine) = &found.passes_on {
+        let fix = "`nexus repo check` shows what this machine lacks";
+        return Err(anyhow!("the commands of {name} pass on {machine}: {fix}").into());
+    }
+    if let Some(error) = found.agent.as_ref().and_then(|agent| agent.error.as_ref()) {
+        return Err(anyhow!("this machine's agent does not start: {error}").into());
+    }
+    if !may_help(&view, &found) {
+        let fix = "to change them, edit .nexus.toml, or use `nexus repo add --check CMD`";
+        return Err(anyhow!("the commands of {name} work already: {fix}").into());
+    }
+    Box::pin(start(&view, &found, caller, out)).await
+}
+
+/// Creates the task, and follows it.
+async fn start(
+    view: &RepoView,
+    found: &Baseline,
+    caller: &CallerArgs,
+    out: &mut Out,
+) -> Result<Exit, Failure> {
+    let input = CreateTaskInput {
+        title: Some(TITLE.to_owned()),
+        text: Some(describe_trial(view, found)),
+        criteria: Some(vec![CONFIGURE_CRITERION.to_owned()]),
+        project: Some(view.name.clone()),
+        // The owner of this machine is the one who can allow hosts and paths.
+        machine: own_agent(view).map(|(machine, _)| machine.to_owned()),
+        priority: Some(Priority::Urgent),
+        start: Some(true),
+        ..CreateTaskInput::default()
+    };
+    let (created, _) = caller.person.call::<CreateTask>(&caller.local, &input).await?;
+    out.note(&show::summary(&created.message, Some(&created.task)));
+
+    return_commands_to_file(view, caller, out).await?;
+    wait::follow(caller, &created.task_id, None, out).await
+}
+
+/// Removes the settings that would override the file.
+async fn return_commands_to_file(
+    view: &RepoView,
+    caller: &CallerArgs,
+    out: &mut Out,
+) -> Result<(), Failure> {
+    let Some(own) = view.machines.iter().find(|machine| machine.is_local) else { return Ok(()) };
+    let request = AddRequest {
+        by: caller.by(),
+        folder: own.folder.clone(),
+        setup: Some(FileKey::FROM_FILE.to_owned()),
+        check: Some(FileKey::FROM_FILE.to_owned()),
+        ..AddRequest::default()
+    };
+    let now = add::send(&caller.local.node()?, &request, out).await?.repository;
+    if view.check.is_some() && now.check.is_none() {
+        out.warning(&format!(
+            "the old commands are removed, so other tasks of {} have no check until this one has \
+             merged",
+            view.name
+        ));
+    }
+    Ok(())
+}
+
+/// Tells the agent what was tried.
+fn describe_trial(view: &RepoView, found: &Baseline) -> String {
+    let mut text = "Find the commands that set this project up and run its tests.\n".to_owned();
+    for (key, command) in [("setup", &view.setup), ("check", &view.check)] {
+        if let Some(command) = command {
+            writeln!(text, "\nThe {key} so far: {command}").ok();
+        }
+    }
+
+    let failure = found.result.as_ref().filter(|it| !it.passed).map(|it| &it.output);
+    if let Some(output) = failure.or(found.failed_hook.as_ref()) {
+        let omitted = output.chars().count().saturating_sub(OUTPUT_CHARS_MAX);
+        let end = String::from_iter(output.chars().skip(omitted));
+        writeln!(text, "\nThe trial failed, and its output ends with:\n").ok();
+        end.lines().for_each(|line| text.extend(["    ", line, "\n"]));
+    } else if view.check.is_some() {
+        writeln!(text, "\nThat check passes without testing the sources.").ok();
+    }
+
+    let hidden =
+        Vec::from_iter(found.hidden.iter().filter(|it| it.is_in_output).map(|it| &*it.name));
+    if !hidden.is_empty() {
+        writeln!(text, "\nThe sandbox hid: {}", hidden.join(", ")).ok();
+    }
+    text
+}
