@@ -2,8 +2,8 @@
 //!
 //! A seccomp filter holds each such system call until a watcher has read its arguments. The call
 //! then continues unchanged. This explains failures, and protects nothing: a program can change an
-//! argument after it was read. A signal can fail a call while it is held, so the result of a watched
-//! command must decide nothing.
+//! argument after it was read. A signal can fail a call while it is held, so the result of a
+//! watched command must decide nothing.
 
 #[cfg(all(target_os = "linux", any(target_arch = "x86_64", target_arch = "aarch64")))]
 #[path = "linux.rs"]

@@ -144,6 +144,9 @@ fn show(made: &NewToken, repos: &[String], out: &mut Out) {
     out.note(&format!(
         "\nWhere the agent runs, with {ENV_URL} set, connect it once:\n\n  nexus-client install\n"
     ));
+    out.note(&format!(
+        "In a shell that exports {ENV_URL}, `nexus` acts as the token instead of you.\n"
+    ));
     if !repos.is_empty() {
         out.note(&format!(
             "Its agents can read the history of {}. Workers check the code that they push as if \

@@ -30,6 +30,9 @@ use crate::runs::environment::ENV_RUN;
 const HOOK_BINARY: &str = "nexus-hook";
 /// The setting with which Ubuntu denies user namespaces to programs without a profile.
 const APPARMOR_SETTING: &str = "sys/kernel/apparmor_restrict_unprivileged_userns";
+/// The advice for a node in a container, whose usual settings do not let bubblewrap run.
+const IN_CONTAINER: &str = "this node runs in a container, which can be the sandbox itself: use \
+                            `nexus repo add --sandbox=false --full`";
 
 /// The description of an agent's own sandbox.
 #[derive(Debug, Clone, Copy)]
@@ -301,9 +304,7 @@ pub fn probe() -> Result<(), String> {
             file.display()
         )
     } else if platform::is_in_container() {
-        "this node runs in a container, which can be the sandbox itself: use `nexus repo add \
-         --sandbox=false --full`"
-            .to_owned()
+        IN_CONTAINER.to_owned()
     } else {
         "allow unprivileged user namespaces (sysctl user.max_user_namespaces and \
          kernel.unprivileged_userns_clone)"
@@ -323,7 +324,9 @@ fn find_bwrap() -> Result<PathBuf, String> {
     let path = std::env::var_os("PATH").unwrap_or_default();
     let mut candidates = std::env::split_paths(&path).map(|folder| folder.join("bwrap"));
     candidates.find(|program| program.is_absolute() && program.is_file()).ok_or_else(|| {
-        "bubblewrap is not installed: install it, such as with `sudo apt install bubblewrap`".into()
+        let install = "install it, such as with `sudo apt install bubblewrap`";
+        let fix = if platform::is_in_container() { IN_CONTAINER } else { install };
+        format!("bubblewrap is not installed: {fix}")
     })
 }
 

@@ -1,7 +1,8 @@
 //! The workspaces of the sessions that ran in a task's sandbox.
 //!
 //! There, the workspace has the path of the owner's clone, so that is the folder which the
-//! transcript records. A message to such a session must continue it in the sandbox, not in the clone.
+//! transcript records. A message to such a session must continue it in the sandbox, not in the
+//! clone.
 
 use std::collections::BTreeMap;
 use std::path::{Path, PathBuf};

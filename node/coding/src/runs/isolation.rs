@@ -323,7 +323,7 @@ impl RunIsolation {
         container.variables.0.insert(ENV_URL.to_owned(), client_url(token));
     }
 
-    /// Records the place of a run's sessions. Revokes its token when it ends, or if it did not start.
+    /// Records the place of a run's sessions. Revokes its token once it ends or fails to start.
     fn follow(&self, run: Option<&Run>, place: Confined, token: String) {
         let context = self.context.clone();
         let runs = self.runs.clone();

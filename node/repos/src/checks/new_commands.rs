@@ -104,8 +104,8 @@ impl Checks {
         files.truncate(NAMES_MAX);
         Ok((!files.is_empty()).then(|| {
             format!(
-                "this task may change only .nexus.toml and .gitignore: restore or ignore files such \
-                 as {}",
+                "this task may change only .nexus.toml and .gitignore: restore or ignore files \
+                 such as {}",
                 files.join(", ")
             )
         }))
@@ -117,7 +117,9 @@ fn verdict(found: Baseline, commit: &CommitId) -> Check {
     let ran = found.result.clone().unwrap_or_default();
     let objection = if !ran.passed {
         None
-    } else if let Some(failure) = found.failed_hook.as_ref().filter(|_| found.hook_stops_tasks) {
+    } else if let Some(failure) = &found.failed_hook
+        && found.hook_stops_tasks
+    {
         Some(format!("after the setup, {failure}"))
     } else if found.fails_on_broken_sources == Some(false) {
         Some(CANNOT_FAIL.to_owned())
@@ -135,6 +137,8 @@ fn verdict(found: Baseline, commit: &CommitId) -> Check {
         ..Check::default()
     };
     if let Some(why) = objection {
+        // The history must not say that a command has failed which has passed.
+        BUILT_IN_CHECK.clone_into(&mut check.command);
         check.exit_code = Some(1);
         check.output = format!("nexus refused this file: {why}\n");
     }

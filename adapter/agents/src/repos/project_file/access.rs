@@ -113,8 +113,9 @@ mod tests {
 
     #[test]
     fn comments_become_flags_without_those_that_are_allowed() {
-        let text = "\u{feff}# Allow-Host: GitHub.com  # for pre-commit\r\n#allow-host:localhost:5432\n\
-                    # allow-path: ../my prices\n  # allow-path: ~/cache/:rw\n# allow-path: data\n\
+        let text = "\u{feff}# Allow-Host: GitHub.com  # for pre-commit\r\n\
+                    #allow-host:localhost:5432\n# allow-path: ../my prices\n  \
+                    # allow-path: ~/cache/:rw\n# allow-path: data\n\
                     # note: none\ncheck = 'echo # allow-host: a.test'";
         let rules = WorkerRules {
             hosts: vec!["localhost:5432".into()],
@@ -143,7 +144,7 @@ mod tests {
         })]
 
         #[test]
-        fn paths_are_absolute_and_hide_nothing_behind_dots(name in r"(~|/|\.\.|\.|a|é| |:rw){0,8}") {
+        fn paths_are_absolute_and_have_no_dots(name in r"(~|/|\.\.|\.|a|é| |:rw){0,8}") {
             for path in parse(&format!("# allow-path: {name}")).unwrap_or_default().paths {
                 let path = Path::new(path.strip_suffix(":rw").unwrap_or(&path));
                 prop_assert!(path.is_absolute() && path.iter().all(|part| part != ".."));

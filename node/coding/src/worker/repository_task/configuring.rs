@@ -44,8 +44,8 @@ impl RepositoryTasks {
 
         let id = attempt.assignment.task.id;
         let words = format!(
-            "{}\n\nThe commands need more than the sandbox allows. To allow it, run `nexus repo add \
-             {} {}` on the worker, and then `nexus task reply {id} allowed`.",
+            "{}\n\nThe commands need more than the sandbox allows. To allow it, run `nexus repo \
+             add {} {}` on the worker, and then `nexus task reply {id} allowed`.",
             ending.words,
             quoted(&clone),
             access.flags()
