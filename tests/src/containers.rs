@@ -2,13 +2,10 @@
 //!
 //! Podman is rootless in the tests that `ops/test-runner` starts as an ordinary user.
 
-mod host;
-
 use std::path::PathBuf;
 use std::process::Command;
 
 use crate::command;
-pub use host::Host;
 
 /// The host's release of Debian, with git, curl, ca-certificates, python3 and procps, but no agent.
 pub const BASE_IMAGE: &str = "localhost/nexus-test-base";

@@ -3,6 +3,7 @@
 
 mod agents;
 mod conformance;
+mod docker;
 mod hook_command;
 mod hooks;
 mod install;

@@ -7,7 +7,6 @@ mod claims;
 mod closed_output;
 mod exit_codes;
 mod forks;
-mod images;
 mod install_script;
 mod join;
 mod join_networks;

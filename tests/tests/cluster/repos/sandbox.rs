@@ -1,6 +1,7 @@
 //! The sandbox of setup and check, as `nexus repo check` shows it.
 
 mod clone_path;
+mod configure;
 mod memory;
 mod services;
 mod trial;

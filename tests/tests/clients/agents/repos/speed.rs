@@ -92,11 +92,50 @@ async fn measure_trial() {
         let by_hand = since.elapsed().as_secs_f64();
         let since = Instant::now();
         let shown = desk.nexus(&["repo", "check", PROJECT]).await;
-        assert!(shown.contains("The check catches errors"), "{shown}");
+        assert!(shown.contains("so it reads a task's sources"), "{shown}");
         rounds.push([by_hand, since.elapsed().as_secs_f64()]);
     }
     let [by_hand, trial] = [0, 1].map(|it| median(rounds.iter().map(|round| round[it]).collect()));
     eprintln!("one setup and two checks: {by_hand:.1} s; the trial: {trial:.1} s");
+}
+
+/// Returns the milliseconds that a command has printed as its last line.
+fn printed_time(output: &str) -> f64 {
+    output.lines().last().and_then(|line| line.parse().ok()).unwrap_or_else(|| panic!("{output}"))
+}
+
+#[tokio::test(flavor = "multi_thread")]
+#[ignore = "a benchmark: see ops/docs/dev/benchmarks.md"]
+async fn measure_install_and_compile() {
+    let Some(real) = start(0, 0).await else { return };
+    let desk = &real.team.machines[DESK];
+    let by_hand = async |line: &str| {
+        let mut shell = desk.node.command_of("sh".as_ref(), &["-ec", line]);
+        shell.current_dir(desk.clone_folder()).env("HOME", desk.home());
+        shell.env("PATH", "/usr/local/bin:/usr/bin:/bin");
+        command::run(shell).await.success().stdout
+    };
+    by_hand("npm init -y && npm install eslint@9.30.0 typescript@5.8.3 lodash@4.17.21").await;
+    let source = "#include <regex>\n#include <iostream>\nint main() { std::regex a(\"a\"); }";
+    desk.commit("Add the sources", &[("tools/main.txt", source)]).await;
+
+    for line in ["npm ci --prefer-offline --no-audit", "g++ -x c++ -o /dev/null tools/main.txt"] {
+        // The command times itself, so that both sides are measured in the same way.
+        let timed = format!(
+            "rm -rf node_modules; start=$(date +%s%3N); {line} && echo $(($(date +%s%3N) - start))"
+        );
+        desk.add_repository(&["--sandbox", "--max-agents=0", "--check", &timed]).await;
+        let mut rounds = Vec::new();
+        // The first round fills the caches.
+        for _ in 0..=ROUNDS * 2 {
+            let outside = printed_time(&by_hand(&timed).await);
+            let found = desk.try_nexus(&["repo", "check", PROJECT, "--json"]).await.json();
+            rounds.push([outside, printed_time(found["result"]["output"].as_str().unwrap())]);
+        }
+        let [outside, inside] =
+            [0, 1].map(|it| median(rounds[1..].iter().map(|round| round[it]).collect()));
+        eprintln!("{line}: {outside} ms by hand, {inside} ms in the sandbox");
+    }
 }
 
 #[tokio::test(flavor = "multi_thread")]

@@ -26,8 +26,8 @@ async fn tools_get_a_listener_and_signals_interrupt_no_call() {
     let script = format!("{PYTHON} listener.py touch listened");
     let team = pair_with(&[("listener.py", LISTENER), (".scripts/Listen", &script)]).await;
     let desk = &team.machines[DESK];
-    let jobs = "set -e; for job in $(seq 600); do true & cd /tmp; cd \"$OLDPWD\"; test -e README.md; \
-                done; wait";
+    let jobs = "set -e; for job in $(seq 600); do true & cd /tmp; cd \"$OLDPWD\"; \
+                test -e README.md; done; wait";
     let check = format!("{PYTHON} listener.py sh -c '{jobs}'");
     output_of(desk, &check, &["--setup", &check]).await;
 
