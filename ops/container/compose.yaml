@@ -1,6 +1,6 @@
-# Three nodes of one cluster on one host, with Podman or Docker. From the root of the checkout:
-#   podman compose -f ops/container/compose.yaml up -d
-#   podman compose -f ops/container/compose.yaml exec one nexus open    # prints a login link
+# Three nodes of one cluster on one host, with Docker or Podman. From the root of the checkout:
+#   docker compose -f ops/container/compose.yaml up -d
+#   docker compose -f ops/container/compose.yaml exec one nexus open    # prints a login link
 #
 # The first node creates the cluster, and writes an invite code for each of the others.
 name: nexus
@@ -14,7 +14,7 @@ x-node: &node
   cap_drop: [ALL]
   security_opt: [no-new-privileges]
   environment:
-    # Containers hear no multicast, so the nodes find each other by name.
+    # Not every network of containers carries multicast, so the nodes find each other by name.
     NEXUS_SEEDS: one,two,three
     # From the shell: a new code, for a node that has lost its volume. Members ignore it.
     NEXUS_JOIN:
