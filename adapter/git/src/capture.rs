@@ -8,8 +8,10 @@ use std::time::Duration;
 
 use rustix::process::{Pid, Signal, WaitId, WaitIdOptions, kill_process_group, waitid};
 
-/// Number of bytes of standard error that are kept.
-const ERRORS_BYTES_MAX: u64 = 4_000;
+/// The number of bytes that are kept of the start of standard error, and of its end. A hook that
+/// runs tests prints its verdict last.
+const ERRORS_START_BYTES: usize = 1_000;
+const ERRORS_END_BYTES: usize = 3_000;
 
 /// The output and the exit code of a command.
 #[derive(Debug, Clone)]
@@ -79,13 +81,29 @@ pub fn capture(
     }))
 }
 
+/// Reads standard error to its end, or git would block on the pipe. Leaves out the middle of a long
+/// text, and says so.
 pub(crate) fn read_errors(mut stderr: impl Read) -> String {
-    let mut errors = Vec::new();
-    // Drains the rest, or git would block on the pipe.
-    let read = stderr.by_ref().take(ERRORS_BYTES_MAX).read_to_end(&mut errors);
-    let read = read.and_then(|_| io::copy(&mut stderr, &mut io::sink()));
-    let text = String::from_utf8_lossy(&errors).trim().to_owned();
-    read.map_or_else(|error| error.to_string(), |_| text)
+    let mut kept = Vec::new();
+    let mut omitted = 0;
+    loop {
+        match stderr.by_ref().take(ERRORS_END_BYTES as u64).read_to_end(&mut kept) {
+            Ok(0) => break,
+            Ok(_) => {}
+            Err(error) => return error.to_string(),
+        }
+        let excess = kept.len().saturating_sub(ERRORS_START_BYTES + ERRORS_END_BYTES);
+        if excess > 0 {
+            kept.drain(ERRORS_START_BYTES..ERRORS_START_BYTES + excess);
+            omitted += excess;
+        }
+    }
+
+    if omitted > 0 {
+        let notice = format!("\n[{omitted} bytes are left out]\n");
+        kept.splice(ERRORS_START_BYTES..ERRORS_START_BYTES, notice.into_bytes());
+    }
+    String::from_utf8_lossy(&kept).trim().to_owned()
 }
 
 #[cfg(test)]
@@ -102,6 +120,15 @@ mod tests {
         command.args(["-c", script]).process_group(0);
         command.stdin(Stdio::piped()).stdout(Stdio::piped()).stderr(Stdio::piped());
         command.spawn().unwrap()
+    }
+
+    #[test]
+    fn long_errors_keep_their_start_and_their_end() {
+        let text = format!("first{}last", "-".repeat(20_000));
+        let errors = read_errors(text.as_bytes());
+        assert!(errors.starts_with("first") && errors.ends_with("last"));
+        assert!(errors.contains("\n[16009 bytes are left out]\n"), "{errors}");
+        assert_eq!(read_errors(&b"short\n"[..]), "short");
     }
 
     #[test]
