@@ -181,7 +181,7 @@ pub(super) async fn run(args: AddArgs, caller: &CallerArgs, out: &mut Out) -> Re
     let mut added = Box::pin(send_confirmed(&node, request.clone(), out)).await?;
     if prompt::is_interactive(out)
         && let Some(proposal) = added.proposal.take()
-        && prompt::confirm(&format!("Use{}?", flags(&proposal)), true, out)?
+        && confirm_proposal(&proposal, out)?
     {
         let AddRequest { by, folder, .. } = request.clone();
         let Proposal { setup, check } = proposal;
@@ -211,12 +211,29 @@ pub(super) async fn run(args: AddArgs, caller: &CallerArgs, out: &mut Out) -> Re
         Some(found) if may_offer && configure::may_help(view, &found) => {
             Box::pin(configure::offer(view, &found, caller, out)).await?;
         }
-        Some(found) if !found.is_ready() && configure::may_help(view, &found) => {
-            out.hint("`nexus repo configure` lets your agent work out the commands");
+        Some(found) if !found.is_ready() => {
+            if configure::may_help(view, &found) {
+                out.hint("`nexus repo configure` lets your agent work out the commands");
+            }
+            check::hint_manual_fix(&found, out);
+        }
+        Some(_) if !added.updated => {
+            out.hint(&format!("{name} is ready: `nexus task add \"TITLE\" --wait` starts a task"));
         }
         Some(_) | None => {}
     }
     Ok(())
+}
+
+/// Shows the guessed commands without a shell's quotes, and asks whether to use them.
+fn confirm_proposal(Proposal { setup, check }: &Proposal, out: &mut Out) -> Result<bool, Failure> {
+    out.note("The project's files suggest:");
+    for (key, command) in [("setup", setup), ("check", check)] {
+        if let Some(command) = command {
+            out.note(&format!("  {key}: {}", revealed(command)));
+        }
+    }
+    prompt::confirm("Use that?", true, out)
 }
 
 /// Adds a clone as the command does without flags.

@@ -30,6 +30,7 @@ pub(super) async fn run(name: &str, caller: &CallerArgs, out: &mut Out) -> Resul
         if find(name, caller).await.is_ok_and(|view| configure::may_help(&view, &found)) {
             out.hint("`nexus repo configure` lets your agent work out the commands");
         }
+        hint_manual_fix(&found, out);
     }
     Ok(if found.is_ready() { Exit::Done } else { Exit::Failed })
 }
@@ -68,17 +69,15 @@ pub(super) fn show(found: &Baseline, out: &mut Out) {
             show_command("Outside it, ", result, out);
         }
         (_, Some(result)) => show_command("", result, out),
-        (_, None) => {
-            out.line("The repository has no setup and no check: set them with `nexus repo add`.");
-        }
+        (_, None) => out.line("The repository has no setup and no check."),
     }
     if let Some(failed) = &found.failed_on_host {
         show_command("Outside the sandbox, ", failed, out);
     }
     match found.fails_on_broken_sources {
         Some(true) => out.line(
-            "The check fails when every source file has a syntax error, so it reads a task's \
-             sources. That says nothing about what its tests cover.",
+            "The check reads a task's sources: it noticed when nexus gave each of them a syntax \
+             error. That says nothing about what its tests cover.",
         ),
         None if found.passed() && found.result.is_some() => {
             out.line(
@@ -103,6 +102,11 @@ pub(super) fn show(found: &Baseline, out: &mut Out) {
     }
     if let Some(why) = &found.unwatched {
         out.line(&format!("nexus cannot see which files and ports the commands miss: {why}."));
+    }
+    let tests = found.result.as_ref().and_then(|it| it.tests);
+    let has_skipped = found.passed() && tests.is_some_and(|it| it.skipped > 0);
+    if has_skipped && found.hidden.is_empty() && found.unwatched.is_none() {
+        out.line("nexus found no hidden file, host or port that would explain the skipped tests.");
     }
     show_hidden(found, out);
     show_consequences(found, out);
@@ -198,11 +202,11 @@ fn show_consequences(found: &Baseline, out: &mut Out) {
         out.warning(&format!("it passes on {machine}, so this machine starts no task"));
     } else if !found.passed() && !found.hidden.is_empty() {
         out.warning(
-            "it fails before any agent has worked. Allow what it needs of the above, or each task \
-             has to fix it first",
+            "the command fails before any agent has worked. Allow what it needs of the above, or \
+             each task has to fix it first",
         );
     } else if !found.passed() {
-        out.warning("it fails before any agent has worked, so each task has to fix that first");
+        out.warning("the command fails before any agent has worked, so each task has to fix it");
     } else if found.hook_stops_tasks {
         out.warning("the hook would fail for every task, so this machine starts none");
     } else if found.failed_hook.is_some() {
@@ -224,12 +228,16 @@ fn show_consequences(found: &Baseline, out: &mut Out) {
              add --check {}`",
             quoted(check)
         ));
-    } else if found.kept_in_sandbox {
+    }
+}
+
+/// Says how a person fixes commands that fail in the sandbox.
+pub(super) fn hint_manual_fix(found: &Baseline, out: &mut Out) {
+    if found.kept_in_sandbox && found.check_without_proxy.is_none() {
         out.hint(
-            "run it in a fresh clone. If it fails there too, correct it with `nexus repo add \
-             --check CMD`. Otherwise, allow \
-             more with --allow-host, --allow-path and --pass-env; with --host-checks, checks run \
-             the code of agents as you",
+            "run the commands in a fresh clone. If they fail there too, correct them with `nexus \
+             repo add --setup CMD --check CMD`. Otherwise, allow more with --allow-host, \
+             --allow-path and --pass-env; with --host-checks, checks run the code of agents as you",
         );
     }
 }

@@ -1,12 +1,14 @@
 //! `nexus repo configure`: has this machine's agent work out a repository's `.nexus.toml`.
 
 use std::fmt::Write as _;
+use std::time::Duration;
 
 use anyhow::anyhow;
-use nexus_contract::board::Priority;
+use nexus_contract::board::{Priority, Situation};
 use nexus_contract::repos::{AddRequest, Baseline, CONFIGURE_CRITERION, FileKey, RepoView};
-use nexus_contract::tasks::{CreateTask, CreateTaskInput};
+use nexus_contract::tasks::{CreateTask, CreateTaskInput, GetTask, GetTaskInput};
 use nexus_rt::terminal::revealed;
+use tokio::time::{sleep, timeout};
 
 use super::{add, check, find};
 use crate::out::Out;
@@ -17,6 +19,9 @@ use crate::{Exit, Failure, prompt};
 const TITLE: &str = "Work out the commands of .nexus.toml";
 /// The length of the end of a failed command's output that the agent gets.
 const OUTPUT_CHARS_MAX: usize = 2_500;
+/// The time after which the reason for which the task waits is shown.
+const START_TIMEOUT: Duration = Duration::from_secs(15);
+const POLL_INTERVAL: Duration = Duration::from_millis(200);
 
 /// Returns whether an agent might find better commands than those of a trial.
 pub(super) fn may_help(view: &RepoView, found: &Baseline) -> bool {
@@ -45,14 +50,16 @@ pub(super) async fn offer(
     out: &mut Out,
 ) -> Result<(), Failure> {
     let Some((_, agent)) = own_agent(view) else { return Ok(()) };
-    let question = format!(
-        "Let {} work out the commands? That is a task in the sandbox, whose result you review.",
-        revealed(agent)
-    );
+    out.note("\nAn agent can work out the commands, in a sandboxed task whose result you review.");
+    if view.check.is_some() {
+        out.note("That removes the commands above: until it has merged, tasks have no check.");
+    }
+    let question = format!("Let {} do that?", revealed(agent));
     if prompt::confirm_without_typeahead(&question, true, out)? {
         Box::pin(start(view, found, caller, out)).await?;
     } else {
         out.hint("`nexus repo configure` does that later");
+        check::hint_manual_fix(found, out);
     }
     Ok(())
 }
@@ -75,6 +82,9 @@ pub(super) async fn run(name: &str, caller: &CallerArgs, out: &mut Out) -> Resul
     if !may_help(&view, &found) {
         let fix = "to change them, edit .nexus.toml, or use `nexus repo add --check CMD`";
         return Err(anyhow!("the commands of {name} work already: {fix}").into());
+    }
+    if view.check.is_some() {
+        out.warning(&format!("until this task has merged, other tasks of {name} may lack a check"));
     }
     Box::pin(start(&view, &found, caller, out)).await
 }
@@ -101,7 +111,19 @@ async fn start(
     out.note(&show::summary(&created.message, Some(&created.task)));
 
     return_commands_to_file(view, caller, out).await?;
+    timeout(START_TIMEOUT, wait_for_start(&created.task_id, caller)).await.ok();
     wait::follow(caller, &created.task_id, None, out).await
+}
+
+/// Waits until a task has left the queue. Until the worker has noticed this task, it is paused by
+/// the failed trial, whose advice is to allow more.
+async fn wait_for_start(id: &str, caller: &CallerArgs) {
+    let input = GetTaskInput { task_id: id.to_owned() };
+    while let Ok((task, _)) = caller.person.call::<GetTask>(&caller.local, &input).await
+        && matches!(task.situation(), Situation::Ready | Situation::CannotStart)
+    {
+        sleep(POLL_INTERVAL).await;
+    }
 }
 
 /// Removes the settings that would override the file.
@@ -118,15 +140,7 @@ async fn return_commands_to_file(
         check: Some(FileKey::FROM_FILE.to_owned()),
         ..AddRequest::default()
     };
-    let now = add::send(&caller.local.node()?, &request, out).await?.repository;
-    if view.check.is_some() && now.check.is_none() {
-        out.warning(&format!(
-            "the old commands are removed, so other tasks of {} have no check until this one has \
-             merged",
-            view.name
-        ));
-    }
-    Ok(())
+    add::send(&caller.local.node()?, &request, out).await.map(drop)
 }
 
 /// Tells the agent what was tried.

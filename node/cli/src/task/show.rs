@@ -299,8 +299,8 @@ pub(crate) fn warning_lines(work: &Work) -> String {
     let machine = work.started_on.as_deref().unwrap_or("the worker");
     let hosts = code.refused_hosts.iter().map(|host| {
         format!(
-            "The sandbox refused {host}. To allow it, run `nexus repo add --allow-host {}` in the \
-             clone on {machine}.",
+            "The sandbox refused {host}. If the task needs it, run `nexus repo add --allow-host \
+             {}` in the clone on {machine}.",
             nexus_vendors::install::quoted(host)
         )
     });

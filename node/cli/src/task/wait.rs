@@ -10,6 +10,7 @@ use anyhow::anyhow;
 use nexus_contract::board::{
     Action, Board, BoardInput, Code, NextStep, Situation, Stage, StepKind, Wait, WorkerWait,
 };
+use nexus_contract::repos::CONFIGURE_CRITERION;
 use nexus_contract::tasks::{GetTask, GetTaskInput, Task};
 use nexus_contract::{ApiError, ErrorCode, Hint, Reason};
 use nexus_node_format::time::local_times;
@@ -29,7 +30,8 @@ const UNREACHABLE_MAX: Duration = Duration::from_secs(120);
 /// person is needed. A worker that restarts is missing for a moment too.
 const NO_MACHINE_MAX: Duration = UNREACHABLE_MAX;
 /// The steps that explain why a task is at work again.
-const SETBACKS: [StepKind; 3] = [StepKind::CheckFailed, StepKind::Conflicted, StepKind::Released];
+const SETBACKS: [StepKind; 4] =
+    [StepKind::CheckFailed, StepKind::Refused, StepKind::Conflicted, StepKind::Released];
 
 /// The limit of `--timeout`. It is checked between requests, so it never interrupts a change.
 #[derive(Debug, Clone, Copy)]
@@ -116,6 +118,8 @@ struct Follower<'a> {
     postponed: BTreeSet<String>,
     /// The code of a timeout. As in `nexus send`, it tells an outage from a task that takes long.
     timeout_code: ErrorCode,
+    /// True if the person has cancelled the task here, and so has seen its end.
+    has_cancelled: bool,
 }
 
 /// Follows a task, and returns the exit code of its outcome.
@@ -166,6 +170,7 @@ async fn follow_until(
         last_step: None,
         postponed: BTreeSet::new(),
         timeout_code: ErrorCode::Conflict,
+        has_cancelled: false,
     };
     if is_interactive {
         out.note(&format!("Ctrl-C only stops watching, and `nexus task wait {id}` resumes."));
@@ -225,7 +230,7 @@ impl Follower<'_> {
             return Ok(exit.map(|it| self.goal.exit(it, task.stage())));
         }
         if exit.is_some() {
-            let exit = self.ask(&task, comment, out).await?;
+            let exit = self.ask(id, &task, comment, out).await?;
             return Ok(exit.map(|it| self.goal.exit(it, task.stage())));
         }
         if task.situation() != Situation::SubtasksRunning {
@@ -247,7 +252,7 @@ impl Follower<'_> {
             let key = format!("{id} {} {}", subtask.updated_at, subtask.situation().label());
             let mut no_comment = None;
             if !self.postponed.contains(&key)
-                && self.ask(&subtask, &mut no_comment, out).await?.is_some()
+                && self.ask(&task.id, &subtask, &mut no_comment, out).await?.is_some()
             {
                 self.postponed.insert(key);
                 out.note(&format!("Task {id} waits in `nexus inbox`. Still following its plan."));
@@ -259,6 +264,7 @@ impl Follower<'_> {
     /// Asks the person about a task that waits. Returns an exit code if they leave it for later.
     async fn ask(
         &mut self,
+        followed: &str,
         task: &Task,
         comment: &mut Option<String>,
         out: &mut Out,
@@ -273,7 +279,11 @@ impl Follower<'_> {
             _ if task.next_step().is_none() && task.stage() == Stage::Review => Ok(()),
             _ => match Box::pin(answer::ask(caller, &task.id, comment, out)).await {
                 Ok(None) => return Ok(exit_of(task, &self.person)),
-                answered => answered.map(drop),
+                answered => answered.map(|action| {
+                    // A subtask's end is not that of its plan.
+                    let is_followed = task.id == followed;
+                    self.has_cancelled = is_followed && action == Some(Action::Cancel);
+                }),
             },
         };
         match asked {
@@ -301,7 +311,10 @@ impl Follower<'_> {
                 let steps = answer::load(self.caller, &task.id).await?.steps;
                 let is_new = |at: &String| seen < at && *at <= task.updated_at;
                 for step in steps.iter().filter(|it| is_new(&it.at) && SETBACKS.contains(&it.did)) {
-                    out.note(show::step_line(step).lines().next().unwrap_or_default());
+                    let text = show::step_line(step);
+                    // A command or an output may have further lines.
+                    let more = if text.trim_end().contains('\n') { " …" } else { "" };
+                    out.note(&format!("{}{more}", text.lines().next().unwrap_or_default()));
                 }
             }
             self.last_step = Some(task.updated_at.clone());
@@ -336,6 +349,9 @@ impl Follower<'_> {
             }
         };
         if task.stage() != Stage::Done {
+            if self.has_cancelled {
+                return Ok(());
+            }
             if !self.is_interactive || task.stage() == Stage::Cancelled {
                 out.paragraph(&show::summary(&found.message, Some(task)), 0);
                 show::outcome(task, &found, out);
@@ -350,6 +366,14 @@ impl Follower<'_> {
         if let Some(Code { landed: Some(_), target: Some(target), repository, .. }) = task.code()
             && self.is_interactive
         {
+            // Tasks read the file from the cluster's branch, so nothing waits for a pull.
+            if task.settings().is_some_and(|it| it.criteria == [CONFIGURE_CRITERION]) {
+                hint.iter().for_each(|hint| out.hint(hint));
+                out.hint(
+                    "the repository is ready: `nexus task add \"TITLE\" --wait` starts a task",
+                );
+                return Ok(());
+            }
             return Box::pin(own_clone::offer_update(&caller.local, repository, target, out)).await;
         }
         hint.iter().for_each(|hint| out.hint(hint));

@@ -92,7 +92,7 @@ async fn measure_trial() {
         let by_hand = since.elapsed().as_secs_f64();
         let since = Instant::now();
         let shown = desk.nexus(&["repo", "check", PROJECT]).await;
-        assert!(shown.contains("so it reads a task's sources"), "{shown}");
+        assert!(shown.contains("The check reads a task's sources"), "{shown}");
         rounds.push([by_hand, since.elapsed().as_secs_f64()]);
     }
     let [by_hand, trial] = [0, 1].map(|it| median(rounds.iter().map(|round| round[it]).collect()));

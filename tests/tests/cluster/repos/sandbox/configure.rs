@@ -125,7 +125,10 @@ async fn owner_is_offered_the_task_and_asked_once_for_all_access() {
     assert!(!desk.repository().await["environment"]["allow"]["hosts"][0].is_string());
     terminal.answer("refuse", "y").await;
     team.wait_for(ID, "a passed trial", |task| task.code()["check"]["passed"] == true).await;
-    team.land(ID).await;
+    terminal.answer("approve", "y").await;
+    terminal.shows("the repository is ready").await;
+    // The three answers above were the only decisions.
+    terminal.shows("exit code 0").await;
 
     let allowed = desk.repository().await["environment"]["allow"].take();
     assert_eq!(text(&allowed["hosts"][0]), "example.test", "{allowed}");
