@@ -85,7 +85,7 @@ impl Trial<'_> {
         let sandbox = Sandbox { watch_log: Some(log.clone()), ..sandbox.clone() };
         let executor = Executor::Sandbox(Box::new(sandbox));
         let workspace = self.workspace.clone().with_executor(executor.clone());
-        self.report("again, to see what it looks for");
+        self.report("again, to find files and ports that the sandbox hides");
 
         let mut commands = Commands { setup: None, ..self.commands.clone() };
         match &found.result {

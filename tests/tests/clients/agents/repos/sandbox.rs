@@ -127,7 +127,9 @@ async fn agent_works_at_the_clones_path_but_its_session_belongs_to_the_workspace
                 let file = folder.join("desk/shop/written");
                 json!({"tool": "Write", "input": {"file_path": file, "content": "by a tool"}})
             }
-            _ => program.shell("touch written"),
+            Program::Codex | Program::CodexWithServer | Program::CodexWithApprovals => {
+                program.shell("touch written")
+            }
         };
         let [first, second] = ["pwd -P > first", "pwd -P > second"].map(|it| program.shell(it));
         json!([first, write, {"text": "First turn."}, second, {"text": "Second turn."}])
