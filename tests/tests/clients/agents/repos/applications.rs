@@ -50,7 +50,7 @@ async fn agents_and_checks_each_get_the_postgresql_of_the_manual() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn commands_get_the_variables_of_the_project_and_the_review_names_a_hidden_port() {
+async fn commands_get_the_variables_of_the_project_and_skipped_tests_are_explained() {
     let hook = json!({"type": "command", "command": "echo export LATE=two >> $CLAUDE_ENV_FILE"});
     let settings = json!({"env": {"EARLY": "one"}, "hooks": {"SessionStart": [{"hooks": [hook]}]}});
     let script = |it: Program, _: &_| json!([it.shell("touch $EARLY-$LATE"), {"text": "Done."}]);
@@ -60,12 +60,16 @@ async fn commands_get_the_variables_of_the_project_and_the_review_names_a_hidden
     };
     let database = TcpListener::bind("127.0.0.1:0").unwrap();
     let address = format!("localhost:{}", database.local_addr().unwrap().port());
-    let check = format!("curl -s {address} || echo skipped");
+    let check = format!("curl -s {address} || echo '1 passed, 2 skipped in 0.1s'");
     real.team.machines[DESK].add_repository(&["--agent=claude", "--check", &check]).await;
     let id = real.team.add_plain_task("Write", &[]).await;
     let task = real.wait_for_review(&id, "Done.").await;
     assert_eq!(task.0["evidence"]["files"], json!(["one-two"]));
-    assert_eq!(task.code()["refused_hosts"], json!([address]));
+
+    // The check that decides is not watched, so only a trial can name the port.
+    assert!(task.code()["warnings"].to_string().contains("skipped 2 of 3 tests"), "{task}");
+    let trial = real.team.machines[DESK].nexus(&["repo", "check", "shop"]).await;
+    assert!(trial.contains(&format!("--allow-host {address}")), "{trial}");
 }
 
 /// Starts the agent by whose name it was called, as a version manager does.
