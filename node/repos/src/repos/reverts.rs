@@ -37,7 +37,10 @@ impl Repos {
                 format!("the target branch has dropped task {task}, so there is nothing to revert");
             return Err(RepoError::Conflict(why).into());
         }
-        let subject = code.change.as_ref().and_then(|change| change.message.lines().next());
+        // After a round of feedback, the stored message is only that of the last fix.
+        let has_fixes = code.pull.is_some() && work.submissions > 1;
+        let change = if has_fixes { None } else { code.change.as_ref() };
+        let subject = change.and_then(|change| change.message.lines().next());
         let subject = subject.or(found.title.as_deref()).unwrap_or_default();
         let message = format!("Revert \"{subject}\"\n\nThis reverts task {task}.");
         let Commits { base, result } = self.inverse(task, code, work.branch(), &message).await?;
