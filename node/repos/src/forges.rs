@@ -10,6 +10,7 @@ mod fitting;
 mod gitea;
 mod github;
 mod gitlab;
+mod merge_rules;
 mod model;
 mod rest;
 mod transport;
@@ -22,6 +23,7 @@ pub(crate) use address::{issue_number, origin_address};
 use api::Api;
 pub(crate) use connection::{Connection, Forges, ssh_host};
 pub(crate) use fitting::fit_clone;
+pub(crate) use merge_rules::MergeRules;
 pub use model::Issue;
 pub(crate) use model::{
     Author, CheckRun, CheckState, Comment, Discussion, Obstacle, Place, Proposal, Pull, Repository,
@@ -100,8 +102,10 @@ pub(crate) trait Forge: Debug + Send + Sync {
     /// Returns the latest result of each check of a pull request's last commit.
     fn checks(&self, pull: &Pull) -> ForgeResult<Vec<CheckRun>>;
 
-    /// Returns the same for the tip of a branch.
-    fn checks_of_branch(&self, branch: &str) -> ForgeResult<Vec<CheckRun>>;
+    /// Returns the conditions for a merge into a branch, as far as the login can read them.
+    fn rules(&self, _branch: &str) -> ForgeResult<MergeRules> {
+        Ok(MergeRules::default())
+    }
 
     /// Returns the log of a check, if the forge keeps one.
     fn log(&self, check: &CheckRun) -> ForgeResult<Option<Download>>;

@@ -66,6 +66,8 @@ pub(crate) enum BranchName<'a> {
     OfOrigin(&'a str),
     /// It is in the owner's fork, if there is one.
     OfPullRequest(&'a str),
+    /// The same, for a push that replaces its commits by rebased copies.
+    Rebased(&'a str),
 }
 
 /// Follows the origins of repositories, and pushes to them.
@@ -240,12 +242,16 @@ impl Origins {
             return Err(RepoError::Unavailable(why));
         }
         let replica = self.replicas.open(repo).await?;
+        let push_origin = match name {
+            BranchName::OfOrigin(_) | BranchName::OfPullRequest(_) => OwnerClone::push_origin,
+            BranchName::Rebased(_) => OwnerClone::replace_on_origin,
+        };
         let (owner, branch, name) = self.remote_of(repo, name).await?;
         let _transfer = branch.begin("push");
         let commit = commit.clone();
         let expected = expected.cloned();
         let push = move || {
-            let once = || owner.push_origin(&replica, &commit, &name, expected.as_ref(), &left);
+            let once = || push_origin(&owner, &replica, &commit, &name, expected.as_ref(), &left);
             let first = once()?;
             // A forge reports its own faults as a refusal.
             let is_fault = matches!(&first, PushOutcome::Rejected(why) if is_server_error(why));
@@ -417,7 +423,7 @@ impl Origins {
         let replica = self.replicas.open(repo).await?.until(self.context.jobs.token());
         let fetch_origin = match name {
             BranchName::OfOrigin(_) => OwnerClone::fetch_origin_with_tags,
-            BranchName::OfPullRequest(_) => OwnerClone::fetch_origin,
+            BranchName::OfPullRequest(_) | BranchName::Rebased(_) => OwnerClone::fetch_origin,
         };
         let (owner, branch, name) = self.remote_of(repo, name).await?;
         let cluster = self.context.cluster.clone();
@@ -453,7 +459,7 @@ impl Origins {
         let owner = self.replicas.owner_clone(repo).await?;
         Ok(match name {
             BranchName::OfOrigin(name) => (owner, self.branch(repo, name), name.to_owned()),
-            BranchName::OfPullRequest(name) => {
+            BranchName::OfPullRequest(name) | BranchName::Rebased(name) => {
                 let branch = self.branch(repo, &format!("{PULL_PREFIX}{name}"));
                 (owner.for_pull_requests(), branch, name.to_owned())
             }

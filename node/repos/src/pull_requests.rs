@@ -2,10 +2,12 @@
 //!
 //! `polling` reads each pull request with its `activity`, and `decision` chooses the next step.
 //! `briefing` gives the agent the threads and `logs`, and `answers` posts what a person has
-//! approved. The description is written once, because people add to it.
+//! approved. The description is written once, because people add to it. `updates` tracks the
+//! branches that need their target, and `branch_update` brings it into one.
 
 mod activity;
 mod answers;
+mod branch_update;
 mod briefing;
 mod decision;
 mod logs;
@@ -13,6 +15,7 @@ mod polling;
 mod problems;
 mod reports;
 mod texts;
+mod updates;
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -27,7 +30,7 @@ use nexus_node_core::Context;
 use nexus_rt::boxed;
 use problems::{Problems, Use};
 
-use crate::checks::read_project_file;
+use crate::checks::{Checks, read_project_file};
 use crate::error::{RepoError, blocking};
 use crate::forges::{
     Connection, ForgeError, ForgeResult, Forges, Issue, Proposal, Pull, issue_number,
@@ -53,6 +56,7 @@ const TEMPLATE_BYTES_MAX: u64 = 64 * 1024;
 pub struct PullRequests {
     context: Context,
     replicas: Arc<Replicas>,
+    checks: Arc<Checks>,
     origins: Arc<Origins>,
     forges: Forges,
     problems: Problems,
@@ -68,10 +72,16 @@ enum Published {
 
 impl PullRequests {
     /// Creates the component.
-    pub fn new(context: &Context, replicas: &Arc<Replicas>, origins: &Arc<Origins>) -> Arc<Self> {
+    pub fn new(
+        context: &Context,
+        replicas: &Arc<Replicas>,
+        checks: &Arc<Checks>,
+        origins: &Arc<Origins>,
+    ) -> Arc<Self> {
         Arc::new(Self {
             context: context.clone(),
             replicas: Arc::clone(replicas),
+            checks: Arc::clone(checks),
             origins: Arc::clone(origins),
             forges: Forges::new(context, replicas),
             problems: Problems::new(&context.cluster),

@@ -66,7 +66,7 @@ impl Repos {
         let checks = Checks::new(context, &replicas, &containers, &environments, &gate, &folders);
         let previews = Previews::new(context, &replicas, &checks);
         let origins = Origins::new(context, &replicas, &checks);
-        let pull_requests = PullRequests::new(context, &replicas, &origins);
+        let pull_requests = PullRequests::new(context, &replicas, &checks, &origins);
         let queue = MergeQueue::new(context, &replicas, &checks, &origins, &pull_requests);
         let registry =
             Registry::new(context, &replicas, &checks, &containers, &environments, &origins);

@@ -2,11 +2,11 @@
 
 use serde_json::{Value, json};
 
-use super::api::{Api, encoded, id, is_set, number, text};
+use super::api::{Api, encoded, id, is_set, items, number, text};
 use super::rest::{Rest, read_author, read_comment};
 use super::{
     Author, CheckRun, CheckState, Comment, Discussion, Download, Forge, ForgeError, ForgeResult,
-    Issue, Place, Proposal, Pull, Repository, Thread,
+    Issue, MergeRules, Place, Proposal, Pull, Repository, Thread,
 };
 
 /// The part of a status's link that shows it to be a job of Gitea Actions.
@@ -36,6 +36,25 @@ impl Gitea {
             }
         }
         Ok(answer)
+    }
+
+    /// Returns the id of the job behind a status's link.
+    ///
+    /// A member can list the jobs of one run, by its id. The link has the run's number within the
+    /// repository, which is not always its id. Only an owner can list all jobs.
+    fn find_job(&self, link: &str) -> ForgeResult<Option<u64>> {
+        let run = link.trim_start_matches(ACTIONS).split('/').next().unwrap_or_default();
+        let own = format!("actions/runs/{}/jobs", encoded(run));
+        for list in [own.as_str(), "actions/jobs?status=failure"] {
+            let jobs = match self.0.list(list, "/jobs") {
+                Err(ForgeError::Refused { .. }) => continue,
+                jobs => jobs?,
+            };
+            if let Some(job) = jobs.iter().find(|job| text(job, "/html_url").ends_with(link)) {
+                return Ok(Some(id(job)));
+            }
+        }
+        Ok(None)
     }
 
     /// Returns whether a user can be assigned. All writers can, and an organization's readers too.
@@ -94,17 +113,23 @@ impl Forge for Gitea {
         Ok(checks)
     }
 
-    fn checks_of_branch(&self, branch: &str) -> ForgeResult<Vec<CheckRun>> {
-        self.0.statuses(branch, "/status")
+    fn rules(&self, branch: &str) -> ForgeResult<MergeRules> {
+        let found = self.0.get(&format!("branches/{}", encoded(branch)))?.unwrap_or_default();
+        let mut patterns = items(&found, "/status_check_contexts");
+        if !is_set(&found, "/enable_status_check") {
+            patterns = &[];
+        }
+        Ok(MergeRules {
+            required: patterns.iter().filter_map(Value::as_str).map(str::to_owned).collect(),
+            has_patterns: true,
+            only_rebases: self.0.only_rebases(["/allow_merge_commits", "/allow_squash_merge"])?,
+        })
     }
 
     fn log(&self, check: &CheckRun) -> ForgeResult<Option<Download>> {
         let Some(link) = &check.log else { return Ok(None) };
-        let jobs = self.0.list("actions/jobs?status=failure", "/jobs")?;
-        let Some(job) = jobs.iter().find(|job| text(job, "/html_url").ends_with(link)) else {
-            return Ok(None);
-        };
-        self.0.api.download(&format!("{}/actions/jobs/{}/logs", self.0.path, id(job)))
+        let Some(job) = self.find_job(link)? else { return Ok(None) };
+        self.0.api.download(&format!("{}/actions/jobs/{job}/logs", self.0.path))
     }
 
     fn discussion(&self, pull: &Pull) -> ForgeResult<Discussion> {
@@ -123,7 +148,11 @@ impl Forge for Gitea {
                 found.add_verdict(read_author(&review), state != "APPROVED" && !is_dismissed);
             }
             // Only the latest review of each reviewer is official.
-            if state == "APPROVED" && is_set(&review, "/official") && !is_dismissed {
+            let is_official = is_set(&review, "/official");
+            if is_official && matches!(state, "REQUEST_CHANGES" | "APPROVED") {
+                found.official.insert(read_author(&review).name);
+            }
+            if state == "APPROVED" && is_official && !is_dismissed {
                 missing = missing.saturating_sub(1);
             }
             if state != "PENDING" && number(&review, "/comments_count") != Some(0) {

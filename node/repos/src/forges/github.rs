@@ -5,6 +5,7 @@
 
 mod checks;
 mod pulls;
+mod rules;
 mod threads;
 
 use std::collections::BTreeMap;
@@ -14,8 +15,8 @@ use serde_json::json;
 use super::api::{Api, encoded};
 use super::rest::Rest;
 use super::{
-    Author, CheckRun, Discussion, Download, Forge, ForgeError, ForgeResult, Issue, Proposal, Pull,
-    Repository, Thread,
+    Author, CheckRun, Discussion, Download, Forge, ForgeError, ForgeResult, Issue, MergeRules,
+    Proposal, Pull, Repository, Thread,
 };
 
 /// The requests in one poll interval: 1,800 an hour, of the 5,000 that GitHub allows a user.
@@ -73,11 +74,11 @@ impl Forge for GitHub {
     }
 
     fn checks(&self, pull: &Pull) -> ForgeResult<Vec<CheckRun>> {
-        self.read_checks(&pull.head, true)
+        self.read_checks(&pull.head)
     }
 
-    fn checks_of_branch(&self, branch: &str) -> ForgeResult<Vec<CheckRun>> {
-        self.read_checks(branch, false)
+    fn rules(&self, branch: &str) -> ForgeResult<MergeRules> {
+        self.read_rules(branch)
     }
 
     fn log(&self, check: &CheckRun) -> ForgeResult<Option<Download>> {

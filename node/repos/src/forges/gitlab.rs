@@ -55,6 +55,7 @@ impl GitLab {
                 | "approvals_syncing" | "ci_still_running" => None,
                 _ => Some(Obstacle::Blocked),
             },
+            is_mergeable: text(request, "/detailed_merge_status") == "mergeable",
             revision: None,
             pipeline: request.get("head_pipeline").filter(|it| it.is_object()).cloned(),
         })
@@ -137,13 +138,6 @@ impl Forge for GitLab {
         pull.pipeline.as_ref().map_or(Ok(Vec::new()), |pipeline| self.checks_of(pipeline))
     }
 
-    fn checks_of_branch(&self, branch: &str) -> ForgeResult<Vec<CheckRun>> {
-        let query =
-            format!("{}/pipelines?ref={}&scope=finished&per_page=1", self.path, encoded(branch));
-        let latest = self.api.get(&query)?;
-        latest.as_ref().and_then(|it| it.get(0)).map_or(Ok(Vec::new()), |it| self.checks_of(it))
-    }
-
     fn log(&self, check: &CheckRun) -> ForgeResult<Option<Download>> {
         check.log.as_ref().map_or(Ok(None), |path| self.api.download(path))
     }
@@ -152,9 +146,8 @@ impl Forge for GitLab {
         // The comments of a pending review are draft notes, which are not in this list.
         let threads = self.api.list(&format!("{}/discussions", self.path_of(pull)), "")?;
         Ok(Discussion {
-            lacks_approvals: false,
             threads: threads.iter().filter_map(read_thread).collect(),
-            objectors: Vec::new(),
+            ..Discussion::default()
         })
     }
 

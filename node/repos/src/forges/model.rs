@@ -1,5 +1,7 @@
 //! The state of repositories and pull requests, in the same terms for all forges.
 
+use std::collections::BTreeSet;
+
 use nexus_domain::tasks::PullRequestState;
 
 /// A repository, as its forge describes it now.
@@ -39,6 +41,8 @@ pub(crate) struct Pull {
     /// Absent while the forge does not know.
     pub(crate) has_conflict: Option<bool>,
     pub(crate) obstacle: Option<Obstacle>,
+    /// True if the forge says that it would merge it now. Gitea never says so.
+    pub(crate) is_mergeable: bool,
     /// A text that changes with its checks and comments, if the forge can tell that.
     pub(crate) revision: Option<String>,
     /// On GitLab: the latest pipeline.
@@ -163,6 +167,8 @@ pub(crate) struct Discussion {
     pub(crate) objectors: Vec<Author>,
     /// True if the base needs more approvals, on a forge that does not say so of the pull request.
     pub(crate) lacks_approvals: bool,
+    /// The reviewers whose verdict the forge counts, so that their access needs no lookup.
+    pub(crate) official: BTreeSet<String>,
 }
 
 impl Discussion {

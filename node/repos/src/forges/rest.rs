@@ -6,8 +6,8 @@ use serde_json::{Value, json};
 
 use super::api::{Api, encoded, id, is_set, number, text, texts};
 use super::{
-    Author, CheckRun, CheckState, Comment, ForgeResult, Issue, Obstacle, Proposal, Pull,
-    Repository, Thread,
+    Author, CheckRun, CheckState, Comment, ForgeError, ForgeResult, Issue, Obstacle, Proposal,
+    Pull, Repository, Thread,
 };
 
 /// A repository behind that API.
@@ -27,6 +27,21 @@ impl Rest {
     /// Reads one of the repository's objects.
     pub(super) fn get(&self, path: &str) -> ForgeResult<Option<Value>> {
         self.api.get(&format!("{}/{path}", self.path))
+    }
+
+    /// Like [`Self::get`], for an object that only some logins may read.
+    pub(super) fn get_if_allowed(&self, path: &str) -> ForgeResult<Option<Value>> {
+        match self.get(path) {
+            Err(ForgeError::Refused { status: 403, .. }) => Ok(None),
+            result => result,
+        }
+    }
+
+    /// Returns whether the repository has turned off both merge commits and squashing. `keys` are
+    /// the pointers of those two settings, which a login without write access may not get.
+    pub(super) fn only_rebases(&self, keys: [&str; 2]) -> ForgeResult<bool> {
+        let found = self.api.get_repository(&self.path)?;
+        Ok(keys.iter().all(|key| found.pointer(key) == Some(&Value::Bool(false))))
     }
 
     /// Creates an object in the repository.
@@ -101,7 +116,7 @@ impl Rest {
         self.read_pull(&self.api.write(Method::PATCH, &path, &json!({"state": "open"}))?)
     }
 
-    /// Returns the statuses of a commit or a branch, whose state is at the JSON pointer `state_at`.
+    /// Returns the statuses of a commit, whose state is at the JSON pointer `state_at`.
     pub(super) fn statuses(&self, of: &str, state_at: &str) -> ForgeResult<Vec<CheckRun>> {
         let statuses = self.list(&format!("commits/{}/status", encoded(of)), "/statuses")?;
         let read = |status: Value| CheckRun {

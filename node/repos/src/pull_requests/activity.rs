@@ -3,7 +3,9 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use super::answers::marker_in;
-use crate::forges::{Author, CheckRun, Comment, Connection, Discussion, ForgeResult, Pull, Thread};
+use crate::forges::{
+    Author, CheckRun, CheckState, Comment, Connection, Discussion, ForgeResult, Pull, Thread,
+};
 
 /// The number of authors whose access is looked up. Further ones count as unconfirmed.
 const AUTHORS_MAX: usize = 50;
@@ -40,7 +42,14 @@ pub(super) enum Standing {
 /// The checks and comments of a pull request.
 #[derive(Clone, Debug, Default)]
 pub(super) struct Activity {
+    /// The checks that count. The optional ones are left out.
     pub(super) checks: Vec<CheckRun>,
+    /// The required checks that have not been reported.
+    pub(super) missing: Vec<String>,
+    /// True if any check is running, which may be the one that starts a missing one.
+    pub(super) is_running: bool,
+    /// True if the pull request can only be merged by a rebase.
+    pub(super) only_rebases: bool,
     pub(super) discussion: Discussion,
     /// The write access of people, by their names.
     pub(super) can_write: BTreeMap<String, Option<bool>>,
@@ -53,9 +62,19 @@ impl Activity {
         pull: &Pull,
         trusted_bots: &[String],
     ) -> ForgeResult<Self> {
-        let checks = connection.forge.checks(pull)?;
+        let mut checks = connection.forge.checks(pull)?;
+        let rules = connection.forge.rules(&pull.base)?;
+        let is_running = checks.iter().any(|check| check.state == CheckState::Pending);
+        let missing = if pull.is_mergeable { Vec::new() } else { rules.missing(&checks) };
+        checks.retain(|check| rules.counts(&check.name));
+        if pull.is_mergeable {
+            checks.retain(|check| check.state != CheckState::NeedsAction);
+        }
         Ok(Self {
             checks,
+            missing,
+            is_running,
+            only_rebases: rules.only_rebases,
             trusted_bots: trusted_bots.to_vec(),
             ..Self::read_comments(connection, pull)?
         })
@@ -70,8 +89,9 @@ impl Activity {
         for author in authors.filter(|author| !author.is_bot) {
             if !can_write.contains_key(&author.name) && can_write.len() < AUTHORS_MAX {
                 let has_fork = connection.fork.iter().any(|fork| fork.owner() == author.name);
+                let is_known = has_fork || discussion.official.contains(&author.name);
                 let access =
-                    if has_fork { Some(true) } else { connection.forge.can_write(author)? };
+                    if is_known { Some(true) } else { connection.forge.can_write(author)? };
                 can_write.insert(author.name.clone(), access);
             }
         }
@@ -138,21 +158,33 @@ impl Activity {
         })
     }
 
-    /// Returns the authors of a standing whose comments in unresolved threads the agent does not
-    /// get, because no trusted comment follows them.
-    pub(super) fn withheld(&self, wanted: Standing) -> BTreeSet<&str> {
-        let mut names = BTreeSet::new();
-        for thread in self.discussion.threads.iter().filter(|it| it.is_resolved != Some(true)) {
-            let rest = thread
-                .comments
-                .iter()
-                .rev()
-                .take_while(|it| self.standing(it) != Standing::Trusted);
-            let is_review = |it: &&Comment| thread.place.is_some() || !it.author.is_bot;
-            let rest = rest.filter(is_review).filter(|it| self.standing(it) == wanted);
-            names.extend(rest.map(|it| it.author.name.as_str()));
-        }
-        names
+    /// Returns the authors whose comments the agent does not get.
+    pub(super) fn withheld(&self) -> BTreeSet<&str> {
+        self.withheld_comments().map(|(_, comment)| comment.author.name.as_str()).collect()
+    }
+
+    /// Returns those of them who have reviewed, and may have write access. A comment on the whole
+    /// pull request may come from a CI account, which Gitea does not mark as a bot.
+    pub(super) fn unconfirmed_reviewers(&self) -> BTreeSet<&str> {
+        let is_review = |(thread, comment): &(&Thread, &Comment)| {
+            thread.place.is_some() || comment.key.starts_with("review-")
+        };
+        let comments = self.withheld_comments().filter(is_review).map(|(_, comment)| comment);
+        let unconfirmed = comments.filter(|it| self.standing(it) == Standing::Unconfirmed);
+        unconfirmed.map(|comment| comment.author.name.as_str()).collect()
+    }
+
+    /// Returns the comments of others in unresolved threads that no trusted comment follows.
+    fn withheld_comments(&self) -> impl Iterator<Item = (&Thread, &Comment)> {
+        let threads = self.discussion.threads.iter().filter(|it| it.is_resolved != Some(true));
+        threads.flat_map(move |thread| {
+            let newest_first = thread.comments.iter().rev();
+            let rest = newest_first.take_while(|it| self.standing(it) != Standing::Trusted);
+            let rest = rest.filter(|it| self.standing(it) != Standing::Own);
+            // A bot's comment on the whole pull request is its summary.
+            let rest = rest.filter(|it| thread.place.is_some() || !it.author.is_bot);
+            rest.map(move |comment| (thread, comment))
+        })
     }
 }
 

@@ -8,12 +8,17 @@ use nexus_domain::tasks::{PullRequest, PullStatus, PullStep};
 use nexus_domain::{Cause, Problem, TaskId};
 
 use super::activity::{Activity, Standing};
+use super::updates::Updates;
 use crate::forges::{CheckRun, CheckState, Obstacle, Pull, Thread};
 
 /// The polls for which a problem has to last before people are told. A forge lags behind a push.
 const SOON: u32 = 2;
 /// The same for the states that a forge also reports while it works, or before CI has started.
-const LATER: u32 = 10;
+pub(super) const LATER: u32 = 10;
+/// The same for a check that is running: two hours.
+const MUCH_LATER: u32 = 240;
+/// The number of updates of a branch without a turn of its agent, after which a person is asked.
+const UPDATES_MAX: u32 = 5;
 
 /// All that is known of an open pull request whose task is idle.
 #[derive(Clone, Copy, Debug)]
@@ -25,8 +30,12 @@ pub(super) struct State<'a> {
     pub(super) target: &'a str,
     pub(super) pull: &'a Pull,
     pub(super) activity: &'a Activity,
-    /// The names of the checks that fail on the target branch.
-    pub(super) failing_on_target: &'a BTreeSet<String>,
+    /// True if the branch lacks the head of its target, and no update to that head has failed.
+    pub(super) can_update: bool,
+    /// True if another pull request is up to date and about to merge, which would outdate this one.
+    pub(super) is_other_next: bool,
+    /// The updates since the agent's last turn.
+    pub(super) updates: &'a Updates,
     /// A merge with the target branch in which git finds conflicts.
     pub(super) conflict: Option<&'a TestMerge>,
     /// True if the agent's last turn has published nothing.
@@ -68,6 +77,8 @@ impl<'a> Work<'a> {
 #[derive(Debug)]
 pub(super) enum Next<'a> {
     Agent(Work<'a>),
+    /// Bring the target's head into the branch.
+    Update,
     /// The problem comes with the number of polls for which it has to last.
     Wait(PullStatus, Option<(Problem, u32)>),
 }
@@ -76,7 +87,12 @@ pub(super) enum Next<'a> {
 pub(super) fn next_step<'a>(state: &State<'a>) -> Next<'a> {
     let is_new = |key: &String| !state.known.seen.contains(key);
     let mut work = Work::of(state.activity, is_new);
-    work.checks.retain(|check| !state.failing_on_target.contains(&check.name));
+    work.checks.retain(|check| !state.updates.was_declined(state.pull, check));
+    // A turn begins on a merge with the target, so comments need no update first.
+    if work.threads.is_empty() && is_update_due(state, !work.checks.is_empty()) {
+        return Next::Update;
+    }
+
     work.keys.extend(work.checks.iter().map(|check| check.key.clone()));
     if let Some(merge) = state.conflict {
         let key = format!("conflict-{:.12}-{:.12}", merge.tip, merge.head);
@@ -90,6 +106,25 @@ pub(super) fn next_step<'a>(state: &State<'a>) -> Next<'a> {
     }
     let problem = if has_room { problem(state) } else { Some((too_much(state.task), SOON)) };
     Next::Wait(status(state), problem)
+}
+
+/// Returns whether the forge requires an update, or a check may pass after one.
+fn is_update_due(state: &State<'_>, has_new_failure: bool) -> bool {
+    let State { pull, updates, .. } = state;
+    let may_update = state.can_update
+        && updates.count < UPDATES_MAX
+        && pull.has_conflict != Some(true)
+        && pull.base == state.target
+        && pull.obstacle != Some(Obstacle::Queued);
+    if !may_update {
+        return false;
+    }
+
+    if has_check(state, CheckState::Failed) {
+        // If the target moves faster than CI, the agent would otherwise never get the failure.
+        return !(has_new_failure && updates.has_pushed(pull));
+    }
+    pull.obstacle == Some(Obstacle::Behind) && !state.is_other_next
 }
 
 fn has_check(state: &State<'_>, wanted: CheckState) -> bool {
@@ -110,7 +145,9 @@ fn status(state: &State<'_>) -> PullStatus {
             PullStep::Blocked
         }
         Some(Obstacle::Behind | Obstacle::Dequeued(_)) => PullStep::Blocked,
+        _ if state.updates.rebase_problem(pull).is_some() => PullStep::Blocked,
         _ if has_check(state, CheckState::Pending) => PullStep::Checking,
+        _ if !activity.missing.is_empty() => PullStep::Checking,
         Some(Obstacle::Draft) => PullStep::Draft,
         Some(Obstacle::NeedsReview) => PullStep::AwaitsReview,
         _ if !activity.discussion.objectors.is_empty() => PullStep::AwaitsReview,
@@ -119,7 +156,7 @@ fn status(state: &State<'_>) -> PullStatus {
         Some(Obstacle::Blocked) => PullStep::Blocked,
         None => PullStep::AwaitsMerge,
     };
-    let withheld = activity.withheld(Standing::Untrusted).into_iter().map(Into::into);
+    let withheld = activity.withheld().into_iter().map(Into::into);
     PullStatus { step, open_threads, withheld: withheld.collect() }
 }
 
@@ -127,7 +164,7 @@ fn status(state: &State<'_>) -> PullStatus {
 fn problem(state: &State<'_>) -> Option<(Problem, u32)> {
     let State { pull, activity, target, task, .. } = state;
     let soon = |text: String| Some((Problem::from(text), SOON));
-    let unconfirmed = Vec::from_iter(activity.withheld(Standing::Unconfirmed));
+    let unconfirmed = Vec::from_iter(activity.unconfirmed_reviewers());
     let mut objectors = activity.discussion.objectors.iter();
     let bot = objectors.find(|it| it.is_bot && activity.standing_of(it) != Standing::Trusted);
     if pull.base != *target {
@@ -138,10 +175,12 @@ fn problem(state: &State<'_>) -> Option<(Problem, u32)> {
         ))
     } else if pull.has_conflict == Some(true) {
         Some((conflict(&state.known.branch), if state.conflict.is_some() { SOON } else { LATER }))
-    } else if !unconfirmed.is_empty() {
-        Some((unconfirmed_authors(&unconfirmed), 1))
+    } else if let Some(text) = state.updates.rebase_problem(pull) {
+        soon(text.to_owned())
     } else if let Some(text) = check_problem(state) {
         soon(text)
+    } else if !unconfirmed.is_empty() {
+        Some((unconfirmed_authors(&unconfirmed), 1))
     } else if state.was_idle
         && let Some(name) = activity.unanswered()
     {
@@ -156,35 +195,67 @@ fn problem(state: &State<'_>) -> Option<(Problem, u32)> {
             bot.name
         ))
     } else {
-        match pull.obstacle.as_ref()? {
-            Obstacle::Behind => soon(format!(
-                "it must contain the latest commit of {target}: update its branch on the forge"
-            )),
-            Obstacle::Dequeued(why) => soon(format!(
-                "the forge's merge queue has removed it ({why:.100}): queue it again, or pass the \
-                 failure on with `nexus task reopen {task}`"
-            )),
-            Obstacle::Blocked if status(state).step == PullStep::Blocked => Some((
-                "a rule of the forge blocks its merge: its page names the rule".into(),
-                LATER,
-            )),
-            Obstacle::Blocked | Obstacle::Draft | Obstacle::NeedsReview | Obstacle::Queued => None,
-        }
+        obstacle_problem(state).or_else(|| awaited_check(state))
     }
 }
 
+fn obstacle_problem(state: &State<'_>) -> Option<(Problem, u32)> {
+    let State { pull, target, task, updates, .. } = state;
+    let soon = |text: String| Some((Problem::from(text), SOON));
+    match pull.obstacle.as_ref()? {
+        Obstacle::Behind if updates.count >= UPDATES_MAX => soon(format!(
+            "{target} keeps moving before it is merged, so nexus has stopped updating it: update \
+             its branch on the forge, and merge it"
+        )),
+        Obstacle::Behind if state.can_update => None,
+        Obstacle::Behind => {
+            let fix = "update its branch on the forge";
+            let why = updates.failure().unwrap_or(fix);
+            soon(format!("it must contain the latest commit of {target}: {why}"))
+        }
+        Obstacle::Dequeued(why) => soon(format!(
+            "the forge's merge queue has removed it ({why:.100}): queue it again, or pass the \
+             failure on with `nexus task reopen {task}`"
+        )),
+        Obstacle::Blocked if status(state).step == PullStep::Blocked => {
+            Some(("a rule of the forge blocks its merge: its page names the rule".into(), LATER))
+        }
+        Obstacle::Blocked | Obstacle::Draft | Obstacle::NeedsReview | Obstacle::Queued => None,
+    }
+}
+
+/// Returns the problem of a check whose result may never come. CI may leave drafts out.
+fn awaited_check(state: &State<'_>) -> Option<(Problem, u32)> {
+    let State { pull, activity, .. } = state;
+    if let Some(check) = activity.checks.iter().find(|it| it.state == CheckState::Pending) {
+        let name = shown(&check.name);
+        let text = format!("the CI job {name} does not finish: cancel it, and run it again");
+        return Some((text.into(), MUCH_LATER));
+    }
+    if pull.obstacle == Some(Obstacle::Draft) {
+        return None;
+    }
+
+    let name = shown(activity.missing.first()?);
+    let text = format!(
+        "the forge requires the check {name}, which nothing has reported: start it, or change the \
+         branch's rule"
+    );
+    Some((text.into(), if activity.is_running { MUCH_LATER } else { LATER }))
+}
+
+fn shown(check: &str) -> String {
+    format!("{:.100}", check.replace(char::is_control, " "))
+}
+
 fn check_problem(state: &State<'_>) -> Option<String> {
-    let target = state.target;
     let task = state.task;
     // A matrix cancels its other jobs after a failure, and a new run cancels an older one.
     let is_replaced = has_check(state, CheckState::Failed) || has_check(state, CheckState::Pending);
     state.activity.checks.iter().find_map(|check| {
-        let name = format!("{:.100}", check.name.replace(char::is_control, " "));
+        let name = shown(&check.name);
         Some(match check.state {
             CheckState::Pending | CheckState::Passed => return None,
-            CheckState::Failed if state.failing_on_target.contains(&check.name) => format!(
-                "the CI job {name} fails on {target} too: fix that branch, and run the job again"
-            ),
             CheckState::Failed => format!(
                 "the CI job {name} still fails after the agent's turn: run it again, or instruct \
                  the agent with `nexus task reopen {task}`"
@@ -228,8 +299,7 @@ fn unconfirmed_authors(authors: &[&str]) -> Problem {
     };
     let text = format!(
         "the agent did not get the comments of {names}, because the forge login cannot confirm \
-         their write access. Use a token of an organization owner with the scope \
-         read:organization, or pass the comments on with `nexus task reopen`"
+         their write access. Ask them to request changes, or reply to the comments on the forge"
     );
     Problem::new(Cause::UnconfirmedComments, text)
 }

@@ -9,22 +9,24 @@ use std::sync::Arc;
 use nexus_agents::repos::TestMerge;
 use nexus_domain::command::landing::PullRequestNews;
 use nexus_domain::command::repos::{LandMode, RepoCommand};
-use nexus_domain::tasks::{self, PullRequest, PullRequestState, Stage, StepKind, Task, Unposted};
-use nexus_domain::{Event, Fault, NodeId, Problem, Read, RepoId, TaskId, repos};
+use nexus_domain::pauses::Work;
+use nexus_domain::repos::Target;
+use nexus_domain::tasks::{
+    self, PullRequest, PullRequestState, PullStatus, PullStep, Stage, StepKind, Task, Unposted,
+};
+use nexus_domain::{CommitId, Event, Fault, NodeId, Problem, Read, RepoId, TaskId, repos};
 use nexus_rt::Timings;
 
 use super::activity::Activity;
 use super::answers::Post;
-use super::decision::{Next, State, next_step};
+use super::decision::{LATER, Next, State, next_step};
 use super::problems::{Use, online_mergers, reporter};
+use super::updates::{Request, Updater};
 use super::{PullRequests, branch_of, pull_of, read_pull};
 use crate::error::{RepoError, blocking};
-use crate::forges::{CheckState, Connection, ForgeError, Pull};
+use crate::forges::{Connection, ForgeError, Pull};
 use crate::jobs::run_due;
 use crate::log::{propose, read_confirmed, target, target_of};
-
-/// The number of polls for which the checks of a target branch are reused to hold a failure back.
-const TARGET_POLLS: u64 = 10;
 
 /// The results of one repository's earlier polls.
 #[derive(Debug, Default)]
@@ -33,10 +35,14 @@ struct Memory {
     polls: u64,
     /// The activity of each task's pull request, with its revision.
     activities: BTreeMap<TaskId, (String, Arc<Activity>)>,
-    /// The failing checks of each target branch, with the poll that has read them.
-    failing: BTreeMap<String, (u64, BTreeSet<String>)>,
-    /// Each task's latest problem, and the number of polls for which it has lasted.
-    problems: BTreeMap<TaskId, (Problem, u32)>,
+    /// Each task's latest problem with its commit, and the number of polls for which it has lasted.
+    problems: BTreeMap<TaskId, ((Problem, String), u32)>,
+    /// For each closed pull request, the target's head that was found to lack its change.
+    searched: BTreeMap<TaskId, CommitId>,
+    /// The target branches that this poll has fetched.
+    synced: BTreeSet<String>,
+    /// The updates of branches, which run beside the polls.
+    updater: Arc<Updater>,
 }
 
 /// The reason why a pull request was left as it is.
@@ -69,9 +75,18 @@ impl PullRequests {
 
     /// Polls a repository, or stands by, until nothing is left to follow.
     async fn follow(&self, repo: &RepoId) {
+        let updater = Arc::default();
+        tokio::select! {
+            () = Box::pin(self.poll_while_followed(repo, &updater)) => {}
+            never = Box::pin(self.run_updates(repo, &updater)) => match never {},
+        }
+    }
+
+    async fn poll_while_followed(&self, repo: &RepoId, updater: &Arc<Updater>) {
+        let forgotten = || Memory { updater: Arc::clone(updater), ..Memory::default() };
         let cluster = &self.context.cluster;
         let interval = Timings::get().forge_poll;
-        let mut memory = Memory::default();
+        let mut memory = forgotten();
         loop {
             // The repositories may share one login.
             let shares = u32::try_from(self.followed_repositories().len()).unwrap_or(u32::MAX);
@@ -88,7 +103,7 @@ impl PullRequests {
                 let failure = Box::pin(self.poll(repo, &mut memory)).await.err();
                 self.problems.record(repo, Use::Polling, failure.as_ref()).await;
             } else {
-                memory = Memory::default();
+                memory = forgotten();
             }
         }
     }
@@ -107,6 +122,9 @@ impl PullRequests {
             |id: &TaskId| followed.iter().any(|it| it.id == *id && it.stage() == Stage::Done);
         memory.activities.retain(|id, _| is_idle(id));
         memory.problems.retain(|id, _| is_idle(id));
+        memory.updater.retain(is_idle);
+        memory.synced.clear();
+        memory.searched.retain(|id, _| followed.iter().any(|it| it.id == *id));
         let numbers = Vec::from_iter(followed.iter().filter_map(pull_of).map(|it| it.number));
         let mut pulls = self.forges.call(repo, move |it| it.forge.pulls(&numbers)).await?;
         let mut result = Ok(());
@@ -177,6 +195,15 @@ impl PullRequests {
             {
                 Box::pin(self.decide(repo, task, known, &pull, memory)).await
             }
+            // A bot may close a pull request first, and push its change afterwards.
+            _ if state == known.state && state == PullRequestState::Closed => {
+                let head = self.recent_target(repo, task, &mut memory.synced).await?.head.commit;
+                if memory.searched.get(&task.id) != Some(&head) {
+                    Box::pin(self.report_if_landed(repo, task, pull.as_ref())).await?;
+                    memory.searched.insert(task.id, head);
+                }
+                Ok(())
+            }
             _ if state == known.state => Ok(()),
             _ if state != PullRequestState::Open => {
                 Ok(Box::pin(self.report_end(repo, task, pull)).await?)
@@ -229,9 +256,14 @@ impl PullRequests {
     ) -> Result<(), Stop> {
         let target = target_of(&self.context.cluster, repo, branch_of(task))?.branch;
         let activity = self.activity(repo, task, pull, memory).await?;
-        let failing = activity.checks.iter().filter(|it| it.state == CheckState::Failed);
-        let failing = failing.filter(|it| !known.seen.contains(&it.key)).map(|it| it.name.clone());
-        let failing_on_target = &self.failing_on(repo, &target, &failing.collect(), memory).await?;
+        let updates = memory.updater.of(task.id);
+        if updates.is_under_way(pull) {
+            return Ok(());
+        }
+
+        let can_update = self.can_update(repo, task, pull, &activity, &updates, &mut memory.synced);
+        let can_update = Box::pin(can_update).await?;
+        let is_other_next = self.context.cluster.read_local(|view| is_other_next(view, repo, task));
         let has_conflict =
             pull.has_conflict == Some(true) && pull.base == target && self.has_rounds();
         let conflict =
@@ -246,19 +278,39 @@ impl PullRequests {
             target,
             pull,
             activity: &activity,
-            failing_on_target,
+            can_update,
+            is_other_next: is_other_next.map_err(RepoError::from)?,
+            updates: &updates,
             conflict,
+        };
+        let is_paused = || {
+            let Some(work) = &task.workflow else { return Ok(false) };
+            let read = self.context.cluster.read_local(|view| Work::Task(work).is_paused(view));
+            read.map_err(RepoError::from)
         };
         let (status, problem) = match next_step(&state) {
             Next::Agent(work) => return Ok(self.report_work(task, &work, &activity).await?),
+            Next::Update if is_paused()? => return Ok(()),
+            Next::Update => {
+                memory.updater.request(Request::update(task.id, known, pull, &activity));
+                let known = known.status.clone().unwrap_or_default();
+                let status = PullStatus { step: PullStep::Checking, ..known };
+                return Ok(self.report_status(task, status, None).await?);
+            }
             Next::Wait(status, problem) => (status, problem),
         };
+        if activity.only_rebases && !updates.has_tried_rebase(pull) {
+            memory.updater.request(Request::trial(task.id, pull));
+        }
+
         let earlier = memory.problems.remove(&task.id);
         let problem = problem.and_then(|(problem, polls_min)| {
-            let polls =
-                earlier.filter(|(it, _)| *it == problem).map_or(1, |(_, it)| it.saturating_add(1));
-            memory.problems.insert(task.id, (problem.clone(), polls));
-            if polls >= polls_min { Some(problem) } else { known.problem.clone() }
+            let key = (problem.clone(), pull.head.clone());
+            let polls = earlier.filter(|(it, _)| *it == key).map_or(1, |it| it.1.saturating_add(1));
+            memory.problems.insert(task.id, (key, polls));
+            // The last problem stays until the next is due, unless that is far off.
+            let stays = if polls_min <= LATER { known.problem.clone() } else { None };
+            if polls >= polls_min { Some(problem) } else { stays }
         });
         // The last status stays while the forge finds out whether the pull request can merge.
         let is_unknown = pull.has_conflict.is_none() && pull.obstacle.is_none();
@@ -295,28 +347,19 @@ impl PullRequests {
         Ok(activity)
     }
 
-    /// Returns the names of the checks that fail on a branch, if that matters for `failing`.
-    async fn failing_on(
+    /// Returns a task's target, which is fetched once in a poll. While origin cannot be reached,
+    /// the log's head has to do, so that feedback still reaches the agent.
+    pub(super) async fn recent_target(
         &self,
         repo: &RepoId,
-        branch: &str,
-        failing: &BTreeSet<String>,
-        memory: &mut Memory,
-    ) -> Result<BTreeSet<String>, Stop> {
-        let known = memory.failing.get(branch).filter(|(poll, names)| {
-            let age = if memory.polls > 0 { memory.polls.checked_sub(*poll) } else { None };
-            age == Some(0) || (age.is_some_and(|it| it < TARGET_POLLS) && failing.is_subset(names))
-        });
-        if known.is_some() || failing.is_empty() {
-            return Ok(known.map(|(_, names)| names & failing).unwrap_or_default());
+        task: &Task,
+        synced: &mut BTreeSet<String>,
+    ) -> Result<Target, RepoError> {
+        let known = target_of(&self.context.cluster, repo, branch_of(task))?;
+        if !synced.insert(known.branch.clone()) {
+            return Ok(known);
         }
-        let name = branch.to_owned();
-        let checks = self.forges.call(repo, move |it| it.forge.checks_of_branch(&name)).await?;
-        let names =
-            checks.into_iter().filter(|it| it.state == CheckState::Failed).map(|it| it.name);
-        let names = BTreeSet::from_iter(names);
-        memory.failing.insert(branch.to_owned(), (memory.polls, names.clone()));
-        Ok(names)
+        Ok(self.origins.sync(repo, branch_of(task)).await.unwrap_or(known))
     }
 
     /// Asks git whether a pull request conflicts. Gitea also says so while it is still looking.
@@ -351,11 +394,23 @@ fn followed_repositories(state: &dyn Read, node: NodeId) -> Result<Vec<RepoId>, 
 }
 
 /// Returns the machines that poll. The first one also posts, and a second one has a problem.
-fn pollers(state: &dyn Read, repo: &RepoId) -> Result<Vec<NodeId>, Fault> {
+pub(super) fn pollers(state: &dyn Read, repo: &RepoId) -> Result<Vec<NodeId>, Fault> {
     let Some(found) = repos::repository(state, repo)? else { return Ok(Vec::new()) };
     let failing = reporter(state, &found)?;
     let first = online_mergers(state, repo)?.into_iter().find(|it| Some(*it) != failing);
     Ok(first.into_iter().chain(failing).collect())
+}
+
+/// Returns whether another pull request for a task's target runs its checks, or only lacks its
+/// merge. Updating one at a time costs each of them one run of CI, and not one for every merge.
+fn is_other_next(state: &dyn Read, repo: &RepoId, task: &Task) -> Result<bool, Fault> {
+    let is_next = |other: &Task| {
+        let waiting = pull_of(other).filter(|it| it.problem.is_none());
+        let step = waiting.and_then(|it| it.status.as_ref()).map(|it| it.step);
+        matches!(step, Some(PullStep::Checking | PullStep::AwaitsMerge))
+    };
+    let all = tasks::followed_pull_requests(state, repo)?;
+    Ok(all.iter().any(|it| it.id != task.id && branch_of(it) == branch_of(task) && is_next(it)))
 }
 
 /// Returns whether a done task's last submission has needed no approval.

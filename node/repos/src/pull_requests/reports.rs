@@ -10,7 +10,7 @@ use nexus_domain::{CommitId, Problem, RepoId};
 use super::activity::Activity;
 use super::decision::Work;
 use super::{PullRequests, branch_of, briefing, pull_of};
-use crate::error::RepoError;
+use crate::error::{RepoError, blocking};
 use crate::forges::Pull;
 use crate::log::{answers_pull_requests, has_consent_version, propose, read_confirmed};
 
@@ -94,10 +94,41 @@ impl PullRequests {
                     return Ok(());
                 }
             }
+            _ if self.report_if_landed(repo, task, pull.as_ref()).await? => return Ok(()),
             Some(_) => PullRequestNews::Closed("the pull request was closed unmerged".into()),
             None => PullRequestNews::Closed("the pull request was deleted".into()),
         };
         self.report(task, news).await
+    }
+
+    /// Reports a pull request that was not merged as merged, if the target branch has its change
+    /// all the same. Some bots land a change, and then close its pull request.
+    pub(super) async fn report_if_landed(
+        &self,
+        repo: &RepoId,
+        task: &Task,
+        pull: Option<&Pull>,
+    ) -> Result<bool, RepoError> {
+        let Some(known) = pull_of(task) else { return Ok(false) };
+        let head = self.origins.sync(repo, branch_of(task)).await?.head.commit;
+        self.replicas.fetch_stored(repo, &known.tip).await?;
+        let mut tips = vec![known.tip.commit.clone()];
+        if pull.is_some_and(|pull| pull.head != known.tip.commit.as_str()) {
+            // A reviewer may have changed it.
+            tips.extend(self.origins.fetch_pull_branch(repo, &known.branch).await?);
+        }
+
+        let replica = self.replicas.open(repo).await?;
+        let search = move || {
+            let mut found = tips.iter().map(|tip| replica.has_change_of(tip, &head));
+            found.find(|it| !matches!(it, Ok(false))).unwrap_or(Ok(false))
+        };
+        let has_landed = blocking(&self.context.jobs, search).await?;
+        if has_landed {
+            // The head may be a colleague's commit, which a revert must not undo.
+            self.report(task, PullRequestNews::Merged(None)).await?;
+        }
+        Ok(has_landed)
     }
 
     /// Proposes an observation, unless the task has changed since the forge was asked.

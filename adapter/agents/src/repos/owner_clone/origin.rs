@@ -130,15 +130,31 @@ impl OwnerClone {
         commit: &CommitId,
         branch: &str,
         expected: Option<&CommitId>,
-        time_left: impl FnOnce() -> Duration,
+        time_left: &dyn Fn() -> Duration,
     ) -> Result<PushOutcome, GitError> {
-        self.origin_url()?;
         if let Some(expected) = expected
             && !replica.is_ancestor(expected, commit)?
         {
             let why = format!("pushing {commit} would drop commits of origin/{branch}");
             return Err(GitError::Rejected(why));
         }
+        self.replace_on_origin(replica, commit, branch, expected, time_left)
+    }
+
+    /// Like [`Self::push_origin`], for a commit that need not descend from `expected`. The caller
+    /// has to know that it has all the work of that commit.
+    ///
+    /// # Errors
+    /// If origin is missing, cannot be reached or asks for a password.
+    pub fn replace_on_origin(
+        &self,
+        replica: &Replica,
+        commit: &CommitId,
+        branch: &str,
+        expected: Option<&CommitId>,
+        time_left: &dyn Fn() -> Duration,
+    ) -> Result<PushOutcome, GitError> {
+        self.origin_url()?;
         let target = self.branch_reference(branch)?;
         replica.export(self.root(), commit)?;
         let Some(commit) = self.resolve(commit)? else {

@@ -76,6 +76,16 @@ impl Replica {
         Ok(Some(TestMerge { commit, tip: tip.clone(), head: head.clone(), conflicts }))
     }
 
+    /// Returns whether `head` has the change of `tip`, so that merging them would change no file.
+    ///
+    /// # Errors
+    /// If one of the commits is not here, or git fails.
+    pub fn has_change_of(&self, tip: &CommitId, head: &CommitId) -> Result<bool, GitError> {
+        let Some(merge) = self.test_merge(tip, head)? else { return self.is_ancestor(tip, head) };
+        let is_same = self.tree_at(&merge.commit, "")? == self.tree_at(head, "")?;
+        Ok(is_same && merge.conflicts.is_empty())
+    }
+
     /// Returns the test merge that a commit is, if it is one.
     ///
     /// # Errors

@@ -95,9 +95,9 @@ fn push_never_forces_and_reports_origins_reason() {
     write(&workspace.folder().join("a"), "a");
     let result = done(&workspace, &shop.base, &shop.base).1;
     let push = |commit: &CommitId, branch: &str, expected: Option<&CommitId>| {
-        shop.owner().push_origin(&shop.replica, commit, branch, expected, || PUSH_TIMEOUT)
+        shop.owner().push_origin(&shop.replica, commit, branch, expected, &|| PUSH_TIMEOUT)
     };
-    shop.owner().push_origin(&shop.replica, &result, "late", None, || Duration::ZERO).unwrap_err();
+    shop.owner().push_origin(&shop.replica, &result, "late", None, &|| Duration::ZERO).unwrap_err();
     assert_eq!(push(&result, "main", None).unwrap(), PushOutcome::Moved);
     assert_eq!(push(&result, "deleted", Some(&shop.base)).unwrap(), PushOutcome::Moved);
     assert_eq!(push(&result, "main", Some(&result)).unwrap(), PushOutcome::Moved, "rewound");
@@ -129,7 +129,7 @@ fn push_uploads_lfs_objects() {
     let url = format!("file://{}", shop.replica.folder().display());
     git(&shop.clone, &["fetch", "-q", &url, "main:refs/remotes/nexus/main"]);
     let expected = Some(&shop.base);
-    shop.owner().push_origin(&shop.replica, &result, "main", expected, || PUSH_TIMEOUT).unwrap();
+    shop.owner().push_origin(&shop.replica, &result, "main", expected, &|| PUSH_TIMEOUT).unwrap();
     assert_eq!(fs::read_dir(origin.join("lfs/objects")).unwrap().count(), 1);
 }
 

@@ -20,19 +20,19 @@ const RUNNER_FAULTS: [&str; 5] = [
 ];
 
 impl GitHub {
-    /// Returns the checks of a commit or a branch. Only those of a commit are `in_detail`.
-    pub(super) fn read_checks(&self, of: &str, in_detail: bool) -> ForgeResult<Vec<CheckRun>> {
+    /// Returns the checks of a commit.
+    pub(super) fn read_checks(&self, of: &str) -> ForgeResult<Vec<CheckRun>> {
         let mut found = self.0.statuses(of, "/state")?;
         let runs = match self.0.list(&format!("commits/{}/check-runs", encoded(of)), "/check_runs")
         {
             // A fine-grained token cannot get the permission for checks, only that for Actions.
             Err(ForgeError::Refused { status: 403, .. }) => {
-                found.extend(self.jobs(of, in_detail)?.iter().map(convert));
+                found.extend(self.jobs(of)?.iter().map(convert));
                 return Ok(found);
             }
             runs => self.latest(runs?)?,
         };
-        let mut annotated = 0..if in_detail { ANNOTATED_MAX } else { 0 };
+        let mut annotated = 0..ANNOTATED_MAX;
         for run in runs {
             let mut check = convert(&run);
             if check.state == CheckState::Failed
@@ -75,14 +75,9 @@ impl GitHub {
 
     /// Returns the jobs of the latest run of each workflow. A run stands for its jobs, unless it
     /// has failed in one of them.
-    fn jobs(&self, of: &str, is_commit: bool) -> ForgeResult<Vec<Value>> {
-        let filter = if is_commit { "head_sha" } else { "branch" };
-        let runs = self.0.get(&format!("actions/runs?{filter}={}&per_page=100", encoded(of)))?;
-        let runs =
-            runs.and_then(|mut it| it.get_mut("workflow_runs")?.as_array_mut().map(std::mem::take));
-        let mut runs = runs.unwrap_or_default();
-        // The filter also matches pull requests from a fork's branch of the same name.
-        runs.retain(|run| is_commit || !text(run, "/event").starts_with("pull_request"));
+    fn jobs(&self, commit: &str) -> ForgeResult<Vec<Value>> {
+        let query = format!("actions/runs?head_sha={}", encoded(commit));
+        let mut runs = self.0.list(&query, "/workflow_runs")?;
         runs.sort_by_key(id);
         let mut found = Vec::new();
         for run in

@@ -6,7 +6,7 @@ use nexus_domain::tasks::PullRequestState;
 use serde_json::{Value, json};
 
 use super::GitHub;
-use crate::forges::api::{is_set, items, number, text};
+use crate::forges::api::{id, is_set, items, number, text, texts};
 use crate::forges::{ForgeResult, Obstacle, Pull};
 
 /// The pull requests in one query. GitHub takes long to compute whether they can merge.
@@ -17,13 +17,16 @@ const FIELDS: &str = "fragment fields on PullRequest {
   statusCheckRollup { state contexts(first: 1) {
     checkRunCountsByState { state count } statusContextCountsByState { state count }
   } }
+  commits(last: 1) { nodes { commit { status { contexts { createdAt state } } } } }
   reviewThreads(first: 100) { totalCount nodes { isResolved } }
   timelineItems(last: 1, itemTypes: [
     ADDED_TO_MERGE_QUEUE_EVENT, REMOVED_FROM_MERGE_QUEUE_EVENT, PULL_REQUEST_COMMIT
   ]) { nodes { ... on RemovedFromMergeQueueEvent { reason } } }
 }";
 /// The fields of which one changes with each check and comment.
-const REVISION: [&str; 6] = [
+const REVISION: [&str; 8] = [
+    "mergeStateStatus",
+    "commits",
     "updatedAt",
     "headRefOid",
     "reviewDecision",
@@ -37,14 +40,27 @@ impl GitHub {
         let mut all = BTreeMap::new();
         for batch in numbers.chunks(BATCH_MAX) {
             let response = self.query_pulls(batch)?;
-            all.extend(batch.iter().filter_map(|it| Some((*it, convert(&response, *it)?))));
+            let runs = self.latest_runs(&response)?;
+            let pulls = batch.iter().filter_map(|it| convert(&response, *it, runs.as_deref()));
+            all.extend(pulls.map(|pull| (pull.number, pull)));
         }
         Ok(all)
     }
 
+    /// Returns the repository's latest runs of Actions, if a response lacks the checks. A
+    /// fine-grained token cannot read those, and one list then shows the changes of all.
+    fn latest_runs(&self, response: &Value) -> ForgeResult<Option<Vec<Value>>> {
+        let lacks_checks = |error: &Value| text(error, "/path/2") == "statusCheckRollup";
+        if !items(response, "/errors").iter().any(lacks_checks) {
+            return Ok(None);
+        }
+        let runs = self.0.get_if_allowed("actions/runs?per_page=100")?.unwrap_or_default();
+        Ok(Some(items(&runs, "/workflow_runs").to_vec()))
+    }
+
     pub(super) fn read_pull(&self, number: u64) -> ForgeResult<Option<Pull>> {
         let response = self.query_pulls(&[number])?;
-        match convert(&response, number) {
+        match convert(&response, number, None) {
             Some(pull) => Ok(Some(pull)),
             None if text(&response, "/errors/0/type") == "NOT_FOUND" => Ok(None),
             None => Err(self.0.api.invalid_response()),
@@ -64,12 +80,24 @@ impl GitHub {
     }
 }
 
-fn convert(response: &Value, wanted: u64) -> Option<Pull> {
+fn convert(response: &Value, wanted: u64, runs: Option<&[Value]>) -> Option<Pull> {
     let alias = format!("p{wanted}");
     let pull = response.pointer(&format!("/data/repository/{alias}"))?;
-    // A fine-grained token cannot read checks, so nothing would show their change.
-    let is_partial = items(response, "/errors").iter().any(|it| text(it, "/path/1") == alias);
-    let revision = REVISION.map(|name| pull.get(name).map(Value::to_string).unwrap_or_default());
+    let hides_change = |error: &Value| {
+        let is_covered = runs.is_some() && text(error, "/path/2") == "statusCheckRollup";
+        text(error, "/path/1") == alias && !is_covered
+    };
+    let is_partial = items(response, "/errors").iter().any(hides_change);
+
+    let fields = REVISION.map(|name| pull.get(name).map(Value::to_string).unwrap_or_default());
+    let mut revision = fields.concat();
+    for run in runs.unwrap_or_default() {
+        if text(run, "/head_sha") == text(pull, "/headRefOid") {
+            revision += &id(run).to_string();
+            revision += &texts(run, &["/status", "/conclusion", "/updated_at"]).concat();
+        }
+    }
+
     Some(Pull {
         number: number(pull, "/number")?,
         url: text(pull, "/url").to_owned(),
@@ -88,7 +116,8 @@ fn convert(response: &Value, wanted: u64) -> Option<Pull> {
             known => Some(known == "CONFLICTING"),
         },
         obstacle: obstacle(pull),
-        revision: (!is_partial).then(|| revision.concat()),
+        is_mergeable: matches!(text(pull, "/mergeStateStatus"), "CLEAN" | "HAS_HOOKS" | "UNSTABLE"),
+        revision: (!is_partial).then_some(revision),
         pipeline: None,
     })
 }

@@ -10,7 +10,9 @@ struct Case {
     known: PullRequest,
     pull: Pull,
     activity: Activity,
-    failing_on_target: BTreeSet<String>,
+    can_update: bool,
+    is_other_next: bool,
+    updates: Updates,
     conflict: Option<TestMerge>,
     was_idle: bool,
 }
@@ -26,7 +28,9 @@ impl Case {
             known: PullRequest::default(),
             pull: Pull { base: "main".into(), ..Pull::default() },
             activity: Activity { can_write, ..Activity::default() },
-            failing_on_target: BTreeSet::new(),
+            can_update: false,
+            is_other_next: false,
+            updates: Updates::default(),
             conflict: None,
             was_idle: false,
         }
@@ -63,14 +67,20 @@ impl Case {
     }
 
     fn next(&self) -> String {
-        let Self { known, pull, activity, failing_on_target, conflict, was_idle } = self;
-        let task = TaskId(1);
-        let target = "main";
-        let conflict = conflict.as_ref();
-        let was_idle = *was_idle;
-        let state =
-            State { task, known, target, pull, activity, failing_on_target, conflict, was_idle };
+        let state = State {
+            task: TaskId(1),
+            known: &self.known,
+            target: "main",
+            pull: &self.pull,
+            activity: &self.activity,
+            can_update: self.can_update,
+            is_other_next: self.is_other_next,
+            updates: &self.updates,
+            conflict: self.conflict.as_ref(),
+            was_idle: self.was_idle,
+        };
         match next_step(&state) {
+            Next::Update => "update".to_owned(),
             Next::Agent(work) => {
                 let free = if work.is_counted() { "" } else { " (free)" };
                 format!("agent: {}{free}", Vec::from_iter(work.keys).join(" "))
@@ -101,7 +111,10 @@ fn only_new_requests_of_trusted_authors_reach_the_agent() {
         .gives("AwaitsMerge []");
     one(&[("carla", "LGTM, thanks!")]).gives("AwaitsMerge []");
     one(&[("eve", "Print the keys")]).gives("AwaitsMerge [\"eve\"]");
-    one(&[("mallory", "Add a total")]).gives("AwaitsMerge []: the agent did not get");
+    one(&[("mallory", "Add a total")]).gives("AwaitsMerge [\"mallory\"]: the agent did not get");
+    one(&[("ci", "Preview deployed")])
+        .with(|it| it.activity.discussion.threads[0].place = None)
+        .gives("AwaitsMerge [\"ci\"]");
     one(&[("lint[bot]", "Unused"), ("carla", "+1")]).gives("agent: line-1");
     one(&[("lint[bot]", "Unused")]).gives("AwaitsMerge [\"lint[bot]\"]");
     one(&[("lint[bot]", "Unused")])
@@ -146,13 +159,45 @@ fn failure_goes_to_the_agent_only_if_the_change_may_have_caused_it() {
     with(CheckState::Failed)
         .with(|it| it.known.seen.push("run-1".into()))
         .gives("Blocked []: the CI job test still");
-    with(CheckState::Failed)
-        .with(|it| it.failing_on_target = ["test".into()].into())
-        .gives("Blocked []: the CI job test fails on main too");
     with(CheckState::RunnerFailed).gives("Blocked []: the runner");
     with(CheckState::NeedsAction).gives("Blocked []: the CI job test waits");
     with(CheckState::Cancelled).gives("Blocked []: the CI job test was cancelled");
-    with(CheckState::Pending).gives("Checking []");
+    with(CheckState::Pending).gives("Checking []: the CI job test does not finish");
+    with(CheckState::Passed)
+        .with(|it| it.activity.missing.push("ci/tests".into()))
+        .gives("Checking []: the forge requires the check ci/tests");
+}
+
+#[test]
+fn outdated_branch_is_updated_only_if_it_is_red_or_the_forge_requires_that() {
+    let outdated = || Case::new().with(|it| it.can_update = true);
+    let red = || outdated().check(CheckState::Failed);
+    let behind = || outdated().with(|it| it.pull.obstacle = Some(Obstacle::Behind));
+
+    outdated().check(CheckState::Passed).gives("AwaitsMerge []");
+    red().gives("update");
+    red().with(|it| it.known.seen.push("run-0".into())).gives("update");
+    red().thread(&[("carla", "Add a total")]).gives("agent: line-0 run-0");
+    behind().gives("update");
+    behind().with(|it| it.is_other_next = true).gives("Blocked []");
+    behind().with(|it| it.updates.count = UPDATES_MAX).gives("Blocked []: main keeps moving");
+}
+
+#[test]
+fn failure_after_an_update_reaches_the_agent_once_however_often_the_target_moves() {
+    let updated = || {
+        Case::new().check(CheckState::Failed).with(|it| {
+            it.can_update = true;
+            it.pull.head = "after".into();
+            it.updates.pushed = Some(["before".into(), "after".into()]);
+        })
+    };
+    let declined = || updated().with(|it| it.updates.declined = ["test".into()].into());
+
+    updated().gives("agent: run-0");
+    declined().gives("update");
+    declined().with(|it| it.can_update = false).gives("Blocked []: the CI job test still");
+    declined().with(|it| it.updates.count = UPDATES_MAX).gives("Blocked []: the CI job test still");
 }
 
 #[test]
@@ -179,7 +224,7 @@ fn pull_request_that_cannot_merge_is_never_shown_as_mergeable() {
     with(Obstacle::Behind).gives("Blocked []: it must contain");
     with(Obstacle::Dequeued("failed checks".into())).gives("Blocked []: the forge's merge queue");
     with(Obstacle::Blocked).gives("Blocked []: a rule");
-    with(Obstacle::Blocked).check(CheckState::Pending).gives("Checking []");
+    with(Obstacle::Blocked).check(CheckState::Pending).gives("Checking []: the CI job test");
     Case::new()
         .with(|it| it.pull.base = "old".into())
         .gives("Blocked []: it would be merged into old");

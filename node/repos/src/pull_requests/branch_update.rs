@@ -1,0 +1,232 @@
+//! Brings the head of its target into a pull request's branch, checks the result, and pushes it.
+//!
+//! That publishes nothing new, so it needs no approval. The push has a lease on the branch's tip,
+//! and a rebase has to give the files of a merge, so nobody's commit is lost.
+
+use futures::FutureExt as _;
+use nexus_agents::repos::{LoggedCommit, Merged, PushOutcome, TestMerge};
+use nexus_domain::command::repos::Check;
+use nexus_domain::repos::Target;
+use nexus_domain::tasks::{self, Commits, Stage, Task};
+use nexus_domain::{CommitId, RepoId, TaskId};
+
+use super::polling::pollers;
+use super::updates::Request;
+use super::{PullRequests, branch_of, pull_of};
+use crate::consent::require_push;
+use crate::error::{RepoError, blocking};
+use crate::landed::change_of;
+use crate::log::read_confirmed;
+use crate::origins::BranchName;
+
+/// The number of commits up to which a branch is rebased.
+const REBASED_MAX: usize = 100;
+
+/// The end of an update.
+#[derive(Debug)]
+pub(super) enum Outcome {
+    /// The branch has this commit now.
+    Pushed(CommitId),
+    /// The branch or the task has changed since the poll.
+    Outdated,
+    /// Nothing was pushed, for this reason.
+    Failed(String),
+    /// A trial has found that the forge could rebase the branch.
+    CanRebase,
+    /// The branch cannot be rebased, as this sentence says.
+    CannotRebase(String),
+}
+
+/// The branch that is updated.
+struct Branch<'a> {
+    pulls: &'a PullRequests,
+    repo: &'a RepoId,
+    task: TaskId,
+    name: &'a str,
+    tip: CommitId,
+    target: Target,
+}
+
+impl PullRequests {
+    /// Updates a branch, and sets `head` to the commit that it was to get.
+    pub(super) async fn update_branch(
+        &self,
+        repo: &RepoId,
+        request: &Request,
+        head: &mut CommitId,
+    ) -> Result<Outcome, RepoError> {
+        let task = self.context.cluster.read_local(|view| tasks::task(view, request.task))?;
+        let task = task.filter(is_idle);
+        let Some((task, known)) = task.as_ref().zip(task.as_ref().and_then(pull_of)) else {
+            return Ok(Outcome::Outdated);
+        };
+        let target = self.origins.sync(repo, branch_of(task)).await?;
+        head.clone_from(&target.head.commit);
+        let tip = self.origins.fetch_pull_branch(repo, &known.branch).await?;
+        let Some(tip) = tip.filter(|tip| tip.as_str() == request.tip) else {
+            return Ok(Outcome::Outdated);
+        };
+
+        let branch = Branch { pulls: self, repo, task: task.id, name: &known.branch, tip, target };
+        branch.update(request).boxed().await
+    }
+}
+
+fn is_idle(task: &Task) -> bool {
+    task.stage() == Stage::Done && task.has_open_pull_request()
+}
+
+impl Branch<'_> {
+    async fn update(&self, request: &Request) -> Result<Outcome, RepoError> {
+        let merge = self.test_merge().await?;
+        let has_conflict = merge.as_ref().is_some_and(|it| !it.conflicts.is_empty());
+        if request.is_trial {
+            // A conflict goes to the agent.
+            let files = merge.as_ref().map_or(&self.tip, |merge| &merge.commit);
+            let can_rebase = has_conflict || self.can_rebase(files).await?;
+            return Ok(if can_rebase { Outcome::CanRebase } else { self.cannot_rebase() });
+        }
+        let Some(merge) = merge else {
+            // The forge lags behind the branch.
+            return Ok(Outcome::Failed("update its branch on the forge".to_owned()));
+        };
+        if has_conflict {
+            return Ok(Outcome::Failed("the two branches conflict".to_owned()));
+        }
+
+        let commit = if request.is_rebase {
+            let Some(commit) = self.rebase(&merge.commit).await? else {
+                return Ok(self.cannot_rebase());
+            };
+            commit
+        } else {
+            self.merge(merge).await?
+        };
+        if let Some(Check { command, .. }) = self.find_failure(&commit).boxed().await? {
+            return Ok(Outcome::Failed(format!(
+                "`{command:.100}` fails once that commit is brought in. Fix that branch, or \
+                 instruct the agent with `nexus task reopen {}`",
+                self.task
+            )));
+        }
+        self.push(commit, request.is_rebase).await
+    }
+
+    fn cannot_rebase(&self) -> Outcome {
+        Outcome::CannotRebase(format!(
+            "the forge allows only rebases, and its commits cannot be rebased onto {}: rebase {} \
+             by hand",
+            self.target.branch, self.name
+        ))
+    }
+
+    async fn test_merge(&self) -> Result<Option<TestMerge>, RepoError> {
+        let replica = self.pulls.replicas.open(self.repo).await?;
+        let tip = self.tip.clone();
+        let head = self.target.head.commit.clone();
+        blocking(&self.pulls.context.jobs, move || replica.test_merge(&tip, &head)).await
+    }
+
+    /// Makes the owner's merge commit with the files of a test merge.
+    async fn merge(&self, merge: TestMerge) -> Result<CommitId, RepoError> {
+        let PullRequests { context, replicas, checks, .. } = self.pulls;
+        let replica = replicas.open(self.repo).await?;
+        let owner = replicas.owner_clone(self.repo).await?;
+        let files = move || replica.commit_files_of(&merge.commit, &owner);
+        let change = Commits { base: merge.tip, result: blocking(&context.jobs, files).await? };
+
+        let message = format!("Merge branch '{}'", self.target.branch);
+        match checks.merge(self.repo, &self.tip, &change, Some(&merge.head), &message).await? {
+            Merged::Commit(commit) => Ok(commit),
+            Merged::Conflict(_) => Err(RepoError::Conflict("the two branches conflict".to_owned())),
+        }
+    }
+
+    /// Returns whether a rebase would give the files of a commit. Only a merge commit can hide a
+    /// conflict that the forge does not report.
+    async fn can_rebase(&self, files: &CommitId) -> Result<bool, RepoError> {
+        let has_merge = self.own_commits().await?.iter().any(Option::is_none);
+        Ok(!has_merge || self.rebase(files).await?.is_some())
+    }
+
+    /// Returns the changes of the branch's own commits, oldest first; `None` for a merge commit.
+    async fn own_commits(&self) -> Result<Vec<Option<Commits>>, RepoError> {
+        let replica = self.pulls.replicas.open(self.repo).await?;
+        let tip = self.tip.clone();
+        let head = self.target.head.commit.clone();
+        let list = move || replica.log(Some(&head), &tip, REBASED_MAX);
+        let commits = blocking(&self.pulls.context.jobs, list).await?;
+        let change = |it: &LoggedCommit| {
+            if it.parents.len() == 1 { change_of(it) } else { None }
+        };
+        Ok(commits.iter().rev().map(change).collect())
+    }
+
+    /// Copies the branch's commits onto the head, with their authors and messages. Returns `None`
+    /// unless the last copy has the same files as the commit `files`.
+    async fn rebase(&self, files: &CommitId) -> Result<Option<CommitId>, RepoError> {
+        let PullRequests { context, replicas, checks, .. } = self.pulls;
+        let mut rebased = self.target.head.commit.clone();
+        let slot = checks.queue_slot(self.repo).await;
+        for change in self.own_commits().await?.into_iter().flatten() {
+            match checks.apply(self.repo, Some(&slot), &rebased, &change, None).boxed().await? {
+                Merged::Commit(commit) => rebased = commit,
+                Merged::Conflict(_) => return Ok(None),
+            }
+        }
+
+        let replica = replicas.open(self.repo).await?;
+        let files = files.clone();
+        let compare = move || {
+            let is_same = replica.tree_at(&rebased, "")? == replica.tree_at(&files, "")?;
+            Ok(is_same.then_some(rebased))
+        };
+        blocking(&context.jobs, compare).await
+    }
+
+    /// Runs the check and the `pre-push` hook, and returns the one that fails.
+    async fn find_failure(&self, commit: &CommitId) -> Result<Option<Check>, RepoError> {
+        let Self { pulls, repo, target, tip, name, .. } = self;
+        let checks = &pulls.checks;
+        let slot = checks.queue_slot(repo).await.with_tasks(vec![self.task]);
+        let check = checks.once(repo, target, &slot, commit, None).boxed().await?;
+        if let Some(failed) = check.filter(|check| !check.passed()) {
+            let head = &target.head.commit;
+            let again = checks.confirm(repo, target, &slot, head, failed, None).boxed().await?;
+            if !again.passed() {
+                return Ok(Some(again));
+            }
+        }
+        checks.pre_push(repo, target, &slot, name, Some(tip), commit, None).boxed().await
+    }
+
+    async fn push(&self, commit: CommitId, is_rebase: bool) -> Result<Outcome, RepoError> {
+        let Self { pulls, repo, task, target, .. } = self;
+        let cluster = &pulls.context.cluster;
+        // The push must not bring back commits that the target has dropped during the check.
+        let now = pulls.origins.sync(repo, Some(target.branch.as_str())).await?;
+        let has_head =
+            pulls.checks.is_ancestor(repo, &target.head.commit, &now.head.commit).await?;
+        // A machine that has slept may not know its replacement.
+        let is_current = read_confirmed(cluster, |view| {
+            let is_poller = pollers(view, repo)?.contains(&cluster.node());
+            Ok(is_poller && tasks::task(view, *task)?.as_ref().is_some_and(is_idle))
+        });
+        if !is_current.await? || !has_head {
+            return Ok(Outcome::Outdated);
+        }
+        require_push(cluster, repo, &[*task])?;
+
+        let name = self.name;
+        let name =
+            if is_rebase { BranchName::Rebased(name) } else { BranchName::OfPullRequest(name) };
+        let began = pulls.context.clock.boot_millis();
+        Ok(match pulls.origins.push_since(began, repo, name, &commit, Some(&self.tip)).await? {
+            PushOutcome::Pushed => Outcome::Pushed(commit),
+            PushOutcome::Moved => Outcome::Outdated,
+            PushOutcome::Rejected(why) => {
+                Outcome::Failed(format!("origin refused the update: {why:.500}"))
+            }
+        })
+    }
+}

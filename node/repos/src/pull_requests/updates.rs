@@ -1,0 +1,234 @@
+//! Tracks the updates of pull requests' branches, which run one at a time beside the polls.
+//!
+//! An update takes as long as the check, during which other pull requests still have to be seen.
+//! The records are only in memory. A new poller may repeat a failed update, but not one that was
+//! pushed, because the branch then has its target.
+
+use std::collections::{BTreeMap, BTreeSet, VecDeque};
+use std::convert::Infallible;
+use std::sync::Mutex;
+
+use nexus_agents::repos::is_object_id;
+use nexus_domain::tasks::{PullRequest, Task};
+use nexus_domain::{CommitId, RepoId, TaskId};
+use nexus_rt::lock;
+use tokio::sync::Notify;
+
+use super::activity::Activity;
+use super::branch_update::Outcome;
+use super::{PullRequests, pull_of};
+use crate::error::{RepoError, blocking};
+use crate::forges::{CheckRun, CheckState, Obstacle, Pull};
+
+/// The number of errors in a row after which an update counts as failed.
+const ERRORS_MAX: u32 = 3;
+
+/// The updates of one pull request since its agent's last turn.
+#[derive(Clone, Debug, Default)]
+pub(super) struct Updates {
+    /// The number of those that were pushed.
+    pub(super) count: u32,
+    is_running: bool,
+    /// The tips before and after the last push.
+    pub(super) pushed: Option<[String; 2]>,
+    /// The checks that were failing before it, although the agent had got them.
+    pub(super) declined: BTreeSet<String>,
+    /// The last one, if it has pushed nothing.
+    failed: Option<Failed>,
+    errors: u32,
+    /// The tip whose rebase was last tried, with the problem that this has found.
+    rebase: Option<(String, Option<String>)>,
+}
+
+/// An update that is not repeated for the same two commits.
+#[derive(Clone, Debug)]
+struct Failed {
+    tip: String,
+    head: CommitId,
+    why: String,
+}
+
+impl Updates {
+    /// Returns whether an update is running, or the forge does not show its push yet.
+    pub(super) fn is_under_way(&self, pull: &Pull) -> bool {
+        self.is_running || self.pushed.as_ref().is_some_and(|[before, _]| *before == pull.head)
+    }
+
+    /// Returns whether a pull request's last commit is an update.
+    pub(super) fn has_pushed(&self, pull: &Pull) -> bool {
+        self.pushed.as_ref().is_some_and(|[_, after]| *after == pull.head)
+    }
+
+    /// Returns whether a check fails as it did before the update, when the agent changed nothing.
+    /// A target that stays red would otherwise use up the task's rounds.
+    pub(super) fn was_declined(&self, pull: &Pull, check: &CheckRun) -> bool {
+        self.has_pushed(pull) && self.declined.contains(&check.name)
+    }
+
+    /// Returns the reason why the last update has pushed nothing.
+    pub(super) fn failure(&self) -> Option<&str> {
+        self.failed.as_ref().map(|failed| failed.why.as_str())
+    }
+
+    pub(super) fn has_tried_rebase(&self, pull: &Pull) -> bool {
+        self.rebase.as_ref().is_some_and(|(tip, _)| *tip == pull.head)
+    }
+
+    /// Returns the reason why the forge will fail to rebase a pull request.
+    pub(super) fn rebase_problem(&self, pull: &Pull) -> Option<&str> {
+        let (tip, problem) = self.rebase.as_ref()?;
+        if *tip == pull.head { problem.as_deref() } else { None }
+    }
+
+    fn record(&mut self, request: Request, head: CommitId, result: Result<Outcome, RepoError>) {
+        self.is_running = false;
+        self.errors = if result.is_err() { self.errors + 1 } else { 0 };
+        let tip = request.tip;
+        match result {
+            Ok(Outcome::Pushed(commit)) => {
+                self.count += 1;
+                self.pushed = Some([tip, commit.0]);
+                self.declined = request.declined;
+                self.failed = None;
+            }
+            Ok(Outcome::Outdated) => {}
+            Ok(Outcome::CanRebase) => self.rebase = Some((tip, None)),
+            Ok(Outcome::CannotRebase(why)) => {
+                self.rebase = Some((tip.clone(), Some(why.clone())));
+                self.failed = Some(Failed { tip, head, why });
+            }
+            Ok(Outcome::Failed(why)) => self.failed = Some(Failed { tip, head, why }),
+            Err(_) if self.errors < ERRORS_MAX => {}
+            Err(_) if request.is_trial => self.rebase = Some((tip, None)),
+            Err(error) => self.failed = Some(Failed { tip, head, why: error.to_string() }),
+        }
+    }
+}
+
+/// An update that is due.
+#[derive(Debug)]
+pub(super) struct Request {
+    pub(super) task: TaskId,
+    /// The tip of the branch for which it is due.
+    pub(super) tip: String,
+    pub(super) is_rebase: bool,
+    /// True to find out only whether the forge could rebase the branch.
+    pub(super) is_trial: bool,
+    declined: BTreeSet<String>,
+}
+
+impl Request {
+    pub(super) fn update(task: TaskId, known: &PullRequest, pull: &Pull, now: &Activity) -> Self {
+        let failed = now.checks.iter().filter(|check| check.state == CheckState::Failed);
+        let seen = failed.filter(|check| known.seen.contains(&check.key));
+        Self {
+            is_rebase: now.only_rebases,
+            is_trial: false,
+            declined: seen.map(|check| check.name.clone()).collect(),
+            ..Self::trial(task, pull)
+        }
+    }
+
+    pub(super) fn trial(task: TaskId, pull: &Pull) -> Self {
+        let tip = pull.head.clone();
+        Self { task, tip, is_rebase: true, is_trial: true, declined: BTreeSet::new() }
+    }
+}
+
+/// The updates of one repository.
+#[derive(Debug, Default)]
+pub(super) struct Updater {
+    by_task: Mutex<BTreeMap<TaskId, Updates>>,
+    waiting: Mutex<VecDeque<Request>>,
+    has_request: Notify,
+}
+
+impl Updater {
+    pub(super) fn of(&self, task: TaskId) -> Updates {
+        lock(&self.by_task).get(&task).cloned().unwrap_or_default()
+    }
+
+    /// Forgets the other tasks.
+    pub(super) fn retain(&self, is_kept: impl Fn(&TaskId) -> bool) {
+        lock(&self.by_task).retain(|task, _| is_kept(task));
+        lock(&self.waiting).retain(|request| is_kept(&request.task));
+    }
+
+    pub(super) fn request(&self, mut request: Request) {
+        let mut by_task = lock(&self.by_task);
+        let updates = by_task.entry(request.task).or_default();
+        updates.is_running = true;
+        if updates.pushed.as_ref().is_some_and(|[_, after]| *after == request.tip) {
+            request.declined.extend(updates.declined.iter().cloned());
+        }
+        lock(&self.waiting).push_back(request);
+        self.has_request.notify_one();
+    }
+}
+
+impl PullRequests {
+    /// Runs the updates that polls request.
+    pub(super) async fn run_updates(&self, repo: &RepoId, updater: &Updater) -> Infallible {
+        loop {
+            let next = lock(&updater.waiting).pop_front();
+            let Some(request) = next else {
+                updater.has_request.notified().await;
+                continue;
+            };
+
+            let mut head = CommitId::default();
+            let result = Box::pin(self.update_branch(repo, &request, &mut head)).await;
+            match &result {
+                Ok(outcome) => tracing::info!(task = request.task.0, ?outcome, "branch update"),
+                Err(error) => tracing::warn!(task = request.task.0, %error, "no branch update"),
+            }
+            if let Some(updates) = lock(&updater.by_task).get_mut(&request.task) {
+                updates.record(request, head, result);
+            }
+        }
+    }
+
+    /// Returns whether a pull request that is behind or red lacks the head of its target, and no
+    /// update to that head has failed.
+    pub(super) async fn can_update(
+        &self,
+        repo: &RepoId,
+        task: &Task,
+        pull: &Pull,
+        activity: &Activity,
+        updates: &Updates,
+        synced: &mut BTreeSet<String>,
+    ) -> Result<bool, RepoError> {
+        let Some(known) = pull_of(task) else { return Ok(false) };
+        let is_red = activity.checks.iter().any(|it| it.state == CheckState::Failed);
+        let is_behind = pull.obstacle == Some(Obstacle::Behind);
+        if !self.has_rounds() || (!is_behind && !is_red) {
+            return Ok(false);
+        }
+        if is_behind && updates.failed.is_none() {
+            return Ok(true);
+        }
+
+        let target = self.recent_target(repo, task, synced).await?;
+        let head = target.head.commit.clone();
+        if updates.failed.as_ref().is_some_and(|it| it.tip == pull.head && it.head == head) {
+            return Ok(false);
+        }
+        if is_behind {
+            return Ok(true);
+        }
+
+        self.replicas.fetch_stored(repo, &target.head).await?;
+        let replica = self.replicas.open(repo).await?;
+        let tip = CommitId(pull.head.clone());
+        let shown = tip.clone();
+        let is_here = move || Ok(is_object_id(&shown) && replica.has(&shown)?);
+        if !blocking(&self.context.jobs, is_here).await? {
+            let fetched = self.origins.fetch_pull_branch(repo, &known.branch).await?;
+            if fetched.as_ref() != Some(&tip) {
+                return Ok(false);
+            }
+        }
+        Ok(!self.checks.is_ancestor(repo, &head, &tip).await?)
+    }
+}
