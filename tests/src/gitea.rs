@@ -46,7 +46,7 @@ MAX_RESPONSE_ITEMS = 5
 [indexer]
 ISSUE_INDEXER_TYPE = db
 [actions]
-ENABLED = false
+ENABLED = true
 [log]
 LEVEL = Warn
 [cron.update_checker]
@@ -213,15 +213,58 @@ impl Project<'_> {
         self.try_call(user, request, body).await.unwrap()
     }
 
-    /// Moves a team's project to a new organization of [`ADMIN`], with the same collaborators.
+    /// Moves a team's project to a new organization of [`ADMIN`], in which [`WORKER`] is an
+    /// ordinary member.
     pub async fn move_to_organization(&mut self, team: &Team) {
         self.gitea.call(ADMIN, "POST orgs", json!({"username": "acme"})).await;
         self.call(ADMIN, "POST transfer", json!({"new_owner": "acme"})).await;
         self.path = format!("repos/acme/{PROJECT}");
         self.url = format!("{}/acme/{PROJECT}", self.gitea.url);
+
+        let developers = json!({
+            "name": "Developers", "permission": "write", "includes_all_repositories": true,
+            "units": ["repo.code", "repo.issues", "repo.pulls", "repo.actions"],
+        });
+        let id = self.gitea.call(ADMIN, "POST orgs/acme/teams", developers).await["id"].take();
+        self.gitea.call(ADMIN, &format!("PUT teams/{id}/members/{WORKER}"), Value::Null).await;
+        self.call(ADMIN, &format!("DELETE collaborators/{WORKER}"), Value::Null).await;
         for machine in &team.machines {
             machine.git(&["config", "remote.origin.url", &format!("{}.git", self.url)]).await;
         }
+    }
+
+    /// Changes settings of the repository, such as `allow_squash_merge`.
+    pub async fn configure(&self, settings: Value) {
+        self.gitea.call(ADMIN, &format!("PATCH {}", self.path), settings).await;
+    }
+
+    /// Plays a runner of Gitea Actions with the label `any`, which fails the next job.
+    pub async fn fail_next_job(&self, log: &str) {
+        let token = self.call(ADMIN, "POST actions/runners/registration-token", json!({})).await;
+        let new = json!({"name": "runner", "token": token["token"], "labels": ["any"]});
+        let runner = self.call_as_runner(&json!({}), "Register", new).await["runner"].take();
+        let id = wait::until("a job of Gitea Actions", TIMEOUT, async || {
+            tokio::time::sleep(RETRY_DELAY).await;
+            let fetched = self.call_as_runner(&runner, "FetchTask", json!({})).await;
+            fetched.pointer("/task/id").cloned().ok_or(fetched)
+        })
+        .await;
+
+        let rows = [json!({"time": "2027-01-01T00:00:00Z", "content": log})];
+        let lines = json!({"taskId": id, "index": 0, "rows": rows, "noMore": true});
+        self.call_as_runner(&runner, "UpdateLog", lines).await;
+        let state = json!({"state": {"id": id, "result": "RESULT_FAILURE"}});
+        self.call_as_runner(&runner, "UpdateTask", state).await;
+    }
+
+    async fn call_as_runner(&self, runner: &Value, method: &str, body: Value) -> Value {
+        let url = format!("{}/api/actions/runner.v1.RunnerService/{method}", self.gitea.url);
+        let mut call = self.gitea.client.post(url).json(&body);
+        for key in ["uuid", "token"] {
+            let value = runner.get(key).and_then(Value::as_str).unwrap_or_default();
+            call = call.header(format!("x-runner-{key}"), value);
+        }
+        call.send().await.unwrap().error_for_status().unwrap().json().await.unwrap()
     }
 
     /// Renames the repository. The clones keep the old address.

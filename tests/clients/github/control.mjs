@@ -30,6 +30,10 @@ const COMMANDS = {
     Object.assign(pullOf(state, number).overrides, overrides);
   },
 
+  protection({ repo }, rules) {
+    Object.assign(repo.protection, rules);
+  },
+
   resolve(state, id) {
     const comments = state.repo.pulls.flatMap((pull) => pull.reviewComments);
     const comment = comments.find((it) => it.id === Number(id));

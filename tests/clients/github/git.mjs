@@ -63,6 +63,10 @@ export class Git {
     return this.#mergedTrees.get(key);
   }
 
+  isAncestor(commit, of) {
+    return this.#run(["merge-base", "--is-ancestor", commit, of], { failureStatus: 1 }) !== null;
+  }
+
   /** Commits a tree on a branch, whose tip must be the first parent. Returns the new commit. */
   commit({ branch, tree, parents, message, author }) {
     const parentArgs = parents.flatMap((parent) => ["-p", parent]);

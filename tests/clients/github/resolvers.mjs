@@ -51,6 +51,13 @@ function rollup({ repo, headSha }, { canReadChecks }) {
   return { state, contexts };
 }
 
+function lastCommit({ repo, headSha }) {
+  const contexts = repo
+    .statusesOf(headSha)
+    .map(({ createdAt, state }) => ({ createdAt, state: state.toUpperCase() }));
+  return { status: contexts.length > 0 ? { contexts } : null };
+}
+
 function thread(first, comments) {
   return {
     id: threadId(first),
@@ -96,6 +103,7 @@ function pullRequest(pull, { state, login }) {
     comments: { totalCount: pull.comments.length },
     reviews: { totalCount: reviews.length },
     statusCheckRollup: () => rollup(pull, state),
+    commits: (args) => connection([{ commit: lastCommit(pull) }], args),
     reviewThreads(args) {
       const threads = comments.filter((it) => !it.replyTo).map((it) => thread(it, comments));
       return connection(threads, args, state.pageSize);

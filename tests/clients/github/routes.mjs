@@ -75,6 +75,14 @@ function getPermission({ repo, login, params: { username } }) {
   return { body: { permission: role, role_name: role, user: views.user(username) } };
 }
 
+function getBranch({ repo, params: { branch } }) {
+  const sha = found(repo.git.tip(branch));
+  const contexts = repo.protection.required;
+  const checks = contexts.map((context) => ({ context, app_id: null }));
+  const protection = { required_status_checks: { contexts, checks } };
+  return { body: { name: branch, commit: { sha }, protected: contexts.length > 0, protection } };
+}
+
 function listPulls(request) {
   const { state = "open", head, base, direction } = request.query;
   // GitHub ignores a `head` without an owner.
@@ -146,6 +154,9 @@ function mergePull(request) {
   }
   const tree = pull.state === "open" && pull.mergedTree();
   if (!tree) throw new ApiError(405, "Pull Request is not mergeable");
+  if (["BEHIND", "BLOCKED"].includes(pull.mergeStateStatus())) {
+    throw new ApiError(405, "Required status checks are expected.");
+  }
   const isSquash = body.merge_method === "squash";
   const title = isSquash
     ? `${pull.title} (#${pull.number})`
@@ -253,8 +264,7 @@ function listAnnotations(request) {
 
 function listRuns(request) {
   const { repo, query } = request;
-  const tip = query.branch && commitOf({ ...request, params: { ref: query.branch } }, 404);
-  const sha = query.head_sha ?? tip;
+  const sha = query.head_sha;
   const jobs = (sha ? repo.jobsOf(sha) : repo.jobs).toReversed();
   return page(request, jobs, (job) => views.workflowRun(repo, job), "workflow_runs");
 }
@@ -274,6 +284,8 @@ function redirectToLog({ repo, params, url }) {
 const ROUTES = Object.entries({
   "GET /": getRepository,
   "GET /collaborators/{username}/permission": getPermission,
+  "GET /branches/{branch}": getBranch,
+  "GET /rules/branches/{branch}": () => ({ body: [] }),
   "GET /pulls": listPulls,
   "POST /pulls": createPull,
   "GET /pulls/{pull_number}": (request) => ({ body: views.pullDetails(pullOf(request)) }),

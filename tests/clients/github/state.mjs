@@ -31,6 +31,8 @@ export class Repository {
   statuses = [];
   jobs = [];
   fork = null;
+  /** The rules of every branch: the names of required checks, and whether it must be up to date. */
+  protection = { required: [], isStrict: false };
 
   constructor(owner, name, path, parent = null) {
     Object.assign(this, { owner, name, parent, git: new Git(path) });
@@ -77,6 +79,15 @@ export class Repository {
 
   jobsOf(sha) {
     return this.jobs.filter((job) => job.sha === sha);
+  }
+
+  /** Returns whether the latest result of each required check has passed. */
+  hasRequiredChecks(sha) {
+    const latest = new Map([
+      ...this.jobsOf(sha).map((job) => [job.name, checkState(job)]),
+      ...this.statusesOf(sha).map((status) => [status.context, status.state.toUpperCase()]),
+    ]);
+    return this.protection.required.every((name) => PASSING_STATES.includes(latest.get(name)));
   }
 
   /** Returns the combined state of a commit's jobs and statuses, or null if it has none. */
@@ -151,6 +162,9 @@ export class PullRequest {
     if (this.overrides.mergeStateStatus) return this.overrides.mergeStateStatus;
     if (this.state !== "open") return "UNKNOWN";
     if (!this.mergedTree()) return "DIRTY";
+    const { git, protection } = this.repo;
+    if (protection.isStrict && !git.isAncestor(this.baseSha, this.headSha)) return "BEHIND";
+    if (!this.repo.hasRequiredChecks(this.headSha)) return "BLOCKED";
     return (this.repo.rollupState(this.headSha) ?? "SUCCESS") === "SUCCESS" ? "CLEAN" : "UNSTABLE";
   }
 

@@ -22,7 +22,7 @@ for key in $(printf %s "$prompt" | grep -o 'Thread line-[0-9]*' | cut -d' ' -f2)
 done"#;
 
 /// Opens pull request 1 for task 1 on the desk.
-async fn open(team: &Team, script: &str) -> Option<GitHub> {
+pub(super) async fn open(team: &Team, script: &str) -> Option<GitHub> {
     let server = GitHub::start(team)?;
     server.install(&team.machines[DESK], "").await;
     team.machines[DESK].add_repository(&["--land", "pr"]).await;
@@ -30,7 +30,7 @@ async fn open(team: &Team, script: &str) -> Option<GitHub> {
     Some(server)
 }
 
-async fn wait_for_step(team: &Team, step: &str) -> Value {
+pub(super) async fn wait_for_step(team: &Team, step: &str) -> Value {
     let task =
         team.wait_for("1", step, |it| it.code()["pull_request_status"]["step"] == step).await;
     task.code()["pull_request_status"].clone()
@@ -131,19 +131,14 @@ async fn pull_request_that_cannot_merge_reaches_the_inbox_and_costs_no_turn() {
     let desk = &team.machines[DESK];
     let job =
         |conclusion: Value| json!({"name": "test", "workflow": "ci", "conclusion": conclusion});
-    let mut on_main = job("failure".into());
-    on_main["sha"] = head(&team).await.into();
-    on_main["event"] = "push".into();
     let mut lost = job("failure".into());
     lost["annotations"] = json!(["The runner has received a shutdown signal."]);
     server.run_job(1, lost).await;
     wait_for_alerts(&team, &["the runner of the CI job test"]).await;
-    server.control(json!({"job": on_main})).await;
-    for (conclusion, words) in [
-        ("failure", "fails on main too"),
-        ("action_required", "waits for a person"),
-        ("cancelled", "was cancelled"),
-    ] {
+    server.control(json!({"protection": {"required": ["test"]}})).await;
+    for (conclusion, words) in
+        [("action_required", "waits for a person"), ("cancelled", "was cancelled")]
+    {
         server.run_job(1, job(conclusion.into())).await;
         wait_for_alerts(&team, &[words]).await;
     }
@@ -165,7 +160,7 @@ async fn pull_request_that_cannot_merge_reaches_the_inbox_and_costs_no_turn() {
     assert_eq!(team.agent.turns("1").len(), 1);
 
     // A fine-grained token cannot read checks, only the runs of Actions.
-    server.control(json!({"canReadChecks": false})).await;
+    server.control(json!({"canReadChecks": false, "protection": {"required": []}})).await;
     server.run_job(1, json!({"name": "lint", "conclusion": "failure", "log": "2 errors\n"})).await;
     assert_has(&team.agent.wait_for_turn("1", 2).await.prompt, "> 2 errors");
     team.land("1").await;
@@ -325,6 +320,8 @@ async fn task_gets_one_pull_request_if_its_merger_dies_and_its_usual_branch_has_
 async fn measure_thirty_idle_pull_requests() {
     let team = team_with_clones(&[]).await;
     let Some(server) = GitHub::start(&team) else { return };
+    // A fine-grained token is the costlier kind.
+    server.control(json!({"canReadChecks": false})).await;
     server.install(&team.machines[DESK], "").await;
     team.machines[DESK].add_repository(&["--land", "pr"]).await;
     for number in 1..=30 {

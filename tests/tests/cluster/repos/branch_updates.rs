@@ -1,0 +1,158 @@
+//! nexus brings the target into a pull request that is red or has to be up to date.
+
+use std::collections::BTreeSet;
+use std::time::Duration;
+
+use nexus_tests::gitea::{ADMIN, Gitea};
+use nexus_tests::github::GitHub;
+use nexus_tests::process::{TIMEOUT, text};
+use nexus_tests::repos::Team;
+use nexus_tests::wait;
+use serde_json::json;
+
+use super::github::{open, wait_for_step};
+use super::pull_requests::{polling_team, push_as_reviewer, wait_for_alerts, wait_for_state};
+use super::{ADD_CART, DESK, MINI};
+
+/// Pushes a colleague's commit to origin's `main`, and returns it.
+pub(super) async fn move_target(team: &Team, file: &str, content: &str) -> String {
+    let mini = &team.machines[MINI];
+    mini.git(&["fetch", "origin", "main"]).await;
+    mini.git(&["checkout", "--detach", "FETCH_HEAD"]).await;
+    let commit = mini.commit("Do other work", &[(file, content)]).await;
+    mini.git(&["push", "origin", "HEAD:main"]).await;
+    commit
+}
+
+/// Waits until the branch of task 1 has a commit, and returns its tip.
+async fn wait_for_update(team: &Team, commit: &str) -> String {
+    let mini = &team.machines[MINI];
+    wait::until("the update of the branch", TIMEOUT, async || {
+        tokio::time::sleep(Duration::from_millis(300)).await;
+        mini.git(&["fetch", "origin", "nexus/task-1"]).await;
+        let found = mini.try_git(&["merge-base", "--is-ancestor", commit, "FETCH_HEAD"]).await;
+        if found.status.success() { Ok(()) } else { Err(found) }
+    })
+    .await;
+    mini.git(&["rev-parse", "FETCH_HEAD"]).await
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn red_target_costs_one_turn_and_its_fix_reaches_the_branch() {
+    let team = polling_team().await;
+    let Some(server) = open(&team, ADD_CART).await else { return };
+    let job = async |conclusion: &str| {
+        server.run_job(1, json!({"name": "test", "conclusion": conclusion})).await;
+    };
+    let broken = move_target(&team, "tax.txt", "broken\n").await;
+    job("success").await;
+    wait_for_step(&team, "awaits_merge").await;
+    let green = server.get("pulls/1").await["head"]["sha"].take();
+    assert_eq!(green, team.task("1").await.commit(), "a green branch stays as it is");
+
+    job("failure").await;
+    wait_for_update(&team, &broken).await;
+    assert_eq!(team.agent.turns("1").len(), 1);
+    job("failure").await;
+    team.agent.wait_for_turn("1", 2).await;
+    wait_for_alerts(&team, &["still fails"]).await;
+
+    let still_broken = move_target(&team, "tax.txt", "still broken\n").await;
+    wait_for_update(&team, &still_broken).await;
+    wait_for_alerts(&team, &[]).await;
+    job("failure").await;
+    wait_for_alerts(&team, &["still fails"]).await;
+
+    let fixed = move_target(&team, "tax.txt", "fixed\n").await;
+    wait_for_update(&team, &fixed).await;
+    job("success").await;
+    wait_for_step(&team, "awaits_merge").await;
+    wait_for_alerts(&team, &[]).await;
+    assert_eq!(team.agent.turns("1").len(), 2);
+    assert_eq!(team.task("1").await.steps("accepted").len(), 1);
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn update_that_fails_the_check_is_not_pushed_and_reaches_the_inbox() {
+    let team = polling_team().await;
+    let Some(server) = open(&team, ADD_CART).await else { return };
+    let check = "! { test -e cart.txt && test -e basket.txt; }";
+    team.machines[DESK].add_repository(&["--check", check]).await;
+    let before = server.get("pulls/1").await["head"]["sha"].take();
+
+    server.control(json!({"protection": {"isStrict": true}})).await;
+    move_target(&team, "basket.txt", "basket\n").await;
+    wait_for_alerts(&team, &["fails once that commit is brought in"]).await;
+    assert_eq!(server.get("pulls/1").await["head"]["sha"], before);
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn ten_pull_requests_that_must_be_up_to_date_cause_at_most_twenty_runs() {
+    let team = polling_team().await;
+    let Some(server) = GitHub::start(&team) else { return };
+    server.install(&team.machines[DESK], "").await;
+    server.control(json!({"protection": {"required": ["test"], "isStrict": true}})).await;
+    team.machines[DESK].add_repository(&["--land", "pr", "--max-agents=2"]).await;
+    let mut ids = Vec::new();
+    for _ in 0..10 {
+        ids.push(team.add_task("Add a file", "echo new > file-$task", &[]).await);
+    }
+    for id in &ids {
+        team.land(id).await;
+    }
+
+    // CI runs for each new commit, and a colleague merges whatever the forge allows.
+    let mut tested = BTreeSet::new();
+    wait::until("all merges", TIMEOUT * 6, async || {
+        tokio::time::sleep(Duration::from_millis(500)).await;
+        let open = server.get("pulls").await.as_array().unwrap().clone();
+        for pull in &open {
+            let commit = text(&pull["head"]["sha"]);
+            if tested.insert(commit.clone()) {
+                let job = json!({"sha": commit, "name": "test", "conclusion": "success"});
+                server.control(json!({"job": job})).await;
+                continue;
+            }
+            let merge = format!("PUT pulls/{}/merge", pull["number"]);
+            server.try_call(ADMIN, &merge, json!({"merge_method": "squash"})).await.ok();
+        }
+        if open.is_empty() { Ok(()) } else { Err(open.len()) }
+    })
+    .await;
+
+    assert!(tested.len() <= 20, "{} runs", tested.len());
+    for id in &ids {
+        wait_for_state(&team, id, "merged").await;
+        assert_eq!(team.agent.turns(id).len(), 1);
+    }
+    wait_for_alerts(&team, &[]).await;
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn rebase_keeps_a_reviewers_commit_and_a_resolution_that_prevents_it_is_reported() {
+    let Some(gitea) = Gitea::start().await else { return };
+    let team = polling_team().await;
+    let shop = gitea.host(&team).await;
+    let only_rebases = json!({
+        "has_pull_requests": true, "allow_merge_commits": false, "allow_squash_merge": false,
+        "default_merge_style": "rebase",
+    });
+    shop.configure(only_rebases).await;
+    team.machines[DESK].add_repository(&["--land", "pr"]).await;
+    let id = team.add_task("Add a cart", ADD_CART, &[]).await;
+    team.land(&id).await;
+    let theirs = push_as_reviewer(&team, &id, "note.txt", "note\n").await;
+    let head = move_target(&team, "tax.txt", "tax\n").await;
+
+    shop.set_status(&theirs, "failure", "2 tests failed").await;
+    let tip = wait_for_update(&team, &head).await;
+    let range = format!("{head}..{tip}");
+    let log = team.machines[MINI].git(&["log", "--format=%an: %s", &range]).await;
+    assert_eq!(log, "Owner of mini: Apply a suggestion\nOwner of desk: Add a cart");
+    assert_eq!(team.agent.turns(&id).len(), 1);
+
+    move_target(&team, "cart.txt", "basket\n").await;
+    team.agent.wait_for_turn(&id, 2).await;
+    team.land(&id).await;
+    wait_for_alerts(&team, &["allows only rebases"]).await;
+}
