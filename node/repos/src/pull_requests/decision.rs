@@ -111,9 +111,10 @@ pub(super) fn next_step<'a>(state: &State<'a>) -> Next<'a> {
 /// Returns whether the forge requires an update, or a check may pass after one.
 fn is_update_due(state: &State<'_>, has_new_failure: bool) -> bool {
     let State { pull, updates, .. } = state;
+    // Only git knows of a conflict: Gitea also reports one while it looks at a new head.
     let may_update = state.can_update
         && updates.count < UPDATES_MAX
-        && pull.has_conflict != Some(true)
+        && state.conflict.is_none()
         && pull.base == state.target
         && pull.obstacle != Some(Obstacle::Queued);
     if !may_update {

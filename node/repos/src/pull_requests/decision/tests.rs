@@ -176,6 +176,7 @@ fn outdated_branch_is_updated_only_if_it_is_red_or_the_forge_requires_that() {
 
     outdated().check(CheckState::Passed).gives("AwaitsMerge []");
     red().gives("update");
+    red().with(|it| it.pull.has_conflict = Some(true)).gives("update");
     red().with(|it| it.known.seen.push("run-0".into())).gives("update");
     red().thread(&[("carla", "Add a total")]).gives("agent: line-0 run-0");
     behind().gives("update");
