@@ -114,8 +114,11 @@ async fn compose_cluster_survives_the_loss_of_its_leader() {
     let recovered = docker(&recover).await.success();
     assert!(recovered.stdout.contains("/data/before-recover-"), "{recovered}");
 
-    // All three have one owner, so the others need nobody's consent.
-    nexus(others[0], &["machine", "remove", &leader], &[]).await;
+    // All three have one owner, but a code in a file grants no trust.
+    let status = nexus(others[0], &["status", "--json"], &[]).await.json();
+    let members = status["members"].as_array().unwrap();
+    assert!(members.len() == 3 && members.iter().all(|it| it["owner"] == "nexus"), "{status}");
+    nexus(others[0], &["machine", "remove", &leader, "--lost"], &[]).await;
 }
 
 #[tokio::test(flavor = "multi_thread")]
