@@ -63,6 +63,9 @@ that remote is limited to 4 GiB.";
 #[derive(Debug, Default, clap::Args)]
 #[command(after_help = AFTER_HELP)]
 pub(super) struct AddArgs {
+    /// True as a step of another command, which is what the person has asked for.
+    #[arg(skip)]
+    is_step: bool,
     /// Your clone of the repository
     #[arg(value_name = "DIR", default_value = ".")]
     folder: PathBuf,
@@ -205,7 +208,8 @@ pub(super) async fn run(args: AddArgs, caller: &CallerArgs, out: &mut Out) -> Re
     }
     let may_be_untried = !added.updated || request.container.is_some();
     // A repository may be meant to have no check, and a change of one flag should ask nothing.
-    let may_offer = !added.updated || request.setup.is_some() || request.check.is_some();
+    let has_new_commands = !added.updated || request.setup.is_some() || request.check.is_some();
+    let may_offer = has_new_commands && !args.is_step;
     let view = &added.repository;
     match Box::pin(try_commands(view, may_be_untried, caller, out)).await {
         Some(found) if may_offer && configure::may_help(view, &found) => {
@@ -217,7 +221,7 @@ pub(super) async fn run(args: AddArgs, caller: &CallerArgs, out: &mut Out) -> Re
             }
             check::hint_manual_fix(&found, out);
         }
-        Some(_) if !added.updated => {
+        Some(_) if !added.updated && !args.is_step => {
             out.hint(&format!("{name} is ready: `nexus task add \"TITLE\" --wait` starts a task"));
         }
         Some(_) | None => {}
@@ -242,7 +246,8 @@ pub(crate) async fn add_clone(
     caller: &CallerArgs,
     out: &mut Out,
 ) -> Result<(), Failure> {
-    run(AddArgs { folder: folder.to_owned(), ..AddArgs::default() }, caller, out).await
+    run(AddArgs { folder: folder.to_owned(), is_step: true, ..AddArgs::default() }, caller, out)
+        .await
 }
 
 /// Sends a request. In a terminal, a switch to `--land push` first asks about unapproved commits.
