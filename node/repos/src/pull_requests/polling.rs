@@ -199,7 +199,7 @@ impl PullRequests {
             _ if state == known.state && state == PullRequestState::Closed => {
                 let head = self.recent_target(repo, task, &mut memory.synced).await?.head.commit;
                 if memory.searched.get(&task.id) != Some(&head) {
-                    Box::pin(self.report_if_landed(repo, task, pull.as_ref())).await?;
+                    Box::pin(self.report_if_landed(repo, task)).await?;
                     memory.searched.insert(task.id, head);
                 }
                 Ok(())

@@ -94,7 +94,7 @@ impl PullRequests {
                     return Ok(());
                 }
             }
-            _ if self.report_if_landed(repo, task, pull.as_ref()).await? => return Ok(()),
+            _ if self.report_if_landed(repo, task).await? => return Ok(()),
             Some(_) => PullRequestNews::Closed("the pull request was closed unmerged".into()),
             None => PullRequestNews::Closed("the pull request was deleted".into()),
         };
@@ -107,22 +107,16 @@ impl PullRequests {
         &self,
         repo: &RepoId,
         task: &Task,
-        pull: Option<&Pull>,
     ) -> Result<bool, RepoError> {
         let Some(known) = pull_of(task) else { return Ok(false) };
         let head = self.origins.sync(repo, branch_of(task)).await?.head.commit;
         self.replicas.fetch_stored(repo, &known.tip).await?;
-        let mut tips = vec![known.tip.commit.clone()];
-        if pull.is_some_and(|pull| pull.head != known.tip.commit.as_str()) {
-            // A reviewer may have changed it.
-            tips.extend(self.origins.fetch_pull_branch(repo, &known.branch).await?);
-        }
 
+        // Only the commit that nexus has pushed counts. A branch that a reviewer has emptied would
+        // seem to have landed.
+        let tip = known.tip.commit.clone();
         let replica = self.replicas.open(repo).await?;
-        let search = move || {
-            let mut found = tips.iter().map(|tip| replica.has_change_of(tip, &head));
-            found.find(|it| !matches!(it, Ok(false))).unwrap_or(Ok(false))
-        };
+        let search = move || replica.has_change_of(&tip, &head);
         let has_landed = blocking(&self.context.jobs, search).await?;
         if has_landed {
             // The head may be a colleague's commit, which a revert must not undo.

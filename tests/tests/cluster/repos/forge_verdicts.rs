@@ -11,7 +11,7 @@ use super::github::{open, wait_for_step};
 use super::pull_requests::{
     ADD_LINE, number, polling_team, polling_team_with, wait_for_alerts, wait_for_state,
 };
-use super::{ADD_CART, DESK, assert_has};
+use super::{ADD_CART, DESK, MINI, assert_has};
 
 #[tokio::test(flavor = "multi_thread")]
 async fn optional_checks_block_nothing_on_github() {
@@ -118,6 +118,9 @@ async fn change_that_a_bot_lands_finishes_its_task_before_or_after_the_closing()
     assert!(wait_for_state(&team, &first, "merged").await.steps("escalated").is_empty());
 
     let pull = number(&team.wait_for_stage(&second, "done").await);
+    // An emptied branch adds nothing to the target, and yet its task has not landed.
+    let emptied = format!("HEAD:refs/heads/nexus/task-{second}");
+    team.machines[MINI].git(&["push", "--force", "origin", &emptied]).await;
     shop.set_state(pull, "closed").await;
     assert_eq!(wait_for_state(&team, &second, "closed").await.stage(), "escalated");
     move_target(&team, "tax.txt", "tax\n").await;
