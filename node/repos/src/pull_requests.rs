@@ -13,6 +13,7 @@ mod decision;
 mod logs;
 mod polling;
 mod problems;
+mod rebase;
 mod reports;
 mod texts;
 mod updates;

@@ -15,6 +15,7 @@ mod changes;
 mod checkouts;
 mod copies;
 mod erasure;
+mod grafts;
 mod incoming;
 mod large_files;
 mod log_refs;

@@ -4,23 +4,20 @@
 //! and a rebase has to give the files of a merge, so nobody's commit is lost.
 
 use futures::FutureExt as _;
-use nexus_agents::repos::{LoggedCommit, Merged, PushOutcome, TestMerge};
+use nexus_agents::repos::{Merged, PushOutcome, TestMerge};
 use nexus_domain::command::repos::Check;
 use nexus_domain::repos::Target;
 use nexus_domain::tasks::{self, Commits, Stage, Task};
 use nexus_domain::{CommitId, RepoId, TaskId};
 
 use super::polling::pollers;
+use super::rebase::Rebase;
 use super::updates::Request;
 use super::{PullRequests, branch_of, pull_of};
 use crate::consent::require_push;
 use crate::error::{RepoError, blocking};
-use crate::landed::change_of;
 use crate::log::read_confirmed;
 use crate::origins::BranchName;
-
-/// The number of commits up to which a branch is rebased.
-const REBASED_MAX: usize = 100;
 
 /// The end of an update.
 #[derive(Debug)]
@@ -80,27 +77,31 @@ impl Branch<'_> {
     async fn update(&self, request: &Request) -> Result<Outcome, RepoError> {
         let merge = self.test_merge().await?;
         let has_conflict = merge.as_ref().is_some_and(|it| !it.conflicts.is_empty());
-        if request.is_trial {
-            // A conflict goes to the agent.
-            let files = merge.as_ref().map_or(&self.tip, |merge| &merge.commit);
-            let can_rebase = has_conflict || self.can_rebase(files).await?;
-            return Ok(if can_rebase { Outcome::CanRebase } else { self.cannot_rebase() });
-        }
-        let Some(merge) = merge else {
-            // The forge lags behind the branch.
-            return Ok(Outcome::Failed("update its branch on the forge".to_owned()));
+        let rebase = Rebase {
+            pulls: self.pulls,
+            repo: self.repo,
+            tip: &self.tip,
+            head: &self.target.head.commit,
+            merged: merge.as_ref().map_or(&self.tip, |merge| &merge.commit),
         };
+        // A conflict goes to the agent.
+        if request.is_trial && (has_conflict || rebase.is_trivial().boxed().await?) {
+            return Ok(Outcome::CanRebase);
+        }
         if has_conflict {
             return Ok(Outcome::Failed("the two branches conflict".to_owned()));
         }
 
-        let commit = if request.is_rebase {
-            let Some(commit) = self.rebase(&merge.commit).await? else {
-                return Ok(self.cannot_rebase());
-            };
-            commit
-        } else {
-            self.merge(merge).await?
+        let commit = match &merge {
+            // The forge lags behind the branch.
+            None if !request.is_trial => {
+                return Ok(Outcome::Failed("update its branch on the forge".to_owned()));
+            }
+            Some(merge) if !request.is_rebase => self.merge(merge.clone()).await?,
+            Some(_) | None => match rebase.run(&self.target.branch).boxed().await? {
+                Some(commit) => commit,
+                None => return Ok(self.cannot_rebase()),
+            },
         };
         if let Some(Check { command, .. }) = self.find_failure(&commit).boxed().await? {
             return Ok(Outcome::Failed(format!(
@@ -140,48 +141,6 @@ impl Branch<'_> {
             Merged::Commit(commit) => Ok(commit),
             Merged::Conflict(_) => Err(RepoError::Conflict("the two branches conflict".to_owned())),
         }
-    }
-
-    /// Returns whether a rebase would give the files of a commit. Only a merge commit can hide a
-    /// conflict that the forge does not report.
-    async fn can_rebase(&self, files: &CommitId) -> Result<bool, RepoError> {
-        let has_merge = self.own_commits().await?.iter().any(Option::is_none);
-        Ok(!has_merge || self.rebase(files).await?.is_some())
-    }
-
-    /// Returns the changes of the branch's own commits, oldest first; `None` for a merge commit.
-    async fn own_commits(&self) -> Result<Vec<Option<Commits>>, RepoError> {
-        let replica = self.pulls.replicas.open(self.repo).await?;
-        let tip = self.tip.clone();
-        let head = self.target.head.commit.clone();
-        let list = move || replica.log(Some(&head), &tip, REBASED_MAX);
-        let commits = blocking(&self.pulls.context.jobs, list).await?;
-        let change = |it: &LoggedCommit| {
-            if it.parents.len() == 1 { change_of(it) } else { None }
-        };
-        Ok(commits.iter().rev().map(change).collect())
-    }
-
-    /// Copies the branch's commits onto the head, with their authors and messages. Returns `None`
-    /// unless the last copy has the same files as the commit `files`.
-    async fn rebase(&self, files: &CommitId) -> Result<Option<CommitId>, RepoError> {
-        let PullRequests { context, replicas, checks, .. } = self.pulls;
-        let mut rebased = self.target.head.commit.clone();
-        let slot = checks.queue_slot(self.repo).await;
-        for change in self.own_commits().await?.into_iter().flatten() {
-            match checks.apply(self.repo, Some(&slot), &rebased, &change, None).boxed().await? {
-                Merged::Commit(commit) => rebased = commit,
-                Merged::Conflict(_) => return Ok(None),
-            }
-        }
-
-        let replica = replicas.open(self.repo).await?;
-        let files = files.clone();
-        let compare = move || {
-            let is_same = replica.tree_at(&rebased, "")? == replica.tree_at(&files, "")?;
-            Ok(is_same.then_some(rebased))
-        };
-        blocking(&context.jobs, compare).await
     }
 
     /// Runs the check and the `pre-push` hook, and returns the one that fails.

@@ -256,10 +256,7 @@ impl PullRequests {
     ) -> Result<(), Stop> {
         let target = target_of(&self.context.cluster, repo, branch_of(task))?.branch;
         let activity = self.activity(repo, task, pull, memory).await?;
-        let updates = memory.updater.of(task.id);
-        if updates.is_under_way(pull) {
-            return Ok(());
-        }
+        let Some(updates) = memory.updater.poll(task.id, pull) else { return Ok(()) };
 
         let can_update = self.can_update(repo, task, pull, &activity, &updates, &mut memory.synced);
         let can_update = Box::pin(can_update).await?;
@@ -299,7 +296,7 @@ impl PullRequests {
             }
             Next::Wait(status, problem) => (status, problem),
         };
-        if activity.only_rebases && !updates.has_tried_rebase(pull) {
+        if activity.only_rebases && !updates.has_tried_rebase(pull) && !is_paused()? {
             memory.updater.request(Request::trial(task.id, pull));
         }
 

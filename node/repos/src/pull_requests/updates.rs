@@ -16,6 +16,7 @@ use tokio::sync::Notify;
 
 use super::activity::Activity;
 use super::branch_update::Outcome;
+use super::decision::LATER;
 use super::{PullRequests, pull_of};
 use crate::error::{RepoError, blocking};
 use crate::forges::{CheckRun, CheckState, Obstacle, Pull};
@@ -31,6 +32,8 @@ pub(super) struct Updates {
     is_running: bool,
     /// The tips before and after the last push.
     pub(super) pushed: Option<[String; 2]>,
+    /// The number of polls since then that have still shown the earlier tip.
+    lagging_polls: u32,
     /// The checks that were failing before it, although the agent had got them.
     pub(super) declined: BTreeSet<String>,
     /// The last one, if it has pushed nothing.
@@ -49,9 +52,12 @@ struct Failed {
 }
 
 impl Updates {
-    /// Returns whether an update is running, or the forge does not show its push yet.
-    pub(super) fn is_under_way(&self, pull: &Pull) -> bool {
-        self.is_running || self.pushed.as_ref().is_some_and(|[before, _]| *before == pull.head)
+    /// Counts a poll, and returns whether an update is running, or the forge does not show its push
+    /// yet. If that lasts, someone has pushed the earlier tip again.
+    fn is_under_way(&mut self, pull: &Pull) -> bool {
+        let lags = self.pushed.as_ref().is_some_and(|[before, _]| *before == pull.head);
+        self.lagging_polls = self.lagging_polls.saturating_add(lags.into());
+        self.is_running || (lags && self.lagging_polls <= LATER)
     }
 
     /// Returns whether a pull request's last commit is an update.
@@ -88,6 +94,7 @@ impl Updates {
             Ok(Outcome::Pushed(commit)) => {
                 self.count += 1;
                 self.pushed = Some([tip, commit.0]);
+                self.lagging_polls = 0;
                 self.declined = request.declined;
                 self.failed = None;
             }
@@ -96,6 +103,10 @@ impl Updates {
             Ok(Outcome::CannotRebase(why)) => {
                 self.rebase = Some((tip.clone(), Some(why.clone())));
                 self.failed = Some(Failed { tip, head, why });
+            }
+            Ok(Outcome::Failed(why)) if request.is_trial => {
+                let text = format!("the forge allows only rebases, and nexus has failed: {why}");
+                self.rebase = Some((tip, Some(text)));
             }
             Ok(Outcome::Failed(why)) => self.failed = Some(Failed { tip, head, why }),
             Err(_) if self.errors < ERRORS_MAX => {}
@@ -112,7 +123,7 @@ pub(super) struct Request {
     /// The tip of the branch for which it is due.
     pub(super) tip: String,
     pub(super) is_rebase: bool,
-    /// True to find out only whether the forge could rebase the branch.
+    /// True to rebase the branch only if the forge could not.
     pub(super) is_trial: bool,
     declined: BTreeSet<String>,
 }
@@ -144,8 +155,11 @@ pub(super) struct Updater {
 }
 
 impl Updater {
-    pub(super) fn of(&self, task: TaskId) -> Updates {
-        lock(&self.by_task).get(&task).cloned().unwrap_or_default()
+    /// Returns a task's updates for one poll; `None` while one of them is under way.
+    pub(super) fn poll(&self, task: TaskId, pull: &Pull) -> Option<Updates> {
+        let mut by_task = lock(&self.by_task);
+        let updates = by_task.entry(task).or_default();
+        (!updates.is_under_way(pull)).then(|| updates.clone())
     }
 
     /// Forgets the other tasks.
@@ -230,5 +244,21 @@ impl PullRequests {
             }
         }
         Ok(!self.checks.is_ancestor(repo, &head, &tip).await?)
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn tip_from_before_an_update_is_taken_for_lag_only_for_a_while() {
+        let pull = Pull { head: "before".into(), ..Pull::default() };
+        let mut updates = Updates::default();
+        let pushed = Ok(Outcome::Pushed("after".into()));
+        updates.record(Request::trial(TaskId(1), &pull), "head".into(), pushed);
+
+        assert!((0..LATER).all(|_| updates.is_under_way(&pull)));
+        assert!(!updates.is_under_way(&pull));
     }
 }

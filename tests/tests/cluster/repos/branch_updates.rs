@@ -8,10 +8,12 @@ use nexus_tests::github::GitHub;
 use nexus_tests::process::{TIMEOUT, text};
 use nexus_tests::repos::Team;
 use nexus_tests::wait;
-use serde_json::json;
+use serde_json::{Value, json};
 
 use super::github::{open, wait_for_step};
-use super::pull_requests::{polling_team, push_as_reviewer, wait_for_alerts, wait_for_state};
+use super::pull_requests::{
+    number, polling_team, polling_team_with, push_as_reviewer, wait_for_alerts, wait_for_state,
+};
 use super::{ADD_CART, DESK, MINI};
 
 /// Pushes a colleague's commit to origin's `main`, and returns it.
@@ -24,8 +26,16 @@ pub(super) async fn move_target(team: &Team, file: &str, content: &str) -> Strin
     commit
 }
 
+/// Returns the settings with which Gitea allows only rebases.
+fn only_rebases() -> Value {
+    json!({
+        "has_pull_requests": true, "allow_merge_commits": false, "allow_squash_merge": false,
+        "default_merge_style": "rebase",
+    })
+}
+
 /// Waits until the branch of task 1 has a commit, and returns its tip.
-async fn wait_for_update(team: &Team, commit: &str) -> String {
+pub(super) async fn wait_for_update(team: &Team, commit: &str) -> String {
     let mini = &team.machines[MINI];
     wait::until("the update of the branch", TIMEOUT, async || {
         tokio::time::sleep(Duration::from_millis(300)).await;
@@ -129,15 +139,11 @@ async fn ten_pull_requests_that_must_be_up_to_date_cause_at_most_twenty_runs() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn rebase_keeps_a_reviewers_commit_and_a_resolution_that_prevents_it_is_reported() {
+async fn rebase_keeps_a_reviewers_commit_and_the_resolution_of_a_conflict() {
     let Some(gitea) = Gitea::start().await else { return };
     let team = polling_team().await;
     let shop = gitea.host(&team).await;
-    let only_rebases = json!({
-        "has_pull_requests": true, "allow_merge_commits": false, "allow_squash_merge": false,
-        "default_merge_style": "rebase",
-    });
-    shop.configure(only_rebases).await;
+    shop.configure(only_rebases()).await;
     team.machines[DESK].add_repository(&["--land", "pr"]).await;
     let id = team.add_task("Add a cart", ADD_CART, &[]).await;
     team.land(&id).await;
@@ -151,8 +157,98 @@ async fn rebase_keeps_a_reviewers_commit_and_a_resolution_that_prevents_it_is_re
     assert_eq!(log, "Owner of mini: Apply a suggestion\nOwner of desk: Add a cart");
     assert_eq!(team.agent.turns(&id).len(), 1);
 
-    move_target(&team, "cart.txt", "basket\n").await;
+    let head = move_target(&team, "cart.txt", "basket\n").await;
+    team.agent.wait_for_turn(&id, 2).await;
+    let pull = number(&team.land(&id).await);
+    let merged = wait::until("the forge's rebase", TIMEOUT, async || {
+        tokio::time::sleep(Duration::from_millis(500)).await;
+        shop.try_merge(pull, "rebase").await
+    })
+    .await;
+
+    wait_for_state(&team, &id, "merged").await;
+    wait_for_alerts(&team, &[]).await;
+    let mini = &team.machines[MINI];
+    mini.git(&["fetch", "origin", "main"]).await;
+    let log = mini.git(&["log", "--format=%an: %s", &format!("{head}..{merged}")]).await;
+    assert_eq!(log, "Owner of mini: Apply a suggestion\nOwner of desk: Add a cart");
+    assert_eq!(mini.git(&["show", &format!("{merged}:cart.txt")]).await, "cart");
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn rebase_keeps_each_commit_that_has_changed_a_conflicting_line() {
+    let Some(gitea) = Gitea::start().await else { return };
+    let team = polling_team().await;
+    let shop = gitea.host(&team).await;
+    shop.configure(only_rebases()).await;
+    team.machines[DESK].add_repository(&["--land", "pr"]).await;
+    let id = team.add_task("Add a cart", ADD_CART, &[]).await;
+    let pull = number(&team.land(&id).await);
+    push_as_reviewer(&team, &id, "cart.txt", "trolley\n").await;
+
+    let head = move_target(&team, "cart.txt", "basket\n").await;
     team.agent.wait_for_turn(&id, 2).await;
     team.land(&id).await;
-    wait_for_alerts(&team, &["allows only rebases"]).await;
+    let merged = wait::until("the forge's rebase", TIMEOUT, async || {
+        tokio::time::sleep(Duration::from_millis(500)).await;
+        shop.try_merge(pull, "rebase").await
+    })
+    .await;
+
+    let mini = &team.machines[MINI];
+    mini.git(&["fetch", "origin", "main"]).await;
+    let log = mini.git(&["log", "--format=%an: %s", &format!("{head}..{merged}")]).await;
+    let expected = [
+        "Owner of desk: Resolve the conflicts with main",
+        "Owner of mini: Apply a suggestion",
+        "Owner of desk: Add a cart",
+    ];
+    assert_eq!(log, expected.join("\n"));
+    assert_eq!(mini.git(&["show", &format!("{merged}:cart.txt")]).await, "cart");
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn update_that_dismisses_an_approval_waits_for_the_next_one() {
+    let Some(gitea) = Gitea::start().await else { return };
+    let team = polling_team_with(&[("list.txt", "a\nb\nc\n")]).await;
+    let shop = gitea.host(&team).await;
+    team.machines[DESK].add_repository(&["--land", "pr"]).await;
+    let id = team.add_task("Add a cart", "echo cart >> list.txt", &[]).await;
+    let opened = team.land(&id).await;
+    // Gitea keeps an approval unless the update changes one of the pull request's files.
+    let head = move_target(&team, "list.txt", "tax\nb\nc\n").await;
+    let rule = json!({
+        "rule_name": "main", "required_approvals": 1, "ignore_stale_approvals": true,
+        "dismiss_stale_approvals": true,
+    });
+    shop.call(ADMIN, "POST branch_protections", rule).await;
+    let approve = async || {
+        let reviews = format!("POST pulls/{}/reviews", number(&opened));
+        shop.call(ADMIN, &reviews, json!({"event": "APPROVED"})).await;
+        wait_for_step(&team, "awaits_merge").await;
+    };
+    wait_for_step(&team, "awaits_review").await;
+    approve().await;
+
+    shop.set_status(&opened.commit(), "failure", "2 tests failed").await;
+    wait_for_update(&team, &head).await;
+    wait_for_step(&team, "awaits_review").await;
+    approve().await;
+    wait_for_alerts(&team, &[]).await;
+    assert_eq!(team.agent.turns(&id).len(), 1);
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn target_that_moves_faster_than_ci_ends_in_one_inbox_item() {
+    let team = polling_team().await;
+    let Some(server) = open(&team, ADD_CART).await else { return };
+    server.control(json!({"protection": {"required": ["test"], "isStrict": true}})).await;
+    for round in 0..5 {
+        let head = move_target(&team, "tax.txt", &format!("{round}\n")).await;
+        wait_for_update(&team, &head).await;
+    }
+
+    move_target(&team, "tax.txt", "last\n").await;
+    wait_for_alerts(&team, &["keeps moving"]).await;
+    assert_eq!(team.agent.turns("1").len(), 1);
 }

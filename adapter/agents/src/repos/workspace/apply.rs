@@ -1,6 +1,6 @@
 //! Applies a change, the difference from a base to a result, as one commit.
 
-use nexus_git::{Git, GitError};
+use nexus_git::GitError;
 use nexus_ids::CommitId;
 
 use super::private_git::Record;
@@ -119,17 +119,10 @@ impl Workspace {
             "--cleanup=whitespace",
             "--file=-",
         ];
-        self.git_with_author_of(result)?.run_with_input(&commit, message.as_bytes())?;
+        let as_owner = self.private.git_as_owner(&self.owner)?.0;
+        self.replica
+            .with_author_of(as_owner, result)?
+            .run_with_input(&commit, message.as_bytes())?;
         Ok(Merged::Commit(CommitId(git.text(&["rev-parse", "--verify", "HEAD"])?)))
-    }
-
-    /// Returns a git that commits as the owner, with the author of another commit.
-    fn git_with_author_of(&self, commit: &CommitId) -> Result<Git, GitError> {
-        let show = ["log", "-1", "--date=raw", "--format=%an%n%ae%n%ad", commit, "--"];
-        let author = self.replica.git().text(&show)?;
-        let names = ["GIT_AUTHOR_NAME", "GIT_AUTHOR_EMAIL", "GIT_AUTHOR_DATE"];
-        let known = names.into_iter().zip(author.lines()).filter(|(_, value)| !value.is_empty());
-        let git = self.private.git_as_owner(&self.owner)?.0;
-        Ok(known.fold(git, |git, (name, value)| git.env(name, value)))
     }
 }

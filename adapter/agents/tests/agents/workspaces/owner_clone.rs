@@ -113,6 +113,25 @@ fn push_never_forces_and_reports_origins_reason() {
 }
 
 #[test]
+fn replacement_needs_the_lease() {
+    let shop = Shop::new();
+    let origin = add_origin(&shop);
+    let workspace = shop.create(&shop.base);
+    write(&workspace.folder().join("a"), "a");
+    let result = done(&workspace, &shop.base, &shop.base).1;
+    let replace = |commit: &CommitId, expected: &CommitId| {
+        let owner = shop.owner();
+        owner.replace_on_origin(&shop.replica, commit, "main", Some(expected), &|| PUSH_TIMEOUT)
+    };
+    assert_eq!(replace(&result, &shop.base).unwrap(), PushOutcome::Pushed);
+
+    assert_eq!(replace(&shop.base, &shop.base).unwrap(), PushOutcome::Moved);
+    assert_eq!(head(&origin), result);
+    assert_eq!(replace(&shop.base, &result).unwrap(), PushOutcome::Pushed);
+    assert_eq!(head(&origin), shop.base);
+}
+
+#[test]
 fn push_uploads_lfs_objects() {
     if !has_lfs() {
         return;
