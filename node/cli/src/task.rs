@@ -509,6 +509,12 @@ async fn change(caller: &CallerArgs, input: &BoardInput, out: &mut Out) -> Resul
             if let Some(branch) = cancelled.and_then(|task| task.code()?.saved_branch()) {
                 out.hint(&format!("to get its work, run `git fetch nexus {branch}`"));
             }
+            if let Some(code) = cancelled.and_then(|task| task.code())
+                && let Some(url) = &code.pull_request
+                && code.pull_request_state == Some(nexus_contract::board::PullRequestState::Open)
+            {
+                out.hint(&format!("close {url} too: it is still open, and can be merged"));
+            }
         })
         .await
 }

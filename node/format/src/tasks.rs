@@ -139,7 +139,9 @@ pub fn check_text(check: &Check) -> String {
 /// Returns the phrases that say for what an open pull request waits.
 pub fn pull_request_phrases(code: &Code) -> Vec<String> {
     let Some(status) = &code.pull_request_status else { return Vec::new() };
+    let awaited = format!("it waits for its checks: {}", status.awaited.join(", "));
     let step = match status.step {
+        PullRequestStep::Checking if !status.awaited.is_empty() => &awaited,
         PullRequestStep::Checking => "its checks are running",
         PullRequestStep::Draft => "it is a draft",
         PullRequestStep::AwaitsReview => "it waits for a review",

@@ -156,6 +156,8 @@ coverage! {
     PeopleKeepTheirMessages => Script("mail/peoples_texts_are_kept"),
     PeoplePauseTheirWork => Script("pauses/only_own_tasks"),
     GrantsNeedNoHome => Script("agents/grant_needs_no_home"),
+    MergesFinishTasks => Script("changes/merge_finishes_the_task"),
+    ReopenedPullRequestsResume => Script("changes/reopened_during_a_fix"),
 }
 
 /// Reads a file, given its path from the root of the repository.

@@ -71,6 +71,7 @@ pub(super) fn command(
                         step: tasks::PullStep::AwaitsReview,
                         open_threads: key(args, "threads")?.unwrap_or(0),
                         withheld: list(args, "withheld", ""),
+                        awaited: Some(list(args, "awaited", "")).filter(|it| !it.is_empty()),
                     },
                     problem: args.next_pos().map(text).map(Into::into),
                 },

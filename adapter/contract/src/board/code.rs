@@ -140,6 +140,9 @@ pub struct PullRequestStatus {
     /// Up to three reviewers whose comments the agent does not get, such as an untrusted bot.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub withheld: Vec<String>,
+    /// Up to three checks that have no result yet.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub awaited: Vec<String>,
 }
 
 /// The step at which an open pull request is.

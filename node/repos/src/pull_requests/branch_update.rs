@@ -5,10 +5,11 @@
 
 use futures::FutureExt as _;
 use nexus_agents::repos::{Merged, PushOutcome, TestMerge};
-use nexus_domain::command::repos::Check;
+use nexus_domain::command::landing::PullRequestNews;
+use nexus_domain::command::repos::{Check, RepoCommand};
 use nexus_domain::repos::Target;
 use nexus_domain::tasks::{self, Commits, Stage, Task};
-use nexus_domain::{CommitId, RepoId, TaskId};
+use nexus_domain::{CommitId, RepoId, Rule, TaskId};
 
 use super::polling::pollers;
 use super::rebase::Rebase;
@@ -16,7 +17,7 @@ use super::updates::Request;
 use super::{PullRequests, branch_of, pull_of};
 use crate::consent::require_push;
 use crate::error::{RepoError, blocking};
-use crate::log::read_confirmed;
+use crate::log::{has_rule, propose, read_confirmed};
 use crate::origins::BranchName;
 
 /// The end of an update.
@@ -39,6 +40,8 @@ struct Branch<'a> {
     pulls: &'a PullRequests,
     repo: &'a RepoId,
     task: TaskId,
+    /// The number of its pull request.
+    number: u64,
     name: &'a str,
     tip: CommitId,
     target: Target,
@@ -64,7 +67,15 @@ impl PullRequests {
             return Ok(Outcome::Outdated);
         };
 
-        let branch = Branch { pulls: self, repo, task: task.id, name: &known.branch, tip, target };
+        let branch = Branch {
+            pulls: self,
+            repo,
+            task: task.id,
+            number: known.number,
+            name: &known.branch,
+            tip,
+            target,
+        };
         branch.update(request).boxed().await
     }
 }
@@ -110,7 +121,24 @@ impl Branch<'_> {
                 self.task
             )));
         }
-        self.push(commit, request.is_rebase).await
+        let outcome = self.push(commit, request.is_rebase).await?;
+        if let Outcome::Pushed(commit) = &outcome {
+            self.record(commit.clone(), request.is_rebase).boxed().await;
+        }
+        Ok(outcome)
+    }
+
+    /// Adds a pushed update to the task's history. The update holds even if that fails.
+    async fn record(&self, commit: CommitId, is_rebase: bool) {
+        let cluster = &self.pulls.context.cluster;
+        if !has_rule(cluster, Rule::MergesFinishTasks) {
+            return;
+        }
+        let news = PullRequestNews::Updated { commit, is_rebase };
+        let command = RepoCommand::PullRequest { task: self.task, number: self.number, news };
+        if let Err(error) = propose(cluster, command).await {
+            tracing::warn!(task = self.task.0, %error, "cannot record a branch update");
+        }
     }
 
     fn cannot_rebase(&self) -> Outcome {

@@ -3,7 +3,7 @@
 use std::collections::BTreeSet;
 
 use nexus_agents::repos::TestMerge;
-use nexus_domain::limits::repos::{FEEDBACK_KEYS_MAX, FEEDBACK_ROUNDS_MAX};
+use nexus_domain::limits::repos::{AWAITED_NAMES_MAX, FEEDBACK_KEYS_MAX, FEEDBACK_ROUNDS_MAX};
 use nexus_domain::tasks::{PullRequest, PullStatus, PullStep};
 use nexus_domain::{Cause, Problem, TaskId};
 
@@ -158,7 +158,16 @@ fn status(state: &State<'_>) -> PullStatus {
         None => PullStep::AwaitsMerge,
     };
     let withheld = activity.withheld().into_iter().map(Into::into);
-    PullStatus { step, open_threads, withheld: withheld.collect() }
+    let awaited = (step == PullStep::Checking).then(|| awaited_names(activity));
+    PullStatus { step, open_threads, withheld: withheld.collect(), awaited }
+}
+
+/// Returns the first checks that have no result, in an order that does not depend on the forge.
+fn awaited_names(activity: &Activity) -> Vec<String> {
+    let running = activity.checks.iter().filter(|check| check.state == CheckState::Pending);
+    let names = running.map(|check| &check.name).chain(&activity.missing);
+    let names = BTreeSet::from_iter(names.map(|name| shown(name)));
+    names.into_iter().take(AWAITED_NAMES_MAX).collect()
 }
 
 /// Returns the first reason for which a person has to act.

@@ -291,7 +291,7 @@ impl PullRequests {
             Next::Update => {
                 memory.updater.request(Request::update(task.id, known, pull, &activity));
                 let known = known.status.clone().unwrap_or_default();
-                let status = PullStatus { step: PullStep::Checking, ..known };
+                let status = PullStatus { step: PullStep::Checking, awaited: None, ..known };
                 return Ok(self.report_status(task, status, None).await?);
             }
             Next::Wait(status, problem) => (status, problem),

@@ -5,14 +5,14 @@ use nexus_domain::command::landing::PullRequestNews;
 use nexus_domain::command::repos::RepoCommand;
 use nexus_domain::limits::repos::{FEEDBACK_ROUNDS_MAX, WITHHELD_NAMES_MAX};
 use nexus_domain::tasks::{self, PullRequestState, PullStatus, Task};
-use nexus_domain::{CommitId, Problem, RepoId};
+use nexus_domain::{CommitId, Problem, RepoId, Rule};
 
 use super::activity::Activity;
 use super::decision::Work;
 use super::{PullRequests, branch_of, briefing, pull_of};
 use crate::error::{RepoError, blocking};
 use crate::forges::Pull;
-use crate::log::{answers_pull_requests, has_consent_version, propose, read_confirmed};
+use crate::log::{answers_pull_requests, has_consent_version, has_rule, propose, read_confirmed};
 
 impl PullRequests {
     /// Returns whether all machines know the news of state version 22.
@@ -59,6 +59,9 @@ impl PullRequests {
         // The log keeps its own problem until a person reopens the task.
         let has_changed = known.problem != problem && known.rounds <= FEEDBACK_ROUNDS_MAX;
         status.withheld.truncate(WITHHELD_NAMES_MAX);
+        if !has_rule(&self.context.cluster, Rule::MergesFinishTasks) {
+            status.awaited = None;
+        }
         if self.has_rounds() && (has_changed || known.status.as_ref() != Some(&status)) {
             self.report(task, PullRequestNews::Status { status, problem }).await
         } else if has_changed {
@@ -111,18 +114,28 @@ impl PullRequests {
         let Some(known) = pull_of(task) else { return Ok(false) };
         let head = self.origins.sync(repo, branch_of(task)).await?.head.commit;
         self.replicas.fetch_stored(repo, &known.tip).await?;
-
-        // Only the commit that nexus has pushed counts. A branch that a reviewer has emptied would
-        // seem to have landed.
+        let edited = self.origins.fetch_pull_branch(repo, &known.branch).await?;
         let tip = known.tip.commit.clone();
         let replica = self.replicas.open(repo).await?;
-        let search = move || replica.has_change_of(&tip, &head);
-        let has_landed = blocking(&self.context.jobs, search).await?;
-        if has_landed {
-            // The head may be a colleague's commit, which a revert must not undo.
-            self.report(task, PullRequestNews::Merged(None)).await?;
-        }
-        Ok(has_landed)
+        let search = move || {
+            let mut tips = vec![tip.clone()];
+            // A reviewer's edit counts, but not a branch that someone has reset or replaced.
+            if let Some(edited) = edited.filter(|edited| *edited != tip)
+                && replica.is_ancestor(&tip, &edited)?
+            {
+                tips.insert(0, edited);
+            }
+            for tip in tips {
+                if replica.has_change_of(&tip, &head)? {
+                    // The head itself may be a colleague's commit, which a revert must not undo.
+                    return Ok(Some(PullRequestNews::Merged(replica.squash_of(&tip, &head)?)));
+                }
+            }
+            Ok(None)
+        };
+
+        let Some(news) = blocking(&self.context.jobs, search).await? else { return Ok(false) };
+        self.report(task, news).await.map(|()| true)
     }
 
     /// Proposes an observation, unless the task has changed since the forge was asked.

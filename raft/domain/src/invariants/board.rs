@@ -65,7 +65,11 @@ fn broken_rules(work: &Workflow) -> impl Iterator<Item = &'static str> {
     let judges = [&work.approver, &work.reviewer];
     let is_timed = work.until_tick.is_some();
     let fits_stage = match work.stage {
-        Stage::Unconfirmed => work.is_risky && work.epoch == Epoch(0) && !is_timed,
+        Stage::Unconfirmed => {
+            // Only a follow-up task has a repository before it begins.
+            let has_reason = work.is_risky || work.repo().is_some();
+            has_reason && work.epoch == Epoch(0) && !is_timed
+        }
         Stage::Ready => work.started.is_some() || is_timed != work.former.is_empty(),
         Stage::InProgress => {
             let is_of_person = work.owner.as_deref().is_some_and(people::is_person);

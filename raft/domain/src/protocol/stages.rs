@@ -10,7 +10,7 @@ use crate::protocol::command::tasks::TaskStatus;
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord, Encode, Decode)]
 #[cbor(index_only)]
 pub enum Stage {
-    /// The task is high-risk, and no person has confirmed it.
+    /// The task is high-risk or a follow-up, and no person has confirmed it.
     #[n(0)]
     #[default]
     Unconfirmed,

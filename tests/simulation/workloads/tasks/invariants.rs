@@ -9,6 +9,7 @@ use nexus_domain::{CommitId, Epoch, Reply, TaskId};
 use super::commits::{Commits, Edits};
 use super::machine::{Assignment, Board};
 use super::origin::Origin;
+use super::person::CRITERION;
 use crate::workload::Violation;
 
 /// The tasks that have landed or were purged, each with the invariant that a push would violate.
@@ -25,6 +26,8 @@ pub(super) struct Invariants {
     pub(super) reviewed: Edits,
     /// The tasks that any node has shown as landed or purged.
     pub(super) ended: Ended,
+    /// The edits that follow-up tasks have taken over, which their landed tasks had not published.
+    taken_over: Edits,
     violation: Option<Violation>,
 }
 
@@ -74,7 +77,8 @@ impl Invariants {
     /// asked the log, which cannot stop a push that it has allowed.
     pub(super) fn check_published(&mut self, edits: &Edits, ended: &Ended) {
         self.check_reviewed(edits);
-        if let Some(invariant) = edits.iter().find_map(|edit| ended.get(&edit.task?).copied()) {
+        let mut own = edits.difference(&self.taken_over);
+        if let Some(invariant) = own.find_map(|edit| ended.get(&edit.task?).copied()) {
             self.fail(invariant, format!("{edits:?}"));
         }
     }
@@ -96,10 +100,13 @@ impl Invariants {
         if code.purged_at.is_some() {
             self.ended.insert(task, "nothing purged is published");
         }
+        let change = commits.change_of(work);
+        if work.criteria != [CRITERION] {
+            self.taken_over.extend(change.iter().filter(|edit| edit.task != Some(task)));
+        }
         if work.stage != Stage::Done {
             return;
         }
-        let change = commits.change_of(work);
         // A colleague may remove the edits that a pull request's base already had.
         let proposal = code.pull.as_ref().map(|pull| &origin.proposals[&pull.number]);
         let earlier = proposal.map(|it| commits.content(&it.base)).unwrap_or_default();

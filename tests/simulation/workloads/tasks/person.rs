@@ -18,6 +18,8 @@ use crate::workloads::host::{call_from, read};
 const TASKS_MAX: usize = 10;
 /// The number of unfinished tasks at which they wait.
 const OPEN_TASKS_MAX: usize = 4;
+/// The criterion of each task that a person creates. A follow-up task has another.
+pub(super) const CRITERION: &str = "The file has changed.";
 /// A lease that a stalled worker loses, but a healthy one keeps.
 const SHORT_LEASE_TICKS: u64 = 10_000;
 
@@ -61,7 +63,7 @@ async fn act(machine: &Machine, board: &Board) -> Result<(), String> {
     }
     let plan = Plan {
         title: "Change a file".to_owned(),
-        criteria: vec!["The file has changed.".to_owned()],
+        criteria: vec![CRITERION.to_owned()],
         project: PROJECT.to_owned(),
         lease_ticks: machine.host.chance(50).then_some(SHORT_LEASE_TICKS),
         needs: match board.tasks.keys().last() {
@@ -145,6 +147,9 @@ async fn handle(
         Move::Accept
     } else if is_escalated {
         Move::Assign { owner: None, tokens_max: None }
+    } else if work.stage == Stage::Unconfirmed {
+        machine.host.node.trace.count("follow-up task started");
+        Move::Confirm
     } else if work.stage != Stage::Review {
         return Ok(());
     } else if machine.has_setback(10) {

@@ -48,6 +48,27 @@ impl Replica {
         ours: &CommitId,
         theirs: &CommitId,
     ) -> Result<Vec<String>, GitError> {
+        Ok(self.rivals(ours, theirs)?.into_iter().map(|(_, change)| change).collect())
+    }
+
+    /// Returns the commit of `head` whose diff is that of the whole branch `tip`, as after a
+    /// squash.
+    ///
+    /// # Errors
+    /// If one of the commits is not here.
+    pub fn squash_of(&self, tip: &CommitId, head: &CommitId) -> Result<Option<CommitId>, GitError> {
+        let Some(base) = self.merge_base(tip, head)? else { return Ok(None) };
+        let wanted = self.change_id(&base, tip)?;
+        let found = self.rivals(tip, head)?.into_iter().find(|(_, change)| *change == wanted);
+        Ok(found.map(|(commit, _)| commit))
+    }
+
+    /// Like [`Self::rival_changes`], with the commit of each change.
+    fn rivals(
+        &self,
+        ours: &CommitId,
+        theirs: &CommitId,
+    ) -> Result<Vec<(CommitId, String)>, GitError> {
         let log = |format: &str, known: &CommitId, tip: &CommitId| {
             let range = range(known, tip)?;
             self.git().text(&["log", "--reverse", "--no-merges", "--name-only", format, &range])
@@ -60,7 +81,10 @@ impl Replica {
             let (commit, parent) = lines.next()?.trim_end().split_once(' ')?;
             lines.all(|file| files.contains(file)).then_some([parent, commit].map(CommitId::from))
         });
-        rivals.take(RIVALS_MAX).map(|[parent, commit]| self.change_id(&parent, &commit)).collect()
+        let with_change = |[parent, commit]: [CommitId; 2]| {
+            self.change_id(&parent, &commit).map(|change| (commit, change))
+        };
+        rivals.take(RIVALS_MAX).map(with_change).collect()
     }
 
     /// Returns a commit's message, without its final newline.

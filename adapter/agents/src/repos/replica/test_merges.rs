@@ -76,14 +76,23 @@ impl Replica {
         Ok(Some(TestMerge { commit, tip: tip.clone(), head: head.clone(), conflicts }))
     }
 
-    /// Returns whether `head` has the change of `tip`, so that merging them would change no file.
+    /// Returns whether `head` has the change of `tip`: merging them would change no file, or one
+    /// of its commits has the very same diff. That is never so for a branch that changes nothing.
     ///
     /// # Errors
     /// If one of the commits is not here, or git fails.
     pub fn has_change_of(&self, tip: &CommitId, head: &CommitId) -> Result<bool, GitError> {
         let Some(merge) = self.test_merge(tip, head)? else { return self.is_ancestor(tip, head) };
-        let is_same = self.tree_at(&merge.commit, "")? == self.tree_at(head, "")?;
-        Ok(is_same && merge.conflicts.is_empty())
+        let Some(base) = self.merge_base(tip, head)? else { return Ok(false) };
+        if self.tree_at(&base, "")? == self.tree_at(tip, "")? {
+            return Ok(false);
+        }
+        if merge.conflicts.is_empty() {
+            return Ok(self.tree_at(&merge.commit, "")? == self.tree_at(head, "")?);
+        }
+
+        // A later commit has changed the same lines again.
+        Ok(self.squash_of(tip, head)?.is_some())
     }
 
     /// Returns the test merge that a commit is, if it is one.

@@ -98,7 +98,7 @@ pub(super) fn code(state: &dyn Read, task: &Task, work: &Workflow) -> Result<Opt
 }
 
 fn status(
-    tasks::PullStatus { step, open_threads, withheld }: tasks::PullStatus,
+    tasks::PullStatus { step, open_threads, withheld, awaited }: tasks::PullStatus,
 ) -> PullRequestStatus {
     let step = match step {
         tasks::PullStep::AwaitsMerge => PullRequestStep::AwaitsMerge,
@@ -108,7 +108,7 @@ fn status(
         tasks::PullStep::Queued => PullRequestStep::Queued,
         tasks::PullStep::Blocked => PullRequestStep::Blocked,
     };
-    PullRequestStatus { step, open_threads, withheld }
+    PullRequestStatus { step, open_threads, withheld, awaited: awaited.unwrap_or_default() }
 }
 
 /// Counts the tasks before a queued task. The queue skips held tasks, so they do not count.

@@ -190,6 +190,16 @@ pub enum PullRequestNews {
         #[n(0)]
         step: u64,
     },
+    /// nexus has brought the target branch into it. State version 28.
+    #[n(7)]
+    Updated {
+        /// The new tip of its branch.
+        #[n(0)]
+        commit: CommitId,
+        /// False for a merge.
+        #[n(1)]
+        is_rebase: bool,
+    },
 }
 
 /// The step at which an open pull request is.
@@ -229,4 +239,7 @@ pub struct PullStatus {
     /// The first few reviewers whose comments the agent does not get, such as an untrusted bot.
     #[n(2)]
     pub withheld: Vec<String>,
+    /// The first few checks that count, and have no result yet. State version 28.
+    #[n(3)]
+    pub awaited: Option<Vec<String>>,
 }

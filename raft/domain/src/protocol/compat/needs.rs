@@ -2,10 +2,10 @@
 
 use super::versions::{
     FIRST_VERSION, VERSION_AGENTS, VERSION_CHANGES, VERSION_CONSENT, VERSION_CONTAINERS,
-    VERSION_HISTORY, VERSION_IDLE_RUNS, VERSION_INVITATIONS, VERSION_LABELS, VERSION_NOTIFICATIONS,
-    VERSION_OUTCOMES, VERSION_OWNERS, VERSION_PAUSES, VERSION_PEERS, VERSION_PERMISSIONS,
-    VERSION_PLANS, VERSION_QUESTIONS, VERSION_REPOSITORIES, VERSION_REVIEWS, VERSION_REVISIONS,
-    VERSION_SIGNERS, VERSION_TEAMS, VERSION_TEMPORARY_GRANTS, VERSION_VOTES,
+    VERSION_HISTORY, VERSION_IDLE_RUNS, VERSION_INVITATIONS, VERSION_LABELS, VERSION_MERGES,
+    VERSION_NOTIFICATIONS, VERSION_OUTCOMES, VERSION_OWNERS, VERSION_PAUSES, VERSION_PEERS,
+    VERSION_PERMISSIONS, VERSION_PLANS, VERSION_QUESTIONS, VERSION_REPOSITORIES, VERSION_REVIEWS,
+    VERSION_REVISIONS, VERSION_SIGNERS, VERSION_TEAMS, VERSION_TEMPORARY_GRANTS, VERSION_VOTES,
 };
 use crate::protocol::command::agents::Grantee;
 use crate::protocol::command::board::{Observation, Placement};
@@ -23,6 +23,7 @@ impl Command {
     #[must_use]
     pub fn needs(&self) -> u32 {
         match self {
+            Self::Repo(command) if command.needs_merges_version() => VERSION_MERGES,
             Self::Pause(_) | Self::System(SystemCommand::Fire { kind: DueKind::Pause, .. }) => {
                 VERSION_PAUSES
             }
@@ -295,6 +296,13 @@ impl TaskCommand {
 }
 
 impl RepoCommand {
+    /// Returns whether the command needs state version 28.
+    fn needs_merges_version(&self) -> bool {
+        let Self::PullRequest { news, .. } = self else { return false };
+        matches!(news, PullRequestNews::Updated { .. })
+            || matches!(news, PullRequestNews::Status { status, .. } if status.awaited.is_some())
+    }
+
     /// Returns whether the command needs state version 22.
     fn needs_reviews_version(&self) -> bool {
         use PullRequestNews::{Posted, Round, Status};

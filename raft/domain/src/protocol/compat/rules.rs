@@ -6,10 +6,10 @@ use core::sync::atomic::{AtomicBool, Ordering};
 use super::versions::{
     VERSION_ASSET_NAMES, VERSION_CALLER_INDEXES, VERSION_CHANGES, VERSION_CONSENT,
     VERSION_CONTAINERS, VERSION_HISTORY, VERSION_IDLE_RUNS, VERSION_INVITATIONS, VERSION_LABELS,
-    VERSION_NOTIFICATIONS, VERSION_OFFER_FOLLOW_UPS, VERSION_OUTCOMES, VERSION_OWNERS,
-    VERSION_PAUSES, VERSION_PEERS, VERSION_PLANS, VERSION_QUESTIONS, VERSION_REPOSITORIES,
-    VERSION_REVIEWS, VERSION_REVISIONS, VERSION_SIGNERS, VERSION_TEAMS, VERSION_TEMPORARY_GRANTS,
-    VERSION_VOTES,
+    VERSION_MERGES, VERSION_NOTIFICATIONS, VERSION_OFFER_FOLLOW_UPS, VERSION_OUTCOMES,
+    VERSION_OWNERS, VERSION_PAUSES, VERSION_PEERS, VERSION_PLANS, VERSION_QUESTIONS,
+    VERSION_REPOSITORIES, VERSION_REVIEWS, VERSION_REVISIONS, VERSION_SIGNERS, VERSION_TEAMS,
+    VERSION_TEMPORARY_GRANTS, VERSION_VOTES,
 };
 
 /// A behaviour that holds from some state version on. Older versions keep the behaviour before it.
@@ -179,6 +179,10 @@ pub enum Rule {
     PeoplePauseTheirWork,
     /// A person changes a machine's grants without making that machine their home.
     GrantsNeedNoHome,
+    /// The merge of a pull request finishes its task, whose unpublished work becomes another one.
+    MergesFinishTasks,
+    /// A task continues its fix when its closed pull request is reopened.
+    ReopenedPullRequestsResume,
 }
 
 impl Rule {
@@ -261,6 +265,7 @@ impl Rule {
             | Self::TasksAwaitLateAnswers
             | Self::PeopleKeepTheirMessages => VERSION_PEERS,
             Self::PeoplePauseTheirWork | Self::GrantsNeedNoHome => VERSION_PAUSES,
+            Self::MergesFinishTasks | Self::ReopenedPullRequestsResume => VERSION_MERGES,
         }
     }
 

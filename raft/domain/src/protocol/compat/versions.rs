@@ -104,5 +104,9 @@ pub const VERSION_PEERS: u32 = 26;
 /// The state version in which a person can pause all their work.
 pub const VERSION_PAUSES: u32 = 27;
 
+/// The state version in which the merge of a pull request always finishes its task, and a pull
+/// request names the checks for which it waits.
+pub const VERSION_MERGES: u32 = 28;
+
 /// The newest state version that this binary supports.
-pub const SUPPORTED: u32 = VERSION_PAUSES;
+pub const SUPPORTED: u32 = VERSION_MERGES;

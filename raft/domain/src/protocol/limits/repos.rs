@@ -64,6 +64,8 @@ pub const IDLE_TURNS_MAX: u32 = 10;
 pub const UNPOSTED_MAX: usize = 16;
 /// Names in a pull request's status of those whose comments the agent does not get.
 pub const WITHHELD_NAMES_MAX: usize = 3;
+/// Names in a pull request's status of the checks for which it waits.
+pub const AWAITED_NAMES_MAX: usize = 3;
 /// Tasks that one command moves to a renamed branch.
 pub const RENAMED_TASKS_MAX: usize = 8;
 /// Keys of feedback that a task's row keeps. The oldest are dropped.

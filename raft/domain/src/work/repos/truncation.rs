@@ -11,8 +11,8 @@ use crate::protocol::command::RepoCommand;
 use crate::protocol::command::landing::{PullRequestNews, Verdict};
 use crate::protocol::command::repos::{Check, Pause, Report, Submission, WorkerProblem};
 use crate::protocol::limits::repos::{
-    AGENTS_MAX, COMMAND_CHARS_MAX, FEEDBACK_KEY_BYTES_MAX, FEEDBACK_KEYS_MAX, MESSAGE_CHARS_MAX,
-    NOTES_MAX, REMARK_CHARS_MAX, SUBMISSION_BYTES_MAX, WITHHELD_NAMES_MAX,
+    AGENTS_MAX, AWAITED_NAMES_MAX, COMMAND_CHARS_MAX, FEEDBACK_KEY_BYTES_MAX, FEEDBACK_KEYS_MAX,
+    MESSAGE_CHARS_MAX, NOTES_MAX, REMARK_CHARS_MAX, SUBMISSION_BYTES_MAX, WITHHELD_NAMES_MAX,
 };
 use crate::protocol::limits::team::{
     DIFF_BYTES_MAX, FILES_MAX, LINE_CHARS_MAX, NOTE_CHARS_MAX, OUTPUT_CHARS_MAX,
@@ -69,12 +69,18 @@ fn cut_news(news: &mut PullRequestNews) {
             problem.iter_mut().for_each(cut_problem);
             status.withheld.truncate(WITHHELD_NAMES_MAX);
             status.withheld.iter_mut().for_each(|name| cut(name, FEEDBACK_KEY_BYTES_MAX));
+            if let Some(names) = &mut status.awaited {
+                names.truncate(AWAITED_NAMES_MAX);
+                names.iter_mut().for_each(|name| cut(name, FEEDBACK_KEY_BYTES_MAX));
+            }
         }
         PullRequestNews::Feedback { text, keys } | PullRequestNews::Round { text, keys, .. } => {
             cut(text, OUTPUT_CHARS_MAX);
             keys.truncate(FEEDBACK_KEYS_MAX);
         }
-        PullRequestNews::Merged(_) | PullRequestNews::Posted { .. } => {}
+        PullRequestNews::Merged(_)
+        | PullRequestNews::Posted { .. }
+        | PullRequestNews::Updated { .. } => {}
     }
 }
 

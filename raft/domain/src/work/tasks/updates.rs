@@ -8,6 +8,7 @@ pub(super) mod lifecycle;
 pub(super) mod new_tasks;
 pub(super) mod notifications;
 pub(super) mod queue_order;
+pub(super) mod review_requests;
 pub(super) mod rows;
 pub(super) mod saving;
 pub(super) mod schedule_rows;

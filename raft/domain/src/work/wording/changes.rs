@@ -18,6 +18,13 @@ pub(crate) enum ChangeText<'a> {
     StillApproved { branch: &'a str, by: &'a str },
     LandedInPart { branch: &'a str, commit: &'a str },
     LandedDespiteCancel { branch: &'a str, commit: &'a str },
+    Updated { branch: &'a str, commit: &'a str, is_rebase: bool },
+    ResolutionDropped,
+    MovedToFollowUp(TaskId),
+    CancelledWorkKept(&'a str),
+    FollowUpTitle { task: TaskId, title: &'a str },
+    FollowUpText { task: TaskId, url: &'a str },
+    FollowUpCriterion(TaskId),
     TooMuchFeedback(TaskId),
     RevertCriterion(TaskId),
     Dropped { branch: &'a str, commit: &'a str },
@@ -59,6 +66,29 @@ impl Text for ChangeText<'_> {
             }
             Self::LandedDespiteCancel { branch, commit } => {
                 format!("on {branch} as {commit:.7}; it was cancelled too late to stop that")
+            }
+            Self::Updated { branch, commit, is_rebase: true } => {
+                format!("The pull request was rebased onto {branch}, and is now at {commit:.7}.")
+            }
+            Self::Updated { branch, commit, is_rebase: false } => {
+                format!("The pull request was updated with {branch}, and is now at {commit:.7}.")
+            }
+            Self::ResolutionDropped => {
+                "The resolution of its conflict is dropped, because the merge did without it."
+                    .into()
+            }
+            Self::MovedToFollowUp(task) => {
+                format!("The merge lacks the work since the last push, which is now task {task}.")
+            }
+            Self::CancelledWorkKept(branch) => {
+                format!("the cancelled work that the merge lacks, as {branch}")
+            }
+            Self::FollowUpTitle { task, title } => format!("Follow up on task {task}: {title}"),
+            Self::FollowUpText { task, url } => {
+                format!("This continues task {task}. Its pull request was merged without it: {url}")
+            }
+            Self::FollowUpCriterion(task) => {
+                format!("The feedback that task {task} had open at its merge is dealt with")
             }
             Self::TooMuchFeedback(task) => format!(
                 "it has new feedback after three rounds of fixes; fix it by hand, or continue with \

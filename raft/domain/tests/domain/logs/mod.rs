@@ -34,6 +34,7 @@ pub(crate) mod v24;
 pub(crate) mod v25;
 pub(crate) mod v26;
 pub(crate) mod v27;
+mod v28;
 mod v3;
 pub(crate) mod v4;
 pub(crate) mod v5;
@@ -60,7 +61,7 @@ pub(crate) struct Log {
 }
 
 /// Returns all logs.
-pub(crate) fn all() -> [Log; 39] {
+pub(crate) fn all() -> [Log; 40] {
     let shared = base::SHARED;
     [
         Log { prefix: "v1/", entries: base::log(), shared: 0 },
@@ -102,5 +103,6 @@ pub(crate) fn all() -> [Log; 39] {
         Log { prefix: "v25/", entries: v25::log(), shared: 0 },
         Log { prefix: "v26/", entries: v26::log(), shared: 0 },
         Log { prefix: "v27/", entries: v27::log(), shared: 0 },
+        Log { prefix: "v28/", entries: v28::log(), shared: 0 },
     ]
 }

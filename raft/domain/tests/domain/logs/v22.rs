@@ -25,8 +25,8 @@ pub(crate) fn log() -> Vec<Entry> {
     let task = create(&mut owners, Plan { project: "shop".into(), ..titled("Add the fee") });
     submit(&mut owners, task, ["1", "2"], None);
     publish(&mut owners, task, ["1", "2"]);
-    let status =
-        PullStatus { step: PullStep::Checking, open_threads: 1, withheld: vec!["a".into()] };
+    let withheld = vec!["a".into()];
+    let status = PullStatus { step: PullStep::Checking, open_threads: 1, withheld, awaited: None };
     observe(&mut owners, task, PullRequestNews::Status { status, problem: None });
 
     begin_round(&mut owners, task, "praise");
@@ -52,17 +52,22 @@ pub(crate) fn log() -> Vec<Entry> {
     owners.entries
 }
 
-fn observe(owners: &mut Owners, task: TaskId, news: PullRequestNews) {
+pub(super) fn observe(owners: &mut Owners, task: TaskId, news: PullRequestNews) {
     owners.run(ALPHA, Command::Repo(RepoCommand::PullRequest { task, number: 7, news }));
 }
 
-fn begin_round(owners: &mut Owners, task: TaskId, key: &str) {
+pub(super) fn begin_round(owners: &mut Owners, task: TaskId, key: &str) {
     let text = key.into();
     let keys = vec![key.into()];
     observe(owners, task, PullRequestNews::Round { text, keys, is_counted: true });
 }
 
-fn submit(owners: &mut Owners, task: TaskId, [base, result]: [&str; 2], replies: Option<bool>) {
+pub(super) fn submit(
+    owners: &mut Owners,
+    task: TaskId,
+    [base, result]: [&str; 2],
+    replies: Option<bool>,
+) {
     fire_timers(owners);
     let outcome = if base == result { Outcome::Answer } else { Outcome::Result };
     let submission = Submission {
@@ -76,7 +81,7 @@ fn submit(owners: &mut Owners, task: TaskId, [base, result]: [&str; 2], replies:
     owners.run(ALPHA, owners.report(task, Report::Submitted(Box::new(submission))));
 }
 
-fn publish(owners: &mut Owners, task: TaskId, [onto, result]: [&str; 2]) {
+pub(super) fn publish(owners: &mut Owners, task: TaskId, [onto, result]: [&str; 2]) {
     owners.run(ANNA, step(task, Move::Accept));
     let url = "https://example.org/pull/7".into();
     let branch = "nexus/task".into();

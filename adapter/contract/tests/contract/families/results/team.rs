@@ -37,7 +37,9 @@ pub(super) fn work() -> Work {
         "pull_request_state": "open", "pull_request_problem": "it conflicts", "message": "Fix it",
         "approved_commit": "e5", "stacked_on": "6", "purged_at": TIME, "hold": hold,
         "land": "branch", "approve_after": ["6"], "partial": true,
-        "pull_request_status": {"step": "blocked", "open_threads": 2, "withheld": ["Copilot"]},
+        "pull_request_status": {
+            "step": "blocked", "open_threads": 2, "withheld": ["Copilot"], "awaited": ["test"],
+        },
     });
     let work = json!({
         "stage": "review", "criteria": ["it shuts"], "owner": anna(), "started_on": "desk",

@@ -182,24 +182,36 @@ fn return_to_forge(context: &Context<'_>, update: &mut TaskUpdate) -> Result<(),
     let pull = pull(update)?;
     pull.round = None;
     pull.approved_step = None;
-    let published = pull.published.clone().map(|it| *it);
-    let copies = pull.tip.copies.clone();
+    let reason = pull.published.as_ref().map(|it| it.reason.clone());
     update.enter(Stage::Done, context.now.tick);
-    update.workflow.reason =
-        Some(published.as_ref().map(|it| it.reason.clone()).unwrap_or_default());
+    update.workflow.reason = Some(reason.unwrap_or_default());
     let code = code_of(update)?;
     let is_open = code.has_open_pull_request();
     if !is_open {
         code.end_change();
     }
-    let Some(published) = published else { return Ok(()) };
-    let Commits { base, result } = published.commits.clone();
-    code.set_result(&base, &Stored { commit: result.clone(), copies });
-    code.change.clone_from(&published.change);
-    if is_open {
+
+    if let Some(published) = restore_published(update)?
+        && is_open
+    {
+        let code = code_of(update)?;
+        let result = published.commits.result.clone();
         code.landing_notes.get_or_insert_default().proposed = Some(result);
         code.approved = Some(published);
     }
-    update.workflow.base = Some(base);
     Ok(())
+}
+
+/// Gives a task the commits of its last push again, and returns their approval.
+pub(super) fn restore_published(update: &mut TaskUpdate) -> Result<Option<Approved>, Rejection> {
+    let pull = pull(update)?;
+    let Some(published) = pull.published.clone() else { return Ok(None) };
+    let copies = pull.tip.copies.clone();
+    let Commits { base, result } = published.commits.clone();
+
+    let code = code_of(update)?;
+    code.set_result(&base, &Stored { commit: result, copies });
+    code.change.clone_from(&published.change);
+    update.workflow.base = Some(base);
+    Ok(Some(*published))
 }

@@ -2,9 +2,6 @@
 //!
 //! The task is done once its pull request is open, and has landed once that is merged.
 
-use alloc::string::String;
-use alloc::vec::Vec;
-
 use nexus_ids::{CommitId, TaskId};
 
 use crate::kernel::context::{CommandError, Context};
@@ -19,11 +16,12 @@ use crate::protocol::rejection::Rejection;
 use crate::protocol::reply::Reply;
 use crate::protocol::texts;
 use crate::work::repos;
-use crate::work::tasks::landing::{batches, feedback};
+use crate::work::tasks::landing::{batches, feedback, merges, queue};
 use crate::work::tasks::model::{PullRequest, PullRequestState, Stage, StepKind, Workflow};
+use crate::work::tasks::scheduling::scheduler;
 use crate::work::tasks::updates::task_update::{TaskUpdate, code_of};
 use crate::work::tasks::updates::{lifecycle, notifications};
-use crate::work::wording::RepoText;
+use crate::work::wording::{ChangeText, RepoText};
 
 /// A pull request, and the commit that the merger has pushed to its branch.
 #[derive(Clone, Copy)]
@@ -72,7 +70,8 @@ pub(super) fn open(
     Ok(lifecycle::finish(context, update, reason)?)
 }
 
-/// Applies an observation of a pull request. Repeating one changes nothing.
+/// Applies an observation of a pull request. Repeating one changes nothing, except that each update
+/// of its branch adds a step.
 pub(crate) fn observe_pull_request(
     context: &mut Context<'_>,
     task: TaskId,
@@ -90,21 +89,7 @@ pub(crate) fn observe_pull_request(
     match news {
         _ if before.state == PullRequestState::Merged => {}
         PullRequestNews::Merged(commit) => {
-            let commit = commit.as_ref().unwrap_or(&before.tip.commit);
-            repos::check_commit("commit", commit)?;
-            let pull = pull(&mut update)?;
-            pull.state = PullRequestState::Merged;
-            pull.problem = None;
-            pull.seen = Vec::new();
-            pull.status = None;
-            pull.unposted = None;
-            let branch = String::from(update.workflow.branch().unwrap_or(&own.branch));
-            let has_only_replies =
-                update.workflow.stage == Stage::Review && feedback::is_idle_turn(context, &update)?;
-            let is_complete = update.workflow.stage == Stage::Done
-                || is_all_proposed(&update.workflow)
-                || has_only_replies;
-            batches::record(context, &mut update, &branch, commit, is_complete, None)?;
+            return merges::record(context, update, own, commit.as_ref());
         }
         PullRequestNews::Closed(why) => close(context, &mut update, why)?,
         PullRequestNews::Open(problem) => keep_open(context, &mut update, problem.clone())?,
@@ -117,6 +102,13 @@ pub(crate) fn observe_pull_request(
         }
         PullRequestNews::Round { text, keys, is_counted } => {
             feedback::begin_round(context, &mut update, text, keys, *is_counted)?;
+        }
+        PullRequestNews::Updated { commit, is_rebase } => {
+            repos::check_commit("commit", commit)?;
+            let branch = update.workflow.branch().unwrap_or(&own.branch);
+            let is_rebase = *is_rebase;
+            let text = context.render(&ChangeText::Updated { branch, commit, is_rebase });
+            update.add_step(context, StepKind::Commented, &text, None)?;
         }
         PullRequestNews::Posted { step } => {
             let unposted = &mut pull(&mut update)?.unposted;
@@ -139,7 +131,7 @@ pub(super) fn pull(update: &mut TaskUpdate) -> Result<&mut PullRequest, Rejectio
 }
 
 /// Returns whether the pull request has all of a task's work, and no more work is under way.
-fn is_all_proposed(work: &Workflow) -> bool {
+pub(super) fn is_all_proposed(work: &Workflow) -> bool {
     let proposed =
         work.code.as_ref().and_then(|code| code.landing_notes.as_ref()?.proposed.as_ref());
     matches!(work.stage, Stage::Escalated | Stage::Cancelled | Stage::Merging)
@@ -157,6 +149,9 @@ fn close(
     pull.problem = None;
     pull.rounds = 0;
     pull.status = None;
+    if context.has(Rule::MergesFinishTasks) {
+        pull.outlives_task = Some(true);
+    }
     if was_open && update.workflow.stage != Stage::Cancelled && code_of(update)?.landed.is_none() {
         code_of(update)?.must_merge_head = true;
         notifications::notify_unassigned(context, update, why)?;
@@ -165,7 +160,7 @@ fn close(
     Ok(())
 }
 
-/// Records the problem of an open pull request. One that was reopened finishes its task again.
+/// Records the problem of an open pull request.
 fn keep_open(
     context: &mut Context<'_>,
     update: &mut TaskUpdate,
@@ -178,19 +173,30 @@ fn keep_open(
     if pull.rounds <= FEEDBACK_ROUNDS_MAX {
         pull.problem = problem;
     }
-    if was_closed {
-        let branch = pull.branch.clone();
-        code_of(update)?.unrecorded_branch.take_if(|name| *name == branch);
+    if was_closed { resume(context, update) } else { Ok(()) }
+}
+
+/// Continues a task whose pull request was reopened. Without further work, it is done again.
+fn resume(context: &mut Context<'_>, update: &mut TaskUpdate) -> Result<(), CommandError> {
+    let branch = pull(update)?.branch.clone();
+    code_of(update)?.unrecorded_branch.take_if(|name| *name == branch);
+    if update.workflow.stage != Stage::Escalated {
+        return Ok(());
     }
-    if was_closed
-        && update.workflow.stage == Stage::Escalated
-        && is_all_proposed(&update.workflow)
+
+    if is_all_proposed(&update.workflow)
         && let Some(reason) = code_of(update)?.approval_reason()
     {
         let url = code_of(update)?.pull_request.clone().unwrap_or_default();
         let text = context.render(&RepoText::PullRequest { url: &url });
         update.add_step(context, StepKind::Landed, &text, None)?;
-        lifecycle::finish(context, update, reason)?;
+        return Ok(lifecycle::finish(context, update, reason)?);
     }
-    Ok(())
+    if !context.has(Rule::ReopenedPullRequestsResume) {
+        return Ok(());
+    }
+    if update.workflow.can_be_requeued() {
+        return queue::enqueue_approved(context, update);
+    }
+    Ok(scheduler::give_back(context, update)?)
 }

@@ -24,7 +24,7 @@ use crate::work::tasks::queries::routing;
 use crate::work::tasks::scheduling::scheduler;
 use crate::work::tasks::updates::task_update::{TaskUpdate, code_of};
 use crate::work::tasks::updates::{lifecycle, queue_order};
-use crate::work::wording::RepoText;
+use crate::work::wording::{ChangeText, RepoText};
 
 /// Returns the target on which a task has to land before it is done, if there is one.
 pub(crate) fn target_to_land_on(
@@ -71,6 +71,22 @@ pub(crate) fn enqueue(
         holds::hold_for_dependency(context, update)?;
     }
     Ok(())
+}
+
+/// Queues a task with the approval that it has. It stays as it is if it cannot be queued now.
+pub(super) fn enqueue_approved(
+    context: &mut Context<'_>,
+    update: &mut TaskUpdate,
+) -> Result<(), CommandError> {
+    let code = code_of(update)?;
+    let approved = code.approved.clone();
+    let repo = repos::existing(context.state, &code.repo)?;
+    let target = repo.target_for(update.workflow.branch()).filter(|it| check_room(it).is_ok());
+    let Some((approved, target)) = approved.zip(target) else { return Ok(()) };
+
+    let text =
+        context.render(&ChangeText::StillApproved { branch: &target.branch, by: &approved.by });
+    enqueue(context, update, &target, approved.reason, &text)
 }
 
 /// Takes the merge from its machine. The task keeps its place in the queue.

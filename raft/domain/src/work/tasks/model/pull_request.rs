@@ -72,6 +72,9 @@ pub struct PullRequest {
     /// The number of turns that have published nothing.
     #[n(13)]
     pub idle_turns: Option<u32>,
+    /// True if it is followed while it is closed, even if its task is cancelled. State version 28.
+    #[n(14)]
+    pub outlives_task: Option<bool>,
 }
 
 impl PullRequest {

@@ -20,8 +20,8 @@ use crate::protocol::reply::Reply;
 use crate::protocol::texts;
 use crate::work::tasks::model::{self, CodeChange, Step, StepKind, Workflow};
 use crate::work::tasks::queries::{briefs, lookup, reviewers};
-use crate::work::tasks::review::submissions;
 use crate::work::tasks::scheduling::scheduler;
+use crate::work::tasks::updates::review_requests;
 use crate::work::tasks::updates::task_update::{self, TaskUpdate};
 use crate::work::tasks::validation::settings;
 use crate::work::{consent, repos};
@@ -164,5 +164,11 @@ fn ask_approver(context: &mut Context<'_>, update: &mut TaskUpdate) -> Result<()
     let submission = lookup::last_submission(context.state, update.task.id)?;
     let (text, evidence, check) =
         submission.map(|step| (step.text, step.evidence, step.check)).unwrap_or_default();
-    submissions::ask_approver(context, update, &text, &evidence.unwrap_or_default(), check.as_ref())
+    review_requests::ask_approver(
+        context,
+        update,
+        &text,
+        &evidence.unwrap_or_default(),
+        check.as_ref(),
+    )
 }

@@ -1,8 +1,6 @@
-//! Submission of a task, and the choice of its reviewer.
+//! Submission of a task.
 
-use nexus_ids::CallerId as _;
-
-use crate::conversation::{chat, people, questions, tokens};
+use crate::conversation::{chat, people, questions};
 use crate::kernel::context::{CommandError, Context};
 use crate::kernel::store::Fault;
 use crate::kernel::tally;
@@ -19,7 +17,7 @@ use crate::work::tasks::plans::parents;
 use crate::work::tasks::queries::lookup;
 use crate::work::tasks::review::first_review;
 use crate::work::tasks::updates::task_update::{TaskUpdate, code_of};
-use crate::work::tasks::updates::{lifecycle, notifications};
+use crate::work::tasks::updates::{lifecycle, notifications, review_requests};
 use crate::work::tasks::validation::evidence;
 use crate::work::wording::{self, ChangeText, Reason};
 
@@ -94,7 +92,7 @@ pub(crate) fn submit(
     {
         return Ok(());
     }
-    Ok(ask_approver(context, update, text, evidence, check)?)
+    Ok(review_requests::ask_approver(context, update, text, evidence, check)?)
 }
 
 /// Returns whether the agent of a schedule's task has found nothing to do, and no person has had a
@@ -129,36 +127,6 @@ fn is_idle_run(context: &Context<'_>, update: &TaskUpdate) -> Result<bool, Fault
         }
     }
     Ok(true)
-}
-
-/// Asks the approver, or else the author, to review the caller's submission.
-pub(super) fn ask_approver(
-    context: &mut Context<'_>,
-    update: &mut TaskUpdate,
-    text: &str,
-    evidence: &Evidence,
-    check: Option<&Check>,
-) -> Result<(), Fault> {
-    let author = Some(&update.task.created_by)
-        .filter(|id| id.caller_kind().is_conversation() && **id != update.by);
-    let author = author.filter(|id| tokens::token_at_version(context.version, id).is_none());
-    update.workflow.reviewer = update.workflow.approver.as_ref().or(author).cloned();
-    if context.has(Rule::SendersAreRestricted)
-        && let Some(reviewer) = &update.workflow.reviewer
-        && !crate::work::senders::can_review(
-            context.state,
-            &update.task,
-            &update.workflow,
-            reviewer,
-        )?
-    {
-        // Without a reviewer, the review appears in every person's Inbox.
-        update.workflow.reviewer = None;
-    }
-    if update.workflow.reviewer.as_ref().is_some_and(|id| !people::is_person(id)) {
-        update.set_deadline(context.now.tick);
-    }
-    notifications::notify_submitted(context, update, text, evidence, check)
 }
 
 /// Opens the review to any person.
