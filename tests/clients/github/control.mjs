@@ -34,6 +34,10 @@ const COMMANDS = {
     Object.assign(repo.protection, rules);
   },
 
+  rules({ repo }, rules) {
+    repo.rules = rules;
+  },
+
   resolve(state, id) {
     const comments = state.repo.pulls.flatMap((pull) => pull.reviewComments);
     const comment = comments.find((it) => it.id === Number(id));

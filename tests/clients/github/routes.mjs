@@ -285,7 +285,7 @@ const ROUTES = Object.entries({
   "GET /": getRepository,
   "GET /collaborators/{username}/permission": getPermission,
   "GET /branches/{branch}": getBranch,
-  "GET /rules/branches/{branch}": () => ({ body: [] }),
+  "GET /rules/branches/{branch}": ({ repo }) => ({ body: repo.rules }),
   "GET /pulls": listPulls,
   "POST /pulls": createPull,
   "GET /pulls/{pull_number}": (request) => ({ body: views.pullDetails(pullOf(request)) }),

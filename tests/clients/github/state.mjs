@@ -33,6 +33,8 @@ export class Repository {
   fork = null;
   /** The rules of every branch: the names of required checks, and whether it must be up to date. */
   protection = { required: [], isStrict: false };
+  /** The rules that rulesets add to every branch, in the form of the REST API. */
+  rules = [];
 
   constructor(owner, name, path, parent = null) {
     Object.assign(this, { owner, name, parent, git: new Git(path) });
@@ -87,7 +89,9 @@ export class Repository {
       ...this.jobsOf(sha).map((job) => [job.name, checkState(job)]),
       ...this.statusesOf(sha).map((status) => [status.context, status.state.toUpperCase()]),
     ]);
-    return this.protection.required.every((name) => PASSING_STATES.includes(latest.get(name)));
+    const checks = this.rules.flatMap((rule) => rule.parameters?.required_status_checks ?? []);
+    const required = [...this.protection.required, ...checks.map((check) => check.context)];
+    return required.every((name) => PASSING_STATES.includes(latest.get(name)));
   }
 
   /** Returns the combined state of a commit's jobs and statuses, or null if it has none. */

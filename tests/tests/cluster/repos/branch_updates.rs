@@ -79,7 +79,9 @@ async fn red_target_costs_one_turn_and_its_fix_reaches_the_branch() {
     wait_for_step(&team, "awaits_merge").await;
     wait_for_alerts(&team, &[]).await;
     assert_eq!(team.agent.turns("1").len(), 2);
-    assert_eq!(team.task("1").await.steps("accepted").len(), 1);
+    let task = team.task("1").await;
+    assert_eq!(task.steps("accepted").len(), 1);
+    assert_eq!(task.steps("commented").concat().matches("was updated with main").count(), 3);
 }
 
 #[tokio::test(flavor = "multi_thread")]

@@ -6,7 +6,7 @@ use nexus_tests::process::TIMEOUT;
 use nexus_tests::wait;
 use serde_json::json;
 
-use super::branch_updates::move_target;
+use super::branch_updates::{move_target, wait_for_update};
 use super::github::{open, wait_for_step};
 use super::pull_requests::{
     ADD_LINE, number, polling_team, polling_team_with, wait_for_alerts, wait_for_state,
@@ -19,12 +19,44 @@ async fn optional_checks_block_nothing_on_github() {
     let Some(server) = open(&team, ADD_LINE).await else { return };
     server.control(json!({"protection": {"required": ["test"]}})).await;
     wait_for_alerts(&team, &["requires the check test"]).await;
+    assert_eq!(wait_for_step(&team, "checking").await["awaited"], json!(["test"]));
+    let shown = team.machines[DESK].nexus(&["task", "show", "1"]).await;
+    assert_has(&shown, "it waits for its checks: test");
 
     server.run_job(1, json!({"name": "preview", "conclusion": "failure"})).await;
     server.run_job(1, json!({"name": "coverage"})).await;
     server.run_job(1, json!({"name": "test", "conclusion": "success"})).await;
     wait_for_step(&team, "awaits_merge").await;
     wait_for_alerts(&team, &[]).await;
+    assert_eq!(team.agent.turns("1").len(), 1);
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn ruleset_names_the_required_checks_and_the_merge_method() {
+    let team = polling_team().await;
+    let Some(server) = open(&team, ADD_CART).await else { return };
+    let checks = json!({
+        "required_status_checks": [{"context": "test"}],
+        "strict_required_status_checks_policy": false,
+    });
+    let methods = json!({
+        "allowed_merge_methods": ["rebase"], "dismiss_stale_reviews_on_push": false,
+        "require_code_owner_review": false, "require_last_push_approval": false,
+        "required_approving_review_count": 0, "required_review_thread_resolution": false,
+    });
+    let rules = json!([
+        {"type": "required_status_checks", "parameters": checks},
+        {"type": "pull_request", "parameters": methods},
+    ]);
+    server.control(json!({"rules": rules})).await;
+    server.run_job(1, json!({"name": "preview", "conclusion": "failure"})).await;
+    wait_for_alerts(&team, &["requires the check test"]).await;
+
+    let head = move_target(&team, "tax.txt", "tax\n").await;
+    server.run_job(1, json!({"name": "test", "conclusion": "failure"})).await;
+    let tip = wait_for_update(&team, &head).await;
+    let parents = team.machines[MINI].git(&["log", "-1", "--format=%P", &tip]).await;
+    assert_eq!(parents, head);
     assert_eq!(team.agent.turns("1").len(), 1);
 }
 

@@ -3,13 +3,14 @@
 
 use std::time::Duration;
 
-use nexus_tests::gitea::{ADMIN, Gitea, Project};
+use nexus_tests::gitea::Gitea;
 use nexus_tests::github::GitHub;
 use nexus_tests::process::{TIMEOUT, text};
 use nexus_tests::repos::Team;
 use nexus_tests::wait;
-use serde_json::{Value, json};
+use serde_json::json;
 
+use super::forge::Forge;
 use super::pull_requests::{number, polling_team_with, wait_for_alerts};
 use super::{DESK, MINI, assert_has};
 
@@ -27,70 +28,6 @@ case "$prompt" in *pull-request.md*)
   done;;
 esac"#;
 const ADDED: &str = "Run the migration before deploying.";
-
-enum Forge<'a> {
-    Gitea(Project<'a>),
-    GitHub(GitHub),
-}
-
-impl Forge<'_> {
-    async fn try_call(&self, request: &str, body: Value) -> Result<Value, String> {
-        match self {
-            Self::Gitea(project) => project.try_call(ADMIN, request, body).await,
-            Self::GitHub(server) => server.try_call(ADMIN, request, body).await,
-        }
-    }
-
-    async fn get(&self, path: &str) -> Value {
-        self.try_call(&format!("GET {path}"), Value::Null).await.unwrap()
-    }
-
-    async fn comment_on_line(&self, pull: u64, file: &str, comment: &str) {
-        match self {
-            Self::Gitea(project) => project.review(ADMIN, pull, "COMMENT", file, comment).await,
-            Self::GitHub(server) => drop(server.review(ADMIN, pull, file, comment).await),
-        }
-    }
-
-    async fn fail_ci(&self, pull: u64) {
-        let commit = text(&self.get(&format!("pulls/{pull}")).await["head"]["sha"]);
-        match self {
-            Self::Gitea(project) => project.set_status(&commit, "failure", "2 tests failed").await,
-            Self::GitHub(server) => {
-                server
-                    .run_job(pull, json!({"name": "test", "conclusion": "failure", "log": "no"}))
-                    .await;
-            }
-        }
-    }
-
-    async fn try_merge(&self, pull: u64) -> bool {
-        match self {
-            Self::Gitea(project) => project.try_merge(pull, "squash").await.is_ok(),
-            Self::GitHub(_) => {
-                self.try_call(&format!("PUT pulls/{pull}/merge"), json!({})).await.is_ok()
-            }
-        }
-    }
-
-    /// Returns the texts of the comments on lines, and of those on the whole pull request.
-    async fn comments(&self, pull: u64) -> [Vec<String>; 2] {
-        let bodies = |list: Value| {
-            Vec::from_iter(list.as_array().unwrap().iter().map(|it| text(&it["body"])))
-        };
-        let mut on_lines = Vec::new();
-        if let Self::GitHub(_) = self {
-            on_lines = bodies(self.get(&format!("pulls/{pull}/comments")).await);
-        } else {
-            for review in self.get(&format!("pulls/{pull}/reviews")).await.as_array().unwrap() {
-                on_lines.extend(bodies(
-                    self.get(&format!("pulls/{pull}/reviews/{}/comments", review["id"])).await,
-                ));
-            }
-        }
-        [on_lines, bodies(self.get(&format!("issues/{pull}/comments")).await)]
-    }
-}
 
 /// Gives a pull request what a colleague would, depending on its task's number.
 async fn review(team: &Team, forge: &Forge<'_>, id: usize, pull: u64) {
