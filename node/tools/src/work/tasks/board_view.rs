@@ -143,6 +143,8 @@ struct Settings {
     is_confirmed: bool,
     /// Only a worker writes a plan.
     wants_plan: bool,
+    /// A person's pause holds back only their own tasks.
+    person: Option<String>,
 }
 
 impl Settings {
@@ -154,6 +156,7 @@ impl Settings {
             placement: work.placement.clone(),
             is_confirmed: work.is_confirmed,
             wants_plan: work.breakdown.is_some(),
+            person: work.person.clone(),
         })
     }
 }
