@@ -78,7 +78,8 @@ impl Leftover {
         context: &mut Context<'_>,
         update: &mut TaskUpdate,
     ) -> Result<Option<Offer>, CommandError> {
-        if self.work.stage == Stage::Cancelled {
+        // Without room for another branch, a follow-up task has to keep the work.
+        if self.work.stage == Stage::Cancelled && self.code.rescued.len() < RESCUED_MAX {
             self.keep_under_branch(context, update)?;
             return Ok(None);
         }
@@ -119,9 +120,13 @@ impl Leftover {
         is_submitted && self.work.outcome() == Outcome::Result && self.code.has_changes()
     }
 
+    /// Returns whether a started agent has only resolved a conflict. A person's work is kept.
     fn is_only_resolution(&self) -> bool {
         let round = self.code.pull.as_ref().and_then(|pull| pull.round.as_ref());
-        round.is_some_and(|round| !round.is_counted) && !self.steps.iter().any(is_instruction)
+        let is_by_hand = self.work.started.is_none() && self.has_changes();
+        round.is_some_and(|round| !round.is_counted)
+            && !is_by_hand
+            && !self.steps.iter().any(is_instruction)
     }
 
     /// Returns whether someone still expects work, although the log has no changes.
@@ -144,7 +149,7 @@ impl Leftover {
         let branch = format!("rescued/{}-cancelled-{:.7}", update.task.id, newest.commit);
         let text = context.render(&ChangeText::CancelledWorkKept(&branch));
         let rescued = &mut code_of(update)?.rescued;
-        if rescued.len() < RESCUED_MAX && rescued.iter().all(|(_, it)| it.commit != newest.commit) {
+        if rescued.iter().all(|(_, it)| it.commit != newest.commit) {
             rescued.push((branch, newest.clone()));
             update.add_step(context, StepKind::Rescued, &text, None)?;
         }
