@@ -189,7 +189,8 @@ impl Reachability {
     /// Begins a ping, unless one is under way.
     pub(crate) fn begin_ping(&self, node: NodeId) -> Option<PingGuard<'_>> {
         let begun = lock(&self.contacts).pinging.insert(node);
-        begun.then_some(PingGuard { reach: self, node })
+        // A guard that is built and dropped would end the other caller's ping.
+        begun.then(|| PingGuard { reach: self, node })
     }
 
     /// Begins to search for the leader, or joins the search that is under way.
@@ -228,5 +229,23 @@ pub(crate) struct PingGuard<'a> {
 impl Drop for PingGuard<'_> {
     fn drop(&mut self) {
         lock(&self.reach.contacts).pinging.remove(&self.node);
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use nexus_rt::ManualClock;
+
+    use super::*;
+
+    #[test]
+    fn refused_ping_does_not_end_the_one_under_way() {
+        let reach = Reachability::new(Arc::new(ManualClock::new(0)));
+        let first = reach.begin_ping(NodeId(1)).unwrap();
+        assert!(reach.begin_ping(NodeId(1)).is_none());
+        assert!(reach.begin_ping(NodeId(1)).is_none());
+
+        drop(first);
+        assert!(reach.begin_ping(NodeId(1)).is_some());
     }
 }
