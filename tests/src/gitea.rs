@@ -135,6 +135,13 @@ impl Gitea {
             machine.git_in(&clone, &["config", "remote.origin.url", &remote]).await;
         }
         machines[0].git_in(&machines[0].home().join(name), &["push", "origin", "main"]).await;
+
+        // Until Gitea has processed the push, it has no branch, and a transfer breaks it.
+        wait::until("Gitea to process the first push", TIMEOUT, async || {
+            tokio::time::sleep(RETRY_DELAY).await;
+            project.try_call(ADMIN, "GET pulls", Value::Null).await
+        })
+        .await;
         project
     }
 

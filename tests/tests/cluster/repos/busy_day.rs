@@ -8,13 +8,12 @@ mod outcome;
 use std::time::Duration;
 
 use colleague::Colleague;
-use nexus_tests::gitea::{ADMIN, Gitea};
+use nexus_tests::gitea::Gitea;
 use nexus_tests::github::GitHub;
 use nexus_tests::process::TIMEOUT;
 use nexus_tests::random::Rng;
 use nexus_tests::repos::{Task, Team};
 use nexus_tests::wait;
-use serde_json::Value;
 
 use super::forge::Forge;
 use super::pull_requests::polling_team_with;
@@ -118,12 +117,6 @@ async fn on_gitea(count: usize) {
     let Some(gitea) = Gitea::start().await else { return };
     let team = start_team().await;
     let mut project = gitea.host(&team).await;
-    // Gitea lists no pull requests until it has processed the first push.
-    wait::until("the list of pull requests", TIMEOUT, async || {
-        tokio::time::sleep(PAUSE).await;
-        project.try_call(ADMIN, "GET pulls", Value::Null).await
-    })
-    .await;
     project.move_to_organization(&team).await;
     Box::pin(live_a_day(&team, &Forge::Gitea(project), count)).await;
 }
