@@ -117,7 +117,7 @@ impl Branch<'_> {
         if let Some(Check { command, .. }) = self.find_failure(&commit).boxed().await? {
             return Ok(Outcome::Failed(format!(
                 "`{command:.100}` fails once that commit is brought in. Fix that branch, or \
-                 instruct the agent with `nexus task reopen {}`",
+                 instruct the agent with `nexus task reopen {} TEXT`",
                 self.task
             )));
         }

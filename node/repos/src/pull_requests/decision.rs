@@ -196,7 +196,7 @@ fn problem(state: &State<'_>) -> Option<(Problem, u32)> {
     {
         soon(format!(
             "the agent has published no answer to {name:.100}: answer or resolve the thread on the \
-             forge, or instruct the agent with `nexus task reopen {task}`"
+             forge, or instruct the agent with `nexus task reopen {task} TEXT`"
         ))
     } else if let Some(bot) = bot {
         soon(format!(
@@ -225,7 +225,7 @@ fn obstacle_problem(state: &State<'_>) -> Option<(Problem, u32)> {
         }
         Obstacle::Dequeued(why) => soon(format!(
             "the forge's merge queue has removed it ({why:.100}): queue it again, or pass the \
-             failure on with `nexus task reopen {task}`"
+             failure on with `nexus task reopen {task} TEXT`"
         )),
         Obstacle::Blocked if status(state).step == PullStep::Blocked => {
             Some(("a rule of the forge blocks its merge: its page names the rule".into(), LATER))
@@ -259,16 +259,22 @@ fn shown(check: &str) -> String {
 }
 
 fn check_problem(state: &State<'_>) -> Option<String> {
-    let task = state.task;
+    let State { task, target, .. } = state;
+    let has_given_up = state.can_update && state.updates.count >= UPDATES_MAX;
     // A matrix cancels its other jobs after a failure, and a new run cancels an older one.
     let is_replaced = has_check(state, CheckState::Failed) || has_check(state, CheckState::Pending);
     state.activity.checks.iter().find_map(|check| {
         let name = shown(&check.name);
         Some(match check.state {
             CheckState::Pending | CheckState::Passed => return None,
+            // Another run would test the same outdated commit.
+            CheckState::Failed if has_given_up => format!(
+                "the CI job {name} fails without the latest commit of {target}, and nexus has \
+                 stopped after five updates: update its branch on the forge"
+            ),
             CheckState::Failed => format!(
                 "the CI job {name} still fails after the agent's turn: run it again, or instruct \
-                 the agent with `nexus task reopen {task}`"
+                 the agent with `nexus task reopen {task} TEXT`"
             ),
             CheckState::RunnerFailed => {
                 format!("the runner of the CI job {name} has failed: run the job again")
@@ -284,7 +290,8 @@ fn check_problem(state: &State<'_>) -> Option<String> {
 
 fn too_much(task: TaskId) -> Problem {
     format!(
-        "it has more comments than nexus follows: pass new ones on with `nexus task reopen {task}`"
+        "it has more comments than nexus follows: pass new ones on with `nexus task reopen {task} \
+         TEXT`"
     )
     .into()
 }

@@ -198,7 +198,9 @@ fn failure_after_an_update_reaches_the_agent_once_however_often_the_target_moves
     updated().gives("agent: run-0");
     declined().gives("update");
     declined().with(|it| it.can_update = false).gives("Blocked []: the CI job test still");
-    declined().with(|it| it.updates.count = UPDATES_MAX).gives("Blocked []: the CI job test still");
+    declined()
+        .with(|it| it.updates.count = UPDATES_MAX)
+        .gives("Blocked []: the CI job test fails without the latest commit of main");
 }
 
 #[test]
