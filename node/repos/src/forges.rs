@@ -103,9 +103,7 @@ pub(crate) trait Forge: Debug + Send + Sync {
     fn checks(&self, pull: &Pull) -> ForgeResult<Vec<CheckRun>>;
 
     /// Returns the conditions for a merge into a branch, as far as the login can read them.
-    fn rules(&self, _branch: &str) -> ForgeResult<MergeRules> {
-        Ok(MergeRules::default())
-    }
+    fn rules(&self, branch: &str) -> ForgeResult<MergeRules>;
 
     /// Returns the log of a check, if the forge keeps one.
     fn log(&self, check: &CheckRun) -> ForgeResult<Option<Download>>;

@@ -67,6 +67,12 @@ fn fit(connector: &Connector, branch: &str, is_chosen: bool) -> ForgeResult<Vec<
     if is_chosen && !default.is_empty() && default != branch {
         notes.push(format!("pull requests go to {branch}, but the default branch is {default}"));
     }
+    if is_chosen && forge.rules(branch).is_ok_and(|rules| rules.may_block_outdated) {
+        notes.push(format!(
+            "your login cannot read whether {branch} blocks outdated pull requests. If it does, \
+             set `up_to_date = true` under [pull_requests] in .nexus.toml"
+        ));
+    }
     Ok(notes)
 }
 

@@ -41,7 +41,7 @@ impl Gitea {
     /// Returns the id of the job behind a status's link.
     ///
     /// A member can list the jobs of one run, by its id. The link has the run's number within the
-    /// repository, which is not always its id. Only an owner can list all jobs.
+    /// repository, which is not always its id. Before Gitea 1.26, only an owner can list all jobs.
     fn find_job(&self, link: &str) -> ForgeResult<Option<u64>> {
         let run = link.trim_start_matches(ACTIONS).split('/').next().unwrap_or_default();
         let own = format!("actions/runs/{}/jobs", encoded(run));
@@ -55,6 +55,14 @@ impl Gitea {
             }
         }
         Ok(None)
+    }
+
+    /// Returns the rule that protects a branch. Only the repository's administrators get it.
+    fn protection(&self, branch: &Value) -> ForgeResult<Option<Value>> {
+        match text(branch, "/effective_branch_protection_name") {
+            "" => Ok(None),
+            name => self.0.get_if_allowed(&format!("branch_protections/{}", encoded(name))),
+        }
     }
 
     /// Returns whether a user can be assigned. All writers can, and an organization's readers too.
@@ -78,7 +86,11 @@ impl Forge for Gitea {
 
     fn pull(&self, number: u64) -> ForgeResult<Option<Pull>> {
         let Some(pull) = self.0.get(&format!("pulls/{number}"))? else { return Ok(None) };
+        // The merge base is current only once Gitea has looked for conflicts.
+        let is_outdated =
+            is_set(&pull, "/mergeable") && text(&pull, "/merge_base") != text(&pull, "/base/sha");
         Ok(Some(Pull {
+            is_outdated,
             // `ref` changes when the branch is deleted.
             branch: text(&pull, "/head/label").to_owned(),
             // Gitea calls no draft mergeable.
@@ -119,10 +131,13 @@ impl Forge for Gitea {
         if !is_set(&found, "/enable_status_check") {
             patterns = &[];
         }
+        let protection = self.protection(&found)?;
         Ok(MergeRules {
             required: patterns.iter().filter_map(Value::as_str).map(str::to_owned).collect(),
             has_patterns: true,
             only_rebases: self.0.only_rebases(["/allow_merge_commits", "/allow_squash_merge"])?,
+            may_block_outdated: is_set(&found, "/protected") && protection.is_none(),
+            blocks_outdated: protection.is_some_and(|it| is_set(&it, "/block_on_outdated_branch")),
         })
     }
 

@@ -8,8 +8,8 @@ use serde_json::{Value, json};
 
 use super::api::{Api, encoded, id, is_set, items, number, text, texts};
 use super::{
-    Author, CheckRun, Comment, Discussion, Download, Forge, ForgeResult, Issue, Obstacle, Place,
-    Proposal, Pull, Repository, Thread,
+    Author, CheckRun, Comment, Discussion, Download, Forge, ForgeResult, Issue, MergeRules,
+    Obstacle, Place, Proposal, Pull, Repository, Thread,
 };
 
 /// The access level of the role Developer, the lowest that may push.
@@ -56,6 +56,7 @@ impl GitLab {
                 _ => Some(Obstacle::Blocked),
             },
             is_mergeable: text(request, "/detailed_merge_status") == "mergeable",
+            is_outdated: false,
             revision: None,
             pipeline: request.get("head_pipeline").filter(|it| it.is_object()).cloned(),
         })
@@ -136,6 +137,14 @@ impl Forge for GitLab {
 
     fn checks(&self, pull: &Pull) -> ForgeResult<Vec<CheckRun>> {
         pull.pipeline.as_ref().map_or(Ok(Vec::new()), |pipeline| self.checks_of(pipeline))
+    }
+
+    /// GitLab would take a merge commit of the target into a history that is meant to be linear.
+    fn rules(&self, _branch: &str) -> ForgeResult<MergeRules> {
+        let project = self.api.get_with_login(&self.path)?;
+        let is_linear = matches!(text(&project, "/merge_method"), "ff" | "rebase_merge");
+        let only_rebases = is_linear && text(&project, "/squash_option") != "always";
+        Ok(MergeRules { only_rebases, ..MergeRules::default() })
     }
 
     fn log(&self, check: &CheckRun) -> ForgeResult<Option<Download>> {

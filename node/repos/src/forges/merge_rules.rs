@@ -14,6 +14,10 @@ pub(crate) struct MergeRules {
     pub(super) has_patterns: bool,
     /// True if neither a merge commit nor squashing is allowed.
     pub(crate) only_rebases: bool,
+    /// On Gitea: true if a pull request has to contain the head of the branch.
+    pub(crate) blocks_outdated: bool,
+    /// True if the branch has a rule that may say so, which the login cannot read.
+    pub(super) may_block_outdated: bool,
 }
 
 impl MergeRules {
@@ -62,7 +66,7 @@ mod tests {
 
     fn rules(required: &[&str]) -> MergeRules {
         let required = required.iter().map(|it| (*it).to_owned()).collect();
-        MergeRules { required, has_patterns: true, only_rebases: false }
+        MergeRules { required, has_patterns: true, ..MergeRules::default() }
     }
 
     #[test]

@@ -43,6 +43,8 @@ pub(crate) struct Pull {
     pub(crate) obstacle: Option<Obstacle>,
     /// True if the forge says that it would merge it now. Gitea never says so.
     pub(crate) is_mergeable: bool,
+    /// On Gitea, which names no obstacle for that: true if it lacks the head of its base.
+    pub(crate) is_outdated: bool,
     /// A text that changes with its checks and comments, if the forge can tell that.
     pub(crate) revision: Option<String>,
     /// On GitLab: the latest pipeline.

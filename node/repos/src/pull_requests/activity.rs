@@ -2,9 +2,12 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
+use nexus_agents::repos::PullRequestRules;
+
 use super::answers::marker_in;
 use crate::forges::{
-    Author, CheckRun, CheckState, Comment, Connection, Discussion, ForgeResult, Pull, Thread,
+    Author, CheckRun, CheckState, Comment, Connection, Discussion, ForgeResult, Obstacle, Pull,
+    Thread,
 };
 
 /// The number of authors whose access is looked up. Further ones count as unconfirmed.
@@ -50,6 +53,8 @@ pub(super) struct Activity {
     pub(super) is_running: bool,
     /// True if the pull request can only be merged by a rebase.
     pub(super) only_rebases: bool,
+    /// True if a rule requires it to be up to date, on a forge that names no such obstacle.
+    pub(super) blocks_outdated: bool,
     pub(super) discussion: Discussion,
     /// The write access of people, by their names.
     pub(super) can_write: BTreeMap<String, Option<bool>>,
@@ -75,6 +80,7 @@ impl Activity {
             missing,
             is_running,
             only_rebases: rules.only_rebases,
+            blocks_outdated: rules.blocks_outdated,
             trusted_bots: trusted_bots.to_vec(),
             ..Self::read_comments(connection, pull)?
         })
@@ -96,6 +102,16 @@ impl Activity {
             }
         }
         Ok(Self { discussion, can_write, ..Self::default() })
+    }
+
+    /// Returns a pull request with the obstacle that follows from its branch's rules. Its reviews
+    /// come first, since each merge before them would outdate it again.
+    pub(super) fn apply_rules(&self, pull: &Pull, own: &PullRequestRules) -> Pull {
+        let has_rule = self.blocks_outdated || own.must_be_up_to_date;
+        let is_reviewed = !self.discussion.lacks_approvals && self.discussion.objectors.is_empty();
+        let is_behind = has_rule && pull.is_outdated && is_reviewed;
+        let obstacle = pull.obstacle.clone().or(is_behind.then_some(Obstacle::Behind));
+        Pull { obstacle, ..pull.clone() }
     }
 
     pub(super) fn standing_of(&self, author: &Author) -> Standing {

@@ -255,7 +255,9 @@ impl PullRequests {
         memory: &mut Memory,
     ) -> Result<(), Stop> {
         let target = target_of(&self.context.cluster, repo, branch_of(task))?.branch;
-        let activity = self.activity(repo, task, pull, memory).await?;
+        let rules = self.rules(repo, task).await?;
+        let activity = self.activity(repo, task, pull, rules.trusted_bots.clone(), memory).await?;
+        let pull = &activity.apply_rules(pull, &rules);
         let Some(updates) = memory.updater.poll(task.id, pull) else { return Ok(()) };
 
         let can_update = self.can_update(repo, task, pull, &activity, &updates, &mut memory.synced);
@@ -323,9 +325,9 @@ impl PullRequests {
         repo: &RepoId,
         task: &Task,
         pull: &Pull,
+        bots: Vec<String>,
         memory: &mut Memory,
     ) -> Result<Arc<Activity>, Stop> {
-        let bots = self.rules(repo, task).await?.trusted_bots;
         if let Some((revision, activity)) = memory.activities.get(&task.id)
             && pull.revision.as_ref() == Some(revision)
             && activity.trusted_bots == bots

@@ -3,18 +3,19 @@
 use std::collections::BTreeSet;
 use std::time::Duration;
 
-use nexus_tests::gitea::{ADMIN, Gitea};
+use nexus_tests::gitea::{ADMIN, Gitea, Project, WORKER};
 use nexus_tests::github::GitHub;
 use nexus_tests::process::{TIMEOUT, text};
 use nexus_tests::repos::Team;
 use nexus_tests::wait;
 use serde_json::{Value, json};
 
+use super::forge::Forge;
 use super::github::{open, wait_for_step};
 use super::pull_requests::{
     number, polling_team, polling_team_with, push_as_reviewer, wait_for_alerts, wait_for_state,
 };
-use super::{ADD_CART, DESK, MINI};
+use super::{ADD_CART, DESK, MINI, assert_has};
 
 /// Pushes a colleague's commit to origin's `main`, and returns it.
 pub(super) async fn move_target(team: &Team, file: &str, content: &str) -> String {
@@ -104,9 +105,49 @@ async fn ten_pull_requests_that_must_be_up_to_date_cause_at_most_twenty_runs() {
     let Some(server) = GitHub::start(&team) else { return };
     server.install(&team.machines[DESK], "").await;
     server.control(json!({"protection": {"required": ["test"], "isStrict": true}})).await;
+    merge_in_turns(&team, &Forge::GitHub(server), 10).await;
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn administrators_login_updates_outdated_pull_requests_on_gitea() {
+    let Some(gitea) = Gitea::start().await else { return };
+    let team = polling_team().await;
+    let shop = gitea.host(&team).await;
+    shop.call(ADMIN, &format!("PUT collaborators/{WORKER}"), json!({"permission": "admin"})).await;
+    block_outdated(&shop).await;
+    assert!(!adding_output(&team).await.contains("up_to_date"));
+    merge_in_turns(&team, &Forge::Gitea(shop), 2).await;
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn members_login_updates_outdated_pull_requests_on_gitea_if_the_project_says_so() {
+    let Some(gitea) = Gitea::start().await else { return };
+    let team = polling_team_with(&[(".nexus.toml", "[pull_requests]\nup_to_date = true")]).await;
+    let mut shop = gitea.host(&team).await;
+    shop.move_to_organization(&team).await;
+    block_outdated(&shop).await;
+    assert_has(&adding_output(&team).await, "set `up_to_date = true`");
+    merge_in_turns(&team, &Forge::Gitea(shop), 4).await;
+}
+
+async fn block_outdated(shop: &Project<'_>) {
+    let rule = json!({
+        "rule_name": "ma*", "block_on_outdated_branch": true, "enable_status_check": true,
+        "status_check_contexts": ["ci"],
+    });
+    shop.call(ADMIN, "POST branch_protections", rule).await;
+}
+
+async fn adding_output(team: &Team) -> String {
+    let added = team.machines[DESK].try_nexus(&["repo", "add", "shop", "--land", "pr"]).await;
+    added.success().to_string()
+}
+
+/// Merges pull requests that have to be up to date, with at most two runs of CI for each.
+async fn merge_in_turns(team: &Team, forge: &Forge<'_>, count: usize) {
     team.machines[DESK].add_repository(&["--land", "pr", "--max-agents=2"]).await;
     let mut ids = Vec::new();
-    for _ in 0..10 {
+    for _ in 0..count {
         ids.push(team.add_task("Add a file", "echo new > file-$task", &[]).await);
     }
     for id in &ids {
@@ -117,27 +158,25 @@ async fn ten_pull_requests_that_must_be_up_to_date_cause_at_most_twenty_runs() {
     let mut tested = BTreeSet::new();
     wait::until("all merges", TIMEOUT * 6, async || {
         tokio::time::sleep(Duration::from_millis(500)).await;
-        let open = server.get("pulls").await.as_array().unwrap().clone();
+        let open = forge.pulls("open").await;
         for pull in &open {
             let commit = text(&pull["head"]["sha"]);
             if tested.insert(commit.clone()) {
-                let job = json!({"sha": commit, "name": "test", "conclusion": "success"});
-                server.control(json!({"job": job})).await;
+                forge.run_ci(&commit, "success").await;
                 continue;
             }
-            let merge = format!("PUT pulls/{}/merge", pull["number"]);
-            server.try_call(ADMIN, &merge, json!({"merge_method": "squash"})).await.ok();
+            forge.try_merge(pull["number"].as_u64().unwrap()).await;
         }
         if open.is_empty() { Ok(()) } else { Err(open.len()) }
     })
     .await;
 
-    assert!(tested.len() <= 20, "{} runs", tested.len());
+    assert!((count + 1..=count * 2).contains(&tested.len()), "{} runs", tested.len());
     for id in &ids {
-        wait_for_state(&team, id, "merged").await;
+        wait_for_state(team, id, "merged").await;
         assert_eq!(team.agent.turns(id).len(), 1);
     }
-    wait_for_alerts(&team, &[]).await;
+    wait_for_alerts(team, &[]).await;
 }
 
 #[tokio::test(flavor = "multi_thread")]

@@ -4,10 +4,11 @@
 use nexus_tests::gitlab::{GitLab, PAGE};
 use nexus_tests::process::text;
 use nexus_tests::repos::Team;
-use serde_json::json;
+use serde_json::{Value, json};
 
+use super::branch_updates::{move_target, wait_for_update};
 use super::pull_requests::{ADD_LINE, polling_team, wait_for_alerts, wait_for_state};
-use super::{DESK, assert_has};
+use super::{DESK, MINI, assert_has};
 
 /// Lets the login expire, so that the next poll that succeeds reads all later changes together.
 async fn expire_login(team: &Team, server: &GitLab, advice: &str) {
@@ -38,14 +39,12 @@ async fn merge_on_origin(team: &Team) -> String {
     machine.git_in(&origin, &["rev-parse", "main"]).await
 }
 
-#[tokio::test(flavor = "multi_thread")]
-async fn glab_follows_a_merge_request() {
-    let Some(server) = GitLab::start().await else { return };
-    let team = polling_team().await;
+/// Adds the repository, and returns the merge request that the server has for task 1.
+async fn prepare_request(team: &Team, server: &GitLab) -> Value {
     let desk = &team.machines[DESK];
     server.install(desk).await;
     desk.add_repository(&["--land", "pr"]).await;
-    let mut request = json!({
+    let request = json!({
         "iid": 7, "web_url": format!("{PAGE}/-/merge_requests/7"), "state": "opened",
         "source_branch": "nexus/task-1", "target_branch": "main", "sha": "abc",
         "source_project_id": 1, "target_project_id": 1,
@@ -55,6 +54,33 @@ async fn glab_follows_a_merge_request() {
     }
     server.set("GET /merge_requests", json!([]));
     server.set("GET /merge_requests/7/discussions", json!([]));
+    request
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn linear_history_on_gitlab_gets_a_rebase() {
+    let Some(server) = GitLab::start().await else { return };
+    let team = polling_team().await;
+    let project =
+        json!({"id": 1, "web_url": PAGE, "path_with_namespace": "acme/shop", "merge_method": "ff"});
+    server.set("GET ", project);
+    let mut request = prepare_request(&team, &server).await;
+    let id = team.add_task("Add a cart", ADD_LINE, &[]).await;
+    request["sha"] = json!(team.land(&id).await.commit());
+
+    let head = move_target(&team, "tax.txt", "tax\n").await;
+    request["detailed_merge_status"] = json!("need_rebase");
+    server.set("GET /merge_requests/7", request);
+    let tip = wait_for_update(&team, &head).await;
+    assert_eq!(team.machines[MINI].git(&["log", "-1", "--format=%P", &tip]).await, head);
+    assert_eq!(team.agent.turns(&id).len(), 1);
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn glab_follows_a_merge_request() {
+    let Some(server) = GitLab::start().await else { return };
+    let team = polling_team().await;
+    let mut request = prepare_request(&team, &server).await;
     let url = format!("{PAGE}/-/issues/3");
     server.set("GET /issues/3", json!({"title": "Cart", "description": "/merge", "web_url": url}));
     let script = format!("{ADD_LINE}; answer=\"$answer\\nReply to note-5: Added.\\n/merge\"");

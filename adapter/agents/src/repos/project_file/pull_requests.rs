@@ -19,6 +19,8 @@ pub struct PullRequestRules {
     pub is_draft: bool,
     /// The review bots whose comments go to the agent.
     pub trusted_bots: Vec<String>,
+    /// True if Gitea blocks outdated pull requests, which it tells only its administrators.
+    pub must_be_up_to_date: bool,
 }
 
 impl PullRequestRules {
@@ -44,10 +46,14 @@ impl PullRequestRules {
                     let why = "trusted_bots must be a list of names, such as [\"Copilot\"]";
                     rules.trusted_bots = patterns(value).ok_or(why)?;
                 }
+                "up_to_date" => {
+                    let why = "up_to_date must be true or false, without quotes";
+                    rules.must_be_up_to_date = value.as_bool().ok_or(why)?;
+                }
                 _ => {
                     return Err(format!(
-                        "unknown key {key:?} in [pull_requests]: use branch_name, draft or \
-                         trusted_bots"
+                        "unknown key {key:?} in [pull_requests]: use branch_name, draft, \
+                         trusted_bots or up_to_date"
                     ));
                 }
             }
@@ -105,6 +111,7 @@ mod tests {
             ("branch_name = '{id}/{name}'", "valid name"),
             ("draft = 'yes'", "true or false"),
             ("trusted_bots = 'Copilot'", "a list"),
+            ("up_to_date = 'yes'", "true or false"),
             ("check = 'make'", "move it above"),
             ("drafts = true", "unknown key"),
         ] {

@@ -117,6 +117,7 @@ fn convert(response: &Value, wanted: u64, runs: Option<&[Value]>) -> Option<Pull
         },
         obstacle: obstacle(pull),
         is_mergeable: matches!(text(pull, "/mergeStateStatus"), "CLEAN" | "HAS_HOOKS" | "UNSTABLE"),
+        is_outdated: false,
         revision: (!is_partial).then_some(revision),
         pipeline: None,
     })

@@ -27,6 +27,6 @@ impl GitHub {
         let only_rebases =
             rules.iter().any(|rule| items(rule, "/parameters/allowed_merge_methods") == ["rebase"])
                 || self.0.only_rebases(["/allow_merge_commit", "/allow_squash_merge"])?;
-        Ok(MergeRules { required, has_patterns: false, only_rebases })
+        Ok(MergeRules { required, only_rebases, ..MergeRules::default() })
     }
 }
