@@ -241,6 +241,7 @@ pub fn step_text(step: &Step) -> String {
         Happened::RecordedMissedDueDate => return "recorded a missed due date".to_owned(),
         Happened::SubmittedWithoutEvidence => return "submitted it without evidence".to_owned(),
         Happened::Merged(target) => return format!("merged it into {target}"),
+        Happened::SawMerge(target) => return format!("saw it merged into {target}"),
         Happened::PreparedWorkspace if text.is_empty() => "prepared a workspace",
         Happened::PreparedWorkspace => return format!("prepared {text}"),
         Happened::WaitedForAnswer => "waited for an answer",

@@ -55,6 +55,8 @@ pub enum StepDetail {
     Plan,
     /// The answers of a plan's subtasks were combined.
     CombinedAnswer,
+    /// The change was merged on the forge.
+    OnForge,
     /// A meaning from a newer version.
     #[serde(other)]
     Other,
@@ -132,6 +134,8 @@ pub enum Happened<'a> {
     CouldNotMerge,
     /// The target branch, followed by the commit.
     Merged(&'a str),
+    /// The same, for a merge on the forge.
+    SawMerge(&'a str),
     Published,
     RescuedWork,
     WaitedForAnswer,
@@ -166,6 +170,9 @@ impl Step {
             (_, Some(StepDetail::GaveUp)) => Happened::GaveUp,
             (_, Some(StepDetail::Reply)) => Happened::Replied,
             (_, Some(StepDetail::FollowUp)) => Happened::ResumedWork,
+            (_, Some(StepDetail::OnForge)) => {
+                Happened::SawMerge(self.text.strip_prefix("on ").unwrap_or(&self.text))
+            }
             (_, Some(StepDetail::HookRefusal | StepDetail::Other) | None) => self.by_kind(),
         }
     }

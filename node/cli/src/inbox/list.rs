@@ -206,9 +206,12 @@ pub(crate) fn next_commands(task: &Task) -> String {
             reply_hint(id, is_acceptable, task.scheduled_by.as_deref())
         }
         NextStep::Requeue if task.allows(Action::Assign) => format!(
-            "{show}, then nexus task approve {id} to queue it again, or nexus task reassign {id}"
+            "{show}, then nexus task approve {id} to queue it again, nexus task reassign {id}, or \
+             nexus task cancel {id}"
         ),
-        NextStep::Requeue => format!("{show}, then nexus task approve {id} to queue it again"),
+        NextStep::Requeue => format!(
+            "{show}, then nexus task approve {id} to queue it again, or nexus task cancel {id}"
+        ),
         NextStep::Retry => {
             let retry = nexus_node_format::tasks::retry_command(task);
             format!("{show}, then {retry} to retry, or nexus task cancel {id}")

@@ -287,6 +287,7 @@ catalogue! {
     step_queued = "added it to the merge queue", "将任务加入合并队列";
     step_conflicted = "could not merge it", "未能合并";
     step_landed = "merged it", "完成了合并";
+    step_saw_merge = "saw it merged", "发现改动已合并";
     step_published = "published it", "发布了改动";
     step_finished = "finished it without a review", "未经评审完成了任务";
     step_waited = "waited for an answer", "等待回答";

@@ -157,6 +157,7 @@ fn describe(step: &Step) -> (String, Text) {
         Happened::Queued => (strings::step_queued(), Included),
         Happened::CouldNotMerge => (strings::step_conflicted(), Generated),
         Happened::Merged(_) => (strings::step_landed(), Generated),
+        Happened::SawMerge(_) => (strings::step_saw_merge(), Generated),
         Happened::Published => (strings::step_published(), Generated),
         Happened::WaitedForAnswer => (strings::step_waited(), Written),
         Happened::MessagedAgent => (strings::step_messaged_agent(), Written),

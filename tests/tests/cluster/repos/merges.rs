@@ -159,6 +159,8 @@ async fn revert_is_named_after_the_task_and_not_its_last_fix() {
     team.land("1").await;
     server.squash(1).await;
     wait_for_state(&team, "1", "merged").await;
+    let shown = team.machines[DESK].nexus(&["task", "show", "1"]).await;
+    assert_has(&shown, "Its diff is only its latest change");
 
     team.machines[DESK].nexus(&["task", "revert", "1"]).await;
     wait_for_state(&team, "2", "open").await;

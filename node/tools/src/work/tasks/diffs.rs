@@ -5,7 +5,7 @@ use std::{fmt, io};
 use bytes::Bytes;
 use futures::StreamExt as _;
 use futures::stream::{self, BoxStream};
-use nexus_contract::board::{BoardOutput, Code, Evidence, Stage, Work};
+use nexus_contract::board::{BoardOutput, Code, Evidence, Stage, Step, StepKind, Work};
 use nexus_contract::{ApiError, ErrorCode, Hint};
 use nexus_domain::tasks;
 use nexus_node_coding::Agents;
@@ -18,6 +18,9 @@ use super::{parse_task_id, task_not_found};
 
 /// The room that a shortened result leaves for its note, and for marks such as `stale`.
 const NOTE_BYTES_MAX: usize = 500;
+
+const FIX_NOTE: &str =
+    " Its diff is only its latest change; its pull request has any earlier ones.";
 
 /// A diff that is being read.
 pub struct Diff {
@@ -99,14 +102,11 @@ pub(super) fn mark_incomplete(details: &mut BoardOutput, bytes_max: Option<usize
         return;
     };
     let mut is_incomplete = misses_changes(work, details.evidence.as_ref());
-    let branch =
-        work.code.as_ref().filter(|code| code.has_changes()).and_then(|it| it.branch.as_ref());
-    let fetch = branch.map(|branch| format!(", or `git fetch nexus {branch}` in a clone"));
-    let note = format!(
-        " To see all changes, run `nexus task show {} --diff`{}.",
-        task.id,
-        fetch.unwrap_or_default()
-    );
+    let is_fix = is_fix(work, &details.steps);
+    let note = diff_advice(&task.id, work, is_fix);
+    if is_fix {
+        details.message.push_str(FIX_NOTE);
+    }
     let bytes = serde_json::to_vec(&*details).map_or(0, |json| json.len());
     let excess =
         bytes.saturating_add(NOTE_BYTES_MAX).saturating_sub(bytes_max.unwrap_or(usize::MAX));
@@ -126,6 +126,21 @@ pub(super) fn mark_incomplete(details: &mut BoardOutput, bytes_max: Option<usize
         }
         details.message.push_str(&note);
     }
+}
+
+/// Returns whether a task's result may start from a change that its pull request has already.
+fn is_fix(work: &Work, steps: &[Step]) -> bool {
+    work.code.as_ref().is_some_and(|code| code.pull_request.is_some() && code.has_changes())
+        && steps.iter().any(|step| step.did == StepKind::Reopened)
+}
+
+/// Returns the sentence that says how to get a task's diff.
+fn diff_advice(id: &str, work: &Work, is_fix: bool) -> String {
+    let code = work.code.as_ref().filter(|code| code.has_changes());
+    let branch = code.and_then(|code| code.branch.as_ref());
+    let fetch = branch.map(|branch| format!(", or `git fetch nexus {branch}` in a clone"));
+    let what = if is_fix { "that diff" } else { "all changes" };
+    format!(" To see {what}, run `nexus task show {id} --diff`{}.", fetch.unwrap_or_default())
 }
 
 /// Returns whether a task's commit has changes that its evidence may not show. Only a worker takes

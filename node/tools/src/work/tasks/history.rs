@@ -1,6 +1,6 @@
 //! Converts a task's history from the state's types to the contract's.
 
-use nexus_contract::board::{Evidence, Step, StepDetail, StepKind};
+use nexus_contract::board::{Evidence, Happened, Step, StepDetail, StepKind};
 use nexus_domain::tasks::{self, PauseCause, PauseChange};
 use nexus_domain::{Fault, Read, TaskId};
 use nexus_node_core::caller::participant;
@@ -46,6 +46,7 @@ pub fn history(state: &dyn Read, task: TaskId) -> Result<(Vec<Step>, Option<Evid
     steps.reverse();
     if let Some(row) = tasks::task(state, task)? {
         crate::compat::mark_plan_steps(&row, &mut steps);
+        mark_forge_merges(&row, &mut steps);
         add_pauses(state, row, &mut steps)?;
     }
     Ok((
@@ -74,6 +75,18 @@ fn quote(step: &tasks::Step) -> Option<String> {
         }
         _ => words.chars().take(QUOTE_CHARS_MAX).chain(['…']).collect(),
     })
+}
+
+/// Marks the merges of a task with a pull request, which nexus only observes.
+fn mark_forge_merges(task: &tasks::Task, steps: &mut [Step]) {
+    let code = task.workflow.as_ref().and_then(|work| work.code.as_ref());
+    if code.is_none_or(|code| code.pull_request.is_none()) {
+        return;
+    }
+
+    for step in steps.iter_mut().filter(|step| matches!(step.happened(), Happened::Merged(_))) {
+        step.detail = Some(StepDetail::OnForge);
+    }
 }
 
 /// Adds the starts and ends of a schedule's pauses to its steps, in the order of their times.

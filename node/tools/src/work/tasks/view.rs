@@ -206,7 +206,7 @@ fn describe_pull_request(task: &Task) -> String {
         task.code().map(nexus_node_format::tasks::pull_request_phrases).unwrap_or_default();
     phrases.extend(task.code().and_then(|code| code.pull_request_problem.clone()));
     let state =
-        if phrases.is_empty() { String::new() } else { format!(" ({})", phrases.join("; ")) };
+        if phrases.is_empty() { String::new() } else { format!(" ({}).", phrases.join("; ")) };
     format!("Task {} has an open pull request: {url}{state}", task.id)
 }
 
