@@ -1,5 +1,6 @@
 //! Colleagues without nexus: they push, squash, revert and force-push, and review pull requests.
 
+use nexus_domain::TaskId;
 use nexus_domain::command::landing::PullRequestNews;
 
 use super::machine::{Machine, World};
@@ -30,16 +31,41 @@ pub(super) fn change_branch(machine: &Machine) {
 pub(super) fn review(machine: &Machine) {
     let comments = machine.has_setback(40);
     let closes = machine.has_setback(15);
-    let World { commits, origin, .. } = &mut *machine.world();
-    let Some(proposal) = origin.proposals.values_mut().find(|it| it.end.is_none()) else { return };
+    let is_patient = machine.has_setback(85);
+    let world = &mut *machine.world();
+    let mut proposals = world.origin.proposals.iter_mut();
+    let Some((&number, proposal)) = proposals.find(|(_, it)| it.end.is_none()) else { return };
+    // Otherwise, few pull requests would stay open until their fix begins.
+    if proposal.reviews > 0 && is_patient {
+        return;
+    }
+
     if comments {
         proposal.reviews += 1;
     } else if closes {
         proposal.end = Some(PullRequestNews::Closed("a colleague closed it".to_owned()));
     } else {
-        let merged = commits.apply(&origin.tip, &commits.change(&proposal.base, &proposal.tip));
-        proposal.end = Some(PullRequestNews::Merged(Some(merged.clone())));
-        origin.move_to(&merged);
-        machine.host.node.trace.count("pull request merged");
+        squash(machine, world, number);
     }
+}
+
+/// Sometimes squashes the pull request of a task whose fix is unfinished, and returns true then.
+pub(super) fn overtake(machine: &Machine, task: TaskId) -> bool {
+    let open = machine.world().origin.open_proposal(task);
+    if let Some((number, _)) = open
+        && machine.has_setback(40)
+    {
+        squash(machine, &mut machine.world(), number);
+        machine.host.node.trace.count("fix overtaken by a merge");
+        return true;
+    }
+    false
+}
+
+fn squash(machine: &Machine, World { commits, origin, .. }: &mut World, number: u64) {
+    let proposal = origin.proposals.get_mut(&number).unwrap();
+    let merged = commits.apply(&origin.tip, &commits.change(&proposal.base, &proposal.tip));
+    proposal.end = Some(PullRequestNews::Merged(Some(merged.clone())));
+    origin.move_to(&merged);
+    machine.host.node.trace.count("pull request merged");
 }

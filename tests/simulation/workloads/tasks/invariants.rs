@@ -26,14 +26,18 @@ pub(super) struct Invariants {
     pub(super) reviewed: Edits,
     /// The tasks that any node has shown as landed or purged.
     pub(super) ended: Ended,
-    /// The edits that follow-up tasks have taken over, which their landed tasks had not published.
-    taken_over: Edits,
+    /// The edits that each follow-up task has taken over, which its landed task had not published.
+    taken_over: BTreeMap<TaskId, Edits>,
     violation: Option<Violation>,
 }
 
 impl Invariants {
     pub(super) fn result(&self) -> Result<(), Violation> {
         self.violation.clone().map_or(Ok(()), Err)
+    }
+
+    pub(super) fn taken_over_by(&self, task: TaskId) -> Edits {
+        self.taken_over.get(&task).cloned().unwrap_or_default()
     }
 
     /// Checks a state of any node. `origin` is given if it is the authority.
@@ -77,7 +81,8 @@ impl Invariants {
     /// asked the log, which cannot stop a push that it has allowed.
     pub(super) fn check_published(&mut self, edits: &Edits, ended: &Ended) {
         self.check_reviewed(edits);
-        let mut own = edits.difference(&self.taken_over);
+        let is_taken_over = |edit| self.taken_over.values().any(|taken| taken.contains(edit));
+        let mut own = edits.iter().filter(|edit| !is_taken_over(*edit));
         if let Some(invariant) = own.find_map(|edit| ended.get(&edit.task?).copied()) {
             self.fail(invariant, format!("{edits:?}"));
         }
@@ -102,7 +107,14 @@ impl Invariants {
         }
         let change = commits.change_of(work);
         if work.criteria != [CRITERION] {
-            self.taken_over.extend(change.iter().filter(|edit| edit.task != Some(task)));
+            let mut edits = change.clone();
+            if work.stage == Stage::Unconfirmed
+                && let Some((base, draft)) = code.base.as_ref().zip(code.checkpoint.as_ref())
+            {
+                edits.extend(commits.change(&base.commit, &draft.files.commit));
+            }
+            edits.retain(|edit| edit.task != Some(task));
+            self.taken_over.entry(task).or_default().extend(edits);
         }
         if work.stage != Stage::Done {
             return;

@@ -6,6 +6,7 @@ use nexus_domain::command::landing::Change;
 use nexus_domain::command::repos::{Checkpoint, Report, Submission};
 use nexus_domain::tasks::{CodeChange, Stage, Workflow};
 
+use super::colleague;
 use super::commits::ROOT;
 use super::machine::{Assignment, Board, Machine};
 use super::replica::{fetch, publish};
@@ -33,6 +34,10 @@ pub(super) async fn attempt(machine: &Machine, assignment: Assignment) -> Result
         let files = publish(machine, &tip).await?;
         let checkpoint = Checkpoint { files, session: None, changed: changed_files(assignment) };
         machine.report(assignment, Report::Checkpoint(checkpoint)).await?;
+        if colleague::overtake(machine, assignment.task) {
+            // The turn goes on while a poll finds the merge.
+            machine.host.pause(2_000..9_000).await;
+        }
         if !machine.has_setback(40) {
             break;
         }
@@ -92,7 +97,8 @@ async fn prepare(
         fetch(machine, &checkpoint.files).await?;
         machine.host.node.trace.count("task resumed from a checkpoint");
         let mut own = machine.world().commits.content(&checkpoint.files.commit);
-        own.retain(|edit| edit.task == Some(assignment.task));
+        let taken_over = machine.world().invariants.taken_over_by(assignment.task);
+        own.retain(|edit| edit.task == Some(assignment.task) || taken_over.contains(edit));
         return Ok(machine.apply(base, &own));
     }
     let stored = publish(machine, base).await?;
