@@ -231,6 +231,28 @@ mod tests {
     use super::*;
 
     #[test]
+    fn outdated_pull_request_is_behind_only_under_a_rule_and_after_its_reviews() {
+        let outdated = Pull { is_outdated: true, ..Pull::default() };
+        let obstacle = |activity: &Activity, pull: &Pull| {
+            activity.apply_rules(pull, &PullRequestRules::default()).obstacle
+        };
+        let mut strict = Activity { blocks_outdated: true, ..Activity::default() };
+
+        assert_eq!(obstacle(&strict, &outdated), Some(Obstacle::Behind));
+        assert_eq!(obstacle(&strict, &Pull::default()), None);
+        assert_eq!(obstacle(&Activity::default(), &outdated), None);
+
+        let draft = Pull { obstacle: Some(Obstacle::Draft), ..outdated.clone() };
+        assert_eq!(obstacle(&strict, &draft), Some(Obstacle::Draft));
+
+        strict.discussion.lacks_approvals = true;
+        assert_eq!(obstacle(&strict, &outdated), None);
+        strict.discussion = Discussion::default();
+        strict.discussion.objectors.push(Author::default());
+        assert_eq!(obstacle(&strict, &outdated), None);
+    }
+
+    #[test]
     fn praise_and_commands_for_bots_ask_nothing() {
         for text in [
             "LGTM, thanks!",
