@@ -122,6 +122,8 @@ export function restoreDrafts() {
       if (typeof value === "boolean") field.checked = value;
       else if (typeof value === "string") field.value = value;
     }
+    // The other scripts may not have started yet.
+    queueMicrotask(() => form.dispatchEvent(new Event("draft:restored", { bubbles: true })));
   }
 }
 

@@ -1,9 +1,10 @@
 // Sends forms without leaving the page.
 /* global session */
 import { announce } from "./connection.js";
-import { all, live, randomId, required, strings } from "./dom.js";
+import { all, closest, live, randomId, required, strings } from "./dom.js";
 import { markRefused } from "./drafts.js";
 import { forgetImages, imagesOf, uploadImages } from "./images.js";
+import { morphChildren } from "./morph.js";
 import { clearNotice, say, showNotice } from "./notices.js";
 import { scrollToStart, show } from "./page.js";
 import { localiseTimes } from "./times.js";
@@ -71,6 +72,33 @@ function markInvalid(form, page) {
 }
 
 /**
+ * Shows the conflicts that a response reports for an editor, and leaves its fields alone.
+ * @param {HTMLFormElement} form
+ * @param {Document} page
+ * @returns {boolean} whether the response is such a report, so that nothing was saved
+ */
+function showConflicts(form, page) {
+  const shown = form.querySelector("[data-conflicts]");
+  const next = page.querySelector("form[data-kept] [data-conflicts]");
+  if (!shown || !next) return false;
+  form.dataset.kept = "";
+  localiseTimes(next);
+  morphChildren(shown, next);
+  return true;
+}
+
+/**
+ * Asks whether the restored draft of an editor conflicts with what others have saved.
+ * @param {HTMLFormElement} form
+ */
+async function checkDraft(form) {
+  const body = new URLSearchParams([...new FormData(form)].map(([name, value]) => [name, String(value)]));
+  body.set("check", "yes");
+  const response = await fetch(session.url(form.getAttribute("action") ?? location.href), { method: "POST", body });
+  showConflicts(form, new DOMParser().parseFromString(await response.text(), "text/html"));
+}
+
+/**
  * @param {HTMLFormElement} form
  * @param {HTMLElement | null} button
  */
@@ -93,6 +121,7 @@ async function send(form, button) {
   const [toast] = all("#notice .toast", page);
   clearNotice();
   markInvalid(form, page);
+  if (response.ok && showConflicts(form, page)) return;
   if (response.ok && next) {
     reset(form, body);
     forgetImages(images);
@@ -130,7 +159,7 @@ export function startForms() {
       const path = session.plain(form.getAttribute("action") ?? location.href).split(/[?#]/)[0];
       return location.assign(session.url(`${path}?${query}`));
     }
-    const question = submitter?.dataset.confirm;
+    const question = submitter?.dataset.confirm ?? all(":checked[data-confirm]", form)[0]?.dataset.confirm;
     if ("localSending" in form.dataset || (question && !confirm(question))) return;
     form.dataset.localSending = "";
     try {
@@ -140,6 +169,11 @@ export function startForms() {
     } finally {
       delete form.dataset.localSending;
     }
+  });
+  document.addEventListener("draft:restored", (event) => {
+    const form = closest(event, "form:has([data-conflicts])");
+    // If the check fails, saving still finds the conflict.
+    if (form instanceof HTMLFormElement) checkDraft(form).catch(() => {});
   });
   // A form that led to another page has added an entry to the history. A change of the fragment has too.
   const withoutFragment = () => location.href.split("#")[0];

@@ -2,6 +2,7 @@
 
 mod editor;
 mod history;
+mod merge;
 mod principles;
 
 use editor::Draft;
@@ -109,9 +110,9 @@ pub(crate) async fn submit(
 ) -> Result<Outcome, ApiError> {
     match (rest, form.get("do")) {
         ([], "create") => Box::pin(editor::create(visit, form)).await,
-        ([], "strategy") => Box::pin(editor::save_strategy(visit, form)).await,
+        ([], "strategy") => Box::pin(editor::save(visit, form, Subject::Strategy)).await,
         ([], "pin" | "retire") => Box::pin(principles::submit(visit, form)).await,
-        ([id], "save") => Box::pin(editor::save(visit, form, id)).await,
+        ([id], "save") => Box::pin(editor::save(visit, form, Subject::Document(id))).await,
         ([id], "delete") => {
             Box::pin(delete_document(&visit.node().context, visit.person, (*id).to_owned()))
                 .await?;
@@ -228,9 +229,14 @@ async fn one(visit: &Visit<'_>, subject: Subject<'_>) -> Result<View, ApiError> 
     let history = history::History::load(visit, subject, &saved)?;
     let revision = visit.address.get("revision");
     if visit.address.get("edit").is_some() {
-        let content = revision.map_or(Ok(saved.content.as_str()), |at| history.text(at))?;
-        let draft = Draft { subject, title: &saved.title, content, read_at: &saved.at };
-        return Ok(editor::view(visit, &draft, None));
+        let (content, read_at) = match revision {
+            // The link names the revision to replace, so a live update cannot move it on.
+            Some(at) => (history.text(at)?, visit.address.get("read_at").unwrap_or_default()),
+            None => (saved.content.as_str(), saved.at.as_str()),
+        };
+        let title = saved.title.as_str();
+        let draft = Draft { subject, title, content, read_at, before_title: title };
+        return Ok(editor::view(visit, &draft));
     }
     let edit = subject.link(&[("edit", subject.action())]);
     let text = match revision {

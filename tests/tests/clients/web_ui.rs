@@ -8,6 +8,7 @@
 mod crawl;
 mod day;
 mod demo;
+mod documents;
 mod drafts;
 mod guided_demo;
 mod hostile;
@@ -286,53 +287,4 @@ async fn phone_is_served_over_tls_until_revoked() {
         if open.is_err() { Ok(()) } else { Err("it is open") }
     })
     .await;
-}
-
-#[tokio::test(flavor = "multi_thread")]
-async fn concurrent_document_edits_lose_nothing() {
-    let mut browser = match Browser::start().await {
-        Ok(browser) => browser,
-        Err(why) => return skip("writing on the pages", why),
-    };
-    let node = Node::bootstrap("desk").await;
-    browser.open(&link(&node, "anna").await);
-    browser.open(&format!("{}/documents#new-document", node.http().url()));
-    fill(&mut browser, "#new-document [name=title]", "Rounding");
-    fill(&mut browser, "#new-document [name=name]", "rounding");
-    fill(&mut browser, "#new-document textarea", "Half up.");
-    submit(&mut browser, "#new-document form");
-    browser.wait_for("location.pathname === '/documents/rounding'");
-    browser.wait_for("document.querySelector('main').innerText.includes('Half up.')");
-
-    browser.click("#page-actions a[href*='edit=']");
-    browser.wait_for("document.querySelector('#editor textarea')?.value === 'Half up.'");
-    browser.wait_for("document.readyState === 'complete'");
-    browser.run("document.querySelector('#editor textarea').value = 'Half up.\\nAlways.'");
-    let theirs = json!({"docId": "rounding", "title": "Rounding", "content": "Half even."});
-    call(&node, &codex("other"), "sync_global_doc", theirs).await;
-    submit(&mut browser, "#editor");
-    browser.wait_for("document.querySelector('main').innerText.includes('nothing was saved')");
-    browser.wait_for("document.querySelector('#saved pre').innerText === 'Half even.'");
-    // It happens once more before the second attempt.
-    let again = json!({"docId": "rounding", "title": "Rounding", "content": "Half odd."});
-    call(&node, &codex("other"), "sync_global_doc", again).await;
-    submit(&mut browser, "#editor");
-    browser.wait_for("document.querySelector('#saved pre').innerText === 'Half odd.'");
-    let mine = browser.run("document.querySelector('#editor textarea').value");
-    assert_eq!(mine, json!("Half up.\nAlways."));
-    submit(&mut browser, "#editor");
-    browser.wait_for_text("#document", "Always.");
-    let read = call(&node, &codex("other"), "get_global_doc", json!({"docId": "rounding"})).await;
-    assert_eq!(text(&read["content"]), "Half up.\nAlways.");
-
-    // Two write the first strategy.
-    browser.open(&format!("{}/documents?edit=strategy", node.http().url()));
-    browser.wait_for("document.querySelector('#editor textarea')");
-    browser.run("document.querySelector('#editor textarea').value = 'Mine.'");
-    call(&node, &codex("other"), "update_global_strategy", json!({"content": "Theirs."})).await;
-    submit(&mut browser, "#editor");
-    browser.wait_for("document.querySelector('#saved pre').innerText === 'Theirs.'");
-    submit(&mut browser, "#editor");
-    browser.wait_for_text("#document", "Mine.");
-    assert_eq!(browser.errors(), Vec::<String>::new());
 }

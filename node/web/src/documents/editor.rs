@@ -1,5 +1,5 @@
-//! The editor for documents and the strategy. On a conflicting save, it shows both versions, so
-//! neither is lost.
+//! The editor for documents and the strategy. A save is merged with what others have saved since
+//! the edit began. If the edits overlap, only the button "Overwrite" saves.
 
 use maud::{Markup, html};
 use nexus_contract::documents::{
@@ -7,6 +7,8 @@ use nexus_contract::documents::{
 };
 use nexus_contract::{ApiError, ErrorCode};
 
+use super::history::History;
+use super::merge::{self, Merged};
 use super::{Saved, Subject};
 use crate::address::Form;
 use crate::pages::Outcome;
@@ -16,6 +18,9 @@ use crate::strings::{layout, ui as words};
 use crate::ui::{self, Tone};
 use crate::view::View;
 use crate::visit::Visit;
+
+/// The number of attempts to save while others keep saving between the merge and the write.
+const ATTEMPTS_MAX: usize = 3;
 
 /// A text that is being edited.
 #[derive(Debug)]
@@ -28,45 +33,113 @@ pub(super) struct Draft<'a> {
     pub(super) content: &'a str,
     /// The time of the revision that it is based on; empty for a new text.
     pub(super) read_at: &'a str,
+    /// The title of that revision, which the history does not keep.
+    pub(super) before_title: &'a str,
 }
 
-/// Renders the editor. `conflict` is a revision that another author has saved meanwhile.
-pub(super) fn view(visit: &Visit<'_>, draft: &Draft<'_>, conflict: Option<&Saved>) -> View {
+/// A draft that is merged with the saved revision.
+#[derive(Debug)]
+struct Change {
+    saved: Saved,
+    title: Merged,
+    content: Merged,
+}
+
+impl Change {
+    async fn load(visit: &Visit<'_>, draft: &Draft<'_>) -> Result<Self, ApiError> {
+        let saved = Saved::load(visit, draft.subject).await?;
+        let title = merge::title(draft.before_title, draft.title, &saved.title);
+        let own = draft.content.to_owned();
+        if saved.at == draft.read_at {
+            let title = Merged { overwrites: false, ..title };
+            return Ok(Self { saved, title, content: Merged { text: own, overwrites: false } });
+        }
+
+        let history = History::load(visit, draft.subject, &saved)?;
+        let base = history.text(draft.read_at).ok().map(str::to_owned);
+        let other = saved.content.clone();
+        let work = move || merge::lines(base.as_deref(), &own, &other);
+        let content = visit.node().context.jobs.blocking("merge edits", work).await;
+        let content = content.map_err(ApiError::internal)?;
+        Ok(Self { saved, title, content })
+    }
+
+    fn overwrites(&self) -> bool {
+        self.title.overwrites || self.content.overwrites
+    }
+
+    /// Returns whether the saved revision has the edit already, as after a repeated request.
+    fn is_saved(&self) -> bool {
+        self.title.text == self.saved.title && self.content.text == self.saved.content
+    }
+}
+
+/// Renders the editor at the start of an edit.
+pub(super) fn view(visit: &Visit<'_>, draft: &Draft<'_>) -> View {
+    render(visit, draft, None)
+}
+
+/// Renders the editor. `change` is given in the response to a form that saved nothing.
+fn render(visit: &Visit<'_>, draft: &Draft<'_>, change: Option<&Change>) -> View {
     let subject = draft.subject;
     let action = draft.subject.action();
+    let conflict = change.filter(|change| change.overwrites());
     let body = html! {
         form #editor.stack.document-editor method="post" action=(subject.link(&[("edit", action)]))
-            data-kept[conflict.is_some()] {
-            @if let Some(saved) = conflict { (conflict_notice(visit, draft, saved)) }
+            data-kept[change.is_some()] {
             @if subject.id().is_some() {
                 (ui::line_field("title", strings::title(), draft.title, true))
+                (ui::hidden("before_title", draft.before_title))
             }
             (ui::text_field("text", strings::text(), draft.content, false))
             (ui::hidden("read_at", draft.read_at))
-            div.actions.end {
-                a.button href=(subject.link(&[])) { (words::cancel()) }
-                button.primary name="do" value=(action) { (words::save()) }
+            (ui::hidden("do", action))
+            // This part stays in view, however long the text is.
+            div.stack.document-footer data-conflicts {
+                @if let Some(change) = conflict { (conflict_notice(visit, subject, change)) }
+                div #editor-actions.actions.end {
+                    a.button href=(subject.link(&[])) { (words::cancel()) }
+                    button #save.primary { (words::save()) }
+                    @if let Some(change) = conflict {
+                        button #overwrite.danger name="overwrite" value=(change.saved.at) {
+                            (strings::overwrite())
+                        }
+                    }
+                }
             }
         }
     };
     let body = html! { div.document { (body) } };
-    View::new(draft.title, body).parent(layout::docs(), "/documents").full_width()
+    let title = change.map_or(draft.title, |change| &change.title.text);
+    View::new(title, body).parent(layout::docs(), "/documents").full_width()
 }
 
-/// Renders the conflicting revision, and how the draft differs from it.
-fn conflict_notice(visit: &Visit<'_>, draft: &Draft<'_>, saved: &Saved) -> Markup {
+/// Renders who has saved meanwhile, and what overwriting would change.
+fn conflict_notice(visit: &Visit<'_>, subject: Subject<'_>, change: &Change) -> Markup {
+    let Change { saved, title, content } = change;
     let notice = html! {
         p { b { (strings::conflict()) } }
         p { (strings::revision()) " " (visit.name_of(&saved.by)) " " (ui::time(&saved.at)) }
         p { (strings::conflict_hint()) }
     };
-    let file = format!("{}.md", draft.subject.id().unwrap_or("strategy"));
+    let file = format!("{}.md", subject.id().unwrap_or("strategy"));
     html! {
-        div role="alert" { (ui::callout(Tone::Attention, &notice)) }
-        h2 { (strings::saved_version()) }
-        div #saved { (ui::output(&saved.content)) }
-        h2 { (strings::your_changes()) }
-        (review::edit(&file, &saved.content, draft.content))
+        div #conflict.stack {
+            div role="alert" { (ui::callout(Tone::Attention, &notice)) }
+            details.fold open {
+                summary { (strings::overwritten()) }
+                div.document-conflict tabindex="0" role="group"
+                    aria-label=(strings::overwritten()) {
+                    @if title.text != saved.title {
+                        @let new = ui::isolated(&title.text);
+                        p { (strings::renames(ui::isolated(&saved.title), new)) }
+                    }
+                    @if content.text != saved.content {
+                        (review::edit(&file, &saved.content, &content.text))
+                    }
+                }
+            }
+        }
     }
 }
 
@@ -95,7 +168,12 @@ pub(super) async fn create(visit: &Visit<'_>, form: &Form) -> Result<Outcome, Ap
             Err(ApiError::new(ErrorCode::Conflict, text))
         }
         Err(error) if error.code != ErrorCode::NotFound => Err(error),
-        Ok(_) | Err(_) => save(visit, form, &id).await,
+        Ok(_) | Err(_) => {
+            let subject = Subject::Document(&id);
+            let title = form.get("title").trim();
+            write(visit, form, subject, title, form.get("text"), "").await?;
+            Ok(Outcome::Redirect(subject.link(&[])))
+        }
     }
 }
 
@@ -112,57 +190,66 @@ fn id_from(title: &str) -> String {
     }
 }
 
-/// Saves a document.
-pub(super) async fn save(visit: &Visit<'_>, form: &Form, id: &str) -> Result<Outcome, ApiError> {
-    let input = SyncGlobalDocInput {
-        doc_id: id.to_owned(),
-        title: form.get("title").trim().to_owned(),
-        content: form.get("text").to_owned(),
-        expected_updated_at: form.optional("read_at"),
-    };
-    let subject = Subject::Document(id);
-    if is_saved(visit.call::<SyncGlobalDoc>(form.request_id("save"), &input).await)? {
-        return Ok(Outcome::Redirect(subject.link(&[])));
-    }
-    conflict(visit, subject, &input.title, &input.content).await
-}
-
-/// Saves the strategy.
-pub(super) async fn save_strategy(visit: &Visit<'_>, form: &Form) -> Result<Outcome, ApiError> {
-    let input = UpdateGlobalStrategyInput {
-        content: form.get("text").to_owned(),
-        expected_updated_at: form.optional("read_at"),
-    };
-    let now = Saved::load(visit, Subject::Strategy).await?;
-    // Two people may create the first revision at once, or one may submit it twice.
-    let is_first = input.expected_updated_at.is_none();
-    let is_taken = is_first && !now.at.is_empty() && now.content != input.content;
-    let request = form.request_id("strategy");
-    if !is_taken && is_saved(visit.call::<UpdateGlobalStrategy>(request, &input).await)? {
-        return Ok(Outcome::Redirect(Subject::Strategy.link(&[])));
-    }
-    conflict(visit, Subject::Strategy, &now.title, &input.content).await
-}
-
-/// Returns the editor with the person's text, based on the revision that is saved by now.
-async fn conflict(
+/// Saves a document or the strategy. With the field `check`, it only looks for a conflict.
+pub(super) async fn save(
     visit: &Visit<'_>,
+    form: &Form,
+    subject: Subject<'_>,
+) -> Result<Outcome, ApiError> {
+    let draft = Draft {
+        subject,
+        title: form.get("title").trim(),
+        content: form.get("text"),
+        read_at: form.get("read_at"),
+        before_title: form.get("before_title"),
+    };
+    let done = Outcome::Redirect(subject.link(&[]));
+
+    let mut attempts = 1;
+    loop {
+        let change = Change::load(visit, &draft).await?;
+        // The button names the revision that it showed, and overwrites no later one.
+        let is_refused = change.overwrites() && form.get("overwrite") != change.saved.at;
+        if is_refused || form.is_checked("check") {
+            return Ok(Outcome::Page(Box::new(render(visit, &draft, Some(&change)))));
+        }
+        if change.is_saved() {
+            return Ok(done);
+        }
+
+        let Change { saved, title, content } = &change;
+        match write(visit, form, subject, &title.text, &content.text, &saved.at).await {
+            Err(error) if error.code == ErrorCode::Conflict && attempts < ATTEMPTS_MAX => {
+                attempts += 1;
+            }
+            written => return written.map(|()| done),
+        }
+    }
+}
+
+/// Replaces the revision that was written at `replaced`, which is empty for a new text.
+async fn write(
+    visit: &Visit<'_>,
+    form: &Form,
     subject: Subject<'_>,
     title: &str,
     content: &str,
-) -> Result<Outcome, ApiError> {
-    let saved = Saved::load(visit, subject).await?;
-    let draft = Draft { subject, title, content, read_at: &saved.at };
-    Ok(Outcome::Page(Box::new(view(visit, &draft, Some(&saved)))))
-}
-
-/// Returns whether a save succeeded; `false` on a conflict.
-fn is_saved<T>(saved: Result<T, ApiError>) -> Result<bool, ApiError> {
-    match saved {
-        Ok(_) => Ok(true),
-        Err(error) if error.code == ErrorCode::Conflict => Ok(false),
-        Err(error) => Err(error),
+    replaced: &str,
+) -> Result<(), ApiError> {
+    // A merge with another revision is another command, which needs its own request id.
+    let request = form.request_id(&crate::layout::version(replaced));
+    let content = content.to_owned();
+    let expected_updated_at = (!replaced.is_empty()).then(|| replaced.to_owned());
+    if let Subject::Document(id) = subject {
+        let doc_id = id.to_owned();
+        let title = title.to_owned();
+        let input = SyncGlobalDocInput { doc_id, title, content, expected_updated_at };
+        visit.call::<SyncGlobalDoc>(request, &input).await?;
+    } else {
+        let input = UpdateGlobalStrategyInput { content, expected_updated_at };
+        visit.call::<UpdateGlobalStrategy>(request, &input).await?;
     }
+    Ok(())
 }
 
 #[cfg(test)]

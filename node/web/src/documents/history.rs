@@ -94,8 +94,10 @@ impl<'a> History<'a> {
         let mut older = self.revisions.iter().skip_while(|revision| revision.at != at);
         let by = older.next().ok_or_else(not_kept)?.by.as_str();
         let before = older.next().and_then(|revision| revision.text.as_deref());
-        let is_current = self.revisions.first().is_some_and(|newest| newest.at == at);
-        let restore = self.subject.link(&[("edit", self.subject.action()), ("revision", at)]);
+        let newest = self.revisions.first().ok_or_else(not_kept)?.at.as_str();
+        let is_current = newest == at;
+        let action = self.subject.action();
+        let restore = self.subject.link(&[("edit", action), ("revision", at), ("read_at", newest)]);
         let notice = html! {
             div.actions {
                 span { (strings::revision()) " " (visit.name_of(by)) " " (ui::time(at)) }

@@ -149,7 +149,7 @@ async fn document_keeps_its_revisions_until_it_is_deleted() {
     Agent(&node, "one").call("sync_global_doc", theirs).await;
     let stale = format!("do=save&title=Rounding+rules&text=Mine&read_at={first}");
     let (_, conflict) = session.post(path, &stale).await;
-    for part in ["nothing was saved", ">Even</pre>", ">Mine</textarea>"] {
+    for part in ["nothing was saved", "Even", ">Mine</textarea>"] {
         assert_has(&conflict, part);
     }
 
@@ -165,6 +165,80 @@ async fn document_keeps_its_revisions_until_it_is_deleted() {
     submit(&session, path, "do=delete").await;
     submit(&session, "/documents", "do=create&title=Rounding+rules&text=Again").await;
     assert_eq!(session.get(&format!("{path}?revision={first}")).await.0, 404);
+}
+
+/// Saves `base` and then `theirs` as an agent, and posts `own` as an edit of `base`. Each is a
+/// title and a text. Returns the form and the response.
+async fn edit_concurrently(
+    node: &Node,
+    session: &Session,
+    [base, own, theirs]: [(&str, &str); 3],
+) -> (String, (u16, String)) {
+    let document = |(title, text)| json!({"docId": "plan", "title": title, "content": text});
+    Agent(node, "one").call("sync_global_doc", document(base)).await;
+    let editor = page(session, "/documents/plan?edit=save").await;
+    let hidden = |name: &str| between(&editor, &format!("name=\"{name}\" value=\""), "\"");
+    Agent(node, "one").call("sync_global_doc", document(theirs)).await;
+
+    let (title, text) = own;
+    let text = text.replace('\n', "%0D%0A");
+    let read_at = hidden("read_at");
+    let before = hidden("before_title");
+    let form = format!("do=save&title={title}&text={text}&read_at={read_at}&before_title={before}");
+    let response = session.post("/documents/plan", &form).await;
+    (form, response)
+}
+
+async fn saved_plan(node: &Node) -> Value {
+    let saved = Agent(node, "one").call("get_global_doc", json!({"docId": "plan"})).await;
+    json!([saved["title"], saved["content"]])
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn edits_that_do_not_overlap_are_merged() {
+    let (node, session) = start().await;
+    for (edits, merged) in [
+        ([("A", "a\nb\nc"), ("A", "a\nb\nC\nd"), ("A", "x\nb\nc")], ["A", "x\nb\nC\nd"]),
+        ([("A", "a\r\nb\r\nc"), ("A", "a\nb\nC"), ("A", "x\r\nb\r\nc")], ["A", "x\nb\nC"]),
+        ([("A", "a\n"), ("A", "b\n"), ("Renamed", "a\n")], ["Renamed", "b\n"]),
+        ([("A", "a"), ("Renamed", "a"), ("A", "b")], ["Renamed", "b"]),
+        ([("A", "a"), ("B", "b"), ("B", "b")], ["B", "b"]),
+    ] {
+        let (form, (status, _)) = edit_concurrently(&node, &session, edits).await;
+        assert_eq!((status, saved_plan(&node).await), (303, json!(merged)), "{edits:?}");
+        // The response may get lost.
+        submit(&session, "/documents/plan", &form).await;
+        assert_eq!(saved_plan(&node).await, json!(merged), "{edits:?}");
+    }
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn overlapping_edits_are_saved_only_by_overwriting() {
+    let (node, session) = start().await;
+    let long = "line\n".repeat(5_001);
+    let longer = format!("{long}end");
+    for (edits, shown, overwritten) in [
+        // The other edit's rename and last line are kept. The heading looks like a conflict marker.
+        (
+            [("A", "a\n=======\nc"), ("A", "own\n=======\nc"), ("B", "other\n=======\nC")],
+            "other",
+            ["B", "own\n=======\nC"],
+        ),
+        ([("A", "a"), ("Own", "a"), ("Other", "b")], "becomes", ["Own", "b"]),
+        ([("A", &long), ("A", "own"), ("A", &longer)], "own", ["A", "own"]),
+    ] {
+        let (form, (status, conflict)) = edit_concurrently(&node, &session, edits).await;
+        assert_eq!(status, 200, "{conflict}");
+        assert_has(between(&conflict, "document-conflict", "editor-actions"), shown);
+        for more in ["", "&overwrite=2020-01-01T00:00:00.000Z"] {
+            assert_eq!(session.post("/documents/plan", &format!("{form}{more}")).await.0, 200);
+        }
+        assert_eq!(saved_plan(&node).await, json!(edits[2]));
+
+        let revision = between(&conflict, "name=\"overwrite\" value=\"", "\"");
+        submit(&session, "/documents/plan", &format!("{form}&overwrite={revision}")).await;
+        assert_eq!(saved_plan(&node).await, json!(overwritten));
+    }
 }
 
 #[tokio::test(flavor = "multi_thread")]

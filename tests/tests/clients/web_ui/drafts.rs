@@ -42,7 +42,6 @@ async fn unsent_text_is_restored_with_its_version_and_without_secrets() {
     call(&node, &codex("other"), "sync_global_doc", document("Theirs.")).await;
     browser.run("history.back()");
     browser.wait_for("document.querySelector('#editor textarea').value === 'Mine.'");
-    submit(&mut browser, "#editor");
-    browser.wait_for("document.querySelector('#saved pre').innerText === 'Theirs.'");
+    browser.wait_for_text("#conflict", "Theirs.");
     assert_eq!(browser.errors(), Vec::<String>::new());
 }

@@ -31,12 +31,13 @@ catalogue! {
         "智能体通过此标识查找文档，创建后不可更改。留空则根据标题生成。";
     id_taken(id, title) = "the id {id} belongs to the document “{title}”: choose another id",
         "标识 {id} 已被文档“{title}”使用：请换一个标识";
-    conflict = "Someone changed this while you were editing, so nothing was saved.",
-        "在你编辑期间有人修改了此内容，因此未保存。";
-    conflict_hint = "Merge the saved version into your text below, then save again.",
-        "请将已保存的版本合并到下方你的文本中，然后重新保存。";
-    saved_version = "Saved version", "已保存的版本";
-    your_changes = "Changes that saving would make", "保存后将产生的更改";
+    conflict = "Someone saved a change that conflicts with yours, so nothing was saved.",
+        "有人保存的更改与你的更改冲突，因此未保存。";
+    conflict_hint = "Take their lines into your text and save again, or overwrite them.",
+        "请将对方的内容并入你的文本后重新保存，或覆盖对方的更改。";
+    overwritten = "Changes that overwriting would make", "覆盖后将产生的更改";
+    renames(old, new) = "The title “{old}” becomes “{new}”.", "标题“{old}”将改为“{new}”。";
+    overwrite = "Overwrite their change", "覆盖对方的更改";
 
     history = "History", "历史记录";
     revision = "Edited by", "编辑者：";
