@@ -182,24 +182,29 @@ fn grant_form(others: &[AgentMachine]) -> Markup {
                 (ui::name_field("durations", "for", strings::duration(), &["1h", "8h", "7d"]))
                 p.muted.small { (strings::about_duration()) }
             }
-            (ui::callout(Tone::Attention, &html! { (strings::steering_warning()) }))
-            div.actions.end {
-                button.primary name="do" value="read" { (strings::grant_reading()) }
-                button name="do" value="steer" data-confirm=(strings::confirm_steering()) {
-                    (strings::grant_steering())
+            fieldset {
+                legend { (layout::permissions()) }
+                label.check {
+                    input type="radio" name="do" value="read" checked; (label(Access::Read))
+                }
+                label.check {
+                    input type="radio" name="do" value="steer"
+                        data-confirm=(strings::confirm_steering());
+                    (label(Access::Steer))
+                }
+                label.check {
+                    input type="radio" name="do" value="permit"; (strings::custom_permissions())
                 }
             }
-            details.fold #single {
-                summary { (strings::custom_permissions()) }
+            // The stylesheet shows these only while they count.
+            fieldset #single aria-label=(strings::custom_permissions()) {
+                @for right in INDIVIDUAL {
+                    label.check { input type="checkbox" name=(right.as_str()); (label(right)) }
+                }
+            }
+            details.fold #restrictions {
+                summary { (strings::restrictions()) }
                 div.stack {
-                    fieldset {
-                        legend { (layout::permissions()) }
-                        @for right in INDIVIDUAL {
-                            label.check {
-                                input type="checkbox" name=(right.as_str()); (label(right))
-                            }
-                        }
-                    }
                     fieldset {
                         legend { (strings::only_agents()) }
                         @for agent in AgentKind::ALL.into_iter().chain([AgentKind::Acp]) {
@@ -209,9 +214,11 @@ fn grant_form(others: &[AgentMachine]) -> Markup {
                         }
                     }
                     (ui::text_field("folders", strings::only_folders(), "", false))
-                    div.actions.end { button name="do" value="permit" { (strings::grant_these()) } }
                 }
             }
+            (ui::callout(Tone::Attention, &html! { (strings::steering_warning()) }))
+            // With a single button, Enter grants exactly what is chosen above.
+            div.actions.end { button.primary { (strings::grant_access()) } }
         }
     }
 }
@@ -338,7 +345,6 @@ fn parse_grant(form: &Form) -> Result<RightsRequest, ApiError> {
     if request.rights.is_empty() {
         return Err(invalid("rights", strings::choose_one()));
     }
-    // Restrictions that were filled in apply, whichever button is pressed.
     request.agents = AgentKind::ALL
         .into_iter()
         .chain([AgentKind::Acp])

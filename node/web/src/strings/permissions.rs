@@ -37,12 +37,10 @@ catalogue! {
          and have their tasks and settings run without consent, including those that wait now.",
         "要授予操控权限吗？对方将能查看所有会话，以机器所有者的身份运行任意命令，\
          其任务和设置（包括正在等待的）也无需同意即可运行。";
-    grant_reading = "Grant read access", "授予查看权限";
-    grant_steering = "Grant steering", "授予操控权限";
     custom_permissions = "Custom permissions", "自定义权限";
+    restrictions = "Restrictions", "限制条件";
     only_agents = "Only with these agents", "仅限这些智能体";
     only_folders = "Only in these folders (one per line)", "仅限这些文件夹（每行一个）";
-    grant_these = "Grant these permissions", "授予这些权限";
     choose_one = "choose at least one", "请至少选择一项";
     wants_to_read(name, from, to) =
         "{name} at {from} wants to see the agents of {to} and read their sessions.",

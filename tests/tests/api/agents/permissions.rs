@@ -361,13 +361,15 @@ async fn permissions_are_granted_and_revoked_on_a_phone() {
     browser.wait_for("document.querySelector('#single')");
     browser.run(&format!(
         "document.querySelector('#page-actions .primary').click(); \
-         document.querySelector('#single').open = true; \
          const fields = document.querySelector('#single').closest('form').elements; \
          fields.who.value = 'sofa'; fields.for.value = '2H'; fields.folders.value = {}; \
-         for (const name of ['read', 'send', 'codex']) fields[name].click(); \
-         document.querySelector('#single button').click()",
+         fields.codex.click()",
         json!(shop)
     ));
+    for choice in ["[value=permit]", "[name=read]", "[name=send]"] {
+        browser.click(&format!("#grant {choice}"));
+    }
+    browser.press("Enter");
     browser.wait_for(
         "document.querySelector('#grant-sofa')?.textContent.includes('<i>shop · Expires')",
     );
@@ -376,6 +378,15 @@ async fn permissions_are_granted_and_revoked_on_a_phone() {
     assert_eq!(get(&sofa, "/api/coding?device=desk").await["may"], may);
     browser.run("document.querySelector('#grant-sofa button').click()");
     browser.wait_for("!document.querySelector('#grant-sofa')");
+    assert_eq!(get_outcome(&sofa, "sessions").await, "not_allowed");
+
+    // Enter does not get past the question about steering.
+    browser.run("window.confirm = (question) => { window.asked = question; return false }");
+    browser.click("#page-actions .primary");
+    browser.click("#grant [value=steer]");
+    browser.run("document.querySelector('#grant [name=who]').value = 'sofa'");
+    browser.press("Enter");
+    browser.wait_for("window.asked?.startsWith('Grant steering?')");
     assert_eq!(get_outcome(&sofa, "sessions").await, "not_allowed");
     assert_eq!(browser.errors(), Vec::<String>::new());
 }

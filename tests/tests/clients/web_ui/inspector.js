@@ -83,6 +83,32 @@ window.inspector = (() => {
     return found.map((it) => `not escaped: ${it}`);
   }
 
+  /** Says why a key may press another button of a form than the person means. */
+  function defaultButtonProblem(form) {
+    const controls = [...form.querySelectorAll("button, input:not([type=hidden], [type=file]), select, textarea")];
+    const buttons = controls.filter((it) => it.type === "submit");
+    const fields = controls.filter((it) => !it.matches("button"));
+    const enabled = buttons.filter((it) => !it.disabled);
+    if (fields.length === 0 || enabled.length < 2) return null;
+    // Ctrl-Enter presses the main button. Enter presses the first, but not in a textarea.
+    const main = buttons.find((it) => it.matches(".primary")) ?? buttons[0];
+    const takesEnter = fields.some((it) => !it.matches("textarea")) && !buttons[0].disabled;
+    if (takesEnter && buttons[0] !== main) return "Enter does not press the main button";
+    if (main.matches(".danger")) return "the default button is destructive";
+    const isLater = (it) => controls.indexOf(it) > controls.indexOf(main);
+    return fields.some(isLater) ? "the default button comes before fields of another button" : null;
+  }
+
+  /** Checks the default button of each form of the open page, or of the page with this HTML. */
+  function defaultButtons(html) {
+    const page = html ? new DOMParser().parseFromString(html, "text/html") : document;
+    return [...page.forms].flatMap((form) => {
+      const problem = defaultButtonProblem(form);
+      const labels = [...form.querySelectorAll("button")].map((it) => it.textContent.trim());
+      return problem ? [`${problem}: ${labels.join(" | ")}`] : [];
+    });
+  }
+
   /** Runs axe on the open dialog, or else on the page. */
   async function accessibility(options) {
     const context = all(DIALOG)[0] ?? document;
@@ -97,7 +123,7 @@ window.inspector = (() => {
   }
 
   async function inspect(axeOptions) {
-    return [...overflow(), ...injections(), ...(await accessibility(axeOptions))];
+    return [...overflow(), ...injections(), ...defaultButtons(), ...(await accessibility(axeOptions))];
   }
 
   /** Finds English in this page's Chinese version, except in code, output and `written` texts. */
@@ -118,5 +144,5 @@ window.inspector = (() => {
     return english.map((text) => `English on a Chinese page: ${text.slice(0, 160)}`);
   }
 
-  return { inspect, prepare, settle, untranslated };
+  return { defaultButtons, inspect, prepare, settle, untranslated };
 })();

@@ -174,6 +174,14 @@ impl Inspector {
         self.run(place, "untranslated", &json!(written));
     }
 
+    /// Checks the default button of every form on these pages, which are given by their paths.
+    pub(super) fn inspect_forms(&mut self, pages: &BTreeMap<String, String>) {
+        self.browser.run(&format!("{SCRIPT}; 0"));
+        for (path, page) in pages.iter().filter(|(_, page)| page.contains("<form")) {
+            self.run(path, "defaultButtons", &json!(page));
+        }
+    }
+
     fn inspect(&mut self, stop: &Stop, place: &str, rules: &Value) {
         self.run(place, "settle", &Value::Null);
         if let Some(folder) = std::env::var_os("NEXUS_TEST_SCREENSHOTS").map(PathBuf::from) {
@@ -220,4 +228,23 @@ fn console_error(entry: &str) -> String {
     let parsed: Value = serde_json::from_str(entry).unwrap_or_default();
     let words = parsed["exception"]["description"].as_str().or(parsed["text"].as_str());
     format!("console: {} {}", words.unwrap_or(entry), parsed["url"].as_str().unwrap_or_default())
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn wrong_default_buttons_are_found() {
+    let mut browser = match Browser::start().await {
+        Ok(browser) => browser,
+        Err(why) => return nexus_tests::skip("default buttons", why),
+    };
+    browser.run(&format!("{SCRIPT}; 0"));
+    for (form, findings) in [
+        ("<input><button class=primary></button><button></button>", 0),
+        ("<textarea></textarea><button></button><button class=primary></button>", 0),
+        ("<input><button></button><button class=primary></button>", 1),
+        ("<input><button class=danger></button><button></button>", 1),
+        ("<input><button class=primary></button><input type=checkbox><button></button>", 1),
+    ] {
+        let found = browser.run(&format!("inspector.defaultButtons('<form>{form}</form>').length"));
+        assert_eq!(found, findings, "{form}");
+    }
 }

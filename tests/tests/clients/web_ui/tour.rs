@@ -189,6 +189,7 @@ async fn every_page_is_accessible_in_every_size_and_theme() {
             "revision=",
             "/meetings/",
         ]);
+        inspector.inspect_forms(&found.pages);
         inspector.report("crawl", found.findings);
     }
     inspector.finish();
@@ -214,7 +215,9 @@ async fn empty_cluster_offers_the_next_step_on_every_page() {
     }
     if is_selected("crawl") {
         let session = Session::sign_in(&link(&node, "anna").await).await;
-        inspector.report("crawl", crawl(&session).await.findings);
+        let found = crawl(&session).await;
+        inspector.inspect_forms(&found.pages);
+        inspector.report("crawl", found.findings);
     }
     inspector.finish();
 }
