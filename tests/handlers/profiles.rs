@@ -134,7 +134,7 @@ async fn task_follows_its_profile_and_keeps_it_from_being_removed() {
 
     let link = node.http().post("/api/browsers", &json!({"person": PAT})).await.unwrap();
     let session = Session::sign_in(&text(&link["url"])).await;
-    let form = "do=create&title=Cart&criteria=sums&profile=fixer";
+    let form = "do=create&mode=start&title=Cart&criteria=sums&profile=fixer";
     let created = session.request(Method::POST, "/tasks").body(form).send().await.unwrap();
     assert_eq!(created.status(), 303);
     assert_eq!(set(&node, "fixer", json!({"agent": "claude"})).await["tasks"], json!(["1"]));

@@ -52,7 +52,7 @@ async fn one_sentence_is_started_planned_or_saved() {
     // The repository has no worker.
     assert_eq!(tasks_in(&anna, "column-attention").await, ["3", "1", "2"]);
     assert_eq!(task(node, "3").await["board"]["criteria"], json!(["valid"]));
-    for invalid in ["mode=later", "priority=soon", "mode=start&every=sometimes"] {
+    for invalid in ["mode=later", "mode=todo&priority=soon", "mode=start&every=sometimes"] {
         let form = format!("do=create&title=Coupons&{invalid}");
         assert_eq!(anna.post("/tasks", &form).await.0, 400, "{invalid}");
     }

@@ -80,18 +80,12 @@ pub async fn create(
     })
 }
 
-/// Gives the machine of an invite this machine's owner from the start. An older cluster cannot, and
-/// its machines get that owner only once they have joined with `--mine`.
+/// Gives the machine of an invite this machine's owner from the start.
 ///
 /// # Errors
 /// If no quorum answers.
 #[boxed]
 pub async fn share_owner(handle: &Cluster, invite: &str) -> Result<(), ApiError> {
-    let can_share =
-        handle.read_local(|view| nexus_domain::Rule::OwnMachinesShareOwner.holds_in(view));
-    if !can_share.map_err(errors::read_failed)? {
-        return Ok(());
-    }
     let shared = handle.share_owner(invite).await;
     shared.map_err(|error| errors::admin_write_failed("invite", error, HOW_TO_CHECK))
 }

@@ -4,7 +4,7 @@ use nexus_contract::browsers::PERSON;
 use nexus_contract::http::Done;
 use nexus_contract::{ApiError, CallerId as _, ErrorCode, Hint, Listing};
 use nexus_domain::cluster::{self, Member};
-use nexus_domain::{NodeId, Rejection, Rule};
+use nexus_domain::{NodeId, Rejection};
 use nexus_node_config::value;
 use nexus_node_core::machines::require_permanent;
 use nexus_node_core::{Context, errors, owner};
@@ -161,16 +161,10 @@ pub async fn remove(handle: &Cluster, name: &str, options: Removal) -> Result<Do
         if error.code == ErrorCode::Busy { error.with_retry_after(1) } else { error }
     })?;
     let mut report = format!(
-        "Removed {}. Its data folder can no longer be used with this cluster.",
+        "Removed {}. Its data folder can no longer be used with this cluster. Its webhooks and \
+         pending settings are deleted, and its unfinished tasks need consent.",
         member.name
     );
-    let version = handle.read_local(|view| nexus_domain::system::state_version(view));
-    if version.is_ok_and(|version| Rule::RemovalsAreRemembered.holds_at(version)) {
-        report.push_str(
-            " Its webhooks and pending settings are deleted, and its unfinished tasks need \
-             consent.",
-        );
-    }
     if let Some(cluster::Temporary { invite, .. }) = &member.temporary {
         report.push_str(&format!(
             " It can join again while its invite is open: `nexus invite revoke {invite}` prevents \

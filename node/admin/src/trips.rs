@@ -8,7 +8,7 @@ use nexus_domain::cluster::Member;
 use nexus_domain::command::Role;
 use nexus_domain::command::presence::{NodeChange, NodeState};
 use nexus_domain::tasks::{self, Fate};
-use nexus_domain::{Fault, NodeId, Read, Rule, TaskId, cluster};
+use nexus_domain::{Fault, NodeId, Read, TaskId, cluster};
 use nexus_node_core::errors;
 use nexus_node_format::time;
 use nexus_raft::Cluster;
@@ -28,13 +28,10 @@ const HOW_TO_CHECK: Hint = Hint::CheckList { of: Listing::Machines };
 /// If the log refuses the trip, no quorum answers, or the vote does not arrive in time.
 #[boxed]
 pub async fn begin(handle: &Cluster, request: &TripRequest) -> Result<Done, ApiError> {
-    let has_durations = handle.read_local(|view| Rule::PeopleMoveTheVote.holds_in(view));
     let earlier =
         handle.read_local(|view| cluster::traveller(view)).map_err(errors::read_failed)?;
-    let usual = default_seconds(handle, earlier.as_ref());
-    // An older cluster refuses a duration that was asked for, and says what to upgrade.
-    let seconds = request.seconds.or(has_durations.unwrap_or(true).then_some(usual));
-    let has_vote = handle.take_vote_along(seconds.map(Duration::from_secs), TIMEOUT).await;
+    let seconds = request.seconds.unwrap_or_else(|| default_seconds(handle, earlier.as_ref()));
+    let has_vote = handle.take_vote_along(Some(Duration::from_secs(seconds)), TIMEOUT).await;
     if !has_vote.map_err(|error| errors::admin_write_failed("away", error, HOW_TO_CHECK))? {
         let text = "the vote has not reached this machine, and no machine may be able to write \
                     until they are connected. Nothing is lost";
@@ -65,9 +62,7 @@ fn describe_trip(state: &dyn Read, own: NodeId) -> Result<String, Fault> {
             "The trip ends when the machines meet after {}, or with `nexus machine away --cancel`.",
             time::local_time(until)
         ),
-        None => "The trip ends when the machines meet after any absence, even a sleep. Upgrade \
-                 all machines to give it a duration."
-            .to_owned(),
+        None => "The trip ends when the machines meet after any absence, even a sleep.".to_owned(),
     };
     let mut report = format!(
         "This machine has the vote, and works alone, also after a sleep or a restart. No other \

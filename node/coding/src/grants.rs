@@ -14,7 +14,6 @@ use nexus_contract::browsers::PERSON;
 use nexus_contract::rights::{Access, Grant, GrantList, RightsRequest, Terms};
 use nexus_contract::{ApiError, CallerId as _, ErrorCode};
 use nexus_domain::command::agents::Grantee;
-use nexus_domain::conversations;
 use nexus_node_core::{Context, errors};
 use nexus_node_format::time;
 use nexus_rt::boxed;
@@ -223,11 +222,7 @@ impl Grants {
             return Ok(Grantee::Everybody);
         }
         if lower.caller_kind().is_person() {
-            // Beside older members, a known person such as `person:root@desk` stays unbound.
-            let known =
-                self.context.cluster.read_local(|view| conversations::caller_row(view, &lower));
-            let is_name = !self.writer.has_logged_expiry()? && known.is_ok_and(|row| row.is_some());
-            let bound = if is_name { None } else { self.control.parse_bound_person(&lower) };
+            let bound = self.control.parse_bound_person(&lower);
             return Ok(bound.unwrap_or(Grantee::Person(lower)));
         }
         match self.peers.find_remote(Some(word.trim())) {

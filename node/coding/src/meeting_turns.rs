@@ -23,7 +23,7 @@ use nexus_domain::limits::moderation::DRAFTS_MAX;
 use nexus_domain::limits::profiles::FAILURE_CHARS_MAX;
 use nexus_domain::meetings::{self, Member, Turn};
 use nexus_domain::pauses::Work;
-use nexus_domain::{Command, Event, Fault, MeetingCommand, NodeId, Read, Rule};
+use nexus_domain::{Command, Event, Fault, MeetingCommand, NodeId, Read};
 use nexus_domain::{conversations, people, questions, rooms, tasks};
 use nexus_node_core::{Context, errors};
 use nexus_raft::Hint;
@@ -162,7 +162,8 @@ impl MeetingTurns {
                     let may_retry = self.has_agenda(meeting) || since.elapsed() < RETRY_TIME_MAX;
                     if may_retry && let Some(delay) = outages::retry_delay(&run, failures) {
                         if failures == 0 {
-                            self.report_pause(meeting, &turn, &run.error).await;
+                            self.report(meeting, &turn, TurnAnswer::Paused(run.error.clone()))
+                                .await;
                         }
                         failures += 1;
                         sleep(delay).await;
@@ -285,14 +286,6 @@ impl MeetingTurns {
         found.ok().flatten().is_some_and(|meeting| meeting.agenda.is_some())
     }
 
-    /// Tells the meeting that a member waits for its model, if the cluster can.
-    async fn report_pause(&self, meeting: &str, turn: &Turn, error: &str) {
-        let cluster = &self.context.cluster;
-        if cluster.read_local(|view| Rule::MembersNeedNoProfile.holds_in(view)).unwrap_or(false) {
-            self.report(meeting, turn, TurnAnswer::Paused(error.to_owned())).await;
-        }
-    }
-
     /// Runs a member's agent under the permissions of its inviter, or else of its last run.
     async fn ask(
         &self,
@@ -383,9 +376,6 @@ fn meeting_of(event: &Event) -> Option<&String> {
 fn unanswered(state: &dyn Read, id: &str, node: NodeId) -> Result<Vec<Turn>, Fault> {
     let mut found = Vec::new();
     let Some(meeting) = meetings::meeting(state, id)? else { return Ok(found) };
-    if !Rule::MeetingsAreModerated.holds_in(state)? {
-        return Ok(found);
-    }
     for turn in meetings::turns(state, &meeting)? {
         let member = &turn.member;
         // A meeting without an agenda has no limits of its own.

@@ -18,13 +18,8 @@ pub(crate) struct Persisted<T> {
 impl<T: Clone + Default + Serialize + DeserializeOwned> Persisted<T> {
     /// Loads the value. Starts with the default if the file is missing or had to be set aside.
     pub(crate) fn open(path: PathBuf) -> Self {
-        Self::open_or_else(path, || {})
-    }
-
-    /// Loads the value like [`Self::open`], and calls `on_damage` before a file is set aside.
-    pub(crate) fn open_or_else(path: PathBuf, on_damage: impl FnOnce()) -> Self {
         let file = JsonFile::new(path);
-        let value = file.load_or_else(on_damage);
+        let value = file.load();
         Self { file, value: Mutex::new(value.unwrap_or_default()) }
     }
 

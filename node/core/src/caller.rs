@@ -103,13 +103,7 @@ pub fn resolve(
             bound.or_else(|| named_by_client(call, conversations))
         }
         None => match &call.conversation {
-            // An agent with hooks is never mistaken for its instance: permission checks rely on it.
-            Some(named)
-                if conversations.supports_hookless_clients() || is_other_with_hooks(named) =>
-            {
-                Some(other_conversation(named)?)
-            }
-            Some(_) => None,
+            Some(named) => Some(other_conversation(named)?),
             None => named_by_process(call, conversations),
         },
     };
@@ -144,11 +138,6 @@ pub fn resolve(
         }
         (None, None) => CallerState::Anonymous,
     })
-}
-
-/// Returns whether a conversation's agent has hooks, but no client of its own in the log.
-fn is_other_with_hooks(id: &str) -> bool {
-    clients::has_hooks(id) && clients::client_of(id) == Client::Other
 }
 
 /// Returns the conversation that the agent itself names, for a tool use that no hook reported.
@@ -232,8 +221,6 @@ pub trait KnownConversations {
     fn was_identified(&self, instance: &str) -> bool;
     /// Returns the id of a conversation's current run, if a hook reported its start.
     fn run_id(&self, id: &str) -> Option<u64>;
-    /// Returns whether the state version supports conversations of clients without hooks.
-    fn supports_hookless_clients(&self) -> bool;
     /// Returns the instance of a `nexus mcp` process: `wanted`, unless another process has that.
     fn claim_instance(&self, wanted: &str, process: &str) -> String;
 }
@@ -261,10 +248,6 @@ impl KnownConversations for Presence {
 
     fn run_id(&self, id: &str) -> Option<u64> {
         Presence::run_id(self, id)
-    }
-
-    fn supports_hookless_clients(&self) -> bool {
-        Presence::supports_hookless_clients(self)
     }
 
     fn claim_instance(&self, wanted: &str, process: &str) -> String {
@@ -374,10 +357,6 @@ mod tests {
 
         fn run_id(&self, id: &str) -> Option<u64> {
             (id == "claude:c-1").then_some(3)
-        }
-
-        fn supports_hookless_clients(&self) -> bool {
-            true
         }
 
         fn claim_instance(&self, wanted: &str, _process: &str) -> String {

@@ -194,7 +194,6 @@ impl ParsedHook {
             && SWITCH_REASONS.contains(&reason)
             && self.replaces_previous_session()
             && current().is_some_and(|current| current == self.id)
-            && presence.supports_successors()
     }
 
     /// Returns the activity that the event implies, or `None` for an unknown event.

@@ -7,7 +7,7 @@ use std::time::Duration;
 use nexus_contract::browsers::PERSON;
 use nexus_contract::{ApiError, CallerId as _};
 use nexus_domain::command::ClusterCommand;
-use nexus_domain::{Actor, Command, NodeId, Rule, cluster};
+use nexus_domain::{Actor, Command, NodeId, cluster};
 use nexus_raft::{Hint, Request};
 use nexus_rt::{CancellationToken, boxed};
 
@@ -49,7 +49,7 @@ pub async fn wait_after_join(context: &Context) -> Option<String> {
     owner.caller_kind().person().map(str::to_owned)
 }
 
-/// Claims an owner once the cluster records owners, and keeps the data folder's copy current.
+/// Claims an owner, and keeps the data folder's copy current.
 #[boxed]
 pub async fn follow(context: Context, token: CancellationToken) {
     let work = async {
@@ -63,7 +63,7 @@ pub async fn follow(context: Context, token: CancellationToken) {
                 continue;
             }
             if recorded(&context, context.cluster.node()).is_none() {
-                // Only a new state version, or this machine's admission, can change that.
+                // Only this machine's admission can change that.
                 let _any_change: Result<Hint, _> = hints.recv().await;
             } else if members.changed().await.is_err() {
                 return;
@@ -76,8 +76,7 @@ pub async fn follow(context: Context, token: CancellationToken) {
 async fn claim(context: &Context) -> Result<(), ApiError> {
     let is_due = context.cluster.read_local(|view| {
         let member = cluster::member(view, context.cluster.node())?;
-        Ok(Rule::MachinesHaveOwners.holds_in(view)?
-            && member.is_some_and(|member| member.owner.is_none()))
+        Ok(member.is_some_and(|member| member.owner.is_none()))
     });
     if is_due.map_err(errors::read_failed)? {
         propose(context, ClusterCommand::ClaimOwner { person: id(context) }).await?;

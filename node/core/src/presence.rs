@@ -36,7 +36,7 @@ use nexus_adapter::process;
 use nexus_contract::hook::Process;
 use nexus_domain::command::{Client, Status};
 use nexus_domain::conversations::{CallerRow, caller_row, is_awaited};
-use nexus_domain::{Rule, mail, tokens};
+use nexus_domain::{mail, tokens};
 use nexus_raft::{Cluster, View};
 use nexus_rt::Clock;
 pub use open_reads::OpenReads;
@@ -413,16 +413,6 @@ impl Presence {
     pub fn conversation_of(&self, tool_use: &str, process: Option<&str>) -> Option<String> {
         let now = self.clock.boot_millis();
         self.lock().bindings_of(tool_use).conversation_of(tool_use, process, now).map(str::to_owned)
-    }
-
-    /// Returns whether the state version supports conversations of clients without hooks.
-    pub(crate) fn supports_hookless_clients(&self) -> bool {
-        self.cluster.read_local(|view| Rule::ClientsNeedNoHooks.holds_in(view)).unwrap_or(false)
-    }
-
-    /// Returns whether the state version lets a session take the address of another.
-    pub(crate) fn supports_successors(&self) -> bool {
-        self.cluster.read_local(|view| Rule::SessionsHaveSuccessors.holds_in(view)).unwrap_or(false)
     }
 
     /// Returns the id of a conversation's current run, if a hook reported its start.

@@ -55,7 +55,7 @@ pub(super) async fn get(
     inbox.pending.approvals = approver.with_details(&person, inbox.pending.approvals).await;
     let items = inbox.items();
     notifier.mark_seen(&person, items.iter().map(|item| item.key.clone()).collect());
-    let summary = inbox.summary(context)?;
+    let summary = Some(inbox.summary(context)?);
     if is_visit {
         notifier.mark_visit(&person);
     }

@@ -6,7 +6,7 @@ use std::time::Duration;
 
 use nexus_domain::command::NotificationCommand;
 use nexus_domain::limits::notifications::KEYS_MAX;
-use nexus_domain::{Actor, Command, Fault, Read, Rule, cluster, notifications, senders};
+use nexus_domain::{Actor, Command, Fault, Read, cluster, notifications, senders};
 use nexus_raft::{Cluster, Request};
 use tokio::sync::Notify;
 use tokio::time::Instant;
@@ -101,9 +101,8 @@ fn needed_in_log(
     person: &str,
     keys: BTreeSet<String>,
 ) -> Result<Vec<String>, Fault> {
-    let is_needed = Rule::SeenItemsAreShared.holds_in(state)?
-        && (cluster::members(state)?.len() > 1
-            || notifications::targets(state)?.iter().any(|target| target.person == person));
+    let is_needed = cluster::members(state)?.len() > 1
+        || notifications::targets(state)?.iter().any(|target| target.person == person);
     if !is_needed {
         return Ok(Vec::new());
     }

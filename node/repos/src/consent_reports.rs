@@ -12,7 +12,7 @@ use nexus_domain::command::repos::Stored;
 use nexus_domain::limits::team::SCAN_MAX;
 use nexus_domain::repos::{self, Repository};
 use nexus_domain::tasks::{self, Stage};
-use nexus_domain::{Actor, Command, Event, Fault, NodeId, Read, RepoId, Rule, consent};
+use nexus_domain::{Actor, Command, Event, Fault, NodeId, Read, RepoId, consent};
 use nexus_node_core::Context;
 use nexus_raft::Request;
 use nexus_rt::Backoff;
@@ -240,11 +240,8 @@ fn may_change_need(event: &Event) -> bool {
     may_change_consent(event) || matches!(event, Event::Task { .. })
 }
 
-/// Returns the repositories that a machine has added; none below state version 16.
+/// Returns the repositories that a machine has added.
 fn added(state: &dyn Read, node: NodeId) -> Result<Vec<Repository>, Fault> {
-    if !Rule::MachinesConsent.holds_in(state)? {
-        return Ok(Vec::new());
-    }
     let mut all = repos::all(state)?;
     all.retain(|repo| repo.holder(node).is_some_and(|holder| holder.is_added));
     Ok(all)

@@ -9,7 +9,7 @@
 //! Layers: repos → backups, `consent_reports`, queue, registry → `pull_requests` →
 //! origins → forges → previews, reviews → checks → `consent_gate` → environments →
 //! containers → configuring, consent, jobs, landed, lease, replicas → log →
-//! compat, error, text, fixture, `workspace_folders`.
+//! error, text, fixture, `workspace_folders`.
 //!
 //! # Terms
 //!
@@ -91,7 +91,6 @@
 
 pub mod backups;
 mod checks;
-mod compat;
 mod configuring;
 mod consent;
 mod consent_gate;
@@ -125,10 +124,7 @@ pub use environments::Environments;
 pub use error::{RepoError, blocking};
 pub use forges::Issue;
 pub use lease::hold_lease;
-pub use log::{
-    answers_pull_requests, lands_changes, on_this_machine, propose, repository, target_of,
-    wait_for_event,
-};
+pub use log::{on_this_machine, propose, repository, target_of, wait_for_event};
 pub use origins::Origins;
 pub use previews::Previews;
 pub use pull_requests::{Answer, Briefing, PullRequests};

@@ -3,14 +3,13 @@
 use nexus_domain::command::repos::{RepoCommand, Report};
 use nexus_domain::repos::{self, Repository, Target};
 use nexus_domain::tasks::Outcome;
-use nexus_domain::{Actor, Command, Event, Fault, NodeId, Read, RepoId, Rule, TaskId};
+use nexus_domain::{Actor, Command, Event, Fault, NodeId, Read, RepoId, TaskId};
 use nexus_node_core::machines::Machines;
 use nexus_raft::{Cluster, Hint, Request, View};
 use nexus_rt::{boxed, secrets, terminal};
 use tokio::sync::broadcast::Receiver;
 use tokio::sync::broadcast::error::RecvError;
 
-use crate::compat;
 use crate::error::RepoError;
 
 /// Proposes a repository command as this node, and waits until it is applied here.
@@ -20,14 +19,7 @@ use crate::error::RepoError;
 /// no quorum or the outcome is unknown.
 #[boxed]
 pub async fn propose(cluster: &Cluster, command: RepoCommand) -> Result<(), RepoError> {
-    let mut command = command;
-    if !has_rule(cluster, Rule::ProblemsHaveCauses) {
-        command.forget_cause();
-    }
-    let step = if let RepoCommand::Report { task, report, .. } = &mut command {
-        if !lands_changes(cluster) {
-            compat::strip_new_fields(report);
-        }
+    let step = if let RepoCommand::Report { task, report, .. } = &command {
         describe(report).map(|step| (step, subjects(*task, report)))
     } else {
         None
@@ -52,25 +44,6 @@ fn subjects(recipient: TaskId, report: &Report) -> Vec<TaskId> {
         return vec![*task];
     }
     vec![recipient]
-}
-
-/// Returns whether all machines can land tasks as changes, which needs state version 15.
-pub fn lands_changes(cluster: &Cluster) -> bool {
-    has_rule(cluster, Rule::TasksLandAsChanges)
-}
-
-/// Returns whether all machines can answer pull requests, which needs state version 22.
-pub fn answers_pull_requests(cluster: &Cluster) -> bool {
-    has_rule(cluster, Rule::PullRequestsAreAnswered)
-}
-
-/// Returns whether the cluster has state version 16.
-pub(crate) fn has_consent_version(cluster: &Cluster) -> bool {
-    has_rule(cluster, Rule::MachinesConsent)
-}
-
-pub(crate) fn has_rule(cluster: &Cluster, rule: Rule) -> bool {
-    cluster.read_local(|view| rule.holds_in(view)).unwrap_or(false)
 }
 
 /// Describes a report for the diagnostic log. Of a reason, it has only the first line, because

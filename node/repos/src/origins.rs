@@ -46,7 +46,7 @@ pub(crate) use upkeep::is_push_due;
 
 use crate::checks::Checks;
 use crate::error::{RepoError, blocking};
-use crate::log::{lands_changes, propose, repository, target_of};
+use crate::log::{propose, repository, target_of};
 use crate::replicas::Replicas;
 use crate::text::clipped;
 
@@ -315,7 +315,7 @@ impl Origins {
     ) -> Result<Target, RepoError> {
         let cluster = &self.context.cluster;
         let (name, missing) = match (branch, target_of(cluster, repo, branch)) {
-            (Some(name), Err(missing)) if lands_changes(cluster) => (name, missing),
+            (Some(name), Err(missing)) => (name, missing),
             (_, found) => return found,
         };
         if self.is_restricted()? || self.compare_address(repo).await?.is_some() {
@@ -346,24 +346,10 @@ impl Origins {
         self.target(repo, name).map_err(|missing| created.err().unwrap_or(missing))
     }
 
-    /// Moves a head by compare-and-set. Below state version 15, it uses the older commands.
+    /// Moves a head by compare-and-set.
     #[boxed]
     pub(crate) async fn record_move(&self, follow: Follow) -> Result<(), RepoError> {
-        let cluster = &self.context.cluster;
-        if lands_changes(cluster) {
-            return propose(cluster, RepoCommand::Follow(Box::new(follow))).await;
-        }
-        let Follow { repo, from: Some(from), to, origin_tip, rescue: None, .. } = follow else {
-            let why = "this would drop commits, and older machines cannot keep them under a \
-                       branch: upgrade nexus on all machines";
-            return Err(RepoError::Invalid(why.to_owned()));
-        };
-        propose(cluster, RepoCommand::MoveHead { repo: repo.clone(), from, to }).await?;
-        if origin_tip.is_none() {
-            return Ok(());
-        }
-        let problem = target_of(cluster, &repo, None)?.problem;
-        propose(cluster, RepoCommand::SetOrigin { repo, tip: origin_tip, problem }).await
+        propose(&self.context.cluster, RepoCommand::Follow(Box::new(follow))).await
     }
 
     /// Follows even a slow origin, or fails. A failure that lasts becomes the target's problem.

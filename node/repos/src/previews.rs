@@ -23,7 +23,7 @@ use link::{Control, Link};
 use nexus_contract::repos::{Preview, PreviewState};
 use nexus_contract::{ApiError, Listing};
 use nexus_domain::command::presence::NodeState;
-use nexus_domain::{CommitId, Fault, Read, RepoId, Rule, TaskId, conversations, repos, tasks};
+use nexus_domain::{CommitId, Fault, Read, RepoId, TaskId, conversations, repos, tasks};
 use nexus_node_core::machines::Machines;
 use nexus_node_core::{Context, errors};
 use nexus_rt::{CancellationToken, boxed, lock};
@@ -32,7 +32,6 @@ use tokio::sync::{Mutex as AsyncMutex, watch};
 
 use crate::checks::Checks;
 use crate::error::RepoError;
-use crate::log::has_rule;
 use crate::replicas::{PreviewHandler, Replicas};
 
 /// The time for which the address of a stopped preview still tells the reason.
@@ -140,10 +139,6 @@ impl Previews {
         commit: &CommitId,
     ) -> Result<(Link, Control), RepoError> {
         let cluster = &self.context.cluster;
-        if !has_rule(cluster, Rule::WorkersHaveLabels) {
-            let why = "a preview needs a newer version on all machines: run `nexus upgrade`";
-            return Err(RepoError::Conflict(why.to_owned()));
-        }
         let mut refusals = Vec::new();
         let machines = cluster.read_local(|view| tasks::preview_machines(view, work))?;
         for node in machines {

@@ -12,7 +12,6 @@ mod checking;
 mod job;
 mod landing;
 mod memory;
-mod protocol;
 mod pull_request;
 mod remote_checks;
 mod round;

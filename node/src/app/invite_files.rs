@@ -6,7 +6,6 @@ use std::time::Duration;
 
 use nexus_contract::ApiError;
 use nexus_contract::http::{InviteRequest, Role};
-use nexus_domain::Rule;
 use nexus_node_admin::invites;
 use nexus_node_config::folder::replace_file;
 use nexus_node_core::owner;
@@ -16,7 +15,7 @@ use tokio_util::sync::CancellationToken;
 
 /// The delay before an invite is requested again.
 const RETRY_DELAY: Duration = Duration::from_secs(5);
-/// The wait for this machine's owner. A cluster with older machines may not be able to share one.
+/// The wait for this machine's owner.
 const OWNER_TIMEOUT: Duration = Duration::from_secs(10);
 /// The poll interval during that wait.
 const POLL_INTERVAL: Duration = Duration::from_millis(20);
@@ -46,11 +45,8 @@ pub(super) async fn write(node: Arc<Node>, files: Vec<PathBuf>, token: Cancellat
 
 /// Creates the code for a machine of this machine's owner. It grants no permission.
 async fn create(node: &Node) -> Result<String, ApiError> {
-    // A new cluster needs a moment to reach its state version, and to record its first owner.
-    let is_ready = || {
-        let has_rule = node.cluster.read_local(|view| Rule::OwnMachinesShareOwner.holds_in(view));
-        has_rule.unwrap_or(false) && owner::recorded(&node.context, node.cluster.node()).is_some()
-    };
+    // A new cluster needs a moment to record its first owner.
+    let is_ready = || owner::recorded(&node.context, node.cluster.node()).is_some();
     let since = Instant::now();
     while !is_ready() && since.elapsed() < OWNER_TIMEOUT {
         tokio::time::sleep(POLL_INTERVAL).await;

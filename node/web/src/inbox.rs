@@ -80,7 +80,7 @@ pub(crate) async fn view(visit: &Visit<'_>) -> Result<View, ApiError> {
     }
     let mut reviews = batch::candidates(&pending.tasks);
     reviews.retain(|task| !is_answered(&pending, task));
-    let news = inbox.summary(&visit.node().context)?.filter(Summary::has_news);
+    let news = Some(inbox.summary(&visit.node().context)?).filter(Summary::has_news);
     let body = html! {
         @if let Some(news) = &news { (summary::figures(news)) }
         @if pending.more_tasks { (more_tasks()) }

@@ -16,8 +16,8 @@ use nexus_node_core::Context;
 use nexus_raft::{Cluster, ReadError};
 use nexus_rt::Clock;
 
-use super::compat::LocalExpiries;
 use super::meeting_answers::MeetingAnswers;
+use super::migrate::LentFile;
 use super::permissions::{EVERYBODY, Permissions, terms_from_log};
 use super::requests::{AccessRequest, AccessRequests};
 use crate::peers::Peers;
@@ -32,8 +32,8 @@ pub(crate) struct AccessControl {
     peers: Arc<Peers>,
     /// The grants from the settings, each with its grantee.
     pub(crate) configured: Vec<(String, Terms)>,
-    /// Expiries that are not in the log.
-    pub(crate) expiries: LocalExpiries,
+    /// Expiries that are not in the log yet.
+    pub(crate) lent: LentFile,
     /// Pending and recently denied access requests.
     pub(crate) requests: AccessRequests,
     /// The answers about other machines' invitations to meetings.
@@ -41,7 +41,7 @@ pub(crate) struct AccessControl {
 }
 
 impl AccessControl {
-    /// Loads the local expiries; `configured` holds the grants from the settings.
+    /// Loads the local files; `configured` holds the grants from the settings.
     pub(crate) fn new(
         context: &Context,
         peers: &Arc<Peers>,
@@ -52,7 +52,7 @@ impl AccessControl {
             clock: Arc::clone(&context.clock),
             peers: Arc::clone(peers),
             configured,
-            expiries: LocalExpiries::open(&context.data),
+            lent: LentFile::open(&context.data),
             requests: AccessRequests::default(),
             meeting_answers: MeetingAnswers::open(&context.cluster, &context.data),
         }
@@ -134,13 +134,14 @@ impl AccessControl {
         now: u64,
     ) -> Result<BTreeMap<Grantee, (Terms, Option<u64>)>, ReadError> {
         let own = self.cluster.node();
-        // Read first: an entry is removed from the file only after the log has replaced it.
-        let local = self.expiries.snapshot();
+        // Read first: the file is deleted only after the log has replaced it.
+        let lent = self.lent.pending();
         let logged = self.cluster.read_local(|view| agents::grants(view, own, now))?;
         let current = |(who, grant): (Grantee, agents::Grant)| {
-            let current = match grant.deadline {
-                Some(_) => (terms_from_log(&grant.terms), grant.deadline),
-                None => local.apply(&who, terms_from_log(&grant.terms), now),
+            let terms = terms_from_log(&grant.terms);
+            let current = match lent.as_ref().and_then(|lent| lent.of(&who)) {
+                Some(expiry) if grant.deadline.is_none() => expiry.apply(terms, now),
+                Some(_) | None => (terms, grant.deadline),
             };
             (who, current)
         };

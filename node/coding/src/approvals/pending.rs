@@ -371,7 +371,7 @@ impl Approvals {
         let end = loop {
             if should_write {
                 let written = log_entries::propose(&self.context.cluster, ask.clone()).await;
-                // A cluster with an older member rejects this; the dialog then stays local.
+                // If the log refuses this, the dialog stays local.
                 let is_refused = matches!(written, Err(ProposeError::Rejected(_)));
                 let is_lost = matches!(written, Err(ProposeError::NoQuorum { .. }));
                 should_write = written.is_err() && !is_refused;

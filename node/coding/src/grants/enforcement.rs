@@ -65,7 +65,6 @@ impl GrantEnforcer {
                     async { while hints.recv().await.is_ok_and(|it| !affects_grants(&it)) {} };
                 tokio::select! {
                     () = changed => {}
-                    () = self.control.expiries.changed.notified() => {}
                     () = self.wait_until(deadline) => {}
                     () = tokio::time::sleep_until(next_aligned_tick(RETRY_INTERVAL)) => {}
                 }
@@ -76,7 +75,7 @@ impl GrantEnforcer {
         let clean_up = async {
             loop {
                 cleanup.notified().await;
-                Box::pin(self.writer.reconcile_local_expiries()).await;
+                Box::pin(self.writer.try_import()).await;
                 Box::pin(self.copy_sender.delete_revoked()).await;
             }
         };

@@ -2,30 +2,31 @@
 
 use std::collections::BTreeSet;
 use std::sync::Arc;
-use std::sync::atomic::Ordering;
 
+use nexus_contract::ApiError;
 use nexus_contract::rights::{Access, Terms};
-use nexus_contract::{ApiError, ErrorCode};
 use nexus_domain::command::agents as logged;
 use nexus_domain::command::agents::{AgentCommand, Grantee, Level};
-use nexus_domain::{Command, NodeId, Rule, agents, limits, system};
+use nexus_domain::{Command, NodeId, agents, limits};
 use nexus_node_core::caller::{CallerState, person_caller};
 use nexus_node_core::{Call, Context, errors};
 
 use super::additions::{self, Change, Obstacle};
-use crate::access::compat::{Expiry, expiries_for_write, grantee_key};
 use crate::access::control::AccessControl;
+use crate::access::migrate::Expiry;
 use crate::access::permissions::{LOG_RIGHTS, terms_from_log};
 use crate::components::Components;
 use crate::peers::Peers;
 use crate::protocol::internal_error;
 
-/// Writes grants to the log, and keeps the local expiries consistent with it.
+/// Writes grants to the log.
 #[derive(Debug)]
 pub(crate) struct GrantWriter {
     context: Context,
     peers: Arc<Peers>,
     control: Arc<AccessControl>,
+    /// Held while grants change, so that a change undoes nothing that came after its read.
+    change_lock: tokio::sync::Mutex<()>,
 }
 
 impl GrantWriter {
@@ -34,6 +35,7 @@ impl GrantWriter {
             context: components.context.clone(),
             peers: Arc::clone(&components.peers),
             control: Arc::clone(&components.control),
+            change_lock: tokio::sync::Mutex::default(),
         })
     }
 
@@ -46,7 +48,7 @@ impl GrantWriter {
         seconds: Option<u32>,
         request_id: Option<&str>,
     ) -> Result<(), ApiError> {
-        let _one_at_a_time = self.control.expiries.change_lock.lock().await;
+        let _one_at_a_time = self.change_lock.lock().await;
         self.replace_permissions(by, who, terms, seconds, request_id).await
     }
 
@@ -61,20 +63,15 @@ impl GrantWriter {
     ) -> Result<(), ApiError> {
         let own = self.context.cluster.node();
         let who = Grantee::Member(machine);
-        let _one_at_a_time = self.control.expiries.change_lock.lock().await;
-        let is_logged = self.has_logged_expiry()?;
-        Box::pin(self.reconcile(is_logged)).await?;
+        let _one_at_a_time = self.change_lock.lock().await;
+        Box::pin(self.import()).await?;
         let logged = self.context.cluster.read_local(|view| agents::permanent_grants(view, own));
         let permanent = logged.map_err(errors::read_failed)?.get(&who).map(terms_from_log);
         let active = self.control.active_grants().map_err(errors::read_failed)?;
         let temporary = active.get(&who).and_then(|(terms, end)| end.map(|end| (terms, end)));
         let now = self.context.clock.wall_millis();
         let until = seconds.map(|seconds| now + u64::from(seconds) * 1_000);
-        let change = match additions::plan(permanent.as_ref(), temporary, added, until) {
-            // An expiry that is not in the log cannot be carried over to another grant.
-            Ok(Change::Amend { .. }) if !is_logged => Err(Obstacle::TemporaryGrant),
-            change => change,
-        };
+        let change = additions::plan(permanent.as_ref(), temporary, added, until);
         match change.map_err(|obstacle| self.refusal(obstacle, machine))? {
             Change::Nothing => Ok(()),
             Change::Grant(terms) => {
@@ -109,109 +106,63 @@ impl GrantWriter {
         seconds: Option<u32>,
         request_id: Option<&str>,
     ) -> Result<(), ApiError> {
-        let expiries = &self.control.expiries;
-        let own = self.context.cluster.node();
-        let is_logged = self.has_logged_expiry()?;
+        let imported = Box::pin(self.import()).await;
         // A full disk must not prevent a revocation.
-        let required =
-            |result: Result<(), ApiError>| if terms.rights.is_empty() { Ok(()) } else { result };
-        required(Box::pin(self.reconcile(is_logged)).await)?;
-        let millis = seconds.map(|seconds| u64::from(seconds) * 1_000);
-        let until = millis.map(|millis| self.context.clock.wall_millis() + millis);
-        if is_logged && let Some((millis, deadline)) = millis.zip(until) {
-            let terms = terms_to_log(terms);
-            let grant = AgentCommand::AllowFor {
-                who: who.clone(),
-                terms,
-                millis,
-                deadline,
-                afterwards: None,
-            };
-            return self.write_grant(by, who, grant, request_id).await;
+        if !terms.rights.is_empty() {
+            imported?;
         }
-        let allowed = self.context.cluster.read_local(|view| agents::permanent_grants(view, own));
-        let permanent = allowed.map_err(errors::read_failed)?.get(who).map(terms_from_log);
-        let earlier = expiries.get(who);
-        let (during, afterwards) =
-            expiries_for_write(earlier.as_ref(), permanent, terms, until, by);
-        required(expiries.set(who, during))?;
-        let written =
-            self.write_grant(by, who, grant_command(who.clone(), terms), request_id).await;
-        let stored = match &written {
-            Ok(()) => expiries.set(who, afterwards),
-            Err(error) if error.code == ErrorCode::UnknownOutcome => Ok(()),
-            Err(_) => expiries.set(who, earlier),
+        let grant = match seconds.map(|seconds| u64::from(seconds) * 1_000) {
+            Some(millis) => AgentCommand::AllowFor {
+                who: who.clone(),
+                terms: terms_to_log(terms),
+                millis,
+                deadline: self.context.clock.wall_millis() + millis,
+                afterwards: None,
+            },
+            None => grant_command(who.clone(), terms),
         };
-        written.and(required(stored))
+        self.write_grant(by, who, grant, request_id).await
     }
 
-    /// Returns whether the cluster's state version has expiries and bound grants in the log.
-    pub(crate) fn has_logged_expiry(&self) -> Result<bool, ApiError> {
-        let version = self.context.cluster.read_local(|view| system::state_version(view));
-        Ok(Rule::GrantsExpire.holds_at(version.map_err(errors::read_failed)?))
-    }
-
-    /// Brings the log in line with the local expiries; a failure is retried by the next call.
-    pub(crate) async fn reconcile_local_expiries(&self) {
-        let _one_at_a_time = self.control.expiries.change_lock.lock().await;
-        if let Err(error) = self.reconcile(self.has_logged_expiry().unwrap_or(false)).await {
+    /// Imports `lent.json`, if there is one. The next call retries after a failure.
+    pub(crate) async fn try_import(&self) {
+        let _one_at_a_time = self.change_lock.lock().await;
+        if let Err(error) = self.import().await {
             tracing::warn!(%error, "local expiries of grants are not in the log yet");
         }
     }
 
-    /// Replaces expired grants, and moves the other expiries into the log if it can hold them.
-    async fn reconcile(&self, is_logged: bool) -> Result<(), ApiError> {
-        let expiries = &self.control.expiries;
+    /// Moves the expiries of `lent.json` into the log. The caller holds the lock for changes.
+    async fn import(&self) -> Result<(), ApiError> {
+        let Some(expiries) = self.control.lent.pending() else { return Ok(()) };
+        self.peers.catch_up().await?;
         let own = self.context.cluster.node();
-        let mut due = expiries.entries.read().clone();
-        due.retain(|_, expiry| is_logged || expiry.until <= self.context.clock.wall_millis());
-        let is_lost = expiries.is_lost.load(Ordering::SeqCst);
-        if is_lost || !due.is_empty() {
-            self.peers.catch_up().await?;
-            let read = self.context.cluster.read_local(|view| {
-                Ok((agents::permanent_grants(view, own)?, agents::temporary_grants(view, own)?))
-            });
-            let (permanent, temporary) = read.map_err(errors::read_failed)?;
-            for (who, terms) in permanent.into_iter().filter(|it| !temporary.contains_key(&it.0)) {
-                let (by, change) = match due.get(&grantee_key(&who)) {
-                    Some(expiry) => (
-                        expiry.by.clone(),
-                        self.replacement_command(&who, &terms_from_log(&terms), expiry),
-                    ),
-                    None if is_lost => (
-                        nexus_node_core::owner::id(&self.context),
-                        AgentCommand::Deny { who: who.clone() },
-                    ),
-                    None => continue,
-                };
-                self.write_grant(&by, &who, change, None).await?;
-            }
-            expiries.entries.try_update(|all| {
-                all.retain(|key, _| !due.contains_key(key));
-                Ok(())
-            })?;
-            expiries.lost_marker.remove().map_err(internal_error)?;
-            expiries.is_lost.store(false, Ordering::SeqCst);
+        let read = self.context.cluster.read_local(|view| {
+            Ok((agents::permanent_grants(view, own)?, agents::temporary_grants(view, own)?))
+        });
+        let (permanent, temporary) = read.map_err(errors::read_failed)?;
+
+        for (who, terms) in permanent.into_iter().filter(|it| !temporary.contains_key(&it.0)) {
+            let Some(expiry) = expiries.of(&who) else { continue };
+            let change = self.replacement_command(&who, &terms_from_log(&terms), &expiry);
+            let by = expiry.by.unwrap_or_else(|| nexus_node_core::owner::id(&self.context));
+            self.write_grant(&by, &who, change, None).await?;
         }
-        if is_logged {
-            // An empty file that stays is harmless.
-            expiries.entries.remove_file().ok();
-        }
-        Ok(())
+        self.control.lent.finish().map_err(internal_error)
     }
 
     /// Returns the command that makes a local expiry unnecessary.
     fn replacement_command(&self, who: &Grantee, terms: &Terms, expiry: &Expiry) -> AgentCommand {
         let millis = expiry.until.saturating_sub(self.context.clock.wall_millis());
         if millis == 0 || terms.rights.is_empty() {
-            return grant_command(who.clone(), &expiry.previous_terms());
+            return grant_command(who.clone(), &expiry.afterwards());
         }
         AgentCommand::AllowFor {
             who: who.clone(),
             terms: terms_to_log(terms),
             millis: millis.min(limits::TEMPORARY_GRANT_MILLIS_MAX),
             deadline: expiry.until,
-            afterwards: Some(terms_to_log(&expiry.previous_terms())),
+            afterwards: Some(terms_to_log(&expiry.afterwards())),
         }
     }
 
@@ -237,7 +188,7 @@ impl GrantWriter {
     }
 }
 
-/// Returns the log command for terms, preferring one that older clusters support.
+/// Returns the log command for permanent terms.
 fn grant_command(who: Grantee, terms: &Terms) -> AgentCommand {
     if terms.rights.is_empty() {
         return AgentCommand::Deny { who };

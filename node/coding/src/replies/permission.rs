@@ -12,7 +12,7 @@ use nexus_contract::agents::AgentKind;
 use nexus_contract::approvals::{ACTION_SESSION, ACTION_TOOL};
 use nexus_contract::rights::{Access, Terms};
 use nexus_contract::{ApiError, Reason};
-use nexus_domain::{Command, NodeId, Rule, people, system};
+use nexus_domain::{Command, NodeId, people};
 use nexus_node_core::Context;
 use serde_json::json;
 use tokio::sync::Semaphore;
@@ -153,12 +153,7 @@ impl ActionRequests {
         let by = cluster.read_local(|view| people::name_of(view, action.by));
         let prompt =
             prompt(action, place, &format!("{} on {machine}", by.map_err(ApiError::internal)?));
-        if cluster
-            .read_local(|view| system::state_version(view))
-            .is_ok_and(|it| Rule::MachinesHaveOwners.holds_at(it))
-        {
-            propose_while(cluster, action.notice.clone(), action.is_needed).await;
-        }
+        propose_while(cluster, action.notice.clone(), action.is_needed).await;
         let forwarder = PromptForwarder(Arc::downgrade(&self.approvals));
         let answered = async {
             loop {

@@ -16,7 +16,7 @@ use nexus_node_repos::ConsentGate;
 use nexus_raft::Cluster;
 use tokio::time::{Instant, sleep, timeout};
 
-use super::assignments::{Assignment, Assignments, POLL_INTERVAL, RETRY_DELAY, has_outcomes};
+use super::assignments::{Assignment, Assignments, POLL_INTERVAL, RETRY_DELAY};
 use super::attempt::{Attempt, TaskError};
 use super::ending::{Claim, Ending};
 use super::peer_questions::{self, PeerQuestions};
@@ -296,7 +296,7 @@ impl AgentRuns {
         };
         let is_over = waited >= Duration::from_millis(assignment.workflow.lease_ticks)
             || (waited >= SLOT_TIMEOUT && has_ready());
-        is_over && assignment.workflow.repo().is_some() && has_outcomes(&self.cluster)
+        is_over && assignment.workflow.repo().is_some()
     }
 
     /// Returns the newest run in a folder.

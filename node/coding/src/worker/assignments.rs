@@ -9,9 +9,8 @@ use nexus_domain::command::board::Observation;
 use nexus_domain::command::repos::{RepoCommand, Report};
 use nexus_domain::conversations::caller_row;
 use nexus_domain::pauses::Work;
-use nexus_domain::tasks::Shortfall;
 use nexus_domain::tasks::{self, Stage, StepKind, Task, Workflow};
-use nexus_domain::{Actor, Command, Event, Fault, Read, Rejection, Rule, people};
+use nexus_domain::{Actor, Command, Event, Fault, Read, Rejection, people};
 use nexus_node_core::Context;
 use nexus_node_repos::RepoError;
 use nexus_raft::{Cluster, Hint, ProposeError, Request};
@@ -146,11 +145,6 @@ impl Assignments {
         count.unwrap_or(0)
     }
 
-    /// Returns whether the cluster accepts [`Report`]s.
-    pub(crate) fn has_repositories(&self) -> bool {
-        has_repositories(&self.context.cluster)
-    }
-
     /// Returns whether an assignment's agent has come from another machine.
     pub(crate) fn has_moved(&self, assignment: &Assignment) -> bool {
         matches!(
@@ -193,7 +187,7 @@ impl Assignments {
         }
     }
 
-    /// Like [`Self::report`], for the reports that need state version 9.
+    /// Like [`Self::report`], for the reports about a task's code.
     pub(crate) async fn report_code(
         &self,
         assignment: &Assignment,
@@ -206,12 +200,11 @@ impl Assignments {
         nexus_node_repos::propose(&self.context.cluster, command).await
     }
 
-    /// Reports the tokens that a stopped agent has used since its last report. State version 17.
+    /// Reports the tokens that a stopped agent has used since its last report.
     pub(crate) async fn report_final_cost(&self, assignment: &Assignment) {
         let found = self.context.cluster.read_local(|view| {
-            let is_supported = Rule::FinalCostsCount.holds_in(view)?;
             let work = tasks::task(view, assignment.task.id)?.and_then(|task| task.workflow);
-            let work = work.filter(|it| is_supported && it.epoch == assignment.workflow.epoch);
+            let work = work.filter(|it| it.epoch == assignment.workflow.epoch);
             Ok(work.and_then(|it| Some((it.owner?, it.latest_tokens))))
         });
         let Ok(Some((owner, reported))) = found else { return };
@@ -235,22 +228,6 @@ impl Assignments {
             .tokens_since(conversation, self.context.clock.wall_millis().saturating_sub(age))
             .await
     }
-}
-
-/// Returns whether the cluster's state version has replicated repositories.
-pub(crate) fn has_repositories(cluster: &Cluster) -> bool {
-    cluster.read_local(|view| Rule::RepositoriesAreReplicated.holds_in(view)).unwrap_or(false)
-}
-
-/// Returns whether the cluster's state version has questions, warnings and follow-ups.
-pub(crate) fn has_outcomes(cluster: &Cluster) -> bool {
-    cluster.read_local(|view| Rule::TurnsHaveOutcomes.holds_in(view)).unwrap_or(false)
-}
-
-/// Returns the shortfall, if the cluster can store one. A warning says the same in any case.
-pub(crate) fn storable(cluster: &Cluster, shortfall: Option<Shortfall>) -> Option<Shortfall> {
-    let holds = cluster.read_local(|view| Rule::UnfinishedWorkIsMarked.holds_in(view));
-    if holds.unwrap_or(false) { shortfall } else { None }
 }
 
 /// Returns a delay that doubles with each failure, up to a maximum.

@@ -17,7 +17,7 @@ use nexus_node_format::tasks::logged_branch;
 use nexus_node_repos::{RepoError, Repos, blocking, propose};
 use tokio::time::{Instant, timeout};
 
-use super::assignments::{has_repositories, wait_for_event};
+use super::assignments::wait_for_event;
 use super::checkpoints::Checkpoints;
 use super::folders::{Folders, offer_branch};
 use super::offers::export;
@@ -181,9 +181,6 @@ impl Cleanup {
         else {
             return Ok(FinalTip::Latest);
         };
-        if !has_repositories(cluster) {
-            return Ok(FinalTip::Latest);
-        }
         let has_moved = cluster.read_local(|view| tasks::moved_to(view, work))?.is_some();
         if started.node == cluster.node() && !has_moved {
             return Ok(FinalTip::Collected);

@@ -11,14 +11,14 @@ use nexus_agents::repos::{Visits, Workspace};
 use nexus_agents::runs::Runs;
 use nexus_domain::command::repos::{RepoCommand, Report};
 use nexus_domain::tasks::{self, CodeChange, Stage, Task, Workflow};
-use nexus_domain::{CommitId, Event, Rule, TaskId};
+use nexus_domain::{CommitId, Event, TaskId};
 use nexus_node_core::Context;
 use nexus_node_core::hook::{Kind, ParsedHook};
 use nexus_node_repos::{RepoError, Repos, blocking, propose};
 use nexus_rt::lock;
 use tokio::time::{Instant, sleep, timeout};
 
-use super::assignments::{POLL_INTERVAL, has_outcomes, wait_for_event};
+use super::assignments::{POLL_INTERVAL, wait_for_event};
 use super::attempt::{Attempt, TaskError};
 use super::folders::Folders;
 use super::steps::Steps;
@@ -164,16 +164,11 @@ impl FollowUps {
     }
 
     fn offer_takes_follow_ups(&self, work: &Workflow) -> bool {
-        let takes = self.context.cluster.read_local(|view| {
-            Ok(Rule::OffersTakeFollowUps.holds_in(view)? && tasks::moved_to(view, work)?.is_none())
-        });
-        work.code.is_some() && takes.unwrap_or(false)
+        let moved_to = self.context.cluster.read_local(|view| tasks::moved_to(view, work));
+        work.code.is_some() && matches!(moved_to, Ok(None))
     }
 
     async fn inspect_all(&self, waiting: &[(Task, String)]) {
-        if !has_outcomes(&self.context.cluster) {
-            return;
-        }
         for (task, project) in waiting {
             if let Err(error) = Box::pin(self.inspect(task, self.folders.of(task, project))).await {
                 tracing::debug!(task = task.id.0, %error, "cannot report a follow-up yet");

@@ -3,9 +3,9 @@
 use std::env::consts::{ARCH, OS};
 use std::time::Duration;
 
+use nexus_domain::Event;
 use nexus_domain::command::BoardCommand;
 use nexus_domain::command::workers::{Hardware, Power};
-use nexus_domain::{Event, Rule};
 use nexus_node_core::Context;
 use nexus_rt::platform;
 use tokio::time::timeout;
@@ -20,9 +20,8 @@ const CHECK_INTERVAL: Duration = Duration::from_secs(20);
 pub(super) async fn keep_current(context: &Context, settings: &WorkerSettings) {
     let mut hints = context.cluster.background_hints();
     loop {
-        let has_labels = context.cluster.read_local(|view| Rule::WorkersHaveLabels.holds_in(view));
         let own = settings.own();
-        let is_reported = has_labels.unwrap_or(false) && !own.offers.is_empty();
+        let is_reported = !own.offers.is_empty();
         if is_reported {
             let hardware = Box::pin(detect(context)).await;
             if own.hardware.as_ref() != Some(&hardware) {

@@ -8,7 +8,7 @@ use nexus_agents::GitError;
 use nexus_agents::programs::Programs;
 use nexus_domain::command::board::Offer;
 use nexus_domain::command::repos::{RepoCommand, WorkerProblem};
-use nexus_domain::{Event, RepoId, Rule, system, tasks};
+use nexus_domain::{Event, RepoId, tasks};
 use nexus_node_core::Context;
 use nexus_node_repos::{
     Checks, Containers, Environments, Replicas, RepoError, blocking, propose, repository,
@@ -59,10 +59,7 @@ impl Health {
         let cluster = &self.context.cluster;
         let mut hints = cluster.background_hints();
         loop {
-            let version = cluster.read_local(|view| system::state_version(view));
-            let can_report =
-                version.is_ok_and(|version| Rule::WorkersReportProblems.holds_at(version));
-            let offers = if can_report { self.settings.own().offers } else { Vec::new() };
+            let offers = self.settings.own().offers;
             let mut interval = Duration::MAX;
             for offer in &offers {
                 if let Some(repo) = &offer.repo {

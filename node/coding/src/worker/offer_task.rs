@@ -4,8 +4,8 @@
 //! cannot be shared with those:
 //!
 //! - The worktree. An offer promises a branch in the owner's clone, and works without a replica.
-//! - Diffs. A result has no commit below state version 9, in a shallow or partial clone, or if an
-//!   open agent submits it. A diff is also used if a commit's machines are offline.
+//! - Diffs. A result has no commit in a shallow or partial clone, or if an open agent submits
+//!   it. A diff is also used if a commit's machines are offline.
 //!
 //! A dependency that does not reach the worktree is named in the prompt and in the submission.
 
@@ -26,7 +26,7 @@ use nexus_node_repos::{RepoError, Repos, blocking};
 use tokio::time::sleep;
 
 use super::agent_runs::AgentRuns;
-use super::assignments::{Assignments, RETRY_DELAY, has_outcomes, storable};
+use super::assignments::{Assignments, RETRY_DELAY};
 use super::attempt::{Attempt, TaskError, evidence};
 use super::dependencies::{self, Dependency};
 use super::ending::{Ending, unfinished_sentence};
@@ -229,12 +229,10 @@ impl OfferTasks {
     /// Creates the task's worktree if it is missing, or adopts the folder of a moved agent.
     async fn prepare_worktree(&self, attempt: &Attempt) -> Result<Prepared, TaskError> {
         let mut prepared = Prepared { folder: attempt.folder.clone(), ..Prepared::default() };
-        if self.assignments.has_repositories() {
-            match attach(&self.context, &attempt.offer).await {
-                Ok(repo) => prepared.repo = Some(repo),
-                Err(error) if error.is_transient() => return Err(error.into()),
-                Err(error) => prepared.unpublished = Some(error.to_string()),
-            }
+        match attach(&self.context, &attempt.offer).await {
+            Ok(repo) => prepared.repo = Some(repo),
+            Err(error) if error.is_transient() => return Err(error.into()),
+            Err(error) => prepared.unpublished = Some(error.to_string()),
         }
         if self.assignments.has_moved(&attempt.assignment) {
             return self.adopt(attempt, prepared).await;
@@ -402,9 +400,8 @@ impl OfferTasks {
         let tree = self.folders.worktree(&assignment.task, &prepared.folder);
         let own = tree.clone();
         let message = ending.commit_message.clone().unwrap_or_else(|| attempt.title().to_owned());
-        let why = if self.assignments.has_repositories()
-            && let Some(operation) = blocking(jobs, move || own.unfinished_operation()).await?
-        {
+        let unfinished = blocking(jobs, move || own.unfinished_operation()).await?;
+        let why = if let Some(operation) = unfinished {
             format!(
                 "cannot commit during the unfinished {operation} in {}: finish or abort it",
                 prepared.folder.display()
@@ -445,16 +442,15 @@ impl OfferTasks {
         tokens: Option<u64>,
         changes: &WorktreeChanges,
     ) -> Result<(), TaskError> {
-        let cluster = &self.context.cluster;
         // An offer's answer has always been submitted as a result.
         let (outcome, shortfall) = ending.judge(true);
         let warnings = ending.all_warnings(shortfall);
         let is_plain = outcome == Outcome::Result && warnings.is_empty();
-        let remarks = (has_outcomes(cluster) && !is_plain).then(|| Remarks {
+        let remarks = (!is_plain).then(|| Remarks {
             has_replies: None,
             outcome,
             warnings,
-            shortfall: storable(cluster, shortfall),
+            shortfall,
             ..Remarks::default()
         });
         let mut sentences = Vec::from_iter(ending.history_note(shortfall));
@@ -504,18 +500,15 @@ impl OfferTasks {
         prepared: &Prepared,
         changes: &WorktreeChanges,
     ) -> String {
-        let has_repositories = self.assignments.has_repositories();
         let folder = prepared.folder.display();
         let mut place = offer_branch(&attempt.assignment.task);
         if self.assignments.has_moved(&attempt.assignment) {
             place.push_str(&format!(" in {folder}"));
         }
-        if has_repositories {
-            let machine = self.peers.own_name();
-            let commit = &changes.commit;
-            let base = &changes.base;
-            place.push_str(&format!(" on {machine}: commit {commit:.12}, based on {base:.12}"));
-        }
+        let machine = self.peers.own_name();
+        let commit = &changes.commit;
+        let base = &changes.base;
+        place.push_str(&format!(" on {machine}: commit {commit:.12}, based on {base:.12}"));
         let mut sentences = vec![if changes.files.is_empty() {
             "No files were changed.".to_owned()
         } else if changes.diff.is_some() || prepared.repo.is_some() {

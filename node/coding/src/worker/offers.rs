@@ -12,7 +12,7 @@ use nexus_node_core::Context;
 use nexus_node_repos::{RepoError, Repos, blocking, propose};
 use tokio::time::timeout;
 
-use super::assignments::{has_repositories, wait_for_event};
+use super::assignments::wait_for_event;
 use super::settings::WorkerSettings;
 
 /// The interval for retrying a failed link, and for noticing agents that were installed or removed.
@@ -25,8 +25,7 @@ pub(crate) async fn keep_current(context: &Context, settings: &WorkerSettings) {
     let mut attached = BTreeSet::<String>::new();
     let mut reported = BTreeMap::<RepoId, Vec<String>>::new();
     loop {
-        let offers =
-            if has_repositories(&context.cluster) { settings.own().offers } else { Vec::new() };
+        let offers = settings.own().offers;
         attached.retain(|folder| offers.iter().any(|offer| offer.folder == *folder));
         for offer in &offers {
             if let Some(repo) = &offer.repo {

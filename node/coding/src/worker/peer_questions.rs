@@ -2,7 +2,7 @@
 
 use nexus_domain::limits::TEXT_CHARS_MAX;
 use nexus_domain::tasks::{self, Workflow};
-use nexus_domain::{Fault, Read, Rule, mail, people, questions};
+use nexus_domain::{Fault, Read, mail, people, questions};
 use nexus_node_format::names::message_id;
 
 use super::ending::Claim;
@@ -32,9 +32,6 @@ impl PeerQuestions {
             return Ok(Self::default());
         };
         if work.code.is_none() {
-            return Ok(Self::default());
-        }
-        if !Rule::QuestionsAreTracked.holds_in(state)? {
             return Ok(Self::default());
         }
         let mut owed = Vec::new();

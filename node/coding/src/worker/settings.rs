@@ -20,7 +20,7 @@ use nexus_node_repos::{Containers, blocking};
 use nexus_rt::boxed;
 
 use super::agent_trials::AgentTrials;
-use super::assignments::{has_repositories, propose, wait_for_event};
+use super::assignments::{propose, wait_for_event};
 use super::logins::Logins;
 use crate::components::Components;
 use crate::models::Models;
@@ -251,9 +251,7 @@ impl WorkerSettings {
             skips_approvals: free,
             ..command::Offer::default()
         };
-        if has_repositories(&self.context.cluster) {
-            self.check_replaces_nothing(&offer)?;
-        }
+        self.check_replaces_nothing(&offer)?;
         Ok(offer)
     }
 

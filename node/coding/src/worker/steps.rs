@@ -73,10 +73,7 @@ impl Steps {
         let mut blocked_since = None;
         while self.assignments.may_continue(assignment) {
             let why = match Box::pin(step()).await {
-                // An older cluster has no way to show the reason for waiting.
-                Err(TaskError::Transient(why)) if self.assignments.has_repositories() => {
-                    on_this_machine(&self.cluster, &why)
-                }
+                Err(TaskError::Transient(why)) => on_this_machine(&self.cluster, &why),
                 result => {
                     if shown.is_some() && self.assignments.is_current(assignment) {
                         // The next step repeats a failed write.

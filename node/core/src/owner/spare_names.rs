@@ -7,7 +7,7 @@ use nexus_contract::ApiError;
 use nexus_contract::browsers::PERSON;
 use nexus_domain::cluster::{self, Member};
 use nexus_domain::command::{ClusterCommand, Role};
-use nexus_domain::{Fault, NodeId, Read, Rule, people};
+use nexus_domain::{Fault, NodeId, Read, people};
 use nexus_rt::{CancellationToken, boxed};
 
 use super::{RETRY_DELAY, propose, set};
@@ -66,11 +66,8 @@ async fn hide(context: &Context, login: &str) -> Result<bool, ApiError> {
     Ok(true)
 }
 
-/// Returns a member and its inviter, once the state has both the member and the rule.
+/// Returns a member and its inviter, once the state has the member.
 fn with_inviter(state: &dyn Read, node: NodeId) -> Result<Option<(Member, Option<Member>)>, Fault> {
-    if !Rule::OwnMachinesShareOwner.holds_in(state)? {
-        return Ok(None);
-    }
     let Some(member) = cluster::member(state, node)? else { return Ok(None) };
     let inviter = member.invited_by.map(|inviter| cluster::member(state, inviter)).transpose()?;
     Ok(Some((member, inviter.flatten())))

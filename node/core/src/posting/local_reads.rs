@@ -15,7 +15,7 @@ use crate::outbox::{End, QueuedMessage};
 
 /// The first delay after a failed report.
 const RETRY_DELAY: Duration = Duration::from_secs(1);
-/// The longest delay, during an outage or until the cluster has state version 17.
+/// The longest delay, during an outage.
 const RETRY_DELAY_MAX: Duration = Duration::from_secs(30);
 
 /// Reports each read, and later its confirmation.

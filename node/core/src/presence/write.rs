@@ -6,7 +6,7 @@ use std::time::Duration;
 use nexus_domain::command::presence::Report;
 use nexus_domain::command::{Client, ConversationCommand, MeetingCommand, Status};
 use nexus_domain::conversations::{self, CallerRow, caller_row};
-use nexus_domain::{Actor, Command, Fault, Rule, limits, mail};
+use nexus_domain::{Actor, Command, Fault, limits, mail};
 use nexus_raft::{ProposeError, Request, View};
 use nexus_rt::{Backoff, Jobs, boxed};
 use tokio_util::sync::CancellationToken;
@@ -268,7 +268,7 @@ impl Presence {
                 (is_stale, liveness.has_no_calls(id))
             };
             let mut pending = pending.clone();
-            pending.is_resumed &= has_no_calls && Rule::ClientsNeedNoHooks.holds_in(view)?;
+            pending.is_resumed &= has_no_calls;
             let has_unconfirmed_mail = mail::unconfirmed(view, id)?.is_some();
             let reports = pending.to_reports(&row, is_stale, has_unconfirmed_mail);
             Ok(if reports.is_empty() { Step::Nothing } else { Step::Report(reports) })

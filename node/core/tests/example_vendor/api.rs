@@ -40,10 +40,6 @@ impl KnownConversations for BoundToolUses {
     fn run_id(&self, _id: &str) -> Option<u64> {
         None
     }
-
-    fn supports_hookless_clients(&self) -> bool {
-        false
-    }
 }
 
 #[test]

@@ -5,12 +5,12 @@ use std::collections::BTreeMap;
 use nexus_domain::command::repos::RepoCommand;
 use nexus_domain::command::workers::ProjectFacts;
 use nexus_domain::repos::{self, Repository};
-use nexus_domain::{CommitId, Event, RepoId, Rule};
+use nexus_domain::{CommitId, Event, RepoId};
 use tokio::time::{Duration, timeout};
 
 use super::{Checks, read_project_file};
 use crate::error::{RepoError, blocking};
-use crate::log::{has_rule, propose, wait_for_event};
+use crate::log::{propose, wait_for_event};
 
 /// The delay before a failed report is retried.
 const RETRY_DELAY: Duration = Duration::from_secs(5);
@@ -26,10 +26,8 @@ impl Checks {
             all.retain(|repo| repo.holder(cluster.node()).is_some_and(|it| it.is_added));
             read.retain(|id, _| all.iter().any(|repo| repo.id == *id));
             let mut has_failed = false;
-            if has_rule(cluster, Rule::WorkersHaveLabels) {
-                for repo in &all {
-                    has_failed |= Box::pin(self.report_project(repo, &mut read)).await.is_err();
-                }
+            for repo in &all {
+                has_failed |= Box::pin(self.report_project(repo, &mut read)).await.is_err();
             }
             let is_relevant = |event: &Event| matches!(event, Event::Repo { .. } | Event::Version);
             let changed = wait_for_event(&mut hints, is_relevant);

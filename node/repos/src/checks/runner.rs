@@ -22,7 +22,6 @@ use super::workspace::CheckWorkspace;
 use super::{Checks, Commands, faults};
 use crate::consent_gate::Admission;
 use crate::error::{RepoError, blocking};
-use crate::log::lands_changes;
 
 /// The name that a failed `pre-push` hook has in place of its command.
 const PRE_PUSH: &str = "pre-push hook";
@@ -118,12 +117,8 @@ impl Runner<'_> {
             checks.pause_if_others_pass(repo, self.target, &self.commands, &failure).boxed().await;
             checks.require_same_results(repo)?;
         }
-        if self.commands.is_failed_setup(&last)
-            && let Some(why) = self.checks.pause_if_setup_is_broken(self.repo).await?
-            // An older cluster would count a red base against the task.
-            && !lands_changes(&self.checks.context.cluster)
-        {
-            return Err(RepoError::Unavailable(why));
+        if self.commands.is_failed_setup(&last) {
+            self.checks.pause_if_setup_is_broken(self.repo).await?;
         }
         Ok(Check { red_base: Some(base.to_owned()), ..last })
     }

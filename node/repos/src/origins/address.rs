@@ -3,14 +3,14 @@
 use std::time::Duration;
 
 use nexus_domain::command::repos::RepoCommand;
-use nexus_domain::{Event, Fault, NodeId, Read, RepoId, Rule, repos};
+use nexus_domain::{Event, Fault, NodeId, Read, RepoId, repos};
 use nexus_rt::{boxed, lock};
 
 use super::Origins;
 use crate::error::{RepoError, blocking};
 use crate::forges::{origin_address, ssh_host};
 use crate::jobs::run_due;
-use crate::log::{has_rule, propose, repository};
+use crate::log::{propose, repository};
 
 /// The delay before a failed first report is repeated.
 const RETRY_DELAY: Duration = Duration::from_secs(10);
@@ -41,8 +41,7 @@ impl Origins {
         let cluster = &self.context.cluster;
         let node = self.context.cluster.node();
         let holder = repository(cluster, repo)?.holder(node).cloned();
-        let is_recorded = has_rule(cluster, Rule::OriginIsRecorded);
-        let Some(holder) = holder.filter(|it| it.is_added && is_recorded) else { return Ok(None) };
+        let Some(holder) = holder.filter(|it| it.is_added) else { return Ok(None) };
         let address = self.address(repo).await?;
         if holder.origin.as_ref() != Some(&address) {
             let report = RepoCommand::ReportOrigin { repo: repo.clone(), address: address.clone() };
@@ -82,8 +81,7 @@ impl Origins {
         }))
     }
 
-    /// Makes the first report for each repository that was added before state version 20. Never
-    /// returns.
+    /// Makes the first report for each repository whose origin the log lacks. Never returns.
     #[boxed]
     pub(super) async fn report_addresses(&self) {
         let cluster = &self.context.cluster;
@@ -107,9 +105,6 @@ impl Origins {
 }
 
 fn unreported(state: &dyn Read, node: NodeId) -> Result<Vec<RepoId>, Fault> {
-    if !Rule::OriginIsRecorded.holds_in(state)? {
-        return Ok(Vec::new());
-    }
     let mut all = repos::all(state)?;
     all.retain(|repo| repo.holder(node).is_some_and(|it| it.is_added && it.origin.is_none()));
     Ok(all.into_iter().map(|repo| repo.id).collect())

@@ -15,7 +15,7 @@ use super::replay::{FailedReplay, Replay};
 use super::{Origins, abandoned, moved, origin_decides, staying};
 use crate::consent::is_head_declined;
 use crate::error::{RepoError, blocking};
-use crate::log::{lands_changes, on_this_machine, read_confirmed};
+use crate::log::{on_this_machine, read_confirmed};
 use crate::text::git_command;
 
 /// The outcome of following origin.
@@ -247,14 +247,6 @@ impl Advance<'_> {
         rescue: Option<Rescue>,
     ) -> Result<Followed, RepoError> {
         let Self { origins, repo, target, fetched, .. } = *self;
-        if let Some(Rescue { why, .. }) = &rescue
-            && !lands_changes(&origins.context.cluster)
-        {
-            return Ok(Followed::Stuck(format!(
-                "{why}. Upgrade nexus on all machines, so that it can keep these commits under a \
-                 branch and follow origin"
-            )));
-        }
         let mut follow = Box::new(staying(repo, target));
         follow.origin_tip = (target.origin_tip.as_ref() != Some(tip)).then(|| tip.clone());
         let earlier = fetched.before.as_ref().and_then(|before| before.pushes.as_deref());

@@ -15,7 +15,7 @@ use tokio::time::Instant;
 use super::advance::Followed;
 use super::{Origins, is_push_due, origin_decides};
 use crate::error::RepoError;
-use crate::log::{lands_changes, on_this_machine, propose, target};
+use crate::log::{on_this_machine, propose, target};
 use crate::text::{clipped, login_problem};
 
 /// The time for which attempts have to fail before people are told.
@@ -109,11 +109,7 @@ impl Origins {
         lock(&self.branch(repo, &now.branch).recorded).clone_from(&problem);
         let cluster = &self.context.cluster;
         let repo = repo.clone();
-        let command = if lands_changes(cluster) {
-            RepoCommand::SetStuck { repo, branch: Some(now.branch.clone()), problem }
-        } else {
-            RepoCommand::SetOrigin { repo, tip: None, problem }
-        };
+        let command = RepoCommand::SetStuck { repo, branch: Some(now.branch.clone()), problem };
         propose(cluster, command).await
     }
 }

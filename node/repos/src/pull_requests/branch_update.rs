@@ -9,7 +9,7 @@ use nexus_domain::command::landing::PullRequestNews;
 use nexus_domain::command::repos::{Check, RepoCommand};
 use nexus_domain::repos::Target;
 use nexus_domain::tasks::{self, Commits, Stage, Task};
-use nexus_domain::{CommitId, RepoId, Rule, TaskId};
+use nexus_domain::{CommitId, RepoId, TaskId};
 
 use super::polling::pollers;
 use super::rebase::Rebase;
@@ -17,7 +17,7 @@ use super::updates::Request;
 use super::{PullRequests, branch_of, pull_of};
 use crate::consent::require_push;
 use crate::error::{RepoError, blocking};
-use crate::log::{has_rule, propose, read_confirmed};
+use crate::log::{propose, read_confirmed};
 use crate::origins::BranchName;
 
 /// The end of an update.
@@ -131,9 +131,6 @@ impl Branch<'_> {
     /// Adds a pushed update to the task's history. The update holds even if that fails.
     async fn record(&self, commit: CommitId, is_rebase: bool) {
         let cluster = &self.pulls.context.cluster;
-        if !has_rule(cluster, Rule::MergesFinishTasks) {
-            return;
-        }
         let news = PullRequestNews::Updated { commit, is_rebase };
         let command = RepoCommand::PullRequest { task: self.task, number: self.number, news };
         if let Err(error) = propose(cluster, command).await {

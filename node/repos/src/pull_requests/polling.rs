@@ -263,8 +263,7 @@ impl PullRequests {
         let can_update = self.can_update(repo, task, pull, &activity, &updates, &mut memory.synced);
         let can_update = Box::pin(can_update).await?;
         let is_other_next = self.context.cluster.read_local(|view| is_other_next(view, repo, task));
-        let has_conflict =
-            pull.has_conflict == Some(true) && pull.base == target && self.has_rounds();
+        let has_conflict = pull.has_conflict == Some(true) && pull.base == target;
         let conflict =
             if has_conflict { Box::pin(self.conflict(repo, task, known)).await? } else { None };
         let target = target.as_str();

@@ -17,7 +17,7 @@ use tokio::time::Instant;
 
 use crate::error::RepoError;
 use crate::forges::ForgeError;
-use crate::log::{lands_changes, propose, repository};
+use crate::log::{propose, repository};
 
 /// The number of poll intervals for which a failure that may end by itself is not reported.
 const QUIET_POLLS: u32 = 4;
@@ -95,8 +95,7 @@ impl Problems {
         let problem = failures.values().find_map(|failure| failure.problem.clone());
         let is_due = (problem.is_some() || failures.is_empty())
             && problem != found.forge_problem
-            && reporter.is_none_or(|reporter| reporter == node)
-            && lands_changes(cluster);
+            && reporter.is_none_or(|reporter| reporter == node);
         Ok(is_due.then(|| RepoCommand::SetStuck { repo: repo.clone(), branch: None, problem }))
     }
 }

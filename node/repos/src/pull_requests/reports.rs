@@ -5,21 +5,16 @@ use nexus_domain::command::landing::PullRequestNews;
 use nexus_domain::command::repos::RepoCommand;
 use nexus_domain::limits::repos::{FEEDBACK_ROUNDS_MAX, WITHHELD_NAMES_MAX};
 use nexus_domain::tasks::{self, PullRequestState, PullStatus, Task};
-use nexus_domain::{CommitId, Problem, RepoId, Rule};
+use nexus_domain::{CommitId, Problem, RepoId};
 
 use super::activity::Activity;
 use super::decision::Work;
 use super::{PullRequests, branch_of, briefing, pull_of};
 use crate::error::{RepoError, blocking};
 use crate::forges::Pull;
-use crate::log::{answers_pull_requests, has_consent_version, has_rule, propose, read_confirmed};
+use crate::log::{propose, read_confirmed};
 
 impl PullRequests {
-    /// Returns whether all machines know the news of state version 22.
-    pub(super) fn has_rounds(&self) -> bool {
-        answers_pull_requests(&self.context.cluster)
-    }
-
     /// Gives a task back to its agent.
     pub(super) async fn report_work(
         &self,
@@ -29,22 +24,8 @@ impl PullRequests {
     ) -> Result<(), RepoError> {
         let text = briefing::digest(work, activity);
         let keys = Vec::from_iter(work.keys.clone());
-        if self.has_rounds() {
-            let is_counted = work.is_counted();
-            return self.report(task, PullRequestNews::Round { text, keys, is_counted }).await;
-        }
-        // An older worker reads nothing but the digest, so the rest waits for the next round.
-        let shown =
-            work.threads.iter().filter(|it| text.contains(&format!("\nThread {}", it.key())));
-        let shown = Vec::from_iter(
-            shown
-                .flat_map(|it| &it.comments)
-                .map(|it| &it.key)
-                .chain(work.checks.iter().map(|it| &it.key)),
-        );
-        let keys =
-            keys.into_iter().filter(|key| shown.is_empty() || shown.contains(&key)).collect();
-        self.report(task, PullRequestNews::Feedback { text, keys }).await
+        let is_counted = work.is_counted();
+        self.report(task, PullRequestNews::Round { text, keys, is_counted }).await
     }
 
     /// Reports the state of a pull request that waits, if the log has another.
@@ -55,17 +36,11 @@ impl PullRequests {
         problem: Option<Problem>,
     ) -> Result<(), RepoError> {
         let Some(known) = pull_of(task) else { return Ok(()) };
-        let problem = if has_consent_version(&self.context.cluster) { problem } else { None };
         // The log keeps its own problem until a person reopens the task.
         let has_changed = known.problem != problem && known.rounds <= FEEDBACK_ROUNDS_MAX;
         status.withheld.truncate(WITHHELD_NAMES_MAX);
-        if !has_rule(&self.context.cluster, Rule::MergesFinishTasks) {
-            status.awaited = None;
-        }
-        if self.has_rounds() && (has_changed || known.status.as_ref() != Some(&status)) {
+        if has_changed || known.status.as_ref() != Some(&status) {
             self.report(task, PullRequestNews::Status { status, problem }).await
-        } else if has_changed {
-            self.report(task, PullRequestNews::Open(problem)).await
         } else {
             Ok(())
         }

@@ -216,7 +216,7 @@ impl PullRequests {
         let Some(known) = pull_of(task) else { return Ok(false) };
         let is_red = activity.checks.iter().any(|it| it.state == CheckState::Failed);
         let is_behind = pull.obstacle == Some(Obstacle::Behind);
-        if !self.has_rounds() || (!is_behind && !is_red) {
+        if !is_behind && !is_red {
             return Ok(false);
         }
         if is_behind && updates.failed.is_none() {

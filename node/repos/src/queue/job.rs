@@ -20,7 +20,7 @@ use super::round::Round;
 use super::{MergeQueue, may_change_queue};
 use crate::error::RepoError;
 use crate::lease::hold_lease;
-use crate::log::{lands_changes, on_this_machine, propose, repository, target_of, wait_for_event};
+use crate::log::{on_this_machine, propose, repository, target_of, wait_for_event};
 use crate::text::{clipped, login_problem};
 
 /// The first delay before a failed round is repeated.
@@ -113,7 +113,7 @@ impl Job {
             Some(known) => problem.is_none() && matches!(known.cause(), Some(Cause::Queue { .. })),
             None => problem.is_some(),
         };
-        if is_due && lands_changes(cluster) {
+        if is_due {
             let Self { repo, branch } = self.clone();
             let command = RepoCommand::SetStuck { repo, branch: Some(branch), problem };
             propose(cluster, command).await.ok();

@@ -6,12 +6,11 @@
 use futures::FutureExt as _;
 use nexus_agents::repos::PushOutcome;
 use nexus_domain::command::landing::{Batch, Candidate, Verdict};
-use nexus_domain::command::repos::{Check, LandMode, Stored};
+use nexus_domain::command::repos::{Check, LandMode, Report, Stored};
 use nexus_domain::limits::team::NOTE_CHARS_MAX;
 use nexus_domain::{Cause, CommitId, Problem};
 
 use super::chain::{Link, task_ids};
-use super::protocol::Protocol;
 use super::round::{Round, outdated};
 use crate::error::RepoError;
 use crate::origins::BranchName;
@@ -35,27 +34,21 @@ impl Round<'_> {
         // Other machines rely on a timeout that begins before the push is logged.
         let began = self.queue.context.clock.boot_millis();
         self.require_current(links).await?;
-        let is_logged_first = self.protocol == Protocol::Batches;
-        if is_logged_first {
-            self.report_passed(links, &tip).await?;
-        }
+        self.report_passed(links, &tip).await?;
         let outcome = origins
             .push_since(began, repo, BranchName::OfOrigin(branch), &tip.commit, Some(head))
             .await?;
         match outcome {
-            PushOutcome::Pushed if is_logged_first => {
+            PushOutcome::Pushed => {
                 origins.settle(repo, &self.target, &tip, true).boxed().await.map(|()| None)
             }
-            PushOutcome::Pushed => self.report_passed(links, &tip).await.map(|()| None),
             PushOutcome::Moved => {
                 // An earlier push of this tip may be what has moved it, so origin has to be read.
                 origins.sync(repo, Some(branch.as_str())).boxed().await?;
                 Err(moved(branch))
             }
             PushOutcome::Rejected(why) => {
-                if is_logged_first {
-                    origins.settle(repo, &self.target, &tip, false).boxed().await?;
-                }
+                origins.settle(repo, &self.target, &tip, false).boxed().await?;
                 let fix = format!("If {branch} is protected, use `nexus repo add --land pr`");
                 Ok(Some(refusal(branch, &format!("{why}\n{fix}"))))
             }
@@ -85,7 +78,6 @@ impl Round<'_> {
     }
 
     async fn report_passed(&self, links: &[Link], tip: &Stored) -> Result<(), RepoError> {
-        let first = links.first().ok_or_else(outdated)?;
         let onto = self.target.head.commit.clone();
         let tip = tip.clone();
         // The report may end this job before it returns.
@@ -94,8 +86,8 @@ impl Round<'_> {
         }
         let check = if tip.commit != onto { self.memory.check(&tip.commit) } else { None };
         let candidates = links.iter().map(candidate).collect();
-        let report = self.protocol.passed(Batch { onto, candidates, tip, check });
-        self.report(&first.entry, report).boxed().await
+        let batch = Box::new(Batch { onto, candidates, tip, check });
+        self.job.report(self.cluster, Report::Passed(batch)).boxed().await
     }
 }
 

@@ -19,7 +19,6 @@ use super::checking::Finding;
 use super::landing::{moved, refusal};
 use super::round::{Round, outdated};
 use crate::error::RepoError;
-use crate::log::has_consent_version;
 use crate::origins::BranchName;
 
 /// A task's branch on origin.
@@ -237,12 +236,9 @@ impl Round<'_> {
 
     /// Logs the branch of origin that may have a change from now on, or that none has it.
     async fn announce(&self, entry: &Entry, branch: Option<String>) -> Result<(), RepoError> {
-        if !has_consent_version(self.cluster) {
-            return Ok(());
-        }
         let task = entry.task;
         let result = entry.result.commit.clone();
-        self.report(entry, Report::Publishing { task, result, branch }).boxed().await
+        self.job.report(self.cluster, Report::Publishing { task, result, branch }).boxed().await
     }
 
     async fn publish(&self, link: &Link, branch: String) -> Result<Verdict, RepoError> {

@@ -6,7 +6,7 @@ use futures::future::BoxFuture;
 use futures::stream::FuturesUnordered;
 use futures::{FutureExt as _, StreamExt as _};
 use nexus_domain::command::repos::Check;
-use nexus_domain::{NodeId, Rule, consent, repos};
+use nexus_domain::{NodeId, consent, repos};
 
 use super::MergeQueue;
 use super::job::Job;
@@ -71,8 +71,7 @@ impl MergeQueue {
         }
         // The merger chooses the commit, so consent to its tasks is not enough.
         let (tasks, is_trusted) = cluster.read_local(|view| {
-            let is_trusted = !Rule::MachinesConsent.holds_in(view)?
-                || consent::trusts(view, cluster.node(), from)?;
+            let is_trusted = consent::trusts(view, cluster.node(), from)?;
             Ok((job.tasks(view)?.iter().map(|task| task.id).collect::<Vec<_>>(), is_trusted))
         })?;
         if !is_head && !is_trusted && !self.checks.gate.is_confined(&repo) {

@@ -18,7 +18,6 @@ use super::chain::{Entry, Link, task_ids};
 use super::checking::Finding;
 use super::job::Job;
 use super::memory::Memory;
-use super::protocol::Protocol;
 use crate::consent::require_push;
 use crate::error::{RepoError, blocking};
 use crate::log::{on_this_machine, read_confirmed};
@@ -37,7 +36,6 @@ pub(super) struct Round<'a> {
     pub(super) memory: &'a mut Memory,
     /// The target as the round has found it.
     pub(super) target: Target,
-    pub(super) protocol: Protocol,
     /// The other workers that can run checks.
     pub(super) workers: Vec<Peer>,
     /// The timeout of each command.
@@ -64,8 +62,7 @@ impl<'a> Round<'a> {
         queue.checks.gate.admit(repo, &target)?;
         let commands = queue.checks.commands_at(repo, &target).boxed().await?;
         let timeout = commands.timeout;
-        let protocol = Protocol::of(cluster);
-        let can_split = protocol == Protocol::Batches && commands.check.is_some();
+        let can_split = commands.check.is_some();
         let mut needs = commands.needs.clone();
         let batch = cluster.read_local(|view| nexus_domain::tasks::mergeable(view, &target))?;
         needs.extend(
@@ -81,18 +78,8 @@ impl<'a> Round<'a> {
             job.set_problem(cluster, Some(job.problem(why, false))).await;
         }
         let replica = queue.replicas.open(repo).await?;
-        let mut round = Self {
-            queue,
-            cluster,
-            job,
-            fence,
-            memory,
-            target,
-            protocol,
-            workers,
-            timeout,
-            replica,
-        };
+        let mut round =
+            Self { queue, cluster, job, fence, memory, target, workers, timeout, replica };
         round.forget_pruned_commits().await?;
         round.merge().boxed().await
     }
@@ -148,9 +135,6 @@ impl<'a> Round<'a> {
     pub(super) fn batch(&self) -> Result<Vec<Entry>, RepoError> {
         let tasks = self.cluster.read_local(|view| self.job.tasks(view))?;
         let mut entries: Vec<Entry> = tasks.into_iter().filter_map(Entry::of).collect();
-        if self.protocol == Protocol::FirstTask {
-            entries.truncate(1);
-        }
         let chosen = self.memory.choose(&entries.iter().map(|it| it.task).collect::<Vec<_>>());
         entries.retain(|entry| chosen.contains(&entry.task));
         Ok(entries)
@@ -165,18 +149,15 @@ impl<'a> Round<'a> {
     ) -> Result<(), RepoError> {
         let is_blamed = matches!(verdict, Verdict::Failed(_) | Verdict::Refused(_));
         let task = entry.task;
-        let report = self.protocol.decided(entry, onto.clone(), verdict);
+        let result = entry.result.commit.clone();
+        let report =
+            Report::Decided { task, result, onto: onto.clone(), verdict: Box::new(verdict) };
         self.memory.involved = vec![task];
-        self.report(entry, report).boxed().await?;
+        self.job.report(self.cluster, report).boxed().await?;
         if is_blamed {
             self.memory.note_blame(task);
         }
         Ok(())
-    }
-
-    /// Reports an outcome.
-    pub(super) async fn report(&self, entry: &Entry, report: Report) -> Result<(), RepoError> {
-        self.protocol.send(self.cluster, self.job, entry, report).await
     }
 
     /// Fails unless a quorum confirms that this machine may still publish these changes. The log

@@ -13,12 +13,11 @@ use nexus_contract::{ApiError, ErrorCode};
 use nexus_domain::command::landing::Follow;
 use nexus_domain::command::repos::{AddRepo, Approver, LandMode, RepoCommand, RepoSettings};
 use nexus_domain::repos::Target;
-use nexus_domain::{CommitId, Rejection, RepoId, Rule, system, tasks};
+use nexus_domain::{CommitId, RepoId, tasks};
 use nexus_node_core::{errors, names};
-use nexus_raft::ProposeError;
 use nexus_rt::boxed;
 
-use super::{AgentCheck, COMMAND, Entry, Registry, check_person, choices, proposal, publishing};
+use super::{AgentCheck, Entry, Registry, check_person, choices, proposal, publishing};
 use crate::environments::Local;
 use crate::error::{RepoError, blocking};
 use crate::forges::fit_clone;
@@ -179,20 +178,11 @@ impl Registry {
         target: Option<&Target>,
     ) -> Result<Option<RepoSettings>, ApiError> {
         let cluster = &self.context.cluster;
-        let (pending, version) = cluster
-            .read_local(|view| {
-                let pending = nexus_domain::consent::pending_settings(view, id)?;
-                Ok((pending, system::state_version(view)?))
-            })
-            .map_err(errors::read_failed)?;
+        let pending = cluster.read_local(|view| nexus_domain::consent::pending_settings(view, id));
+        let pending = pending.map_err(errors::read_failed)?;
         let own = pending.filter(|it| it.from == cluster.node()).map(|it| it.settings);
         let current = own.or_else(|| target.map(|it| it.settings.clone())).unwrap_or_default();
-        let settings = choices::settings(request, approvers, &current);
-        let changes_land = settings.as_ref().is_some_and(|new| new.land != current.land);
-        if changes_land && !Rule::QueueKeepsItsLandMode.holds_at(version) {
-            check_queue_is_empty(target)?;
-        }
-        Ok(settings)
+        Ok(choices::settings(request, approvers, &current))
     }
 
     /// Fits the clone to its forge for pull requests, and returns notes. Only an explicit
@@ -252,13 +242,6 @@ impl Registry {
             return Err(ApiError::of_field(ErrorCode::InvalidArguments, "folder", text));
         }
         let all = self.current_entries().await?;
-        let has = self.context.cluster.read_local(|view| system::state_version(view));
-        let has = has.map_err(errors::read_failed)?;
-        if !Rule::RepositoriesAreReplicated.holds_at(has) {
-            let too_new =
-                Rejection::VersionTooNew { needs: Rule::RepositoriesAreReplicated.version(), has };
-            return Err(errors::write_failed(COMMAND, ProposeError::Rejected(too_new)));
-        }
         let request = request.clone();
         let data = self.context.data.to_path_buf();
         let inspect = move || {
@@ -364,7 +347,7 @@ fn is_workspace(root: &Path, data: &Path) -> bool {
     [tasks::WORKTREES, "repos", "repos/checks"].into_iter().any(contains)
 }
 
-/// Refuses a change of `--land` while tasks are queued. From state version 10 on, the log does.
+/// Refuses a change of `--land` while tasks are queued, as the log would.
 pub(super) fn check_queue_is_empty(target: Option<&Target>) -> Result<(), RepoError> {
     target.and_then(|target| target.queue.first()).map_or(Ok(()), |task| {
         Err(RepoError::Conflict(format!(

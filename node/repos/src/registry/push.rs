@@ -17,7 +17,7 @@ use nexus_rt::boxed;
 use super::{Entry, Registry};
 use crate::consent::require_push;
 use crate::error::{RepoError, blocking};
-use crate::log::{has_consent_version, propose};
+use crate::log::propose;
 use crate::origins::{Rescue, dropped_heads, origin_decides, staying};
 use crate::text::git_command;
 
@@ -153,18 +153,15 @@ impl Registry {
         let mut follow = staying(repo, &target);
         follow.to = self.replicas.publish(repo, to, None).await?;
         follow.origin_tip = Some(to.clone());
-        let pushed = has_consent_version(&self.context.cluster).then(|| to.clone());
-        follow.pushed.clone_from(&pushed);
+        follow.pushed = Some(to.clone());
         require_push(&self.context.cluster, repo, &[])?;
         match self.origins.push(repo, branch, to, is_on_origin.then_some(head)).await? {
             PushOutcome::Pushed => match self.origins.record_move(follow).await {
                 // Another machine has followed origin since the push.
                 Err(RepoError::Conflict(_)) => {
                     let target = self.origins.sync(repo, Some(branch)).await?;
-                    let audited = Follow { pushed, ..staying(repo, &target) };
-                    if audited.pushed.is_some()
-                        && let Err(error) = self.origins.record_move(audited).await
-                    {
+                    let audited = Follow { pushed: Some(to.clone()), ..staying(repo, &target) };
+                    if let Err(error) = self.origins.record_move(audited).await {
                         tracing::warn!(%error, "origin accepted a push that the audit log lacks");
                     }
                     Ok(())

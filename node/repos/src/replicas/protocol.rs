@@ -31,7 +31,7 @@ pub(super) enum Opening {
     Preview(PreviewRequest),
 }
 
-/// A request of a reviewer's machine, which chooses the key. State version 23.
+/// A request of a reviewer's machine, which chooses the key.
 #[derive(Debug, Serialize, Deserialize)]
 #[serde(rename_all = "snake_case")]
 pub(crate) enum PreviewRequest {

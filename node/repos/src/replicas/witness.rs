@@ -13,7 +13,7 @@ use tokio::time::sleep;
 
 use super::Replicas;
 use crate::error::RepoError;
-use crate::log::{lands_changes, propose, wait_for_event};
+use crate::log::{propose, wait_for_event};
 
 /// The first delay before a failed copy is retried, and the longest one.
 const RETRY_DELAY: Duration = Duration::from_secs(1);
@@ -58,7 +58,7 @@ impl Replicas {
     async fn keep_copy(&self, repo: &RepoId) -> Result<(), RepoError> {
         let cluster = &self.context.cluster;
         let declined = self.declined_marker(repo)?;
-        if !lands_changes(cluster) || declined.exists() {
+        if declined.exists() {
             return Ok(());
         }
         // Copying first keeps a machine without git or disk space from holding up the others.

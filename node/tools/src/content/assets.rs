@@ -169,8 +169,7 @@ async fn store(
 
 /// Refuses to replace a file that was uploaded under another name, such as `x|y.csv` by `x_y.csv`.
 ///
-/// The log checks this too from state version 8. This check covers older clusters, and fails before
-/// a large file is replicated.
+/// The log checks this too, but only after a large file has been replicated.
 async fn check_same_file(
     context: &Context,
     call: &Call<'_>,

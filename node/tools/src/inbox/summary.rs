@@ -2,7 +2,7 @@
 
 use nexus_contract::ApiError;
 use nexus_contract::inbox::{FinishedTask, Summary};
-use nexus_domain::{Rule, system, visits};
+use nexus_domain::visits;
 use nexus_node_core::{Context, errors};
 use nexus_node_format::time;
 
@@ -10,24 +10,21 @@ use super::Inbox;
 use crate::work::tasks::failovers;
 
 impl Inbox {
-    /// Returns the work since the person last looked; `None` before state version 17.
+    /// Returns the work since the person last looked.
     ///
     /// # Errors
     /// If the local state cannot be read.
-    pub fn summary(&self, context: &Context) -> Result<Option<Summary>, ApiError> {
+    pub fn summary(&self, context: &Context) -> Result<Summary, ApiError> {
         let now = context.clock.wall_millis();
-        let read = context.cluster.read_local(|view| {
-            Ok((system::state_version(view)?, visits::summary(view, &self.person, now)?))
-        });
-        let (version, visits::Summary { since, work, tasks }) =
-            read.map_err(errors::read_failed)?;
+        let read = context.cluster.read_local(|view| visits::summary(view, &self.person, now));
+        let visits::Summary { since, work, tasks } = read.map_err(errors::read_failed)?;
         let recent = context.cluster.read_local(|view| failovers::since(view, since.unwrap_or(0)));
         let recent = recent.map_err(errors::read_failed)?;
         let tasks = tasks.into_iter().map(|task| FinishedTask {
             id: task.id.to_string(),
             title: task.title.unwrap_or_default(),
         });
-        Ok(Rule::WorkIsCounted.holds_at(version).then(|| Summary {
+        Ok(Summary {
             since: since.map(time::text),
             finished: work.done,
             tasks: tasks.collect(),
@@ -37,6 +34,6 @@ impl Inbox {
             duration_ms: work.worked_ticks,
             failovers: recent.failovers,
             more_failovers: recent.has_more,
-        }))
+        })
     }
 }

@@ -19,7 +19,7 @@ use nexus_contract::{ApiError, ErrorCode, ReadMarks, Violation};
 use nexus_domain::command::{self, ChatCommand};
 use nexus_domain::conversations::{self, caller_row};
 use nexus_domain::reply::IdRange;
-use nexus_domain::{Command, Fault, MeetingCommand, Reply, Rule, chat, limits, meetings, people};
+use nexus_domain::{Command, Fault, MeetingCommand, Reply, chat, limits, meetings, people};
 use nexus_node_core::caller::{Caller, display_name};
 use nexus_node_core::errors::WriteError;
 use nexus_node_core::outbox::{Address, Post, QueuedMessage};
@@ -258,12 +258,8 @@ impl ReadSource {
             return Ok(Self { room: room_of(id) });
         }
         let own = match call.known_caller() {
-            // In older state versions, callers read the global chat but post to the default
-            // meeting.
-            Some(caller) if Rule::PostsGoToOwnMeeting.holds_in(view)? => {
-                meetings::own_meeting(view, &caller.id)?
-            }
-            Some(_) | None => None,
+            Some(caller) => meetings::own_meeting(view, &caller.id)?,
+            None => None,
         };
         Ok(Self { room: own.map_or(command::Room::Global, command::Room::Meeting) })
     }

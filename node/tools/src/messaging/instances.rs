@@ -4,14 +4,14 @@
 //! `peers`. A program that uses the HTTP API directly may never read, so it becomes a peer only
 //! when it calls a tool that needs an inbox.
 
+use nexus_contract::ApiError;
 use nexus_contract::conversations::SetProfile;
 use nexus_contract::http::ToolCall;
 use nexus_contract::mail::{Broadcast, Read, Reply, Send};
 use nexus_contract::tool::Tool as _;
-use nexus_contract::{ApiError, ErrorCode, Hint};
 use nexus_domain::command::{Client, ConversationCommand, Status};
 use nexus_domain::conversations::caller_row;
-use nexus_domain::{Command, Rule, limits, names};
+use nexus_domain::{Command, limits, names};
 use nexus_node_core::agent_tokens::Bearer;
 use nexus_node_core::caller::{self, Caller, CallerState};
 use nexus_node_core::{Call, Context, errors};
@@ -106,16 +106,6 @@ async fn appear(
     caller: &Caller,
     name: String,
 ) -> Result<(), ApiError> {
-    let is_supported = context.cluster.read_local(|view| Rule::InstancesArePeers.holds_in(view));
-    if !is_supported.map_err(errors::read_failed)? {
-        let text = format!(
-            "{} needs an agent session while a machine of this cluster runs a nexus before 0.26",
-            call.tool
-        );
-        let hint = Hint::text("run `nexus upgrade` on each machine");
-        return Err(ApiError::new(ErrorCode::Unidentified, text).with_hint(hint));
-    }
-
     // The request id belongs to the tool's own command.
     let call =
         Call { request_id: None, ..Call::new(call.tool, CallerState::Known(caller.clone())) };

@@ -14,7 +14,7 @@ use nexus_domain::command::mail::MailCommand;
 use nexus_domain::conversations::{self, CallerRow, caller_row};
 use nexus_domain::pauses::Work;
 use nexus_domain::rejection::EntityKind;
-use nexus_domain::{Command, Fault, Reply, Rule, command, mail};
+use nexus_domain::{Command, Fault, Reply, command, mail};
 use nexus_node_core::machines;
 use nexus_node_core::outbox::{Address, Post, QueuedMessage};
 use nexus_node_core::posting::{self, Posted, named_or_id, when_sent};
@@ -46,8 +46,7 @@ pub(crate) async fn send(context: &Context, call: &Call<'_>, input: SendInput) -
     let to = resolved.unwrap_or(to);
 
     let address = Address::Conversation(to.clone());
-    let post =
-        Post { wake, notify_when_idle, ..direct_post(context, address, text, expects_reply) };
+    let post = Post { wake, notify_when_idle, ..direct_post(address, text, expects_reply) };
     match posting::post(context, call, post).await {
         Ok(posted) => posted_output(context, call, posted, wake).await,
         Err(error) if error.code() == ErrorCode::NotFound => {
@@ -72,7 +71,7 @@ pub(crate) async fn reply(context: &Context, call: &Call<'_>, input: ReplyInput)
         }
     };
 
-    let post = Post { wake, ..direct_post(context, to, text, expects_reply) };
+    let post = Post { wake, ..direct_post(to, text, expects_reply) };
     if let Some(question) = question {
         return queued_output(context, &posting::queue_reply(context, call, post, question).await?);
     }
@@ -90,15 +89,14 @@ pub(crate) async fn reply(context: &Context, call: &Call<'_>, input: ReplyInput)
     posted_output(context, call, posted, wake).await
 }
 
-/// Returns a direct message that wakes nobody. An older cluster cannot record an explicit question.
-fn direct_post(context: &Context, to: Address, text: String, expects_reply: Option<bool>) -> Post {
-    let has_rule = || context.cluster.read_local(|view| Rule::MessagesFollowRooms.holds_in(view));
+/// Returns a direct message that wakes nobody.
+fn direct_post(to: Address, text: String, expects_reply: Option<bool>) -> Post {
     Post {
         to,
         text,
         category: None,
         expects_reply: expects_reply != Some(false),
-        is_question: expects_reply == Some(true) && has_rule().unwrap_or(false),
+        is_question: expects_reply == Some(true),
         wake: false,
         notify_when_idle: false,
     }

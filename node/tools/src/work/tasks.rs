@@ -57,11 +57,10 @@ pub(crate) async fn create_task(
     input: CreateTaskInput,
 ) -> ToolResult {
     let has_settings = input.needs_criteria() && input.title.is_some() && input.ttl.is_none();
-    let stores_settings = has_settings && todos::have_settings(context)?;
     if input.needs_board() || (has_settings && input.start.is_some()) {
         return Box::pin(board::create(context, pull_requests, call, input)).await;
     }
-    if stores_settings {
+    if has_settings {
         return Box::pin(todos::create(context, pull_requests, call, input)).await;
     }
     Box::pin(create_without_settings(context, call, input, None)).await

@@ -250,9 +250,6 @@ catalogue! {
     reopen_field = "What is wrong?", "存在什么问题？";
     reason_field = "Reason (optional)", "原因（可选）";
     new_token_limit = "New token limit", "新的 Token 上限";
-    needs_criteria = "an approver, project, branch, profile, agent, model, machine, dependency, \
-        token limit or high risk needs acceptance criteria: add at least one",
-        "指定审批人、项目、分支、配置档、智能体、模型、机器、依赖、Token 上限或高风险时需要验收标准：请至少添加一条";
     edited_meanwhile = "nothing was saved, because the task was edited while this form was open: \
         copy your changes and reload the page", "未保存：表单打开期间任务已被编辑，请复制你的修改后刷新页面";
 

@@ -84,7 +84,6 @@ pub(super) fn of_task(visit: &Visit<'_>, id: &str, task: &Task, choices: &Choice
 fn edit_fields(visit: &Visit<'_>, task: &Task, choices: &Choices) -> Markup {
     let description = task.text.as_deref().unwrap_or_default();
     let work = task.settings().cloned().unwrap_or_default();
-    let is_started = task.board.is_some();
     let project = work.project.as_deref().unwrap_or_default();
     // The project cannot change once work has begun.
     let project = if work.epoch == 0 {
@@ -106,15 +105,13 @@ fn edit_fields(visit: &Visit<'_>, task: &Task, choices: &Choices) -> Markup {
             (ui::line_field("title", strings::title_field(), &task.display_title(), true))
             (ui::text_field("details", strings::description(), description, false))
         }
-        @if is_started || choices.has_plans {
-            @if !is_parent {
-                (ui::text_field("criteria", label, &work.criteria.join("\n"), has_criteria))
-            }
-            @if !is_combining { (placement(choices, &project, work.placement.as_ref())) }
-            div.fields {
-                @if choices.has_plans { (priority_field(task.priority)) }
-                (ui::line_field("tokens", strings::token_limit(), &limit, false))
-            }
+        @if !is_parent {
+            (ui::text_field("criteria", label, &work.criteria.join("\n"), has_criteria))
+        }
+        @if !is_combining { (placement(choices, &project, work.placement.as_ref())) }
+        div.fields {
+            (priority_field(task.priority))
+            (ui::line_field("tokens", strings::token_limit(), &limit, false))
         }
         @if let Some(schedule) = &task.schedule {
             (ui::hidden("before_every", &schedule.every))

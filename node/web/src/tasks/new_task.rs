@@ -1,11 +1,9 @@
 //! The two forms that create a task, one line and a dialog, and their handler.
 
 use maud::{Markup, html};
+use nexus_contract::ApiError;
 use nexus_contract::board::{Placement, Priority, Risk};
 use nexus_contract::tasks::{CreateTask, CreateTaskInput};
-use nexus_contract::{ApiError, ErrorCode};
-use nexus_domain::{Rule, system};
-use nexus_node_core::errors::read_failed;
 use nexus_node_format::titles::Request;
 use nexus_node_tools::work::tasks::overview::Choices;
 
@@ -41,10 +39,11 @@ pub(super) fn quick_add(visit: &Visit<'_>, choices: &Choices, project: &str) -> 
 pub(super) fn dialog(visit: &Visit<'_>, choices: &Choices, project: &str) -> Markup {
     // Without a repository, a started task would go to an agent in a person's own checkout.
     let mode = if project.is_empty() { "todo" } else { "start" };
-    let mut modes = vec![("start", plans::start_now()), ("todo", plans::save_to_do())];
-    if choices.has_plans {
-        modes.insert(1, ("plan", plans::plan_first()));
-    }
+    let modes = [
+        ("start", plans::start_now()),
+        ("plan", plans::plan_first()),
+        ("todo", plans::save_to_do()),
+    ];
     let form = html! {
         form.stack method="post" action="/tasks" {
             // With `back`, the handler could not lead to the page of a plan.
@@ -60,7 +59,7 @@ pub(super) fn dialog(visit: &Visit<'_>, choices: &Choices, project: &str) -> Mar
                     }
                 }
             }
-            @if choices.has_plans { (dialogs::repeat_fields(None)) }
+            (dialogs::repeat_fields(None))
             (more_options(choices))
             (preview::initial(visit, mode, project, Placement::default()))
             div.actions.end { button.primary name="do" value="create" { (strings::create()) } }
@@ -77,7 +76,7 @@ fn more_options(choices: &Choices) -> Markup {
             summary { (strings::more_options()) }
             (ui::text_field("criteria", plans::criteria_field(), "", false))
             div.fields {
-                @if choices.has_plans { (dialogs::priority_field(None)) }
+                (dialogs::priority_field(None))
                 (ui::name_field("assignees", "assignee", strings::assignee_field(), &names))
                 (ui::name_field("approvers", "approver", strings::approver_field(), &names))
                 (dialogs::placement_fields(choices, &Placement::default()))
@@ -103,8 +102,6 @@ pub(super) async fn create(visit: &Visit<'_>, form: &Form) -> Result<Outcome, Ap
         "add" | "todo" => "todo",
         other => return Err(pages::unknown_action(other)),
     };
-    let version = visit.node().cluster.read_local(|view| system::state_version(view));
-    let has_plans = Rule::TasksHavePlans.holds_at(version.map_err(read_failed)?);
     let has_criteria = input.criteria.is_some() || input.issue.is_some();
     if mode != "todo" && form.optional("every").is_some() {
         input.every = form.optional("every");
@@ -115,15 +112,9 @@ pub(super) async fn create(visit: &Visit<'_>, form: &Form) -> Result<Outcome, Ap
         "start" if !has_criteria && input.every.is_none() => {
             input.criteria = Some(Vec::from_iter(input.title.clone()));
         }
-        "todo" if has_plans || has_criteria => input.start = Some(false),
-        // An older cluster cannot store the preselected repository in a to-do.
-        "todo" => input.project = None,
-        // The form of an older version has no mode, and starts a task that has criteria.
-        "start" | "" => {}
+        "todo" => input.start = Some(false),
+        "start" => {}
         other => return Err(pages::unknown_action(other)),
-    }
-    if !has_plans && !input.starts() && !has_criteria && input.needs_criteria() {
-        return Err(ApiError::new(ErrorCode::BadRequest, strings::needs_criteria()));
     }
     if let Some(name) = form.optional("assignee") {
         input.assign_to(&name);

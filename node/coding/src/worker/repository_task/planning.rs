@@ -4,11 +4,11 @@
 
 use nexus_agents::repos::{Visits, Workspace};
 use nexus_contract::agents::Run;
+use nexus_domain::RepoId;
 use nexus_domain::command::board::Observation;
 use nexus_domain::limits::team;
 use nexus_domain::repos::{self, Repository};
 use nexus_domain::tasks::{self, Outcome, Phase};
-use nexus_domain::{RepoId, Rule};
 use nexus_node_format::plans::proposal::{self, Proposal};
 use nexus_node_repos::{RepoError, blocking, target_of};
 use nexus_rt::boxed;
@@ -49,7 +49,7 @@ impl RepositoryTasks {
             vec![plan_prompts::COMBINING.to_owned()]
         } else {
             let others = self.describe_other_repositories(repo, &prepared.workspace).await?;
-            self.planning_paragraphs(attempt)?.into_iter().chain(others).collect()
+            planning_paragraphs(attempt).into_iter().chain(others).collect()
         };
         if prepared.is_resumed {
             paragraphs.extend(Box::pin(self.update_base(attempt, repo)).await?.paragraphs);
@@ -58,18 +58,6 @@ impl RepositoryTasks {
         paragraphs.extend(prepared.summary.clone());
         paragraphs.extend(prepared.notes.iter().cloned());
         Ok(paragraphs)
-    }
-
-    /// Returns whether an attempt may end without a plan, because a schedule has created its task.
-    fn may_be_idle(&self, attempt: &Attempt) -> Result<bool, TaskError> {
-        let cluster = &self.context.cluster;
-        let has_rule = cluster.read_local(|view| Rule::IdleRunsNeedNoReview.holds_in(view))?;
-        Ok(has_rule && attempt.assignment.task.scheduled_by.is_some())
-    }
-
-    fn planning_paragraphs(&self, attempt: &Attempt) -> Result<Vec<String>, TaskError> {
-        let scheduled = self.may_be_idle(attempt)?.then(|| plan_prompts::SCHEDULED.to_owned());
-        Ok(std::iter::once(plan_prompts::planning()).chain(scheduled).collect())
     }
 
     /// Returns the paragraph that names the other repositories, if there are any.
@@ -170,7 +158,7 @@ impl RepositoryTasks {
             None => proposal::parse(&ending.words),
         };
         let is_empty = |plan: &Option<Proposal>| plan.iter().all(|it| it.subtasks.is_empty());
-        if parsed.as_ref().is_ok_and(is_empty) && is_idle(&ending) && self.may_be_idle(attempt)? {
+        if parsed.as_ref().is_ok_and(is_empty) && is_idle(&ending) && may_be_idle(attempt) {
             return Ok(PlanEnding::Words(Outcome::Answer));
         }
         let plan = match parsed {
@@ -201,7 +189,7 @@ impl RepositoryTasks {
         let attempt = &self.agents.reload(attempt)?;
         let request =
             format!("nexus rejected your plan: {why}\nFix that, and send all of it again.");
-        let mut paragraphs = self.planning_paragraphs(attempt)?;
+        let mut paragraphs = planning_paragraphs(attempt);
         paragraphs.push(request);
         let start = self.agents.start(attempt, &attempt.folder, attempt.session(), &paragraphs);
         let run = Box::pin(start).await?;
@@ -231,6 +219,16 @@ fn is_idle(ending: &Ending) -> bool {
     ending.claim == Some(Claim::Done)
         && words.to_lowercase().starts_with("nothing to do")
         && !ending.ends_with_question()
+}
+
+/// Returns whether an attempt may end without a plan, because a schedule has created its task.
+fn may_be_idle(attempt: &Attempt) -> bool {
+    attempt.assignment.task.scheduled_by.is_some()
+}
+
+fn planning_paragraphs(attempt: &Attempt) -> Vec<String> {
+    let scheduled = may_be_idle(attempt).then(|| plan_prompts::SCHEDULED.to_owned());
+    std::iter::once(plan_prompts::planning()).chain(scheduled).collect()
 }
 
 #[cfg(test)]

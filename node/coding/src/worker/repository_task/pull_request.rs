@@ -4,7 +4,7 @@
 use nexus_agents::repos::TestMerge;
 use nexus_domain::command::repos::LandMode;
 use nexus_domain::{CommitId, RepoId};
-use nexus_node_repos::{answers_pull_requests, blocking, target_of};
+use nexus_node_repos::{blocking, target_of};
 
 use super::{Commit, RepositoryTasks, warnings};
 use crate::worker::attempt::{Attempt, TaskError};
@@ -18,9 +18,6 @@ impl RepositoryTasks {
         repo: &RepoId,
         tip: CommitId,
     ) -> Result<CommitId, TaskError> {
-        if !answers_pull_requests(&self.context.cluster) {
-            return Ok(tip);
-        }
         let head = self.head(attempt, repo).await?;
         let workspace = self.workspace(attempt, repo).await?;
         let replica = self.repos.replicas.open(repo).await?;

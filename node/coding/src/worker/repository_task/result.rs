@@ -9,12 +9,9 @@ use nexus_domain::command::repos::{Check, Report, Submission};
 use nexus_domain::limits::team;
 use nexus_domain::tasks::{Outcome, Remarks, Shortfall};
 use nexus_domain::{CommitId, RepoId};
-use nexus_node_repos::{
-    Answer, answers_pull_requests, blocking, is_configuring, refused_hosts_note, without_references,
-};
+use nexus_node_repos::{Answer, blocking, is_configuring, refused_hosts_note, without_references};
 
 use super::{Commit, RepositoryTasks, warnings};
-use crate::worker::assignments::{has_outcomes, storable};
 use crate::worker::attempt::{Attempt, TaskError, evidence};
 use crate::worker::ending::{Claim, Ending, unfinished_sentence};
 use crate::worker::prompt;
@@ -41,8 +38,7 @@ impl RepositoryTasks {
         ending: &Ending,
     ) -> Result<(), TaskError> {
         let steps = &self.steps;
-        let mut stated = Some(ending.judge(true).0)
-            .filter(|outcome| *outcome != Outcome::Result && has_outcomes(&self.context.cluster));
+        let mut stated = Some(ending.judge(true).0).filter(|outcome| *outcome != Outcome::Result);
         if let Some(message) = &ending.commit_message {
             steps.run(attempt, || self.choose_message(attempt, repo, message)).await?;
         }
@@ -327,12 +323,6 @@ impl RepositoryTasks {
         sentences.extend(ending.history_note(judged.shortfall));
         sentences.extend(commit.notes.iter().cloned());
         let remarks = Box::pin(self.remarks(attempt, repo, judged, &changes.files)).await?;
-        let remarks = if has_outcomes(&self.context.cluster) {
-            Some(remarks)
-        } else {
-            sentences.extend(remarks.warnings);
-            None
-        };
         let task = Some(attempt.assignment.task.id);
         let submission = Submission {
             base: commit.base.clone(),
@@ -340,7 +330,7 @@ impl RepositoryTasks {
             check: check.clone(),
             text: sentences.join(" "),
             evidence: evidence(&ending.words, &changes.files, changes.diff),
-            remarks,
+            remarks: Some(remarks),
             change,
         };
         let tokens = self.tokens_used(attempt).await;
@@ -404,10 +394,9 @@ impl RepositoryTasks {
             }
             warnings.extend(warnings::of_check(check, trial.as_ref()));
         }
-        let shortfall = storable(&self.context.cluster, judged.shortfall);
+        let shortfall = judged.shortfall;
         let replies = Answer::parse(&judged.ending.words).reply_count();
-        let is_posted = self.code(attempt)?.has_open_pull_request()
-            && answers_pull_requests(&self.context.cluster);
+        let is_posted = self.code(attempt)?.has_open_pull_request();
         let has_replies = (is_posted && replies > 0).then_some(true);
         warnings.extend(has_replies.map(|_| warnings::POSTED_ANSWER.to_owned()));
         Ok(Remarks { outcome: judged.outcome, warnings, refused_hosts, shortfall, has_replies })

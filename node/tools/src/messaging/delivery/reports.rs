@@ -5,7 +5,7 @@
 //! protection ends after ten minutes.
 
 use nexus_domain::command::{ConversationCommand, MailCommand};
-use nexus_domain::{Actor, Command, conversations, limits, mail, system};
+use nexus_domain::{Actor, Command, conversations, limits, mail};
 use nexus_raft::Request;
 
 use super::Delivery;
@@ -14,12 +14,11 @@ use super::Delivery;
 const REPORTS_MAX: usize = 256;
 
 impl Delivery {
-    /// Queues a report, unless the cluster's state version lacks its command.
+    /// Queues a report.
     pub(super) fn report(&self, command: Command) {
-        let version = self.cluster.read_local(|view| system::state_version(view)).unwrap_or(0);
         let mut inner = self.lock();
         let is_new = !inner.reports.contains(&command);
-        if is_new && command.needs() <= version && inner.reports.len() < REPORTS_MAX {
+        if is_new && inner.reports.len() < REPORTS_MAX {
             inner.reports.push(command);
             self.report_queued.notify_one();
         }

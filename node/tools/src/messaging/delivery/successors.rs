@@ -13,7 +13,7 @@ use nexus_adapter::process;
 use nexus_contract::CallerId as _;
 use nexus_domain::command::{ConversationCommand, Status};
 use nexus_domain::conversations::{CallerRow, caller_row, workspace_task};
-use nexus_domain::{Actor, Command, Rule};
+use nexus_domain::{Actor, Command};
 use nexus_node_coding::open_terminals;
 use nexus_node_core::hook::ParsedHook;
 use nexus_node_core::presence::Presence;
@@ -72,8 +72,7 @@ impl Delivery {
     /// has run until now.
     fn predecessor(&self, event: &ParsedHook, left: Option<&str>) -> Option<CallerRow> {
         self.lock().exits.retain(|(id, _)| *id != event.id);
-        let has_rule = self.cluster.read_local(|view| Rule::SessionsHaveSuccessors.holds_in(view));
-        if event.is_unattended() || !has_rule.unwrap_or(false) {
+        if event.is_unattended() {
             return None;
         }
         match left {

@@ -7,7 +7,7 @@ use nexus_domain::command::meetings::Invitees;
 use nexus_domain::limits::NAME_CHARS_MAX;
 use nexus_domain::limits::moderation::INVITEES_MAX;
 use nexus_domain::tasks::{self, Stage};
-use nexus_domain::{Fault, MeetingCommand, Read, Rule, conversations, meetings, people, profiles};
+use nexus_domain::{Fault, MeetingCommand, Read, conversations, meetings, people, profiles};
 use nexus_node_coding::Replies;
 use nexus_node_core::caller::Caller;
 use nexus_node_core::{Call, Context, ToolResult};
@@ -39,9 +39,7 @@ pub(super) async fn invitees(
 ) -> Result<Invitees, ApiError> {
     let Caller { id: caller, cwd, .. } = call.require_caller()?;
     let cluster = &context.cluster;
-    let may_use_installed = !cwd.is_empty()
-        && cluster.read_local(|view| Rule::MembersNeedNoProfile.holds_in(view)).unwrap_or(false);
-    let is_installed = |name: &str| may_use_installed && replies.is_installed_agent(name);
+    let is_installed = |name: &str| !cwd.is_empty() && replies.is_installed_agent(name);
     let ids = resolve(context, meeting, "with", names, is_installed).await?;
 
     let lacks_profile = |name: &str| {

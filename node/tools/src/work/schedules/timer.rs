@@ -9,7 +9,7 @@ use std::time::Duration;
 use nexus_domain::command::BoardCommand;
 use nexus_domain::command::schedules::{Repeat, ScheduleAction};
 use nexus_domain::tasks::{self, Schedule};
-use nexus_domain::{Actor, Command, Event, Fault, Read, Rule, TaskId, system};
+use nexus_domain::{Actor, Command, Event, Fault, Read, TaskId};
 use nexus_node_core::Context;
 use nexus_node_core::machines::Machines;
 use nexus_node_repos::wait_for_event;
@@ -123,10 +123,7 @@ async fn fire(
             } else if lags_since.get_or_insert_with(Instant::now).elapsed() < CLOCK_STEP_TIMEOUT {
                 return false;
             }
-            let version = cluster.read_local(|view| system::state_version(view));
-            let latest_clock = Some(cluster.latest_wall_millis()).filter(|clock| {
-                *clock >= next && version.is_ok_and(|it| Rule::SchedulesCatchUpOnce.holds_at(it))
-            });
+            let latest_clock = Some(cluster.latest_wall_millis()).filter(|clock| *clock >= next);
             ScheduleAction::Fire { due, next, latest_clock }
         }
         Err(why) => {

@@ -38,7 +38,7 @@ pub(super) async fn command(
     let caller = call.require_caller()?;
     let id = request.task;
     let with_criteria = || Ok(Some(board_command(request, people::is_person(&caller.id))));
-    if matches!(request.what, Move::Depend(_)) && super::todos::have_settings(context)? {
+    if matches!(request.what, Move::Depend(_)) {
         return with_criteria();
     }
     // A started task never becomes a to-do again, so any copy of it answers that.

@@ -2,7 +2,7 @@
 
 use nexus_contract::board::{Action, BoardInput, BoardOutput, Priority, Risk};
 use nexus_contract::tasks::{CreateTaskInput, CreateTaskOutput, Task};
-use nexus_contract::{ApiError, ErrorCode, Violation};
+use nexus_contract::{ApiError, Violation};
 use nexus_domain::command::BoardCommand;
 use nexus_domain::command::board::{Evidence, Move, Placement, Plan};
 use nexus_domain::command::landing::ChangePlan;
@@ -58,7 +58,7 @@ pub(crate) async fn create(
     input: CreateTaskInput,
 ) -> ToolResult {
     let has_criteria = input.criteria.iter().flatten().next().is_some() || input.issue.is_some();
-    // Earlier state versions lack the field, so it is set only if it changes something.
+    // Without the field, the criteria decide.
     let is_to_do = if input.starts() && input.every.is_none() {
         (!has_criteria && (input.start.is_some() || input.criteria.is_none())).then_some(false)
     } else {
@@ -83,7 +83,7 @@ pub(crate) async fn create(
         criteria: input.criteria.unwrap_or_default(),
         owner: input.owner,
         approver: input.approver,
-        needs: parse_dependencies(context, &input.depends_on)?,
+        needs: parse_dependencies(&input.depends_on)?,
         // Otherwise the scheduler would give a token's task to any agent that is listening.
         is_risky: input.risk == Some(Risk::High) || call.has_agent_token,
         project: names::composed(&project.unwrap_or_default()),
@@ -328,20 +328,8 @@ fn list(state: &BoardView<'_>) -> Result<BoardOutput, Fault> {
     Ok(BoardOutput { message, tasks, more, more_in, ..BoardOutput::default() })
 }
 
-/// Parses dependencies. Before state version 17, the log would report a to-do as missing.
-fn parse_dependencies(context: &Context, given: &[String]) -> Result<Vec<TaskId>, ApiError> {
-    let parse = |given: &String| {
-        let id = parse_task_id("depends_on", given)?;
-        let known = context.cluster.read_local(|view| tasks::task(view, id));
-        if known.map_err(errors::read_failed)?.is_some_and(|task| task.workflow.is_none())
-            && !todos::have_settings(context)?
-        {
-            let text = format!("task {id} is a to-do: upgrade all machines to depend on one");
-            return Err(ApiError::new(ErrorCode::NotFound, text).with_field("depends_on"));
-        }
-        Ok(id)
-    };
-    given.iter().map(parse).collect()
+fn parse_dependencies(given: &[String]) -> Result<Vec<TaskId>, ApiError> {
+    given.iter().map(|given| parse_task_id("depends_on", given)).collect()
 }
 
 /// Converts a call to a step in the life cycle; `None` if its action is not one.
@@ -364,7 +352,7 @@ fn to_move(
         Action::Accept => Move::Accept,
         Action::Return => Move::Return,
         Action::Assign => Move::Assign { owner: input.owner, tokens_max: input.max_tokens },
-        Action::Depend => Move::Depend(parse_dependencies(context, &input.depends_on)?),
+        Action::Depend => Move::Depend(parse_dependencies(&input.depends_on)?),
         Action::Confirm => Move::Confirm,
         Action::Cancel => Move::Cancel,
         Action::Reopen => Move::Reopen,

@@ -33,9 +33,7 @@ pub(super) async fn run(
     let repeat = schedules::edited(context, known.as_ref(), &input)?;
     let has_times = repeat.is_some();
     let command = match known.filter(|known| known.workflow.is_none()) {
-        Some(to_do) if !is_start && is_plain_update(context, call, &input)? => {
-            to_do_command(&to_do, input)?
-        }
+        Some(to_do) if !is_start && is_plain_update(call, &input)? => to_do_command(&to_do, input)?,
         Some(_) | None => Command::Board(board_command(call, task, input, repeat)?),
     };
     let committed = context.propose(call, command).await.map_err(errors::explain_missing)?;
@@ -120,13 +118,9 @@ fn placement(input: &BoardInput) -> Option<Placement> {
 }
 
 /// Returns whether a to-do changes as by `update_task`, with which any agent may rewrite it.
-fn is_plain_update(
-    context: &Context,
-    call: &Call<'_>,
-    input: &BoardInput,
-) -> Result<bool, ApiError> {
+fn is_plain_update(call: &Call<'_>, input: &BoardInput) -> Result<bool, ApiError> {
     let is_person = people::is_person(&call.require_caller()?.id);
-    Ok((!is_person && edits_only_texts(input)) || !todos::have_settings(context)?)
+    Ok(!is_person && edits_only_texts(input))
 }
 
 fn edits_only_texts(input: &BoardInput) -> bool {
@@ -137,16 +131,9 @@ fn edits_only_texts(input: &BoardInput) -> bool {
 
 /// Returns the update of a to-do's title and description.
 fn to_do_command(task: &Task, input: BoardInput) -> Result<Command, ApiError> {
-    let refuse =
-        |why: &str| Err(ApiError::new(ErrorCode::Conflict, format!("task {} {why}", task.id)));
-    if input.action == Action::Comment {
-        return refuse("is a to-do: upgrade all machines to comment on one");
-    }
     if task.status.is_finished() {
-        return refuse("is finished; a finished task cannot be edited");
-    }
-    if !edits_only_texts(&input) {
-        return refuse("is a to-do: upgrade all machines to change more than its title and text");
+        let text = format!("task {} is finished; a finished task cannot be edited", task.id);
+        return Err(ApiError::new(ErrorCode::Conflict, text));
     }
     let change = TaskChange { title: input.title, text: input.details, ..TaskChange::default() };
     Ok(Command::Task(TaskCommand::Update { task: task.id, expected: Expected::default(), change }))

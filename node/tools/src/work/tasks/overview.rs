@@ -7,7 +7,7 @@ use nexus_contract::CallerId as _;
 use nexus_contract::board::{Action, Check, Participant, Stage};
 use nexus_contract::tasks::{Task, TaskStatus};
 use nexus_domain::{
-    Fault, Read, Rule, TaskId, cluster, conversations, people, profiles, repos, rooms, tasks,
+    Fault, Read, TaskId, cluster, conversations, people, profiles, repos, rooms, tasks,
 };
 use nexus_node_core::caller::participant;
 
@@ -336,8 +336,6 @@ pub struct Choices {
     pub repositories: BTreeSet<String>,
     /// The names of the folders of open agents, which are projects too.
     pub folders: BTreeSet<String>,
-    /// True if the cluster's state version has plans, priorities and schedules.
-    pub has_plans: bool,
     /// The names of the machines.
     pub machines: BTreeSet<String>,
     /// The names of the profiles.
@@ -379,7 +377,6 @@ pub fn choices(state: &dyn Read) -> Result<Choices, Fault> {
         projects,
         repositories,
         folders: folders.filter(|name| !name.is_empty()).map(str::to_owned).collect(),
-        has_plans: Rule::TasksHavePlans.holds_in(state)?,
         machines: members.into_iter().map(|member| member.name).collect(),
         profiles: profiles::all(state)?.into_iter().map(|profile| profile.name).collect(),
         rooms: rooms::list(state)?.into_iter().map(|room| room.id).collect(),

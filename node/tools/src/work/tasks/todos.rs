@@ -5,16 +5,16 @@ use nexus_contract::tasks::{CreateTaskInput, CreateTaskOutput};
 use nexus_contract::{ApiError, ErrorCode, Hint, Reason};
 use nexus_domain::command::board as command;
 use nexus_domain::tasks::{self, Task};
-use nexus_domain::{Fault, Read, Rule, TaskId, system};
-use nexus_node_core::{Call, Context, ToolResult, errors};
+use nexus_domain::{Fault, TaskId};
+use nexus_node_core::{Call, Context, ToolResult};
 use nexus_node_repos::PullRequests;
 
 use super::{BoardView, board, create_without_settings, to_task, view};
 use crate::content::assets::hex;
 use crate::content::uploads::digest;
 
-/// Creates a to-do with its settings, or without them if one is refused. Before state version 17
-/// they were ignored, so programs rely on the call's success.
+/// Creates a to-do with its settings, or without them if one is refused. Programs rely on
+/// the call's success.
 pub(super) async fn create(
     context: &Context,
     pull_requests: &PullRequests,
@@ -50,17 +50,9 @@ fn is_refusal_of_input(error: &ApiError) -> bool {
         || (error.code == ErrorCode::NotFound && error.field() != Some("taskId"))
 }
 
-/// Returns whether the cluster's to-dos can have settings, comments and dependents.
-pub(super) fn have_settings(context: &Context) -> Result<bool, ApiError> {
-    let version = context.cluster.read_local(|view| system::state_version(view));
-    Ok(Rule::ToDosHaveSettings.holds_at(version.map_err(errors::read_failed)?))
-}
-
 /// Returns whether a task is a to-do that can be started.
-pub(super) fn can_start(state: &dyn Read, task: &Task) -> Result<bool, Fault> {
-    Ok(task.workflow.is_none()
-        && task.stage() == tasks::Stage::Ready
-        && Rule::ToDosHaveSettings.holds_in(state)?)
+pub(super) fn can_start(task: &Task) -> bool {
+    task.workflow.is_none() && task.stage() == tasks::Stage::Ready
 }
 
 /// Converts the settings of a to-do; `None` if all have their defaults.

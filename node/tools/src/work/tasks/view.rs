@@ -125,7 +125,7 @@ pub(super) fn actions(state: &BoardView<'_>, task: &tasks::Task) -> Result<Vec<A
     {
         actions.retain(|it| *it != Action::Accept);
     }
-    if super::todos::can_start(state, task)? {
+    if super::todos::can_start(task) {
         actions.push(Action::Start);
     }
     Ok(actions)
