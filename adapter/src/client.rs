@@ -179,6 +179,7 @@ pub struct LocalNode {
     pool: Arc<Mutex<Option<Pool>>>,
     /// The timeout for a response.
     timeout: Duration,
+    accepts_older: bool,
 }
 
 /// The connection pool for one endpoint. A restarted node has another endpoint, or has to
@@ -193,7 +194,7 @@ impl LocalNode {
     /// Creates the client without connecting.
     #[must_use]
     pub fn new(source: EndpointSource) -> Self {
-        Self { source, pool: Arc::default(), timeout: RESPONSE_TIMEOUT }
+        Self { source, pool: Arc::default(), timeout: RESPONSE_TIMEOUT, accepts_older: false }
     }
 
     /// Returns the client with another response timeout, for slow requests.
@@ -219,7 +220,7 @@ impl LocalNode {
         // Calls to this machine must never go through a web proxy.
         let http = nexus_rt::http::plain_client()
             .redirect(reqwest::redirect::Policy::none())
-            .connector_layer(ProofLayer::new(endpoint.clone(), self.source.clone()))
+            .connector_layer(ProofLayer::new(endpoint.clone(), self))
             .tcp_nodelay(true)
             .build()
             .map_err(|error| failed(&error))?;

@@ -33,6 +33,9 @@ pub(crate) use challenge::{Challenge, ProofError};
 /// `GET` an [`Answer`] to the nonce in the query, without a token.
 pub const PATH: &str = "/api/proof";
 
+/// The version of this binary.
+const VERSION: &str = env!("CARGO_PKG_VERSION");
+
 /// The domain separator, so that no other use of the token can produce the same HMAC.
 const LABEL: &str = "nexus node proof 1";
 
@@ -43,11 +46,21 @@ pub struct Answer {
     pub address: String,
     /// The result of [`proof`].
     pub proof: String,
+    /// The node's version. Releases up to 0.28 send none.
+    pub version: Option<String>,
+}
+
+impl Answer {
+    /// Returns the answer of this version's node at `address`.
+    #[must_use]
+    pub fn new(token: &str, nonce: &str, address: &str) -> Self {
+        let proof = proof(token, nonce, address);
+        Self { address: address.to_owned(), proof, version: Some(VERSION.to_owned()) }
+    }
 }
 
 /// Returns the HMAC of the nonce and address under the token, in hex.
-#[must_use]
-pub fn proof(token: &str, nonce: &str, address: &str) -> String {
+fn proof(token: &str, nonce: &str, address: &str) -> String {
     HEXLOWER.encode(hmac::sign(&key(token), &statement(nonce, address)).as_ref())
 }
 

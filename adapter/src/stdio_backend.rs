@@ -76,7 +76,7 @@ impl StdioBackend {
             return;
         }
         *nexus_rt::lock(&self.exit_report) = Some(ToolCall {
-            // An older node executes the tool.
+            // The call needs a valid tool, although the node does not execute it.
             tool: Peers::NAME.to_owned(),
             instance_id: call.instance_id.clone(),
             process: call.process.clone(),

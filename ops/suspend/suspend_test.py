@@ -100,7 +100,7 @@ class Cluster:
         """Waits until the desk shows the task in this stage."""
         wait_for(
             f"stage {stage} of task {task}",
-            lambda: self.desk.nexus(f"task show {task}")["task"]["board"]["stage"] == stage,
+            lambda: self.desk.nexus(f"task show {task}")["task"]["stage"] == stage,
         )
 
     def start_task(self) -> str:
@@ -176,7 +176,7 @@ class Cluster:
         for problem in problems:
             print(f"  {problem}")
         self.guest.user.nexus("task add 'Written on the laptop'")
-        if self.desk.nexus(f"task show {task}")["task"]["board"]["stage"] != "done":
+        if self.desk.nexus(f"task show {task}")["task"]["stage"] != "done":
             self.desk.nexus(f"task cancel {task}")
         return not problems
 

@@ -99,8 +99,6 @@ pub struct Participant {
 /// The criteria, assignment and review of a task.
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 pub struct Work {
-    /// The stage.
-    pub stage: Stage,
     /// The acceptance criteria.
     pub criteria: Vec<String>,
     /// The current, past or designated owner.

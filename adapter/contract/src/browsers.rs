@@ -56,7 +56,7 @@ pub struct BrowserLink {
     /// True if the owner has supplied that certificate, which phones may trust.
     #[serde(default, skip_serializing_if = "is_false")]
     pub custom_certificate: bool,
-    /// The URL under which the browser reaches the web UI. Older nodes send none.
+    /// The URL under which the browser reaches the web UI.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub base_url: Option<String>,
     /// For a phone, the other hosts under which it may reach this machine.

@@ -120,7 +120,7 @@ pub struct Pending {
     /// The time since which all of the person's work is paused (RFC 3339).
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub paused_since: Option<String>,
-    /// The work since the person last looked. State version 17.
+    /// The work since the person last looked.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub summary: Option<Summary>,
 }

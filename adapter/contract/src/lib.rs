@@ -59,7 +59,6 @@ pub mod client_url;
 pub mod coding;
 pub mod coding_tool;
 pub mod colleagues;
-mod compat;
 pub mod consent;
 pub mod conversations;
 mod conversion;

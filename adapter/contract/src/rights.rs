@@ -17,8 +17,7 @@ use crate::schema;
 
 /// `GET` the [`GrantList`] of this machine. `POST` a [`GrantRequest`]; returns the new list.
 pub const PATH_GRANTS: &str = "/api/coding/grants";
-/// `POST` a [`RightsRequest`]; returns the new [`GrantList`]. It has a path of its own, since an
-/// older node would ignore its limits and grant more than was intended.
+/// `POST` a [`RightsRequest`]; returns the new [`GrantList`].
 pub const PATH_RIGHTS: &str = "/api/coding/rights";
 /// `POST` a [`RightsRequest`] to approve an access request; returns the new [`GrantList`]. The
 /// permissions are added to those that the machine has.
@@ -285,14 +284,10 @@ impl Grant {
         })
     }
 
-    /// Describes the permitted actions. An older node sends one permission and no terms.
+    /// Describes the permitted actions.
     #[must_use]
     pub fn describe(&self) -> String {
-        if self.terms.rights.is_empty() {
-            self.access.as_str().into()
-        } else {
-            self.terms.to_string()
-        }
+        self.terms.to_string()
     }
 }
 

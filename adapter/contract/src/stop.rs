@@ -6,9 +6,10 @@ use serde::{Deserialize, Serialize};
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct StopAnswer {
     ok: bool,
-    /// The complete sentence. Older clients take the warning from it, after the semicolon.
+    /// The complete sentence.
     message: String,
-    /// The number of messages in the node's outbox. Older nodes do not send it.
+    /// The number of messages in the node's outbox. `nexus down` also stops an older
+    /// node, which may not send it.
     waiting: Option<usize>,
 }
 
@@ -22,10 +23,7 @@ impl StopAnswer {
 
     /// Returns a warning if messages remain in the node's outbox.
     pub fn warning(&self) -> Option<String> {
-        match self.waiting {
-            Some(waiting) => outbox_warning(waiting),
-            None => legacy_warning(&self.message),
-        }
+        outbox_warning(self.waiting?)
     }
 }
 
@@ -37,11 +35,6 @@ fn outbox_warning(waiting: usize) -> Option<String> {
     }
 }
 
-/// Recovers the warning from the sentence of an older node.
-fn legacy_warning(message: &str) -> Option<String> {
-    message.split_once("; ").map(|(_, warning)| warning.to_owned())
-}
-
 #[cfg(test)]
 mod tests {
     use serde_json::json;
@@ -49,13 +42,10 @@ mod tests {
     use super::*;
 
     #[test]
-    fn the_warning_is_the_same_with_and_without_the_count() {
-        for waiting in [0, 1, 2] {
-            let current = StopAnswer::new(waiting);
-            let older = json!({"ok": true, "message": current.message});
-            let older: StopAnswer = serde_json::from_value(older).unwrap();
-            assert_eq!(current.warning().is_some(), waiting > 0);
-            assert_eq!(older.warning(), current.warning());
-        }
+    fn only_waiting_messages_cause_a_warning() {
+        assert!(StopAnswer::new(2).warning().unwrap().starts_with("2 messages wait"));
+        assert_eq!(StopAnswer::new(0).warning(), None);
+        let older = json!({"ok": true, "message": "the node stops"});
+        assert_eq!(serde_json::from_value::<StopAnswer>(older).unwrap().warning(), None);
     }
 }

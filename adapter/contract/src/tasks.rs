@@ -104,9 +104,8 @@ pub struct Task {
     pub text: Option<String>,
     /// Its status.
     pub status: TaskStatus,
-    /// Its stage. Older nodes omit it, so read it with [`Task::stage()`].
-    #[serde(default, skip_serializing_if = "Option::is_none")]
-    pub stage: Option<Stage>,
+    /// Its stage.
+    pub stage: Stage,
     /// Its state in more detail than the stage, such as `question` or `on_hold`.
     #[serde(default, deserialize_with = "Situation::if_known")]
     #[serde(skip_serializing_if = "Option::is_none")]
@@ -166,17 +165,10 @@ pub struct Task {
 }
 
 impl Task {
-    /// Returns the stage, also if an older node has omitted it.
+    /// Returns the stage.
     #[must_use]
     pub fn stage(&self) -> Stage {
-        let known = self.stage.or(self.board.as_ref().map(|work| work.stage));
-        known.unwrap_or(match self.status {
-            TaskStatus::Pending => Stage::Ready,
-            TaskStatus::Running => Stage::InProgress,
-            TaskStatus::Completed => Stage::Done,
-            TaskStatus::Failed => Stage::Failed,
-            TaskStatus::Cancelled => Stage::Cancelled,
-        })
+        self.stage
     }
 
     /// Returns the task's settings, whether or not it was started.

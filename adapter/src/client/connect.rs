@@ -3,6 +3,9 @@
 //! The proof belongs to the connection and not to the address: if a node dies, the next connection
 //! to its port may reach another program. So the check is a layer of reqwest's connector, between
 //! connecting and the first request.
+//!
+//! The proof also has the node's version. A node that is older than its client is refused here, so
+//! that no request needs a fallback for it.
 
 use std::io::{Error, ErrorKind};
 use std::pin::Pin;
@@ -15,6 +18,7 @@ use tokio::io::{AsyncRead, AsyncReadExt as _, AsyncWrite, AsyncWriteExt as _};
 use tokio::time::timeout;
 use tower::{BoxError, Layer, Service};
 
+use super::LocalNode;
 use crate::endpoint::{Endpoint, EndpointSource};
 use crate::proof::Challenge;
 
@@ -24,17 +28,27 @@ const CONNECT_TIMEOUT: Duration = Duration::from_secs(2);
 /// so that the error can say that nothing was sent.
 const PROOF_TIMEOUT: Duration = Duration::from_secs(10);
 
+impl LocalNode {
+    /// Returns a client that also accepts an older node, in order to inspect, stop or replace it.
+    #[must_use]
+    pub fn of_any_version(self) -> Self {
+        Self { accepts_older: true, pool: Arc::default(), ..self }
+    }
+}
+
 /// The layer that adds the proof to a connector.
 #[derive(Debug, Clone)]
 pub(super) struct ProofLayer {
     endpoint: Arc<Endpoint>,
     source: Arc<EndpointSource>,
+    accepts_older: bool,
 }
 
 impl ProofLayer {
-    /// Creates the layer for an endpoint that was resolved from `source`.
-    pub(super) fn new(endpoint: Endpoint, source: EndpointSource) -> Self {
-        Self { endpoint: Arc::new(endpoint), source: Arc::new(source) }
+    /// Creates the layer for an endpoint that was resolved by `node`.
+    pub(super) fn new(endpoint: Endpoint, node: &LocalNode) -> Self {
+        let source = Arc::new(node.source.clone());
+        Self { endpoint: Arc::new(endpoint), source, accepts_older: node.accepts_older }
     }
 
     async fn check<S>(&self, stream: &mut S) -> Result<(), BoxError>
@@ -42,6 +56,7 @@ impl ProofLayer {
         S: AsyncRead + AsyncWrite + Unpin,
     {
         let Some(challenge) = Challenge::new(&self.source, &self.endpoint) else { return Ok(()) };
+        let challenge = if self.accepts_older { challenge } else { challenge.refusing_older() };
         stream.write_all(challenge.request().as_bytes()).await?;
         let mut answer = Vec::with_capacity(512);
         while !challenge.check_answer(&answer)? {

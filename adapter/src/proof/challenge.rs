@@ -3,9 +3,10 @@
 
 use data_encoding::HEXLOWER;
 use http::StatusCode;
-use nexus_contract::{ApiError, ErrorCode};
+use nexus_contract::{ApiError, ErrorCode, Hint};
+use semver::Version;
 
-use super::{Answer, PATH, verify};
+use super::{Answer, PATH, VERSION, verify};
 use crate::endpoint::{Endpoint, EndpointSource};
 
 /// The size limit of an answer: a proof is short, and an unknown program may send anything.
@@ -23,7 +24,7 @@ pub(crate) enum ProofError {
          an older version of nexus that you need to restart with this binary"
     )]
     NoProof,
-    /// The server may be a node, but it refused the challenge or has another token.
+    /// The server may be a node, but it refused the challenge, has another token, or is too old.
     #[error(transparent)]
     Refused(ApiError),
 }
@@ -35,6 +36,7 @@ pub(crate) struct Challenge<'a> {
     endpoint: &'a Endpoint,
     token: &'a str,
     nonce: String,
+    accepts_older: bool,
 }
 
 impl<'a> Challenge<'a> {
@@ -42,7 +44,13 @@ impl<'a> Challenge<'a> {
     /// token, since nothing can be proved then.
     pub(crate) fn new(source: &'a EndpointSource, endpoint: &'a Endpoint) -> Option<Self> {
         let nonce = HEXLOWER.encode(&nexus_rt::unique_bytes::<16>());
-        Some(Self { source, endpoint, token: endpoint.token.as_deref()?, nonce })
+        let token = endpoint.token.as_deref()?;
+        Some(Self { source, endpoint, token, nonce, accepts_older: true })
+    }
+
+    /// Returns the challenge for a client that needs a node of at least its own version.
+    pub(crate) fn refusing_older(self) -> Self {
+        Self { accepts_older: false, ..self }
     }
 
     /// Returns the request.
@@ -61,14 +69,14 @@ impl<'a> Challenge<'a> {
         let Some(answer) = reply.proof()? else {
             // Older versions do not know the challenge.
             let is_node = self.source.is_served_by_lock_holder(&self.endpoint.url);
-            return if is_node { Ok(true) } else { Err(ProofError::NoProof) };
+            return if is_node { self.check_version(None) } else { Err(ProofError::NoProof) };
         };
         // A user may give any address that leads to the node. The proof then shows that a node with
         // this token answers, but does not rule out a relay.
         let is_given = self.source.endpoint.is_some();
         let address = if is_given { &answer.address } else { &self.endpoint.url };
         if verify(self.token, &self.nonce, address, &answer.proof) {
-            return Ok(true);
+            return self.check_version(answer.version.as_deref());
         }
         Err(ProofError::Refused(ApiError::new(
             ErrorCode::Unauthorized,
@@ -80,6 +88,23 @@ impl<'a> Challenge<'a> {
             ),
         )))
     }
+
+    /// Accepts an authenticated node, unless it is older than the client can use.
+    fn check_version(&self, version: Option<&str>) -> Result<bool, ProofError> {
+        if self.accepts_older || !is_older(version) {
+            return Ok(true);
+        }
+        let text = format!(
+            "the local node runs an older nexus than this binary ({VERSION}); nothing was done"
+        );
+        let error = ApiError::new(ErrorCode::Conflict, text);
+        Err(ProofError::Refused(error.with_hint(Hint::text("run `nexus restart`"))))
+    }
+}
+
+/// Returns whether a node's version is below this binary's. A missing one counts as the oldest.
+fn is_older(version: Option<&str>) -> bool {
+    version.and_then(|text| Version::parse(text).ok()) < Version::parse(VERSION).ok()
 }
 
 /// A complete HTTP response.
@@ -140,6 +165,12 @@ impl<'a> Reply<'a> {
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn only_an_older_node_is_refused() {
+        assert!(is_older(None) && is_older(Some("0.9.0")) && is_older(Some("soon")));
+        assert!(!is_older(Some(VERSION)) && !is_older(Some("100.0.0")));
+    }
 
     #[test]
     fn response_must_be_complete_without_trailing_bytes() {

@@ -108,7 +108,7 @@ async fn impostor_on_a_stale_port_gets_no_token_or_call() {
     let real = EndpointSource::folder(elsewhere.path()).resolve().unwrap().url;
     let real = real.trim_start_matches("http://").to_owned();
     let unauthorized = r#"{"ok":false,"code":"unauthorized","error":"token is missing"}"#;
-    let wrong = proof::Answer { address: "http://x".into(), proof: "00".repeat(32) };
+    let wrong = proof::Answer::new("another", "00", "http://x");
     let wrong = serde_json::to_string(&wrong).unwrap();
     let unreachable = ErrorCode::NodeUnreachable;
     let refused = ErrorCode::Unauthorized;
@@ -180,22 +180,24 @@ async fn explicit_address_may_be_a_port_forward() {
 async fn an_older_node_is_recognised_by_its_lock() {
     let data = tempfile::tempdir().unwrap();
     let fake = FakeNode::start_older(data.path(), vec![Action::Result(json!({}))]).await;
-    let node = LocalNode::new(EndpointSource::folder(data.path()));
+    let client = || LocalNode::new(EndpointSource::folder(data.path()));
+    let node = client().of_any_version();
     let lock = std::fs::File::create(data.path().join("lock")).unwrap();
     lock.lock().unwrap();
     let holds = |text: &str| std::fs::write(data.path().join("lock"), text).unwrap();
     holds(r#"{"pid":1,"since":1,"http":null}"#);
     node.call(&call()).await.unwrap();
+    let error = client().call(&call()).await.unwrap_err().to_string();
+    assert!(error.contains("run `nexus restart`"), "{error}");
     // Another process holds the lock, and has not written its address yet.
     holds(r#"{"pid":2,"since":2}"#);
-    let node = LocalNode::new(EndpointSource::folder(data.path()));
+    let node = client().of_any_version();
     let error = node.call(&call()).await.unwrap_err().to_string();
     assert!(error.contains("older version"), "{error}");
     holds(r#"{"pid":1,"since":1}"#);
     node.call(&call()).await.unwrap();
     // The node has crashed.
     drop(lock);
-    let node = LocalNode::new(EndpointSource::folder(data.path()));
-    node.call(&call()).await.unwrap_err();
+    client().of_any_version().call(&call()).await.unwrap_err();
     assert_eq!(fake.calls().len(), 2);
 }

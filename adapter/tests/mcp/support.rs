@@ -125,8 +125,7 @@ impl Drop for FakeNode {
 }
 
 fn prove(url: &str, Query(query): Query<BTreeMap<String, String>>) -> Json<proof::Answer> {
-    let proof = proof::proof(TOKEN, &query["nonce"], url);
-    Json(proof::Answer { address: url.to_owned(), proof })
+    Json(proof::Answer::new(TOKEN, &query["nonce"], url))
 }
 
 /// Refuses unknown paths as a real node does, which checks the token first.

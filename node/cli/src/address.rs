@@ -1,9 +1,9 @@
 //! Asks the node whom an address means: a name, `NAME@MACHINE` or a task.
 
-use nexus_adapter::{ClientError, LocalNode};
+use nexus_adapter::LocalNode;
 use nexus_contract::conversations::Profile;
 use nexus_contract::http::PATH_PEERS;
-use nexus_contract::{ErrorCode, spelling};
+use nexus_contract::spelling;
 use serde::Deserialize;
 
 use crate::{Failure, percent_encoded};
@@ -20,16 +20,8 @@ pub(crate) struct Lookup {
 impl Lookup {
     /// Looks up an address.
     pub(crate) async fn fetch(node: &LocalNode, address: &str) -> Result<Self, Failure> {
-        let list = format!("{PATH_PEERS}?includeOffline=true");
-        match node.get::<Self>(&format!("{list}&address={}", percent_encoded(address))).await {
-            // An older node knows only names.
-            Err(ClientError::Refused(error)) if error.code == ErrorCode::BadRequest => {}
-            answer => return Ok(answer?),
-        }
-        let Self { peers, .. } = node.get::<Self>(&list).await?;
-        let named = peers.iter().find(|peer| peer.name.eq_ignore_ascii_case(address));
-        let holders = Vec::from_iter(named.map(|peer| peer.id.clone()));
-        Ok(Self { holders, peers })
+        let path = format!("{PATH_PEERS}?includeOffline=true&address={}", percent_encoded(address));
+        Ok(node.get(&path).await?)
     }
 
     /// Suggests the known address that is closest to a misspelled one.

@@ -133,7 +133,7 @@ pub async fn fetch(
     out: &mut Out,
 ) -> Result<BackupResult, Failure> {
     let (sender, progress_bytes) = watch::channel((0, 0));
-    let node = local.node()?;
+    let node = local.node()?.of_any_version();
     let work = async {
         let query = if contents == Contents::State { "?stateOnly=true" } else { "" };
         let download = node.download(&format!("{PATH_BACKUP}{query}")).await?;

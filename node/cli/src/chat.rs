@@ -97,7 +97,7 @@ async fn exchange(args: &ChatArgs) -> Result<Option<Vec<EarlierMessage>>, Failur
     };
     let mut messages = match earlier_messages::load(None, &args.person, &args.local).await {
         Ok(messages) => messages,
-        // An older node, or an agent token, can still post the word.
+        // An agent token can still post the word.
         Err(_) if args.with.is_none() => return Ok(None),
         Err(failure) => return Err(failure),
     };

@@ -11,7 +11,7 @@ use nexus_rt::terminal::revealed;
 
 use crate::out::Out;
 use crate::person::CallerArgs;
-use crate::{Exit, Failure, hint_restart_if_outdated};
+use crate::{Exit, Failure};
 
 /// The other machines that `access consent --always` and `access deny` reach.
 pub(crate) const STEERED_MACHINES: &str = "any machine where this one has `steer` (as with --mine)";
@@ -87,7 +87,7 @@ pub(crate) async fn send(
         }
         Request::Decline { id } => return send_answer(id, Answer::Decline, caller, out).await,
     };
-    let list = list.map_err(hint_restart_if_outdated)?;
+    let list = list?;
     if out.is_json() {
         out.value(&list);
         return Ok(Exit::Done);
@@ -118,7 +118,7 @@ pub(crate) async fn send_answer(
 ) -> Result<Exit, Failure> {
     let body = ConsentAnswer { id, answer, by: Some(caller.by()) };
     let answered = caller.local.node()?.post(PATH_CONSENT_ANSWER, &body).await;
-    let request: ConsentRequest = answered.map_err(hint_restart_if_outdated)?;
+    let request: ConsentRequest = answered?;
     if out.is_json() {
         out.value(&request);
         return Ok(Exit::Done);

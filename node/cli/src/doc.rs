@@ -20,7 +20,7 @@ use serde_json::{Map, Value, json};
 use crate::out::{Out, age_cell};
 use crate::peers::Names;
 use crate::person::CallerArgs;
-use crate::{Exit, Failure, call, hint_restart_if_outdated, percent_encoded};
+use crate::{Exit, Failure, call, percent_encoded};
 
 const AFTER_HELP: &str = "\
 Documents are Markdown texts that all agents and people share. To change one,
@@ -205,8 +205,7 @@ async fn delete(caller: &CallerArgs, id: &str, out: &mut Out) -> Result<Exit, Fa
     }
     let by = percent_encoded(&caller.by());
     let path = format!("{PATH_DOCUMENTS}/{}?by={by}", percent_encoded(id));
-    let result: Map<String, Value> =
-        caller.local.node()?.delete(&path).await.map_err(hint_restart_if_outdated)?;
+    let result: Map<String, Value> = caller.local.node()?.delete(&path).await?;
     if out.is_json() {
         out.value(&result);
     } else {

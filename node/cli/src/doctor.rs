@@ -63,7 +63,7 @@ pub struct DoctorArgs {
 #[boxed]
 pub async fn run(args: DoctorArgs, out: &mut Out) -> Result<Exit, Failure> {
     let local = without_discover(&args.local);
-    let node = local.node()?;
+    let node = local.node()?.of_any_version();
     if let Some(remote) = &node.source().remote {
         return Ok(if check_connection(remote, out) { Exit::Done } else { Exit::Failed });
     }

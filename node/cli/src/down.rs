@@ -40,7 +40,7 @@ pub struct DownArgs {
 #[boxed]
 pub async fn run(args: DownArgs, out: &mut Out) -> Result<Exit, Failure> {
     let folder = args.local.folder()?;
-    let node = args.local.node()?;
+    let node = args.local.node()?.of_any_version();
     let elsewhere = work_elsewhere(&node).await;
 
     let since = Instant::now();

@@ -6,7 +6,7 @@ use nexus_node_format::time::local_text;
 
 use crate::out::Out;
 use crate::person::PersonArgs;
-use crate::{Failure, LocalArgs, hint_restart_if_outdated, percent_encoded};
+use crate::{Failure, LocalArgs, percent_encoded};
 
 /// Returns the person's newest messages, oldest first; with `words`, those that match.
 pub(crate) async fn load(
@@ -16,7 +16,7 @@ pub(crate) async fn load(
 ) -> Result<Vec<EarlierMessage>, Failure> {
     let search = words.map(|it| format!("&words={}", percent_encoded(it))).unwrap_or_default();
     let path = format!("{PATH_MESSAGES}?by={}{search}", percent_encoded(&person.id(local)));
-    let list: EarlierMessages = local.node()?.get(&path).await.map_err(hint_restart_if_outdated)?;
+    let list: EarlierMessages = local.node()?.get(&path).await?;
     Ok(list.messages)
 }
 

@@ -7,10 +7,10 @@ pub(crate) use list::next_commands;
 use nexus_adapter::environment::has_agent_token;
 use nexus_contract::http::Done;
 use nexus_contract::inbox::{Dismissal, Failover, Item, PATH_INBOX, Pending, Summary};
+use nexus_contract::limits;
 use nexus_contract::mail::{DirectMessage, Read, ReadInput};
 use nexus_contract::outbox::PATH_OUTBOX;
 use nexus_contract::usage::clock_time;
-use nexus_contract::{ErrorCode, limits};
 use nexus_node_format::inbox;
 use nexus_node_format::names::shown_name;
 use nexus_node_format::time::local_text;
@@ -20,9 +20,7 @@ use serde_json::{Value, json};
 use crate::meeting::drafts::rename_in_outcome;
 use crate::out::Out;
 use crate::person::{CallerArgs, PersonArgs};
-use crate::{
-    Exit, Failure, LocalArgs, call, hint_restart_if_outdated, outbox, percent_encoded, prompt,
-};
+use crate::{Exit, Failure, LocalArgs, call, outbox, percent_encoded, prompt};
 
 const AFTER_HELP: &str = "\
 In a terminal, it then goes through the items, and asks for your answer to each.
@@ -159,7 +157,7 @@ async fn discard(caller: &CallerArgs, id: u64, out: &mut Out) -> Result<(), Fail
 async fn dismiss(caller: &CallerArgs, key: &str, out: &mut Out) -> Result<(), Failure> {
     let body = Dismissal { by: caller.by(), key: key.to_owned() };
     let answer = caller.local.node()?.post(PATH_INBOX, &body).await;
-    let done: Value = answer.map_err(hint_restart_if_outdated)?;
+    let done: Value = answer?;
     if out.is_json() {
         out.value(&done);
     } else {
@@ -168,30 +166,15 @@ async fn dismiss(caller: &CallerArgs, key: &str, out: &mut Out) -> Result<(), Fa
     Ok(())
 }
 
-/// Fetches the items that wait; `None` if the node is too old to list them, and with an agent
-/// token, since the items are for people.
-async fn pending(args: &InboxArgs, out: &mut Out) -> Result<Option<Pending>, Failure> {
+/// Fetches the items that wait; `None` with an agent token, since the items are for people.
+async fn pending(args: &InboxArgs, out: &Out) -> Result<Option<Pending>, Failure> {
     if has_agent_token() {
         return Ok(None);
     }
     let path = format!("{PATH_INBOX}?by={}", percent_encoded(&args.person.id(&args.local)));
     let node = args.local.node()?;
     let visit = format!("{path}&visit={}", !out.is_json());
-    let mut answer = node.get::<Pending>(&visit).await.map_err(|error| error.into_api_error(None));
-    if answer.as_ref().is_err_and(|error| error.code == ErrorCode::BadRequest) {
-        // An older node refuses `visit`.
-        answer = node.get::<Pending>(&path).await.map_err(|error| error.into_api_error(None));
-    }
-    match answer {
-        Ok(pending) => Ok(Some(pending)),
-        Err(error) if error.code == ErrorCode::NotFound => {
-            out.warning(
-                "the node is an older version that lists only messages: run `nexus restart`",
-            );
-            Ok(None)
-        }
-        Err(error) => Err(error.into()),
-    }
+    Ok(Some(node.get(&visit).await?))
 }
 
 fn summary_lines(summary: &Summary, waiting: usize) -> Vec<String> {

@@ -11,7 +11,7 @@ use serde_json::{Value, json};
 
 use crate::out::Out;
 use crate::pause::Pause;
-use crate::{Exit, Failure, LocalArgs, hint_restart_if_outdated, prompt};
+use crate::{Exit, Failure, LocalArgs, prompt};
 
 /// Longer than the node's own waits, so that its account of a failure arrives.
 const TIMEOUT: Duration = Duration::from_secs(90);
@@ -56,7 +56,7 @@ pub async fn run(args: LeaveArgs, out: &mut Out) -> Result<Exit, Failure> {
         }
     }
 
-    let left: Done = node.post(PATH_LEAVE, &json!({})).await.map_err(hint_restart_if_outdated)?;
+    let left: Done = node.post(PATH_LEAVE, &json!({})).await?;
 
     let pause = Pause::begin(&folder).await?;
     let aside = set_data_aside(&folder)?;

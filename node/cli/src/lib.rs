@@ -85,7 +85,7 @@ use clap::Args;
 use error::Invocation;
 use nexus_adapter::{ClientError, EndpointSource, LocalNode, environment};
 pub use nexus_agents::sandbox::helper as sandbox_helper;
-use nexus_contract::{ApiError, ErrorCode, Hint, Reason};
+use nexus_contract::{ApiError, ErrorCode};
 use nexus_node_config::{Folder, FolderError, Holder, value};
 use out::Out;
 
@@ -148,7 +148,7 @@ impl LocalArgs {
         Ok(EndpointSource { data, endpoint, token, remote: None })
     }
 
-    /// Returns the client of the node.
+    /// Returns the client of the node. It refuses a node that is older than this binary.
     ///
     /// # Errors
     /// See [`Self::source`].
@@ -193,16 +193,6 @@ impl From<anyhow::Error> for Failure {
     fn from(error: anyhow::Error) -> Self {
         Self::Failed(error)
     }
-}
-
-/// Adds a hint to restart if the node does not have the route.
-fn hint_restart_if_outdated(error: ClientError) -> Failure {
-    let error = error.into_api_error(None);
-    if !error.is(Reason::UnknownRoute) {
-        return error.into();
-    }
-    let outdated = error.wrap("the local node runs an older version of nexus than this command");
-    outdated.with_hint(Hint::text("run `nexus restart` first")).into()
 }
 
 /// Returns instructions for ending a process that does not answer.

@@ -16,7 +16,7 @@ use serde_json::json;
 use crate::out::Out;
 use crate::person::{CallerArgs, PersonArgs};
 use crate::task::offer;
-use crate::{Exit, Failure, LocalArgs, hint_restart_if_outdated, percent_encoded};
+use crate::{Exit, Failure, LocalArgs, percent_encoded};
 
 const OWNER_HELP: &str = "\
 Commands on a machine act as its owner, unless you pass --as. A machine that joins with --mine
@@ -220,7 +220,7 @@ async fn owner(args: OwnerArgs, out: &mut Out) -> Result<(), Failure> {
     };
     let machine = percent_encoded(args.on.as_deref().unwrap_or(&cluster.node));
     let done = node.post(&format!("{PATH_MEMBERS}/{machine}/owner"), &OwnerRequest { owner }).await;
-    show(&done.map_err(hint_restart_if_outdated)?, out);
+    show(&done?, out);
     Ok(())
 }
 
@@ -244,7 +244,7 @@ async fn always_on(args: AlwaysOnArgs, out: &mut Out) -> Result<(), Failure> {
 async fn act_on(local: &LocalArgs, name: &str, action: &str, out: &mut Out) -> Result<(), Failure> {
     let path = format!("{PATH_MEMBERS}/{}/{action}", percent_encoded(name));
     let done = local.node()?.post(&path, &json!({})).await;
-    show(&done.map_err(hint_restart_if_outdated)?, out);
+    show(&done?, out);
     Ok(())
 }
 

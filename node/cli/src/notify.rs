@@ -12,7 +12,7 @@ use nexus_rt::boxed;
 
 use crate::out::{Out, age_cell};
 use crate::person::CallerArgs;
-use crate::{Exit, Failure, hint_restart_if_outdated, percent_encoded};
+use crate::{Exit, Failure, percent_encoded};
 
 const AFTER_HELP: &str = "\
 You are notified of each new item in your Inbox, unless you have just seen it.
@@ -109,21 +109,21 @@ pub async fn run(args: NotifyArgs, out: &mut Out) -> Result<Exit, Failure> {
     match args.verb.unwrap_or(Verb::List) {
         Verb::List => {
             let list = node.get(&format!("{PATH_NOTIFICATIONS}{query}")).await;
-            print(&list.map_err(hint_restart_if_outdated)?, out, show_list);
+            print(&list?, out, show_list);
         }
         Verb::Add(AddArgs { url, command, format, link, no_text }) => {
             let request = AddRequest { by, url, command, format, link, no_text };
             let added = node.post(PATH_NOTIFICATIONS, &request).await;
-            print(&added.map_err(hint_restart_if_outdated)?, out, show_added);
+            print(&added?, out, show_added);
         }
         Verb::Remove { id } => {
             let path = format!("{PATH_NOTIFICATIONS}/{}{query}", percent_encoded(&id));
-            let done: Done = node.delete(&path).await.map_err(hint_restart_if_outdated)?;
+            let done: Done = node.delete(&path).await?;
             print(&done, out, |done, out| out.line(&done.message));
         }
         Verb::Test { id } => {
             let report = node.post(PATH_NOTIFICATION_TEST, &TestRequest { by, id }).await;
-            let report: TestReport = report.map_err(hint_restart_if_outdated)?;
+            let report: TestReport = report?;
             print(&report, out, show_report);
             let results = report.results;
             if results.is_empty() || results.iter().any(|result| result.error.is_some()) {
@@ -132,7 +132,7 @@ pub async fn run(args: NotifyArgs, out: &mut Out) -> Result<Exit, Failure> {
         }
         Verb::Desktop { state } => {
             let desktop = node.post(PATH_DESKTOP, &DesktopRequest { by, on: state == "on" }).await;
-            print(&desktop.map_err(hint_restart_if_outdated)?, out, show_desktop);
+            print(&desktop?, out, show_desktop);
         }
     }
     Ok(Exit::Done)

@@ -117,10 +117,6 @@ async fn open(args: &OpenArgs, out: &mut Out) -> Result<Exit, Failure> {
         }
         result => result?,
     };
-    if args.host.is_some() && link.base_url.is_none() {
-        let text = "the node runs an older nexus, which ignores --host: run `nexus restart`";
-        return Err(anyhow::anyhow!(text).into());
-    }
     if out.is_json() {
         out.value(&link);
         return Ok(Exit::Done);
@@ -176,8 +172,7 @@ async fn start_if_stopped(local: &LocalArgs, out: &mut Out) -> Result<(), Failur
 /// Prints the link for a phone as a QR code.
 fn show_qr_code(link: &BrowserLink, name: &str, out: &mut Out) -> Result<Exit, Failure> {
     let Some(certificate) = &link.certificate else {
-        let text = "the node runs an older nexus, which does not support phones: run `nexus \
-                    restart`";
+        let text = "the node sent no certificate for the phone: see `nexus logs`";
         return Err(anyhow::anyhow!(text).into());
     };
     let code = QrCode::new(&link.url).map_err(|error| anyhow::anyhow!("{error}"))?;

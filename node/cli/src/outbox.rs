@@ -35,7 +35,7 @@ pub(crate) fn show_queued(result: &Map<String, Value>, out: &mut Out) {
 /// Prints the actions that wait, if there are any.
 pub(crate) async fn show_waiting(local: &LocalArgs, out: &mut Out) {
     let Ok(node) = local.node() else { return };
-    // An older node, and one that is used with an agent token, lack the route.
+    // An agent token cannot use the route.
     let mut waiting = node.get::<ActionList>(PATH_OUTBOX).await.unwrap_or_default().actions;
     waiting.retain(|action| action.refusal.is_none());
     if waiting.is_empty() || out.is_json() {

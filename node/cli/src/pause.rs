@@ -49,7 +49,8 @@ impl Pause {
         let started_at = || folder.read_endpoint().map(|endpoint| endpoint.started_at);
         let before = started_at();
         let since = Instant::now();
-        let _asked: Done = pause.local.node()?.post(PATH_RESTART, &json!({})).await?;
+        let _asked: Done =
+            pause.local.node()?.of_any_version().post(PATH_RESTART, &json!({})).await?;
         while pause.file.metadata().is_ok_and(|written| written.len() == 0) {
             // An older binary does not wait.
             let has_restarted = started_at().is_some_and(|at| Some(at) != before);

@@ -3,10 +3,10 @@
 use std::collections::BTreeMap;
 
 use nexus_adapter::LocalNode;
+use nexus_contract::Tool as _;
 use nexus_contract::conversations::{NEEDS_APPROVAL, Peers, PeersOutput, Profile, Program};
 use nexus_contract::directory::{AgentList, ListedAgent, PATH_DIRECTORY, State};
 use nexus_contract::http::{PATH_PEERS, ToolCall};
-use nexus_contract::{ErrorCode, Tool as _};
 use nexus_node_format::names::{shown_name, token_of};
 use nexus_rt::boxed;
 use nexus_vendors::install::is_connected;
@@ -101,17 +101,13 @@ pub async fn run(args: PeersArgs, out: &mut Out) -> Result<Exit, Failure> {
     Ok(Exit::Done)
 }
 
-/// Returns the list of the Agents page; `None` for an older node, and with an agent token.
+/// Returns the list of the Agents page; `None` with an agent token.
 async fn directory(node: &LocalNode, local: &LocalArgs) -> Result<Option<AgentList>, Failure> {
     if node.source().remote.is_some() {
         return Ok(None);
     }
     let path = format!("{PATH_DIRECTORY}?by={}", percent_encoded(&PersonArgs::default().id(local)));
-    match node.get::<AgentList>(&path).await.map_err(|error| error.into_api_error(None)) {
-        Ok(list) => Ok(Some(list)),
-        Err(error) if error.code == ErrorCode::NotFound => Ok(None),
-        Err(error) => Err(error.into()),
-    }
+    Ok(Some(node.get(&path).await?))
 }
 
 /// The names of the agents and people that were online in the last 24 hours, by id.

@@ -15,7 +15,7 @@ use nexus_rt::terminal::revealed;
 use crate::machine::MachineArgs;
 use crate::out::Out;
 use crate::person::CallerArgs;
-use crate::{Exit, Failure, hint_restart_if_outdated, percent_encoded};
+use crate::{Exit, Failure, percent_encoded};
 
 const AFTER_HELP: &str = "\
 A profile is a name for a coding agent with its model, instructions and image.
@@ -121,12 +121,12 @@ pub async fn run(args: ProfileArgs, out: &mut Out) -> Result<Exit, Failure> {
     let by = caller.by();
     let answer: Result<ProfileView, _> = match verb.unwrap_or(Verb::List) {
         Verb::List => {
-            list(&node.get(PATH_PROFILES).await.map_err(hint_restart_if_outdated)?, out);
+            list(&node.get(PATH_PROFILES).await?, out);
             return Ok(Exit::Done);
         }
         Verb::Remove(target) => {
             let path = format!("{}?by={}", target.path(), percent_encoded(&by));
-            let done: Done = node.delete(&path).await.map_err(hint_restart_if_outdated)?;
+            let done: Done = node.delete(&path).await?;
             if out.is_json() {
                 out.value(&done);
             } else {
@@ -142,8 +142,7 @@ pub async fn run(args: ProfileArgs, out: &mut Out) -> Result<Exit, Failure> {
                 let text = "--answer-agents needs a folder to answer in: add --folder DIR";
                 return Err(Failure::Usage(text.to_owned()));
             }
-            let added: ProfileView =
-                node.put(&path, &request).await.map_err(hint_restart_if_outdated)?;
+            let added: ProfileView = node.put(&path, &request).await?;
             warn_of_missing_folder(&request, out);
             Box::pin(warn_of_missing_agent(&added, &caller, out)).await;
             Ok(added)
@@ -152,7 +151,7 @@ pub async fn run(args: ProfileArgs, out: &mut Out) -> Result<Exit, Failure> {
         Verb::Show(target) => node.get(&target.path()).await,
         Verb::Trust(target) => return trust(&caller, &target, out).await,
     };
-    show(&answer.map_err(hint_restart_if_outdated)?, out);
+    show(&answer?, out);
     Ok(Exit::Done)
 }
 
@@ -164,11 +163,11 @@ pub(crate) async fn trust(
 ) -> Result<Exit, Failure> {
     let node = caller.local.node()?;
     let path = target.path();
-    let known: ProfileView = node.get(&path).await.map_err(hint_restart_if_outdated)?;
+    let known: ProfileView = node.get(&path).await?;
 
     let request = TrustRequest { by: caller.by(), revision: known.revision };
     let trusted = node.post(&format!("{path}/trust"), &request).await;
-    show(&trusted.map_err(hint_restart_if_outdated)?, out);
+    show(&trusted?, out);
     Ok(Exit::Done)
 }
 

@@ -20,7 +20,7 @@ use nexus_vendors::install::quoted;
 use crate::out::Out;
 use crate::person::CallerArgs;
 pub(crate) use crate::repo::add::{absolute, add_clone, send as send_settings};
-use crate::{Exit, Failure, consent, hint_restart_if_outdated, percent_encoded};
+use crate::{Exit, Failure, consent, percent_encoded};
 
 const AFTER_HELP: &str = "\
 Every machine that adds a repository keeps a copy, and can run its tasks.
@@ -112,7 +112,7 @@ async fn name_or_current(given: Option<String>, caller: &CallerArgs) -> Result<S
 /// Returns the repository with this name.
 pub(crate) async fn find(name: &str, caller: &CallerArgs) -> Result<RepoView, Failure> {
     let node = caller.local.node()?;
-    let list: RepoList = node.get(PATH_REPOS).await.map_err(hint_restart_if_outdated)?;
+    let list: RepoList = node.get(PATH_REPOS).await?;
     let found = list.repositories.into_iter().find(|it| it.name.eq_ignore_ascii_case(name));
     let unknown = || anyhow::anyhow!("there is no repository {name:?}: see `nexus repo list`");
     Ok(found.ok_or_else(unknown)?)
@@ -120,7 +120,7 @@ pub(crate) async fn find(name: &str, caller: &CallerArgs) -> Result<RepoView, Fa
 
 async fn list(caller: &CallerArgs, out: &mut Out) -> Result<(), Failure> {
     let node = caller.local.node()?;
-    let list: RepoList = node.get(PATH_REPOS).await.map_err(hint_restart_if_outdated)?;
+    let list: RepoList = node.get(PATH_REPOS).await?;
     if out.is_json() {
         out.value(&list);
         return Ok(());
@@ -238,7 +238,7 @@ async fn remove(name: &str, caller: &CallerArgs, out: &mut Out) -> Result<(), Fa
     let path = format!("{}?by={}", path_of(name), percent_encoded(&caller.by()));
     let node = caller.local.node()?;
     let request = async { transfer::patient(&node).delete::<Removed>(&path).await };
-    let removed = transfer::follow(&node, out, request).await.map_err(hint_restart_if_outdated)?;
+    let removed = transfer::follow(&node, out, request).await?;
     if out.is_json() {
         out.value(&removed);
         return Ok(());

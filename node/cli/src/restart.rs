@@ -61,7 +61,8 @@ pub(super) async fn restart(local: &LocalArgs) -> Result<Option<Health>, Failure
     let folder = local.folder()?;
     let up = local.source()?.up_command();
     let before = folder.read_endpoint().map(|endpoint| endpoint.started_at);
-    let response: Result<Done, _> = local.node()?.post(PATH_RESTART, &json!({})).await;
+    let response: Result<Done, _> =
+        local.node()?.of_any_version().post(PATH_RESTART, &json!({})).await;
     if let Err(error) = response {
         let error = error.into_api_error(None);
         if error.code != ErrorCode::NotFound {
@@ -87,7 +88,7 @@ pub(super) async fn await_start(local: &LocalArgs, before: Option<u64>) -> Resul
         let now = folder.read_endpoint().map(|endpoint| endpoint.started_at);
         if now.is_some() && now != before {
             // The address may have changed.
-            let health: Result<Health, _> = local.node()?.get(PATH_HEALTH).await;
+            let health: Result<Health, _> = local.node()?.of_any_version().get(PATH_HEALTH).await;
             if let Ok(health) = health {
                 return Ok(health);
             }

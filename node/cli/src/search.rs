@@ -11,9 +11,7 @@ use nexus_rt::boxed;
 use crate::meeting::lookup::short_id;
 use crate::out::{Out, age_cell};
 use crate::person::PersonArgs;
-use crate::{
-    Exit, Failure, LocalArgs, earlier_messages, hint_restart_if_outdated, percent_encoded,
-};
+use crate::{Exit, Failure, LocalArgs, earlier_messages, percent_encoded};
 
 const AFTER_HELP: &str = "\
 Words match in any order, and the last one may be incomplete. Case, accents and English word endings
@@ -65,8 +63,7 @@ pub async fn run(args: SearchArgs, out: &mut Out) -> Result<Exit, Failure> {
     let by = percent_encoded(&args.person.id(&args.local));
     let kind = args.kind.map(|kind| format!("&in={}", kind.as_str())).unwrap_or_default();
     let path = format!("{PATH_SEARCH_ALL}?words={words}&limit={}&by={by}{kind}", args.limit);
-    let mut results: Results =
-        args.local.node()?.get(&path).await.map_err(hint_restart_if_outdated)?;
+    let mut results: Results = args.local.node()?.get(&path).await?;
     results.more |= has_more_messages;
     if out.is_json() {
         out.value(&Found { results, direct_messages: messages });

@@ -75,7 +75,7 @@ pub async fn run(args: SessionsArgs, out: &mut Out) -> Result<Exit, Failure> {
             out.value(&found);
         } else {
             let first = found.transcript.len().saturating_sub(args.count);
-            show_from(&args.machine, &session, &found, first, out).await;
+            show_from(&args.machine, &session, &found, first, out).await?;
             if first > 0 || found.first > 0 {
                 let all = found.session.messages;
                 out.hint(&format!("earlier messages are not shown: use -n {all} to show all"));
@@ -177,25 +177,17 @@ pub(super) async fn read(
     Ok(machine.local.node()?.get(&machine.path(&path, &query)).await?)
 }
 
-/// Prints a transcript without its first `skipped` messages, with tool results if its machine
-/// provides them.
+/// Prints a transcript without its first `skipped` messages, with tool results.
 async fn show_from(
     machine: &MachineArgs,
     session: &Session,
     found: &Transcript,
     skipped: usize,
     out: &mut Out,
-) {
+) -> Result<(), Failure> {
     let first = found.first.saturating_add(skipped.try_into().unwrap_or(u32::MAX));
-    match timeline::read(machine, session, first).await {
-        Ok(entries) => timeline::show(&entries, session, out),
-        Err(_unsupported) => {
-            found.transcript.iter().skip(skipped).for_each(|message| show(message, session, out));
-            out.hint(
-                "tool results are not available: run `nexus upgrade` on the session's machine",
-            );
-        }
-    }
+    timeline::show(&timeline::read(machine, session, first).await?, session, out);
+    Ok(())
 }
 
 /// Prints a message.

@@ -82,7 +82,7 @@ pub async fn run(args: StatusArgs, out: &mut Out) -> Result<Exit, Failure> {
 }
 
 async fn show(args: &StatusArgs, out: &mut Out) -> Result<Exit, Failure> {
-    let node = args.local.node()?;
+    let node = args.local.node()?.of_any_version();
     if let Some(index) = args.wait {
         let since = Instant::now();
         loop {
@@ -152,7 +152,7 @@ async fn show(args: &StatusArgs, out: &mut Out) -> Result<Exit, Failure> {
 /// Returns the Inbox. An agent token or an older node gives none.
 async fn inbox(local: &LocalArgs) -> Option<Pending> {
     let path = format!("{PATH_INBOX}?by={}", percent_encoded(&PersonArgs::default().id(local)));
-    let node = local.node().ok()?;
+    let node = local.node().ok()?.of_any_version();
     tokio::time::timeout(INBOX_TIMEOUT, node.get::<Pending>(&path)).await.ok()?.ok()
 }
 

@@ -12,7 +12,7 @@ use nexus_node_format::when;
 use nexus_rt::boxed;
 
 use crate::out::{Out, age_cell, date_cell};
-use crate::{Exit, Failure, LocalArgs, hint_restart_if_outdated, percent_encoded};
+use crate::{Exit, Failure, LocalArgs, percent_encoded};
 
 /// The timeout for creating a token, which includes opening the listeners.
 const CREATE_TIMEOUT: Duration = Duration::from_secs(60);
@@ -122,8 +122,7 @@ async fn create(args: CreateArgs, out: &mut Out) -> Result<(), Failure> {
     let node = args.local.node()?.with_timeout(CREATE_TIMEOUT);
     let CreateArgs { name, seconds: ttl_seconds, lan, repos, .. } = args;
     let request = TokenRequest { name, ttl_seconds, lan, repos };
-    let made: NewToken =
-        node.post(PATH_TOKENS, &request).await.map_err(hint_restart_if_outdated)?;
+    let made: NewToken = node.post(PATH_TOKENS, &request).await?;
     if out.is_json() {
         out.value(&made);
     } else {
@@ -187,7 +186,7 @@ fn volume(Mount { source, target }: &Mount) -> String {
 async fn list(args: &ListArgs, out: &mut Out) -> Result<(), Failure> {
     let node = args.local.node()?;
     let path = format!("{PATH_TOKENS}?all={}", args.all);
-    let list: TokenList = node.get(&path).await.map_err(hint_restart_if_outdated)?;
+    let list: TokenList = node.get(&path).await?;
     if out.is_json() {
         out.value(&list);
     } else if list.tokens.is_empty() {
@@ -228,7 +227,7 @@ fn row(token: &TokenView) -> Vec<String> {
 async fn revoke(args: &RevokeArgs, out: &mut Out) -> Result<(), Failure> {
     let node = args.local.node()?;
     let path = format!("{PATH_TOKENS}/{}", percent_encoded(&args.name));
-    let done: Done = node.delete(&path).await.map_err(hint_restart_if_outdated)?;
+    let done: Done = node.delete(&path).await?;
     if out.is_json() {
         out.value(&done);
     } else {

@@ -153,7 +153,7 @@ fn replace_client(staging: &Staging, out: &mut Out) {
 async fn query(args: &UpgradeArgs) -> Result<BinaryView, Failure> {
     let query = args.from.as_ref().map(|from| format!("?from={}", encoded(from)));
     let path = format!("{PATH_PROGRAM}{}", query.unwrap_or_default());
-    args.local.node()?.get(&path).await.map_err(|error| {
+    args.local.node()?.of_any_version().get(&path).await.map_err(|error| {
         let error = error.into_api_error(None);
         if !error.is(Reason::UnknownRoute) {
             return error.into();
@@ -215,7 +215,7 @@ async fn fetch(
     let path = staging.path("archive");
     let (sender, seen) = watch::channel((0, offer.bytes));
     let what = format!("nexus {} from {}", offer.version, offer.from);
-    let node = local.node()?;
+    let node = local.node()?.of_any_version();
     let work = async {
         let failed = || format!("cannot write {}", path.display());
         let mut file = File::create(&path).with_context(failed)?;
@@ -236,7 +236,7 @@ async fn fetch(
 /// Waits for machines that have just stopped. Restarting one at a time keeps the quorum.
 async fn wait_for_restarting_voters(local: &LocalArgs, out: &mut Out) -> Result<(), Failure> {
     let since = Instant::now();
-    let node = local.node()?;
+    let node = local.node()?.of_any_version();
     let mut was_announced = false;
     loop {
         let view: ClusterView = node.get(PATH_CLUSTER).await?;

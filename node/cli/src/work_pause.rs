@@ -11,7 +11,7 @@ use tokio::time::{Instant, sleep};
 
 use crate::out::Out;
 use crate::person::CallerArgs;
-use crate::{Exit, Failure, hint_restart_if_outdated, percent_encoded};
+use crate::{Exit, Failure, percent_encoded};
 
 /// The time for workers to stop their agents and save their checkpoints.
 const STOP_TIMEOUT: Duration = Duration::from_secs(10);
@@ -99,12 +99,12 @@ pub(crate) async fn remind_if_paused(caller: &CallerArgs, out: &mut Out) {
 
 async fn fetch(caller: &CallerArgs) -> Result<PersonWork, Failure> {
     let path = format!("{PATH_PAUSE}?by={}", percent_encoded(&caller.by()));
-    caller.local.node()?.get(&path).await.map_err(hint_restart_if_outdated)
+    Ok(caller.local.node()?.get(&path).await?)
 }
 
 async fn send(caller: &CallerArgs, paused: bool) -> Result<PersonWork, Failure> {
     let request = PauseRequest { by: caller.by(), paused };
-    caller.local.node()?.post(PATH_PAUSE, &request).await.map_err(hint_restart_if_outdated)
+    Ok(caller.local.node()?.post(PATH_PAUSE, &request).await?)
 }
 
 /// Adds the way to stop agents while nothing can be written.

@@ -6,7 +6,7 @@ use std::time::Duration;
 use futures::future::join_all;
 use nexus_contract::approvals::{AnswerRequest, ApprovalView};
 use nexus_contract::rights::AccessRequestView;
-use nexus_contract::{ApiError, CallerId as _, ErrorCode, Hint, Reason, limits};
+use nexus_contract::{ApiError, CallerId as _, ErrorCode, limits};
 use nexus_domain::agents::{self, Approval};
 use nexus_domain::command::agents::{AgentCommand, Level, Verdict};
 use nexus_domain::conversations::{caller_row, shown_address};
@@ -166,27 +166,18 @@ impl Approver {
             is_unseen = shown.iter().any(|shown| shown.input.is_null());
         }
         // Only its machine knows whether the agent still waits.
-        let has_options = request.for_session || reason.is_some();
         let request = AgentRequest::StoreAnswers {
             id: approval.id.clone(),
             reason: reason.map(str::to_owned),
             for_session: request.for_session,
             answers: request.answers,
         };
-        let stored = self.router.ask::<Value>(by, Some(&approval.device), request).await?;
+        self.router.ask::<Value>(by, Some(&approval.device), request).await?;
         // This check comes second, because a request that was just answered has no details either.
         if is_unseen {
             let text = "cannot approve a request whose details are too large or unavailable: \
                         try again, answer in the agent's own terminal, or deny it";
             return Err(ApiError::new(ErrorCode::Conflict, text));
-        }
-        if has_options && stored.is_null() {
-            let machine = approval.device.clone();
-            let text =
-                format!("{machine} runs an older nexus: allow once, or deny without a reason");
-            return Err(
-                ApiError::because(Reason::NotSupported, text).with_hint(Hint::Upgrade { machine })
-            );
         }
         let members = self.context.cluster.local_status().members;
         let machine = members.iter().find(|member| member.name == approval.device);

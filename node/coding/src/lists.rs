@@ -173,12 +173,8 @@ impl ClusterLists {
         agent: Option<AgentKind>,
         limit: usize,
     ) -> SearchResult {
-        let page = |skip, limit| AgentRequest::Search {
-            words: words.to_owned(),
-            agent,
-            limit,
-            skip: Some(skip),
-        };
+        let page =
+            |skip, limit| AgentRequest::Search { words: words.to_owned(), agent, limit, skip };
         let ask = |member: MemberStatus| async move {
             let found = self.pager.fetch_pages::<Hit>((by, Some(&member.name), false), limit, page);
             let timed_out = |_elapsed| {

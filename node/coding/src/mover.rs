@@ -8,7 +8,7 @@
 use std::sync::Arc;
 
 use nexus_agents::transfer::Placed;
-use nexus_contract::agents::{AgentKind, Run, RunStatus, Transcript};
+use nexus_contract::agents::{AgentKind, Run, Transcript};
 use nexus_contract::coding::{AgentsView, SendRequest};
 use nexus_contract::moving::{CopyList, CopyView, MoveRequest, Moved};
 use nexus_contract::{ApiError, ErrorCode, Hint, Reason};
@@ -143,17 +143,13 @@ impl Move<'_> {
             limit: Some(0),
             since: None,
         };
-        let mut running = None;
         let copy = match self.mover.router.ask::<Transcript>(self.by, Some(&from.name), probe).await
         {
             Ok(found) if from.id == to.id => {
                 self.return_ownership(owner).await?;
                 return Ok(self.result(found.session.workspace));
             }
-            Ok(found) => {
-                running = found.runs.into_iter().find(|run| run.status == RunStatus::Running);
-                self.check_endpoint(found.session.endpoint).await.map(|()| None)?
-            }
+            Ok(found) => self.check_endpoint(found.session.endpoint).await.map(|()| None)?,
             Err(error) if error.is(Reason::DeviceOffline) => Some(self.find_copy(&error).await?),
             Err(error) => return Err(error),
         };
@@ -167,8 +163,6 @@ impl Move<'_> {
             Some(copy) => self.install_copy(copy).await,
             None => self.transfer(&mut work).await,
         };
-        // An older node does not report which run it interrupted.
-        work.interrupted_run = work.interrupted_run.take().or(running);
         // The worker resumes agents that work on tasks.
         work.turn_mode = if has_task { None } else { work.turn_mode };
         match transferred {
@@ -252,12 +246,8 @@ impl Move<'_> {
     /// Stops the session and transfers it. Stores the interrupted work in `work`.
     async fn transfer(&self, work: &mut InterruptedWork) -> Result<Moved, ApiError> {
         let (agent, id) = self.session();
-        let suspended: SuspendedSession = self
-            .send_step(
-                &self.from,
-                TransferStep::Suspend { agent, id: id.clone(), keeps_senders: true },
-            )
-            .await?;
+        let suspended: SuspendedSession =
+            self.send_step(&self.from, TransferStep::Suspend { agent, id: id.clone() }).await?;
         *work = suspended.work;
         let known_commits = match self.request.folder {
             // Commits in the default folder do not help when another folder is named.

@@ -10,7 +10,6 @@ use nexus_domain::NodeId;
 use nexus_node_core::machines::Machines;
 use nexus_node_core::{Context, peer};
 use nexus_node_format::join_names;
-use nexus_node_format::versions::is_newer;
 use nexus_raft::{AskError, MemberState, MemberStatus};
 use serde_json::Value;
 
@@ -43,15 +42,6 @@ impl Peers {
     pub(crate) fn name_of(&self, node: NodeId) -> String {
         let name = self.context.cluster.read_local(|view| Ok(Machines::load(view)?.name(node)));
         name.unwrap_or_else(|_unreadable| format!("node {node}"))
-    }
-
-    /// Returns whether another machine is known to run a nexus older than `version`.
-    pub(crate) fn is_older_than(&self, node: NodeId, version: &str) -> bool {
-        let is_older = |member: &MemberStatus| {
-            member.id == node && !member.version.is_empty() && is_newer(version, &member.version)
-        };
-        let cluster = &self.context.cluster;
-        node != cluster.node() && cluster.local_status().members.iter().any(is_older)
     }
 
     /// Returns the machine of this name or id; `None` if it is this one.

@@ -4,7 +4,6 @@ use std::collections::{BTreeSet, VecDeque};
 use std::time::Duration;
 
 use data_encoding::HEXLOWER;
-use nexus_agents::sessions::Listing;
 use nexus_agents::transfer::{Manifest, Offer};
 use nexus_contract::agents::{AgentKind, PermissionMode, Purpose, Run, Session};
 use nexus_contract::coding::SendRequest;
@@ -70,9 +69,8 @@ pub enum AgentRequest {
         agent: Option<AgentKind>,
         /// Maximum number of hits.
         limit: usize,
-        /// Asks for a page, as [`SessionFilter::skip`] does.
-        #[serde(default)]
-        skip: Option<usize>,
+        /// The number of hits to skip.
+        skip: usize,
     },
     /// Searches the index of sessions: [`nexus_node_search::Matches`].
     RankedSearch {
@@ -183,9 +181,6 @@ pub enum TransferStep {
         agent: AgentKind,
         /// The session id.
         id: String,
-        /// Set if the caller preserves the senders of queued prompts; false before nexus 0.6.
-        #[serde(default)]
-        keeps_senders: bool,
     },
     /// Runs a prompt that a move carried along, with its sender's permissions: a run.
     Resume {
@@ -308,10 +303,8 @@ pub struct SessionFilter {
     pub id: Option<String>,
     /// Maximum number of sessions.
     pub limit: usize,
-    /// Asks for the page after this many sessions, as a [`nexus_agents::sessions::Listing`].
-    /// Versions up to 0.5 ignore it, and answer with a plain list.
-    #[serde(default)]
-    pub skip: Option<usize>,
+    /// The number of sessions to skip.
+    pub skip: usize,
 }
 
 impl AgentRequest {
@@ -498,24 +491,6 @@ pub(crate) struct InterruptedWork {
     /// The queued runs, oldest first.
     #[serde(rename = "waiting")]
     pub(crate) queued: Vec<Run>,
-}
-
-/// One machine's answer to a list or a search.
-#[derive(Debug, Serialize, Deserialize)]
-#[serde(untagged)]
-pub(crate) enum PageResponse<T> {
-    /// The form of versions up to 0.5, and the answer to them.
-    Plain(Vec<T>),
-    Page(Listing<T>),
-}
-
-impl<T> PageResponse<T> {
-    /// Returns the part of a listing that was asked for.
-    pub(crate) fn new(mut listing: Listing<T>, skip: Option<usize>) -> Self {
-        let Some(skip) = skip else { return Self::Plain(listing.found) };
-        listing.found.drain(..skip.min(listing.found.len()));
-        Self::Page(listing)
-    }
 }
 
 /// Serializes the response to a request.

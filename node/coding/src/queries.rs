@@ -7,7 +7,7 @@ use std::time::{Duration, SystemTime};
 use nexus_agents::GitError;
 use nexus_agents::changes::{ChangesError, changes_within};
 use nexus_agents::runs::Runs;
-use nexus_agents::sessions::{self, Page, Sessions, Visible};
+use nexus_agents::sessions::{self, Listing, Page, Sessions, Visible};
 use nexus_contract::ApiError;
 use nexus_contract::agents::{AgentKind, Changes, Hit, Run, Session, Transcript};
 use nexus_contract::rights::Access;
@@ -20,8 +20,8 @@ use crate::access::control::AccessControl;
 use crate::access::permissions::Permissions;
 use crate::components::Components;
 use crate::protocol::{
-    LISTED_RUNS_MAX, LONG_POLL_TIMEOUT, PAGE_MAX, PageResponse, Requester, SessionFilter,
-    index_wait, internal_error, with_short_output,
+    LISTED_RUNS_MAX, LONG_POLL_TIMEOUT, PAGE_MAX, Requester, SessionFilter, index_wait,
+    internal_error, with_short_output,
 };
 use crate::sessions::ids::{no_session_error, without_prefix};
 use crate::sessions::status::{LiveStatus, belongs_to};
@@ -65,13 +65,13 @@ impl SessionQueries {
         &self,
         permissions: Permissions,
         filter: SessionFilter,
-    ) -> Result<PageResponse<Session>, ApiError> {
+    ) -> Result<Listing<Session>, ApiError> {
         let id = filter.id.map(|id| self.store.resolve_agent_id(id));
         let skip = filter.skip;
         let wanted = sessions::ListFilter {
             agent: filter.agent,
             workspace: filter.workspace.map(PathBuf::from),
-            limit: filter.limit.min(PAGE_MAX).saturating_add(skip.unwrap_or(0)),
+            limit: filter.limit.min(PAGE_MAX).saturating_add(skip),
         };
         let list = move |all: &Sessions, now| {
             let visible: Visible<'_> =
@@ -81,7 +81,7 @@ impl SessionQueries {
         };
         let mut found = self.store.read(list).await?;
         self.status.apply_to(found.found.iter_mut().collect()).await?;
-        Ok(PageResponse::new(found, skip))
+        Ok(page(found, skip))
     }
 
     /// Searches the sessions that the permissions cover.
@@ -90,9 +90,9 @@ impl SessionQueries {
         permissions: Permissions,
         words: String,
         agent: Option<AgentKind>,
-        (skip, limit): (Option<usize>, usize),
-    ) -> Result<PageResponse<Hit>, ApiError> {
-        let limit = limit.min(PAGE_MAX).saturating_add(skip.unwrap_or(0));
+        (skip, limit): (usize, usize),
+    ) -> Result<Listing<Hit>, ApiError> {
+        let limit = limit.min(PAGE_MAX).saturating_add(skip);
         let search = move |all: &Sessions, now| {
             let visible: Visible<'_> =
                 &|agent, folder| permissions.covers(Access::Read, agent, folder);
@@ -100,7 +100,7 @@ impl SessionQueries {
         };
         let mut hits = self.store.read(search).await?;
         self.status.apply_to(hits.found.iter_mut().map(|hit| &mut hit.session).collect()).await?;
-        Ok(PageResponse::new(hits, skip))
+        Ok(page(hits, skip))
     }
 
     /// Returns the best matches in the index, among the sessions that the requester may read.
@@ -242,4 +242,10 @@ impl SessionQueries {
             }
         }
     }
+}
+
+/// Returns a listing without its first entries.
+fn page<T>(mut listing: Listing<T>, skip: usize) -> Listing<T> {
+    listing.found.drain(..skip.min(listing.found.len()));
+    listing
 }

@@ -1,6 +1,5 @@
 //! Routes each request about coding agents to the machine that answers it.
 
-mod compat;
 pub(crate) mod dispatch;
 
 use std::sync::Arc;

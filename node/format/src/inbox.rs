@@ -434,9 +434,10 @@ mod tests {
     use super::*;
 
     fn task(id: &str, stage: &str, risk: &str, updated_by: &str) -> Task {
-        let work = json!({"stage": stage, "criteria": [], "risk": risk, "epoch": 1, "seconds": 0});
+        let work = json!({"criteria": [], "risk": risk, "epoch": 1, "seconds": 0});
         let task = json!({
             "id": id, "title": "A\n\u{202e}b", "status": "running", "progress": 0, "board": work,
+            "stage": stage,
             "created_at": "", "created_by": "", "updated_at": id, "updated_by": updated_by,
         });
         serde_json::from_value(task).unwrap()

@@ -61,9 +61,10 @@ mod tests {
     use super::*;
 
     fn task(stage: &str) -> Task {
-        let work = json!({"stage": stage, "criteria": [], "risk": "low", "epoch": 1, "seconds": 0});
+        let work = json!({"criteria": [], "risk": "low", "epoch": 1, "seconds": 0});
         let task = json!({
             "id": "1", "status": "running", "progress": 0, "board": work,
+            "stage": stage,
             "created_at": "", "created_by": "", "updated_at": "", "updated_by": "",
         });
         let mut task: Task = serde_json::from_value(task).unwrap();

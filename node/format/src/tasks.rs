@@ -161,10 +161,10 @@ pub fn pull_request_phrases(code: &Code) -> Vec<String> {
 }
 
 /// Returns a warning for the reviewer if no node has checked the submitted commit.
-pub fn unchecked_warning(work: &Work, situation: Situation) -> Option<String> {
+pub fn unchecked_warning(work: &Work, stage: Stage, situation: Situation) -> Option<String> {
     let code = work.code.as_ref().filter(|code| code.has_changes())?;
     let commit = code.commit.as_ref()?;
-    if work.stage != Stage::Review {
+    if stage != Stage::Review {
         return None;
     }
     let is_checked = code.check.as_ref().is_some_and(|check| check.commit == *commit);
@@ -307,12 +307,12 @@ mod tests {
     fn retry_asks_for_a_new_limit_only_if_the_tokens_are_used_up() {
         for (tokens, flag) in [(99, ""), (100, " --max-tokens NUMBER")] {
             let work = serde_json::json!({
-                "stage": "escalated", "criteria": [], "risk": "low", "epoch": 1, "seconds": 0,
+                "criteria": [], "risk": "low", "epoch": 1, "seconds": 0,
                 "tokens": tokens, "max_tokens": 100,
             });
             let task = serde_json::json!({
                 "id": "7", "status": "running", "progress": 0, "created_at": "", "created_by": "",
-                "updated_at": "", "updated_by": "", "board": work,
+                "updated_at": "", "updated_by": "", "board": work, "stage": "escalated",
             });
             let command = retry_command(&serde_json::from_value(task).unwrap());
             assert_eq!(command, format!("nexus task reassign 7{flag}"));
@@ -343,7 +343,8 @@ mod tests {
         let warning = |check| {
             let code = Code { commit: Some("bb".to_owned()), check, ..Code::default() };
             unchecked_warning(
-                &Work { stage: Stage::Review, code: Some(code), ..Work::default() },
+                &Work { code: Some(code), ..Work::default() },
+                Stage::Review,
                 Situation::InReview,
             )
         };
@@ -362,7 +363,8 @@ mod tests {
             let target = Some("main".to_owned());
             let code = Some(Code { commit, target, ..Code::default() });
             unchecked_warning(
-                &Work { stage: Stage::Review, code, started_on, ..Work::default() },
+                &Work { code, started_on, ..Work::default() },
+                Stage::Review,
                 Situation::InReview,
             )
         };
@@ -373,7 +375,7 @@ mod tests {
     #[test]
     fn pending_check_is_not_called_missing() {
         let code = Some(Code { commit: Some("bb".to_owned()), ..Code::default() });
-        let mut work = Work { stage: Stage::Review, code, ..Work::default() };
+        let mut work = Work { code, ..Work::default() };
         for wait in [
             Wait::Check { machine: None },
             Wait::WorkPaused { person: "ann".to_owned() },
@@ -381,7 +383,7 @@ mod tests {
             Wait::Declined { machines: vec!["desk".to_owned()] },
         ] {
             work.waiting_for = Some(wait.into());
-            let warning = unchecked_warning(&work, Situation::InReview).unwrap();
+            let warning = unchecked_warning(&work, Stage::Review, Situation::InReview).unwrap();
             assert!(warning.ends_with("still pending."), "{warning}");
         }
     }

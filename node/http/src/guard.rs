@@ -52,8 +52,7 @@ impl Guard {
 
     /// Proves that this node knows the token, to a client that has not sent it yet.
     pub(super) fn prove(&self, nonce: &str) -> proof::Answer {
-        let proof = proof::proof(&self.token, nonce, &self.listen_url);
-        proof::Answer { address: self.listen_url.clone(), proof }
+        proof::Answer::new(&self.token, nonce, &self.listen_url)
     }
 
     /// Checks a request.

@@ -41,8 +41,7 @@ const FOLDER: &str = "search";
 pub struct Matches {
     /// The hits, best first.
     pub hits: Vec<Hit>,
-    /// The hits with only some of the words, if `hits` is empty. Older nodes ignore this field, so
-    /// they never show these as full matches.
+    /// The hits with only some of the words, if `hits` is empty.
     pub partial_hits: Vec<Hit>,
     /// The progress in percent, if the index does not cover everything yet.
     pub progress: Option<u8>,

@@ -23,9 +23,9 @@ pub(crate) use votes::vote_form;
 use crate::address::{Form, link};
 use crate::pages::{self, Outcome};
 use crate::strings::chat as strings;
+use crate::ui;
 use crate::view::View;
 use crate::visit::Visit;
-use crate::{documents, ui};
 
 /// Renders a page below `/chat`.
 pub(crate) async fn view(visit: &Visit<'_>, rest: &[&str]) -> Result<View, ApiError> {
@@ -50,8 +50,6 @@ pub(crate) async fn submit(
 ) -> Result<Outcome, ApiError> {
     let is_votes = visit.address.get("view") == Some("votes");
     let to = match (rest, form.get("do")) {
-        // Earlier versions had the principles on the page of votes.
-        ([], "pin" | "retire") => return Box::pin(documents::submit(visit, form, &[])).await,
         ([], _) if is_votes => Box::pin(votes::submit(visit, form)).await?,
         ([], "open") => Box::pin(room::create(visit, form)).await?,
         ([], "start") => Box::pin(moderation::start(visit, form)).await?,

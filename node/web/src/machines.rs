@@ -92,8 +92,7 @@ pub(crate) async fn submit(visit: &Visit<'_>, form: &Form) -> Result<Outcome, Ap
         "invite" => {
             visit.check_may_grant()?;
             let mine = form.get("owner") == "mine";
-            // The form of an older version asks about the vote instead.
-            let role = (mine || form.is_checked("voter")).then_some(Role::Voter);
+            let role = mine.then_some(Role::Voter);
             let request = InviteRequest { role, mine, ..InviteRequest::default() };
             let made = visit.web.invite_from(visit.browser, &request).await?;
             return Ok(Outcome::Notice(invites::invitation(&made)));

@@ -86,7 +86,7 @@ async fn a_task_is_handed_out_promised_reworked_and_accepted() {
     ok_body(ann.reply(&rework, json!({"action": "failed", "error": "no engine"})).await);
     ok_body(bob.reply(&bob.next().await, submit("the sum is 42")).await);
     let done = board(json!({"action": "accept", "text": "that is the sum"})).await;
-    assert_eq!(done["task"]["board"]["stage"], "done");
+    assert_eq!(done["task"]["stage"], "done");
 }
 
 #[tokio::test(flavor = "multi_thread")]

@@ -81,7 +81,7 @@ async fn wait_for_stage(node: &Node, id: &str, stage: &str) -> Value {
         let asked = json!({"action": "show", "taskId": id});
         let found =
             node.http().call_as(&Caller::Anonymous, "board", asked, None).await.unwrap_or_default();
-        if found["task"]["board"]["stage"] == stage { Ok(found) } else { Err(found) }
+        if found["task"]["stage"] == stage { Ok(found) } else { Err(found) }
     })
     .await
 }

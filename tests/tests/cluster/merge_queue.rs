@@ -77,7 +77,7 @@ impl Shop {
     async fn wait_for_stage(&self, id: &str, stage: &str) -> Value {
         wait::until(&format!("task {id} {stage}"), TIMEOUT, async || {
             let shown = self.node.nexus(&["task", "show", id, "--json"]).await.success().json();
-            if shown["task"]["board"]["stage"] == stage { Ok(shown) } else { Err(shown) }
+            if shown["task"]["stage"] == stage { Ok(shown) } else { Err(shown) }
         })
         .await
     }

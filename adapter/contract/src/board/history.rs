@@ -19,7 +19,7 @@ pub struct Step {
     /// The action, such as `handed in`.
     #[schemars(with = "String")]
     pub did: StepKind,
-    /// The meaning of the action, if it has several. State version 18.
+    /// The meaning of the action, if it has several.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub detail: Option<StepDetail>,
     /// The comment.

@@ -170,10 +170,21 @@ pub enum NextStep {
 }
 
 impl Task {
-    /// Returns the situation, also if an older node has omitted it.
+    /// Returns the situation. For one that only a newer version knows, the stage decides.
     #[must_use]
     pub fn situation(&self) -> Situation {
-        self.situation.unwrap_or_else(|| crate::compat::situation(self))
+        self.situation.unwrap_or(match self.stage {
+            Stage::PendingApproval => Situation::NeedsApproval,
+            Stage::Waiting => Situation::Waiting,
+            Stage::Ready => Situation::Ready,
+            Stage::InProgress => Situation::InProgress,
+            Stage::Review => Situation::InReview,
+            Stage::Merging => Situation::Merging,
+            Stage::Escalated => Situation::Escalated,
+            Stage::Done => Situation::Done,
+            Stage::Cancelled => Situation::Cancelled,
+            Stage::Failed => Situation::Failed,
+        })
     }
 
     /// Returns the step that the task needs from a person, if its actions include that.

@@ -63,7 +63,7 @@ pub struct NewInvite {
     pub command: String,
     /// The same command with this machine's addresses, for a LAN without multicast.
     pub seed_command: String,
-    /// The command for a person, which also works while a node runs there. Older nodes lack it.
+    /// The command for a person, which also works while a node runs there.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub join_command: Option<String>,
     /// A shell command for a machine without nexus, which downloads the binary from this machine

@@ -6,11 +6,11 @@ use nexus_node_format::approval::one_line;
 
 use super::permissions::describe_end;
 use crate::out::Out;
-use crate::{Exit, Failure, LocalArgs, hint_restart_if_outdated};
+use crate::{Exit, Failure, LocalArgs};
 
 pub(crate) async fn show(local: &LocalArgs, out: &mut Out) -> Result<Exit, Failure> {
     let list = local.node()?.get(PATH_PERMISSIONS).await;
-    let list: PermissionList = list.map_err(hint_restart_if_outdated)?;
+    let list: PermissionList = list?;
     if out.is_json() {
         out.value(&list);
         return Ok(Exit::Done);

@@ -8,9 +8,7 @@ use nexus_contract::coding::AgentMachine;
 use nexus_contract::colleagues::{MachinePermissions, PATH_PERMISSIONS, PermissionList};
 use nexus_contract::consent::{ConsentList, PATH_CONSENT};
 use nexus_contract::http::{ClusterView, PATH_CLUSTER};
-use nexus_contract::rights::{
-    Access, Grant, GrantList, GrantRequest, PATH_GRANTS, PATH_RIGHTS, RightsRequest,
-};
+use nexus_contract::rights::{Access, Grant, GrantList, PATH_RIGHTS, RightsRequest};
 use nexus_contract::{CallerId as _, ErrorCode};
 use nexus_node_config::value;
 use nexus_node_format::join_names;
@@ -18,7 +16,7 @@ use nexus_node_format::time::local_text;
 
 use crate::machine::MachineArgs;
 use crate::out::Out;
-use crate::{Exit, Failure, consent, hint_restart_if_outdated};
+use crate::{Exit, Failure, consent};
 
 const AFTER_HELP: &str = "\
 Permissions:
@@ -171,21 +169,12 @@ async fn grant(
     out: &mut Out,
 ) -> Result<Exit, Failure> {
     let node = machine.local.node()?;
-    let by = Some(machine.by());
-    let request = RightsRequest { device: machine.on.clone(), by: by.clone(), ..request };
-    let plain =
-        GrantRequest { who: request.who.clone(), access: request.rights.first().copied(), by };
-    // An older node has no such route.
+    let request = RightsRequest { device: machine.on.clone(), by: Some(machine.by()), ..request };
     let before: PermissionList = match machine.on {
-        None => node.get(PATH_PERMISSIONS).await.unwrap_or_default(),
+        None => node.get(PATH_PERMISSIONS).await?,
         Some(_) => PermissionList::default(),
     };
-    // A node that has not restarted since an upgrade only has the older route.
-    let granted = match RightsRequest::from(plain.clone()) == request {
-        true => node.post(PATH_GRANTS, &plain).await,
-        false => node.post(PATH_RIGHTS, &request).await,
-    };
-    let list: GrantList = match granted {
+    let list: GrantList = match node.post(PATH_RIGHTS, &request).await {
         Ok(list) => list,
         Err(error) => return Err(Box::pin(explained(error, &request, &node)).await),
     };
@@ -223,7 +212,7 @@ async fn grant(
             describe_end(old)
         ));
     }
-    // An older node has no such route, and the permissions are revoked all the same.
+    // The permissions are revoked even if this read fails.
     let standing: ConsentList = match request.rights.is_empty() && machine.on.is_none() {
         true => node.get(PATH_CONSENT).await.unwrap_or_default(),
         false => ConsentList::default(),
@@ -317,7 +306,7 @@ fn removal_hints(who: &str, is_temporary: bool, permanent: usize) -> [String; 2]
 
 /// Rewords the refusal of an unknown machine, if a person of that name owns other machines.
 async fn explained(error: ClientError, request: &RightsRequest, node: &LocalNode) -> Failure {
-    let failure = hint_restart_if_outdated(error);
+    let failure = Failure::from(error);
     let Failure::Refused(error) = &failure else { return failure };
     // With `--on`, the unknown machine may be that one.
     if error.code != ErrorCode::NotFound || request.device.is_some() {

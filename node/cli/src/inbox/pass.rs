@@ -23,9 +23,7 @@ use super::list;
 use crate::machine::MachineArgs;
 use crate::out::Out;
 use crate::person::CallerArgs;
-use crate::{
-    Exit, Failure, agents, consent, hint_restart_if_outdated, meeting, outbox, prompt, send, task,
-};
+use crate::{Exit, Failure, agents, consent, meeting, outbox, prompt, send, task};
 
 /// The duration of a permission that is granted here.
 const GRANT_SECONDS: u32 = 3_600;
@@ -228,7 +226,7 @@ async fn answer_access(
                 ..RightsRequest::default()
             };
             let posted = caller.local.node()?.post::<_, GrantList>(PATH_ACCESS, &answer).await;
-            let grants = posted.map_err(hint_restart_if_outdated)?.grants;
+            let grants = posted?.grants;
             // The permission ends with the machine's temporary grant, if that ends first.
             let grant = grants.iter().find(|it| it.who == *machine && !it.in_settings);
             out.line(&match grant.and_then(|grant| grant.until.as_deref()) {

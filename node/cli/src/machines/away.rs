@@ -7,7 +7,7 @@ use nexus_node_config::value;
 use nexus_rt::boxed;
 
 use crate::out::Out;
-use crate::{Exit, Failure, LocalArgs, hint_restart_if_outdated};
+use crate::{Exit, Failure, LocalArgs};
 
 /// Longer than the node's own waits, so that its account of a failure arrives.
 const TIMEOUT: Duration = Duration::from_secs(60);
@@ -52,7 +52,7 @@ pub async fn run(args: AwayArgs, out: &mut Out) -> Result<Exit, Failure> {
     } else {
         node.post(PATH_AWAY, &TripRequest { seconds: args.seconds }).await
     };
-    let done = done.map_err(hint_restart_if_outdated)?;
+    let done = done?;
     if out.is_json() {
         out.value(&done);
     } else {

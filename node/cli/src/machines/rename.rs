@@ -5,7 +5,7 @@ use nexus_node_config::{Settings, value};
 use serde_json::Value;
 
 use crate::out::Out;
-use crate::{Failure, LocalArgs, hint_restart_if_outdated};
+use crate::{Failure, LocalArgs};
 
 const AFTER_HELP: &str = "\
 Run this on the machine that you want to rename. Its permissions, tasks and agents stay as they are.
@@ -48,7 +48,7 @@ pub(super) async fn run(args: RenameArgs, out: &mut Out) -> Result<(), Failure> 
 
     let request = RenameRequest { name: name.clone() };
     let renamed = local.node()?.post(PATH_NAME, &request).await;
-    let done: Done = renamed.map_err(hint_restart_if_outdated)?;
+    let done: Done = renamed?;
     super::show(&done, out);
     if local.given_endpoint().is_some() {
         return Ok(());

@@ -116,7 +116,7 @@ pub(super) async fn load(caller: &CallerArgs, id: &str) -> Result<(Meeting, bool
     let (found, result) = caller.person.call::<ListMeetings>(&caller.local, &input).await?;
     let meeting = match found.meetings.into_iter().find(|meeting| meeting.id == id) {
         Some(meeting) => meeting,
-        // An older node lists the newest meetings instead.
+        // The lookup reports a missing meeting.
         None => lookup::find(&caller.person, &caller.local, id).await?,
     };
     Ok((meeting, result.contains_key("stale")))

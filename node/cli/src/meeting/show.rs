@@ -147,7 +147,7 @@ pub(super) async fn show_draft(
         return Ok(());
     }
     let approvals = &draft.approvals;
-    // An older node gives no reasons for waiting.
+    // The reasons for waiting, if there are any, name the same members.
     let waiting = if meeting.waiting_for.is_empty() { approvals.waiting.as_slice() } else { &[] };
     let lists = [("Endorsed by", approvals.endorsed.as_slice()), ("Waiting for", waiting)];
     for (label, ids) in lists.into_iter().filter(|(_, ids)| !ids.is_empty()) {

@@ -3,7 +3,6 @@
 use nexus_contract::meetings::{
     Invite, InviteInput, InviteOutput, MeetingStatus, Seat, StartMeeting, StartMeetingInput,
 };
-use nexus_contract::{ApiError, ErrorCode};
 use nexus_node_format::join_names;
 
 use super::lookup::short_id;
@@ -49,17 +48,6 @@ pub(super) async fn start(
     };
     let (done, result) = caller.person.call::<StartMeeting>(&caller.local, &input).await?;
     let id = short_id(&done.meeting_id);
-    // An older node ignores the arguments that it does not know.
-    if input.is_moderated()
-        && done.next_step.is_none()
-        && follow::load(caller, &done.meeting_id).await?.0.agenda.is_none()
-    {
-        let text = format!(
-            "meeting {id} has started without invitations, because the node is an older version: \
-             run `nexus restart`, and then `nexus meeting invite {id} NAME`"
-        );
-        return Err(ApiError::new(ErrorCode::Conflict, text).into());
-    }
     let started = format!("Started meeting {id}: {}", done.topic);
     if args.wait {
         out.note(&started);

@@ -6,12 +6,11 @@ use anyhow::Context as _;
 use clap::builder::{PossibleValuesParser, TypedValueParser};
 use nexus_adapter::LocalNode;
 use nexus_agents::repos::OwnerClone;
-use nexus_contract::http::{ClusterView, Health, MemberView, PATH_CLUSTER, PATH_HEALTH};
+use nexus_contract::http::{ClusterView, MemberView, PATH_CLUSTER};
 use nexus_contract::repos::{
     AddRequest, Added, Baseline, EnvironmentRequest, FileKey, LandMode, OriginChoice, PATH_REPOS,
     Proposal, RepoMachine, RepoView,
 };
-use nexus_node_config::VERSION;
 use nexus_node_format::tasks::short_commit;
 use nexus_rt::terminal::revealed;
 use nexus_vendors::install::quoted;
@@ -23,7 +22,7 @@ use super::{check, configure, show_problems, transfer};
 use crate::machine::MachineArgs;
 use crate::out::Out;
 use crate::person::CallerArgs;
-use crate::{Failure, hint_restart_if_outdated, prompt};
+use crate::{Failure, prompt};
 
 const ACCESS_WARNING: &str = "every machine in the cluster can read this repository";
 const WORKER_WARNING: &str = "Tasks from any machine can make an agent run commands here";
@@ -369,15 +368,8 @@ pub(crate) async fn send(
     request: &AddRequest,
     out: &mut Out,
 ) -> Result<Added, Failure> {
-    let mut request = request.clone();
-    // A node that was not restarted after an upgrade would refuse the unknown field.
-    let is_outdated = node.get::<Health>(PATH_HEALTH).await.is_ok_and(|it| it.version != VERSION);
-    request.environment.take_if(|asked| {
-        is_outdated
-            && *asked == EnvironmentRequest { path: asked.path.clone(), ..Default::default() }
-    });
-    let request = async { transfer::patient(node).post(PATH_REPOS, &request).await };
-    transfer::follow(node, out, request).await.map_err(hint_restart_if_outdated)
+    let request = async { transfer::patient(node).post(PATH_REPOS, request).await };
+    Ok(transfer::follow(node, out, request).await?)
 }
 
 /// Returns a folder's absolute path, for a request.

@@ -15,7 +15,7 @@ use tokio::time::{Instant, timeout};
 use super::{configure, find, path_of, transfer};
 use crate::out::Out;
 use crate::person::CallerArgs;
-use crate::{Exit, Failure, hint_restart_if_outdated};
+use crate::{Exit, Failure};
 
 /// The interval between notes while the commands run.
 const PROGRESS_INTERVAL: Duration = Duration::from_secs(10);
@@ -51,7 +51,7 @@ pub(super) async fn request(
     out.note("Running setup and check in a fresh workspace …");
     loop {
         match timeout(PROGRESS_INTERVAL, &mut request).await {
-            Ok(answer) => return answer.map_err(hint_restart_if_outdated),
+            Ok(answer) => return Ok(answer?),
             Err(_) => {
                 let progress = timeout(PROGRESS_INTERVAL, node.get::<Progress>(PATH_REPO_PROGRESS));
                 let step = progress.await.ok().and_then(|it| it.ok()?.trials.remove(name));

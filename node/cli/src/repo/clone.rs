@@ -10,9 +10,9 @@ use nexus_node_format::tasks::short_commit;
 use serde_json::json;
 
 use super::{add, parse_name, path_of, transfer};
+use crate::Failure;
 use crate::out::Out;
 use crate::person::CallerArgs;
-use crate::{Failure, hint_restart_if_outdated};
 
 #[derive(Debug, clap::Args)]
 pub(super) struct CloneArgs {
@@ -35,7 +35,7 @@ pub(super) async fn run(
     let path = format!("{}/clone", path_of(&args.repository));
     let request = async { transfer::patient(&node).post(&path, &json!({})).await };
     let CloneSource { repository, replica, is_idle, has_clone } =
-        transfer::follow(&node, out, request).await.map_err(hint_restart_if_outdated)?;
+        transfer::follow(&node, out, request).await?;
     Remote::new(Path::new(&replica))
         .and_then(|remote| remote.clone_to(Path::new(&folder), &repository.branch, is_idle))
         .map_err(anyhow::Error::new)?;

@@ -42,7 +42,7 @@ pub(super) struct ContainerArgs {
 }
 
 impl ContainerArgs {
-    /// Returns the request; `None` without any of these flags, which older nodes refuse.
+    /// Returns the request; `None` without any of these flags.
     pub(super) fn request(self) -> Option<ContainerRequest> {
         let names = |given: Vec<String>| {
             (!given.is_empty()).then(|| given.into_iter().filter(|name| !name.is_empty()).collect())

@@ -49,7 +49,8 @@ enum Service {
 #[boxed]
 pub async fn run(args: GitServiceArgs, out: &mut Out) -> Result<Exit, Failure> {
     let remote = Remote::new(&args.replica).map_err(anyhow::Error::new)?;
-    let node = LocalNode::new(EndpointSource::folder(args.data));
+    // Between an installation and the restart, git runs the new binary for the old node's tasks.
+    let node = LocalNode::new(EndpointSource::folder(args.data)).of_any_version();
     let not_started = match args.service {
         Service::UploadPack => {
             prepare_fetch(&node, &remote, out).await;

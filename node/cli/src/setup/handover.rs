@@ -78,7 +78,7 @@ async fn confirm(wizard: &mut Wizard<'_>) -> Result<bool, Failure> {
 
 /// Returns this machine's runs and tasks in progress, and the tasks that it may be merging.
 async fn running_work(local: &LocalArgs) -> Result<Vec<String>, Failure> {
-    let node = local.node()?;
+    let node = local.node()?.of_any_version();
     let health: Health = node.get(PATH_HEALTH).await?;
     let view: AgentsView = node.get(PATH_CODING).await?;
     let (board, _) = PersonArgs::default().call::<Board>(local, &BoardInput::default()).await?;

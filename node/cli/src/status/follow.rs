@@ -16,7 +16,7 @@ const POLL_INTERVAL: Duration = Duration::from_millis(500);
 
 /// Follows the cluster until a signal ends the command, or its reader has gone.
 pub(super) async fn run(local: &LocalArgs, out: &mut Out) -> Result<Exit, Failure> {
-    let node = local.node()?.with_timeout(REQUEST_TIMEOUT);
+    let node = local.node()?.of_any_version().with_timeout(REQUEST_TIMEOUT);
     let has_screen = std::io::stdout().is_terminal() && !out.is_json();
     let mut shown: Option<Result<ClusterView, String>> = None;
 

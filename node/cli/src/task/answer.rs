@@ -275,11 +275,11 @@ mod tests {
 
     #[test]
     fn edits_are_named_and_progress_is_not() {
-        let board =
-            json!({"stage": "ready", "criteria": [], "risk": "low", "epoch": 0, "seconds": 0});
+        let board = json!({"criteria": [], "risk": "low", "epoch": 0, "seconds": 0});
         let shown = json!({
             "id": "7", "status": "pending", "progress": 0, "created_at": "", "created_by": "",
             "updated_at": "", "updated_by": "", "text": "Add a cart.", "board": board,
+            "stage": "ready",
         });
         let shown: Task = serde_json::from_value(shown).unwrap();
         let mut current = Task { updated_at: "later".to_owned(), ..shown.clone() };

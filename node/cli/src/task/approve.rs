@@ -168,7 +168,7 @@ async fn with_queueing_hint(caller: &CallerArgs, id: &str, error: ApiError) -> A
 
 /// Returns whether a task is on its way to a review.
 async fn is_at_work(caller: &CallerArgs, id: &str) -> bool {
-    let stage = get(caller, id).await.ok().and_then(|task| Some(task.board?.stage));
+    let stage = get(caller, id).await.ok().and_then(|task| task.board.and(Some(task.stage)));
     matches!(stage, Some(Stage::Waiting | Stage::Ready | Stage::InProgress))
 }
 
@@ -356,11 +356,11 @@ mod tests {
     fn task(stage: &str) -> Task {
         let code = json!({"repository": "shop", "commit": "1a2b3c4d5e"});
         let board = json!({
-            "stage": stage, "criteria": [], "risk": "low", "epoch": 3, "seconds": 0, "code": code,
+            "criteria": [], "risk": "low", "epoch": 3, "seconds": 0, "code": code,
         });
         let task = json!({
             "id": "7", "status": "running", "progress": 0, "created_at": "", "created_by": "",
-            "updated_at": "", "updated_by": "", "board": board,
+            "updated_at": "", "updated_by": "", "board": board, "stage": stage,
         });
         serde_json::from_value(task).unwrap()
     }

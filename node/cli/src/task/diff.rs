@@ -5,7 +5,7 @@ use std::io::ErrorKind;
 use nexus_contract::board::PATH_TASKS;
 
 use crate::out::Out;
-use crate::{Exit, Failure, LocalArgs, hint_restart_if_outdated, percent_encoded};
+use crate::{Exit, Failure, LocalArgs, percent_encoded};
 
 /// The size above which a task's details leave out its resolution.
 const RESOLUTION_BYTES_MAX: usize = 64 * 1024;
@@ -47,7 +47,7 @@ pub(super) async fn print(
     out: &mut Out,
 ) -> Result<Exit, Failure> {
     let path = path(id, is_resolution);
-    let mut download = local.node()?.download(&path).await.map_err(hint_restart_if_outdated)?;
+    let mut download = local.node()?.download(&path).await?;
     loop {
         // The cause is in the node's log. The client sees only a broken connection.
         let part = download.next().await.map_err(|_broken| {

@@ -11,7 +11,7 @@ use nexus_rt::boxed;
 use super::approve;
 use crate::out::Out;
 use crate::person::CallerArgs;
-use crate::{Exit, Failure, hint_restart_if_outdated};
+use crate::{Exit, Failure};
 
 /// The timeout of a request. Several workers may be asked in turn.
 const TIMEOUT: Duration = Duration::from_secs(300);
@@ -45,7 +45,7 @@ pub(super) async fn run(
     let path = format!("{PATH_TASKS}/{id}/preview");
     let node = caller.local.node()?.with_timeout(TIMEOUT);
     if args.stop {
-        let stopped: Preview = node.delete(&path).await.map_err(hint_restart_if_outdated)?;
+        let stopped: Preview = node.delete(&path).await?;
         if out.is_json() {
             out.value(&stopped);
         } else {
@@ -54,7 +54,7 @@ pub(super) async fn run(
         return Ok(Exit::Done);
     }
     let started = node.post(&path, &serde_json::json!({})).await;
-    let mut preview: Preview = started.map_err(hint_restart_if_outdated)?;
+    let mut preview: Preview = started?;
     let mut shown = None;
     while preview.state == PreviewState::Starting {
         if let Some(command) = preview.detail.as_ref().filter(|it| Some(*it) != shown.as_ref()) {

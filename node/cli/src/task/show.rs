@@ -2,7 +2,7 @@
 
 use nexus_contract::CallerId as _;
 use nexus_contract::board::{
-    Action, Board, BoardInput, BoardOutput, Code, Participant, Situation, Stage, Step, Wait, Work,
+    Action, Board, BoardInput, BoardOutput, Code, Participant, Stage, Step, Wait, Work,
 };
 use nexus_contract::tasks::{CreateTaskOutput, ListTasksOutput, Task};
 use nexus_node_format::names::shown_name;
@@ -69,7 +69,7 @@ fn table(tasks: &[Task], out: &mut Out) {
 
 fn row(task: &Task) -> Vec<String> {
     let tokens = plan_summary::tokens(task).map(|tokens| tokens.to_string());
-    let own = task.board.as_ref().map(|work| note(work, task.situation()));
+    let own = task.board.as_ref().map(|work| note(work, task.stage));
     let own = own.filter(|note| !note.is_empty());
     let notes = Vec::from_iter(plan_summary::note(task).into_iter().chain(own)).join("; ");
     let mut title = task.display_title();
@@ -107,25 +107,23 @@ pub(super) fn step_line(step: &Step) -> String {
 }
 
 /// Returns a task's overlaps, and what it waits for.
-fn note(work: &Work, situation: Situation) -> String {
+fn note(work: &Work, stage: Stage) -> String {
     let overlaps = work.code.iter().flat_map(|code| &code.overlaps);
     let others: Vec<_> = overlaps.map(|overlap| overlap.task.as_str()).collect();
     let overlaps = (!others.is_empty()).then(|| format!("overlaps {}", others.join(", ")));
     let awaited: &[String] = match work.waiting_for.as_deref() {
         Some(Wait::Dependencies { tasks, .. }) => tasks,
-        // An older node does not say which dependencies are unfinished.
-        None if situation == Situation::Waiting => &work.depends_on,
         Some(_) | None => &[],
     };
     let after = (!awaited.is_empty()).then(|| format!("after {}", awaited.join(", ")));
     let problem = work.code.as_ref().and_then(|code| code.pull_request_problem.clone());
     let phrases = work.code.as_ref().map(nexus_node_format::tasks::pull_request_phrases);
     let problem = problem.or(phrases.filter(|it| !it.is_empty()).map(|it| it.join("; ")));
-    let reviewer = if work.stage == Stage::Review { work.approver.as_ref() } else { None };
+    let reviewer = if stage == Stage::Review { work.approver.as_ref() } else { None };
     let reviewer = reviewer.map(|who| format!("approver: {}", who.name));
     let waiting = work.waiting.as_deref().map(local_times);
     let reason = work.trouble.clone().or(after).or(reviewer).or(waiting).or(problem);
-    let has_warnings = work.stage == Stage::Review && !warning_lines(work).is_empty();
+    let has_warnings = stage == Stage::Review && !warning_lines(work).is_empty();
     let warnings = has_warnings.then(|| "has warnings".to_owned());
     warnings.into_iter().chain(overlaps).chain(reason).collect::<Vec<_>>().join("; ")
 }
@@ -227,7 +225,7 @@ fn details(
         ("Commit message", message.unwrap_or_default()),
         ("Overlaps", overlaps.collect()),
         ("Warnings", warning_lines(&work)),
-        ("Check (run by nexus)", check_lines(&work, task.situation())),
+        ("Check (run by nexus)", check_lines(&task, &work)),
         ("Result", task.result_uri.clone().unwrap_or_default()),
         (summary_heading(task, &work), evidence.output),
         ("Plan", plan),
@@ -276,7 +274,7 @@ pub(super) fn outcome(task: &Task, found: &BoardOutput, out: &mut Out) {
     }
     let output = found.evidence.as_ref().map_or("", |evidence| evidence.output.as_str());
     prose(summary_heading(task, work), output, out);
-    section("Check (run by nexus)", &check_lines(work, task.situation()), out);
+    section("Check (run by nexus)", &check_lines(task, work), out);
     prose("Warnings", &warning_lines(work), out);
     if work.stack && task.stage() == Stage::Review {
         section("Builds on the tasks", &work.depends_on.join(", "), out);
@@ -325,8 +323,8 @@ fn code_lines(code: &Code) -> String {
 }
 
 /// Returns the outcome of the latest check, with its output: only the end if it passed.
-fn check_lines(work: &Work, situation: Situation) -> String {
-    let mut lines: Vec<String> = unchecked_warning(work, situation).into_iter().collect();
+fn check_lines(task: &Task, work: &Work) -> String {
+    let mut lines = Vec::from_iter(unchecked_warning(work, task.stage, task.situation()));
     if let Some(check) = work.code.as_ref().and_then(|code| code.check.as_ref()) {
         lines.push(format!("`{}` {}", check.command, check_text(check)));
         let count = check.output.lines().count();
@@ -348,7 +346,7 @@ mod tests {
     fn pending(plan: &serde_json::Value) -> Task {
         let task = serde_json::json!({
             "id": "7", "status": "pending", "progress": 0, "created_at": "", "created_by": "",
-            "updated_at": "", "updated_by": "", "actions": [], "plan": plan,
+            "updated_at": "", "updated_by": "", "actions": [], "plan": plan, "stage": "ready",
         });
         serde_json::from_value(task).unwrap()
     }

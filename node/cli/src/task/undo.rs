@@ -11,7 +11,7 @@ use serde::de::DeserializeOwned;
 use super::approve;
 use crate::out::Out;
 use crate::person::CallerArgs;
-use crate::{Exit, Failure, hint_restart_if_outdated, percent_encoded, prompt};
+use crate::{Exit, Failure, percent_encoded, prompt};
 
 /// The timeout of a request. A revert may have to wait for a check workspace.
 const TIMEOUT: Duration = Duration::from_secs(3600);
@@ -108,5 +108,5 @@ async fn post<T: DeserializeOwned>(
 ) -> Result<T, Failure> {
     let path = format!("{PATH_TASKS}/{id}/{action}?by={}", percent_encoded(&caller.by()));
     let node = caller.local.node()?.with_timeout(TIMEOUT);
-    node.post(&path, &serde_json::json!({})).await.map_err(hint_restart_if_outdated)
+    Ok(node.post(&path, &serde_json::json!({})).await?)
 }

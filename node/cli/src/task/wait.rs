@@ -474,12 +474,13 @@ mod tests {
     use super::*;
 
     fn task(situation: &str, more: &Value) -> Task {
-        let mut board =
-            json!({"stage": "review", "criteria": [], "risk": "low", "epoch": 1, "seconds": 0});
+        let mut board = json!({"criteria": [], "risk": "low", "epoch": 1, "seconds": 0});
         board.as_object_mut().unwrap().extend(more.as_object().unwrap().clone());
+        let stage = if situation == "ready" { "ready" } else { "review" };
         let task = json!({
             "id": "7", "status": "running", "progress": 0, "created_at": "", "created_by": "",
             "updated_at": "", "updated_by": "", "situation": situation, "board": board,
+            "stage": stage,
         });
         serde_json::from_value(task).unwrap()
     }
@@ -536,7 +537,7 @@ mod tests {
         ] {
             assert_eq!(exit("in_review", &json!({"waiting_for": wait})), expected, "{wait}");
         }
-        assert_eq!(exit("ready", &json!({"stage": "ready", "waiting_for": offline})), None);
+        assert_eq!(exit("ready", &json!({"waiting_for": offline})), None);
     }
 
     #[tokio::test(start_paused = true)]

@@ -271,7 +271,7 @@ impl CopySender {
         let fetcher = Requester::new(node, by);
         let archive =
             Box::new(self.archives.pack(fetcher, agent, id.to_owned(), known_commits).await?);
-        // An older node would keep a copy that it cannot open when it is needed.
+        // Otherwise, the keeper might keep a copy that it cannot open when it is needed.
         if let Some(format) = archive.manifest.newer_format() {
             self.send_step(keeper, by, TransferStep::CheckFormat { format }, true).await?;
         }

@@ -2,6 +2,7 @@
 
 use std::sync::Arc;
 
+use nexus_agents::sessions::Listing;
 use nexus_contract::ApiError;
 use nexus_contract::agents::Session;
 use nexus_contract::coding::SessionList;
@@ -11,7 +12,7 @@ use serde_json::Value;
 
 use crate::components::Components;
 use crate::peers::Peers;
-use crate::protocol::{AgentRequest, PAGE_MAX, PageResponse, SessionFilter, decode};
+use crate::protocol::{AgentRequest, PAGE_MAX, SessionFilter, decode};
 use crate::router::Router;
 
 /// Maximum number of unreadable sessions that a note names.
@@ -47,23 +48,8 @@ impl Pager {
             // Pages grow with the number of skipped entries, to keep the number of requests low.
             let count = (wanted - found.len()).saturating_add(skipped).min(PAGE_MAX);
             let request = request(found.len() + skipped, count);
-            let is_search = matches!(request, AgentRequest::Search { .. });
-            let page = match self
-                .router
-                .send_request::<PageResponse<Value>>(by, machine, request, requests_access)
-                .await?
-            {
-                PageResponse::Page(page) => page,
-                PageResponse::Plain(found) => {
-                    let is_truncated = is_search || (found.len() == PAGE_MAX && wanted > PAGE_MAX);
-                    let note = format!(
-                        "{name} runs an older version of nexus, which lists at most {PAGE_MAX} \
-                         sessions and searches at most 512 MiB: run `nexus upgrade` there"
-                    );
-                    let found = decode(Value::Array(found))?;
-                    return Ok((found, is_truncated.then_some(note).into_iter().collect()));
-                }
-            };
+            let page: Listing<Value> =
+                self.router.send_request(by, machine, request, requests_access).await?;
             let is_last = page.found.len() < count;
             skipped += add_known(&mut found, page.found)?;
             if is_last || found.len() >= wanted || skipped >= SKIPPED_MAX {
@@ -81,9 +67,8 @@ impl Pager {
         requester: (&str, Option<&str>, bool),
         filter: &SessionFilter,
     ) -> Result<SessionList, ApiError> {
-        let page = |skip, limit| {
-            AgentRequest::Sessions(SessionFilter { skip: Some(skip), limit, ..filter.clone() })
-        };
+        let page =
+            |skip, limit| AgentRequest::Sessions(SessionFilter { skip, limit, ..filter.clone() });
         let (mut sessions, left_out) =
             self.fetch_pages::<Session>(requester, filter.limit, page).await?;
         let more = sessions.len() > filter.limit;

@@ -30,7 +30,7 @@ fn peer_requests_keep_their_wire_names() {
 #[test]
 fn transfer_steps_keep_their_wire_names() {
     for step in [
-        json!({"leave": {"agent": "codex", "id": "a", "keeps_senders": true}}),
+        json!({"leave": {"agent": "codex", "id": "a"}}),
         json!({"pack": {"agent": "codex", "id": "a", "known": ["c"]}}),
         json!({"stay": {"agent": "codex", "id": "a"}}),
         json!({"copy": {"agent": "codex", "id": "a", "on": "desk"}}),

@@ -5,14 +5,12 @@ use std::sync::Arc;
 use futures::future::BoxFuture;
 use nexus_contract::ApiError;
 use nexus_contract::audit::AuditEntry;
-use nexus_contract::coding::{AgentsView, SendRequest};
-use nexus_contract::rights::{Access, GrantList, RightsRequest};
+use nexus_contract::coding::SendRequest;
+use nexus_contract::rights::Access;
 use serde_json::Value;
 
-use super::compat::{self, SKIPS_IN_GRANTS, SKIPS_IN_LISTS};
 use crate::access::audit::{self, AuditLog};
 use crate::access::control::AccessControl;
-use crate::access::permissions::Permissions;
 use crate::access::remote_approval::RemoteApproval;
 use crate::approvals::pending::Approvals;
 use crate::approvals::pending::Reply;
@@ -122,10 +120,10 @@ impl Dispatcher {
         let permissions = self.control.check(requester, request.required_access())?;
         match request {
             AgentRequest::Overview { fresh } => {
-                encode(&self.overview(requester, permissions, fresh).await)
+                encode(&self.overview.view(requester, permissions, fresh).await)
             }
             AgentRequest::Sessions(filter) => {
-                encode(&self.queries.list(self.for_lists(requester, permissions), filter).await?)
+                encode(&self.queries.list(permissions, filter).await?)
             }
             AgentRequest::Session { agent, id, before, limit, since } => {
                 encode(&self.queries.read(requester, (agent, id), (before, limit), since).await?)
@@ -134,7 +132,6 @@ impl Dispatcher {
                 encode(&self.queries.timeline(requester, agent, id, anchor).await?)
             }
             AgentRequest::Search { words, agent, limit, skip } => {
-                let permissions = self.for_lists(requester, permissions);
                 encode(&self.queries.search(permissions, words, agent, (skip, limit)).await?)
             }
             AgentRequest::RankedSearch { words, limit, is_quick } => {
@@ -173,39 +170,10 @@ impl Dispatcher {
             }
             AgentRequest::Usage { per, days } => encode(&self.usage.local_rows(per, days).await?),
             AgentRequest::Transfer(step) => self.dispatch_step(requester, step).await,
-            AgentRequest::DecideAccess(request) => encode(&self.decide(requester, request).await?),
+            AgentRequest::DecideAccess(request) => {
+                encode(&self.remote_approval.decide(requester, request).await?)
+            }
         }
-    }
-
-    async fn overview(
-        &self,
-        requester: Requester<'_>,
-        permissions: Permissions,
-        fresh: bool,
-    ) -> AgentsView {
-        let mut view = self.overview.view(requester, permissions, fresh).await;
-        if self.peers.is_older_than(requester.node, SKIPS_IN_LISTS) {
-            compat::strip_overview(&mut view);
-        }
-        view
-    }
-
-    /// Returns the permissions for a list or a search, limited to what the requester can parse.
-    fn for_lists(&self, requester: Requester<'_>, permissions: Permissions) -> Permissions {
-        let is_older = self.peers.is_older_than(requester.node, SKIPS_IN_LISTS);
-        if is_older { compat::limit(permissions) } else { permissions }
-    }
-
-    async fn decide(
-        &self,
-        requester: Requester<'_>,
-        request: RightsRequest,
-    ) -> Result<GrantList, ApiError> {
-        let mut list = self.remote_approval.decide(requester, request).await?;
-        if self.peers.is_older_than(requester.node, SKIPS_IN_GRANTS) {
-            compat::strip_grants(&mut list);
-        }
-        Ok(list)
     }
 
     /// Executes one transfer step. The future is boxed because `Resume` answers a request itself.
@@ -216,8 +184,8 @@ impl Dispatcher {
     ) -> BoxFuture<'a, Result<Value, ApiError>> {
         Box::pin(async move {
             match step {
-                TransferStep::Suspend { agent, id, keeps_senders } => {
-                    encode(&self.source.suspend(requester, agent, &id, keeps_senders).await?)
+                TransferStep::Suspend { agent, id } => {
+                    encode(&self.source.suspend(requester, agent, &id).await?)
                 }
                 TransferStep::Reopen { agent, id } => {
                     encode(&self.source.reopen(agent, &id).await?)

@@ -7,7 +7,7 @@ use nexus_agents::runs::Runs;
 use nexus_agents::sessions::Sessions;
 use nexus_agents::terminals;
 use nexus_contract::ApiError;
-use nexus_contract::agents::{AgentKind, PermissionMode, Run, RunStatus};
+use nexus_contract::agents::{AgentKind, PermissionMode, RunStatus};
 use tokio::time::Instant;
 
 use crate::archives::SessionArchives;
@@ -65,7 +65,6 @@ impl MoveSource {
         requester: Requester<'_>,
         agent: AgentKind,
         id: &str,
-        keeps_senders: bool,
     ) -> Result<SuspendedSession, ApiError> {
         self.peers.catch_up().await?;
         self.owners.update_closed_marker(agent, id);
@@ -77,16 +76,11 @@ impl MoveSource {
         let running = queued.iter().find(|run| run.status == RunStatus::Running);
         let permission_mode = running.map_or(PermissionMode::Edit, |run| run.permission_mode);
         let interrupted_run = running.cloned().map(with_short_output);
-        // An older node would send other senders' prompts in its own name.
-        let is_carried =
-            |run: &Run| keeps_senders || run.from_node.is_none_or(|it| it == requester.node.0);
         let target = self.owners.remote_owner_name(agent, id);
         let target = target.as_deref().unwrap_or("another machine");
         let reason = format!("the session was being moved to {target}");
         queued.retain(|run| {
-            run.status == RunStatus::Queued
-                && self.runs.stop_with_reason(&run.id, Some(&reason))
-                && is_carried(run)
+            run.status == RunStatus::Queued && self.runs.stop_with_reason(&run.id, Some(&reason))
         });
         queued.reverse();
         let interrupted = self.interrupts.interrupt(requester, (agent, id), Some(&reason)).await?;

@@ -361,7 +361,7 @@ pub fn to_task(state: &BoardView<'_>, row: &tasks::Task) -> Result<Task, Fault> 
         title: row.title.clone(),
         text: None,
         status: from_status(row.status),
-        stage: Some(view::stage(row.stage())),
+        stage: view::stage(row.stage()),
         situation: Some(standing::situation(state, row, needs_fix == Some(true))?),
         actions: view::actions(state, row)?,
         progress: Progress::from_millionths(row.progress),

@@ -38,10 +38,10 @@ pub(super) async fn view(visit: &Visit<'_>, target: &Target) -> Result<View, Api
     };
     let anchor = anchor(visit.address);
     let error = match Box::pin(source::timeline(visit, &place, anchor)).await {
-        Ok((found, is_older)) => {
+        Ok(found) => {
             let agent = directory.describe_session(&found.session, &place.machine);
             let page = Page { visit, place: &place, agent: &agent, found: &found, anchor };
-            return Box::pin(page.view(is_older)).await;
+            return Box::pin(page.view()).await;
         }
         Err(error) => error,
     };
@@ -88,7 +88,7 @@ pub(super) struct Page<'a> {
 }
 
 impl Page<'_> {
-    async fn view(&self, is_older: bool) -> Result<View, ApiError> {
+    async fn view(&self) -> Result<View, ApiError> {
         let Self { visit, place, agent, found, anchor } = *self;
         let as_part = |body: Markup| header(agent, body).parent(&agent.name, place.link());
         if let Anchor::Entry { .. } = anchor {
@@ -101,11 +101,6 @@ impl Page<'_> {
         self.follow();
         let approvals = approvals(visit, agent, &place.id).await?;
         let body = html! {
-            @if is_older {
-                (ui::callout(Tone::Neutral, &html! {
-                    (strings::older_machine(ui::isolated(&place.machine)))
-                }))
-            }
             div.transcript #transcript role=[(anchor == Anchor::Latest).then_some("log")] {
                 (entries)
                 @if found.later.is_none() { (runs::after_transcript(self)) }

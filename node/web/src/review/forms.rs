@@ -280,8 +280,9 @@ async fn call(visit: &Visit<'_>, form: &Form, id: &str, input: BoardInput) -> Re
     let Ok(fresh) = reviews::load(&visit.node().context, id, number).await else {
         return Err(error);
     };
-    let work = fresh.value.task.board.as_ref();
-    let is_late = work.is_some_and(|work| work.stage != Stage::Review || work.epoch != epoch);
+    let task = &fresh.value.task;
+    let is_late =
+        task.board.as_ref().is_some_and(|work| task.stage != Stage::Review || work.epoch != epoch);
     Err(if is_late { refusal(&fresh.value) } else { error })
 }
 

@@ -63,9 +63,6 @@ catalogue! {
     no_transcript = "The transcript is not available", "无法显示会话记录";
     no_session = "No session was found for this agent. This page shows your direct messages.",
         "未找到此智能体的会话，这里显示你们的私信。";
-    older_machine(machine) = "{machine} runs an older version of nexus, which sends no times or \
-        tool results. Run “nexus upgrade” there to see them.",
-        "{machine} 运行的是旧版 nexus，不提供时间和工具结果。请在该机器上运行“nexus upgrade”。";
     cannot_approve(machine) = "This agent waits for an approval. To answer it here, you need \
         permission to control the agents on {machine}.",
         "此智能体正在等待审批。要在这里处理，你需要控制 {machine} 上智能体的权限。";

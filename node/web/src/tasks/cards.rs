@@ -224,7 +224,7 @@ fn subtasks(parent: &Task, tasks: &[&Task]) -> Markup {
 
 fn subtask(task: &Task) -> Markup {
     let situation = strings::situation_name(task.situation());
-    let running = task.board.as_ref().filter(|work| work.stage == Stage::InProgress);
+    let running = if task.stage == Stage::InProgress { task.board.as_ref() } else { None };
     let machine = running.and_then(|work| work.started_on.as_deref());
     html! {
         li id={ "subtask-" (task.id) } {
@@ -424,7 +424,7 @@ pub(super) fn facts(task: &Task) -> Markup {
         } @else if let Some(plan) = &task.plan && has_subtasks(task) {
             (ui::chip(lucide::LuListTree, &plans::done_of(plan.done, plan.total)))
         } @else if let Some(commits) = &work.code {
-            (check_and_warnings(work.stage, commits))
+            (check_and_warnings(task.stage, commits))
             @if let Some(position) = commits.queue_position {
                 (ui::chip(lucide::LuGitMerge, &strings::queue_chip(position)))
             }

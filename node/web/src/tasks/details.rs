@@ -36,7 +36,7 @@ pub(super) async fn view(visit: &Visit<'_>, id: &str) -> Result<View, ApiError> 
     let choices = visit.node().cluster.read_local(|view| overview::choices(view));
     let choices = choices.map_err(read_failed)?;
     let work = task.settings().cloned().unwrap_or_default();
-    let container = visit.node().cluster.read_local(|view| container(view, &work));
+    let container = visit.node().cluster.read_local(|view| container(view, &task, &work));
     let container = container.map_err(read_failed)?;
     let (related, transcript, review) = tokio::try_join!(
         Box::pin(related(visit, &task)),
@@ -180,7 +180,7 @@ fn state(visit: &Visit<'_>, task: &Task, work: &Work, has_review: bool) -> Marku
         && work.trouble.is_none();
     html! {
         @if let Some(commits) = &work.code {
-            (code::landing(work.stage, commits))
+            (code::landing(task.stage, commits))
             @if !has_review { (code::overlaps(commits)) }
         }
         @if !is_in_list && let Some(reason) = task.reason() {
@@ -231,7 +231,7 @@ fn result(task: &Task, work: &Work, steps: &[Step], evidence: Option<&Evidence>)
     let submitted = steps.iter().rfind(|step| step.did == StepKind::Submitted);
     // The card with the answer shows the same words.
     let submitted = if task.outcome().is_none() { submitted } else { None };
-    let check = commits.and_then(|commits| code::current_check(work.stage, commits));
+    let check = commits.and_then(|commits| code::current_check(task.stage, commits));
     html! {
         @if has_diff || submitted.is_some() || task.result_uri.is_some() {
             section.section #evidence {
@@ -247,7 +247,7 @@ fn result(task: &Task, work: &Work, steps: &[Step], evidence: Option<&Evidence>)
                 }
                 @if let Some(result) = &task.result_uri { div.card { (markdown::render(result)) } }
                 @if let Some(check) = check { (code::check(check)) }
-                @else if work.stage == Stage::Review && commits.is_some_and(Code::has_changes) {
+                @else if task.stage == Stage::Review && commits.is_some_and(Code::has_changes) {
                     (ui::callout(Tone::Neutral, &html! { (strings::review::unchecked()) }))
                 }
                 @if let (Some(step), Some(evidence)) = (submitted, evidence) {
@@ -312,8 +312,8 @@ fn properties(task: &Task, work: &Work, container: Option<&str>) -> Markup {
 
 /// Returns the image in which nexus starts a task's agent, or the file that describes it. The log
 /// has only the current settings, which say nothing about a task that has ended.
-fn container(state: &dyn Read, work: &Work) -> Result<Option<String>, Fault> {
-    let has_ended = matches!(work.stage, Stage::Done | Stage::Cancelled | Stage::Failed);
+fn container(state: &dyn Read, task: &Task, work: &Work) -> Result<Option<String>, Fault> {
+    let has_ended = matches!(task.stage, Stage::Done | Stage::Cancelled | Stage::Failed);
     let is_claimed = work.owner.is_some() && work.started_on.is_none();
     if has_ended || is_claimed {
         return Ok(None);
@@ -448,7 +448,7 @@ mod tests {
     fn tokens_of_a_parent_include_its_subtasks() {
         let task = serde_json::json!({
             "id": "7", "status": "pending", "progress": 0, "created_at": "", "created_by": "",
-            "updated_at": "", "updated_by": "",
+            "updated_at": "", "updated_by": "", "stage": "ready",
             "plan": {
                 "phase": "running", "revision": 1, "subtasks": ["8"], "done": 0, "total": 1,
                 "tokens": 900,

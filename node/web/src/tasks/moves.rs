@@ -198,12 +198,12 @@ mod tests {
                 "pull_request_state": pull_request,
             });
             let board = json!({
-                "stage": "review", "criteria": [], "risk": "low", "epoch": 1, "seconds": 0,
+                "criteria": [], "risk": "low", "epoch": 1, "seconds": 0,
                 "code": code,
             });
             let task = json!({
                 "id": "7", "status": "running", "progress": 0, "created_at": "", "created_by": "",
-                "updated_at": "", "updated_by": "", "board": board,
+                "updated_at": "", "updated_by": "", "board": board, "stage": "review",
             });
             assert_eq!(approve_label(&serde_json::from_value(task).unwrap()), expected);
         }

@@ -31,7 +31,7 @@ async fn the_inbox_lists_approvals_and_reviews() {
     let inbox = inbox.await;
     assert!(inbox["messages"].is_array(), "{inbox}");
     assert_eq!(inbox["pending"]["approvals"][0]["input"]["command"], "make");
-    assert_eq!(inbox["pending"]["tasks"][0]["board"]["stage"], "review");
+    assert_eq!(inbox["pending"]["tasks"][0]["stage"], "review");
 
     let shown = anna(&["inbox"]).await;
     for part in ["Waiting for you: 2", "make", "Add a cart (task 1, in review)"] {

@@ -114,7 +114,7 @@ async fn request_changes_asks_before_it_discards_an_unsent_comment() {
     wait_for_unsent(&mut browser, 5, COMMENT);
     assert_eq!(browser.run("document.querySelector('[data-local-sending]') === null"), true);
     let shown = person_call(&node, "board", json!({"action": "show", "taskId": "1"})).await;
-    assert_eq!(shown["task"]["board"]["stage"], "review");
+    assert_eq!(shown["task"]["stage"], "review");
 
     request_changes(&mut browser, true);
     browser.wait_for_text("#review-outcome", "Changes requested by anna");

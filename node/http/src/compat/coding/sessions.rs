@@ -28,7 +28,7 @@ pub(super) async fn list(
     let limit = params.limit();
     let by = caller_or_owner(&shared, params.by);
     let wanted =
-        SessionFilter { agent, workspace: params.workspace, id: params.id, limit, skip: None };
+        SessionFilter { agent, workspace: params.workspace, id: params.id, limit, skip: 0 };
     if params.device.as_deref() == Some(ALL) {
         return Ok(Json(agents.lists.list_all(&by, &wanted).await));
     }

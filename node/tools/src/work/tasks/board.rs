@@ -230,7 +230,8 @@ async fn show(context: &Context, worker: &Worker, call: &Call<'_>, id: TaskId) -
     if let Some(task) = output.task.as_mut()
         && marks.stale == Some(true)
         && let Some(work) = &mut task.board
-        && let Some(reason) = waiting::without_quorum(work, worker.has_unsubmitted_result(id))
+        && let Some(reason) =
+            waiting::without_quorum(task.stage, work, worker.has_unsubmitted_result(id))
     {
         work.waiting = Some(nexus_node_format::waiting::describe_wait(&task.id, &reason));
         work.waiting_for = Some(Box::new(reason));

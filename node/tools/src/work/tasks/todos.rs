@@ -58,9 +58,8 @@ pub(super) fn can_start(task: &Task) -> bool {
 /// Converts the settings of a to-do; `None` if all have their defaults.
 pub(super) fn draft(state: &BoardView<'_>, task: &Task) -> Result<Option<Box<Work>>, Fault> {
     let Some(row) = &task.draft else { return Ok(None) };
-    let stage = view::stage(task.stage());
-    let work = Work { stage, waiting: None, ..view::work(state, task, row)? };
-    Ok((work != Work { stage, ..Work::default() }).then(|| Box::new(work)))
+    let work = Work { waiting: None, ..view::work(state, task, row)? };
+    Ok((work != Work::default()).then(|| Box::new(work)))
 }
 
 /// Returns the result of a creation whose key belongs to an earlier task.

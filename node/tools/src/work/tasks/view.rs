@@ -38,7 +38,6 @@ pub(super) fn work(
     let change = row.change.clone().unwrap_or_default();
     let wait = state.wait_of(task, row)?;
     Ok(Work {
-        stage: stage(row.stage),
         criteria: row.criteria.clone(),
         owner: named(&row.owner)?,
         started_on: machine.transpose()?.flatten().map(|member| member.name),
@@ -299,7 +298,7 @@ fn describe_due_date(Promise { by, at, state }: &Promise) -> String {
 /// Names the machines that have reached their daily limit, if one of these tasks is ready.
 pub(super) fn token_limit_note(state: &dyn Read, tasks: &[Task]) -> Result<String, Fault> {
     let mut names = Vec::new();
-    if tasks.iter().flat_map(|task| &task.board).any(|work| work.stage == Stage::Ready) {
+    if tasks.iter().any(|task| task.board.is_some() && task.stage == Stage::Ready) {
         for (node, _) in
             tasks::worker_configs(state)?.into_iter().filter(|(_, it)| it.is_over_budget)
         {
@@ -398,11 +397,11 @@ mod tests {
     fn described(stage: &str, actions: &[&str], mut code: Value) -> String {
         code["repository"] = json!("shop");
         let board = json!({
-            "stage": stage, "criteria": [], "risk": "low", "epoch": 3, "seconds": 0, "code": code,
+            "criteria": [], "risk": "low", "epoch": 3, "seconds": 0, "code": code,
         });
         let task = json!({
             "id": "7", "status": "running", "progress": 0, "created_at": "", "created_by": "",
-            "updated_at": "", "updated_by": "", "board": board, "actions": actions,
+            "updated_at": "", "updated_by": "", "board": board, "actions": actions, "stage": stage,
         });
         describe(&serde_json::from_value(task).unwrap())
     }

@@ -112,8 +112,12 @@ pub fn convert(state: &dyn Read, work: &Workflow, waiting: Waiting) -> Result<Wa
 
 /// Returns why a worker's task stays in progress while writes are blocked, which the log cannot
 /// record. Only the worker's machine knows whether the agent has finished.
-pub(super) fn without_quorum(work: &board::Work, has_result: bool) -> Option<Wait> {
-    let is_running = work.stage == board::Stage::InProgress && work.started_on.is_some();
+pub(super) fn without_quorum(
+    stage: board::Stage,
+    work: &board::Work,
+    has_result: bool,
+) -> Option<Wait> {
+    let is_running = stage == board::Stage::InProgress && work.started_on.is_some();
     (has_result || (is_running && work.waiting.is_none())).then_some(Wait::Majority { has_result })
 }
 

@@ -42,7 +42,7 @@ pub(super) fn work() -> Work {
         },
     });
     let work = json!({
-        "stage": "review", "criteria": ["it shuts"], "owner": anna(), "started_on": "desk",
+        "criteria": ["it shuts"], "owner": anna(), "started_on": "desk",
         "approver": anna(), "depends_on": ["6"], "risk": "high", "confirmed": true,
         "project": "app", "epoch": 2, "until": TIME, "trouble": "late", "reason": "it shuts",
         "promise": {"by": anna(), "at": TIME, "state": "kept"}, "tokens": 5, "max_tokens": 9,
