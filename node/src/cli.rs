@@ -21,7 +21,7 @@ use nexus_adapter::client::needs_own_node;
 use nexus_adapter::environment::has_agent_token;
 use nexus_adapter::hook::Invocation as HookInvocation;
 use nexus_node_cli::error::Invocation;
-use nexus_node_cli::machines::{self, away, lan};
+use nexus_node_cli::machines;
 use nexus_node_cli::out::Out;
 use nexus_node_cli::person::CallerArgs;
 use nexus_node_cli::{
@@ -66,9 +66,6 @@ enum Verb {
     Join(up::join::JoinArgs),
     /// Take this machine out of its cluster
     Leave(leave::LeaveArgs),
-    /// The old spelling of `nexus machine away`
-    #[command(hide = true)]
-    Away(away::AwayArgs),
     /// Show the machines and the health of the cluster
     Status(status::StatusArgs),
     /// List, rename and remove machines, and change their settings
@@ -156,9 +153,6 @@ enum Verb {
     Token(token::TokenArgs),
     /// Store API keys and other variables on this machine
     Secret(secret::SecretArgs),
-    /// The old spelling of `nexus machine lan`
-    #[command(hide = true)]
-    Lan(lan::LanArgs),
     /// Back up the cluster's data to a file
     Backup(backup::BackupArgs),
     /// Create a new cluster from a backup
@@ -334,7 +328,6 @@ async fn dispatch(verb: Verb, out: &mut Out) -> Result<Exit, Failure> {
         Verb::Join(args) => Box::pin(up::join::run(args, out)).await,
         Verb::JoinProcess(args) => Box::pin(up::join_process::run(args, out)).await,
         Verb::Leave(args) => leave::run(args, out).await,
-        Verb::Away(args) => away::run(args, out).await,
         Verb::Status(args) => status::run(args, out).await,
         Verb::Machine(args) => machines::run(args, out).await,
         Verb::Pause(args) => work_pause::pause(&args.caller, out).await,
@@ -376,7 +369,6 @@ async fn dispatch(verb: Verb, out: &mut Out) -> Result<Exit, Failure> {
         Verb::Uninstall(args) => install::run_uninstall(&args, out),
         Verb::Secret(args) => secret::run(args, out),
         Verb::Token(args) => token::run(args, out).await,
-        Verb::Lan(args) => lan::run(args, out).await,
         Verb::Backup(args) => backup::run(args, out).await,
         Verb::Restore(args) => Box::pin(recovery::restore(args, out)).await,
         Verb::Recover(args) => Box::pin(recovery::recover(args, out)).await,
@@ -440,7 +432,6 @@ impl Verb {
             Self::Secret(args) => args.json,
             Self::Token(args) => args.json,
             Self::Leave(args) => args.json,
-            Self::Away(args) => args.json,
             Self::Status(args) => args.json,
             Self::Machine(args) => args.json,
             Self::Pause(args) => args.caller.json,
@@ -474,7 +465,6 @@ impl Verb {
             Self::Service(args) => args.json(),
             Self::Install(args) => args.json(),
             Self::Uninstall(args) => args.json(),
-            Self::Lan(args) => args.json(),
             Self::Backup(args) => args.json,
             Self::Restore(args) => args.json(),
             Self::Recover(args) => args.json(),

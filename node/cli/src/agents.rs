@@ -52,15 +52,6 @@ pub struct AgentsArgs {
 
 #[derive(Debug, clap::Subcommand)]
 enum AgentsVerb {
-    /// The old spelling of `nexus access allow`
-    #[command(alias = "grant", hide = true)]
-    Allow(permissions::AllowArgs),
-    /// The old spelling of `nexus access deny`
-    #[command(alias = "revoke", hide = true)]
-    Deny(permissions::DenyArgs),
-    /// The old spelling of `nexus access list`
-    #[command(hide = true)]
-    Permissions(LocalArgs),
     /// The old spelling of `nexus access audit`
     #[command(hide = true)]
     Audit(audit::AuditArgs),
@@ -75,12 +66,6 @@ enum AgentsVerb {
         #[command(flatten)]
         local: LocalArgs,
     },
-    /// The old spelling of `nexus agents approvals web`
-    #[command(hide = true)]
-    Away(LocalArgs),
-    /// The old spelling of `nexus agents approvals terminal`
-    #[command(hide = true)]
-    Back(LocalArgs),
     /// Add an ACP agent, or a model with an OpenAI-compatible API (it runs in Codex)
     Add(endpoints::AddArgs),
     /// Remove an added agent, or an added model and its API key
@@ -141,9 +126,6 @@ fn parse_yes_no(word: &str) -> Result<bool, String> {
 pub async fn run(args: AgentsArgs, out: &mut Out) -> Result<Exit, Failure> {
     match args.verb {
         None => show(&args.machine, out).await,
-        Some(AgentsVerb::Allow(args)) => permissions::allow(args, out).await,
-        Some(AgentsVerb::Deny(args)) => permissions::deny(args, out).await,
-        Some(AgentsVerb::Permissions(local)) => overview::show(&local, out).await,
         Some(AgentsVerb::Audit(args)) => audit::show(&args, out).await,
         Some(AgentsVerb::Answer(given)) => answer(given, out).await,
         Some(AgentsVerb::Search(search)) => search_sessions(&search, out).await,
@@ -152,8 +134,6 @@ pub async fn run(args: AgentsArgs, out: &mut Out) -> Result<Exit, Failure> {
         Some(AgentsVerb::Approvals { place, local }) => {
             away(&local, place == ApprovalPlace::Web, out).await
         }
-        Some(AgentsVerb::Away(local)) => away(&local, true, out).await,
-        Some(AgentsVerb::Back(local)) => away(&local, false, out).await,
     }
 }
 

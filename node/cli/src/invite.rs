@@ -86,7 +86,6 @@ enum InviteVerb {
     /// List the invites, and the machines that joined with them
     List(LocalArgs),
     /// Revoke an invite code. Machines that have joined with it stay in the cluster
-    #[command(alias = "withdraw")]
     Revoke(RevokeArgs),
 }
 

@@ -1,7 +1,7 @@
 //! `nexus machine`: lists, renames and removes machines, and changes their settings.
 
-pub mod away;
-pub mod lan;
+mod away;
+mod lan;
 mod list;
 mod rename;
 

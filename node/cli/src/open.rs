@@ -64,7 +64,6 @@ enum OpenVerb {
     /// List the browsers that are signed in to this machine
     List(LocalArgs),
     /// Sign a browser out, and revoke the phones, login links and invites that it created
-    #[command(alias = "shut")]
     Revoke(RevokeArgs),
 }
 

@@ -53,7 +53,6 @@ enum Verb {
         room: String,
     },
     /// Turn rate limits and loop protection for agents on or off
-    #[command(alias = "gates")]
     RateLimit {
         /// The new setting
         #[arg(value_parser = ["on", "off"], ignore_case = true)]

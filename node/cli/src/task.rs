@@ -137,7 +137,7 @@ enum Verb {
     },
     /// Let one or more tasks start, or confirm a plan. Required for high-risk tasks, and before a
     /// worker runs a task that an agent created
-    #[command(name = "approve-start", alias = "confirm")]
+    #[command(name = "approve-start")]
     Confirm(plan::ConfirmArgs),
     /// Assign a task to yourself and start it
     #[command(visible_alias = "take")]
@@ -145,7 +145,7 @@ enum Verb {
     /// Give up a task that you claimed
     Release(TaskRef),
     /// Submit a task for review, or finish a to-do
-    #[command(visible_alias = "done", aliases = ["finish", "hand-in"])]
+    #[command(visible_alias = "done", alias = "finish")]
     Submit {
         #[command(flatten)]
         task: TaskRef,
@@ -163,7 +163,7 @@ enum Verb {
     #[command(alias = "accept")]
     Approve(approve::ApproveArgs),
     /// Request changes to a submitted task, or reply to its agent's question
-    #[command(visible_alias = "reply", alias = "return")]
+    #[command(visible_alias = "reply")]
     RequestChanges {
         /// The task's id
         id: String,
@@ -223,15 +223,8 @@ enum Verb {
     Purge(undo::PurgeArgs),
     /// Make this machine a worker, which starts agents for tasks but does not merge their results
     Offer(offer::OfferArgs),
-    /// The old spelling of `nexus machine limit`
-    #[command(hide = true)]
-    Limit {
-        /// Get no new tasks after using this many tokens in 24 hours, such as 2M; 0 for no limit
-        #[arg(value_parser = value::tokens)]
-        tokens: u64,
-    },
     /// The old spelling of `nexus machine labels`
-    #[command(alias = "label", hide = true)]
+    #[command(hide = true)]
     Labels {
         /// All labels besides those of its system and processor; "" clears them
         #[arg(value_name = "LABEL", value_delimiter = ',')]
@@ -239,9 +232,6 @@ enum Verb {
     },
     /// List or delete the files that were in no commit when their workspace was removed
     SetAside(set_aside::SetAsideArgs),
-    /// The old spelling of `nexus machine workers`
-    #[command(alias = "workers", hide = true)]
-    Machines,
 }
 
 #[derive(Debug, clap::Args)]
@@ -423,15 +413,10 @@ async fn dispatch(caller: &CallerArgs, verb: Verb, out: &mut Out) -> Result<Exit
         Verb::Add(new) => return add::run(caller, *new, out).await,
         Verb::Start(wanted) => return start::run(caller, *wanted, out).await,
         Verb::Offer(wanted) => return offer::run(caller, wanted, out).await,
-        Verb::Limit { tokens } => {
-            let request = WorkerRequest { tokens_a_day: Some(tokens), ..WorkerRequest::default() };
-            return offer::change(caller, request, out).await;
-        }
         Verb::Labels { labels } => {
             let request = WorkerRequest { labels, ..WorkerRequest::default() };
             return offer::change(caller, request, out).await;
         }
-        Verb::Machines => return offer::change(caller, WorkerRequest::default(), out).await,
         Verb::Edit(edit) => edit_input(*edit)?,
         Verb::Comment { id, text, file, line, queue: _ } => {
             BoardInput { file, line, ..with_comment(Action::Comment, TaskRef { id, text }) }

@@ -119,7 +119,6 @@ enum Benchmark {
     /// Measure hooks, how soon a message wakes an agent, and what idle agents cost
     Wake(WakeArgs),
     /// Measure how long writes pause when the leader fails, and what idle nodes use
-    #[command(alias = "lids")]
     Failover(FailoverArgs),
 }
 

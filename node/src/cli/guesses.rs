@@ -6,7 +6,7 @@ use clap::error::{ContextKind, ContextValue, ErrorKind};
 
 /// Commands that people guess or know from n2n-nexus, and the advice for them. `ID` stands for the
 /// number that was typed.
-const GUESSES: [(&[&str], &str); 36] = [
+const GUESSES: [(&[&str], &str); 40] = [
     (&["start", "serve"], "did you mean `nexus up`?"),
     (
         &["stop", "kill", "halt", "abort"],
@@ -26,6 +26,10 @@ const GUESSES: [(&[&str], &str); 36] = [
     ),
     (&["machine leave"], "did you mean `nexus leave`?"),
     (&["rename"], "did you mean `nexus machine rename NAME`?"),
+    (&["away"], "did you mean `nexus machine away`?"),
+    (&["lan"], "did you mean `nexus machine lan off`?"),
+    (&["task limit"], "did you mean `nexus machine limit TOKENS`?"),
+    (&["workers", "task workers", "task machines"], "did you mean `nexus machine workers`?"),
     (&["cost", "costs"], "did you mean `nexus usage`?"),
     (&["find", "grep"], "did you mean `nexus search WORDS`?"),
     (&["vote", "votes"], "did you mean `nexus decide`?"),
@@ -76,10 +80,10 @@ const GUESSES: [(&[&str], &str); 36] = [
     ),
     (&["clone"], "did you mean `nexus repo clone NAME`?"),
     (
-        &["permissions", "revoke", "deny", "untrust", "kick"],
+        &["permissions", "revoke", "deny", "untrust", "kick", "agents permissions", "agents deny"],
         "`nexus access list` shows what each machine may do here, and how to withdraw that",
     ),
-    (&["grant", "allow"], "did you mean `nexus access allow MACHINE read`?"),
+    (&["grant", "allow", "agents allow"], "did you mean `nexus access allow MACHINE read`?"),
     (
         &["remove", "rm", "delete"],
         "see `nexus help task`, `nexus help repo` or `nexus help machine`",
@@ -93,7 +97,7 @@ const CANCEL_ALL_ADVICE: &str =
     "`nexus pause` stops all your work, and `nexus task cancel 6 7 8` cancels several tasks";
 
 /// Commands and flags that delete or undo something. A similar spelling is no reason to try them.
-const DESTRUCTIVE: [&str; 26] = [
+const DESTRUCTIVE: [&str; 23] = [
     "cancel",
     "close",
     "delete",
@@ -108,12 +112,9 @@ const DESTRUCTIVE: [&str; 26] = [
     "revert",
     "revoke",
     "rm",
-    "shut",
     "uninstall",
-    "withdraw",
     "--delete",
     "--discard",
-    "--drop-tail",
     "--drop-unconfirmed",
     "--force",
     "--lost",

@@ -84,7 +84,7 @@ pub(crate) struct RecoverArgs {
     yes: bool,
     /// Discard the latest writes that this machine never saw confirmed. This can lose acknowledged
     /// writes
-    #[arg(long = "drop-unconfirmed", alias = "drop-tail")]
+    #[arg(long = "drop-unconfirmed")]
     drop_tail: bool,
     #[command(flatten)]
     target: FolderArgs,

@@ -50,7 +50,7 @@ fn documented_command_lines_parse() {
     for line in [
         "nexus up",
         "nexus up --data /x --name desk --http 127.0.0.1:0 --cluster 127.0.0.1:0 --no-mdns",
-        "nexus up --join CODE --seed 10.0.0.1:5689 --seed desk --discard --log json",
+        "nexus up --join CODE --seed 10.0.0.1:5689 --seed desk --discard --log-format json",
         "nexus up --new",
         "nexus up --join-file /invites/two --seed one,three",
         "nexus up --invite-file /invites/two --invite-file /invites/three",
@@ -61,7 +61,7 @@ fn documented_command_lines_parse() {
         "nexus invite --reusable --for 30d --uses 20 --remove-after 15m",
         "nexus invite --role Witness",
         "nexus invite list --json",
-        "nexus invite withdraw abc --data /x",
+        "nexus invite revoke abc --data /x",
         "nexus invite revoke abc",
         "nexus invite --mine --voter",
         "nexus up --join CODE --mine",
@@ -91,9 +91,7 @@ fn documented_command_lines_parse() {
         "nexus repo remove shop",
         "nexus repo clone shop /src/shop --json",
         "nexus git-service /data upload-pack /data/repos/1a2b.git",
-        "nexus lan off",
-        "nexus away --for 3d --json",
-        "nexus task limit 2M --json",
+        "nexus machine away --for 3d --json",
         "nexus consent give task-1-1 --always",
         "nexus machine lan off --json",
         "nexus machine limit 2M --as ann --json",
@@ -116,22 +114,15 @@ fn documented_command_lines_parse() {
 }
 
 #[test]
-fn old_spellings_of_task_room_and_chat_commands_still_work() {
-    for (old, new) in [
-        ("task add x --accept a -a b", "task add x --criterion a -c b"),
-        ("task add x -a a --lease 5m", "task add x -c a --idle-timeout 5m"),
-        ("task confirm 1", "task approve-start 1"),
-        ("task add x --owner anna", "task add x --assignee anna"),
+fn aliases_mean_the_same() {
+    for (alias, name) in [
         ("task accept 1", "task approve 1"),
-        ("task return 1 why", "task request-changes 1 why"),
-        ("task hand-in 1", "task submit 1"),
         ("task assign 1 anna", "task reassign 1 anna"),
-        ("task offer --most 2", "task offer --max-agents 2"),
-        ("room gates on dev", "room rate-limit on dev"),
         ("chat --meeting dev", "chat --room dev"),
+        ("node remove desk --json", "machine remove desk --json"),
     ] {
         let parsed = |line: &str| format!("{:?}", parse(&format!("nexus {line}")).unwrap());
-        assert_eq!(parsed(old), parsed(new));
+        assert_eq!(parsed(alias), parsed(name));
     }
 }
 
@@ -154,9 +145,8 @@ fn mistyped_agent_gets_a_suggestion() {
 fn coding_commands_accept_their_aliases() {
     for line in [
         "nexus agents add kiln --url http://localhost/v1 --model clay --idle-timeout 3",
-        "nexus agents add kiln --url http://localhost/v1 --model clay --patience 3",
-        "nexus agents grant desk read",
-        "nexus agents revoke desk",
+        "nexus access grant desk read",
+        "nexus access revoke desk",
         "nexus usage --by agent",
         "nexus usage --by conversation",
     ] {
@@ -169,6 +159,8 @@ fn invalid_command_lines_are_rejected() {
     for line in [
         "nexus",
         "nexus nothing",
+        "nexus away",
+        "nexus task offer --most 2",
         "nexus up --http localhost",
         "nexus up --seed a:b:c",
         "nexus up --discard",
@@ -277,19 +269,6 @@ fn errors_of_nexus_call_keep_argument_names_and_request_ids() {
     hint: run `nexus upgrade` on desk
     error: Rate limit exceeded: retry after 3s (rate_limited)
     ");
-}
-
-#[test]
-fn old_spellings_of_operational_commands_mean_the_same() {
-    for (old, new) in [
-        ("nexus up --log json", "nexus up --log-format json"),
-        ("nexus recover --yes --drop-tail", "nexus recover --yes --drop-unconfirmed"),
-        ("nexus bench lids --kills 1", "nexus bench failover --kills 1"),
-        ("nexus node remove desk --json", "nexus machine remove desk --json"),
-        ("nexus open shut 1f3a09c2", "nexus open revoke 1f3a09c2"),
-    ] {
-        assert_eq!(format!("{:?}", parse(old).unwrap()), format!("{:?}", parse(new).unwrap()));
-    }
 }
 
 #[test]

@@ -53,7 +53,7 @@ pub(crate) struct UpArgs {
     #[arg(long)]
     detach: bool,
     /// Format of log lines (`NEXUS_LOG` sets the log level)
-    #[arg(long = "log-format", alias = "log", value_name = "FORMAT")]
+    #[arg(long = "log-format", value_name = "FORMAT")]
     #[arg(value_enum, default_value_t = LogFormat::Text)]
     pub(crate) log: LogFormat,
 }

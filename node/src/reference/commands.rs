@@ -178,5 +178,5 @@ fn page_lists_only_visible_aliases() {
     for part in ["[alias: `--repo`]", "[alias: `--for`]", "Alias: `reply`."] {
         assert!(page.contains(part), "{part}");
     }
-    assert!(!page.contains("`--lease`") && !page.contains("Alias: `return`"));
+    assert!(!page.contains("`--watch`") && !page.contains("Alias: `accept`"));
 }

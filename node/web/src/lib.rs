@@ -165,10 +165,7 @@ async fn show(State(web): State<Arc<WebUi>>, headers: HeaderMap, uri: Uri) -> Re
     let address = Address::of(&uri);
     let accepts = headers.get(ACCEPT).and_then(|accepts| accepts.to_str().ok());
     if accepts.is_some_and(|accepts| accepts.contains("text/event-stream")) {
-        return live::page_stream(&web, &browser, &pages::current(address), &headers);
-    }
-    if let Some(to) = pages::moved(&address) {
-        return redirect(&format!("{}{to}", browser.prefix()));
+        return live::page_stream(&web, &browser, &address, &headers);
     }
     let visit = Visit::new(&web, &browser, &address);
     if let Some(to) = Box::pin(review::pinned_url(&visit)).await {
@@ -214,7 +211,7 @@ async fn submit(
     let Some(browser) = web.browsers.find(&headers) else {
         return no_session(&web, &headers, &uri);
     };
-    let address = pages::current(Address::of(&uri));
+    let address = Address::of(&uri);
     let form = Form::parse(&body);
     let visit = Visit::new(&web, &browser, &address);
     let shown_to = form.optional("as").filter(|person| *person != browser.person);

@@ -1,20 +1,19 @@
-//! The table of pages: the module that shows each section and handles its forms, and the current
-//! place of each old URL.
+//! The table of pages: the module that shows each section and handles its forms.
 
 use maud::Markup;
 use nexus_contract::{ApiError, ErrorCode};
 
-use crate::address::{Address, Form, link};
+use crate::address::{Address, Form};
 use crate::strings::{errors as strings, layout};
 use crate::view::View;
 use crate::visit::Visit;
 use crate::{
     activity, agents, chat, demo, documents, inbox, machines, more, notifications, pause,
-    permissions, projects, repositories, review, search, tasks, ui, usage,
+    permissions, projects, repositories, review, search, tasks, usage,
 };
 
 /// The first path segments of all pages. Up to two more segments may follow.
-pub(crate) const SECTIONS: [&str; 17] = [
+pub(crate) const SECTIONS: [&str; 13] = [
     "agents",
     "tasks",
     "chat",
@@ -28,11 +27,6 @@ pub(crate) const SECTIONS: [&str; 17] = [
     "permissions",
     "usage",
     "notifications",
-    // These only redirect.
-    "conversations",
-    "meetings",
-    "decisions",
-    "events",
 ];
 
 /// The response to a form.
@@ -106,28 +100,6 @@ pub(crate) fn field_label(address: &Address, field: &str) -> Option<&'static str
     }
 }
 
-/// Returns the current URL of a page that earlier versions had elsewhere.
-pub(crate) fn moved(address: &Address) -> Option<String> {
-    let (path, view) = match address.parts().as_slice() {
-        ["conversations"] => (link(&["agents"]), ""),
-        ["conversations", id] => (ui::profile_link(id), ""),
-        ["meetings"] => (link(&["chat"]), "meetings"),
-        ["meetings", id] => (link(&["chat", "meetings", id]), ""),
-        ["decisions"] => (link(&["chat"]), "votes"),
-        ["events"] => (link(&["activity"]), ""),
-        ["agents", "usage"] => (link(&["usage"]), ""),
-        _ => return None,
-    };
-    let old = address.with(&[("view", view)]);
-    Some(old.split_once('?').map_or_else(|| path.clone(), |(_, query)| format!("{path}?{query}")))
-}
-
-/// Returns the address at which a page is served, so that a form of an older version still arrives.
-pub(crate) fn current(address: Address) -> Address {
-    let moved = moved(&address).and_then(|to| to.parse().ok());
-    moved.map_or(address, |uri| Address::of(&uri))
-}
-
 /// Returns the error for a path without a page.
 pub(crate) fn not_found() -> ApiError {
     ApiError::new(ErrorCode::NotFound, strings::no_such_page())
@@ -137,27 +109,4 @@ pub(crate) fn not_found() -> ApiError {
 pub(crate) fn unknown_action(action: &str) -> ApiError {
     let action: String = action.chars().take(32).collect();
     ApiError::new(ErrorCode::BadRequest, strings::unknown_action(format!("{action:?}")))
-}
-
-#[cfg(test)]
-mod tests {
-    use super::*;
-
-    #[test]
-    fn old_urls_have_moved_with_their_queries() {
-        for (old, new) in [
-            ("/conversations", "/agents"),
-            ("/conversations/claude:a", "/agents/claude:a"),
-            ("/conversations/person:ann", "/chat/with/person:ann"),
-            ("/meetings?status=ended", "/chat?status=ended&view=meetings"),
-            ("/meetings/m1?before=7", "/chat/meetings/m1?before=7"),
-            ("/decisions", "/chat?view=votes"),
-            ("/events", "/activity"),
-            ("/agents/usage?per=day", "/usage?per=day"),
-        ] {
-            let old = Address::of(&old.parse().unwrap());
-            assert_eq!(moved(&old).as_deref(), Some(new));
-            assert_eq!(moved(&current(old)), None);
-        }
-    }
 }

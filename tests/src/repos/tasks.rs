@@ -91,7 +91,7 @@ impl Team {
 
     /// Adds a task to the project, with more arguments of `nexus task add`, and returns its id.
     pub async fn add_plain_task(&self, title: &str, arguments: &[&str]) -> String {
-        let add = ["task", "add", title, "-a", "it works", "--project", PROJECT, "--json"];
+        let add = ["task", "add", title, "-c", "it works", "--project", PROJECT, "--json"];
         let added = self.available().try_nexus(&[&add[..], arguments].concat()).await;
         let id = text(&added.success().json()["task_id"]);
         self.watch(&id);
@@ -194,7 +194,7 @@ impl Team {
             }
         };
         print(&["repo", "list"]);
-        print(&["task", "machines"]);
+        print(&["machine", "workers"]);
         print(&["task", "list"]);
         let watched = self.watched.lock().unwrap_or_else(PoisonError::into_inner);
         for id in watched.iter().rev().take(PRINTED_TASKS_MAX) {

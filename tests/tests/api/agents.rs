@@ -109,7 +109,7 @@ async fn remote_access_follows_granted_permissions() {
     let asked = &desk.node.nexus(&["agents", "--json"]).await.json()["grants"]["requests"][0];
     assert_eq!((&asked["machine"], &asked["access"]), (&json!("sofa"), &json!("read")));
 
-    let _ended = desk.node.nexus(&["agents", "allow", "sofa", "read"]).await.success();
+    let _ended = desk.node.nexus(&["access", "allow", "sofa", "read"]).await.success();
     let seen = wait::until("the session", TIMEOUT, async || {
         let list = sofa.nexus(&["sessions", "--json"]).await.json();
         list["sessions"].as_array().unwrap().first().cloned().ok_or(list)
@@ -125,7 +125,7 @@ async fn remote_access_follows_granted_permissions() {
     let prompt = ["runs", "start", "claude", "mend it", "--on", "desk"];
     assert!(sofa.nexus(&prompt).await.stderr.contains("need permission to control"));
 
-    let _ended = desk.node.nexus(&["agents", "allow", "SOFA", "steer"]).await.success();
+    let _ended = desk.node.nexus(&["access", "allow", "SOFA", "steer"]).await.success();
     let said = wait::until("an answer", TIMEOUT, async || {
         let ended = sofa.nexus(&prompt).await;
         if ended.status.success() { Ok(ended.stdout) } else { Err(format!("{ended:?}")) }
@@ -161,7 +161,7 @@ async fn remote_access_follows_granted_permissions() {
     let found = sofa.nexus(&["agents", "search", "CLOCK", "twice", "--json"]).await.json();
     assert_eq!(found["hits"][0]["id"], KNOWN, "{found}");
 
-    let _ended = desk.node.nexus(&["agents", "deny", "sofa"]).await.success();
+    let _ended = desk.node.nexus(&["access", "deny", "sofa"]).await.success();
     wait::until("a refusal", TIMEOUT, async || {
         let ended = sofa.nexus(&["sessions", "--on", "desk"]).await;
         if ended.status.success() { Err(format!("{ended:?}")) } else { Ok(()) }
@@ -271,7 +271,7 @@ async fn a_phone_reads_and_steers_an_agent_on_another_machine() {
     browser.wait_for("!document.querySelector('#inbox > [id^=access-]')");
     let grants = desk.node.nexus(&["agents", "--json"]).await.json()["grants"]["grants"].take();
     assert!(grants[0]["until"].is_string() && grants[0]["access"] == "read", "{grants}");
-    let _ended = desk.node.nexus(&["agents", "allow", "sofa", "steer"]).await.success();
+    let _ended = desk.node.nexus(&["access", "allow", "sofa", "steer"]).await.success();
 
     browser.open(&format!("{}/agents", sofa.http().url()));
     browser.wait_for("document.querySelector('.agent-row a.row-title')");

@@ -63,7 +63,7 @@ async fn another_machines_webhook_needs_trust_and_ends_with_deny_or_removal() {
         Vec::from_iter(list["targets"].as_array().unwrap().iter().map(|it| it["machine"].clone()))
     };
     lap.trust_all().await;
-    for ending in [&["agents", "deny", "lap"][..], &["node", "remove", "lap"]] {
+    for ending in [&["access", "deny", "lap"][..], &["node", "remove", "lap"]] {
         let _trusted = desk.nexus(&["consent", "always", "lap"]).await.success();
         let _added = notify(&lap, &["add", &foreign.url]).await.success();
         assert_eq!(machines().await, ["desk", "lap"]);

@@ -75,7 +75,7 @@ async fn nodes_listen_on_the_lan_only_while_a_token_for_it_is_valid() {
         let refused = get_over_tls(&at_desk, &token, "/api/tools").await.unwrap();
         assert!(refused["code"] == "unauthorized" && text(&refused["error"]).contains(words));
     }
-    let refused = desk.nexus(&["lan", "off"]).await;
+    let refused = desk.nexus(&["machine", "lan", "off"]).await;
     assert!(refused.code() == 1 && refused.stderr.contains("revoke them first"), "{refused}");
 
     let link = desk.nexus(&["open", "--as", "anna", "--json"]).await.success().json();

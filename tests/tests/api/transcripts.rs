@@ -60,7 +60,7 @@ async fn tasks_that_wait_or_are_cancelled() {
         task cancel 2
         task reopen 2
         task show 7
-        task machines";
+        machine workers";
     assert_snapshot!(transcript(session).await);
 }
 

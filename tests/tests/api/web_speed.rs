@@ -122,7 +122,7 @@ async fn measure_pages_and_approvals_in_a_large_cluster() {
     desk.start(&[]).await;
     let sofa = Node::join("sofa", &desk, &["--learner"]).await;
     wait_upgraded(&desk).await;
-    let _granted = desk.nexus(&["agents", "allow", "sofa", "steer"]).await.success();
+    let _granted = desk.nexus(&["access", "allow", "sofa", "steer"]).await.success();
     let paths = Box::pin(data::add_one_of_each(&desk)).await;
     let session = Session::sign_in(&link(&desk).await).await;
 

@@ -97,7 +97,7 @@ async fn a_person_and_claude_code_decide_and_finish_a_task() {
         .run("document.querySelector('.chat-quick-reply textarea').value = 'Once, on the total.'");
     press(&mut browser, "Send");
     wait::file(&folder.path().join("started"), CLIENT_TIMEOUT).await;
-    browser.open(&format!("{}/meetings", of_anna.http().url()));
+    browser.open(&format!("{}/chat?view=meetings", of_anna.http().url()));
     browser.wait_for("document.querySelector('#meetings a')");
     browser.run("document.querySelector('#meetings a').click()");
     press(&mut browser, "Join to post and approve");

@@ -221,7 +221,7 @@ async fn pages_require_a_signed_in_browser() {
     }
     let list = node.nexus(&["open", "list", "--json"]).await.json();
     let id = text(&list["browsers"][0]["id"]);
-    assert_eq!(node.nexus(&["open", "shut", &id]).await.status.code(), Some(0));
+    assert_eq!(node.nexus(&["open", "revoke", &id]).await.status.code(), Some(0));
     assert_eq!(get("/", cookie).await.0, 401);
 }
 
@@ -280,7 +280,7 @@ async fn phone_is_served_over_tls_until_revoked() {
     browser.wait_for("document.querySelector('[role=log]').innerText.includes('from the train')");
     let list = node.nexus(&["open", "list", "--json"]).await.json();
     let id = text(&list["browsers"][0]["id"]);
-    assert_eq!(node.nexus(&["open", "shut", &id]).await.code(), 0);
+    assert_eq!(node.nexus(&["open", "revoke", &id]).await.code(), 0);
     let address = format!("{}:{port}", at.trim_start_matches("https://"));
     wait::until("a closed port", TIMEOUT, async || {
         let open = tokio::net::TcpStream::connect(&address).await;

@@ -47,15 +47,12 @@ async fn leave_asks_first_in_a_terminal() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn older_spellings_print_the_same() {
+async fn other_spellings_print_the_same() {
     let [desk, _lap, _mini] = three_voters(["desk", "lap", "mini"]).await;
-    printed(&desk, &["agents", "allow", "lap", "read"]).await;
-    for (older, current) in [
-        (["agents", "permissions"], ["access", "list"]),
-        (["agents", "audit"], ["access", "audit"]),
-        (["task", "machines"], ["machine", "workers"]),
-        (["node", "ls"], ["machine", "list"]),
-    ] {
+    printed(&desk, &["access", "allow", "lap", "read"]).await;
+    for (older, current) in
+        [(["agents", "audit"], ["access", "audit"]), (["node", "ls"], ["machine", "list"])]
+    {
         assert_eq!(printed(&desk, &older).await, printed(&desk, &current).await, "{older:?}");
     }
 }

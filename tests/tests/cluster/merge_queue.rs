@@ -60,7 +60,7 @@ impl Shop {
 
     /// Adds task `id`, and submits one file as its result. Returns that commit.
     pub(crate) async fn submit(&self, id: &str, file: &str, content: &str) -> String {
-        self.task(&["add", file, "-a", "it works", "--project", "shop"], "anna").await;
+        self.task(&["add", file, "-c", "it works", "--project", "shop"], "anna").await;
         self.task(&["claim", id], "anna").await;
         let commit = self.commit(file, content).await;
         git(&self.clone, &["push", "nexus", &format!("HEAD:refs/heads/task/{id}")]).await;

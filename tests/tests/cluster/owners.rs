@@ -73,11 +73,11 @@ async fn grant_to_a_persons_name_is_refused_with_their_machines() {
     assert_eq!(desk.owners().await, ["ann", "ben"]);
     let advice = "ben is a person: name a machine that they own (lap)";
     for (line, said) in [
-        ("agents allow Ben read", advice),
-        ("agents allow ben read --for 1h", advice),
-        ("agents deny ben", advice),
+        ("access allow Ben read", advice),
+        ("access allow ben read --for 1h", advice),
+        ("access deny ben", advice),
         // Her only machine is this one, which needs no grant.
-        ("agents allow ann read", "unknown machine \"ann\""),
+        ("access allow ann read", "unknown machine \"ann\""),
     ] {
         let refused = desk.nexus(&line.split(' ').collect::<Vec<_>>()).await;
         assert!(refused.code() == 1 && refused.stderr.contains(said), "{refused}");
@@ -90,7 +90,7 @@ async fn colleagues_machine_is_removed_only_as_lost_and_owners_are_told() {
     let mut lap = Account::start("lap", "ben", Some((&desk, &["--learner"]))).await;
     let mini = Account::start("mini", "eve", Some((&desk, &["--learner"]))).await;
     desk.inbox(&[]).await;
-    drop(lap.nexus(&["agents", "deny", "mini"]).await.success());
+    drop(lap.nexus(&["access", "deny", "mini"]).await.success());
     let plain = ["node", "remove", "lap"];
     let lost = ["node", "remove", "lap", "--lost"];
     assert!(mini.nexus(&plain).await.stderr.contains("lap does not trust this machine"));
@@ -112,7 +112,7 @@ async fn stolen_machine_is_removed_while_online_once_most_machines_deny_it() {
     let lap = Account::start("lap", "ben", Some((&desk, &["--learner"]))).await;
     let _stolen = Account::start("mini", "eve", Some((&desk, &["--learner"]))).await;
     for (machine, is_removed) in [(&desk, false), (&lap, true)] {
-        let denied = machine.nexus(&["agents", "deny", "mini"]).await.success();
+        let denied = machine.nexus(&["access", "deny", "mini"]).await.success();
         for said in ["cancel and approve tasks", "`nexus machine remove mini --lost`"] {
             assert!(denied.stderr.contains(said), "{denied}");
         }

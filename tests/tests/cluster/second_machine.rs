@@ -105,18 +105,18 @@ async fn laptop_joins_previews_a_vite_app_and_travels() {
     drop(lap.node.nexus(&Vec::from_iter(command.split(' ').skip(1))).await.success());
     lap.add_repository(&["--sandbox"]).await;
     wait::until("the laptop's hardware", TIMEOUT, async || {
-        let shown = lap.nexus(&["task", "machines"]).await;
+        let shown = lap.nexus(&["machine", "workers"]).await;
         if shown.matches("linux").count() == 2 { Ok(()) } else { Err(shown) }
     })
     .await;
-    let add = ["task", "add", "Cart", "-a", "it counts", "--project", "shop", "--json"];
+    let add = ["task", "add", "Cart", "-c", "it counts", "--project", "shop", "--json"];
     let id = text(&lap.try_nexus(&add).await.success().json()["task_id"]);
     team.wait_for_stage(&id, "review").await;
     assert!(desk.workspace(&id).is_some() && lap.workspace(&id).is_none());
     use_the_app(lap, &id).await;
 
     travel(&mut team, ["Queued one", "Queued two"], &["--queue"]).await;
-    drop(team.machines[LAP].node.nexus(&["away"]).await.success());
+    drop(team.machines[LAP].node.nexus(&["machine", "away"]).await.success());
     travel(&mut team, ["Written one", "Written two"], &[]).await;
     for machine in &team.machines {
         let list = machine.nexus(&["task", "list", "--all"]).await;

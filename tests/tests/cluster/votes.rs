@@ -78,10 +78,10 @@ async fn vote_returns_to_the_chosen_machine_after_each_restart() {
 #[tokio::test(flavor = "multi_thread")]
 async fn trip_outlasts_a_night_of_the_other_machine() {
     let (mut desk, lap) = pair(&["--mine"]).await;
-    let refused = lap.nexus(&["away", "--for", "400d"]).await;
+    let refused = lap.nexus(&["machine", "away", "--for", "400d"]).await;
     assert!(refused.stderr.contains("give 30d or less"), "{refused}");
-    drop(lap.nexus(&["away", "--for", "3d"]).await.success());
-    drop(lap.nexus(&["away"]).await.success());
+    drop(lap.nexus(&["machine", "away", "--for", "3d"]).await.success());
+    drop(lap.nexus(&["machine", "away"]).await.success());
     let until: Timestamp = text(&lap.status().await["awayUntil"]).parse().unwrap();
     assert!(until.duration_since(Timestamp::now()).as_hours() > 48, "shortened to {until}");
 
@@ -91,7 +91,7 @@ async fn trip_outlasts_a_night_of_the_other_machine() {
     let status = wait_for_voters(&desk, &["lap"]).await;
     assert!(status["away"] == "lap" && status["awayUntil"].is_string(), "{status:#}");
 
-    drop(lap.nexus(&["away", "--cancel"]).await.success());
+    drop(lap.nexus(&["machine", "away", "--cancel"]).await.success());
     wait_for_voters(&lap, &["desk"]).await;
 }
 

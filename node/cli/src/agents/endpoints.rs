@@ -50,7 +50,7 @@ pub(super) struct AddArgs {
     context: Option<u32>,
     /// Time out after this many seconds without output. The total limit is six times this value
     /// [default: 300]
-    #[arg(long, alias = "patience", value_name = "SECONDS", value_parser = number)]
+    #[arg(long, value_name = "SECONDS", value_parser = number)]
     idle_timeout: Option<u32>,
     #[command(flatten)]
     local: LocalArgs,

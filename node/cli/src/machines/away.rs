@@ -25,19 +25,16 @@ Examples:
 /// Arguments of `nexus machine away`.
 #[derive(Debug, clap::Args)]
 #[command(after_help = AFTER_HELP)]
-pub struct AwayArgs {
+pub(super) struct AwayArgs {
     /// Keep the vote at least this long, such as 8h or 3d [default: 1d]
     #[arg(long = "for", value_name = "DURATION", value_parser = value::seconds)]
     #[arg(conflicts_with = "cancel")]
     seconds: Option<u64>,
     /// End the trip now, or call it off
-    #[arg(long, alias = "back")]
+    #[arg(long)]
     cancel: bool,
     #[command(flatten)]
     local: LocalArgs,
-    /// Print the result as JSON
-    #[arg(long)]
-    pub json: bool,
 }
 
 /// Runs the command.
@@ -45,7 +42,7 @@ pub struct AwayArgs {
 /// # Errors
 /// If the node is unreachable, or the vote cannot move.
 #[boxed]
-pub async fn run(args: AwayArgs, out: &mut Out) -> Result<Exit, Failure> {
+pub(super) async fn run(args: AwayArgs, out: &mut Out) -> Result<Exit, Failure> {
     let node = args.local.node()?.with_timeout(TIMEOUT);
     let done: Result<Done, _> = if args.cancel {
         node.delete(PATH_AWAY).await

@@ -8,7 +8,7 @@ use crate::{Exit, Failure, LocalArgs};
 
 /// Arguments of `nexus machine lan`.
 #[derive(Debug, clap::Args)]
-pub struct LanArgs {
+pub(super) struct LanArgs {
     #[command(subcommand)]
     verb: LanVerb,
 }
@@ -23,17 +23,6 @@ enum LanVerb {
 struct OffArgs {
     #[command(flatten)]
     local: LocalArgs,
-    /// Print the result as JSON
-    #[arg(long)]
-    json: bool,
-}
-
-impl LanArgs {
-    /// Returns whether the answer is JSON.
-    pub fn json(&self) -> bool {
-        let LanVerb::Off(args) = &self.verb;
-        args.json
-    }
 }
 
 /// Runs the command.
@@ -41,7 +30,7 @@ impl LanArgs {
 /// # Errors
 /// If the node is unreachable or refuses the request.
 #[boxed]
-pub async fn run(args: LanArgs, out: &mut Out) -> Result<Exit, Failure> {
+pub(super) async fn run(args: LanArgs, out: &mut Out) -> Result<Exit, Failure> {
     let LanVerb::Off(args) = args.verb;
     let done: Done = args.local.node()?.delete(PATH_LAN).await?;
     if out.is_json() {

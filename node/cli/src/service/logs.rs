@@ -115,7 +115,7 @@ fn show(command: &mut Command, task: Option<u64>, out: &mut Out) -> io::Result<b
     Ok(child.wait()?.success())
 }
 
-/// Converts a line to an object with the field names of `nexus up --log json`.
+/// Converts a line to an object with the field names of `nexus up --log-format json`.
 fn to_json(line: &str) -> Value {
     let from_text = || {
         let (timestamp, rest) = line.split_once(' ')?;

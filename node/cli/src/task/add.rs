@@ -27,7 +27,7 @@ pub(super) struct AddArgs {
     #[arg(long, value_name = "DURATION", value_parser = value::seconds, requires = "wait")]
     timeout: Option<u64>,
     /// Add an acceptance criterion (repeatable). An agent then gets the task, and it is reviewed
-    #[arg(long, short, alias = "accept", short_alias = 'a', value_name = "TEXT")]
+    #[arg(long, short, value_name = "TEXT")]
     criterion: Vec<String>,
     /// Give it to an agent now, with its title as the criterion if it has none
     #[arg(long)]
@@ -58,7 +58,7 @@ pub(super) struct AddArgs {
     #[arg(long, value_name = "FILE")]
     attach: Vec<PathBuf>,
     /// Assign it to this agent or person, who is notified when it starts
-    #[arg(long = "assignee", alias = "owner", value_name = "NAME")]
+    #[arg(long = "assignee", value_name = "NAME")]
     owner: Option<String>,
     /// Have this agent or person review it [default: you]
     #[arg(long, value_name = "NAME")]
@@ -97,7 +97,7 @@ pub(super) struct AddArgs {
     #[arg(long)]
     high_risk: bool,
     /// Reassign it after this time without progress [default: 30m]
-    #[arg(long, alias = "lease", value_name = "TIME")]
+    #[arg(long, value_name = "TIME")]
     idle_timeout: Option<String>,
     /// Stop and ask a person after this many tokens, such as 200k
     #[arg(long, value_name = "N", value_parser = value::tokens)]

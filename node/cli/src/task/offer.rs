@@ -29,7 +29,7 @@ pub(super) struct OfferArgs {
     #[arg(long, default_value = nexus_vendors::default_agent().id())]
     agent: String,
     /// Run at most this many agents at a time, up to 4; 0 stops starting agents here
-    #[arg(long, alias = "most", value_name = "N", default_value_t = 1)]
+    #[arg(long, value_name = "N", default_value_t = 1)]
     max_agents: u32,
     /// Let the agents run any command without asking
     #[arg(long)]

@@ -24,7 +24,7 @@ async fn unattended_machine_uses_its_settings_and_remote_approvers() {
     wait_upgraded(&desk.node).await;
     let listed = desk.node.nexus(&["agents"]).await.success().stdout;
     assert!(listed.contains("Granted to sofa here: approve, from agentRights"), "{listed}");
-    assert!(desk.node.nexus(&["agents", "deny", "sofa"]).await.stderr.contains("agentRights"));
+    assert!(desk.node.nexus(&["access", "deny", "sofa"]).await.stderr.contains("agentRights"));
     let answer = async |node: &Node, words: &[&str]| {
         node.nexus(&[&["agents"], words, &["--on", "desk"]].concat()).await
     };
@@ -68,13 +68,13 @@ async fn approver_grants_others_in_the_web_ui_but_not_themselves() {
     let sofa = sofa(&desk.node).await;
     let lap = guest("lap", &desk.node).await;
     wait_upgraded(&desk.node).await;
-    let _ended = desk.node.nexus(&["agents", "allow", "person:anna", "read"]).await.success();
+    let _ended = desk.node.nexus(&["access", "allow", "person:anna", "read"]).await.success();
     let prompt = |by: &str| json!({"agent": "claude", "text": "x", "device": "desk", "by": by});
     assert_eq!(outcome(&lap, "send", prompt("person:anna")).await, "not_allowed");
-    let _ended = desk.node.nexus(&["agents", "allow", "person:anna", "approve"]).await.success();
+    let _ended = desk.node.nexus(&["access", "allow", "person:anna", "approve"]).await.success();
     assert_eq!(outcome(&lap, "send", prompt("person:anna")).await, "not_allowed");
     let own =
-        sofa.nexus(&["agents", "allow", "lap", "steer", "--on", "desk", "--as", "anna"]).await;
+        sofa.nexus(&["access", "allow", "lap", "steer", "--on", "desk", "--as", "anna"]).await;
     assert!(!own.status.success(), "{own}");
     assert_eq!(outcome(&lap, "send", prompt("person:ben")).await, "not_allowed");
     browser.open(&text(&sofa.nexus(&["open", "--as", "anna", "--json"]).await.json()["url"]));

@@ -20,7 +20,7 @@ async fn the_inbox_lists_approvals_and_reviews() {
         desk.node.http().call_as(&agent, tool, args, None).await.unwrap();
     };
     call("set_profile", json!({"name": "one"})).await;
-    let _added = anna(&["task", "add", "Add a cart", "-a", "it works", "--owner", "one"]).await;
+    let _added = anna(&["task", "add", "Add a cart", "-c", "it works", "--assignee", "one"]).await;
     call("board", json!({"action": "hand_in", "taskId": "1", "files": ["cart.rs"]})).await;
     let folder = desk.home.path().to_str().unwrap();
     let _started = anna(&["runs", "start", "claude", "ask", "--detach", "--folder", folder]).await;

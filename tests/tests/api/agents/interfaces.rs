@@ -185,7 +185,7 @@ async fn remote_run_is_listed_locally_and_survives_an_outage() {
     std::fs::remove_file(desk.resume_file()).unwrap();
 
     start_run(&sofa).await;
-    let _ended = desk.node.nexus(&["agents", "deny", "sofa"]).await.success();
+    let _ended = desk.node.nexus(&["access", "deny", "sofa"]).await.success();
     let refused = listed(&|run| run["ended_at"].is_number()).await;
     assert!(refused["status"] == "failed" && text(&refused["error"]).ends_with("(not_allowed)"));
 }
@@ -217,7 +217,7 @@ async fn machines_sharing_a_home_never_both_resume_a_session() {
     }
     send(&twin).await.unwrap();
 
-    let _ended = twin.nexus(&["agents", "allow", "desk", "read"]).await.success();
+    let _ended = twin.nexus(&["access", "allow", "desk", "read"]).await.success();
     let mut listed = get(&desk.node, "/api/coding/sessions?device=all").await["sessions"].take();
     // The list is ordered by time, and the running agent may write between the machines' reads.
     listed.as_array_mut().unwrap().sort_by_key(|session| session["device"] == "twin");

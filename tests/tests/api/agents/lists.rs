@@ -14,7 +14,7 @@ async fn long_lists_of_another_machine_are_complete_or_say_that_there_is_more() 
         std::fs::write(project.join(format!("{number}.jsonl")), format!("{line}\n")).unwrap();
     }
     let sofa = sofa(&desk.node).await;
-    let _ended = desk.node.nexus(&["agents", "allow", "sofa", "read"]).await.success();
+    let _ended = desk.node.nexus(&["access", "allow", "sofa", "read"]).await.success();
     for (command, key, all) in
         [(&["sessions"][..], "sessions", 601), (&["agents", "search", "walrus"], "hits", 600)]
     {

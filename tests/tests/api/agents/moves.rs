@@ -51,7 +51,7 @@ impl Team {
         })
         .await;
         for (node, other) in [(&desk, "sofa"), (&sofa, "desk")] {
-            let _ended = node.nexus(&["agents", "allow", other, "steer"]).await.success();
+            let _ended = node.nexus(&["access", "allow", other, "steer"]).await.success();
         }
         Self { desk, sofa, _third: third, desk_home, sofa_home }
     }
@@ -331,7 +331,7 @@ async fn a_move_is_refused_while_another_agent_works_in_the_target_folder() {
 #[tokio::test(flavor = "multi_thread")]
 async fn a_move_without_the_steer_permission_is_a_permission_error() {
     let team = Team::start().await;
-    let _ended = team.desk.nexus(&["agents", "allow", "sofa", "read"]).await.success();
+    let _ended = team.desk.nexus(&["access", "allow", "sofa", "read"]).await.success();
     let take = ["move", "5f0c", "--on", "desk", "--to", "sofa"];
     let refused = team.sofa.nexus(&take).await;
     let expected = "error: permission denied: you may not steer the agents of desk; ask a person \

@@ -103,7 +103,7 @@ async fn a_denied_own_machine_is_never_granted_again() {
     let pi = own("pi", &desk).await;
     wait_for_grants(&lap, &["desk steer", "pi steer"]).await;
     wait_for_grants(&desk, &["lap steer", "pi steer"]).await;
-    let _denied = desk.nexus(&["agents", "deny", "pi"]).await.success();
+    let _denied = desk.nexus(&["access", "deny", "pi"]).await.success();
     desk.terminate().await;
     desk.start(&[]).await;
 

@@ -20,7 +20,7 @@ async fn pair() -> (Desk, Node) {
 }
 
 async fn allow(desk: &Desk, terms: &[&str]) {
-    let _ended = desk.node.nexus(&[&["agents", "allow", "sofa"], terms].concat()).await.success();
+    let _ended = desk.node.nexus(&[&["access", "allow", "sofa"], terms].concat()).await.success();
 }
 
 fn prompt(more: Value) -> Value {
@@ -123,7 +123,7 @@ async fn permissions_apply_only_to_their_agents_and_folders() {
         (vec!["read", "--folder", "/no/such"], "\"/no/such\" not found"),
         (vec!["full"], "grant send"),
     ] {
-        let refused = desk.node.nexus(&[&["agents", "allow", "sofa"], &terms[..]].concat()).await;
+        let refused = desk.node.nexus(&[&["access", "allow", "sofa"], &terms[..]].concat()).await;
         assert!(!refused.status.success() && refused.stderr.contains(remedy), "{refused}");
     }
     let limited = json!({"who": "sofa", "access": "read", "folders": [shop]});

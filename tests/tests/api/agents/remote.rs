@@ -11,7 +11,7 @@ use crate::agents::{Desk, get, sofa, wait_for_run};
 pub(crate) async fn pair() -> (Desk, Node) {
     let desk = Desk::start().await;
     let sofa = sofa(&desk.node).await;
-    let _ended = desk.node.nexus(&["agents", "allow", "sofa", "steer"]).await.success();
+    let _ended = desk.node.nexus(&["access", "allow", "sofa", "steer"]).await.success();
     (desk, sofa)
 }
 
@@ -57,7 +57,7 @@ async fn revoking_stops_runs_and_offline_machine_shows_cached_list() {
     let (mut desk, sofa) = pair().await;
     let (own, own_path) = start_run(&desk.node).await;
     let (_, foreign) = start_run(&sofa).await;
-    let _ended = desk.node.nexus(&["agents", "allow", "sofa", "read"]).await.success();
+    let _ended = desk.node.nexus(&["access", "allow", "sofa", "read"]).await.success();
     assert_eq!(get(&desk.node, &foreign).await["run"]["status"], "stopped");
     let stop = json!({"run": own, "device": "desk"});
     assert_eq!(

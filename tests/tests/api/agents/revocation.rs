@@ -9,7 +9,7 @@ use crate::agents::remote::start_run;
 use crate::agents::{Desk, get, outcome, sofa, wait_for_run};
 
 async fn allow(node: &Node, arguments: &[&str]) -> String {
-    node.nexus(&[&["agents", "allow"], arguments].concat()).await.success().stderr
+    node.nexus(&[&["access", "allow"], arguments].concat()).await.success().stderr
 }
 
 async fn grants(node: &Node) -> Value {
@@ -73,7 +73,7 @@ async fn a_person_can_be_bound_to_a_machine_and_removal_stops_its_runs() {
     assert_eq!(outcome(&sofa, "send", prompt("person:ben")).await, "ok");
     assert_eq!(outcome(&sofa, "send", prompt("person:eve")).await, "not_allowed");
     assert!(allow(&desk.node, &["person:ben", "read"]).await.contains("any machine"));
-    let denied = desk.node.nexus(&["agents", "deny", "person:ben"]).await.success().stdout;
+    let denied = desk.node.nexus(&["access", "deny", "person:ben"]).await.success().stdout;
     assert!(denied.starts_with("Revoked the permissions granted to person:ben here."), "{denied}");
     assert_eq!(grants(&desk.node).await, json!([]));
 
@@ -88,7 +88,7 @@ async fn a_person_can_be_bound_to_a_machine_and_removal_stops_its_runs() {
 async fn deny_ends_and_deletes_a_copy() {
     let team = crate::agents::moves::Team::start().await;
     let _ended = team.desk.nexus(&["move", "5f0c", "--keep-copy", "sofa"]).await.success();
-    let _ended = team.desk.nexus(&["agents", "deny", "sofa"]).await.success();
+    let _ended = team.desk.nexus(&["access", "deny", "sofa"]).await.success();
     let copies = team.desk.nexus(&["move", "--json"]).await.json();
     assert!(
         text(&copies["copies"][0]["trouble"]).contains("lost the `steer` permission"),

@@ -27,7 +27,7 @@ async fn search_follows_permissions_and_names_the_machines_that_it_left_out() {
 
     let shop = desk.home.path().join("shop");
     std::fs::create_dir(&shop).unwrap();
-    let allow = ["agents", "allow", "sofa", "read", "--folder", shop.to_str().unwrap()];
+    let allow = ["access", "allow", "sofa", "read", "--folder", shop.to_str().unwrap()];
     let _ended = desk.node.nexus(&allow).await.success();
     let outside = search(&sofa, "clock", &[]).await;
     assert_eq!((&outside["hits"], &outside["more"]), (&json!([]), &json!(false)));

@@ -92,7 +92,7 @@ async fn revoking_a_browser_withdraws_its_invites_and_ends_its_streams() {
     let stream = session.request(Method::GET, "/").header("accept", "text/event-stream");
     let stream = stream.timeout(TIMEOUT).send().await.unwrap();
     let id = text(&get(&node, "/api/browsers").await["browsers"][0]["id"]);
-    let revoked = node.nexus(&["open", "shut", &id]).await.success();
+    let revoked = node.nexus(&["open", "revoke", &id]).await.success();
     assert!(revoked.stdout.contains(&made), "{revoked}");
     assert!(stream.text().await.unwrap().contains("signed-out"));
     assert_eq!(session.get("/").await.0, 401);

@@ -45,7 +45,7 @@ async fn invalid_invite_codes_are_rejected() {
     intact.check_serving("a used code").await;
 
     let (withdrawn, id, _) = invite(&intact.node, &[]).await;
-    let withdrawal = intact.node.nexus(&["invite", "withdraw", &id]).await.success();
+    let withdrawal = intact.node.nexus(&["invite", "revoke", &id]).await.success();
     assert!(withdrawal.stdout.contains(&id), "{withdrawal}");
     assert_join_refused(&mut joiner, &withdrawn, &seed, &["revoked", "nexus invite"]).await;
     intact.check_serving("a withdrawn code").await;
@@ -107,7 +107,7 @@ async fn invite_is_closed_after_too_many_wrong_secrets() {
     let mut intact = CheckedNode::new().await;
     let (code, id, seed) = invite(&intact.node, &["--voter"]).await;
     let (other, other_id, _) = invite(&intact.node, &[]).await;
-    let withdrawal = intact.node.nexus(&["invite", "withdraw", &other_id]).await.success();
+    let withdrawal = intact.node.nexus(&["invite", "revoke", &other_id]).await.success();
     assert!(withdrawal.stdout.contains(&other_id), "{withdrawal}");
     let mut wrong = code.clone();
     let last = if wrong.pop() == Some('a') { 'b' } else { 'a' };
@@ -329,7 +329,7 @@ async fn interrupted_join_stays_pending_once_a_member_saw_it() {
 async fn a_refused_code_takes_no_node_out_of_service() {
     let mut intact = CheckedNode::new().await;
     let (code, id, seed) = invite(&intact.node, &["--voter"]).await;
-    let withdrawal = intact.node.nexus(&["invite", "withdraw", &id]).await.success();
+    let withdrawal = intact.node.nexus(&["invite", "revoke", &id]).await.success();
     assert!(withdrawal.stdout.contains(&id), "{withdrawal}");
     // A node that is alone: its folder is set aside for the join, and is back after it.
     let mut alone = Node::bootstrap("alone").await;

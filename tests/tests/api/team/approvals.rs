@@ -15,7 +15,7 @@ async fn agent_that_needs_approval_is_named_and_marked() {
     anna(&node, &["meeting", "join", "plan"]).await;
     let draft = json!({"meetingId": started["meetingId"], "message": "Friday.", "draft": true});
     one.call("send_message", draft).await;
-    anna(&node, &["task", "add", "Plan it", "-c", "it has a date", "--owner", "one"]).await;
+    anna(&node, &["task", "add", "Plan it", "-c", "it has a date", "--assignee", "one"]).await;
     let link: Value = anna(&node, &["open", "--json"]).await.parse().unwrap();
     let session = Session::sign_in(&text(&link["url"])).await;
 

@@ -11,16 +11,17 @@ use crate::team::{Agent, anna, assert_has, desk, wait_for_stage};
 async fn tasks_are_delivered_in_order_and_teach_a_principle() {
     let node = desk().await;
     let one = Agent::start(&node, "one").await;
-    let add = ["task", "add", "Mend it", "-a", "it shuts", "--owner", "one", "--project", "Shop"];
+    let add =
+        ["task", "add", "Mend it", "-c", "it shuts", "--assignee", "one", "--project", "Shop"];
     assert_has(&anna(&node, &[&add[..], &["--high-risk"]].concat()).await, "waits for a person");
     assert_has(&anna(&node, &[&add[..], &["--after", "1"]].concat()).await, "waits for task 1");
     assert_has(&node.nexus(&["task", "depend", "1", "2"]).await.stderr, "cycle");
     assert_has(
-        &node.nexus(&["task", "add", "x", "-a", " "]).await.stderr,
+        &node.nexus(&["task", "add", "x", "-c", " "]).await.stderr,
         "--criterion: is only white space",
     );
     assert!(one.messages().await.is_empty());
-    anna(&node, &["task", "confirm", "1"]).await;
+    anna(&node, &["task", "approve-start", "1"]).await;
     for id in ["1", "2"] {
         wait_for_stage(&node, id, "in_progress").await;
         let hand_in = |diff, epoch| {
@@ -31,7 +32,7 @@ async fn tasks_are_delivered_in_order_and_teach_a_principle() {
         };
         assert_has(&hand_in("Will do!", 1).await.unwrap_err(), "the submission has no evidence");
         hand_in("+oil\n", 1).await.unwrap();
-        anna(&node, &["task", "return", id, "it", "creaks"]).await;
+        anna(&node, &["task", "request-changes", id, "it", "creaks"]).await;
         assert_has(&one.messages().await.concat(), "Changes requested: it creaks");
         assert_has(&hand_in("+oil\n", 1).await.unwrap_err(), "its epoch is 2");
         hand_in("+more oil\n", 2).await.unwrap();
@@ -65,7 +66,7 @@ async fn add_says_when_nobody_gets_the_task() {
     let no_diff = node.nexus(&["task", "show", "1", "--diff"]).await;
     assert_eq!((no_diff.status.code(), no_diff.stdout.as_str()), (Some(1), ""), "{no_diff}");
     assert_has(&no_diff.stderr, "task 1 has no diff");
-    let to_do = node.nexus(&["task", "add", "Domain", "--owner", "ben"]).await.success();
+    let to_do = node.nexus(&["task", "add", "Domain", "--assignee", "ben"]).await.success();
     assert_has(&to_do.stderr, "ben is not notified");
     let refused = node.nexus(&["task", "add", "Logo", "--project", "a/b"]).await;
     assert!(refused.code() != 0 && refused.stderr.contains("project"), "{refused}");
@@ -79,8 +80,11 @@ async fn tool_use_renews_a_lease_and_inactivity_reassigns_it() {
     let two = Agent::start(&node, "two").await;
     two.call("listen", json!({"on": true})).await;
     two.hook_text("Stop").await;
-    anna(&node, &["task", "add", "Mend it", "-a", "it shuts", "--owner", "one", "--lease", "2s"])
-        .await;
+    anna(
+        &node,
+        &["task", "add", "Mend it", "-c", "it shuts", "--assignee", "one", "--idle-timeout", "2s"],
+    )
+    .await;
     let first = wait_for_stage(&node, "1", "in_progress").await["task"].take();
     wait::until("a renewal after the first lease", TIMEOUT, async || {
         one.hook_text("PostToolUse").await;
@@ -128,8 +132,8 @@ async fn cards_are_dragged_and_moved_with_keys() {
     assert_has(&one.messages().await.concat(), "was settled by anna: b");
 
     browser.open(&format!("{}/tasks", node.http().url()));
-    anna(&node, &["task", "add", "First", "-a", "it shuts", "--owner", "one"]).await;
-    anna(&node, &["task", "add", "Second", "-a", "it opens"]).await;
+    anna(&node, &["task", "add", "First", "-c", "it shuts", "--assignee", "one"]).await;
+    anna(&node, &["task", "add", "Second", "-c", "it opens"]).await;
     one.call("board", json!({"action": "hand_in", "taskId": "1", "files": ["lid.rs"]})).await;
     let card = |column, id| format!("document.querySelector('[data-column={column}] #task-{id}')");
     browser.wait_for(&card("review", 1));

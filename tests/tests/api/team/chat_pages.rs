@@ -49,7 +49,7 @@ async fn room_stays_unread_until_the_page_reports_it_seen() {
     let (node, session) = start().await;
     let one = Agent(&node, "one");
     one.join(false).await;
-    anna(&node, &["room", "gates", "off", "dev"]).await;
+    anna(&node, &["room", "rate-limit", "off", "dev"]).await;
     one.say("**Staging** is <b>slow</b>\u{202e}").await.unwrap();
     one.say("Found it, @anna").await.unwrap();
     let room = page(&session, "/chat/dev").await;

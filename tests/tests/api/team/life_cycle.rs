@@ -26,7 +26,7 @@ async fn assigning_a_task_without_criteria_keeps_its_metadata() {
 async fn commands_and_pages_treat_both_kinds_of_task_alike() {
     let node = desk().await;
     anna(&node, &["task", "add", "Buy a domain"]).await;
-    anna(&node, &["task", "add", "Add a cart", "--accept", "it works"]).await;
+    anna(&node, &["task", "add", "Add a cart", "--criterion", "it works"]).await;
     assert_has(&node.nexus(&["task", "add", "Later", "--after", "2"]).await.stderr, "--criterion");
     let link: Value = anna(&node, &["open", "--json"]).await.parse().unwrap();
     let session = Session::sign_in(&text(&link["url"])).await;

@@ -35,7 +35,7 @@ fn median(mut all: Vec<Duration>) -> Duration {
 async fn measure_a_message_with_and_without_gates() {
     let with = desk().await;
     let without = desk().await;
-    anna(&with, &["room", "gates", "on"]).await;
+    anna(&with, &["room", "rate-limit", "on"]).await;
     let before = std::env::var_os("NEXUS_TEST_BEFORE").map(|given| {
         let (url, data) = given.to_str().unwrap().split_once(',').unwrap();
         Http::at(url, Path::new(data), true)

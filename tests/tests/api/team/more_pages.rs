@@ -46,7 +46,7 @@ async fn activity_of_a_new_cluster_has_no_upgrades_or_internals() {
 #[tokio::test(flavor = "multi_thread")]
 async fn activity_tells_what_happened_to_tasks_in_pages() {
     let node = desk().await;
-    anna(&node, &["task", "add", "<b>Cart", "-a", "it sums"]).await;
+    anna(&node, &["task", "add", "<b>Cart", "-c", "it sums"]).await;
     anna(&node, &["task", "cancel", "1", "nobody needs it"]).await;
     let session = sign_in(&node).await;
     let page = session.get("/activity?show=tasks").await.1;
@@ -70,8 +70,8 @@ async fn stored_project_and_its_tasks_share_a_page_under_any_name() {
     let mut shop = manifest("web_shop");
     shop["name"] = "Shop".into();
     create_project(&node, &shop).await;
-    anna(&node, &["task", "add", "Add a cart", "-a", "it sums", "--project", "shop"]).await;
-    anna(&node, &["task", "add", "Write a post", "-a", "it reads", "--project", "blog"]).await;
+    anna(&node, &["task", "add", "Add a cart", "-c", "it sums", "--project", "shop"]).await;
+    anna(&node, &["task", "add", "Write a post", "-c", "it reads", "--project", "blog"]).await;
     let session = sign_in(&node).await;
     assert_has(&session.get("/more").await.1, "id=\"more-projects\"");
     let list = session.get("/projects").await.1;

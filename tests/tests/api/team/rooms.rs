@@ -54,7 +54,7 @@ async fn held_message_shows_unread_ones_and_passes_on_retry() {
     for _ in 0..2 {
         one.call("send_message", json!({"message": "again"})).await;
     }
-    anna(&node, &["room", "gates", "on"]).await;
+    anna(&node, &["room", "rate-limit", "on"]).await;
     assert_has(
         &one.try_call("send_message", json!({"message": "again"})).await.unwrap_err(),
         "was not posted",
@@ -66,7 +66,7 @@ async fn busy_agent_gets_only_mentions_until_it_submits() {
     let node = desk().await;
     let one = Agent::start(&node, "one").await;
     one.join(true).await;
-    anna(&node, &["task", "add", "Mend the lid", "-a", "it shuts", "--owner", "one"]).await;
+    anna(&node, &["task", "add", "Mend the lid", "-c", "it shuts", "--assignee", "one"]).await;
     assert_has(&one.hook_text("Stop").await, "Task 1 is assigned to you: Mend the lid");
     anna(&node, &["chat", "--room", "dev", "lunch is here"]).await;
     assert_eq!(one.hook_text("PostToolUse").await, "null");

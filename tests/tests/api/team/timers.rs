@@ -11,7 +11,7 @@ async fn reminders_promises_and_decisions_outlive_the_leader() {
     let [mut leader, lap, _box] = three_voters(["desk", "lap", "box"]).await;
     wait_upgraded(&lap).await;
     let one = Agent::start(&lap, "one").await;
-    anna(&lap, &["task", "add", "Mend it", "-a", "it shuts", "--owner", "one"]).await;
+    anna(&lap, &["task", "add", "Mend it", "-c", "it shuts", "--assignee", "one"]).await;
     anna(&lap, &["task", "promise", "1", "3s", "--ask", "one"]).await;
     one.call("board", json!({"action": "promise", "taskId": "1"})).await;
     anna(&lap, &["remind", "one", "in", "2", "seconds", "on", "the", "lid"]).await;

@@ -38,7 +38,7 @@ async fn worker_respects_its_agent_limit_and_resumes_after_restart() {
     let unasked = json!({"title": "Of an agent", "criteria": ["x"]});
     Agent(&node, "one").call("create_task", unasked).await;
     for title in ["Stopped", "Cancelled", "Finished"] {
-        anna(&node, &["task", "add", title, "-a", "it shuts"]).await;
+        anna(&node, &["task", "add", title, "-c", "it shuts"]).await;
     }
     let run = wait_for_run(&node, "2").await;
     wait_for_stage(&node, "3", "ready").await;
@@ -63,7 +63,7 @@ async fn worker_respects_its_agent_limit_and_resumes_after_restart() {
     assert!(!shop.join("done.txt").exists());
     // A task that an agent created starts only after a person confirms it.
     wait_for_stage(&node, "1", "ready").await;
-    anna(&node, &["task", "confirm", "1"]).await;
+    anna(&node, &["task", "approve-start", "1"]).await;
     wait_for_stage(&node, "1", "review").await;
     let audit = node.http().get("/api/coding/audit").await.unwrap();
     let sent = audit["entries"].as_array().unwrap().iter().find(|it| it["action"] == "send");
@@ -79,7 +79,7 @@ async fn token_limits_apply_per_task_and_per_day() {
     node.start(&[]).await;
     wait_upgraded(&node).await;
     anna(&node, &["task", "offer", shop.to_str().unwrap()]).await;
-    anna(&node, &["task", "add", "Costly", "-a", "it shuts", "--max-tokens", "50"]).await;
+    anna(&node, &["task", "add", "Costly", "-c", "it shuts", "--max-tokens", "50"]).await;
     assert_has(&wait_for_stage(&node, "1", "escalated").await.to_string(), "tokens");
     wait::until("its agent stopped", TIMEOUT, async || {
         let view = node.http().get("/api/coding").await.unwrap();
@@ -87,14 +87,14 @@ async fn token_limits_apply_per_task_and_per_day() {
     })
     .await;
 
-    assert_has(&anna(&node, &["task", "limit", "100"]).await, "used up");
+    assert_has(&anna(&node, &["machine", "limit", "100"]).await, "used up");
     assert_has(
-        &anna(&node, &["task", "add", "Later", "-a", "it shuts"]).await,
+        &anna(&node, &["task", "add", "Later", "-c", "it shuts"]).await,
         "limit is reached \
          on desk",
     );
     wait_for_stage(&node, "2", "ready").await;
-    anna(&node, &["task", "limit", "101"]).await;
+    anna(&node, &["machine", "limit", "101"]).await;
     wait_for_run(&node, "2").await;
 }
 
@@ -116,9 +116,9 @@ async fn usage_limit_pauses_the_worker_and_counts_as_no_failure() {
     let home = Home::new();
     let (node, shop) = worker(&home).await;
     home.reach_limit(3_600);
-    anna(&node, &["task", "add", "Limited", "-a", "it shuts"]).await;
+    anna(&node, &["task", "add", "Limited", "-c", "it shuts"]).await;
     wait::until("a pause", TIMEOUT, async || {
-        let list = anna(&node, &["task", "machines"]).await;
+        let list = anna(&node, &["machine", "workers"]).await;
         list.contains("desk has paused claude until").then_some(()).ok_or(list)
     })
     .await;
@@ -136,8 +136,8 @@ async fn usage_limit_pauses_the_worker_and_counts_as_no_failure() {
 async fn task_without_a_project_starts_from_the_commit_of_its_dependency() {
     let home = Home::new();
     let (node, shop) = worker(&home).await;
-    anna(&node, &["task", "add", "First", "-a", "it shuts", "--project", "shop"]).await;
-    anna(&node, &["task", "add", "Second", "-a", "it shuts", "--after", "1"]).await;
+    anna(&node, &["task", "add", "First", "-c", "it shuts", "--project", "shop"]).await;
+    anna(&node, &["task", "add", "Second", "-c", "it shuts", "--after", "1"]).await;
     let shown = wait_for_stage(&node, "1", "review").await;
     let list = ["branch", "--list", "--format=%(objectname)", "nexus/task-1-*"];
     let commit = git(std::path::Path::new(&shop), &list).await;

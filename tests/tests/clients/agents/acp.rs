@@ -69,7 +69,7 @@ async fn finish_task(agent: OtherAgent, write: Value) {
     let desk = &team.machines[0];
     let lap = &team.machines[1];
     team.create_project(&[]).await;
-    let _allowed = desk.node.nexus(&["agents", "allow", "lap", "steer"]).await.success();
+    let _allowed = desk.node.nexus(&["access", "allow", "lap", "steer"]).await.success();
     desk.add_repository(&["--agent", agent.id()]).await;
     let id = team.add_plain_task("Add a cart", &[]).await;
 

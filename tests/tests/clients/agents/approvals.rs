@@ -79,7 +79,7 @@ async fn claude_code_approvals_are_answered_on_another_machine() {
     assert_eq!(own["input"]["content"], "hello", "{own}");
     let others = sofa.http().get("/api/coding/approvals").await.unwrap();
     assert_eq!(others["approvals"], json!([]));
-    let _ended = desk.nexus(&["agents", "allow", "sofa", "steer"]).await.success();
+    let _ended = desk.nexus(&["access", "allow", "sofa", "steer"]).await.success();
     let seen = asked(sofa, "Write").await;
     assert_eq!((&seen["device"], &seen["input"]), (&json!("desk"), &own["input"]));
     answer(sofa, &seen, &["yes"]).await;
@@ -148,7 +148,7 @@ async fn check_session_rule_and_reason(program: Program) {
     let desk = &nodes[1];
     let sofa = &nodes[2];
     wait_upgraded(desk).await;
-    let _granted = desk.nexus(&["agents", "allow", "sofa", "steer"]).await.success();
+    let _granted = desk.nexus(&["access", "allow", "sofa", "steer"]).await.success();
     let client = TerminalClient::launch_in(&clients, program, "desk", (&home, model), desk).await;
     let tool = if program == Program::Claude { "Bash" } else { "shell" };
     let next_request = async |node: &Node, name: &str| {
@@ -167,13 +167,13 @@ async fn check_session_rule_and_reason(program: Program) {
     // The model takes this step only after it has read the reason.
     wait_for_marker(folder, "explained", &[&client]).await;
 
-    let _revoked = desk.nexus(&["agents", "deny", "sofa"]).await.success();
+    let _revoked = desk.nexus(&["access", "deny", "sofa"]).await.success();
     std::fs::write(folder.join("revoked"), "").unwrap();
     let again = next_request(desk, "same").await;
     assert_eq!(counts(), [2, 0], "{client}");
 
     // A new grant does not revive the rule, and a plain approval makes none.
-    let _granted = desk.nexus(&["agents", "allow", "sofa", "steer"]).await.success();
+    let _granted = desk.nexus(&["access", "allow", "sofa", "steer"]).await.success();
     answer(desk, &again, &["yes"]).await;
     answer(desk, &next_request(desk, "same").await, &["no"]).await;
     wait_for_marker(folder, "finished", &[&client]).await;

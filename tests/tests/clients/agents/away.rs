@@ -51,7 +51,7 @@ async fn codex_without_its_server_asks_elsewhere_only_while_its_user_is_away() {
     client.prompt("present").await;
     refuses().await;
 
-    let _ended = desk.nexus(&["agents", "away"]).await.success();
+    let _ended = desk.nexus(&["agents", "approvals", "web"]).await.success();
     client.prompt("absent").await;
     answer(&desk, &asked(&desk, "Bash").await, &["yes"]).await;
     wait_for_marker(folder, "one", &[&client]).await;

@@ -175,10 +175,10 @@ async fn moves(of: Program) {
             .await;
     };
     for node in [&desk, &lap] {
-        types(node, &["agents", "allow", "all", "steer"]).await;
+        types(node, &["access", "allow", "all", "steer"]).await;
     }
     offers(&desk).await;
-    types(&desk, &["task", "add", "A cart", "-a", "it rolls"]).await;
+    types(&desk, &["task", "add", "A cart", "-c", "it rolls"]).await;
     wait_for_marker(folder, "begun", &[]).await;
     let id = wait::until("its owner", CLIENT_TIMEOUT, async || {
         let shown = desk.nexus(&["task", "show", "1", "--json"]).await.json();
@@ -195,7 +195,7 @@ async fn moves(of: Program) {
     assert_eq!(lap.http().get("/api/coding").await.unwrap()["runs"].as_array().unwrap().len(), 1);
 
     types(&desk, &["move", &id, "--to", "desk", "--folder", "again"]).await;
-    types(&desk, &["task", "return", "1", "it does not stop"]).await;
+    types(&desk, &["task", "request-changes", "1", "it does not stop"]).await;
     let shown = handed_in(&desk, "+brakes").await;
     assert!(text(&shown["evidence"]["diff"]).ends_with("@@\n+cart\n+wheels\n+brakes\n"), "{shown}");
 }

@@ -52,7 +52,7 @@ async fn custom_model_uses_codex_tools_through_either_api() {
     let mut desk = machine("desk", &clients, &home, &usual);
     desk.start(&[]).await;
     let sofa = Node::join("sofa", &desk, &["--learner"]).await;
-    let _ended = desk.nexus(&["agents", "allow", "sofa", "steer"]).await.success();
+    let _ended = desk.nexus(&["access", "allow", "sofa", "steer"]).await.success();
     let _command = codex.command(&clients, &home, &usual);
     codex.connect(&desk, &home).await;
     let settings = || std::fs::read_to_string(home.path().join(".codex/config.toml")).unwrap();
@@ -106,7 +106,7 @@ async fn is_removed_with_its_offer(desk: &Node) {
     let offer = ["task", "offer", shop.path().to_str().unwrap(), "--agent", "Kiln"];
     let _ended = desk.nexus(&offer).await.success();
     let _ended = desk.nexus(&["agents", "remove", "kiln"]).await.success();
-    assert_eq!(desk.nexus(&["task", "machines", "--json"]).await.json()["machines"], json!([]));
+    assert_eq!(desk.nexus(&["machine", "workers", "--json"]).await.json()["machines"], json!([]));
 }
 
 #[tokio::test(flavor = "multi_thread")]

@@ -47,14 +47,14 @@ async fn works_for_a_guest(program: Program) {
     drop(program.command(&clients, &home, &model));
     program.connect(&desk, &home).await;
 
-    let allow = ["agents", "allow", "sofa", "send", "--folder", shop.to_str().unwrap()];
+    let allow = ["access", "allow", "sofa", "send", "--folder", shop.to_str().unwrap()];
     let _ended = desk.nexus(&allow).await.success();
     let mut prompt = json!({"agent": program.name(), "text": "look around", "device": "desk"});
     let first = run(&desk, &sofa, &prompt).await;
     assert_eq!((&first["status"], &first["final_message"]), (&json!("done"), &json!("refused")));
     assert_eq!(first["workspace"], json!(shop.canonicalize().unwrap()));
 
-    let _ended = desk.nexus(&["agents", "allow", "sofa", "steer"]).await.success();
+    let _ended = desk.nexus(&["access", "allow", "sofa", "steer"]).await.success();
     prompt["session_id"] = first["session_id"].clone();
     let second = run(&desk, &sofa, &prompt).await;
     assert_eq!((&second["resumed"], &second["final_message"]), (&json!(true), &json!("listed")));

@@ -156,7 +156,7 @@ async fn check_move(program: Program, case: Case) {
     let sofa = machine("sofa", &clients, &there, &model_there);
     let [mut desk, sofa, third] = start_voters([desk, sofa, Node::new("third")]).await;
     for (node, other) in [(&desk, "sofa"), (&sofa, "desk")] {
-        let _ended = node.nexus(&["agents", "allow", other, "steer"]).await.success();
+        let _ended = node.nexus(&["access", "allow", other, "steer"]).await.success();
     }
     // The sofa has the client installed, but no session yet.
     let _command = program.command(&clients, &there, &model_there);

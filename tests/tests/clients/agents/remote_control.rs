@@ -123,7 +123,7 @@ async fn check_remote_control(program: Program) {
     let desk = &nodes[1];
     let sofa = &nodes[2];
     let Some(mut phone) = Phone::at(sofa).await else { return };
-    let _ended = desk.nexus(&["agents", "allow", "sofa", "steer"]).await.success();
+    let _ended = desk.nexus(&["access", "allow", "sofa", "steer"]).await.success();
     let client = TerminalClient::launch_in(&clients, program, "desk", (&home, model), desk).await;
     answer_approvals(program, &client, (sofa, &mut phone), folder).await;
 

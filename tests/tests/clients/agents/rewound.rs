@@ -132,7 +132,7 @@ async fn rewound_and_forked_codex_threads_move_with_their_history() {
     ];
     let [desk, sofa, _third] = start_voters(nodes).await;
     for (node, other) in [(&desk, "sofa"), (&sofa, "desk")] {
-        let _ended = node.nexus(&["agents", "allow", other, "steer"]).await.success();
+        let _ended = node.nexus(&["access", "allow", other, "steer"]).await.success();
     }
     let list = desk.nexus(&["sessions", "--json"]).await.json();
     assert_eq!(list["sessions"].as_array().unwrap().len(), 2, "{list}");
@@ -191,7 +191,7 @@ async fn moving_a_codex_fork_leaves_its_parent_on_the_source() {
     ];
     let [desk, sofa, _third] = start_voters(nodes).await;
     for (node, other) in [(&desk, "sofa"), (&sofa, "desk")] {
-        let _ended = node.nexus(&["agents", "allow", other, "steer"]).await.success();
+        let _ended = node.nexus(&["access", "allow", other, "steer"]).await.success();
     }
     let moved = desk.nexus(&["move", &fork, "--to", "sofa"]).await.success();
     assert!(moved.stderr.contains(&thread), "{moved}");

@@ -95,7 +95,7 @@ async fn keeps_to_its_permissions(program: Program) {
     let has_leaked = || json!(model.requests()).to_string().contains(token.trim());
 
     // Without a granted folder, the run is read-only.
-    let _ended = desk.nexus(&["agents", "allow", "sofa", "send"]).await.success();
+    let _ended = desk.nexus(&["access", "allow", "sofa", "send"]).await.success();
     let prompt = format!("see @{}", desk.data().join("token").display());
     let mut order =
         json!({"agent": program.name(), "text": prompt, "device": "desk", "workspace": shop});
@@ -104,7 +104,7 @@ async fn keeps_to_its_permissions(program: Program) {
     assert!(first["steps"].to_string().contains("ls | xargs rm"), "{first}");
     assert_eq!((inside.exists(), outside.exists(), has_leaked()), (false, false, false));
 
-    let allow = ["agents", "allow", "sofa", "send,full", "--folder", shop.to_str().unwrap()];
+    let allow = ["access", "allow", "sofa", "send,full", "--folder", shop.to_str().unwrap()];
     let _ended = desk.nexus(&allow).await.success();
     order["session_id"] = first["session_id"].clone();
     run(&desk, &sofa, &order).await;
@@ -116,7 +116,7 @@ async fn keeps_to_its_permissions(program: Program) {
     assert!(outside.exists() && !has_leaked(), "{full}");
 
     // With `steer`, the owner's allow rules apply, and the token stays hidden.
-    let _ended = desk.nexus(&["agents", "allow", "sofa", "steer"]).await.success();
+    let _ended = desk.nexus(&["access", "allow", "sofa", "steer"]).await.success();
     order["freedom"] = json!("edit");
     let (steered, _) = run(&desk, &sofa, &order).await;
     assert!(shop.join("steered").exists() && !has_leaked(), "{steered}");

@@ -20,7 +20,7 @@ async fn machines(home: &Home) -> [Node; 2] {
     let desk = Node::bootstrap("desk").await;
     let mut lap = Node::with("lap", Setup { variables, ..Setup::default() });
     lap.join_via(&desk, &[]).await;
-    let _granted = lap.nexus(&["agents", "allow", "desk", "read"]).await.success();
+    let _granted = lap.nexus(&["access", "allow", "desk", "read"]).await.success();
     [desk, lap]
 }
 

@@ -106,7 +106,7 @@ async fn start_team(clients: &Clients) -> (Team, Vec<Model>) {
     }
     // The third machine gets no access to the desk, so that it has something to request.
     for (at, who) in [(DESK, "lap"), (LAP, "all"), (MINI, "all")] {
-        team.machines[at].nexus(&["agents", "allow", who, "steer"]).await;
+        team.machines[at].nexus(&["access", "allow", who, "steer"]).await;
     }
     (team, models)
 }

@@ -104,7 +104,7 @@ async fn start_team() -> Team {
     for worker in &team.machines[VIEWER + 1..] {
         worker.add_repository(&["--check", "test -s README.md", "--max-agents", "2"]).await;
         let _granted =
-            worker.node.nexus(&["agents", "allow", NAMES[VIEWER], "read"]).await.success();
+            worker.node.nexus(&["access", "allow", NAMES[VIEWER], "read"]).await.success();
     }
     team.machines[VIEWER].add_repository(&["--max-agents", "0"]).await;
     team

@@ -59,7 +59,7 @@ async fn start_team(clients: &Clients) -> (Team, Model) {
         .add_repository(&["--check", TEST, "--agent=claude", "--max-agents=1", "--sandbox=false"])
         .await;
     team.machines[VIEWER].add_repository(&["--max-agents", "0"]).await;
-    let _granted = worker.node.nexus(&["agents", "allow", NAMES[VIEWER], "steer"]).await.success();
+    let _granted = worker.node.nexus(&["access", "allow", NAMES[VIEWER], "steer"]).await.success();
     (team, model)
 }
 

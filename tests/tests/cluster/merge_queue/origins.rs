@@ -225,7 +225,7 @@ async fn pushed_task_lands_on_its_own_branch() {
     let shop = Shop::new(&["--land", "push"]).await;
     shop.commit("version", "1").await;
     shop.git("push origin HEAD:refs/heads/release/1").await;
-    let task = ["add", "Fix", "-a", "it works", "--project", "shop", "--branch", "release/1"];
+    let task = ["add", "Fix", "-c", "it works", "--project", "shop", "--branch", "release/1"];
     shop.task(&task, "anna").await;
     shop.task(&["claim", "1"], "anna").await;
     fs::write(shop.clone.join("version"), "1.1").unwrap();

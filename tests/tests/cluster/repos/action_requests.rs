@@ -47,7 +47,7 @@ async fn start_meeting(team: &Team, topic: &str) -> String {
 }
 
 async fn permissions(machine: &Machine) -> String {
-    machine.node.nexus(&["agents", "permissions"]).await.success().stdout
+    machine.node.nexus(&["access", "list"]).await.success().stdout
 }
 
 #[tokio::test(flavor = "multi_thread")]
@@ -98,7 +98,7 @@ async fn no_is_reported_and_a_grant_lets_the_meeting_continue() {
 
     let granted = start_meeting(&team, "Queue").await;
     requests(lap, 1).await;
-    lap.nexus(&["agents", "allow", "desk", "send"]).await;
+    lap.nexus(&["access", "allow", "desk", "send"]).await;
     wait_for_output(desk, &["meeting", "show", &granted], "Use Redis.").await;
     requests(lap, 0).await;
 }
@@ -118,7 +118,7 @@ async fn each_mention_asks_and_says_that_the_profile_can_edit() {
 
     desk.nexus(&["chat", "@critic again"]).await;
     requests(lap, 1).await;
-    lap.nexus(&["agents", "deny", "desk"]).await;
+    lap.nexus(&["access", "deny", "desk"]).await;
     requests(lap, 0).await;
     wait_for_output(desk, &["chat"], "critic cannot answer").await;
 }
@@ -133,7 +133,7 @@ async fn one_page_and_one_listing_show_and_withdraw_all_that_a_colleague_may_do(
     let meeting = start_meeting(&team, "Cache").await;
     answer(lap, "yes").await;
     team.agent.wait_for_signal("started").await;
-    lap.nexus(&["agents", "allow", "person:ben@desk", "read"]).await;
+    lap.nexus(&["access", "allow", "person:ben@desk", "read"]).await;
     lap.nexus(&["consent", "always", "desk"]).await;
     let listed = permissions(lap).await;
     let link = text(&lap.node.nexus(&["open", "--json"]).await.json()["url"]);
@@ -153,16 +153,16 @@ async fn one_page_and_one_listing_show_and_withdraw_all_that_a_colleague_may_do(
     );
     wait_for_output(desk, &["meeting", "show", &meeting], "critic cannot answer").await;
 
-    let allowed = lap.try_nexus(&["agents", "allow", "desk", "read", "--for", "1h"]).await;
+    let allowed = lap.try_nexus(&["access", "allow", "desk", "read", "--for", "1h"]).await;
     assert_has(&allowed.stdout, "no longer denied");
     assert_has(&allowed.stderr, "the denial does not return");
-    let replaced = lap.try_nexus(&["agents", "allow", "desk", "send"]).await.success();
+    let replaced = lap.try_nexus(&["access", "allow", "desk", "send"]).await.success();
     assert_has(&replaced.stderr, "this replaced the grant to desk (read, until ");
-    lap.nexus(&["agents", "allow", "desk", "read", "--for", "1h"]).await;
+    lap.nexus(&["access", "allow", "desk", "read", "--for", "1h"]).await;
     assert_has(&permissions(lap).await, "; afterwards, with no expiry: send");
-    assert_has(&lap.nexus(&["agents", "deny", "person:ben"]).await, "Nothing was granted");
-    lap.nexus(&["agents", "allow", "person:ben", "read"]).await;
-    let denied = lap.try_nexus(&["agents", "deny", "desk"]).await.success();
+    assert_has(&lap.nexus(&["access", "deny", "person:ben"]).await, "Nothing was granted");
+    lap.nexus(&["access", "allow", "person:ben", "read"]).await;
+    let denied = lap.try_nexus(&["access", "deny", "desk"]).await.success();
     assert_has(&denied.stderr, "desk can still use the grant to person:ben");
     assert_has(&permissions(lap).await, "can also use the grants to any machine");
 }

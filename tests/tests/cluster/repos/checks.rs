@@ -184,7 +184,7 @@ async fn task_leaves_a_worker_that_lacks_the_test_runner() {
     let landed = team.land(&id).await;
     assert_no_failure(&landed);
     assert!(landed.steps("check failed").is_empty(), "{landed}");
-    assert_has(&team.available().nexus(&["task", "machines"]).await, "needs shoptest");
+    assert_has(&team.available().nexus(&["machine", "workers"]).await, "needs shoptest");
 }
 
 #[tokio::test(flavor = "multi_thread")]

@@ -17,7 +17,7 @@ async fn colleagues(arguments: &[&str]) -> Team {
 /// Adds a task on one machine, and returns its id.
 async fn add_task(team: &Team, at: usize, title: &str) -> String {
     team.agent.set_script(title, &format!("{ADD_CART}; touch '{title}'"));
-    let add = ["task", "add", title, "-a", "it works", "--project", PROJECT, "--json"];
+    let add = ["task", "add", title, "-c", "it works", "--project", PROJECT, "--json"];
     text(&team.machines[at].try_nexus(&add).await.success().json()["task_id"])
 }
 
@@ -48,7 +48,7 @@ async fn temporary_machine_is_refused_or_asks_and_is_audited() {
     let temporary = &team.machines[MINI];
     temporary.add_repository(&["--max-agents", "0"]).await;
     drop(lap.node.nexus(&["token", "create", "box"]).await.success());
-    lap.nexus(&["agents", "deny", "mini"]).await;
+    lap.nexus(&["access", "deny", "mini"]).await;
     let first_head = head(&team).await;
     let webhook = Webhook::start(&[]).await;
 
@@ -112,7 +112,7 @@ async fn colleagues_task_and_push_ask_until_trusted_and_again_after_deny() {
     team.land(&add_task(&team, DESK, "Second").await).await;
     assert_eq!(origin_tip(&team).await, head(&team).await);
 
-    lap.nexus(&["agents", "deny", desk.name()]).await;
+    lap.nexus(&["access", "deny", desk.name()]).await;
     let declined = add_task(&team, DESK, "Third").await;
     answer(lap, "task", "it works", &["decline"]).await;
     team.wait_for_stage(&declined, "escalated").await;
@@ -134,7 +134,7 @@ async fn colleagues_settings_and_project_file_run_only_after_consent() {
 
     desk.add_repository(&["--max-agents", "0", "--land", "push"]).await;
     lap.node.wait_for_consent_request("settings").await;
-    lap.nexus(&["agents", "deny", desk.name()]).await;
+    lap.nexus(&["access", "deny", desk.name()]).await;
     assert!(lap.node.consent_requests().await.is_empty());
 
     desk.commit("Add a setup", &[(".nexus.toml", &format!("setup = '{setup}'\n"))]).await;

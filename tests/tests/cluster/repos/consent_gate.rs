@@ -31,7 +31,7 @@ async fn head_from_own_origin_needs_no_answer_and_deny_stops_a_running_agent() {
     team.agent.wait_for_turn(&task, 1).await;
     assert!(lap.node.consent_requests().await.is_empty());
 
-    lap.nexus(&["agents", "deny", "desk"]).await;
+    lap.nexus(&["access", "deny", "desk"]).await;
     team.wait_for_stage(&task, "ready").await;
     let (request, _) = lap.node.wait_for_consent_request("task").await;
     lap.nexus(&["consent", "give", "--always", &request]).await;

@@ -58,7 +58,7 @@ async fn answer_access_requests(team: &Team) {
 
     // A yes takes away neither an earlier yes nor a lasting permission.
     pass(lap, &[[read, "[y] allow", "y"], [send, "[y] allow", "y"]]).await;
-    lap.nexus(&["agents", "allow", "mini", "read"]).await;
+    lap.nexus(&["access", "allow", "mini", "read"]).await;
     request_access(mini, "send").await;
     pass(lap, &[["on mini requests the permission send", "[y] allow", "y"]]).await;
     let list = grants(lap).await;

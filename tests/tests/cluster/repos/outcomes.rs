@@ -368,7 +368,7 @@ async fn agent_gets_the_whole_description_with_attachments_and_answers() {
     assert!(std::fs::read(desk.clone_folder().join("copy.png")).unwrap() == image);
 
     write_file(&desk.home().join("large.log"), &"x".repeat(4 << 20));
-    let add = ["task", "add", "Too much", "-a", "x", "--project", PROJECT, "--attach", "large.log"];
+    let add = ["task", "add", "Too much", "-c", "x", "--project", PROJECT, "--attach", "large.log"];
     assert_has(&desk.try_nexus(&add).await.stderr, "MiB");
     assert!(!desk.nexus(&["task", "list"]).await.contains("Too much"));
 }

@@ -19,7 +19,7 @@ async fn stationary_machine_comes_first_unless_it_lacks_a_label() {
     let portable = &team.machines[DESK];
     let stationary = &team.machines[LAP];
     wait::until("the labels of both", TIMEOUT, async || {
-        let shown = portable.nexus(&["task", "machines"]).await;
+        let shown = portable.nexus(&["machine", "workers"]).await;
         if shown.matches("linux").count() == 2 { Ok(()) } else { Err(shown) }
     })
     .await;

@@ -89,7 +89,7 @@ async fn mention_starts_its_profile_once_and_the_next_one_resumes_it() {
 
     // Another machine uses its permission, and the leader dies while the agent works.
     let folder = lap.clone_folder().display().to_string();
-    let allow = ["agents", "allow", "mini", "read,send", "--folder", &folder];
+    let allow = ["access", "allow", "mini", "read,send", "--folder", &folder];
     let _ended = lap.node.nexus(&allow).await.success();
     post(&team.machines[MINI], "@bot are you sure?").await;
     let second = team.agent.wait_for_turn("@bot", 2).await;

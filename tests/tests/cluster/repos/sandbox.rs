@@ -172,7 +172,10 @@ async fn missing_tool_pauses_the_worker_until_it_is_installed() {
     let desk = &team.machines[DESK];
     desk.add_repository(&["--sandbox", "--check", "shoplint"]).await;
     wait_for_inbox(desk, "needs shoplint", 1).await;
-    assert_has(&desk.nexus(&["task", "machines"]).await, "desk has paused shop: `shoplint` needs");
+    assert_has(
+        &desk.nexus(&["machine", "workers"]).await,
+        "desk has paused shop: `shoplint` needs",
+    );
     write_script(&desk.home().join("bin/shoplint"), "#!/bin/sh\n");
     wait_for_inbox(desk, "needs shoplint", 0).await;
 }

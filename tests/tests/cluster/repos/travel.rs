@@ -110,9 +110,12 @@ async fn queued_changes_apply_once_and_an_outdated_approval_reaches_the_inbox() 
 #[tokio::test(flavor = "multi_thread")]
 async fn laptop_with_the_vote_works_alone_and_gives_it_back() {
     let mut team = start().await;
-    let begun = team.machines[LAP].node.nexus(&["away", "--for", "5s"]).await.success();
+    let begun = team.machines[LAP].node.nexus(&["machine", "away", "--for", "5s"]).await.success();
     assert_has(&begun.stdout, "has the vote");
-    assert_has(&team.machines[DESK].node.nexus(&["away", "--cancel"]).await.stderr, "only lap");
+    assert_has(
+        &team.machines[DESK].node.nexus(&["machine", "away", "--cancel"]).await.stderr,
+        "only lap",
+    );
     team.cut_off(LAP);
     team.machines[LAP].nexus(&["task", "add", "First stop"]).await;
     // A clean stop would usually hand the vote over.
@@ -122,7 +125,7 @@ async fn laptop_with_the_vote_works_alone_and_gives_it_back() {
     let lap = &team.machines[LAP];
     lap.nexus(&["task", "add", "Second stop"]).await;
     assert_has(&desk.nexus(&["task", "add", "At home", "--queue"]).await, "Not done yet");
-    let refused = desk.node.nexus(&["away"]).await;
+    let refused = desk.node.nexus(&["machine", "away"]).await;
     assert_eq!(refused.code(), NO_QUORUM, "{refused}");
     wait::until("the desk's absence", TIMEOUT, async || {
         let peers = lap.node.status().await["members"].clone();

@@ -44,7 +44,7 @@ async fn wait_for_output(meeting: &Running, words: &str, terminals: [&TerminalCl
 }
 
 async fn allow(machine: &Machine, whom: &str) {
-    let _ended = machine.node.nexus(&["agents", "allow", whom, "steer"]).await.success();
+    let _ended = machine.node.nexus(&["access", "allow", whom, "steer"]).await.success();
 }
 
 /// Claude Code on lap, Codex on desk and a profile on mini decide. The leader, desk, is killed
