@@ -14,9 +14,9 @@ use nexus_contract::consent::{
 use nexus_node_tools::consent;
 
 use crate::Shared;
-use crate::compat::coding::caller_or_owner;
 use crate::respond::{ErrorResponse, parse_body};
 use crate::route_table::Routes;
+use crate::third_party::coding::caller_or_owner;
 
 /// Returns the routes.
 pub(super) fn routes() -> Routes<Arc<Shared>> {

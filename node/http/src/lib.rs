@@ -9,7 +9,6 @@ mod backup;
 mod bodies;
 mod bootstrap;
 mod cluster;
-pub mod compat;
 mod conditions;
 mod consent;
 mod documents;
@@ -39,6 +38,7 @@ pub mod socket;
 mod spool;
 mod task_undo;
 pub mod tasks;
+pub mod third_party;
 pub mod tls;
 mod tokenless;
 mod tokens;
@@ -54,7 +54,6 @@ use axum::extract::DefaultBodyLimit;
 use axum::handler::Handler as _;
 pub use bodies::BodyLimits;
 pub use bootstrap::BootstrapServer;
-use compat::coding;
 pub use guard::Guard;
 pub use limit::Limiter;
 use nexus_adapter::proof;
@@ -83,6 +82,7 @@ use nexus_rt::Jobs;
 use node::Node;
 use route_table::{INTERNAL, Route, Routes};
 pub use spool::Spool;
+use third_party::coding;
 
 /// The state that all handlers share.
 #[derive(Debug)]

@@ -9,9 +9,9 @@ use nexus_contract::search::{HITS_DEFAULT, HITS_MAX, Kind, Results};
 use nexus_node_coding::SearchRequest;
 
 use crate::Shared;
-use crate::compat::coding::caller_or_owner;
 use crate::query::{Query, QueryParams, bad_query};
 use crate::respond::ErrorResponse;
+use crate::third_party::coding::caller_or_owner;
 
 /// The query of a search.
 #[derive(Debug, Default)]

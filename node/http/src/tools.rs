@@ -22,9 +22,9 @@ use nexus_rt::boxed;
 use serde_json::{Map, Value};
 use tokio::time::Instant;
 
-use crate::compat::coding::caller_or_owner;
 use crate::query::{self, ByPerson, Query};
 use crate::respond::{ErrorResponse, parse_body, tool_response};
+use crate::third_party::coding::caller_or_owner;
 use crate::{Shared, tokenless};
 
 /// `GET /api/tools`.

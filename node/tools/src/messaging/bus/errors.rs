@@ -1,4 +1,5 @@
-//! Builds the errors of the bus. `node/http/src/compat/bus.rs` gives them the form of 0xAgent.
+//! Builds the errors of the bus. `node/http/src/third_party/bus.rs` gives them the form of
+//! 0xAgent.
 
 use std::fmt::Display;
 
