@@ -17,8 +17,8 @@ use crate::process;
 /// Time for which a listening conversation holds the end of its turn: less than the hook's timeout
 /// of ten minutes.
 const LISTEN_TIMEOUT_MILLIS: u64 = 590 * 1_000;
-/// Time to wait for an idle conversation's notification: less than the hook's timeout.
-const IDLE_TIMEOUT_MILLIS: u64 = 60 * 60 * 1_000;
+/// Time to wait for an idle conversation's notification if its client's exit cannot be observed.
+const UNWATCHED_TIMEOUT_MILLIS: u64 = 60 * 60 * 1_000;
 /// Extra time beyond the node's own limit for a request.
 const TIMEOUT_MARGIN: Duration = Duration::from_secs(10);
 /// Shortest and longest delay while the node is down.
@@ -97,7 +97,7 @@ impl<'a> Wait<'a> {
 
     /// Waits for the next notification; `None` if there will be no more.
     fn next(&mut self) -> Option<(String, u64)> {
-        while SystemClock.boot_millis() < self.deadline {
+        while SystemClock.boot_millis() < self.deadline && !has_exited(self.client.as_ref()) {
             let answer = match self.poll() {
                 Ok(answer) => answer,
                 Err(error) if self.hook.is_token_invalid(&error) => return None,
@@ -158,13 +158,7 @@ impl Hook {
         }
         let session = &event.session_id;
         let process = event.process.as_deref();
-        // A spawned waiter has no hook timeout. It needs no limit if it ends with the agent's
-        // process, or with that process's next session.
-        let ends_with_session = self.hooks.info().needs_waiter
-            && self.hooks.has_one_session_per_process()
-            && process.is_some();
-        let millis = if ends_with_session { u64::MAX } else { IDLE_TIMEOUT_MILLIS };
-        let mut wait = Wait::new(self, WaitKind::Idle, session, process, millis);
+        let mut wait = Wait::new(self, WaitKind::Idle, session, process, idle_millis(process));
         let mut retry = Backoff::new(WAKE_RETRY_DELAYS.0, WAKE_RETRY_DELAYS.1);
         while let Some((text, number)) = wait.next() {
             let outcome =
@@ -205,6 +199,14 @@ impl Hook {
         }
         Outcome::Done
     }
+}
+
+/// Returns the time for which an idle conversation can be woken. It needs no limit if the waiter
+/// can watch its client's process, because it ends with that process or with its session.
+fn idle_millis(client: Option<&str>) -> u64 {
+    let client: Option<Process> = client.and_then(|client| client.parse().ok());
+    let is_watched = client.is_some_and(|client| process::is_running(&client).is_some());
+    if is_watched { u64::MAX } else { UNWATCHED_TIMEOUT_MILLIS }
 }
 
 /// Spawns a process that waits in place of this one, for agents that block on hooks.
@@ -248,10 +250,20 @@ mod tests {
         assert!(limiter.after_line(now) > 0);
     }
 
-    /// Less than the ten minutes and the 3,700 seconds that installed hooks may take.
+    #[test]
+    fn idle_wait_has_a_limit_only_if_the_client_cannot_be_watched() {
+        let own = process::find(std::process::id()).unwrap();
+        assert_eq!(idle_millis(Some(&own.to_string())), u64::MAX);
+        let elsewhere = Process { namespace: "pid:[1]".to_owned(), ..own }.to_string();
+        for client in [None, Some("no process"), Some(elsewhere.as_str())] {
+            assert_eq!(idle_millis(client), UNWATCHED_TIMEOUT_MILLIS, "{client:?}");
+        }
+    }
+
+    /// Less than the ten minutes that the installed hook may take.
     #[test]
     fn waits_end_before_the_hook_timeout() {
-        assert_eq!((LISTEN_TIMEOUT_MILLIS, IDLE_TIMEOUT_MILLIS), (590_000, 3_600_000));
+        assert_eq!(LISTEN_TIMEOUT_MILLIS, 590_000);
         let folder = tempfile::tempdir().unwrap();
         let node = EndpointSource::folder(folder.path());
         let hooks = nexus_vendors::all_hooks().next().unwrap();

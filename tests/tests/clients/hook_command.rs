@@ -294,3 +294,28 @@ async fn waiting_hook_exits_with_codex() {
     })
     .await;
 }
+
+/// One Codex server runs many sessions, so its exit alone would let waiters pile up.
+#[tokio::test(flavor = "multi_thread")]
+async fn waiting_hook_exits_with_its_session_while_codex_runs_on() {
+    let node = Node::bootstrap("desk").await;
+    let home = tempfile::tempdir().unwrap();
+    let start_waiter = async |session: &str| {
+        node.http().hook("codex", &event("SessionStart", session)).await.unwrap();
+        let mut command = codex_hook(&node, home.path());
+        command.arg("--wait");
+        Running::with_stdin(command, event("Stop", session).to_string().as_bytes())
+    };
+    let ending = start_waiter("ending").await;
+    let mut staying = start_waiter("staying").await;
+    wait::until("two waiters", TIMEOUT, async || {
+        let list = node.http().get("/api/peers").await.unwrap();
+        let peers = list["peers"].as_array().unwrap().iter();
+        if peers.filter(|it| it["status"] == "listening").count() == 2 { Ok(()) } else { Err(list) }
+    })
+    .await;
+
+    node.http().hook("codex", &event("SessionEnd", "ending")).await.unwrap();
+    assert_eq!(ending.wait(TIMEOUT).await.code(), 0);
+    assert!(staying.is_running());
+}

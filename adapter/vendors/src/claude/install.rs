@@ -13,7 +13,7 @@ use super::{Claude, INFO};
 use crate::install::duplicates::{self, NamedServer};
 use crate::install::files::{self, Combined, EditError, Entries, Scope};
 use crate::install::hook_command::{HookCommand, WindowsShell};
-use crate::install::hooks::{Hook, HookEntries};
+use crate::install::hooks::{Hook, HookEntries, WAKING_TIMEOUT};
 use crate::install::permissions::{self, Permissions, Rules};
 use crate::install::servers::{self, JsonServer, Server};
 use crate::install::{
@@ -43,7 +43,7 @@ const PROJECTS: &str = "projects";
 const BEFORE_TOOLS: &str = "mcp__.*|AskUserQuestion|ExitPlanMode";
 
 /// The installed hooks. A failed tool's hook cannot end the turn, but `PostToolBatch` can. `Stop`
-/// may wait for news until its timeout; then the waking hook waits for an hour while the session is
+/// may wait for news until its timeout; then the waking hook waits for as long as the session is
 /// idle. The permission hook waits while the dialog is open, for up to a day.
 const HOOKS: [Hook; 11] = [
     Hook::new("SessionStart", "claude", 10),
@@ -53,7 +53,7 @@ const HOOKS: [Hook; 11] = [
     Hook::new("PostToolUseFailure", "claude", 10),
     Hook::new("PostToolBatch", "claude", 10),
     Hook::new("Stop", "claude", 600),
-    Hook { wakes: true, ..Hook::new("Stop", "claude --wait", 3_700) },
+    Hook { wakes: true, ..Hook::new("Stop", "claude --wait", WAKING_TIMEOUT) },
     Hook::new("StopFailure", "claude", 10),
     Hook::new("PermissionRequest", "claude --ask", 86_400),
     Hook::new("SessionEnd", "claude", 10),

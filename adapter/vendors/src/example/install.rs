@@ -3,7 +3,7 @@
 use std::path::Path;
 
 use crate::install::hook_command::{HookCommand, WindowsShell};
-use crate::install::hooks::{Hook, HookEntries};
+use crate::install::hooks::{Hook, HookEntries, WAKING_TIMEOUT};
 use crate::install::{InstallError, Installer, Layout, McpJson, Plan, Setup, files};
 
 const HOOKS_FILE: &str = "hooks.json";
@@ -12,7 +12,7 @@ const HOOKS: [Hook; 4] = [
     Hook::new("SessionStart", "example", 10),
     Hook::new("UserPromptSubmit", "example", 10),
     Hook::new("Stop", "example", 10),
-    Hook { wakes: true, ..Hook::new("Stop", "example --wait", 3_700) },
+    Hook { wakes: true, ..Hook::new("Stop", "example --wait", WAKING_TIMEOUT) },
 ];
 
 static SERVER: McpJson = McpJson {

@@ -15,6 +15,9 @@ const HOOKS: &str = "hooks";
 /// The small binary that only runs `nexus hook`.
 const HOOK_BINARY: &str = "nexus-hook";
 
+/// The timeout of a waking hook, in seconds: 23 days, near the limit of a JavaScript timer.
+pub(crate) const WAKING_TIMEOUT: u32 = 2_000_000;
+
 /// A command that an agent runs on an event.
 #[derive(Debug, Clone, Copy)]
 pub(crate) struct Hook {

@@ -486,12 +486,13 @@ impl Delivery {
         change(&mut inner.conversations.entry(id.to_owned()).or_default().state)
     }
 
-    /// Marks an ended conversation as not working, and wakes its waiters.
+    /// Marks an ended conversation as not working, and ends its wait: its client may run on.
     fn mark_ended(&self, id: &str) {
         let mut inner = self.lock();
         let ended = inner.conversations.get_mut(id);
         if let Some(ended) = ended {
             ended.state.set_working(false);
+            ended.state.dismiss_unless_monitor();
             ended.news.notify_waiters();
         }
     }

@@ -257,6 +257,13 @@ impl DeliveryState {
         self.dismissed.push(waiter.id);
     }
 
+    /// Dismisses the waiter of an ended session. A monitor serves its client's next session.
+    pub(super) fn dismiss_unless_monitor(&mut self) {
+        if self.waiter.as_ref().is_some_and(|waiter| waiter.kind != WaitKind::Monitor) {
+            self.dismiss();
+        }
+    }
+
     /// Starts or resumes a wait, which may predate this node's restart. Returns whether the waiter
     /// is accepted: a new waiter replaces the old one, but only a monitor replaces a monitor.
     pub(super) fn attach(&mut self, id: &str, kind: WaitKind, now: u64) -> bool {
