@@ -98,8 +98,15 @@ impl TeamSetup {
         self.folder.path()
     }
 
-    /// Starts three voters that trust each other, and waits for the newest state version.
+    /// Starts three voters that trust each other and may read each other's sessions.
     pub async fn start(self) -> Team {
+        let team = Box::pin(self.start_without_grants()).await;
+        team.share_sessions().await;
+        team
+    }
+
+    /// Starts three voters that trust each other, and waits for the newest state version.
+    pub async fn start_without_grants(self) -> Team {
         let team = self.start_mixed().await;
         wait_upgraded(&team.machines[0].node).await;
         for machine in &team.machines {
@@ -118,6 +125,16 @@ impl TeamSetup {
         self.into_team([desk, lap, temporary])
     }
 
+    /// Starts the desk and the lap of one owner, joined with `--mine`, and a colleague's machine.
+    pub async fn start_owner_and_colleague(self) -> Team {
+        let [mut desk, mut lap, mut colleague] = self.create_nodes();
+        desk.start(&[]).await;
+        wait_upgraded(&desk).await;
+        lap.join_via(&desk, &["--learner", "--mine"]).await;
+        colleague.join_as_colleague(&desk, &["--learner"]).await;
+        self.into_team([desk, lap, colleague])
+    }
+
     /// Starts only the desk, which votes, and the lap. They trust each other.
     pub async fn start_pair(self) -> Team {
         let [mut desk, mut lap, _] = self.create_nodes();
@@ -125,7 +142,9 @@ impl TeamSetup {
         desk.trust_all().await;
         lap.join_via(&desk, &["--learner"]).await;
         lap.trust_all().await;
-        self.into_team([desk, lap])
+        let team = self.into_team([desk, lap]);
+        team.share_sessions().await;
+        team
     }
 
     /// Starts the desk and a portable lap, which may both vote, and trust each other.
@@ -136,7 +155,9 @@ impl TeamSetup {
         desk.trust_all().await;
         lap.join_via(&desk, &["--voter"]).await;
         lap.trust_all().await;
-        self.into_team([desk, lap])
+        let team = self.into_team([desk, lap]);
+        team.share_sessions().await;
+        team
     }
 
     /// Starts the desk and a portable lap, each in a cluster of its own.
@@ -187,6 +208,13 @@ impl Team {
         team.create_project(files).await;
         team.add_repository(arguments).await;
         team
+    }
+
+    /// Lets all machines read each other's sessions, so that a task's session moves with it.
+    async fn share_sessions(&self) {
+        for machine in self.machines.iter().filter(|it| it.node.is_current_release()) {
+            machine.nexus(&["access", "allow", "all", "read"]).await;
+        }
     }
 
     /// Returns the folder of the homes and of origin.

@@ -18,7 +18,7 @@ pub struct Peer {
     pub name: String,
     /// True unless the log records it as asleep or down.
     pub is_up: bool,
-    /// True if it runs the repository's tasks, and so gets their sessions.
+    /// True if it runs the repository's tasks.
     pub is_worker: bool,
     /// True if it did not accept the last stream.
     pub is_unresponsive: bool,
@@ -68,6 +68,11 @@ impl Peers {
             temporary: temporary_members(state)?,
             needs_second_copy: row.target.is_some(),
         })
+    }
+
+    /// Puts these machines before others that are equally suitable.
+    pub fn prefer(&mut self, nodes: &BTreeSet<NodeId>) {
+        self.list.sort_by_key(|peer| !nodes.contains(&peer.node));
     }
 
     /// Returns the machines to fetch from. Offline ones come last: the log may be behind.

@@ -3,7 +3,8 @@
 //! A transfer is one stream between two nodes (`channel`). The opening node asks the other to send
 //! commits, to take a copy, or to send a diff (`protocol`). `server` answers by the rules in
 //! `access`, and [`Peers`] chooses whom to ask. `sync` keeps the replicas up to date with the log,
-//! whose refs `plan` reads, and `clone_facts` fetches the tags of other clones.
+//! whose refs `plan` reads, and `clone_facts` fetches the tags of other clones. `sessions` decides
+//! which machines get a task's session.
 
 mod access;
 mod channel;
@@ -16,6 +17,7 @@ mod protocol;
 mod purges;
 mod relays;
 mod server;
+mod sessions;
 mod sync;
 mod withheld;
 mod witness;
@@ -31,7 +33,7 @@ use check_requests::CheckRequests;
 pub(crate) use check_requests::IncomingCheck;
 use failures::{OFFLINE, all_failed};
 use nexus_agents::repos::{OwnerClone, Replica, Wanted, is_object_id};
-use nexus_domain::command::repos::Stored;
+use nexus_domain::command::repos::{Checkpoint, Stored};
 use nexus_domain::{CommitId, NodeId, RepoId, TaskId};
 use nexus_node_core::Context;
 use nexus_node_core::replica_peers::{Peer, Peers};
@@ -43,6 +45,7 @@ pub(crate) use protocol::{CheckRequest, PreviewRequest};
 use serde::Serialize;
 pub(crate) use server::PreviewHandler;
 use server::Server;
+use sessions::{Reader, Share};
 use tokio::sync::{Mutex as AsyncMutex, Notify, OwnedMutexGuard, RwLock, Semaphore};
 pub use withheld::hook_refusal;
 
@@ -225,8 +228,9 @@ impl Replicas {
     }
 
     /// Copies a commit of this machine's replica to a second machine, and returns the machines that
-    /// have it on disk. The session goes along if that machine is a worker, so workers are asked
-    /// first. If both machines are temporary members, a permanent one gets the commit too.
+    /// have it on disk. The session, which this machine has written, goes along if that machine may
+    /// have it, so such machines are asked first. If both machines are temporary members, a
+    /// permanent one gets the commit too.
     ///
     /// If no other holder is up, there is one copy until the sync job of a holder makes the second.
     ///
@@ -265,18 +269,31 @@ impl Replicas {
         {
             return Err(RepoError::Invalid(format!("commit {missing} is not on this machine")));
         }
+        let mut peers = self.peers(repo, &[])?;
+        let mut readers = BTreeSet::new();
+        if session.is_some() {
+            for peer in peers.online() {
+                if self.reader(repo, peer.node)?.reads(self.context.cluster.node()) {
+                    readers.insert(peer.node);
+                }
+            }
+        }
+        peers.prefer(&readers);
+
         let send = |peer: Peer| {
-            let commits = if peer.is_worker { both.clone() } else { files.clone() };
-            let request = Request::Copy { repo: repo.to_owned(), commits };
+            let commits = if readers.contains(&peer.node) { both.clone() } else { files.clone() };
+            let request = Request::Copy { repo: repo.to_owned(), commits: commits.clone() };
             let replica = &replica;
             async move {
                 if let Some(task) = task {
                     self.check_not_purged(task).await?;
                 }
-                self.call(&peer, replica, request, protocol::send_copy).await
+                let side = move |replica: &Replica, channel: &mut BlockingChannel| {
+                    protocol::send_copy(replica, channel, &commits)
+                };
+                self.call(&peer, replica, request, side).await
             }
         };
-        let peers = self.peers(repo, &[])?;
         let (asked, errors): (Vec<Peer>, Vec<RepoError>) =
             match peers.copy(self.context.cluster.node(), send).await {
                 Ok(copies) => return Ok(Stored { commit: commit.to_owned(), copies }),
@@ -284,6 +301,24 @@ impl Replicas {
             };
         let action = format!("cannot copy commit {} to a second machine", short_commit(commit));
         Err(all_failed(&action, &asked.iter().zip(errors).collect::<Vec<_>>()))
+    }
+
+    /// Returns whether this machine may use the session in the checkpoint of an unfinished task.
+    ///
+    /// # Errors
+    /// If the local state cannot be read.
+    pub fn may_use_session(
+        &self,
+        repo: &RepoId,
+        checkpoint: &Checkpoint,
+    ) -> Result<bool, RepoError> {
+        let own = self.reader(repo, self.context.cluster.node())?;
+        Ok(own.share(checkpoint, false) != Share::Denied)
+    }
+
+    fn reader(&self, repo: &RepoId, node: NodeId) -> Result<Reader, RepoError> {
+        let now = self.context.clock.wall_millis();
+        Ok(self.context.cluster.read_local(|view| Reader::load(view, repo, node, now))?)
     }
 
     pub(crate) fn peers(&self, repo: &RepoId, first: &[NodeId]) -> Result<Peers, RepoError> {

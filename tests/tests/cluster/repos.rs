@@ -38,6 +38,7 @@ mod previews;
 mod profiles;
 mod pull_requests;
 mod sandbox;
+mod sessions;
 mod shared_origin;
 mod transfers;
 mod trap;

@@ -143,7 +143,10 @@ impl Registry {
         if !blocking(&self.context.jobs, move || replica.has(&commit)).await? {
             return Ok(());
         }
-        let cause = match self.replicas.publish(repo, &stored.commit, *session).await {
+        // Only the machine that wrote a session may decide who gets it.
+        let is_source = stored.copies.first() == Some(&self.context.cluster.node());
+        let session = if is_source { *session } else { None };
+        let cause = match self.replicas.publish(repo, &stored.commit, session).await {
             Ok(published) if is_elsewhere(&published) => return Ok(()),
             Ok(_) => String::new(),
             Err(error) => format!(" ({error})"),

@@ -1,16 +1,20 @@
 //! The rules for serving a repository to other members.
 //!
 //! Any member may read a repository that has a target branch. One that is only offered is served
-//! to its holders, and to other members only as the diff of a task. Sessions go only to workers.
+//! to its holders, and to other members only as the diff of a task. Sessions follow the rules in
+//! `sessions`.
+
+use std::collections::BTreeSet;
 
 use nexus_agents::repos::Replica;
+use nexus_agents::repos::session::Manifest;
 use nexus_domain::repos::{self, Repository};
 use nexus_domain::{CommitId, Fault, NodeId, Read, RepoId, tasks};
-use nexus_node_format::tasks::short_commit;
 use nexus_raft::Cluster;
 
 use super::plan::{logged_code, task_refs};
 use super::protocol::Request;
+use super::sessions::{Reader, Share};
 use crate::error::RepoError;
 
 /// A member's access to a repository.
@@ -20,14 +24,14 @@ enum Access {
     Diffs,
     /// It may read and send everything except sessions.
     Code,
-    /// It may read and send everything.
-    Sessions,
+    /// It may also read the commits of checks and merges, and some sessions.
+    Work,
 }
 
 impl Access {
     fn of(row: &Repository, workers: &[NodeId], node: NodeId) -> Self {
         if workers.contains(&node) {
-            Self::Sessions
+            Self::Work
         } else if row.target.is_some() || row.holder(node).is_some() {
             Self::Code
         } else {
@@ -37,12 +41,16 @@ impl Access {
 }
 
 /// Checks a member's request against the local state. It runs git, so it blocks.
+///
+/// Returns the commits that a fetch has to leave out. Refusing all of it would keep a machine from
+/// the code whenever it is wrong about one session.
 pub(super) fn check(
     cluster: &Cluster,
     replica: Option<&Replica>,
     from: NodeId,
+    reader: &Reader,
     request: &Request,
-) -> Result<(), RepoError> {
+) -> Result<Vec<CommitId>, RepoError> {
     let repo = request.repo();
     let (row, workers) = cluster.read_local(|view| {
         Ok((repos::repository(view, repo)?.unwrap_or_default(), repos::workers(view, repo)?))
@@ -63,12 +71,12 @@ pub(super) fn check(
             return allow(false, "it serves this repository only to machines that offer it");
         }
         Request::CloneFacts { .. } => {
-            return allow(access == Access::Sessions, "it sends its tags only to workers");
+            return allow(access == Access::Work, "it sends its tags only to workers");
         }
         Request::Copy { .. } => {
             // The sender stops asking once it has applied the removal.
             let removed = || RepoError::Unavailable("it does not hold this repository".to_owned());
-            return row.holder(cluster.node()).map(drop).ok_or_else(removed);
+            return row.holder(cluster.node()).map(|_| Vec::new()).ok_or_else(removed);
         }
         Request::Fetch { wanted, .. } => wanted.commits.clone(),
         Request::File { commit, .. } => vec![commit.clone()],
@@ -76,28 +84,69 @@ pub(super) fn check(
             approved.iter().flatten().chain([base, commit]).cloned().collect()
         }
     };
-    let Some(replica) = replica else { return Ok(()) };
-    if access == Access::Sessions {
-        return Ok(());
-    }
+    let Some(replica) = replica else { return Ok(Vec::new()) };
+
     let logged = cluster.read_local(|view| logged_code(view, &row))?;
-    for commit in commits.iter().filter(|commit| !logged.contains(*commit)) {
+    let mut served = None;
+    let mut withheld = Vec::new();
+    for commit in commits.into_iter().filter(|commit| !logged.contains(commit)) {
         // The repository's id is its root commit, from which no session descends.
-        if replica.has(commit)?
-            && !matches!(replica.is_ancestor(&repo.as_str().into(), commit), Ok(true))
+        if !replica.has(&commit)?
+            || matches!(replica.is_ancestor(&repo.as_str().into(), &commit), Ok(true))
         {
-            let why = format!(
-                "commit {} is not code, and sessions go only to workers",
-                short_commit(commit)
-            );
-            return allow(false, &why);
+            continue;
+        }
+        if served.is_none() {
+            served = Some(cluster.read_local(|view| served_sessions(view, repo, reader))?);
+        }
+
+        // The session decides, not the commit: a newer checkpoint may have replaced that since.
+        let is_allowed = match Manifest::read(replica, &commit) {
+            Ok(Manifest { agent, session, .. }) => {
+                let key = format!("{}:{session}", agent.id());
+                served.as_ref().is_some_and(|served| served.contains(&key))
+            }
+            // A worker also checks the commits of a target branch that has another root.
+            Err(_) => access == Access::Work && is_on_a_target(replica, &row, &commit),
+        };
+        if !is_allowed {
+            withheld.push(commit);
         }
     }
-    Ok(())
+
+    if withheld.is_empty() || matches!(request, Request::Fetch { .. }) {
+        return Ok(withheld);
+    }
+    allow(false, "it shows only the files of commits that are code")
 }
 
-fn allow(is_allowed: bool, why_not: &str) -> Result<(), RepoError> {
-    if is_allowed { Ok(()) } else { Err(RepoError::Invalid(why_not.to_owned())) }
+fn allow(is_allowed: bool, why_not: &str) -> Result<Vec<CommitId>, RepoError> {
+    if is_allowed { Ok(Vec::new()) } else { Err(RepoError::Invalid(why_not.to_owned())) }
+}
+
+/// Returns the sessions that a machine may fetch, each as `agent:id`.
+fn served_sessions(
+    state: &dyn Read,
+    repo: &RepoId,
+    reader: &Reader,
+) -> Result<BTreeSet<String>, Fault> {
+    let mut served = BTreeSet::new();
+    for task in repos::tasks_of(state, repo) {
+        let task = task?;
+        if reader.share_of(&task) == Share::Served {
+            served.extend(task.workflow.and_then(|work| work.owner));
+        }
+    }
+    Ok(served)
+}
+
+/// Returns whether a commit is in the history of a target branch, or continues one.
+fn is_on_a_target(replica: &Replica, row: &Repository, commit: &CommitId) -> bool {
+    row.targets().iter().any(|target| {
+        let head = &target.head.commit;
+        matches!(replica.is_ancestor(head, commit), Ok(true))
+            || matches!(replica.is_ancestor(commit, head), Ok(true))
+    })
 }
 
 /// Returns whether a task of a repository has this base, and this commit as its work.
@@ -109,7 +158,7 @@ fn is_task_diff(
 ) -> Result<bool, Fault> {
     for task in repos::tasks_of(state, repo) {
         let Some(code) = task?.workflow.and_then(|work| work.code) else { continue };
-        let refs = task_refs(&code, false);
+        let refs = task_refs(&code);
         let is_work = [refs.result, refs.checkpoint].into_iter().flatten().any(|it| it == *commit);
         if is_work && refs.base.as_deref() == Some(base) {
             return Ok(true);
@@ -164,7 +213,7 @@ mod tests {
     }
 
     #[test]
-    fn offered_repository_is_for_its_holders_and_sessions_are_for_workers() {
+    fn offered_repository_is_for_its_holders() {
         let holders =
             [1, 2].map(|node| Holder { node: NodeId(node), ..Holder::default() }).to_vec();
         let offered = Repository { holders, ..Repository::default() };
@@ -173,6 +222,6 @@ mod tests {
         };
         assert_eq!(each(&offered, &[]), [Access::Code, Access::Code, Access::Diffs]);
         let added = Repository { target: Some(Target::default()), ..offered };
-        assert_eq!(each(&added, &[NodeId(1)]), [Access::Sessions, Access::Code, Access::Code]);
+        assert_eq!(each(&added, &[NodeId(1)]), [Access::Work, Access::Code, Access::Code]);
     }
 }

@@ -8,6 +8,7 @@ use nexus_domain::repos::{self, Repository};
 use nexus_domain::tasks::{self, CodeChange, Outcome, Stage, Task, Workflow};
 use nexus_domain::{CommitId, Fault, NodeId, Read, RepoId, TaskId, cluster};
 
+use super::sessions::{Reader, Share};
 use super::withheld::is_withheld;
 
 /// The tasks whose refs may be out of date. The target branches are always compared.
@@ -32,6 +33,8 @@ impl Scope {
 #[derive(Debug, Default)]
 pub(super) struct Plan {
     pub(super) refs: LoggedRefs,
+    /// The sessions whose refs stay if they are here, but which no machine would send.
+    pub(super) unserved: BTreeSet<CommitId>,
     copies: BTreeMap<CommitId, Vec<NodeId>>,
 }
 
@@ -40,11 +43,10 @@ impl Plan {
     pub(super) fn read(
         state: &dyn Read,
         repo: &RepoId,
-        node: NodeId,
+        reader: &Reader,
         scope: &Scope,
     ) -> Result<Option<Self>, Fault> {
         let Some(row) = repos::repository(state, repo)? else { return Ok(None) };
-        let is_worker = repos::workers(state, repo)?.contains(&node);
         let mut plan = Self::default();
         plan.refs.has_all_tasks = scope.has_all_tasks;
         plan.refs.cluster = cluster::info(state)?.map(|info| info.cluster).unwrap_or_default();
@@ -52,11 +54,11 @@ impl Plan {
         if scope.has_all_tasks {
             for task in repos::tasks_of(state, repo) {
                 let task = task?;
-                plan.add_task(state, task.id, Some(task), &row, is_worker)?;
+                plan.add_task(state, task.id, Some(task), &row, reader)?;
             }
         } else {
             for &id in &scope.tasks {
-                plan.add_task(state, id, tasks::task(state, id)?, &row, is_worker)?;
+                plan.add_task(state, id, tasks::task(state, id)?, &row, reader)?;
             }
         }
         Ok(Some(plan))
@@ -84,14 +86,21 @@ impl Plan {
         id: TaskId,
         task: Option<Task>,
         row: &Repository,
-        is_worker: bool,
+        reader: &Reader,
     ) -> Result<(), Fault> {
+        let share = task.as_ref().map_or(Share::Denied, |task| reader.share_of(task));
         let is_suspect = task.as_ref().is_some_and(|task| may_have_dropped_commits(task, row));
         let tip = task.as_ref().and_then(|task| tip_of(task.workflow.as_ref()?).cloned());
         let code = task.and_then(|task| code_in(task, &row.id));
         let tip = if code.is_some() { tip.map(|tip| tip.commit) } else { None };
         let code = code.unwrap_or_default();
-        let mut refs = TaskRefs { tip, ..task_refs(&code, is_worker) };
+        let mut refs = TaskRefs { tip, ..task_refs(&code) };
+        if share != Share::Denied {
+            refs.session = code.checkpoint.as_ref().and_then(|it| it.session.clone());
+        }
+        if share == Share::Kept {
+            self.unserved.extend(refs.session.clone());
+        }
         let shows_unhooked_files = refs.tip != refs.result || !refs.rescued.is_empty();
         if code.purged_at.is_some() {
             refs = TaskRefs { is_withheld: true, ..TaskRefs::default() };
@@ -143,19 +152,15 @@ pub(super) fn code_in(task: Task, repo: &RepoId) -> Option<CodeChange> {
     task.workflow?.code.filter(|code| code.repo == *repo)
 }
 
-/// Returns a task's refs, without its branch. Only a worker's replica has the session.
-pub(super) fn task_refs(code: &CodeChange, is_worker: bool) -> TaskRefs {
+/// Returns a task's refs, without its branch and its session.
+pub(super) fn task_refs(code: &CodeChange) -> TaskRefs {
     let commit = |stored: &Stored| stored.commit.clone();
     let checkpoint = code.checkpoint.as_ref();
     let pushed = code.pull.as_ref().map(|pull| commit(&pull.tip));
     TaskRefs {
         base: code.base.as_ref().map(commit),
         checkpoint: checkpoint.map(|checkpoint| commit(&checkpoint.files)),
-        session: if is_worker {
-            checkpoint.and_then(|checkpoint| checkpoint.session.clone())
-        } else {
-            None
-        },
+        session: None,
         result: code.result.as_ref().map(commit),
         tip: None,
         rescued: code.rescued.iter().map(|(name, stored)| (name.clone(), commit(stored))).collect(),

@@ -96,9 +96,16 @@ enum Receipt {
     Stored,
 }
 
-/// Sends the commits that the receiver asks for in answer to a [`Request::Copy`].
-pub(super) fn send_copy(replica: &Replica, channel: &mut BlockingChannel) -> Result<(), RepoError> {
+/// Sends the `offered` commits that the receiver asks for in answer to a [`Request::Copy`].
+pub(super) fn send_copy(
+    replica: &Replica,
+    channel: &mut BlockingChannel,
+    offered: &[CommitId],
+) -> Result<(), RepoError> {
     let wanted: Wanted = channel.receive(WORK_TIMEOUT)?;
+    if wanted.commits.iter().any(|commit| !offered.contains(commit)) {
+        return Err(RepoError::Invalid("it asked for a commit that was not offered".to_owned()));
+    }
     if wanted.commits.is_empty() {
         return Ok(());
     }

@@ -95,15 +95,19 @@ impl Replicas {
     async fn admit(&self, from: NodeId, request: Request) -> Result<Admitted, RepoError> {
         let is_diff = matches!(request, Request::Diff { .. } | Request::File { .. });
         let permit = permit(if is_diff { &self.diffs } else { &self.served }).await?;
-        if self.check_access(from, &request).await.is_err() {
+        let mut withheld = Vec::new();
+        if !self.check_access(from, &request).await.is_ok_and(|withheld| withheld.is_empty()) {
             // The other node may have applied an entry that this one has not. A refusal is final,
             // so it must not rest on a stale read.
             read_confirmed(&self.context.cluster, |_| Ok(())).await?;
-            self.check_access(from, &request).await?;
+            withheld = self.check_access(from, &request).await?;
         }
         let mut receiving = None;
         let (replica, work, first_copy) = match request {
-            Request::Fetch { repo, wanted } => (self.existing(&repo)?, Work::Send(wanted), None),
+            Request::Fetch { repo, mut wanted } => {
+                wanted.commits.retain(|commit| !withheld.contains(commit));
+                (self.existing(&repo)?, Work::Send(wanted), None)
+            }
             Request::Diff { repo, base, commit, approved } => {
                 (self.existing(&repo)?, Work::Diff { base, commit, approved }, None)
             }
@@ -131,11 +135,17 @@ impl Replicas {
         })
     }
 
-    async fn check_access(&self, from: NodeId, request: &Request) -> Result<(), RepoError> {
+    /// Checks a request, and returns the commits that its answer has to leave out.
+    async fn check_access(
+        &self,
+        from: NodeId,
+        request: &Request,
+    ) -> Result<Vec<CommitId>, RepoError> {
+        let reader = self.reader(request.repo(), from)?;
         let replica = Replica::existing(&self.folder(request.repo())?);
         let cluster = self.context.cluster.clone();
         let request = request.clone();
-        let check = move || access::check(&cluster, replica.as_ref(), from, &request);
+        let check = move || access::check(&cluster, replica.as_ref(), from, &reader, &request);
         let checked = self.context.jobs.blocking("git access", check).await;
         checked.map_err(|error| RepoError::Unavailable(error.to_string()))?
     }

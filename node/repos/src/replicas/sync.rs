@@ -20,6 +20,7 @@ use tokio::time::{Instant, sleep, sleep_until};
 
 use super::Replicas;
 use super::plan::{Plan, Scope, code_in};
+use super::sessions::Reader;
 use crate::error::{RepoError, blocking};
 use crate::log::{repository, wait_for_event};
 
@@ -105,7 +106,13 @@ impl Replicas {
         // Failed tasks wait here, so that events of other tasks do not repeat their transfers.
         let mut retry: Option<(Instant, Scope)> = None;
         let mut is_reported = false;
+        let mut reader = None;
         while self.held().iter().any(|held| held == repo) {
+            // A grant or a revocation can change the session refs of any task.
+            let current = self.reader(repo, self.context.cluster.node()).ok();
+            scope.has_all_tasks |= current != reader;
+            reader = current;
+
             let outcome = self.reconcile(repo, scope.clone()).await;
             changed.notify_one();
             let compared = std::mem::take(&mut scope);
@@ -120,8 +127,10 @@ impl Replicas {
                 is_reported = false;
             }
             let due = retry.as_ref().map(|(due, _)| *due);
+            let change =
+                self.next_change(repo, reader.as_ref(), &mut hints, &mut scope, due.is_some());
             let wake = tokio::select! {
-                wake = self.next_change(repo, &mut hints, &mut scope, due.is_some()) => wake,
+                wake = change => wake,
                 () = sleep_until(due.unwrap_or_else(Instant::now)), if due.is_some() => Wake::Retry,
             };
             if wake == Wake::Retry
@@ -136,6 +145,7 @@ impl Replicas {
     async fn next_change(
         &self,
         repo: &RepoId,
+        reader: Option<&Reader>,
         hints: &mut Receiver<Hint>,
         scope: &mut Scope,
         has_failed: bool,
@@ -159,6 +169,10 @@ impl Replicas {
                     // Deleting a rescued head can hide the branch of any finished task.
                     scope.has_all_tasks |= repository(&self.context.cluster, repo)
                         .is_ok_and(|row| row.targets().iter().any(|it| it.dropped_at.is_some()));
+                    wake.get_or_insert(Wake::Change);
+                } else if matches!(event, Event::Agents { .. })
+                    && self.reader(repo, self.context.cluster.node()).ok().as_ref() != reader
+                {
                     wake.get_or_insert(Wake::Change);
                 } else if let Event::Task { id } = event
                     && self.concerns(*id, repo)
@@ -224,7 +238,8 @@ impl Replicas {
         replica: &Replica,
         plan: &Plan,
     ) -> Result<Option<RepoError>, RepoError> {
-        let missing = self.move_refs(replica, plan).await?;
+        let mut missing = self.move_refs(replica, plan).await?;
+        missing.retain(|commit| !plan.unserved.contains(commit));
         if missing.is_empty() {
             return Ok(None);
         }
@@ -252,8 +267,9 @@ impl Replicas {
     async fn plan(&self, repo: &RepoId, scope: Scope) -> Result<Option<Plan>, RepoError> {
         let cluster = self.context.cluster.clone();
         let id = repo.to_owned();
+        let reader = self.reader(repo, cluster.node())?;
         // A repository may have thousands of tasks.
-        let read = move || cluster.read_local(|view| Plan::read(view, &id, cluster.node(), &scope));
+        let read = move || cluster.read_local(|view| Plan::read(view, &id, &reader, &scope));
         let plan = self.context.jobs.blocking("repository refs", read).await;
         Ok(plan.map_err(|error| RepoError::Unavailable(error.to_string()))??)
     }

@@ -315,7 +315,9 @@ async fn stash_and_branch_survive_a_failover_and_are_named() {
 
 #[tokio::test(flavor = "multi_thread")]
 async fn images_from_the_page_reach_an_agent_on_another_machine() {
-    let team = Team::with_project(&[], &[]).await;
+    let team = Box::pin(TeamSetup::new(Link::Loopback).start_without_grants()).await;
+    team.create_project(&[]).await;
+    team.add_repository(&[]).await;
     let script = r"if [ $turn = 1 ]; then await sent
         elif [ $turn = 2 ]; then cp .git/attachments/*.gif first.gif
             answer='Which colour?\nOutcome: question'

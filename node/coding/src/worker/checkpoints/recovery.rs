@@ -159,6 +159,7 @@ impl Checkpoints {
     }
 
     /// Places the session of `owner` if the named agent can resume it, and otherwise summarizes it.
+    /// Without permission to read that session, the summary has only the changed files.
     async fn resume_session(
         &self,
         locked: &Locked<'_>,
@@ -171,7 +172,10 @@ impl Checkpoints {
         let folder = locked.workspace.folder();
         let is_here = self.sessions.is_here(kind, &id).await;
         let is_current = is_here && locked.record().outdated_session.as_deref() != Some(owner);
-        let checkpoint = if is_current { None } else { code.checkpoint.as_ref() };
+        let checkpoint = match &code.checkpoint {
+            Some(it) if !is_current && self.replicas.may_use_session(&code.repo, it)? => Some(it),
+            Some(_) | None => None,
+        };
         let snapshot = checkpoint.and_then(|checkpoint| {
             let commit = checkpoint.session.as_ref()?;
             Some(Snapshot { repo: &code.repo, commit, copies: &checkpoint.files.copies })
