@@ -12,6 +12,7 @@ use crate::board::Outcome;
 use crate::consent::ConsentRequest;
 use crate::decisions::Decision;
 use crate::http::Body;
+use crate::mail::Receipt;
 use crate::meetings::Meeting;
 use crate::outbox::QueuedAction;
 use crate::rights::AccessRequestView;
@@ -47,6 +48,9 @@ pub struct EarlierMessage {
     pub text: String,
     /// True if the person has received it.
     pub is_received: bool,
+    /// `queued-local` or `refused`, for a message that has not left this machine.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub state: Option<Receipt>,
 }
 
 /// A request to hide a repository's warning, or to deny an access request.

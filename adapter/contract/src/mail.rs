@@ -79,9 +79,7 @@ pub enum Receipt {
     /// The message is queued on the sender's machine until there is a quorum.
     #[serde(rename = "queued-local")]
     Queued,
-    /// The message was queued for too long, and was not sent.
-    Expired,
-    /// The message was queued, and the cluster then refused it.
+    /// The message was queued, and then refused by the cluster or discarded by a person.
     Refused,
     /// The message is in the inbox, stored by a majority of the cluster.
     Accepted,

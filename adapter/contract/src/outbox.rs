@@ -1,4 +1,4 @@
-//! The changes to tasks that wait on one machine until a majority is reachable.
+//! The messages and changes to tasks that wait on one machine until a majority is reachable.
 
 use serde::{Deserialize, Serialize};
 
@@ -20,9 +20,15 @@ pub enum ActionKind {
     Reply { task: String },
     /// Approves this commit of a task.
     Approve { task: String, commit: String },
+    /// Sends a direct message to this address.
+    Message { to: String },
+    /// Answers this direct message.
+    Answer { message: String },
+    /// Posts in this meeting, or else in the global chat.
+    Post { meeting: Option<String> },
 }
 
-/// A change that is stored on this machine, and not in the cluster.
+/// A change or a message that is stored on this machine, and not in the cluster.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "camelCase")]
 pub struct QueuedAction {
@@ -42,7 +48,7 @@ pub struct QueuedAction {
     pub refusal: Option<String>,
 }
 
-/// The actions that wait or were refused, oldest first.
+/// The actions that wait or were refused: changes to tasks and then messages, each oldest first.
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct ActionList {
     /// The actions.

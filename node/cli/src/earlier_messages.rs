@@ -1,6 +1,7 @@
 //! A person's earlier direct messages, for `nexus chat NAME` and `nexus search`.
 
 use nexus_contract::inbox::{EarlierMessage, EarlierMessages, PATH_MESSAGES};
+use nexus_contract::mail::Receipt;
 use nexus_node_format::names::shown_name;
 use nexus_node_format::time::local_text;
 
@@ -32,7 +33,12 @@ pub(crate) fn is_with(message: &EarlierMessage, address: &str) -> bool {
 pub(crate) fn print(message: &EarlierMessage, out: &mut Out) {
     let name = shown_name(&message.with, &message.name);
     let direction = if message.is_received { "From" } else { "To" };
-    out.line(&format!("{direction} {name}, {}", local_text(&message.at)));
+    let state = match message.state {
+        Some(Receipt::Queued) => " (queued, not sent yet)",
+        Some(_) => " (not sent)",
+        None => "",
+    };
+    out.line(&format!("{direction} {name}, {}{state}", local_text(&message.at)));
     message.text.lines().for_each(|line| out.line(&format!("  {line}")));
 }
 
@@ -48,6 +54,7 @@ mod tests {
             at: String::new(),
             text: "The Fee is 200.".to_owned(),
             is_received: true,
+            state: None,
         }
     }
 

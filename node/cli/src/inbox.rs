@@ -36,7 +36,7 @@ pub struct InboxArgs {
     /// Hide a repository's warning, or deny an access request
     #[arg(long, value_name = "KEY", conflicts_with = "discard")]
     dismiss: Option<String>,
-    /// Discard a change that is queued on this machine, or that was not applied
+    /// Discard a message or change that is queued on this machine, or was refused
     #[arg(long, value_name = "NUMBER")]
     discard: Option<u64>,
     #[command(flatten)]

@@ -86,7 +86,6 @@ fn row(receipt: &ReceiptView, names: &Names) -> Vec<String> {
     let state = match receipt.state {
         _ if receipt.unread => "unread for a day",
         Receipt::Queued => "queued",
-        Receipt::Expired => "expired",
         Receipt::Refused => "refused",
         Receipt::Accepted => "in inbox",
         Receipt::Announced => "notified",

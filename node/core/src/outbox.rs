@@ -8,9 +8,8 @@
 //!
 //! A message is still useful an hour later, whereas a task or document may by then have been
 //! changed by someone else. So other changes are queued only on request, and only a few kinds
-//! (`actions`). Messages are sent in order, under their original request ids, and `apply` refuses
-//! them after 24 hours. The recipient is resolved when the message is queued, because a name can
-//! pass to another agent.
+//! (`actions`). Messages are sent in order, and wait until they are sent, refused or discarded. The
+//! recipient is resolved when the message is queued, because a name can pass to another agent.
 
 mod actions;
 mod local;
@@ -24,7 +23,7 @@ use std::sync::{Arc, Mutex, MutexGuard};
 pub(crate) use actions::StoredAction;
 pub use actions::{Actions, count_actions};
 pub use local::{LocalDelivery, LocalRead};
-pub use message::{Address, End, GeneratedId, Post, QueuedMessage, Sender};
+pub use message::{Address, Baseline, End, GeneratedId, Post, QueuedMessage, Sender};
 use nexus_node_config::folder::{FolderError, file_error, replace_file};
 use nexus_rt::{Jobs, JsonFile, boxed, lock};
 use tokio::sync::watch;
@@ -36,12 +35,10 @@ const FOLDER: &str = "outbox";
 const QUEUED_MAX: usize = 1_000;
 /// The maximum total size of the queued texts.
 const QUEUED_BYTES_MAX: usize = 16 << 20;
-/// The time after which a queued message expires.
-pub const QUEUE_TTL_MILLIS: u64 = 24 * 3600 * 1000;
 /// The retention of a sent message: as long as its request id may be retried.
-const SENT_RETENTION_MILLIS: u64 = QUEUE_TTL_MILLIS;
-/// The retention of an unsent message: its sender may be away over a weekend.
-const UNSENT_RETENTION_MILLIS: u64 = 7 * QUEUE_TTL_MILLIS;
+const SENT_RETENTION_MILLIS: u64 = nexus_domain::limits::CLIENT_ID_TICKS;
+/// The retention of a discarded message's receipt: its sender may be away over a weekend.
+const DISCARDED_RETENTION_MILLIS: u64 = 7 * SENT_RETENTION_MILLIS;
 /// The retention of a message that was read on this machine: as long as the log keeps its copy.
 const READ_RETENTION_MILLIS: u64 = nexus_domain::limits::MAIL_KEPT_TICKS;
 
@@ -133,17 +130,44 @@ impl Outbox {
         self.jobs.blocking("queue message", move || shared.add(message)).await?
     }
 
-    /// Records that a message is about to be proposed, with its final deadline.
+    /// Records that a message is about to be proposed. Returns the message, unless it has been
+    /// discarded.
     ///
-    /// # Errors
-    /// If the file cannot be written. The message must not be sent then.
-    #[boxed]
-    pub async fn set_tried(&self, number: u64, last_tick: u64) -> Result<(), OutboxError> {
+    /// `baseline` and `last_tick` apply only if no earlier attempt can have reached the log.
+    pub(crate) async fn set_tried(
+        &self,
+        number: u64,
+        baseline: Baseline,
+        last_tick: u64,
+    ) -> Result<Option<QueuedMessage>, OutboxError> {
         let change = move |message: &mut QueuedMessage| {
             message.was_tried = true;
+            if message.baseline.is_none() {
+                message.baseline = Some(baseline);
+                message.last_tick = last_tick;
+            }
+        };
+        self.change(number, change).await?;
+        Ok(self.get(number).filter(QueuedMessage::is_queued))
+    }
+
+    /// Gives a message a new request id and deadline, after the log has refused the old ones.
+    pub(crate) async fn renew(&self, number: u64, last_tick: u64) -> Result<(), OutboxError> {
+        let change = move |message: &mut QueuedMessage| {
+            message.renewed_id = Some(new_request_id());
+            message.generated_id = None;
             message.last_tick = last_tick;
         };
         self.change(number, change).await
+    }
+
+    /// Withdraws a message that waits, or dismisses one that was refused. Its text is deleted.
+    ///
+    /// # Errors
+    /// If the file cannot be written.
+    #[boxed]
+    pub async fn discard(&self, number: u64, at: u64) -> Result<(), OutboxError> {
+        self.change(number, move |message| message.end(End::Discarded, at)).await
     }
 
     /// Changes the address of a message that was not tried yet.
@@ -152,7 +176,7 @@ impl Outbox {
     }
 
     /// Returns the message with a number.
-    pub(crate) fn get(&self, number: u64) -> Option<QueuedMessage> {
+    pub fn get(&self, number: u64) -> Option<QueuedMessage> {
         self.lock().get(&number).cloned()
     }
 
@@ -189,13 +213,14 @@ impl Outbox {
         self.lock().values().filter(|message| message.is_queued()).cloned().collect()
     }
 
-    /// Returns the numbers of messages that expired without being tried, by this machine's clock.
-    pub fn expired_untried(&self, now: u64) -> Vec<u64> {
-        let messages = self.lock();
-        let untried = messages.values().filter(|message| message.is_queued() && !message.was_tried);
-        let late =
-            untried.filter(|message| now > message.queued_at.saturating_add(QUEUE_TTL_MILLIS));
-        late.map(|message| message.number).collect()
+    /// Returns the messages that wait or were refused, oldest first.
+    pub fn unsent(&self) -> Vec<QueuedMessage> {
+        self.lock().values().filter(|it| it.is_queued() || it.is_refused()).cloned().collect()
+    }
+
+    /// Returns the number of refused messages that nobody has discarded.
+    pub fn refused_count(&self) -> usize {
+        self.lock().values().filter(|message| message.is_refused()).count()
     }
 
     /// Returns the number of queued messages, and the time the oldest was queued.
@@ -306,7 +331,9 @@ impl Shared {
                 None => return true,
                 Some(_) if message.was_read() => READ_RETENTION_MILLIS,
                 Some(End::Sent { .. }) => SENT_RETENTION_MILLIS,
-                Some(End::Expired | End::Refused { .. }) => UNSENT_RETENTION_MILLIS,
+                Some(End::Discarded) => DISCARDED_RETENTION_MILLIS,
+                // The Inbox shows its text until a person discards it.
+                Some(End::Refused { .. }) => u64::MAX,
             };
             let stays = ended <= ENDED_MAX && now < message.ended_at.saturating_add(kept);
             if !stays {
@@ -328,6 +355,11 @@ impl Shared {
     fn path(&self, number: u64) -> PathBuf {
         self.folder.join(format!("{number}.json"))
     }
+}
+
+/// Creates a request id for a message whose sender gave none, or whose id is used up.
+pub(crate) fn new_request_id() -> String {
+    format!("outbox-{:016x}", u64::from_le_bytes(nexus_rt::unique_bytes()))
 }
 
 /// Returns the path of the outbox in a data folder.

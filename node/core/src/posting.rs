@@ -1,10 +1,11 @@
 //! Sends messages, or queues them in this machine's outbox while there is no quorum.
 //!
-//! Messages keep their order and their request id, so each arrives once. Only the log decides
-//! whether a tried message has expired (decision 107). `flush` sends the queued messages, and
-//! `actions` the queued changes to tasks.
+//! Messages keep their order and their request id, so each arrives once (decision 107). `flush`
+//! sends the queued messages, and `actions` the queued changes to tasks. `copies` finds out whether
+//! a message has arrived, once the log has forgotten its request id.
 
 mod actions;
+mod copies;
 mod flush;
 mod local_reads;
 mod recipients;
@@ -15,12 +16,12 @@ use std::time::Duration;
 pub use actions::send_actions;
 pub use flush::send_queued;
 use nexus_contract::chat::Category;
+use nexus_contract::outbox::QueuedAction;
 use nexus_contract::{ApiError, ErrorCode};
 use nexus_domain::cluster::member;
 use nexus_domain::command::mail::MailCommand;
 use nexus_domain::command::{self, ChatCommand};
 use nexus_domain::{Command, MeetingCommand, Rejection};
-use nexus_node_format::time;
 use nexus_raft::{Committed, ProposeError};
 use nexus_rt::boxed;
 use recipients::resolve_for_queue;
@@ -30,7 +31,7 @@ use crate::caller::Caller;
 use crate::context::{Call, Context};
 use crate::errors::{self, WriteError};
 use crate::outbox::{
-    Address, GeneratedId, LocalDelivery, Post, QUEUE_TTL_MILLIS, QueuedMessage, Sender,
+    Address, GeneratedId, LocalDelivery, Post, QueuedMessage, Sender, new_request_id,
 };
 
 /// The time that a message waits for earlier queued messages of the same sender.
@@ -68,6 +69,13 @@ enum FirstAttempt {
 /// Returns the number of messages that are queued on this machine.
 pub fn queued_count(context: &Context) -> usize {
     context.outbox.waiting_since().map_or(0, |(count, _)| count)
+}
+
+/// Returns the changes to tasks, and then the messages, that wait or were refused on this machine.
+pub fn unsent(context: &Context) -> Vec<QueuedAction> {
+    let mut all = context.actions.list();
+    all.extend(context.outbox.unsent().iter().map(QueuedMessage::as_action));
+    all
 }
 
 /// Sends a message, or queues it if no majority answers.
@@ -204,8 +212,8 @@ async fn wait_for_earlier(context: &Context, sender: &str) -> bool {
 
 /// Waits until this node has applied its own start. Returns `false` on timeout.
 ///
-/// Until then, its estimate of the cluster's tick lacks the time for which it was stopped. A
-/// message tried that early could get too short a deadline, which cannot be extended later.
+/// Until then, its estimate of the cluster's tick lacks the time for which it was stopped. An
+/// attempt that early could get too short a deadline.
 async fn wait_for_tick(context: &Context) -> bool {
     let cluster = &context.cluster;
     if context.has_started.load(Ordering::Relaxed) {
@@ -244,10 +252,6 @@ async fn queue(
     let Some((known, reader)) = known.map_err(errors::read_failed)? else { return Ok(None) };
 
     let queued_at = context.clock.wall_millis();
-    let new_id = || {
-        let unique: [u8; 8] = nexus_rt::unique_bytes();
-        format!("outbox-{:016x}", u64::from_le_bytes(unique))
-    };
     let (was_tried, generated_id, answers) = match attempt {
         FirstAttempt::NotSent => (false, None, None),
         FirstAttempt::Answering(question) => (false, None, Some(question)),
@@ -258,15 +262,17 @@ async fn queue(
     // The machine may have slept since the first attempt, and a retry must not outlive the log's
     // record of that attempt.
     let age = if was_tried { context.clock.boot_millis().saturating_sub(began_at) } else { 0 };
-    let message = QueuedMessage {
+    let mut message = QueuedMessage {
         number: 0,
         from: Sender { id: caller.id.clone(), cwd: caller.cwd.clone() },
-        request_id: call.request_id.map_or_else(new_id, str::to_owned),
+        request_id: call.request_id.map_or_else(new_request_id, str::to_owned),
+        renewed_id: None,
         // A retry must propose the same command, so a tried message keeps its address.
-        to: if was_tried { post.to.clone() } else { known },
+        to: if was_tried { post.to.clone() } else { known.clone() },
         post: post.clone(),
         queued_at,
-        last_tick: context.cluster.tick().saturating_add(QUEUE_TTL_MILLIS).saturating_sub(age),
+        last_tick: context.retry_deadline().saturating_sub(age),
+        baseline: None,
         was_tried,
         generated_id,
         end: None,
@@ -279,6 +285,15 @@ async fn queue(
             ..LocalDelivery::default()
         }),
     };
+
+    // Even an untried message may repeat a call that was sent before this node restarted, unless
+    // that call had to queue behind others too.
+    if was_tried || !context.outbox.has_waiting(&caller.id) {
+        let node = context.cluster.node();
+        let baseline =
+            context.cluster.read_local(|view| copies::baseline(view, node, &message, known));
+        message.baseline = Some(baseline.map_err(errors::read_failed)?);
+    }
 
     match context.outbox.add(message).await {
         Ok(queued) => Ok(Some(queued)),
@@ -343,9 +358,9 @@ fn into_command(category: Category) -> command::Category {
 
 /// Describes when a queued message will be sent.
 pub fn when_sent(queued: &QueuedMessage) -> String {
-    let last = time::local_time(queued.queued_at.saturating_add(QUEUE_TTL_MILLIS));
     format!(
-        "as soon as a majority of the machines is reachable. It is queued on this machine until \
-         {last}, then dropped with a notice to you"
+        "as soon as a majority of the machines is reachable. Until then it waits on this machine, \
+         and `nexus inbox --discard {}` withdraws it",
+        queued.number
     )
 }

@@ -1,4 +1,4 @@
-//! Texts about the changes to tasks that wait in a machine's outbox.
+//! Texts about the messages and changes to tasks that wait in a machine's outbox.
 
 use nexus_contract::board::Stage;
 use nexus_contract::inbox::Pending;
@@ -24,6 +24,10 @@ pub fn kind_text(kind: &ActionKind) -> String {
         ActionKind::Approve { task, commit } => {
             format!("Approve commit {} of task {task}", short_commit(commit))
         }
+        ActionKind::Message { to } => format!("Send a message to {}", one_line(to)),
+        ActionKind::Answer { message } => format!("Answer message {message}"),
+        ActionKind::Post { meeting: Some(id) } => format!("Post in meeting {id}"),
+        ActionKind::Post { meeting: None } => "Post in the global chat".to_owned(),
     }
 }
 
@@ -43,7 +47,11 @@ pub fn answers(action: &QueuedAction, task: &Task) -> bool {
             *id == task.id && task.code().and_then(|code| code.commit.as_ref()) == Some(commit)
         }
         ActionKind::Reply { task: id } => *id == task.id && task.stage() == Stage::Review,
-        ActionKind::Add | ActionKind::Comment { .. } => false,
+        ActionKind::Add
+        | ActionKind::Comment { .. }
+        | ActionKind::Message { .. }
+        | ActionKind::Answer { .. }
+        | ActionKind::Post { .. } => false,
     };
     is_answer && action.refusal.is_none()
 }

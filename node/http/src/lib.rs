@@ -164,8 +164,12 @@ fn api_routes() -> Routes<Arc<Shared>> {
         )
         .get(PATH_PAUSE, pause::view, "List a person's work, and whether it is paused (`by`)")
         .post(PATH_PAUSE, pause::set, "Pause or resume all of a person's work (`by`, `paused`)")
-        .get(PATH_OUTBOX, outbox::list, "List the changes that are queued on this machine")
-        .delete(&format!("{PATH_OUTBOX}/{{id}}"), outbox::discard, "Discard a queued change")
+        .get(PATH_OUTBOX, outbox::list, "List the queued messages and changes")
+        .delete(
+            &format!("{PATH_OUTBOX}/{{id}}"),
+            outbox::discard,
+            "Discard a queued message or change",
+        )
         .merge(node_routes())
         .merge(content_routes())
         .merge(coding::routes())

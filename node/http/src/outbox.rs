@@ -1,4 +1,4 @@
-//! Routes for the changes to tasks that are queued on this machine.
+//! Routes for the messages and changes to tasks that are queued on this machine.
 
 use std::sync::Arc;
 
@@ -13,7 +13,7 @@ use crate::respond::{ErrorResponse, path_segment};
 
 /// `GET /api/outbox`.
 pub(super) async fn list(State(shared): State<Arc<Shared>>) -> Json<ActionList> {
-    Json(ActionList { actions: shared.node.context.actions.list() })
+    Json(ActionList { actions: nexus_node_core::posting::unsent(&shared.node.context) })
 }
 
 /// `DELETE /api/outbox/{id}`.

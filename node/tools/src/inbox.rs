@@ -62,8 +62,8 @@ impl Inbox {
         let work = work?;
         let (mut messages, _marks) = messages?;
         messages.retain(|message| message.is_unread() && !message.has_card());
-        let mut refused_actions = context.actions.list();
-        // An agent's refused change is for any person on its machine.
+        let mut refused_actions = nexus_node_core::posting::unsent(context);
+        // An agent's refused change or message is for any person on its machine.
         refused_actions.retain(|it| {
             it.refusal.is_some() && (it.by == person || !it.by.caller_kind().is_person())
         });

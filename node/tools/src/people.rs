@@ -114,7 +114,8 @@ pub async fn direct_messages(
     let marks = context.marks(&call, &fresh);
     let mut messages = fresh.value;
     let waiting = context.outbox.of(person);
-    let unsent = waiting.iter().filter(|it| !matches!(it.end, Some(End::Sent { .. })));
+    let unsent =
+        waiting.iter().filter(|it| !matches!(it.end, Some(End::Sent { .. } | End::Discarded)));
     messages.extend(unsent.filter_map(|message| queued_message(context, message)));
     let received = context.outbox.addressed_to(person);
     let replies = waiting.iter().chain(&received).filter(|it| it.is_queued());

@@ -100,6 +100,7 @@ struct LocalStatus {
     /// Each member with its state, and whether it has stopped answering.
     members: Vec<(NodeId, MemberState, bool)>,
     queued_messages: usize,
+    refused_messages: usize,
     /// The number of queued changes that wait, and of those that were refused.
     actions: (usize, usize),
     access_requests: usize,
@@ -347,6 +348,7 @@ impl LocalStatus {
             leader: status.leader,
             members: status.members.iter().map(observed).collect(),
             queued_messages: posting::queued_count(&node.context),
+            refused_messages: node.context.outbox.refused_count(),
             actions: node.context.actions.counts(),
             access_requests: node.agents.approver.access_requests().len(),
             read_upto: next.ok().map(|next| next.again.after),

@@ -1,8 +1,9 @@
-//! The changes to tasks that are queued on this machine, or that were not applied.
+//! The messages and changes to tasks that are queued on this machine, or that were not applied.
 
 use maud::{Markup, html};
 use nexus_contract::inbox::Pending;
 use nexus_contract::outbox::{ActionKind, QueuedAction};
+use nexus_node_core::posting;
 use nexus_node_format::inbox::one_line;
 use nexus_node_format::outbox::is_answered;
 use nexus_node_format::tasks::short_commit;
@@ -25,6 +26,10 @@ pub(crate) fn summary(action: &QueuedAction) -> String {
         ActionKind::Approve { task, commit } => {
             strings::queued_approval(short_commit(commit), task)
         }
+        ActionKind::Message { to } => strings::queued_message(ui::isolated(to)),
+        ActionKind::Answer { message } => strings::queued_answer(message),
+        ActionKind::Post { meeting: Some(id) } => strings::queued_meeting_post(id),
+        ActionKind::Post { meeting: None } => strings::queued_post().to_owned(),
     };
     match one_line(action.text.lines().next().unwrap_or_default()) {
         text if text.is_empty() => what,
@@ -34,7 +39,7 @@ pub(crate) fn summary(action: &QueuedAction) -> String {
 
 /// Renders the person's waiting actions, which every page shows.
 pub(crate) fn waiting(visit: &Visit<'_>) -> Markup {
-    let mut actions = visit.node().context.actions.list();
+    let mut actions = posting::unsent(&visit.node().context);
     actions.retain(|action| action.refusal.is_none() && action.by == visit.person);
     let list = html! {
         details #queued-actions {

@@ -1,5 +1,5 @@
 //! Messages through the real outbox. A message that was reported as queued or sent arrives exactly
-//! once and in its sender's order, or is reported as expired or refused.
+//! once and in its sender's order, or is reported as refused.
 //!
 //! Each node has one sender, which outlives a crash and retries under the same request id, as
 //! `nexus mcp` does. The messages go to a meeting, where no other workload counts them.
@@ -44,13 +44,10 @@ struct Message {
     text: String,
     /// The time of the first call, on the sender's wall clock.
     began_at: u64,
-    calls: u32,
     /// The answer to the last call; `None` while the sender retries.
     answer: Option<Answer>,
     /// The outcome in the outbox.
     end: Option<End>,
-    /// True if the outbox has proposed it.
-    was_tried: bool,
 }
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -72,14 +69,9 @@ impl Message {
         }
     }
 
-    /// Returns whether the message was reported as certainly not sent. The log forgets a request id
-    /// after a day, so an expired message may have arrived in an earlier attempt.
+    /// Returns whether the message was reported as not sent.
     fn has_failed(&self) -> bool {
-        match &self.end {
-            Some(End::Refused { .. }) => true,
-            Some(End::Expired) => !self.was_tried && self.calls == 1,
-            Some(End::Sent { .. }) | None => false,
-        }
+        matches!(self.end, Some(End::Refused { .. }))
     }
 
     fn is_finished(&self) -> bool {
@@ -162,7 +154,6 @@ impl QueuedMessages {
         let messages = records.messages.entry(host.id()).or_default();
         if let Some(open) = messages.last_mut().filter(|last| last.answer.is_none()) {
             if now.abs_diff(open.began_at) < RETRY_MILLIS_MAX {
-                open.calls += 1;
                 return Some(open.text.clone());
             }
             open.answer = Some(Answer::Unknown);
@@ -171,14 +162,7 @@ impl QueuedMessages {
             return None;
         }
         let text = format!("message-{}-{}", host.id(), messages.len());
-        messages.push(Message {
-            text: text.clone(),
-            began_at: now,
-            calls: 1,
-            answer: None,
-            end: None,
-            was_tried: false,
-        });
+        messages.push(Message { text: text.clone(), began_at: now, answer: None, end: None });
         Some(text)
     }
 
@@ -200,13 +184,12 @@ impl QueuedMessages {
                 if message.end.is_none() {
                     let outcome = match end {
                         End::Sent { .. } => "queued message sent",
-                        End::Expired => "queued message expired",
+                        End::Discarded => "queued message discarded",
                         End::Refused { .. } => "queued message refused",
                     };
                     host.node.trace.event(format_args!("{}: {outcome}", message.text));
                     host.node.trace.count(outcome);
                     message.end = Some(end);
-                    message.was_tried = queued.was_tried;
                 }
             });
         }

@@ -1,11 +1,13 @@
 //! Without a quorum, messages are queued on the sender's machine, and delivered once when the
 //! quorum returns.
 
+mod long_waits;
+
 use nexus_tests::api::texts;
 use nexus_tests::call::{CallError, Caller};
-use nexus_tests::process::{Node, Setup, TIMEOUT, text, three_voters};
+use nexus_tests::process::{Node, TIMEOUT, text, three_voters};
+use nexus_tests::wait;
 use nexus_tests::web::Session;
-use nexus_tests::{command, skip, wait};
 use reqwest::Method;
 use serde_json::{Value, json};
 
@@ -71,7 +73,7 @@ async fn without_a_majority_messages_wait_and_then_arrive_once_and_in_order() {
     assert_eq!((&posted["ok"], &posted["state"]), (&json!(true), &json!("queued-local")));
     assert!(posted.get("messageId").is_none(), "{posted}");
     let notice = text(&posted["message"]);
-    assert!(notice.contains("until 20") && !notice.contains("Z, then"), "a local time: {notice}");
+    assert!(notice.contains("`nexus inbox --discard "), "{notice}");
     assert_eq!(receipt(&one, &a, &first).await["state"], "queued-local");
     assert!(warnings(&one).await.contains("3 messages queued on this machine"));
 
@@ -173,48 +175,6 @@ async fn outbox_drains_after_a_thousand_request_ids() {
     let late: Vec<String> = history[1_000..].iter().map(|message| text(&message["text"])).collect();
     assert_eq!(late, ["late 0", "late 1", "late 2"]);
     two.terminate().await;
-}
-
-/// After a day without a quorum, a message that was never attempted expires, and its sender is
-/// notified.
-#[tokio::test(flavor = "multi_thread")]
-async fn queued_message_expires_after_a_day_and_notifies_its_sender() {
-    let binary = match command::conformance_binary() {
-        Ok(binary) => Some(binary),
-        Err(why) => return skip("a clock that can be set forward", why),
-    };
-    let one = Node::bootstrap("one").await;
-    let mut two = Node::with("two", Setup { binary, ..Setup::default() });
-    two.join_via(&one, &["--voter"]).await;
-    let a = codex("a");
-    let b = codex("b");
-    register(&two, &a, "a").await;
-    register(&one, &b, "b").await;
-    // A read makes this node catch up.
-    call(&two, &a, "peers", json!({}), None).await;
-    one.freeze();
-    let mut ids = Vec::new();
-    for (words, id) in [("on its way", "m-0"), ("never tried", "m-1")] {
-        let note = json!({"to": "b", "text": words});
-        let sent = call(&two, &a, "send", note, Some(id)).await;
-        assert_eq!(sent["state"], "queued-local", "{sent}");
-        ids.push(text(&sent["messageId"]));
-    }
-    let day_and_hour = 25 * 3_600 * 1_000;
-    std::fs::write(two.data().join("clock-ahead"), day_and_hour.to_string()).unwrap();
-    let ended = wait::until("the end of the second one", TIMEOUT, async || {
-        let receipt = receipt(&two, &a, &ids[1]).await;
-        if receipt["state"] == "expired" { Ok(receipt) } else { Err(receipt) }
-    })
-    .await;
-    assert!(text(&ended["note"]).contains("it was not sent"), "{ended}");
-    let prompt = json!({"hook_event_name": "UserPromptSubmit", "session_id": "a", "cwd": "/"});
-    let told = two.http().hook("codex", &prompt).await.unwrap().to_string();
-    assert!(told.contains(&ids[1]) && told.contains("has failed"), "{told}");
-    let again = two.http().hook("codex", &prompt).await.unwrap().to_string();
-    assert!(!again.contains("has failed"), "told once: {again}");
-    one.thaw();
-    assert_eq!(read(&one, &b, 1).await, ["on its way"]);
 }
 
 /// Reports a hook event of a Codex session, and returns the answer as text.

@@ -144,7 +144,7 @@ impl<'a> Wait<'a> {
             let (mut read, _) = self.person.call::<Read>(self.local, &input).await?;
             return Ok(read.messages.pop().map(|reply| DirectMessage { again: false, ..reply }));
         }
-        if matches!(receipt.state, Receipt::Expired | Receipt::Refused) {
+        if receipt.state == Receipt::Refused {
             let why = receipt.note.unwrap_or_default();
             let text = format!("the queued message to {} failed: {why}", self.name);
             return Err(ApiError::new(ErrorCode::Conflict, text).into());

@@ -28,8 +28,8 @@ const OUTAGE_TIMEOUT: Duration = Duration::from_millis(500);
 const RETRY_TICKS: u64 = nexus_domain::limits::CLIENT_ID_TICKS / 2;
 
 impl Context {
-    /// Returns the deadline for an action that is tried for the first time now.
-    pub(crate) fn action_deadline(&self) -> u64 {
+    /// Returns the deadline for a request id that is tried for the first time now.
+    pub(crate) fn retry_deadline(&self) -> u64 {
         self.cluster.tick().saturating_add(RETRY_TICKS)
     }
 
@@ -55,7 +55,7 @@ impl Context {
         let timeout = if is_cut_off { OUTAGE_TIMEOUT } else { QUORUM_TIMEOUT };
         // With earlier actions still queued, this one must queue too, or it would overtake them.
         if self.actions.next().is_none() && self.cluster.ready(timeout).await {
-            let call = Call { last_tick: self.action_deadline(), ..call.clone() };
+            let call = Call { last_tick: self.retry_deadline(), ..call.clone() };
             match self.propose_now(&call, command.clone()).await {
                 Err(error) if error.code() == ErrorCode::NoQuorum => {}
                 Err(error) if error.code() == ErrorCode::UnknownOutcome => {

@@ -56,7 +56,7 @@ impl QueuedMessage {
             return Ok(Some(message));
         }
         let generated = self.generated_id.as_ref().and_then(|id| id.open.as_deref());
-        let request = nexus_raft::request_id(generated.unwrap_or(&self.request_id));
+        let request = nexus_raft::request_id(generated.unwrap_or(self.attempt_id()));
         let reply = requests::reply(state, &Actor::Caller(self.from.id.clone()), node, &request)?;
         Ok(if let Some(Reply::Sent { id, .. }) = reply { Some(id) } else { None })
     }

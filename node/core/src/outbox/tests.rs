@@ -1,7 +1,11 @@
 use super::*;
 
 /// A day and an hour, in milliseconds.
-const PAST_TTL_MILLIS: u64 = QUEUE_TTL_MILLIS + 3_600_000;
+const PAST_A_DAY_MILLIS: u64 = 25 * 3_600_000;
+
+fn baseline(after: u64) -> Baseline {
+    Baseline { to: Address::Global, after }
+}
 
 fn message(from: &str, request_id: &str, queued_at: u64) -> QueuedMessage {
     QueuedMessage {
@@ -11,7 +15,9 @@ fn message(from: &str, request_id: &str, queued_at: u64) -> QueuedMessage {
         post: Post::to_room(Address::Default, "two\nlines, \"ü\"".to_owned(), None),
         to: Address::Meeting("m-1".to_owned()),
         queued_at,
+        renewed_id: None,
         last_tick: 9,
+        baseline: None,
         was_tried: false,
         generated_id: None,
         end: None,
@@ -34,9 +40,9 @@ async fn queued_messages_survive_a_restart_in_order() {
     // The clock was set back: the order stays.
     let second = outbox.add(message("codex:a", "r-2", 50)).await.unwrap();
     assert!(first.number < second.number);
-    outbox.set_tried(first.number, 9).await.unwrap();
+    outbox.set_tried(first.number, baseline(3), 9).await.unwrap();
     let again = open(data.path());
-    let first = QueuedMessage { was_tried: true, ..first };
+    let first = QueuedMessage { was_tried: true, baseline: Some(baseline(3)), ..first };
     assert_eq!(again.waiting(), [first.clone(), second.clone()]);
     assert_eq!(again.waiting_since(), Some((2, 100)));
     assert_eq!(again.find_by_request_id("codex:a", "r-1"), Some(first));
@@ -50,51 +56,49 @@ async fn outcome_is_reported_once_and_retained() {
     let outbox = open(data.path());
     let add = async |id: &str| outbox.add(message("codex:a", id, 100)).await.unwrap().number;
     let sent = add("r-1").await;
-    let expired = add("r-2").await;
+    let discarded = add("r-2").await;
     let refused = add("r-3").await;
     outbox.end(sent, End::Sent { message: 7 }, 200).await;
-    outbox.end(expired, End::Expired, 200).await;
+    outbox.discard(discarded, 200).await.unwrap();
     outbox.end(refused, End::Refused { why: "no".to_owned() }, 200).await;
     assert_eq!(outbox.waiting(), []);
     let unnotified = outbox.take_unnotified("codex:a");
-    assert_eq!(unnotified.iter().map(|it| it.number).collect::<Vec<_>>(), [expired, refused]);
+    assert_eq!(unnotified.iter().map(|it| it.number).collect::<Vec<_>>(), [discarded, refused]);
     assert_eq!(outbox.take_unnotified("codex:a"), []);
     let known = outbox.of("codex:a");
-    assert_eq!(known.iter().map(|it| it.number).collect::<Vec<_>>(), [refused, expired, sent]);
+    assert_eq!(known.iter().map(|it| it.number).collect::<Vec<_>>(), [refused, discarded, sent]);
     assert!(known.last().unwrap().post.text.is_empty(), "the log has it now");
-    outbox.add(message("codex:a", "r-4", PAST_TTL_MILLIS)).await.unwrap();
+    outbox.add(message("codex:a", "r-4", PAST_A_DAY_MILLIS)).await.unwrap();
     assert_eq!(outbox.of("codex:a").len(), 3, "sent messages are pruned after a day");
-    outbox.add(message("codex:a", "r-5", 8 * PAST_TTL_MILLIS)).await.unwrap();
-    assert_eq!(outbox.of("codex:a").len(), 2, "failed messages are pruned after a week");
-    assert_eq!(open(data.path()).of("codex:a").len(), 2);
+    outbox.add(message("codex:a", "r-5", 400 * PAST_A_DAY_MILLIS)).await.unwrap();
+    let kept = open(data.path()).of("codex:a");
+    let ids = Vec::from_iter(kept.iter().map(|message| message.request_id.as_str()));
+    assert_eq!(ids, ["r-5", "r-4", "r-3"], "queued and refused messages stay");
 }
 
 #[tokio::test]
-async fn tried_message_does_not_expire_locally() {
+async fn attempt_keeps_the_baseline_and_deadline_of_an_earlier_one() {
     let data = tempfile::tempdir().unwrap();
     let outbox = open(data.path());
-    let first = outbox.add(message("codex:a", "r-1", 100)).await.unwrap().number;
-    let second = outbox.add(message("codex:a", "r-2", 100)).await.unwrap().number;
-    assert_eq!(outbox.expired_untried(200), Vec::<u64>::new());
-    assert_eq!(outbox.expired_untried(PAST_TTL_MILLIS), [first, second]);
-    outbox.set_tried(first, 9).await.unwrap();
-    assert_eq!(outbox.expired_untried(PAST_TTL_MILLIS), [second]);
+    let number = outbox.add(message("codex:a", "r-1", 100)).await.unwrap().number;
+    for (after, last_tick) in [(3, 500), (4, 600)] {
+        let tried = outbox.set_tried(number, baseline(after), last_tick).await.unwrap().unwrap();
+        assert_eq!((tried.baseline, tried.last_tick), (Some(baseline(3)), 500));
+    }
 }
 
 #[tokio::test]
-async fn message_queued_after_an_offline_start_gets_its_full_day() {
+async fn discarded_message_is_not_tried_but_an_attempt_under_way_counts() {
     let data = tempfile::tempdir().unwrap();
     let outbox = open(data.path());
-    let queued = outbox.add(message("codex:a", "r-1", 100)).await.unwrap();
-    // The cluster ran for three days while this node was stopped.
-    let tick = 3 * QUEUE_TTL_MILLIS;
-    let deadline = queued.deadline(tick, 600);
-    assert_eq!(deadline, tick + QUEUE_TTL_MILLIS - 500);
-    assert!(queued.deadline(tick, PAST_TTL_MILLIS) < tick, "the log refuses an old message");
-    assert_eq!(queued.deadline(tick, 0), tick + QUEUE_TTL_MILLIS, "the clock was set back");
-    outbox.set_tried(queued.number, deadline).await.unwrap();
-    let tried = open(data.path()).get(queued.number).unwrap();
-    assert_eq!(tried.deadline(2 * tick, 600), deadline, "a retry keeps the deadline");
+    let number = outbox.add(message("codex:a", "r-1", 100)).await.unwrap().number;
+    outbox.discard(number, 200).await.unwrap();
+    assert_eq!(outbox.set_tried(number, baseline(0), 9).await.unwrap(), None);
+    outbox.end(number, End::Refused { why: "no".to_owned() }, 300).await;
+    assert_eq!(outbox.unsent(), []);
+    outbox.end(number, End::Sent { message: 7 }, 300).await;
+    outbox.discard(number, 400).await.unwrap();
+    assert_eq!(outbox.get(number).unwrap().end, Some(End::Sent { message: 7 }));
 }
 
 #[tokio::test]
@@ -104,7 +108,7 @@ async fn oldest_finished_messages_are_evicted() {
     for number in 0..=ENDED_MAX {
         let message = message("codex:a", &number.to_string(), 100);
         let number = outbox.add(message).await.unwrap().number;
-        outbox.end(number, End::Expired, 100).await;
+        outbox.end(number, End::Discarded, 100).await;
     }
     let last = outbox.add(message("codex:a", "last", 100)).await.unwrap();
     let known = outbox.of("codex:a");

@@ -63,7 +63,7 @@ async fn send(context: &Context, action: StoredAction) -> Result<bool, OutboxErr
     let actions = &context.actions;
     let id = action.shown.id;
     let earlier = action.last_tick;
-    let last_tick = earlier.unwrap_or_else(|| context.action_deadline());
+    let last_tick = earlier.unwrap_or_else(|| context.retry_deadline());
     let with = |last_tick| move |it| Some(StoredAction { last_tick, ..it });
 
     // Save the deadline before proposing, because the action may then be in the log and must not be

@@ -10,7 +10,9 @@ use nexus_rt::boxed;
 use tokio_util::sync::CancellationToken;
 
 use super::recipients::recipient;
-use super::{QUORUM_TIMEOUT, RETRY_DELAY, command, local_reads, propose_post, wait_for_tick};
+use super::{
+    QUORUM_TIMEOUT, RETRY_DELAY, command, copies, local_reads, propose_post, wait_for_tick,
+};
 use crate::caller::{Caller, CallerState};
 use crate::context::{Call, Context};
 use crate::outbox::{Address, End, GeneratedId, QueuedMessage};
@@ -33,7 +35,6 @@ pub async fn send_queued(context: Context, token: CancellationToken) {
 
             let has_quorum = context.cluster.ready(QUORUM_TIMEOUT).await;
             context.outbox.set_cut_off(!has_quorum);
-            expire(&context).await;
             if !has_quorum || !wait_for_tick(&context).await || !flush_queue(&context).await {
                 tokio::time::sleep(RETRY_DELAY).await;
             }
@@ -41,14 +42,6 @@ pub async fn send_queued(context: Context, token: CancellationToken) {
     };
     let both = async { tokio::join!(work, local_reads::report_all(&context)) };
     Box::pin(token.run_until_cancelled(both)).await;
-}
-
-/// Expires the messages that are too old and were never tried. The log decides about the others.
-async fn expire(context: &Context) {
-    let now = context.clock.wall_millis();
-    for number in context.outbox.expired_untried(now) {
-        context.outbox.end(number, End::Expired, now).await;
-    }
 }
 
 /// Sends all queued messages, and returns whether none is left. A message that cannot be sent yet
@@ -107,17 +100,10 @@ async fn prepare(context: &Context, message: &QueuedMessage) -> Option<QueuedMes
 
 /// Sends a queued message, and returns its outcome; `None` if it stays queued.
 async fn send_one(context: &Context, message: &QueuedMessage) -> Option<End> {
-    let message = &prepare(context, message).await?;
-    let now = context.clock.wall_millis().saturating_add(context.cluster.time_ahead_millis());
-    let last_tick = message.deadline(context.cluster.tick(), now);
-
-    // Save this before proposing. Once the message may be in the log, only the log can decide that
-    // it has expired, also after a crash.
-    if !message.was_tried
-        && let Err(error) = context.outbox.set_tried(message.number, last_tick).await
-    {
-        tracing::warn!("outbox: {}", nexus_rt::error_chain(&error));
-        return None;
+    let message = &begin_attempt(context, prepare(context, message).await?).await?;
+    // A generated id ends with the start of the node that made it.
+    if message.generated_id.as_ref().is_some_and(|id| id.nonce != context.cluster.nonce()) {
+        return find_or_renew(context, message).await;
     }
 
     let caller = Caller {
@@ -128,8 +114,8 @@ async fn send_one(context: &Context, message: &QueuedMessage) -> Option<End> {
         cwd: message.from.cwd.clone(),
     };
     let call = Call {
-        request_id: Some(&message.request_id),
-        last_tick,
+        request_id: Some(message.attempt_id()),
+        last_tick: message.last_tick,
         ..Call::new("send", CallerState::Known(caller))
     };
     let outcome = match &message.generated_id {
@@ -142,10 +128,46 @@ async fn send_one(context: &Context, message: &QueuedMessage) -> Option<End> {
             Some(End::Refused { why: gates::advice(gate) })
         }
         Ok(Ok(committed)) => Some(End::Sent { message: number_of(&committed.reply) }),
+        Ok(Err(ProposeError::Rejected(Rejection::TooLate | Rejection::RequestExpired))) => {
+            find_or_renew(context, message).await
+        }
         Ok(Err(ProposeError::Rejected(rejection))) => outcome_of(&rejection),
         Ok(Err(_)) => None,
         Err(error) => outcome_of_error(&error),
     }
+}
+
+/// Saves that a message may be in the log from now on, which must be known after a crash too.
+/// Returns the message as it is to be proposed; `None` if it has to wait or was discarded.
+async fn begin_attempt(context: &Context, message: QueuedMessage) -> Option<QueuedMessage> {
+    if message.was_tried {
+        return context.outbox.get(message.number).filter(QueuedMessage::is_queued);
+    }
+
+    let node = context.cluster.node();
+    let read = |view: &View<'_>| copies::baseline(view, node, &message, message.to.clone());
+    let baseline = context.cluster.read_local(read).ok()?;
+    let tried = context.outbox.set_tried(message.number, baseline, context.retry_deadline()).await;
+    tried.inspect_err(|error| tracing::warn!("outbox: {}", nexus_rt::error_chain(error))).ok()?
+}
+
+/// Handles a message whose request id can no longer be used. If no earlier attempt has arrived, it
+/// stays queued under a new id. The local state has all such attempts, because it has applied the
+/// entry that ended the id.
+async fn find_or_renew(context: &Context, message: &QueuedMessage) -> Option<End> {
+    let find = |view: &View<'_>| {
+        let to = recipient(view, &message.from.id, &message.to)?;
+        let to = to.unwrap_or_else(|| message.to.clone());
+        copies::find(view, context.cluster.node(), message, to)
+    };
+    if let Some(id) = context.cluster.read_local(find).ok()? {
+        return Some(End::Sent { message: id });
+    }
+
+    if let Err(error) = context.outbox.renew(message.number, context.retry_deadline()).await {
+        tracing::warn!("outbox: {}", nexus_rt::error_chain(&error));
+    }
+    None
 }
 
 /// Sends a message under its sender's request id.
@@ -172,19 +194,13 @@ async fn send_as_given(
 }
 
 /// Sends a message under a generated request id, because its sender has reached the daily limit.
-/// The id does not survive a restart, so a message that was in flight then is not resent.
 async fn send_under_generated_id(
     context: &Context,
     call: &Call<'_>,
     message: &QueuedMessage,
     id: GeneratedId,
 ) -> Result<Result<Committed, ProposeError>, ApiError> {
-    if id.nonce != context.cluster.nonce() {
-        let what = "this machine stopped while sending the message: check whether it arrived";
-        return Err(ApiError::new(ErrorCode::Conflict, what));
-    }
-
-    // Save the nonce before proposing, so that a restart does not send the message again.
+    // Save the nonce before proposing, so that a restart looks for the message in the log.
     save_generated_id(context, message.number, id.clone()).await?;
     let command = command(&message.post, &message.to);
     let outcome = context.try_propose(call, id.open.clone(), &command).await?;
@@ -213,12 +229,13 @@ async fn save_generated_id(
 /// Returns the outcome for a rejection; `None` if a retry may succeed.
 pub(super) fn outcome_of(rejection: &Rejection) -> Option<End> {
     match rejection {
-        Rejection::TooLate | Rejection::RequestExpired => Some(End::Expired),
-        Rejection::NotHere { .. }
+        Rejection::TooLate
+        | Rejection::NotHere { .. }
         | Rejection::TooManyRequests { .. }
         | Rejection::Busy { .. }
         | Rejection::VersionTooNew { .. } => None,
         Rejection::RequestReused
+        | Rejection::RequestExpired
         | Rejection::Invalid { .. }
         | Rejection::NotFound { .. }
         | Rejection::Conflict { .. }
@@ -253,7 +270,7 @@ mod tests {
 
     #[test]
     fn a_refusal_ends_a_message_unless_it_may_be_accepted_later() {
-        assert_eq!(outcome_of(&Rejection::TooLate), Some(End::Expired));
+        assert_eq!(outcome_of(&Rejection::TooLate), None);
         assert_eq!(outcome_of(&Rejection::TooManyRequests { limit: 1 }), None);
         let refused = outcome_of(&Rejection::Full { what: "the inbox is full".into() });
         assert_eq!(refused, Some(End::Refused { why: "the inbox is full".into() }));

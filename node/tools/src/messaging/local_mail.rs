@@ -75,8 +75,9 @@ impl Entry {
             Some(End::Sent { message }) => {
                 mail::message(state, &self.local.reader, message)?.map(|copy| copy.text)
             }
-            Some(End::Expired | End::Refused { .. }) if !queued.was_read() => None,
-            Some(End::Expired | End::Refused { .. }) | None => Some(queued.post.text.clone()),
+            Some(End::Discarded) => None,
+            Some(End::Refused { .. }) if !queued.was_read() => None,
+            Some(End::Refused { .. }) | None => Some(queued.post.text.clone()),
         };
         let Some(text) = text else { return Ok(None) };
         Ok(Some(DirectMessage {

@@ -166,25 +166,8 @@ pub(crate) fn queued_view(message: &QueuedMessage) -> ReceiptView {
         None | Some(End::Sent { .. }) => {
             (Receipt::Queued, format!("it will be sent {}", when_sent(message)))
         }
-        Some(End::Expired) if message.was_tried => (
-            Receipt::Expired,
-            "no majority of the machines was reachable in time. An earlier attempt may have \
-             arrived: ask the recipient"
-                .to_owned(),
-        ),
-        Some(End::Expired) => (
-            Receipt::Expired,
-            "no majority of the machines was reachable in time, so it was not sent: send it again \
-             if it still matters"
-                .to_owned(),
-        ),
-        Some(End::Refused { why }) => (
-            Receipt::Refused,
-            format!(
-                "it was refused when a majority of the machines was \
-                                        reachable again: {why}"
-            ),
-        ),
+        Some(End::Discarded) => (Receipt::Refused, "it was discarded on this machine".to_owned()),
+        Some(End::Refused { why }) => (Receipt::Refused, format!("it was not sent: {why}")),
     };
     ReceiptView {
         message_id: message.id(),

@@ -4,10 +4,11 @@
 
 use nexus_contract::ApiError;
 use nexus_contract::inbox::EarlierMessage;
+use nexus_contract::mail::Receipt;
 use nexus_domain::chat::CLUSTER;
 use nexus_node_core::Context;
 
-use super::{DirectMessageView, direct_messages};
+use super::{DirectMessageView, Direction, direct_messages};
 
 /// Returns a person's newest messages, oldest first.
 ///
@@ -36,7 +37,12 @@ pub async fn search(
 
 /// Converts a message, unless its text is deleted.
 fn listed(message: DirectMessageView) -> Option<EarlierMessage> {
+    let state = match message.direction {
+        Direction::Sent { state: state @ (Receipt::Queued | Receipt::Refused), .. } => Some(state),
+        Direction::Sent { .. } | Direction::Received { .. } => None,
+    };
     Some(EarlierMessage {
+        state,
         is_received: message.is_received(),
         id: message.id,
         with: message.with,

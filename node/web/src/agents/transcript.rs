@@ -222,7 +222,7 @@ fn note(note: &DirectMessageView) -> Markup {
                 Receipt::Taken | Receipt::Seen | Receipt::Answered => {
                     span { (strings::note_read()) }
                 }
-                Receipt::Expired | Receipt::Refused => {
+                Receipt::Refused => {
                     (ui::badge(Tone::Danger, strings::note_failed()))
                 }
             }

@@ -178,7 +178,6 @@ fn delivery_status(message: &DirectMessageView) -> Markup {
     };
     let (tone, label) = match state {
         Receipt::Queued => (Some(Tone::Active), strings::queued()),
-        Receipt::Expired => (Some(Tone::Danger), strings::expired()),
         Receipt::Refused => (Some(Tone::Danger), strings::refused()),
         Receipt::Accepted => (None, strings::delivered()),
         Receipt::Announced => (None, strings::announced()),

@@ -180,7 +180,6 @@ catalogue! {
     open_in(room) = "Open in {room}", "在{room}中查看";
     expect_reply = "Expect a reply", "需要回复";
     expects_reply = "Expects a reply", "等待回复";
-    expired = "Expired", "已过期";
     refused = "Refused", "被拒收";
     delivered = "Delivered", "已送达";
     announced = "Notified", "已通知";

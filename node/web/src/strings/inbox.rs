@@ -28,6 +28,10 @@ catalogue! {
     queued_reply(task) = "Reply to task {task}", "回复任务 {task}";
     queued_approval(commit, task) = "Approve commit {commit} of task {task}",
         "批准任务 {task} 的提交 {commit}";
+    queued_message(name) = "Send a message to {name}", "给 {name} 发消息";
+    queued_answer(message) = "Answer message {message}", "回复消息 {message}";
+    queued_meeting_post(meeting) = "Post in meeting {meeting}", "在会议 {meeting} 中发言";
+    queued_post = "Post in the global chat", "在全局聊天中发言";
     discard_action = "Discard", "丢弃";
     discard_question = "Discard this change and its text?", "丢弃此更改及其文本？";
     cluster_problem = "The machines have different data", "各机器的数据不一致";

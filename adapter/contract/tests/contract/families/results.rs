@@ -235,13 +235,13 @@ fn mail(coverage: &mut Coverage) {
         note: None,
     };
     let unread = ReceiptView { unread: true, reply_to: Some("7".into()), ..receipt.clone() };
-    let expired = ReceiptView {
-        state: Receipt::Expired,
+    let refused = ReceiptView {
+        state: Receipt::Refused,
         note: Some("nobody answered".into()),
         ..receipt.clone()
     };
     coding_agents(coverage);
-    coverage.fit::<Receipts>(vec![ReceiptList { receipts: vec![receipt, unread, expired] }]);
+    coverage.fit::<Receipts>(vec![ReceiptList { receipts: vec![receipt, unread, refused] }]);
     let turn = MeetingTurn { meeting_id: "m".into(), step: TurnStep::Stance, draft_id: Some(4) };
     coverage.fit::<Read>(vec![
         ReadOutput { messages: vec![], remaining: 0, turns: vec![turn] },
