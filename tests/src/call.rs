@@ -163,6 +163,13 @@ impl Http {
         Self { url: url.to_owned(), data: data.to_owned(), client, agent_token: None, is_reachable }
     }
 
+    /// Creates a client for the address in a data folder; `None` if no node has put one there.
+    pub fn of_folder(data: &Path) -> Option<Self> {
+        let file = std::fs::read(data.join("endpoint.json")).ok()?;
+        let endpoint: Value = serde_json::from_slice(&file).ok()?;
+        Some(Self::at(endpoint["address"].as_str()?, data, true))
+    }
+
     /// Creates a client that sends an agent token to a Unix socket.
     ///
     /// # Panics

@@ -263,6 +263,18 @@ impl Node {
     /// # Panics
     /// When the node ends, or the line does not come in time.
     pub async fn ready(&mut self) -> Duration {
+        let started = self.try_ready().await;
+        started.unwrap_or_else(|output| panic!("{} ended before it was ready: {output}", self.name))
+    }
+
+    /// As [`Self::ready`], for a start that may fail.
+    ///
+    /// # Errors
+    /// If the node ends, with its status and output.
+    ///
+    /// # Panics
+    /// When it neither serves nor ends in time.
+    pub async fn try_ready(&mut self) -> Result<Duration, Output> {
         let since = Instant::now();
         loop {
             let output = command::read(&self.file("stdout"));
@@ -272,12 +284,10 @@ impl Node {
                 let url = url.unwrap_or_else(|| panic!("no address in {line:?}"));
                 let is_reachable = self.setup.namespace.is_none() || network::is_client_link(url);
                 self.endpoint.http = Http::at(url, &self.data, is_reachable);
-                return since.elapsed();
+                return Ok(since.elapsed());
             }
-            let child = self.child.as_mut().expect("the node was launched");
-            if let Some(status) = child.try_wait().expect("a child can be asked") {
-                self.child = None;
-                panic!("{} ended before it was ready: {status}\n{}", self.name, self.log());
+            if let Some(output) = self.try_wait() {
+                return Err(output);
             }
             assert!(since.elapsed() < TIMEOUT, "{} is not ready\n{}", self.name, self.log());
             tokio::time::sleep(POLL_INTERVAL).await;
@@ -411,9 +421,12 @@ impl Node {
         self.command_of(&binary, arguments)
     }
 
-    /// Makes the next start use the binary under test.
-    pub fn install_current_release(&mut self) {
-        self.setup.binary = None;
+    /// Finds the node's new HTTP port after `nexus restart` or `nexus upgrade`.
+    ///
+    /// # Panics
+    /// When the node does not serve.
+    pub fn follow_restart(&mut self) {
+        self.endpoint.http = Http::of_folder(&self.data).expect("the node serves");
     }
 
     /// Returns whether the node has the binary under test.

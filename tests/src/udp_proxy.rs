@@ -46,11 +46,7 @@ impl UdpProxy {
         let free = || StdUdpSocket::bind("127.0.0.1:0").expect("a port is free");
         let address = |socket: &StdUdpSocket| socket.local_addr().expect("it is bound");
         let fronts: Vec<StdUdpSocket> = (0..nodes).map(|_| free()).collect();
-        // The peers of an ended test may still send to its ports for a moment.
-        let ports = NODE_PORTS.cycle().skip(std::process::id() as usize * 7 % NODE_PORTS.len());
-        let ports = ports.take(NODE_PORTS.len());
-        let (places, _claims): (Vec<_>, Vec<_>) = ports.filter_map(claim).take(nodes).unzip();
-        assert_eq!(places.len(), nodes, "no port is free");
+        let (places, _claims) = claim_ports(nodes);
         let addresses = fronts.iter().zip(places);
         let addresses =
             addresses.map(|(front, node)| Addresses { node, advertised: address(front) }).collect();
@@ -97,8 +93,20 @@ impl UdpProxy {
     }
 }
 
-/// Claims a free UDP port for a node that starts later. The TCP listener on the same number keeps
-/// the proxies of other tests from choosing it.
+/// Claims free UDP ports for nodes that start later, until the listeners are dropped.
+///
+/// # Panics
+/// When no port is free.
+pub fn claim_ports(count: usize) -> (Vec<SocketAddr>, Vec<TcpListener>) {
+    // The peers of an ended test may still send to its ports for a moment.
+    let ports = NODE_PORTS.cycle().skip(std::process::id() as usize * 7 % NODE_PORTS.len());
+    let ports = ports.take(NODE_PORTS.len());
+    let (addresses, claims): (Vec<_>, Vec<_>) = ports.filter_map(claim).take(count).unzip();
+    assert_eq!(addresses.len(), count, "no port is free");
+    (addresses, claims)
+}
+
+/// Claims a UDP port. The TCP listener on the same number keeps other tests from choosing it.
 fn claim(port: u16) -> Option<(SocketAddr, TcpListener)> {
     let address = SocketAddr::from((Ipv4Addr::LOCALHOST, port));
     let listener = TcpListener::bind(address).ok()?;

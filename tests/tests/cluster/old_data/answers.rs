@@ -1,0 +1,111 @@
+//! Repeats the reads that a release has answered, and compares today's answers with its own.
+//!
+//! Today's answer may have more fields. Every old field must have its old value, and every list its
+//! old items in their order, except for [`NOT_COMPARED`].
+
+use nexus_tests::process::{Node, text};
+use serde_json::{Value, json};
+
+use super::fixture::Fixture;
+
+/// The fields that are not stored data, as `READ.PATH`, where `*` stands for every read. A path
+/// leaves out the positions in lists, and may omit its start.
+const NOT_COMPARED: &[&str] = &[
+    // Sentences that each release words anew.
+    "*.result.message",
+    "list_events.events.detail",
+    "list_meetings.proposal.undecided",
+    // A lease starts again after a time in which the cluster did not run.
+    "*.board.until",
+    // The owner's clone is not in the fixture.
+    "repositories.environment",
+    "repositories.problems",
+    // A restored cluster has a new authority.
+    "tokens.ca",
+];
+
+/// Asserts that a node gives all the answers of a fixture.
+pub(super) async fn check(fixture: &Fixture, node: &Node) {
+    let reads = fixture.expected["reads"].as_array().unwrap();
+    assert!(!reads.is_empty(), "{fixture} has no answers");
+
+    let mut all = Vec::new();
+    for read in reads {
+        let path = text(&read["path"]);
+        let answer = match &read["body"] {
+            Value::Null => node.http().get(&path).await,
+            body => node.http().post(&path, body).await,
+        };
+        let answer = answer.unwrap_or_else(|error| panic!("{fixture}: {}: {error}", read["body"]));
+
+        let comparison = Comparison { read: &text(&read["name"]), grows: read["grows"] == true };
+        for difference in comparison.differences("", &read["answer"], &answer) {
+            all.push(format!("{}{difference} ({})", comparison.read, read["body"]["args"]));
+        }
+    }
+    assert!(all.is_empty(), "{fixture} has changed:\n{}", all.join("\n"));
+}
+
+/// The comparison of the answers to one read.
+struct Comparison<'a> {
+    /// The name of the tool or the route.
+    read: &'a str,
+    /// True if lists may have gained items, as the events do at each start.
+    grows: bool,
+}
+
+impl Comparison<'_> {
+    /// Returns a line for each old value that is missing or has changed.
+    fn differences(&self, path: &str, old: &Value, new: &Value) -> Vec<String> {
+        if self.is_exempt(path) {
+            return Vec::new();
+        }
+
+        match (old, new) {
+            (Value::Object(old), Value::Object(_)) => old
+                .iter()
+                .flat_map(|(key, old)| self.differences(&format!("{path}.{key}"), old, &new[key]))
+                .collect(),
+            (Value::Array(old), Value::Array(new)) if self.grows => old
+                .iter()
+                .filter(|old| !new.iter().any(|new| self.differences(path, old, new).is_empty()))
+                .map(|old| format!("{path}: {old} is missing in {}", json!(new)))
+                .collect(),
+            (Value::Array(old), Value::Array(new)) if old.len() == new.len() => old
+                .iter()
+                .zip(new)
+                .flat_map(|(old, new)| self.differences(path, old, new))
+                .collect(),
+            // The length of such a list.
+            _ if self.grows && path == ".result.count" => Vec::new(),
+            _ if old == new => Vec::new(),
+            _ => vec![format!("{path}: {old} is now {new}")],
+        }
+    }
+
+    fn is_exempt(&self, path: &str) -> bool {
+        NOT_COMPARED.iter().any(|field| {
+            let (read, end) = field.split_at(field.find('.').unwrap());
+            (read == "*" || read == self.read) && path.ends_with(end)
+        })
+    }
+}
+
+#[test]
+fn comparison_finds_lost_changed_and_doubled_data() {
+    let old = json!({"messages": [{"text": "a"}, {"text": "b"}]});
+    let count = |grows, new: Value| {
+        Comparison { read: "read", grows }.differences("", &old, &json!({"messages": new})).len()
+    };
+
+    assert_eq!(count(false, json!([{"text": "a", "new": 1}, {"text": "b"}])), 0);
+    assert_eq!(count(false, json!([{"text": "a"}, {"text": "c"}])), 1);
+    assert_eq!(count(false, json!([{"text": "a"}, {}])), 1);
+    assert_eq!(count(false, json!([{"text": "b"}, {"text": "a"}])), 2);
+    assert_eq!(count(false, json!([{"text": "a"}])), 1);
+    assert_eq!(count(false, json!([{"text": "a"}, {"text": "b"}, {"text": "b"}])), 1);
+    assert_eq!(count(false, Value::Null), 1);
+
+    assert_eq!(count(true, json!([{"text": "c"}, {"text": "a"}, {"text": "b"}])), 0);
+    assert_eq!(count(true, json!([{"text": "c"}, {"text": "a"}])), 1);
+}
