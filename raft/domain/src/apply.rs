@@ -65,7 +65,10 @@ pub fn apply(
     // The clock also moves for an entry that is refused.
     let now = clock::advance(store, &entry.stamp)?;
 
+    let founds = matches!(entry.proposal.command, Command::Cluster(ClusterCommand::Found { .. }));
+    let is_current = founds && entry.proposal.version == crate::protocol::STATE_VERSION;
     let version = system::known_version(store)?;
+    let version = if is_current { entry.proposal.version } else { version };
     let needs = entry.proposal.version.max(entry.proposal.command.needs());
     if needs > version {
         return Ok(Err(Rejection::VersionTooNew { needs, has: version }));

@@ -40,6 +40,7 @@ use crate::kernel::context::{CommandError, Context};
 use crate::kernel::store::{Direction, Fault, Read};
 use crate::kernel::version::state_version;
 use crate::kernel::{names, requests};
+use crate::protocol::STATE_VERSION;
 use crate::protocol::command::{Role, Timing};
 use crate::protocol::compat::Rule;
 use crate::protocol::event::Event;
@@ -286,12 +287,16 @@ pub(crate) fn found(
         authority: authority.into(),
         timing: Timing::Wired,
         founded_at: context.now.at,
-        remembered_above: None,
+        remembered_above: (context.version == STATE_VERSION).then_some(NodeId(0)),
     };
     tables::CLUSTER.put(context.state, (), &row)?;
     let member = machine.member(context, FIRST_NODE, machine.name.into(), Role::Voter);
     tables::MEMBERS.put(context.state, FIRST_NODE, &member)?;
     requests::admit(context.state, FIRST_NODE)?;
+    if context.version == STATE_VERSION {
+        crate::kernel::version::VERSION.put(context.state, (), &STATE_VERSION)?;
+        tables::SIGNERS.put(context.state, (), &Signers::only(FIRST_NODE))?;
+    }
     events::record(context, "cluster.found", Some(cluster.into()), None)?;
     context.events.push(Event::Members { node: FIRST_NODE });
     context.events.push(Event::Timing);

@@ -14,11 +14,12 @@
 //!
 //! # Floors
 //!
-//! The code is in seven folders, and each uses only those below it. tidy checks that. A floor holds
+//! The code is in eight folders, and each uses only those below it. tidy checks that. A floor holds
 //! *families*: modules with the tables, commands and queries of one subject.
 //!
 //! | Floor | Has |
 //! | --- | --- |
+//! | `migrate` | the conversion of old states and entries; no other floor uses it |
 //! | `apply` | the order of checks, timers, upgrades, and changes of membership |
 //! | `work` | tasks, repositories, runs, permissions, consent, webhooks, the audit log |
 //! | `content` | documents, projects and their files; it stands beside `work` |
@@ -27,7 +28,7 @@
 //! | `kernel` | store, tables, encoding, clock, timers, request ids, digests, `Context` |
 //! | `protocol` | entries, commands, replies, refusals, limits, state versions |
 //!
-//! Layers: tests → testing → invariants → apply → content, work → conversation → cluster → kernel →
+//! Layers: tests → testing → invariants → migrate → apply → content, work → conversation → cluster → kernel →
 //! protocol.
 //!
 //! A command that concerns two floors is implemented on the higher one, which calls down. There are
@@ -115,6 +116,7 @@ mod conversation;
 #[cfg(feature = "testing")]
 pub mod invariants;
 mod kernel;
+pub mod migrate;
 mod protocol;
 #[cfg(feature = "testing")]
 pub mod testing;
@@ -131,13 +133,14 @@ pub use conversation::{
 pub use kernel::{clock, codec, digest, due, names, requests, store, tally};
 pub use protocol::{command, entry, event, labels, limits, problem, rejection, reply};
 pub use work::{
-    agents, audit, consent, notifications, pauses, principles, repos, retention, senders, tasks,
-    visits,
+    agents, audit, consent, notifications, pauses, principles, repos, retention, saved_entries,
+    senders, tasks, visits,
 };
 
 pub use apply::apply;
 pub use kernel::clock::Clock;
 pub use nexus_ids::{CallerId, CallerKind, CommitId, Epoch, NodeId, RepoId, TaskId};
+pub use protocol::STATE_VERSION;
 pub use protocol::command::{
     AgentCommand, ChatCommand, ClusterCommand, Command, ConversationCommand, DocumentCommand,
     MailCommand, MeetingCommand, ProjectCommand, SystemCommand, TaskCommand,

@@ -13,3 +13,8 @@ pub mod rejection;
 pub mod reply;
 pub(crate) mod stages;
 pub(crate) mod texts;
+
+/// The version of the rows, the commands and the rules of this binary.
+///
+/// A release that changes any of them raises it, and extends `migrate`.
+pub const STATE_VERSION: u32 = 29;

@@ -13,6 +13,7 @@ pub(crate) mod profile_commands;
 pub(crate) mod reactions;
 pub mod repos;
 pub mod retention;
+pub mod saved_entries;
 pub mod senders;
 pub mod tasks;
 mod timers;

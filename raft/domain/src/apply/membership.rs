@@ -32,6 +32,9 @@ pub(super) fn run(
     match command {
         ClusterCommand::Found { cluster, authority, public_key, name, host } => {
             let machine = Machine { public_key, name, host };
+            if context.version == crate::protocol::STATE_VERSION {
+                crate::conversation::meetings::index_all(context.state)?;
+            }
             cluster::found(context, cluster, authority, &machine)
         }
         ClusterCommand::Invite { id, secret_hash, role, ttl } => {

@@ -48,7 +48,11 @@ pub fn supported_by_all(state: &dyn Read, now_tick: u64) -> Result<u32, Fault> {
 /// cannot be read.
 pub fn known_version(state: &dyn Read) -> Result<u32, Fault> {
     let version = state_version(state)?;
-    if version > SUPPORTED { Err(too_old(state, version)?) } else { Ok(version) }
+    if version > crate::protocol::STATE_VERSION {
+        Err(too_old(state, version)?)
+    } else {
+        Ok(version)
+    }
 }
 
 /// Returns the fault for a state version that needs a newer binary.

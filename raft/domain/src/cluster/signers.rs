@@ -42,6 +42,13 @@ pub struct Signers {
     pub former: Vec<FormerAuthority>,
 }
 
+impl Signers {
+    /// Returns the signers of a new authority, whose key only one machine has.
+    pub(crate) fn only(node: NodeId) -> Self {
+        Self { appointed: Vec::from([node]), holders: Vec::from([node]), ..Self::default() }
+    }
+}
+
 /// An authority that was replaced.
 #[derive(Clone, Debug, PartialEq, Eq, Encode, Decode)]
 pub struct FormerAuthority {

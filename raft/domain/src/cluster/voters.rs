@@ -85,7 +85,7 @@ pub(crate) fn record(context: &mut Context<'_>, wanted: &[NodeId]) -> Result<Rep
 
 /// Marks the members of a set of several voters. They get their votes back after an absence without
 /// a new trial period, and even before they have returned.
-fn remember(state: &mut dyn Store, voters: &[NodeId]) -> Result<(), Fault> {
+pub(crate) fn remember(state: &mut dyn Store, voters: &[NodeId]) -> Result<(), Fault> {
     if voters.len() <= 1 {
         return Ok(());
     }

@@ -53,10 +53,10 @@ pub(crate) use crate::conversation::meetings::drafts::remind;
 pub(crate) use crate::conversation::meetings::hearing::has_missed;
 pub use crate::conversation::meetings::ids::{by_short_id, short_id};
 pub use crate::conversation::meetings::invitations::Invitation;
-pub(crate) use crate::conversation::meetings::joined::begin_index;
 #[cfg(feature = "testing")]
 pub(crate) use crate::conversation::meetings::joined::is_indexed;
 pub use crate::conversation::meetings::joined::own_meeting;
+pub(crate) use crate::conversation::meetings::joined::{begin_index, index_all};
 pub(crate) use crate::conversation::meetings::lifecycle::{activate, create, end};
 pub(crate) use crate::conversation::meetings::members::release;
 pub(crate) use crate::conversation::meetings::moderator::{check_time, moderate_changed};

@@ -22,8 +22,8 @@ use minicbor::encode::Write;
 use minicbor::{Decode, Encode};
 
 use crate::kernel::store::Fault;
+use crate::protocol::STATE_VERSION;
 use crate::protocol::command::Command;
-use crate::protocol::compat::versions::SUPPORTED;
 use crate::protocol::entry::{Actor, Entry, Proposal, Stamp};
 use crate::protocol::limits::ENTRY_BYTES_MAX;
 
@@ -121,7 +121,7 @@ fn proposal(decoder: &mut Decoder<'_>) -> Result<Proposal, DecodeError> {
     // The version comes first, to tell a newer command from a damaged one.
     let mut ahead = decoder.clone();
     let needs = ahead.array().and_then(|_| ahead.u32());
-    if needs.is_ok_and(|needs| needs > SUPPORTED) {
+    if needs.is_ok_and(|needs| needs > STATE_VERSION) {
         return Err(DecodeError::TooNew);
     }
     let proposal: Proposal = strict(decoder)?;

@@ -48,6 +48,9 @@ pub(crate) enum TableId {
     // work/audit
     Refusals = 0x09,
 
+    // migrate
+    Pending = 0x0a,
+
     // kernel/digest
     Digests = 0x0e,
     DigestMarks = 0x0f,
@@ -250,6 +253,9 @@ pub(crate) enum TableId {
 
     // conversation/pauses
     Pauses = 0xa5,
+
+    // work/saved_entries
+    SavedEntries = 0xa6,
 
     // work/tasks
     TaskKeys = 0xb8,

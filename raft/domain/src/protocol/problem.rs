@@ -10,7 +10,7 @@ use core::ops::Deref;
 use minicbor::data::Type;
 use minicbor::encode::{self, Write};
 use minicbor::{Decode, Decoder, Encode, Encoder, decode};
-use nexus_ids::NodeId;
+use nexus_ids::{NodeId, TaskId};
 
 /// The cause of a problem that code has to recognize.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Encode, Decode)]
@@ -54,6 +54,13 @@ pub enum Cause {
     /// A commit hook has rejected a task's files.
     #[n(7)]
     Hook,
+    /// A task depends on one that is cancelled.
+    #[n(8)]
+    DependencyCancelled {
+        /// The cancelled task.
+        #[n(0)]
+        task: TaskId,
+    },
 }
 
 impl Cause {
@@ -89,6 +96,10 @@ impl Problem {
     #[must_use]
     pub fn cause(&self) -> Option<Cause> {
         self.cause.or_else(|| crate::protocol::compat::infer_cause(&self.text))
+    }
+
+    pub(crate) fn stored_cause(&self) -> Option<Cause> {
+        self.cause
     }
 
     /// Returns whether the encoding has a cause, which needs state version 18.

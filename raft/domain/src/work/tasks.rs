@@ -54,6 +54,7 @@ pub(crate) use landing::batches::finish_batch;
 pub(crate) use landing::commits::{keep_rescued, push_result};
 #[cfg(feature = "testing")]
 pub(crate) use landing::holds::release_of;
+pub(crate) use landing::merges::record as record_merge;
 pub(crate) use landing::pull_requests::observe_pull_request;
 #[cfg(test)]
 pub(crate) use model::TaskTotals;
@@ -106,7 +107,9 @@ pub(crate) use scheduling::session_moves::follow_session;
 pub(crate) use scheduling::workers::{
     forget_member, pause, replace_offer, set_other_agents, unpause, withdraw_offer_in,
 };
-pub(crate) use updates::rows::remove;
+pub(crate) use updates::drafts::empty_draft;
+pub(crate) use updates::rows::{reindex, remove};
+pub(crate) use updates::task_update::TaskUpdate;
 pub(crate) use updates::timers::{
     on_status_change, schedule_assignment, schedule_failover, schedule_release,
 };

@@ -57,6 +57,13 @@ pub(crate) fn begin_index(state: &mut dyn Store) -> Result<(), Fault> {
     MEETING_TOTALS.put(state, (), &totals)
 }
 
+/// Records that all meetings are indexed.
+pub(crate) fn index_all(state: &mut dyn Store) -> Result<(), Fault> {
+    let mut totals = MEETING_TOTALS.get(state, ())?.unwrap_or_default();
+    totals.indexed_after = Some(0);
+    MEETING_TOTALS.put(state, (), &totals)
+}
+
 /// Returns whether a meeting's members are in the index.
 pub(crate) fn is_indexed(state: &dyn Read, meeting: &Meeting) -> Result<bool, Fault> {
     if !meeting.may_be_default() {

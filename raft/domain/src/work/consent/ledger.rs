@@ -99,9 +99,31 @@ pub struct Ledger {
     /// The machine on which the task was created.
     #[n(8)]
     pub(crate) created_on: Option<NodeId>,
+    /// True if the task is older than consent and has not changed since, so that it needs none.
+    #[n(9)]
+    is_exempt: Option<bool>,
+}
+
+impl Workflow {
+    /// Returns the task's ledger, unless the task is exempt from consent.
+    pub(crate) fn ledger(&self) -> Option<&Ledger> {
+        self.consent.as_deref().filter(|ledger| ledger.is_exempt.is_none())
+    }
+
+    /// Returns the task's ledger for a change, which ends its exemption.
+    pub(crate) fn ledger_mut(&mut self) -> &mut Ledger {
+        let ledger = self.consent.get_or_insert_default();
+        ledger.is_exempt = None;
+        ledger
+    }
 }
 
 impl Ledger {
+    /// Returns the ledger of a task that needs no consent until it changes.
+    pub(crate) fn exempt() -> Self {
+        Self { is_exempt: Some(true), ..Self::default() }
+    }
+
     /// Returns the machines that have changed the task.
     pub fn sources(&self) -> impl Iterator<Item = NodeId> {
         self.sources.keys().copied()
@@ -185,7 +207,7 @@ impl TaskSources {
     pub(crate) fn load(state: &dyn Read, work: &Workflow) -> Result<Self, Fault> {
         let mut below = Vec::new();
         // A merge applies only the task's own change to the head.
-        if work.consent.is_some() && work.stage != Stage::Merging {
+        if work.ledger().is_some() && work.stage != Stage::Merging {
             let unlanded = tasks::unlanded_below(state, work)?.into_iter();
             below.extend(unlanded.filter_map(|task| Some(*task.workflow?.consent?)));
         }
@@ -194,9 +216,9 @@ impl TaskSources {
             None => Ok(Profile::default()),
         };
         // An approval from before state version 16 stays in force.
-        let has_old_approval = work.consent.is_none() && work.stage == Stage::Merging;
+        let has_old_approval = work.ledger().is_none() && work.stage == Stage::Merging;
         Ok(Self {
-            own: work.consent.as_deref().cloned().unwrap_or_default(),
+            own: work.ledger().cloned().unwrap_or_default(),
             below,
             profile: load(if has_old_approval { None } else { work.profile() })?,
             reviewer: load(work.first_reviewer.as_deref())?,
@@ -350,7 +372,7 @@ fn ledger_of<'a>(context: &Context<'_>, work: &'a mut Workflow) -> Option<&'a mu
     if !context.has(Rule::MachinesConsent) {
         return None;
     }
-    Some(work.consent.get_or_insert_default().as_mut())
+    Some(work.ledger_mut())
 }
 
 fn sender(context: &Context<'_>) -> Result<NodeId, Fault> {
@@ -436,7 +458,7 @@ pub(crate) fn index_key(id: TaskId, work: &Workflow) -> Option<Vec<u8>> {
     if !is_active {
         return None;
     }
-    let ledger = work.consent.as_ref()?;
+    let ledger = work.ledger()?;
     if matches!(work.stage, Stage::Ready | Stage::Merging)
         && ledger.declines.values().any(|index| *index > ledger.revision.0)
     {

@@ -5,7 +5,7 @@ pub(super) mod commits;
 pub(super) mod feedback;
 pub(super) mod holds;
 mod leftovers;
-mod merges;
+pub(super) mod merges;
 pub(super) mod pull_requests;
 pub(super) mod queue;
 pub(super) mod result_checks;

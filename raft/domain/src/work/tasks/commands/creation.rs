@@ -98,7 +98,7 @@ pub(super) fn depend(
     if matches!(update.workflow.stage, Stage::Waiting | Stage::Ready) {
         update.enqueue_and_begin(context)?;
     }
-    if update.workflow.consent.is_some() {
+    if update.workflow.ledger().is_some() {
         // A removed dependency may have been the one that needed consent.
         timers::schedule_assignment_from(context, update.task.id)?;
     }

@@ -19,7 +19,7 @@ use crate::work::wording::ChangeText;
 
 /// Records that a pull request was merged, as `commit` if the forge names one. `own` is the
 /// repository's own target.
-pub(super) fn record(
+pub(crate) fn record(
     context: &mut Context<'_>,
     mut update: TaskUpdate,
     own: &Target,

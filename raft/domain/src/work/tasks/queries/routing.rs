@@ -101,7 +101,7 @@ impl<'a> Gate<'a> {
 
 /// Returns whether a task's owner may be given its current instructions.
 pub(crate) fn may_instruct(state: &dyn Read, work: &Workflow) -> Result<bool, Fault> {
-    let (Some(owner), Some(_)) = (&work.owner, &work.consent) else { return Ok(true) };
+    let (Some(owner), Some(_)) = (&work.owner, work.ledger()) else { return Ok(true) };
     match &work.started {
         Some(started) => may_run(state, &Trust::load(state)?, work, started.node),
         None => Gate::new(state, &Trust::load(state)?, work)?.admits(state, owner),
@@ -115,7 +115,7 @@ pub(crate) fn may_run(
     work: &Workflow,
     node: NodeId,
 ) -> Result<bool, Fault> {
-    if work.consent.is_none() && work.profile().is_none() {
+    if work.ledger().is_none() && work.profile().is_none() {
         return Ok(true);
     }
     let repo = work.repo().map(|id| repos::repository(state, id)).transpose()?.flatten();
@@ -158,7 +158,7 @@ pub(crate) fn needed_hold(state: &dyn Read, work: &Workflow) -> Result<Option<Ho
 
 /// Returns whether a task is queued, and machines could merge other tasks but not this one.
 pub(crate) fn lacks_consent_to_merge(state: &dyn Read, work: &Workflow) -> Result<bool, Fault> {
-    let is_queued = work.consent.is_some() && work.stage == Stage::Merging;
+    let is_queued = work.ledger().is_some() && work.stage == Stage::Merging;
     if !is_queued {
         return Ok(false);
     }

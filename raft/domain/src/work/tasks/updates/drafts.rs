@@ -17,7 +17,7 @@ use crate::work::tasks::model::{Task, Workflow};
 use crate::work::tasks::tables;
 
 /// Returns the draft of a to-do that was created without settings.
-fn empty_draft(task: &Task) -> Workflow {
+pub(crate) fn empty_draft(task: &Task) -> Workflow {
     Workflow {
         is_confirmed: people::is_person(&task.created_by),
         // A token can edit its to-do, so a person confirms the text once it is final.

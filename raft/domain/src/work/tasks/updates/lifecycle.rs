@@ -116,7 +116,7 @@ impl TaskUpdate {
         self.enter(Stage::Ready, context.now.tick);
         if context.has(Rule::MachinesConsent) {
             // A task from an earlier state version may build on tasks that have sources.
-            self.workflow.consent.get_or_insert_default();
+            self.workflow.ledger_mut();
         }
         for (needed, stage) in stacks::unmet_needs(context.state, &self.workflow)? {
             if stage == Stage::Cancelled {

@@ -87,7 +87,7 @@ pub(crate) fn forget(context: &mut Context<'_>, task: &Task) -> Result<(), Fault
 }
 
 /// Updates the rows that a task has in the indexes of the board.
-pub(super) fn reindex(state: &mut dyn Store, before: &Task, after: &Task) -> Result<(), Fault> {
+pub(crate) fn reindex(state: &mut dyn Store, before: &Task, after: &Task) -> Result<(), Fault> {
     let old = indexes::index_keys(before);
     let new = indexes::index_keys(after);
     for key in old.iter().filter(|key| !new.contains(key)) {

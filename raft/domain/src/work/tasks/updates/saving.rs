@@ -172,7 +172,7 @@ fn schedule_followers(context: &mut Context<'_>, update: &TaskUpdate) -> Result<
     }
     let is_decided =
         update.task.stage().is_submitted() || update.workflow.stage.status().is_finished();
-    if is_decided && update.workflow.consent.is_some() {
+    if is_decided && update.workflow.ledger().is_some() {
         // The tasks that build on this one may no longer need consent for its sources.
         timers::schedule_assignment(context)?;
     }

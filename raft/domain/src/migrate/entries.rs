@@ -1,0 +1,144 @@
+//! The entries of older versions, applied under today's rules.
+
+use alloc::format;
+use alloc::vec::Vec;
+
+use minicbor::decode::Decoder;
+use minicbor::{Decode, decode};
+
+use super::completion::attempt;
+use super::retired::{Cluster, Retired, System};
+use super::{PENDING, Pending, causes, refusals, require_pending, second_names};
+use crate::apply::apply;
+use crate::cluster;
+use crate::kernel::store::{Fault, Read, Store};
+use crate::kernel::{clock, codec, requests};
+use crate::protocol::command::landing::{PullRequestNews, Verdict};
+use crate::protocol::command::repos::Report;
+use crate::protocol::command::{Command, RepoCommand};
+use crate::protocol::entry::{Actor, Answered, Entry, Proposal, RequestId, Stamp};
+use crate::protocol::problem::Problem;
+
+/// A proposal whose command today's version lacks.
+#[derive(Decode)]
+struct RetiredProposal {
+    #[n(0)]
+    version: u32,
+    #[n(1)]
+    request: RequestId,
+    #[n(2)]
+    actor: Actor,
+    #[n(3)]
+    answered: Answered,
+    #[n(4)]
+    not_after: u64,
+    #[n(5)]
+    command: Retired,
+}
+
+/// Returns the state version that an encoded entry of any release states; `None` if it is damaged.
+#[must_use]
+pub fn entry_version(bytes: &[u8]) -> Option<u32> {
+    let (_, mut proposal) = split(bytes).ok()?;
+    proposal.array().ok()?;
+    proposal.u32().ok()
+}
+
+/// Returns an entry's stamp, and a decoder at its proposal.
+fn split(bytes: &[u8]) -> Result<(Stamp, Decoder<'_>), decode::Error> {
+    let (_format, rest) = bytes.split_first().ok_or_else(decode::Error::end_of_input)?;
+    let mut decoder = Decoder::new(rest);
+    Ok((decoder.decode()?, decoder))
+}
+
+/// Applies the next entry of the tail to a pending state. If today's rules refuse a person's or an
+/// agent's entry, it is added to [`crate::saved_entries`].
+///
+/// # Errors
+/// A fault if the state cannot be read or written, if it is not pending, or if the entry is
+/// damaged.
+pub fn apply_old(store: &mut dyn Store, index: u64, bytes: &[u8]) -> Result<(), Fault> {
+    let mut pending = require_pending(store)?;
+    let damaged = |why: &dyn core::fmt::Display| Fault {
+        what: format!("an entry of an older version cannot be read: {why}"),
+        key: format!("log index {index}"),
+    };
+    let (stamp, mut decoder) = split(bytes).map_err(|error| damaged(&error))?;
+    clock::advance(store, &stamp)?;
+
+    let Ok(old) = decoder.decode::<RetiredProposal>() else {
+        let mut entry = codec::decode_entry(index, bytes).map_err(|error| damaged(&error))?;
+        add_cause(store, &mut entry.proposal.command)?;
+        return run(store, &mut pending, &entry, bytes).map(drop);
+    };
+
+    let RetiredProposal { version, request, actor, answered, not_after, command } = old;
+    match command {
+        Retired::System(System::Upgrade { to }) => {
+            if pending.reached.checked_add(1) == Some(to) {
+                pending.reached = to;
+                PENDING.put(store, (), &pending)?;
+            }
+        }
+        Retired::Cluster(Cluster::MergePerson { person }) => {
+            attempt(store, stamp.node, index, |context| second_names::merge(context, &person))?;
+        }
+        Retired::Repo(report) => {
+            let command = report.translate(store)?;
+            let proposal = Proposal { version, request, actor, answered, not_after, command };
+            if run(store, &mut pending, &Entry { index, stamp, proposal }, bytes)? {
+                report.complete(store, stamp.node, index)?;
+            }
+        }
+    }
+    Ok(())
+}
+
+/// Applies an entry or saves it. Returns whether it has taken effect now.
+fn run(
+    store: &mut dyn Store,
+    pending: &mut Pending,
+    entry: &Entry,
+    bytes: &[u8],
+) -> Result<bool, Fault> {
+    let Proposal { version, request, actor, .. } = &entry.proposal;
+    if *version > pending.reached {
+        // The cluster had refused it as too new, and its sender was told so.
+        return Ok(false);
+    }
+
+    let is_repeated = requests::is_answered(store, actor, entry.stamp.node, request)?;
+    let outcome = apply(store, entry, &mut Vec::new())?;
+    if is_repeated {
+        return Ok(false);
+    }
+    refusals::note(store, pending, entry, bytes, &outcome)?;
+    Ok(outcome.is_ok())
+}
+
+/// Gives the problem in a command the cause that commands have had since version 18.
+fn add_cause(state: &dyn Read, command: &mut Command) -> Result<(), Fault> {
+    if let Command::Repo(command) = command
+        && let Some(problem) = problem_in(command)
+    {
+        causes::add(problem, &cluster::members(state)?);
+    }
+    Ok(())
+}
+
+#[expect(clippy::wildcard_enum_match_arm, reason = "later commands have always had causes")]
+fn problem_in(command: &mut RepoCommand) -> Option<&mut Problem> {
+    match command {
+        RepoCommand::Follow(follow) => follow.rescue.as_mut(),
+        RepoCommand::SetOrigin { problem, .. }
+        | RepoCommand::SetStuck { problem, .. }
+        | RepoCommand::PullRequest { news: PullRequestNews::Open(problem), .. } => problem.as_mut(),
+        RepoCommand::Report { report: Report::NotCommitted { why }, .. } => Some(why),
+        RepoCommand::Report { report: Report::Decided { verdict, .. }, .. } => match &mut **verdict
+        {
+            Verdict::Refused(why) => Some(why),
+            _ => None,
+        },
+        _ => None,
+    }
+}

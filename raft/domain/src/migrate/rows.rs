@@ -1,0 +1,137 @@
+//! The rows that older versions lack or left incomplete, except those of tasks.
+
+use alloc::vec;
+use alloc::vec::Vec;
+
+use nexus_ids::{CallerId as _, NodeId};
+
+use super::{Pass, causes};
+use crate::cluster::tables::{CLUSTER, SIGNERS, VOTERS};
+use crate::cluster::{self, ClusterRow, Signers, Voters};
+use crate::content::projects::Head;
+use crate::content::projects::tables::{MANIFESTS, PROJECTS};
+use crate::conversation::conversations::tables::{ACTIVITY, CALLERS, INSTANCE_ACTIVITY};
+use crate::conversation::mail::Inbox;
+use crate::conversation::mail::tables::INBOXES;
+use crate::conversation::meetings::Meeting;
+use crate::conversation::meetings::tables::{JOINED_MEETINGS, MEETING_MEMBERS, MEETINGS};
+use crate::conversation::people;
+use crate::kernel::clock;
+use crate::kernel::codec::decode_value;
+use crate::kernel::store::{Fault, KeyRange, Store};
+use crate::kernel::tables::DIGEST_MARKS;
+use crate::work::repos::Repository;
+use crate::work::repos::tables::REPOS;
+
+/// Stands for the index of the conversion, until `finish` knows it.
+pub(super) const UNKNOWN_INDEX: NodeId = NodeId(u64::MAX);
+
+pub(super) fn passes() -> Vec<Pass> {
+    let first_mark = KeyRange::prefix(&[DIGEST_MARKS, 0, 0, 0, 0, 0, 0, 0, 0]);
+    vec![
+        Pass { range: first_mark, migrate: delete },
+        Pass { range: CLUSTER.all(), migrate: complete_cluster },
+        Pass { range: VOTERS.all(), migrate: remember_voters },
+        Pass { range: ACTIVITY.all(), migrate: index_instance },
+        Pass { range: MEETING_MEMBERS.all(), migrate: index_member },
+        Pass { range: MEETINGS.all(), migrate: add_ended_tick },
+        Pass { range: INBOXES.text_prefix_range(people::PERSON), migrate: mark_inbox_of_person },
+        Pass { range: PROJECTS.all(), migrate: add_last_write },
+        Pass { range: REPOS.all(), migrate: add_causes },
+    ]
+}
+
+/// Deletes the digests at index 0, which the first releases kept although they mean nothing.
+fn delete(store: &mut dyn Store, key: &[u8], _value: &[u8]) -> Result<(), Fault> {
+    store.delete(key)
+}
+
+/// Adds the signers of version 3, and the start of the record of removals of version 20.
+fn complete_cluster(store: &mut dyn Store, key: &[u8], value: &[u8]) -> Result<(), Fault> {
+    let mut row: ClusterRow = decode_value(key, value)?;
+    row.remembered_above.get_or_insert(UNKNOWN_INDEX);
+    CLUSTER.put(store, (), &row)?;
+
+    if SIGNERS.has(store, ())? {
+        return Ok(());
+    }
+    let founder = cluster::founder(store)?;
+    let removed = Signers { exposed: true, ..Signers::default() };
+    SIGNERS.put(store, (), &founder.map_or(removed, |founder| Signers::only(founder.id)))
+}
+
+/// Marks the voters, which version 25 does whenever they change.
+fn remember_voters(store: &mut dyn Store, key: &[u8], value: &[u8]) -> Result<(), Fault> {
+    let Voters { voters } = decode_value(key, value)?;
+    cluster::voters::remember(store, &voters)
+}
+
+/// Moves an instance that was last active before version 12 to the index of instances.
+fn index_instance(store: &mut dyn Store, key: &[u8], _value: &[u8]) -> Result<(), Fault> {
+    let (tick, id) = ACTIVITY.parse(key)?;
+    if id.caller_kind().is_conversation() || CALLERS.require(store, &id)?.is_peer() {
+        return Ok(());
+    }
+    store.delete(key)?;
+    INSTANCE_ACTIVITY.put(store, (tick, &id), &())
+}
+
+/// Indexes a member of a meeting that has been active since before version 12.
+fn index_member(store: &mut dyn Store, key: &[u8], _value: &[u8]) -> Result<(), Fault> {
+    let (id, member) = MEETING_MEMBERS.parse(key)?;
+    let Some(meeting) = MEETINGS.get(store, &id)?.filter(Meeting::may_be_default) else {
+        return Ok(());
+    };
+    JOINED_MEETINGS.put(store, (&member, meeting.activated), &id)
+}
+
+/// Estimates the tick of a meeting's end from its time, which was all before version 11. Ticks
+/// pass no faster than time, so the meeting does not expire earlier.
+fn add_ended_tick(store: &mut dyn Store, key: &[u8], value: &[u8]) -> Result<(), Fault> {
+    let mut meeting: Meeting = decode_value(key, value)?;
+    let (Some(ended_at), None) = (meeting.ended_at, meeting.ended_tick) else { return Ok(()) };
+
+    let now = clock::clock(store)?;
+    let age = now.at.saturating_sub(ended_at);
+    meeting.ended_tick = Some(now.tick.saturating_sub(age));
+    MEETINGS.put(store, &meeting.id, &meeting)
+}
+
+/// Keeps the texts in a person's inbox for as long as version 26 does.
+fn mark_inbox_of_person(store: &mut dyn Store, key: &[u8], value: &[u8]) -> Result<(), Fault> {
+    let reader = INBOXES.parse(key)?;
+    let mut inbox: Inbox = decode_value(key, value)?;
+    if !people::is_person(&reader) {
+        return Ok(());
+    }
+    inbox.has_person = Some(true);
+    INBOXES.put(store, &reader, &inbox)
+}
+
+/// Takes a project's last change for the last write of its manifest, which version 2 added.
+fn add_last_write(store: &mut dyn Store, key: &[u8], value: &[u8]) -> Result<(), Fault> {
+    let head: Head = decode_value(key, value)?;
+    let mut details = MANIFESTS.require(store, head.number)?;
+    if details.written_at.is_some() {
+        return Ok(());
+    }
+    details.written_at = Some(head.updated_at);
+    details.written_by = Some(head.updated_by);
+    MANIFESTS.put(store, head.number, &details)
+}
+
+/// Gives a repository's problems the causes of version 18.
+fn add_causes(store: &mut dyn Store, key: &[u8], value: &[u8]) -> Result<(), Fault> {
+    let mut repo: Repository = decode_value(key, value)?;
+    let members = cluster::members(store)?;
+
+    let mut problems = Vec::from_iter(&mut repo.forge_problem);
+    for target in repo.target.iter_mut().chain(repo.branches.iter_mut().flatten()) {
+        problems.extend(&mut target.problem);
+        problems.extend(target.rescued.iter_mut().flatten().map(|head| &mut head.why));
+    }
+    for problem in problems {
+        causes::add(problem, &members);
+    }
+    REPOS.put(store, &repo.id, &repo)
+}
