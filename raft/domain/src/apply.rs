@@ -67,7 +67,7 @@ pub fn apply(
 
     let founds = matches!(entry.proposal.command, Command::Cluster(ClusterCommand::Found { .. }));
     let is_current = founds && entry.proposal.version == crate::protocol::STATE_VERSION;
-    let version = system::known_version(store)?;
+    let version = system::state_version(store)?;
     let version = if is_current { entry.proposal.version } else { version };
     let needs = entry.proposal.version.max(entry.proposal.command.needs());
     if needs > version {

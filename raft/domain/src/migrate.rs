@@ -63,6 +63,12 @@ struct Pending {
     retriable: Vec<refusals::Attempt>,
 }
 
+impl Pending {
+    fn new(from: u32) -> Self {
+        Self { from, reached: from, retriable: Vec::new() }
+    }
+}
+
 /// Returns the state version of a stored state; `None` if it is empty.
 ///
 /// # Errors
@@ -95,6 +101,7 @@ struct Pass {
 #[derive(Debug)]
 pub struct Migration {
     from: u32,
+    to: u32,
     /// The remaining passes, last one first.
     passes: Vec<Pass>,
 }
@@ -105,18 +112,29 @@ impl Migration {
     /// # Errors
     /// A fault if the state cannot be read, or is not older than this binary.
     pub fn new(state: &dyn Read) -> Result<Self, Fault> {
-        crate::apply::system::known_version(state)?;
+        Self::to(state, STATE_VERSION)
+    }
+
+    /// Like [`Self::new`], for a release with the state version `to`. The simulator plays a later
+    /// release with it, whose rows are today's.
+    ///
+    /// # Errors
+    /// A fault if the state cannot be read, or is not older than `to`.
+    pub fn to(state: &dyn Read, to: u32) -> Result<Self, Fault> {
         let from = stored_version(state)?.unwrap_or(FIRST_VERSION);
-        if !(FIRST_VERSION..STATE_VERSION).contains(&from) {
-            let what = format!("state version {from} cannot be migrated to {STATE_VERSION}");
+        if !(FIRST_VERSION..to).contains(&from) {
+            let what = format!("state version {from} cannot be migrated to {to}");
             return Err(Fault::at(&VERSION.key(()), what));
+        }
+        if from >= STATE_VERSION {
+            return Ok(Self { from, to, passes: Vec::new() });
         }
 
         // A row keeps its shape through later versions, so every state needs every pass.
         let mut passes = rows::passes();
         passes.extend(task_rows::passes());
         passes.reverse();
-        Ok(Self { from, passes })
+        Ok(Self { from, to, passes })
     }
 
     /// Migrates the next few rows, and returns whether the state is now pending.
@@ -150,9 +168,11 @@ impl Migration {
         }
 
         crate::conversation::meetings::index_all(store)?;
-        let pending = Pending { from: self.from, reached: self.from, retriable: Vec::new() };
-        PENDING.put(store, (), &pending)?;
-        VERSION.put(store, (), &STATE_VERSION)?;
+        // A machine may be upgraded again while it waits, and still has the same tail.
+        if !PENDING.has(store, ())? {
+            PENDING.put(store, (), &Pending::new(self.from))?;
+        }
+        VERSION.put(store, (), &self.to)?;
         Ok(true)
     }
 }

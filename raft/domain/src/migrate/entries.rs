@@ -13,11 +13,15 @@ use crate::apply::apply;
 use crate::cluster;
 use crate::kernel::store::{Fault, Read, Store};
 use crate::kernel::{clock, codec, requests};
+use crate::protocol::STATE_VERSION;
 use crate::protocol::command::landing::{PullRequestNews, Verdict};
 use crate::protocol::command::repos::Report;
 use crate::protocol::command::{Command, RepoCommand};
 use crate::protocol::entry::{Actor, Answered, Entry, Proposal, RequestId, Stamp};
 use crate::protocol::problem::Problem;
+
+/// The last version in which an entry could be ahead of its cluster's version.
+const LAST_GATED_VERSION: u32 = 28;
 
 /// A proposal whose command today's version lacks.
 #[derive(Decode)]
@@ -51,13 +55,24 @@ fn split(bytes: &[u8]) -> Result<(Stamp, Decoder<'_>), decode::Error> {
     Ok((decoder.decode()?, decoder))
 }
 
-/// Applies the next entry of the tail to a pending state. If today's rules refuse a person's or an
-/// agent's entry, it is added to [`crate::saved_entries`].
+/// Applies the next entry of the tail. If today's rules refuse a person's or an agent's entry, it
+/// is added to [`crate::saved_entries`].
 ///
 /// # Errors
-/// A fault if the state cannot be read or written, if it is not pending, or if the entry is
-/// damaged.
+/// A fault if the state cannot be read or written, or if the entry is damaged.
 pub fn apply_old(store: &mut dyn Store, index: u64, bytes: &[u8]) -> Result<(), Fault> {
+    if PENDING.has(store, ())? {
+        return apply_to_pending(store, index, bytes);
+    }
+
+    // A conversion is repeated if its result is lost. The entries that were acknowledged on that
+    // result are then part of the tail, although they come after `finish`.
+    PENDING.put(store, (), &Pending::new(STATE_VERSION))?;
+    apply_to_pending(store, index, bytes)?;
+    PENDING.delete(store, ())
+}
+
+fn apply_to_pending(store: &mut dyn Store, index: u64, bytes: &[u8]) -> Result<(), Fault> {
     let mut pending = require_pending(store)?;
     let damaged = |why: &dyn core::fmt::Display| Fault {
         what: format!("an entry of an older version cannot be read: {why}"),
@@ -102,7 +117,7 @@ fn run(
     bytes: &[u8],
 ) -> Result<bool, Fault> {
     let Proposal { version, request, actor, .. } = &entry.proposal;
-    if *version > pending.reached {
+    if *version > pending.reached && *version <= LAST_GATED_VERSION {
         // The cluster had refused it as too new, and its sender was told so.
         return Ok(false);
     }
