@@ -16,12 +16,15 @@ use crate::kernel::{clock, codec, requests};
 use crate::protocol::STATE_VERSION;
 use crate::protocol::command::landing::{PullRequestNews, Verdict};
 use crate::protocol::command::repos::Report;
-use crate::protocol::command::{Command, RepoCommand};
+use crate::protocol::command::{ClusterCommand, Command, RepoCommand};
 use crate::protocol::entry::{Actor, Answered, Entry, Proposal, RequestId, Stamp};
 use crate::protocol::problem::Problem;
 
 /// The last version in which an entry could be ahead of its cluster's version.
 const LAST_GATED_VERSION: u32 = 28;
+
+/// The first version in which a removal needed the trust of the machine.
+const FIRST_VERSION_WITH_OWNERS: u32 = 20;
 
 /// A proposal whose command today's version lacks.
 #[derive(Decode)]
@@ -84,6 +87,7 @@ fn apply_to_pending(store: &mut dyn Store, index: u64, bytes: &[u8]) -> Result<(
     let Ok(old) = decoder.decode::<RetiredProposal>() else {
         let mut entry = codec::decode_entry(index, bytes).map_err(|error| damaged(&error))?;
         add_cause(store, &mut entry.proposal.command)?;
+        keep_removal(&pending, &mut entry.proposal.command);
         return run(store, &mut pending, &entry, bytes).map(drop);
     };
 
@@ -129,6 +133,16 @@ fn run(
     }
     refusals::note(store, pending, entry, bytes, &outcome)?;
     Ok(outcome.is_ok())
+}
+
+/// Lets a removal succeed that needed no trust at its time. The machine may already have lost its
+/// place in Raft's membership, and must not regain its access.
+fn keep_removal(pending: &Pending, command: &mut Command) {
+    if pending.reached < FIRST_VERSION_WITH_OWNERS
+        && let Command::Cluster(ClusterCommand::Remove { node }) = *command
+    {
+        *command = Command::Cluster(ClusterCommand::RemoveLost { node });
+    }
 }
 
 /// Gives the problem in a command the cause that commands have had since version 18.

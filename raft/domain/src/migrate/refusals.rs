@@ -10,8 +10,9 @@ use minicbor::{Decode, Encode};
 use super::{PENDING, Pending};
 use crate::kernel::store::{Fault, Store};
 use crate::kernel::{clock, codec};
+use crate::protocol::command::board::Observation;
 use crate::protocol::command::repos::Report;
-use crate::protocol::command::{Command, NotificationCommand, RepoCommand};
+use crate::protocol::command::{BoardCommand, Command, NotificationCommand, RepoCommand};
 use crate::protocol::entry::{Actor, Entry, RequestId};
 use crate::protocol::rejection::Rejection;
 use crate::protocol::reply::Reply;
@@ -26,7 +27,7 @@ const HOUSEKEEPING: &str = "started clock_step fire describe burn voters appoint
     expire_member claim_owner register transition report listen nodes appear set_turn_limit \
     chat_take mail_take mail_mark_read mail_unanswered mail_mark_shown mail_prompted meeting_told \
     bus_arrive bus_depart bus_acknowledge notification_seen notification_claim \
-    notification_record notification_visit board_saw board_describe_worker mention_admit \
+    notification_record notification_visit board_describe_worker mention_admit \
     mention_claim mention_await_permission consent_set_confined consent_ask_head token_listen \
     token_bind_process approval_close run_began run_ended upload_abandon repo_attach \
     repo_set_agents repo_set_origin repo_pause repo_unpause repo_set_problem repo_set_stuck \
@@ -94,6 +95,9 @@ fn is_housekeeping(command: &Command) -> bool {
             report,
             Prepared { .. } | Blocked { .. } | Interrupted { .. } | Publishing { .. }
         );
+    }
+    if let Command::Board(BoardCommand::Observe { what, .. }) = command {
+        return matches!(what, Observation::Began(_) | Observation::Progress | Observation::Cost);
     }
     let kind = command.kind();
     HOUSEKEEPING.split_ascii_whitespace().any(|listed| listed == kind)
