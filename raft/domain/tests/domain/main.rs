@@ -3,6 +3,7 @@
 
 mod colleagues;
 mod common;
+mod differences;
 mod families;
 mod faults;
 mod golden;
