@@ -38,7 +38,6 @@ use crate::kernel::context::{CommandError, Context};
 use crate::kernel::requests::{self, Lookup, Outcome, Record, Watermark};
 use crate::kernel::store::{Fault, Overlay, Store};
 use crate::protocol::command::{ClusterCommand, Command, ConversationCommand, Origin};
-use crate::protocol::compat::Rule;
 use crate::protocol::entry::{Actor, Entry, RequestId};
 use crate::protocol::event::Event;
 use crate::protocol::limits;
@@ -195,10 +194,7 @@ fn authorize(
 
             // When a machine joins, all of a person's machines write grants at once. If each had to
             // become the person's home first, they would keep moving the home away from each other.
-            let is_own_grant = command.is_grant()
-                && caller.is_some()
-                && people::is_person(id)
-                && Rule::GrantsNeedNoHome.holds_in(store)?;
+            let is_own_grant = command.is_grant() && caller.is_some() && people::is_person(id);
 
             let here = registers || home == node || is_own_grant;
             Ok(if here { Ok(caller) } else { Err(Rejection::NotHere { home }) })

@@ -42,7 +42,6 @@ use crate::kernel::version::state_version;
 use crate::kernel::{names, requests};
 use crate::protocol::STATE_VERSION;
 use crate::protocol::command::{Role, Timing};
-use crate::protocol::compat::Rule;
 use crate::protocol::event::Event;
 use crate::protocol::limits;
 use crate::protocol::rejection::{EntityKind, Rejection};
@@ -348,7 +347,7 @@ pub(crate) fn admit(
     if invite.shares_owner.is_some() {
         member.owner = owner_of(context.state, invite.by)?;
     }
-    let is_ownerless = context.has(Rule::MachinesHaveOwners) && member.owner.is_none();
+    let is_ownerless = member.owner.is_none();
     member.needs_new_owner = is_ownerless.then_some(true);
     member.temporary = invite.reusable.map(|reusable| Temporary {
         invite: invite.id.clone(),

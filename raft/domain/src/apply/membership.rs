@@ -16,7 +16,6 @@ use nexus_ids::NodeId;
 use crate::cluster::{self, Machine, invites, signers, temporary, voters};
 use crate::kernel::context::{CommandError, Context};
 use crate::protocol::command::{ClusterCommand, Role};
-use crate::protocol::compat::Rule;
 use crate::protocol::rejection::Rejection;
 use crate::protocol::reply::Reply;
 use crate::work::{consent, tasks};
@@ -82,7 +81,7 @@ fn describe(
     addresses: &[String],
 ) -> Result<Reply, CommandError> {
     let described = cluster::describe(context, name, host, addresses)?;
-    if described.is_renamed && context.has(Rule::TasksNameMachines) {
+    if described.is_renamed {
         // A task may wait for a machine with this name.
         tasks::schedule_assignment(context)?;
     }

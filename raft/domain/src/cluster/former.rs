@@ -5,7 +5,6 @@ use nexus_ids::NodeId;
 use crate::cluster::tables;
 use crate::kernel::context::Context;
 use crate::kernel::store::{Fault, Read};
-use crate::protocol::compat::Rule;
 use crate::protocol::limits::consent::FORMER_NAMES_MAX;
 
 /// Returns whether a node that is not a member may have been one. If not, and it has a certificate,
@@ -34,9 +33,7 @@ pub(crate) fn remember(context: &mut Context<'_>, node: NodeId, name: &str) -> R
     let mut names = tables::FORMER_NAMES.get(context.state, ())?.unwrap_or_default();
     if names.len() >= FORMER_NAMES_MAX {
         let (forgotten, _) = names.remove(0);
-        if context.has(Rule::StrangersAreDetected) {
-            remember_removals_above(context, forgotten)?;
-        }
+        remember_removals_above(context, forgotten)?;
     }
     names.push((node, name.into()));
     tables::FORMER_NAMES.put(context.state, (), &names)

@@ -16,7 +16,6 @@ use super::{display_name, existing, founder, temporary};
 use crate::cluster::{events, tables};
 use crate::kernel::context::{CommandError, Context};
 use crate::kernel::store::{Fault, Read};
-use crate::protocol::compat::Rule;
 use crate::protocol::event::Event;
 use crate::protocol::limits;
 use crate::protocol::rejection::Rejection;
@@ -141,9 +140,6 @@ pub(crate) fn replace(
 
 /// Removes a former member from the signers, and marks the key as exposed.
 pub(crate) fn forget(context: &mut Context<'_>, node: NodeId) -> Result<(), Fault> {
-    if !context.has(Rule::SignersAreRecorded) {
-        return Ok(());
-    }
     let mut signers = signers(context.state)?;
     if signers.appointed.contains(&node) {
         signers.appointed.retain(|signer| *signer != node);

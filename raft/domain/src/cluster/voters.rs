@@ -13,7 +13,6 @@ use super::{Member, display_name, existing};
 use crate::cluster::{events, tables};
 use crate::kernel::context::{CommandError, Context};
 use crate::kernel::store::{Fault, Read, Store};
-use crate::protocol::compat::Rule;
 use crate::protocol::event::Event;
 use crate::protocol::limits;
 use crate::protocol::rejection::Rejection;
@@ -75,10 +74,8 @@ pub(crate) fn record(context: &mut Context<'_>, wanted: &[NodeId]) -> Result<Rep
     if wanted.len() > 1 {
         super::trips::end_all(context)?;
     }
-    if context.has(Rule::VotersAreRemembered) {
-        remember(context.state, &known)?;
-        remember(context.state, wanted)?;
-    }
+    remember(context.state, &known)?;
+    remember(context.state, wanted)?;
     tables::VOTERS.put(context.state, (), &Voters { voters: wanted.into() })?;
     Ok(Reply::Done)
 }

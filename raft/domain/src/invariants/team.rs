@@ -20,19 +20,12 @@ use crate::kernel::alarms::{self, ALARM_TICK, ALARMS, Alarm};
 use crate::kernel::store::{Direction, Fault, KeyRange, Read};
 use crate::kernel::tally::TALLY;
 use crate::protocol::command::DueKind;
-use crate::protocol::compat::Rule;
 use crate::protocol::limits::team;
 use crate::work::agents::tables::TEMPORARY_GRANTS;
 use crate::work::principles::{self, Rank};
 use crate::work::tasks::tables::TASKS;
 
 pub(super) fn check(state: &dyn Read, found: &mut Vec<String>) -> Result<(), Fault> {
-    let all = KeyRange { start: TALLY.all().start, ..BROADCAST_ORDER.all() };
-    if !Rule::RoomsHaveTeams.holds_in(state)?
-        && state.scan(all, Direction::Forward).next().is_some()
-    {
-        found.push("team: has rows before its state version".into());
-    }
     gates(state, found)?;
     bus(state, found)?;
     decisions(state, found)?;

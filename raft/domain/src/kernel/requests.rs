@@ -447,9 +447,7 @@ pub(crate) fn fire(context: &mut Context<'_>, due: &Due) -> Result<Reply, Comman
     let (changed, more) = forget_hour(context.state, hour)?;
     if more {
         let mut next = due.again();
-        if context.has(Rule::RequestIdsArePaced) {
-            next.due = context.now.tick.saturating_add(EXPIRY_PAUSE_TICKS);
-        }
+        next.due = context.now.tick.saturating_add(EXPIRY_PAUSE_TICKS);
         due::arm(context.state, &next, context.events)?;
     }
     Ok(Reply::fired(changed))

@@ -490,9 +490,7 @@ impl Sequence {
                 if expired.contains(&node) {
                     return ClusterCommand::Expire { node };
                 }
-                let moves_votes = crate::protocol::compat::Rule::PeopleMoveTheVote
-                    .holds_in(&self.state)
-                    == Ok(true);
+                let moves_votes = true;
                 if moves_votes && self.random.chance(30) {
                     return match self.random.below(2) {
                         0 => ClusterCommand::BeginTrip { millis: 60_000 },

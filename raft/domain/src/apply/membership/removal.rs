@@ -22,7 +22,6 @@ use crate::kernel::due::Due;
 use crate::kernel::requests::{self, WATERMARKS};
 use crate::kernel::store::{Direction, Fault};
 use crate::protocol::command::DueKind;
-use crate::protocol::compat::Rule;
 use crate::protocol::event::Event;
 use crate::protocol::limits::consent::INFORMED_MAX;
 use crate::protocol::limits::team::SCAN_MAX;
@@ -49,17 +48,11 @@ pub(super) fn remove(
         return Err(Rejection::conflict(what).into());
     }
 
-    if context.has(Rule::RemovalsAreRemembered) {
-        former::remember(context, node, &member.name)?;
-        // The leader proposes an expiry, but does not choose it.
-        if action == "node.remove" {
-            audit::record(context, "remove", &member.name, "")?;
-            if context.has(Rule::MachinesHaveOwners) {
-                announce(context, &member)?;
-            } else {
-                warn_if_denied(context, node, &member.name)?;
-            }
-        }
+    former::remember(context, node, &member.name)?;
+    // The leader proposes an expiry, but does not choose it.
+    if action == "node.remove" {
+        audit::record(context, "remove", &member.name, "")?;
+        announce(context, &member)?;
     }
 
     // The event names the actor, so it has to be recorded before the row is deleted.

@@ -14,7 +14,6 @@ use crate::protocol::command::landing::{
 };
 use crate::protocol::command::repos::{LandMode, Report};
 use crate::protocol::command::{Command, RepoCommand};
-use crate::protocol::compat::Rule;
 use crate::protocol::compat::versions::VERSION_CHANGES;
 use crate::protocol::entry::Proposal;
 use crate::work::repos::{self, Repository};
@@ -102,8 +101,7 @@ impl Sequence {
 
     fn forge_news(&mut self) -> PullRequestNews {
         let text = String::from("it broke");
-        if Rule::PullRequestsAreAnswered.holds_in(&self.state) == Ok(true) && self.random.chance(50)
-        {
+        if self.random.chance(50) {
             let keys = vec![format!("{}", self.index)];
             let is_counted = self.random.chance(70);
             return match self.random.below(4) {

@@ -4,13 +4,12 @@ use nexus_ids::NodeId;
 
 use super::Sequence;
 use crate::protocol::command::{Command, PauseCommand};
-use crate::protocol::compat::Rule;
 use crate::protocol::entry::Proposal;
 
 impl Sequence {
     /// Sometimes returns one of these commands, but never before state version 27.
     pub(super) fn pause_proposal(&mut self) -> Option<(NodeId, Proposal)> {
-        if Rule::PeoplePauseTheirWork.holds_in(&self.state) != Ok(true) || !self.random.chance(3) {
+        if !self.random.chance(3) {
             return None;
         }
         // Most of the time, work has to run for the other commands to reach their rules.

@@ -9,13 +9,12 @@ use nexus_ids::NodeId;
 use super::Sequence;
 use crate::conversation::{conversations, mail};
 use crate::protocol::command::{Command, ConversationCommand, MailCommand};
-use crate::protocol::compat::Rule;
 use crate::protocol::entry::{Actor, Proposal};
 
 impl Sequence {
     /// Sometimes returns one of these commands, but never before state version 26.
     pub(super) fn peer_proposal(&mut self) -> Option<(NodeId, Proposal)> {
-        if Rule::InstancesArePeers.holds_in(&self.state) != Ok(true) || !self.random.chance(6) {
+        if !self.random.chance(6) {
             return None;
         }
         let caller = self.some_caller().1;

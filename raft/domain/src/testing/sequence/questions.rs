@@ -7,14 +7,13 @@ use nexus_ids::NodeId;
 use super::Sequence;
 use crate::conversation::{conversations, questions, rooms};
 use crate::protocol::command::{Category, ChatCommand, Command, MailCommand, Room};
-use crate::protocol::compat::Rule;
 use crate::protocol::entry::{Actor, Proposal};
 use crate::work::tasks;
 
 impl Sequence {
     /// Returns `true` with this chance, but never before state version 21.
     pub(super) fn uses_questions(&mut self, percent: u64) -> bool {
-        Rule::QuestionsAreTracked.holds_in(&self.state) == Ok(true) && self.random.chance(percent)
+        self.random.chance(percent)
     }
 
     /// Sometimes asks, answers, or reports that an agent has not answered.

@@ -201,8 +201,7 @@ impl Sequence {
 
     /// Draws labels, if the cluster has them.
     pub(super) fn labels(&mut self) -> Option<Vec<String>> {
-        let has_labels =
-            crate::protocol::compat::Rule::WorkersHaveLabels.holds_in(&self.state) == Ok(true);
+        let has_labels = true;
         has_labels.then(|| Vec::from_iter(self.random.chance(70).then(|| "gpu".into())))
     }
 
