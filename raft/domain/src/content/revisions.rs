@@ -10,7 +10,6 @@ use alloc::string::String;
 use crate::content::{documents, projects};
 use crate::kernel::context::{CommandError, Context};
 use crate::protocol::command::revisions::{Expected, Revise, Revision};
-use crate::protocol::compat::Rule;
 use crate::protocol::rejection::Rejection;
 use crate::protocol::reply::Reply;
 
@@ -62,8 +61,8 @@ fn changed(current: Option<Written>) -> Rejection {
 pub(crate) fn time(context: &Context<'_>, replaced: Option<u64>) -> u64 {
     let now = context.now.at;
     match replaced {
-        Some(at) if context.has(Rule::WritesHaveRevisions) => now.max(at.saturating_add(1)),
-        _ => now,
+        Some(at) => now.max(at.saturating_add(1)),
+        None => now,
     }
 }
 
@@ -76,9 +75,7 @@ pub(crate) fn answer(
     answer: Reply,
 ) -> Reply {
     match replaced {
-        Some(old) if context.has(Rule::WritesHaveRevisions) && old.by != by => {
-            Reply::Replaced { at: old.at, by: old.by }
-        }
+        Some(old) if old.by != by => Reply::Replaced { at: old.at, by: old.by },
         _ => answer,
     }
 }

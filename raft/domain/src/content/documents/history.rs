@@ -12,7 +12,6 @@ use crate::content::bodies::{self, Body};
 use crate::content::documents::tables;
 use crate::kernel::context::Context;
 use crate::kernel::store::{Fault, Read};
-use crate::protocol::compat::Rule;
 use crate::protocol::limits;
 
 /// The id under which the strategy's revisions are kept. No document has it.
@@ -48,9 +47,6 @@ pub(super) fn keep(
     at: u64,
     by: &str,
 ) -> Result<(), Fault> {
-    if !context.has(Rule::DocumentsHaveHistory) {
-        return Ok(());
-    }
     let fits = body.size <= limits::REVISIONS_BYTES_MAX;
     let text = if fits { Some(bodies::text(context.state, body)?) } else { None };
     let mut revisions = list(context.state, id)?;

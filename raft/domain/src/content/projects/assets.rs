@@ -19,7 +19,6 @@ use crate::content::revisions::{self, Written};
 use crate::conversation::conversations;
 use crate::kernel::context::{CommandError, Context};
 use crate::kernel::store::{Direction, Fault, Read};
-use crate::protocol::compat::Rule;
 use crate::protocol::event::Event;
 use crate::protocol::limits;
 use crate::protocol::rejection::{EntityKind, Rejection};
@@ -233,7 +232,7 @@ pub(super) fn target(
 
 /// Returns a file's original name, if this state version records it.
 fn recorded_name<'a>(context: &Context<'_>, given: &'a str) -> Option<&'a str> {
-    (context.has(Rule::FilesKeepTheirNames)).then_some(given)
+    Some(given)
 }
 
 pub(super) fn put(
@@ -350,7 +349,7 @@ pub(super) fn delete(
     let name = &check_name(given)?;
     let mut head = existing(context.state, project)?;
     let found = tables::ASSETS.get(context.state, (head.number, name))?;
-    let is_meant = |asset: &Asset| !context.has(Rule::FilesKeepTheirNames) || asset.has_name(given);
+    let is_meant = |asset: &Asset| asset.has_name(given);
     let Some(asset) = found.filter(is_meant) else {
         return Err(Rejection::not_found(EntityKind::Asset, name).into());
     };

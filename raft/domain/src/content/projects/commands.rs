@@ -14,7 +14,6 @@ use crate::kernel::context::{CommandError, Context};
 use crate::kernel::store::{Fault, Read, Store};
 use crate::protocol::command::ProjectCommand;
 use crate::protocol::command::projects::{Content, Manifest, Patch, UploadTarget};
-use crate::protocol::compat::Rule;
 use crate::protocol::event::Event;
 use crate::protocol::limits;
 use crate::protocol::rejection::{EntityKind, Rejection};
@@ -25,16 +24,14 @@ pub(crate) fn run_unconditional(
     context: &mut Context<'_>,
     command: &ProjectCommand,
 ) -> Result<Reply, CommandError> {
-    if context.has(Rule::FileNamesCollide) {
-        let collision = if let ProjectCommand::PutAsset { project, name, .. } = command {
-            assets::name_collision(context.state, project, name)?
-        } else if let ProjectCommand::CommitAsset { upload } = command {
-            assets::upload_collision(context, *upload)?
-        } else {
-            None
-        };
-        collision.map_or(Ok(()), Err)?;
-    }
+    let collision = if let ProjectCommand::PutAsset { project, name, .. } = command {
+        assets::name_collision(context.state, project, name)?
+    } else if let ProjectCommand::CommitAsset { upload } = command {
+        assets::upload_collision(context, *upload)?
+    } else {
+        None
+    };
+    collision.map_or(Ok(()), Err)?;
     run(context, command)
 }
 
@@ -148,11 +145,9 @@ fn write(
     head.updated_by = by.into();
     let created_at = before.map_or(context.now.at, |before| before.details.created_at);
     let mut details = manifest::details(manifest, docs, created_at);
-    if context.has(Rule::WritesHaveRevisions) {
-        let before = before.map(|before| before.written().at);
-        details.written_at = Some(revisions::time(context, before));
-        details.written_by = Some(by.into());
-    }
+    let before = before.map(|before| before.written().at);
+    details.written_at = Some(revisions::time(context, before));
+    details.written_by = Some(by.into());
     tables::PROJECTS.put(context.state, &manifest.id, &head)?;
     tables::MANIFESTS.put(context.state, head.number, &details)?;
     references::save(context.state, &mut totals, head.label, manifest)?;
