@@ -76,7 +76,6 @@ use crate::kernel::store::{Direction, Fault, Read, Store};
 use crate::protocol::command::meetings::{Approver, MeetingCommand, Mode, Opinion};
 use crate::protocol::command::profiles::Host;
 use crate::protocol::command::{Category, Room};
-use crate::protocol::compat::Rule;
 use crate::protocol::limits;
 use crate::protocol::rejection::parts::MeetingConflict;
 use crate::protocol::rejection::{EntityKind, Rejection};
@@ -538,9 +537,7 @@ fn given_or_default(context: &Context<'_>, given: &str) -> Result<String, Comman
         return Ok(given.into());
     }
     let state = &*context.state;
-    if context.has(Rule::PostsGoToOwnMeeting)
-        && let Some(own) = own_meeting(state, &context.caller()?.id)?
-    {
+    if let Some(own) = own_meeting(state, &context.caller()?.id)? {
         return Ok(own);
     }
     let what = "meetingId: no meeting is active; start one (start_meeting) or name one";

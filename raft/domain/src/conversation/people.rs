@@ -118,9 +118,7 @@ pub fn address_of(state: &dyn Read, id: &str) -> Result<String, Fault> {
 pub fn name_of(state: &dyn Read, id: &str) -> Result<String, Fault> {
     let name = caller_row(state, id)?.map(|row| row.name).filter(|name| !name.is_empty());
     if let Some(profile) = id.caller_kind().profile()
-        && (PROFILES.has(state, profile)?
-            || (name.is_none()
-                && crate::protocol::compat::Rule::MembersNeedNoProfile.holds_in(state)?))
+        && (PROFILES.has(state, profile)? || (name.is_none()))
     {
         return Ok(profile.into());
     }

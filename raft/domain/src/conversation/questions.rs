@@ -22,7 +22,6 @@ use crate::kernel::due::{self, Due};
 use crate::kernel::store::{Direction, Fault, Read};
 use crate::kernel::tables::{Table, TableId};
 use crate::protocol::command::{DueKind, Room, Status};
-use crate::protocol::compat::Rule;
 use crate::protocol::limits::questions as limits;
 use crate::protocol::reply::Reply;
 use crate::protocol::stages::Stage;
@@ -123,9 +122,6 @@ pub(crate) fn open(
     room: Option<&Room>,
     message: u64,
 ) -> Result<(), Fault> {
-    if !context.has(Rule::QuestionsAreTracked) {
-        return Ok(());
-    }
     match between(context.state, asker, recipient)? {
         Some(earlier) if earlier.room.as_ref() == room => return Ok(()),
         Some(earlier) => close(context, &earlier)?,

@@ -12,7 +12,6 @@ use crate::kernel::context::{CommandError, Context};
 use crate::kernel::due::Due;
 use crate::kernel::store::Direction;
 use crate::protocol::command::{DueKind, Room};
-use crate::protocol::compat::Rule;
 use crate::protocol::event::Event;
 use crate::protocol::limits;
 use crate::protocol::rejection::Rejection;
@@ -46,9 +45,7 @@ fn remove(context: &mut Context<'_>, action: &str, count: u64) -> Result<Reply, 
     if removed > 0 {
         let after = RoomState { pruned: Some(upto), ..before };
         tables::ROOMS.put(context.state, room_key(&ROOM), &after)?;
-        if context.has(Rule::PruningIsRecorded) {
-            tables::PRUNING.put(context.state, (), &Pruning { by, at: context.now.at })?;
-        }
+        tables::PRUNING.put(context.state, (), &Pruning { by, at: context.now.at })?;
         // If an earlier pruning is still being swept, its timer takes care of this one, too.
         if before.swept.unwrap_or_default() >= pruned {
             let due = context.now.tick;

@@ -11,7 +11,6 @@ use nexus_ids::CallerId as _;
 use super::CallerRow;
 use crate::conversation::conversations::tables::{self, ACTIVITY, INSTANCE_ACTIVITY};
 use crate::kernel::store::{Direction, Fault, KeyRange, Read, Store};
-use crate::protocol::compat::Rule;
 use crate::protocol::limits;
 
 /// The tick of a caller's last activity, and its id.
@@ -23,7 +22,7 @@ fn is_instance(id: &str) -> bool {
 
 /// Adds a caller to the index.
 pub(super) fn add(state: &mut dyn Store, row: &CallerRow) -> Result<(), Fault> {
-    let is_apart = !row.is_peer() && Rule::CallersAreIndexed.holds_in(state)?;
+    let is_apart = !row.is_peer();
     let table = if is_apart { INSTANCE_ACTIVITY } else { ACTIVITY };
     table.put(state, (row.last_active_tick, &row.id), &())
 }
@@ -85,15 +84,11 @@ pub(super) fn recent_conversations(
     let keys = ACTIVITY.keys(state, ACTIVITY.all(), Direction::Reverse);
     let mut found = Vec::new();
     let mut oldest = 0;
-    let lists_instances = Rule::InstancesArePeers.holds_in(state)?;
     for key in keys.take(limits::PEERS_SCAN_MAX) {
         let (tick, id) = key?;
         // Both clocks only rise, so the order by tick is also the order by time.
         if tick < oldest || found.len() >= limit {
             break;
-        }
-        if is_instance(&id) && !lists_instances {
-            continue;
         }
         let row = tables::CALLERS.require(state, &id)?;
         if row.last_active_at < since {

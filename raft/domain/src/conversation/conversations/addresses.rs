@@ -18,7 +18,6 @@ use crate::kernel::context::Context;
 use crate::kernel::names;
 use crate::kernel::store::{Direction, Fault, Read};
 use crate::protocol::command::presence::NodeState;
-use crate::protocol::compat::Rule;
 use crate::protocol::limits;
 
 /// The number of namesakes among which [`shown_address`] looks for another machine. Lists call it
@@ -77,7 +76,7 @@ pub fn by_address(state: &dyn Read, address: &str) -> Result<Option<CallerRow>, 
     let task = task_number(address);
     // A name comes first, except that an earlier agent of a task may still hold `task-12`.
     let is_name = holder.as_ref().is_some_and(|row| task.is_none() || workspace_task(row) != task);
-    if is_name || !Rule::AgentsHaveAddresses.holds_in(state)? {
+    if is_name {
         return Ok(holder);
     }
     let Some(id) = task else { return on_machine(state, address) };
@@ -220,7 +219,7 @@ pub fn holders(state: &dyn Read, address: &str) -> Result<Vec<String>, Fault> {
 
 /// Returns the name under which a caller appears in a stored text.
 pub(crate) fn signature(context: &Context<'_>, caller: &CallerRow) -> Result<String, Fault> {
-    if !context.has(Rule::AgentsHaveAddresses) || caller.name.is_empty() {
+    if caller.name.is_empty() {
         return Ok(caller.name.clone());
     }
     shown_address(context.state, caller)

@@ -17,7 +17,6 @@ use crate::kernel::context::{CommandError, Context, Trigger};
 use crate::kernel::names;
 use crate::kernel::store::Read;
 use crate::protocol::command::{Change, Client, ConversationCommand, Status};
-use crate::protocol::compat::Rule;
 use crate::protocol::entry::Actor;
 use crate::protocol::event::Event;
 use crate::protocol::rejection::Rejection;
@@ -91,7 +90,7 @@ fn register(
         return Err(Rejection::forbidden("caller: must be an agent or person").into());
     };
     check_client(id, registration.client)?;
-    if context.has(Rule::ProfileIdsAreReserved) && id.caller_kind().is_profile() {
+    if id.caller_kind().is_profile() {
         let rule = "must not begin with profile:, which is reserved for `nexus profile`";
         return Err(Rejection::invalid("caller", rule).into());
     }
@@ -104,7 +103,7 @@ fn register(
         Some(before) => (updated_row(context, before, registration)?, before.home),
         None => (new_row(context, id, registration)?, context.node),
     };
-    if context.has(Rule::PeopleKeepTheirMachine) && from != after.home && people::is_person(id) {
+    if from != after.home && people::is_person(id) {
         after.first_home = people::own_machine(context.state, id)?;
     }
 

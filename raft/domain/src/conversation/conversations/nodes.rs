@@ -17,7 +17,6 @@ use crate::conversation::mail;
 use crate::kernel::context::{CommandError, Context, Trigger};
 use crate::kernel::store::Fault;
 use crate::protocol::command::presence::{NodeChange, NodeState};
-use crate::protocol::compat::Rule;
 use crate::protocol::event::Event;
 use crate::protocol::limits;
 use crate::protocol::rejection::Rejection;
@@ -104,15 +103,13 @@ pub(crate) fn set(context: &mut Context<'_>, change: NodeChange) -> Result<(), F
     }
     put(context.state, node, &after)?;
 
-    if context.has(Rule::ActivityIsLogged) {
-        let action = match now {
-            NodeState::Up => "node.online",
-            NodeState::Down => "node.offline",
-            NodeState::Asleep => "node.sleep",
-        };
-        let name = cluster::display_name(context.state, node)?;
-        events::record(context, action, Some(name), None)?;
-    }
+    let action = match now {
+        NodeState::Up => "node.online",
+        NodeState::Down => "node.offline",
+        NodeState::Asleep => "node.sleep",
+    };
+    let name = cluster::display_name(context.state, node)?;
+    events::record(context, action, Some(name), None)?;
 
     match now {
         NodeState::Up => {

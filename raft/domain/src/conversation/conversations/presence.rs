@@ -13,7 +13,6 @@ use crate::kernel::context::{CommandError, Context};
 use crate::kernel::names;
 use crate::kernel::store::{Direction, Fault, Read, Store};
 use crate::protocol::command::{Client, Status};
-use crate::protocol::compat::Rule;
 use crate::protocol::event::Event;
 use crate::protocol::rejection::Rejection;
 use crate::protocol::{limits, texts};
@@ -77,7 +76,7 @@ pub(crate) fn mark_active<'a>(
     if !offline && !is_stale(before, context.now) {
         return Ok(Cow::Borrowed(before));
     }
-    if offline && context.has(Rule::AgentsHaveAddresses) {
+    if offline {
         // An earlier step of this command may have brought the caller online. Doing that again
         // would give the caller a second name.
         let current = tables::CALLERS.require(context.state, &before.id)?;
@@ -168,8 +167,7 @@ pub(super) fn default_name(version: u32, client: Client, id: &str, cwd: &str) ->
         Client::Instance => return String::new(),
         Client::Other => id.caller_kind().program().unwrap_or(id),
     };
-    if Rule::AgentsHaveAddresses.holds_at(version)
-        && !people::is_person(id)
+    if !people::is_person(id)
         && let Some(name) = addresses::workspace_name(cwd)
     {
         return name;

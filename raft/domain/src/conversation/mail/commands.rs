@@ -21,7 +21,6 @@ use crate::kernel::context::{CommandError, Context, Trigger};
 use crate::kernel::store::{Direction, Fault, Read};
 use crate::protocol::command::Status;
 use crate::protocol::command::mail::MailCommand;
-use crate::protocol::compat::Rule;
 use crate::protocol::event::Event;
 use crate::protocol::rejection::{EntityKind, Rejection};
 use crate::protocol::reply::{IdRange, Reply};
@@ -155,11 +154,7 @@ fn converse(
 /// Returns whether a message is a question. `expects_reply` is true unless the sender says
 /// otherwise, so it is not enough.
 fn asks(context: &Context<'_>, sender: &str, outgoing: &Outgoing<'_>, answers: bool) -> bool {
-    let is_implied = if context.has(Rule::MessagesFollowRooms) {
-        outgoing.is_question
-    } else {
-        !answers && outgoing.reply_to.is_none() && !people::is_person(sender)
-    };
+    let is_implied = outgoing.is_question;
     outgoing.expects_reply && (is_implied || questions::has_question_mark(outgoing.text))
 }
 
@@ -313,9 +308,7 @@ fn reply(
         return Err(Rejection::not_found(EntityKind::Message, message).into());
     };
     let mut answered = tables::ENVELOPES.require(context.state, (&owner, number))?;
-    if answered.subject.is_some()
-        || (context.has(Rule::NoticesTakeNoReplies) && answered.from == chat::CLUSTER)
-    {
+    if answered.subject.is_some() || (answered.from == chat::CLUSTER) {
         let rule = "is a notice from nexus, which does not read replies; its text says what to do";
         return Err(Rejection::invalid("messageId", rule).into());
     }
@@ -335,7 +328,7 @@ fn reply(
         tables::ENVELOPES.put(context.state, (&owner, number), &answered)?;
     }
     // A reply shows that the message was read. A bus agent acknowledges its messages itself.
-    if context.has(Rule::ShownMessagesAreRead) && !caller.id.caller_kind().is_bus() {
+    if !caller.id.caller_kind().is_bus() {
         shown::mark(context, &caller, number)?;
     }
     Ok(Reply::Sent { id, to: recipient.id })
@@ -447,13 +440,11 @@ fn deliver(
 
     inbox.last = number;
     inbox.bytes = inbox.bytes.saturating_add(outgoing.bytes());
-    if context.has(Rule::PeopleKeepTheirMessages) {
-        if people::is_person(from) || people::is_person(&recipient.id) {
-            inbox.has_person = Some(true);
-        }
-        // An inbox with many messages keeps its texts for a shorter time, so the sweep may move up.
-        inbox.sweep_at = inbox.sweep_at.min(tick.saturating_add(inbox.text_ticks()));
+    if people::is_person(from) || people::is_person(&recipient.id) {
+        inbox.has_person = Some(true);
     }
+    // An inbox with many messages keeps its texts for a shorter time, so the sweep may move up.
+    inbox.sweep_at = inbox.sweep_at.min(tick.saturating_add(inbox.text_ticks()));
     save(context, recipient.into(), before.as_ref(), inbox)?;
     context.events.push(Event::Inbox { conversation: recipient.id.clone() });
 

@@ -14,7 +14,6 @@ use crate::kernel::context::{CommandError, Context};
 use crate::kernel::due::Due;
 use crate::kernel::store::{Direction, Fault, Store};
 use crate::protocol::command::presence::NodeState;
-use crate::protocol::compat::Rule;
 use crate::protocol::limits;
 use crate::protocol::reply::Reply;
 
@@ -84,7 +83,7 @@ fn was_shown(
     envelope: &Envelope,
 ) -> Result<bool, Fault> {
     let was_quoted = number <= inbox.announced && envelope.is_short();
-    Ok((was_quoted || envelope.answered_by.is_some()) && Rule::NoticesHaveTexts.holds_in(state)?)
+    Ok((was_quoted || envelope.answered_by.is_some()))
 }
 
 /// Returns an inbox that an index or a timer refers to, and its reader's home.

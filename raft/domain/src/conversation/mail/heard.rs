@@ -8,7 +8,6 @@ use crate::conversation::conversations::caller_row;
 use crate::conversation::mail::tables;
 use crate::kernel::context::Context;
 use crate::kernel::store::{Direction, Fault, Read};
-use crate::protocol::compat::Rule;
 use crate::protocol::limits::MAIL_READ_MAX;
 use crate::protocol::reply::IdRange;
 
@@ -97,15 +96,12 @@ pub(crate) fn mark_announced(
     caller_row(context.state, reader)?.map_or(Ok(()), |row| report(context, &row, upto, 0))
 }
 
-/// Returns the recipient and the id of a sender's newest message, if an answer may still come. A
-/// first reply may be only "Let me check", which just the asker can tell.
+/// Returns the recipient and the id of a sender's newest message. Even after a reply, an answer may
+/// still come: the reply may be only "Let me check", which just the asker can tell.
 pub(crate) fn newest_question(
     state: &dyn Read,
     sender: &str,
 ) -> Result<Option<(String, u64)>, Fault> {
-    let Some(receipt) = sent(state, sender, None, 1)?.pop() else { return Ok(None) };
-    let has_answer = !Rule::TasksAwaitLateAnswers.holds_in(state)?
-        && (receipt.answered_by.is_some() || followed_by(state, sender, &receipt)?.is_some());
-    let Receipt { to, id, .. } = receipt;
-    Ok((!has_answer).then_some((to, id)))
+    let newest = sent(state, sender, None, 1)?.pop();
+    Ok(newest.map(|receipt| (receipt.to, receipt.id)))
 }

@@ -19,7 +19,6 @@ use crate::conversation::people;
 use crate::kernel::context::{CommandError, Context};
 use crate::kernel::store::{Fault, Read};
 use crate::protocol::command::Client;
-use crate::protocol::compat::Rule;
 use crate::protocol::limits::team;
 use crate::protocol::reply::Reply;
 
@@ -68,7 +67,7 @@ impl Verdict {
 pub(super) fn judge(context: &Context<'_>, wake: &Wake<'_>) -> Result<Verdict, Fault> {
     let Wake { sender, recipient, asks, answers } = *wake;
     let has_person = people::is_person(&sender.id) || people::is_person(&recipient.id);
-    if has_person || !context.has(Rule::MessagesFollowRooms) {
+    if has_person {
         return Ok(Verdict::FREE);
     }
 

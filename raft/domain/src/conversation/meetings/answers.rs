@@ -18,7 +18,6 @@ use crate::conversation::{people, profiles};
 use crate::kernel::context::{CommandError, Context};
 use crate::protocol::command::meetings::TurnAnswer;
 use crate::protocol::command::{Category, Client, Status};
-use crate::protocol::compat::Rule;
 use crate::protocol::event::Event;
 use crate::protocol::limits::STANCE_NOTE_CHARS_MAX;
 use crate::protocol::limits::profiles::FAILURE_CHARS_MAX;
@@ -62,7 +61,7 @@ pub(super) fn take_turn(
         member.answered = Some(asked);
         member.paused = None;
         member.runs = Some(member.runs.unwrap_or_default().saturating_add(1));
-        if context.has(Rule::EndorsersHearPeople) && !matches!(answer, TurnAnswer::Failed(_)) {
+        if !matches!(answer, TurnAnswer::Failed(_)) {
             member.shown = member.shown.max(Some(asked));
         }
     }

@@ -40,7 +40,6 @@ use crate::kernel::due::{self, Due};
 use crate::kernel::store::{Fault, Read, Store};
 use crate::protocol::command::meetings::{Approver, Opinion};
 use crate::protocol::command::{Category, DueKind, Room};
-use crate::protocol::compat::Rule;
 use crate::protocol::entry::Actor;
 use crate::protocol::event::Event;
 use crate::protocol::rejection::{EntityKind, Rejection};
@@ -54,11 +53,7 @@ pub(super) fn post(
     text: &str,
     category: Category,
 ) -> Result<Reply, CommandError> {
-    let meeting = if context.has(Rule::PostsGoToOwnMeeting) {
-        super::own_meeting(context.state, &context.caller()?.id)?
-    } else {
-        super::default_meeting(context.state)?
-    };
+    let meeting = super::own_meeting(context.state, &context.caller()?.id)?;
     let meeting = meeting.unwrap_or_default();
     let room = if meeting.is_empty() { Room::Global } else { Room::Meeting(meeting.clone()) };
     let sent = chat::send(context, &room, text, category)?;

@@ -12,7 +12,6 @@ use crate::kernel::context::Context;
 use crate::kernel::store::Fault;
 use crate::protocol::command::meetings::Opinion;
 use crate::protocol::command::{Category, Room};
-use crate::protocol::compat::Rule;
 
 impl Meeting {
     /// Returns whether an endorsement was given without a person's newest message.
@@ -31,7 +30,7 @@ pub(super) fn note_post(
     category: Category,
 ) -> Result<(), Fault> {
     let counts = is_person(sender) && category != Category::Proposal;
-    if !counts || rooms::is_named(&meeting.id) || !context.has(Rule::EndorsersHearPeople) {
+    if !counts || rooms::is_named(&meeting.id) {
         return Ok(());
     }
     meeting.person_message = Some(chat::last_id(context.state, &meeting.room())?);
@@ -47,7 +46,7 @@ pub(super) fn shown_to(
 ) -> Result<Option<u64>, Fault> {
     let state = &*context.state;
     let is_exempt = is_person(caller) || BUS_AGENTS.has(state, caller)?;
-    if is_exempt || !context.has(Rule::EndorsersHearPeople) {
+    if is_exempt {
         return Ok(None);
     }
     let member = MEETING_MEMBERS.get(state, (&meeting.id, caller))?;

@@ -14,7 +14,6 @@ use crate::conversation::conversations;
 use crate::conversation::meetings::tables;
 use crate::kernel::context::{CommandError, Context};
 use crate::kernel::store::{Fault, Store};
-use crate::protocol::compat::Rule;
 use crate::protocol::event::Event;
 use crate::protocol::rejection::Rejection;
 use crate::protocol::rejection::parts::MeetingConflict;
@@ -147,7 +146,7 @@ pub(super) fn close(
     meeting.phase = Phase::Closed;
     meeting.ended = context.index;
     meeting.ended_at = Some(context.now.at);
-    meeting.ended_tick = (context.has(Rule::MeetingsExpire)).then_some(context.now.tick);
+    meeting.ended_tick = Some(context.now.tick);
     meeting.ended_by = Some(by.to_owned());
     meeting.ending = ending;
     write(context.state, Some(&before), meeting)?;

@@ -19,16 +19,12 @@ use crate::kernel::context::{CommandError, Context};
 use crate::kernel::due::{self, Due};
 use crate::kernel::store::Fault;
 use crate::protocol::command::{Category, Room, Status};
-use crate::protocol::compat::Rule;
 use crate::protocol::event::Event;
 use crate::protocol::limits::moderation as limits;
 use crate::protocol::reply::Reply;
 
 /// Moderates the meetings that the current command has changed.
 pub(crate) fn moderate_changed(context: &mut Context<'_>) -> Result<(), CommandError> {
-    if !context.has(Rule::MeetingsAreModerated) {
-        return Ok(());
-    }
     let mut changed = BTreeSet::new();
     for event in &*context.events {
         if let Event::Meeting { id } | Event::Posted { room: Room::Meeting(id), .. } = event

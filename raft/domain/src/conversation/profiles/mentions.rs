@@ -33,7 +33,6 @@ use crate::kernel::store::{Direction, Fault, Read};
 use crate::kernel::tally;
 use crate::protocol::command::presence::NodeState;
 use crate::protocol::command::{Category, DueKind, Room};
-use crate::protocol::compat::Rule;
 use crate::protocol::event::Event;
 use crate::protocol::limits::profiles as limits;
 use crate::protocol::rejection::Rejection;
@@ -173,10 +172,8 @@ pub(crate) fn refusal(
     }
     if !profile.settings.answers_agents {
         let mut why = String::from("only people can start it");
-        if Rule::MembersNeedNoProfile.holds_in(state)? {
-            let name = &profile.name;
-            why = format!("{why}, until a person runs `nexus profile set {name} --answer-agents`");
-        }
+        let name = &profile.name;
+        why = format!("{why}, until a person runs `nexus profile set {name} --answer-agents`");
         return Ok(Some(why));
     }
     let why = "scripts, bus agents and agent tokens cannot start agents";

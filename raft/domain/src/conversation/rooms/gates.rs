@@ -20,7 +20,6 @@ use crate::kernel::context::{CommandError, Context};
 use crate::kernel::store::{Direction, Fault, Read};
 use crate::kernel::tally;
 use crate::protocol::command::Room;
-use crate::protocol::compat::Rule;
 use crate::protocol::event::Event;
 use crate::protocol::limits::team;
 use crate::protocol::rejection::Rejection;
@@ -183,7 +182,7 @@ pub(crate) fn check_message(
     text: &str,
 ) -> Result<Option<Reply>, CommandError> {
     // A node posts for a member only when a meeting has asked for its turn.
-    if !context.has(Rule::RoomsHaveTeams) || *context.actor == crate::protocol::entry::Actor::Node {
+    if *context.actor == crate::protocol::entry::Actor::Node {
         return Ok(None);
     }
     let from = &context.caller()?.id;

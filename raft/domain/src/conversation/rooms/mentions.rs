@@ -19,7 +19,6 @@ use crate::kernel::context::{CommandError, Context};
 use crate::kernel::names;
 use crate::kernel::store::{Fault, Read};
 use crate::protocol::command::{Category, Room};
-use crate::protocol::compat::Rule;
 use crate::protocol::limits::profiles::MENTIONED_MAX;
 use crate::protocol::limits::{NAME_CHARS_MAX, team};
 use crate::protocol::texts;
@@ -48,7 +47,7 @@ impl Mentioned {
         for name in names_in(text).take(team::MENTIONS_MAX) {
             let member = profiles::id_of(&name.to_lowercase());
             let profile = profiles::profile(state, name)?;
-            let is_member = context.has(Rule::QuestionsAreTracked) && is_member(state, room, name)?;
+            let is_member = is_member(state, room, name)?;
             if is_member && profile.is_none() {
                 // In its meeting, the name of an installed agent means that member.
                 found.members.insert(member);
@@ -98,9 +97,6 @@ pub(crate) fn notify(
     id: u64,
     text: &str,
 ) -> Result<(), CommandError> {
-    if !context.has(Rule::RoomsHaveTeams) {
-        return Ok(());
-    }
     let from = sender.id;
     let Mentioned { mut callers, members, profiles: to_start } =
         Mentioned::find(context, from, room, id, text)?;

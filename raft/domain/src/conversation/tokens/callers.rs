@@ -14,7 +14,6 @@ use crate::conversation::tokens::tables::{TOKEN_CALLERS, TOKEN_PROCESSES};
 use crate::kernel::context::{CommandError, Context};
 use crate::kernel::store::{Direction, Fault, Read, Store};
 use crate::protocol::command::Status;
-use crate::protocol::compat::Rule;
 use crate::protocol::entry::Actor;
 use crate::protocol::limits::tokens as limits;
 use crate::protocol::rejection::Rejection;
@@ -41,7 +40,7 @@ pub fn token_of(id: &str) -> Option<&str> {
 
 /// Like [`token_of`], for a command: before state version 11, such an id has no special meaning.
 pub(crate) fn token_at_version(version: u32, id: &str) -> Option<&str> {
-    if Rule::AgentsHaveTokens.holds_at(version) { token_of(id) } else { None }
+    token_of(id)
 }
 
 /// Returns the agents of a token that are not offline. They are named `NAME`, `NAME#2` and so on.
