@@ -8,7 +8,6 @@ use nexus_ids::TaskId;
 use crate::conversation::{people, tokens};
 use crate::kernel::context::{CommandError, Context};
 use crate::protocol::command::board::Plan;
-use crate::protocol::compat::Rule;
 use crate::protocol::limits::{TASK_TITLE_CHARS_MAX, team};
 use crate::protocol::rejection::{EntityKind, Rejection};
 use crate::protocol::reply::Reply;
@@ -86,9 +85,7 @@ pub(super) fn depend(
 ) -> Result<(), CommandError> {
     schedules::check_needs(&update.task, given)?;
     update.workflow.needs = settings::needs(context, update.task.id, given)?;
-    if context.has(Rule::TasksLandAsChanges)
-        && stacks::builds_on(context.state, given, update.task.id)?
-    {
+    if stacks::builds_on(context.state, given, update.task.id)? {
         let rule = "has a task that builds on this one's result, so this would create a cycle";
         return Err(Rejection::invalid("depends_on", rule).into());
     }

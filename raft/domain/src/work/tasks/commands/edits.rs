@@ -10,7 +10,6 @@ use crate::conversation::{conversations, people};
 use crate::kernel::context::{CommandError, Context};
 use crate::kernel::store::Read;
 use crate::protocol::command::board::{Comment, Edit, Placement};
-use crate::protocol::compat::Rule;
 use crate::protocol::limits::{TASK_TEXT_CHARS_MAX, TASK_TITLE_CHARS_MAX, team};
 use crate::protocol::rejection::Rejection;
 use crate::protocol::reply::Reply;
@@ -233,16 +232,13 @@ pub(super) fn comment(
     conversations::mark_active(context)?;
     let text = comment.text.trim_matches(texts::is_blank);
     let step = update.step(context, StepKind::Commented, text)?;
-    let is_pending = context.has(Rule::ReviewCommentsArePending)
-        && update.is_by_person()
-        && update.workflow.stage == Stage::Review
-        && comment.file.is_some();
+    let is_pending =
+        update.is_by_person() && update.workflow.stage == Stage::Review && comment.file.is_some();
     let detail = is_pending.then_some(StepDetail::Pending);
     let step = Step { file: comment.file.clone(), line: comment.line, detail, ..step };
     update.push_step(context.state, &step)?;
     consent::record_instructions(context, &mut update.workflow)?;
-    if context.has(Rule::CommentsGetATurn)
-        && update.is_by_person()
+    if update.is_by_person()
         && update.workflow.epoch != Epoch(0)
         && matches!(
             update.workflow.stage,

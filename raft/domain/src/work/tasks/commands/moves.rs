@@ -8,7 +8,6 @@ use crate::conversation::{conversations, people};
 use crate::kernel::context::{CommandError, Context};
 use crate::protocol::command::board::Move;
 use crate::protocol::command::tasks::{TaskChange, TaskStatus};
-use crate::protocol::compat::Rule;
 use crate::protocol::limits::team;
 use crate::protocol::rejection::{EntityKind, Rejection};
 use crate::protocol::reply::Reply;
@@ -123,8 +122,7 @@ fn confirm(
 ) -> Result<(), CommandError> {
     update.workflow.is_confirmed = true;
     // The agent that wrote the task may have exited by the time of the review.
-    if context.has(Rule::ConfirmerApproves)
-        && !people::is_person(&update.task.created_by)
+    if !people::is_person(&update.task.created_by)
         && (update.workflow.approver.is_none() && update.workflow.owner.is_none())
         && repos::by_name(context.state, &update.workflow.project)?.is_some()
     {

@@ -6,7 +6,6 @@ use crate::conversation::conversations;
 use crate::kernel::context::{CommandError, Context};
 use crate::kernel::store::Fault;
 use crate::protocol::command::board::Observation;
-use crate::protocol::compat::Rule;
 use crate::protocol::limits::team;
 use crate::protocol::rejection::Rejection;
 use crate::protocol::reply::Reply;
@@ -30,8 +29,7 @@ pub(super) fn observe(
 ) -> Result<Reply, CommandError> {
     let mut update = TaskUpdate::load(context, task)?;
     task_update::check_epoch(&update, epoch)?;
-    if context.has(Rule::FinalCostsCount)
-        && matches!(what, Observation::Cost)
+    if matches!(what, Observation::Cost)
         && update.workflow.stage != Stage::InProgress
         && update.workflow.started.is_some()
     {

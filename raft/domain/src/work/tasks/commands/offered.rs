@@ -11,7 +11,6 @@ use crate::kernel::store::{Fault, Overlay, Read};
 use crate::kernel::version::state_version;
 use crate::protocol::command::board::{Evidence, Move};
 use crate::protocol::command::{BoardCommand, Command};
-use crate::protocol::compat::Rule;
 use crate::protocol::entry::Actor;
 use crate::protocol::rejection::Rejection;
 use crate::work::tasks::commands::guard::{self, Comment};
@@ -107,11 +106,7 @@ impl<'a> Trial<'a> {
     }
 
     fn refusal(&mut self, action: Action) -> Result<Option<Rejection>, Fault> {
-        let Some(update) = &mut self.update else {
-            let is_too_new =
-                action == Action::Depend && !Rule::ToDosHaveSettings.holds_at(self.version);
-            return Ok(is_too_new.then(|| Rejection::conflict("a to-do has no dependencies yet")));
-        };
+        let Some(update) = &mut self.update else { return Ok(None) };
         update.by =
             self.person.map_or_else(|| best_placed(&update.workflow, action), |it| it.id).into();
         let context = Context {

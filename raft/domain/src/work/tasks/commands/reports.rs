@@ -5,7 +5,6 @@ use nexus_ids::{Epoch, RepoId, TaskId};
 
 use crate::kernel::context::{CommandError, Context};
 use crate::protocol::command::repos::{Checkpoint, Report, Stored, Submission};
-use crate::protocol::compat::Rule;
 use crate::protocol::problem::Cause;
 use crate::protocol::reply::Reply;
 use crate::work::pauses::Work;
@@ -138,8 +137,7 @@ fn follow_up(
     }
     let is_here = update.workflow.started.as_ref().is_some_and(|it| it.node == context.node);
     // The agent of an offer takes its folder along when it moves.
-    let has_worktree = context.has(Rule::OffersTakeFollowUps)
-        && update.workflow.code.as_ref().is_some_and(|code| code.is_offered)
+    let has_worktree = update.workflow.code.as_ref().is_some_and(|code| code.is_offered)
         && whereabouts::moved_to(context.state, &update.workflow)?.is_none();
     if !is_here || (update.workflow.repo().is_none() && !has_worktree) {
         return Err(update.conflict("its workspace is not on this machine").into());

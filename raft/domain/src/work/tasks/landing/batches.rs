@@ -15,7 +15,6 @@ use crate::kernel::context::{CommandError, Context};
 use crate::kernel::tally;
 use crate::protocol::command::landing::{Batch, Candidate, Verdict};
 use crate::protocol::command::repos::{Check, LandMode};
-use crate::protocol::compat::Rule;
 use crate::protocol::limits::repos::{BATCH_MAX, PUSHED_TASKS_MAX, PUSHES_MAX};
 use crate::protocol::rejection::Rejection;
 use crate::protocol::reply::Reply;
@@ -171,8 +170,7 @@ pub(super) fn record(
     is_complete: bool,
     check: Option<&Check>,
 ) -> Result<(), CommandError> {
-    let is_by_forge =
-        context.has(Rule::MergesFinishTasks) && code_of(update)?.has_merged_pull_request();
+    let is_by_forge = code_of(update)?.has_merged_pull_request();
     let text = if !is_complete {
         context.render(&ChangeText::LandedInPart { branch, commit })
     } else if update.workflow.stage == Stage::Cancelled && !is_by_forge {

@@ -10,7 +10,6 @@ use crate::cluster;
 use crate::kernel::context::{CommandError, Context};
 use crate::kernel::store::{Fault, Read};
 use crate::protocol::command::repos::Stored;
-use crate::protocol::compat::Rule;
 use crate::protocol::limits::repos::RESCUED_MAX;
 use crate::protocol::rejection::Rejection;
 use crate::protocol::reply::Reply;
@@ -33,13 +32,11 @@ pub(crate) fn reopen(context: &Context<'_>, work: &mut Workflow) -> Result<(), F
         // The base and the result stay, so that the same change lands again.
         code.landed = None;
     }
-    if context.has(Rule::TasksLandAsChanges)
-        && (code.landed.is_some() || code.has_open_pull_request())
-    {
+    if (code.landed.is_some() || code.has_open_pull_request()) {
         // The published result is the base of further work, so no worker applies it again.
         code.base = code.result.take().or(code.base.take());
     }
-    if context.has(Rule::PullRequestsAreAnswered) && code.has_open_pull_request() {
+    if code.has_open_pull_request() {
         // A fix has a message of its own.
         code.change = None;
     }
@@ -107,7 +104,7 @@ pub(crate) fn push_result(
     check_stored(context.state, code, result)?;
     code.set_result(base, result);
     code.change = None;
-    code.pushed_from = (context.has(Rule::PushedResultsAreChecked) && may_check).then_some(pusher);
+    code.pushed_from = (may_check).then_some(pusher);
     code.retire_checkpoint(task);
     crate::work::consent::record_work(context, &mut update.workflow, pusher);
     lifecycle::renew(&mut update, context.now.tick);
@@ -116,8 +113,7 @@ pub(crate) fn push_result(
 
 /// Returns whether a diff of a person or open agent is in no commit of its repository's task.
 fn is_unpushed(context: &Context<'_>, work: &Workflow, diff: &str) -> Result<bool, Fault> {
-    Ok(context.has(Rule::DiffsMustBePushed)
-        && work.started.is_none()
+    Ok(work.started.is_none()
         && !diff.trim().is_empty()
         && !work.code.as_ref().is_some_and(CodeChange::has_changes)
         && work.repository(context.state)?.is_some())
@@ -145,9 +141,6 @@ pub(crate) fn check_submission_is_pushed(
     context: &Context<'_>,
     update: &TaskUpdate,
 ) -> Result<(), CommandError> {
-    if !context.has(Rule::DiffsMustBePushed) {
-        return Ok(());
-    }
     let step = lookup::last_submission(context.state, update.task.id)?;
     let evidence = step.filter(|step| step.commits.is_none()).and_then(|step| step.evidence);
     if is_unpushed(context, &update.workflow, &evidence.unwrap_or_default().diff)? {

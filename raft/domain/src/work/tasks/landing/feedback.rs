@@ -12,7 +12,6 @@ use crate::conversation::people;
 use crate::kernel::context::{CommandError, Context};
 use crate::kernel::store::Fault;
 use crate::protocol::command::repos::Stored;
-use crate::protocol::compat::Rule;
 use crate::protocol::limits::repos::{
     FEEDBACK_KEY_BYTES_MAX, FEEDBACK_KEYS_MAX, FEEDBACK_ROUNDS_MAX, IDLE_TURNS_MAX, UNPOSTED_MAX,
 };
@@ -57,11 +56,9 @@ pub(super) fn begin_round(
     if has_landed || pull.rounds > FEEDBACK_ROUNDS_MAX {
         return Ok(());
     }
-    if context.has(Rule::PullRequestsAreAnswered) {
-        pull.round = Some(FeedbackRound { key_count, step, is_counted });
-        pull.status = None;
-        pull.problem = None;
-    }
+    pull.round = Some(FeedbackRound { key_count, step, is_counted });
+    pull.status = None;
+    pull.problem = None;
     pull.rounds = pull.rounds.saturating_add(is_counted.into());
     if pull.rounds > FEEDBACK_ROUNDS_MAX {
         pull.problem = Some(context.render(&ChangeText::TooMuchFeedback(task)).into());
@@ -123,7 +120,7 @@ pub(crate) fn approve_answer(
     update: &mut TaskUpdate,
 ) -> Result<bool, CommandError> {
     let is_open = update.workflow.code.as_ref().is_some_and(CodeChange::has_open_pull_request);
-    if !is_open || !context.has(Rule::PullRequestsAreAnswered) {
+    if !is_open {
         return Ok(false);
     }
     let mut steps =

@@ -6,7 +6,6 @@ use alloc::vec::Vec;
 use nexus_ids::{CommitId, TaskId};
 
 use crate::kernel::context::{CommandError, Context};
-use crate::protocol::compat::Rule;
 use crate::protocol::reply::Reply;
 use crate::work::repos::{self, Target};
 use crate::work::tasks::landing::leftovers::Leftover;
@@ -40,12 +39,6 @@ pub(crate) fn record(
     let stage = update.workflow.stage;
     let branch = String::from(update.workflow.branch().unwrap_or(&own.branch));
     let is_published = stage == Stage::Done || is_all_proposed(&update.workflow);
-    if !context.has(Rule::MergesFinishTasks) {
-        let has_only_replies = stage == Stage::Review && feedback::is_idle_turn(context, &update)?;
-        let is_complete = is_published || has_only_replies;
-        batches::record(context, &mut update, &branch, &commit, is_complete, None)?;
-        return update.save(context);
-    }
 
     let leftover = if is_published { None } else { Some(Leftover::take(context, &mut update)?) };
     batches::record(context, &mut update, &branch, &commit, true, None)?;

@@ -8,7 +8,6 @@ use crate::kernel::context::{CommandError, Context};
 use crate::kernel::tally;
 use crate::protocol::command::landing::PullRequestNews;
 use crate::protocol::command::repos::{Check, Stored};
-use crate::protocol::compat::Rule;
 use crate::protocol::limits::TASK_URI_BYTES_MAX;
 use crate::protocol::limits::repos::FEEDBACK_ROUNDS_MAX;
 use crate::protocol::problem::Problem;
@@ -55,9 +54,7 @@ pub(super) fn open(
     }
     code.unrecorded_branch.take_if(|name| name.as_str() == branch);
     let mut known = known.unwrap_or_default();
-    if context.has(Rule::PullRequestsAreAnswered) {
-        feedback::record_push(&mut known, code.approved.as_ref(), onto, &tip.commit);
-    }
+    feedback::record_push(&mut known, code.approved.as_ref(), onto, &tip.commit);
     let branch = branch.into();
     let tip = tip.clone();
     let state = PullRequestState::Open;
@@ -149,9 +146,7 @@ fn close(
     pull.problem = None;
     pull.rounds = 0;
     pull.status = None;
-    if context.has(Rule::MergesFinishTasks) {
-        pull.outlives_task = Some(true);
-    }
+    pull.outlives_task = Some(true);
     if was_open && update.workflow.stage != Stage::Cancelled && code_of(update)?.landed.is_none() {
         code_of(update)?.must_merge_head = true;
         notifications::notify_unassigned(context, update, why)?;
@@ -191,9 +186,6 @@ fn resume(context: &mut Context<'_>, update: &mut TaskUpdate) -> Result<(), Comm
         let text = context.render(&RepoText::PullRequest { url: &url });
         update.add_step(context, StepKind::Landed, &text, None)?;
         return Ok(lifecycle::finish(context, update, reason)?);
-    }
-    if !context.has(Rule::ReopenedPullRequestsResume) {
-        return Ok(());
     }
     if update.workflow.can_be_requeued() {
         return queue::enqueue_approved(context, update);

@@ -11,7 +11,6 @@ use crate::kernel::context::{CommandError, Context};
 use crate::kernel::store::Read;
 use crate::kernel::tally;
 use crate::protocol::command::repos::{Check, LandMode, Landing, Report};
-use crate::protocol::compat::Rule;
 use crate::protocol::limits::TASK_URI_BYTES_MAX;
 use crate::protocol::limits::repos::{MERGE_TIMEOUTS_MAX, QUEUE_MAX, QUEUE_RETURNS_MAX};
 use crate::protocol::rejection::Rejection;
@@ -67,9 +66,7 @@ pub(crate) fn enqueue(
     code.approval_reason = Some(approval);
     code.merge_timeouts = 0;
     update.add_step(context, StepKind::Queued, text, None)?;
-    if context.has(Rule::TasksLandAsChanges) {
-        holds::hold_for_dependency(context, update)?;
-    }
+    holds::hold_for_dependency(context, update)?;
     Ok(())
 }
 

@@ -8,7 +8,6 @@ use crate::kernel::context::{CommandError, Context};
 use crate::kernel::store::{Direction, Fault, Store};
 use crate::kernel::tally;
 use crate::protocol::command::repos::{Check, Report};
-use crate::protocol::compat::Rule;
 use crate::protocol::limits::repos::CHECK_FAILURES_MAX;
 use crate::protocol::rejection::Rejection;
 use crate::work::repos;
@@ -22,8 +21,7 @@ use crate::work::wording::{ChangeText, RepoText};
 
 /// Requests the check of a result that is being submitted, unless a worker has made it.
 pub(crate) fn request(work: &mut Workflow, version: u32) {
-    if Rule::PushedResultsAreChecked.holds_at(version)
-        && work.started.is_none()
+    if work.started.is_none()
         && let Some(code) = work.code.as_mut().filter(|it| !it.is_offered && it.has_changes())
     {
         code.is_check_pending = Some(true);

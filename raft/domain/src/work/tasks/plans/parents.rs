@@ -14,7 +14,6 @@ use crate::kernel::context::{CommandError, Context};
 use crate::kernel::store::Fault;
 use crate::protocol::command::board::{Evidence, Placement, Subtask};
 use crate::protocol::command::landing::ChangePlan;
-use crate::protocol::compat::Rule;
 use crate::protocol::limits::team;
 use crate::protocol::rejection::Rejection;
 use crate::protocol::reply::Reply;
@@ -119,8 +118,7 @@ pub(crate) fn confirm(
     breakdown.total = count(&plan);
     // From now on, only its subtasks decide when the parent continues.
     let needs = core::mem::take(&mut update.workflow.needs);
-    breakdown.needs =
-        (context.has(Rule::SubtasksBuildOnParent) && !needs.is_empty()).then_some(needs);
+    breakdown.needs = (!needs.is_empty()).then_some(needs);
     update.workflow.former.clear();
     update.enter(Stage::Waiting, context.now.tick);
     update.add_detailed_step(context, StepKind::Confirmed, Some(StepDetail::Plan), text)?;

@@ -9,7 +9,6 @@ use crate::conversation::people;
 use crate::kernel::store::{Fault, Read};
 use crate::kernel::version::state_version;
 use crate::kernel::wording::render;
-use crate::protocol::compat::Rule;
 use crate::protocol::limits::team;
 use crate::protocol::texts;
 use crate::work::tasks::model::{Stage, Step, StepDetail, StepKind, Task, Workflow};
@@ -128,11 +127,7 @@ fn list_comments(
 /// Returns the brief for a task's owner: the latest feedback and comments, the text and the
 /// criteria.
 pub fn brief(state: &dyn Read, task: &Task, work: &Workflow) -> Result<String, Fault> {
-    let comments = if Rule::TasksHavePlans.holds_in(state)? {
-        comments_with_notes(state, task.id, work)?
-    } else {
-        comments_for_owner(state, task.id)?
-    };
+    let comments = comments_with_notes(state, task.id, work)?;
     brief_with(state, task, work, lookup::text(state, task.id)?, comments.as_deref())
 }
 

@@ -7,7 +7,6 @@ use nexus_ids::{NodeId, TaskId};
 use crate::conversation::conversations::node_state;
 use crate::kernel::store::{Fault, Read};
 use crate::protocol::command::presence::NodeState;
-use crate::protocol::compat::Rule;
 use crate::protocol::limits::repos::BATCH_MAX;
 use crate::work::consent::Trust;
 use crate::work::pauses::Work;
@@ -94,7 +93,7 @@ pub(crate) fn mergers(state: &dyn Read, repo: &Repository) -> Result<Vec<NodeId>
         }
     }
     let is_healthy = |node: &NodeId| repo.workspace_problem(*node).is_none();
-    if up.iter().any(is_healthy) && Rule::TasksLandAsChanges.holds_in(state)? {
+    if up.iter().any(is_healthy) {
         up.retain(is_healthy);
     }
     Ok(up)

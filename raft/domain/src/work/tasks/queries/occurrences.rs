@@ -7,7 +7,6 @@
 use nexus_ids::TaskId;
 
 use crate::kernel::store::{Fault, Read};
-use crate::protocol::compat::Rule;
 use crate::protocol::limits::team::SCAN_MAX;
 use crate::work::tasks::model::{Stage, Task, Workflow};
 use crate::work::tasks::queries::{lists, lookup};
@@ -38,9 +37,6 @@ pub fn overlapping_task(
     work: &Workflow,
 ) -> Result<Option<TaskId>, Fault> {
     let Some(own) = occurrence_of(state, task, work)? else { return Ok(None) };
-    if !Rule::OccurrencesTakeTurns.holds_in(state)? {
-        return Ok(None);
-    }
     for other in lists::in_stage(state, Stage::InProgress).take(SCAN_MAX) {
         let other = other?;
         let Some(work) = &other.workflow else { continue };

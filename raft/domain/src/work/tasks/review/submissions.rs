@@ -6,7 +6,6 @@ use crate::kernel::store::Fault;
 use crate::kernel::tally;
 use crate::protocol::command::board::Evidence;
 use crate::protocol::command::repos::Check;
-use crate::protocol::compat::Rule;
 use crate::protocol::limits::repos::QUEUE_MAX;
 use crate::protocol::limits::team;
 use crate::work::tasks::landing::{feedback, queue, result_checks};
@@ -67,9 +66,8 @@ pub(crate) fn submit(
     update.workflow.submissions = update.workflow.submissions.saturating_add(1);
     let step = update.step(context, StepKind::Submitted, text)?;
     let commits = update.workflow.code.as_ref().and_then(CodeChange::commits);
-    let commits = if context.has(Rule::StepsHaveCommits) { commits } else { None };
-    let detail =
-        if context.has(Rule::StepsHaveDetails) { update.workflow.outcome().detail() } else { None };
+    let commits = commits;
+    let detail = update.workflow.outcome().detail();
     let step =
         Step { evidence: Some(evidence.clone()), check: check.cloned(), commits, detail, ..step };
     update.push_step(context.state, &step)?;
@@ -107,8 +105,7 @@ fn is_idle_run(context: &Context<'_>, update: &TaskUpdate) -> Result<bool, Fault
             && it.warnings.is_empty()
             && it.refused_hosts.is_empty()
     });
-    let is_candidate = context.has(Rule::IdleRunsNeedNoReview)
-        && task.scheduled_by.is_some()
+    let is_candidate = task.scheduled_by.is_some()
         && work.started.is_some()
         && is_plain_answer
         && !code.has_changes()

@@ -8,7 +8,6 @@ use crate::conversation::people;
 use crate::kernel::context::{CommandError, Context};
 use crate::kernel::store::Fault;
 use crate::kernel::tally;
-use crate::protocol::compat::Rule;
 use crate::protocol::limits::team;
 use crate::work::consent;
 use crate::work::tasks::landing::{commits, feedback, queue};
@@ -36,17 +35,15 @@ pub(crate) fn accept(
     if update.workflow.stage == Stage::Escalated {
         lifecycle::drop_cancelled_needs(context.state, &mut update.workflow)?;
     }
-    if context.has(Rule::TasksLandAsChanges) {
-        let by = people::name_of(context.state, &update.by)?;
-        let reason = approval.clone();
-        let machine = update.machine(context)?;
-        let node = machine.is_some().then_some(context.node);
-        let is_result = update.workflow.outcome() == Outcome::Result;
-        let code = code_of(update)?;
-        let change = if is_result { code.change.clone() } else { None };
-        code.approved =
-            code.commits().map(|commits| Approved { change, commits, by, reason, node, machine });
-    }
+    let by = people::name_of(context.state, &update.by)?;
+    let reason = approval.clone();
+    let machine = update.machine(context)?;
+    let node = machine.is_some().then_some(context.node);
+    let is_result = update.workflow.outcome() == Outcome::Result;
+    let code = code_of(update)?;
+    let change = if is_result { code.change.clone() } else { None };
+    code.approved =
+        code.commits().map(|commits| Approved { change, commits, by, reason, node, machine });
     let text = context.render(&RepoText::Queued { branch: &target.branch });
     queue::enqueue(context, update, &target, approval, &text)
 }

@@ -15,7 +15,6 @@ use crate::kernel::context::{CommandError, Context};
 use crate::kernel::store::{Fault, Read};
 use crate::kernel::tally;
 use crate::protocol::command::presence::NodeState;
-use crate::protocol::compat::Rule;
 use crate::protocol::limits::team;
 use crate::protocol::reply::Reply;
 use crate::work::tasks::model::{Stage, Started, StepKind, Workflow};
@@ -29,19 +28,17 @@ use crate::work::{agents, consent, repos};
 
 /// Moves a batch of stranded tasks, and sets the timer again if there are more.
 pub(crate) fn fail_over(context: &mut Context<'_>) -> Result<Reply, CommandError> {
-    if context.has(Rule::MachinesConsent) {
-        // Holds for consent and pending settings also depend on the machines that are up.
-        timers::schedule_release(context)?;
-        for repo in repos::all(context.state)? {
-            consent::schedule_settling(context, &repo)?;
-        }
-        if let Some(id) = routing::first_declined_by_all(context.state)? {
-            let mut update = TaskUpdate::load(context, id)?;
-            update.escalate(context, "consent was declined on every machine that can take it")?;
-            update.save(context)?;
-            timers::schedule_failover(context)?;
-            return Ok(Reply::fired(1));
-        }
+    // Holds for consent and pending settings also depend on the machines that are up.
+    timers::schedule_release(context)?;
+    for repo in repos::all(context.state)? {
+        consent::schedule_settling(context, &repo)?;
+    }
+    if let Some(id) = routing::first_declined_by_all(context.state)? {
+        let mut update = TaskUpdate::load(context, id)?;
+        update.escalate(context, "consent was declined on every machine that can take it")?;
+        update.save(context)?;
+        timers::schedule_failover(context)?;
+        return Ok(Reply::fired(1));
     }
     let mut stranded = stranded(context.state)?;
     if stranded.len() > team::ASSIGNED_MAX {

@@ -15,7 +15,6 @@ use crate::kernel::due::Due;
 use crate::kernel::store::{Fault, Read};
 use crate::kernel::tally;
 use crate::protocol::command::presence::NodeState;
-use crate::protocol::compat::Rule;
 use crate::protocol::limits::team;
 use crate::protocol::reply::Reply;
 use crate::work::pauses::Work;
@@ -213,10 +212,7 @@ pub(crate) fn give_back(context: &mut Context<'_>, update: &mut TaskUpdate) -> R
     if let Some(why) = model::over_limit(&update.workflow) {
         return update.escalate(context, &why);
     }
-    if context.has(Rule::TasksLandAsChanges)
-        && update.workflow.owner.is_none()
-        && update.workflow.started.is_none()
-    {
+    if update.workflow.owner.is_none() && update.workflow.started.is_none() {
         // A revert has no owner until it needs one.
         return update.enqueue(context);
     }

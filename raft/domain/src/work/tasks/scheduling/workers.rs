@@ -14,7 +14,6 @@ use crate::kernel::store::Fault;
 use crate::protocol::command::board::Offer;
 use crate::protocol::command::repos::Pause;
 use crate::protocol::command::workers::Hardware;
-use crate::protocol::compat::Rule;
 use crate::protocol::event::Event;
 use crate::protocol::limits::repos::AGENTS_MAX;
 use crate::protocol::limits::{self, team};
@@ -55,7 +54,6 @@ pub(crate) fn replace_offer(
     let known = config.offers.iter().find(|known| known.project == offer.project);
     if let Some(known) = known.filter(|known| known.repo.is_none() && known.folder != offer.folder)
         && !is_withdrawal
-        && context.has(Rule::OffersKeepTheirFolder)
     {
         return Err(Rejection::conflict(format!(
             "project: another folder is offered under this name, so withdraw that offer first: {}",

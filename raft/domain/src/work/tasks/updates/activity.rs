@@ -13,7 +13,6 @@ use nexus_ids::NodeId;
 use crate::cluster::{self, events};
 use crate::kernel::context::Context;
 use crate::kernel::store::Fault;
-use crate::protocol::compat::Rule;
 use crate::work::tasks::model::{Stage, StepKind, Task};
 use crate::work::tasks::tables;
 
@@ -23,9 +22,6 @@ pub(super) fn record(
     before: Option<&Task>,
     after: &Task,
 ) -> Result<(), Fault> {
-    if !context.has(Rule::ActivityIsLogged) {
-        return Ok(());
-    }
     let target = || Some(after.id.to_string());
     let Some(before) = before else {
         return events::record(context, "task.create", target(), after.title.clone());

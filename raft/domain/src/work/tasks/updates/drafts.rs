@@ -10,7 +10,6 @@ use crate::conversation::{chat, people, tokens};
 use crate::kernel::context::Context;
 use crate::kernel::store::Fault;
 use crate::protocol::command::tasks::TaskChange;
-use crate::protocol::compat::Rule;
 use crate::protocol::limits::team;
 use crate::work::consent;
 use crate::work::tasks::model::{Task, Workflow};
@@ -41,9 +40,6 @@ pub(super) fn settings(context: &Context<'_>, task: &Task) -> Result<Workflow, F
 
 /// Records the source of a to-do that has just been created without settings.
 pub(crate) fn add_draft(context: &mut Context<'_>, task: &Task) -> Result<(), Fault> {
-    if !context.has(Rule::ToDosHaveSettings) {
-        return Ok(());
-    }
     let mut draft = empty_draft(task);
     consent::record_creation(context, &mut draft)?;
     let task = Task { draft: Some(Box::new(draft)), ..task.clone() };
@@ -56,7 +52,7 @@ pub(crate) fn record_update(
     task: &mut Task,
     change: &TaskChange,
 ) -> Result<(), Fault> {
-    if !context.has(Rule::ToDosHaveSettings) || task.workflow.is_some() {
+    if task.workflow.is_some() {
         return Ok(());
     }
     let mut draft = settings(context, task)?;

@@ -9,7 +9,6 @@ use crate::kernel::context::Context;
 use crate::kernel::store::{Fault, Read};
 use crate::kernel::tally;
 use crate::protocol::command::board::Evidence;
-use crate::protocol::compat::Rule;
 use crate::protocol::limits::team;
 use crate::protocol::problem::Problem;
 use crate::protocol::texts;
@@ -93,9 +92,7 @@ impl TaskUpdate {
         self.workflow.owner = Some(to.into());
         self.workflow.started = None;
         self.workflow.refusals = 0;
-        if context.has(Rule::PushedResultsAreChecked) {
-            self.workflow.check_failures = None;
-        }
+        self.workflow.check_failures = None;
         bind_by_project(context.state, &mut self.workflow)?;
         if let Some(remarks) = self.workflow.code.as_mut().and_then(|code| code.remarks.as_mut()) {
             // The next submission is not the question of the previous owner.
@@ -114,10 +111,8 @@ impl TaskUpdate {
             return Ok(());
         }
         self.enter(Stage::Ready, context.now.tick);
-        if context.has(Rule::MachinesConsent) {
-            // A task from an earlier state version may build on tasks that have sources.
-            self.workflow.ledger_mut();
-        }
+        // A task from an earlier state version may build on tasks that have sources.
+        self.workflow.ledger_mut();
         for (needed, stage) in stacks::unmet_needs(context.state, &self.workflow)? {
             if stage == Stage::Cancelled {
                 let other = lookup::task(context.state, needed)?;
@@ -131,7 +126,6 @@ impl TaskUpdate {
             self.workflow.stage = Stage::Waiting;
         }
         if self.workflow.stage == Stage::Ready
-            && context.has(Rule::TasksInheritProjects)
             && let Some(project) = inherited_project(context.state, &self.workflow)?
         {
             self.workflow.project = project;
@@ -284,7 +278,7 @@ pub(crate) fn add_submission(
     update.workflow.submissions = update.workflow.submissions.saturating_add(1);
     let text = texts::truncate(&output, team::NOTE_CHARS_MAX);
     let evidence = Some(Evidence { output, ..Evidence::default() });
-    let detail = (context.has(Rule::StepsHaveDetails)).then_some(detail);
+    let detail = Some(detail);
     let step = Step { evidence, detail, ..update.step(context, StepKind::Submitted, &text)? };
     update.push_step(context.state, &step)
 }

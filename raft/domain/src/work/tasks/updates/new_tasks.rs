@@ -10,7 +10,6 @@ use crate::conversation::conversations;
 use crate::kernel::context::{CommandError, Context};
 use crate::kernel::store::Fault;
 use crate::protocol::command::tasks::Metadata;
-use crate::protocol::compat::Rule;
 use crate::protocol::limits;
 use crate::protocol::rejection::Rejection;
 use crate::protocol::reply::Reply;
@@ -119,16 +118,14 @@ impl TaskUpdate {
             let missing = || Rejection::invalid("title", "is missing; give the task one first");
             self.workflow.criteria.push(self.task.title.clone().ok_or_else(missing)?);
         }
-        if context.has(Rule::ToDosHaveSettings)
-            && let Some(placement) =
-                self.workflow.placement.as_mut().filter(|it| it.profile.is_some())
+        if let Some(placement) = self.workflow.placement.as_mut().filter(|it| it.profile.is_some())
         {
             // The profile may have changed since the settings were stored.
             placement.agent = None;
             settings::resolve_profile(context.state, placement)?;
         }
         settings::check_plan_settings(context.state, &mut self.workflow)?;
-        if context.has(Rule::PeoplePauseTheirWork) && self.workflow.person.is_none() {
+        if self.workflow.person.is_none() {
             let starter = context.caller.map_or(&self.task.created_by, |caller| &caller.id);
             self.workflow.person = Work::Caller(starter).person(context.state)?;
         }

@@ -10,7 +10,6 @@ use crate::kernel::context::Context;
 use crate::kernel::store::Fault;
 use crate::protocol::command::board::Evidence;
 use crate::protocol::command::repos::Check;
-use crate::protocol::compat::Rule;
 use crate::protocol::limits::team;
 use crate::protocol::texts;
 use crate::work::tasks::model::{Stage, Step, StepKind};
@@ -22,7 +21,7 @@ use crate::work::wording::{ChangeText, TaskNews, TaskNotification};
 fn short_brief(context: &Context<'_>, update: &TaskUpdate) -> Result<String, Fault> {
     let shorten = |text: String| {
         let mut start = texts::truncate(&text, team::OUTPUT_CHARS_MAX);
-        if start != text && context.has(Rule::BriefsMarkTheirCut) {
+        if start != text {
             start.push_str("\n[The description continues: call get_task to read all of it.]");
         }
         start
@@ -67,8 +66,7 @@ pub(crate) fn send(
         TaskNews::Unassigned { .. } | TaskNews::Approved => (Subject::Task(task.id), false),
     };
     let is_for_person = people::is_person(to);
-    let is_for_token = context.has(Rule::TokensHaveOwnNotices)
-        && crate::conversation::tokens::token_of(to).is_some();
+    let is_for_token = crate::conversation::tokens::token_of(to).is_some();
     let text = context.render(&TaskNotification {
         task,
         workflow: work,

@@ -7,7 +7,6 @@ use nexus_ids::{NodeId, TaskId};
 use crate::conversation::chat;
 use crate::kernel::context::{CommandError, Context};
 use crate::kernel::store::{Fault, Read};
-use crate::protocol::compat::Rule;
 use crate::work::repos::tables::REPOS;
 use crate::work::repos::{self, Target};
 use crate::work::tasks::model::{Stage, Task};
@@ -83,9 +82,7 @@ pub(super) fn advance(
 ) -> Result<(), CommandError> {
     let mut update = TaskUpdate { by: chat::CLUSTER.into(), ..TaskUpdate::load(context, id)? };
     let merger = previous.workflow.as_ref().and_then(|work| mergers::merger_of(work.code.as_ref()));
-    if let Some(merger) = merger
-        && context.has(Rule::TasksLandAsChanges)
-    {
+    if let Some(merger) = merger {
         // Saving replaces a merger that is no longer fit.
         choose_merger(&mut update, &[merger], context.now.tick);
     }

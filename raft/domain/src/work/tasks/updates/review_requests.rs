@@ -7,7 +7,6 @@ use crate::kernel::context::Context;
 use crate::kernel::store::Fault;
 use crate::protocol::command::board::Evidence;
 use crate::protocol::command::repos::Check;
-use crate::protocol::compat::Rule;
 use crate::work::tasks::updates::notifications;
 use crate::work::tasks::updates::task_update::TaskUpdate;
 
@@ -23,8 +22,7 @@ pub(crate) fn ask_approver(
         .filter(|id| id.caller_kind().is_conversation() && **id != update.by);
     let author = author.filter(|id| tokens::token_at_version(context.version, id).is_none());
     update.workflow.reviewer = update.workflow.approver.as_ref().or(author).cloned();
-    if context.has(Rule::SendersAreRestricted)
-        && let Some(reviewer) = &update.workflow.reviewer
+    if let Some(reviewer) = &update.workflow.reviewer
         && !crate::work::senders::can_review(
             context.state,
             &update.task,

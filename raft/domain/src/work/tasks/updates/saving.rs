@@ -10,7 +10,6 @@ use crate::conversation::chat;
 use crate::conversation::conversations::caller_row;
 use crate::kernel::context::{CommandError, Context};
 use crate::kernel::store::{Fault, Read};
-use crate::protocol::compat::Rule;
 use crate::protocol::event::Event;
 use crate::protocol::limits::repos::RELEASED_MAX;
 use crate::protocol::limits::{PROGRESS_MAX, team};
@@ -136,10 +135,7 @@ pub(crate) fn update_dependents(
     after: &Task,
 ) -> Result<(), CommandError> {
     let ending = |task: &Task| task.status.is_finished().then_some(task.status);
-    if !context.has(Rule::ToDosHaveSettings)
-        || after.workflow.is_some()
-        || ending(before) == ending(after)
-    {
+    if after.workflow.is_some() || ending(before) == ending(after) {
         return Ok(());
     }
     TaskUpdate::enqueue_dependents(context, after.id)
@@ -158,9 +154,7 @@ fn forget_old_session(update: &mut TaskUpdate) {
 
 /// Sets the timers for the tasks that may wait for a task which has just been written.
 fn schedule_followers(context: &mut Context<'_>, update: &TaskUpdate) -> Result<(), Fault> {
-    if !context.has(Rule::TasksLandAsChanges)
-        || (update.workflow.code.is_none() && update.workflow.parent.is_none())
-    {
+    if (update.workflow.code.is_none() && update.workflow.parent.is_none()) {
         return Ok(());
     }
     let progress = |work: &Workflow| {

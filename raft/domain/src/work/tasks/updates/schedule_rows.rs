@@ -6,7 +6,6 @@ use crate::cluster;
 use crate::conversation::chat;
 use crate::kernel::context::Context;
 use crate::kernel::store::Fault;
-use crate::protocol::compat::Rule;
 use crate::protocol::limits::team;
 use crate::protocol::texts;
 use crate::work::tasks::model::{self, PauseCause, PauseChange, Schedule, Stage, Task, Workflow};
@@ -57,9 +56,7 @@ pub(crate) fn write(
     before: &Task,
     mut schedule: Schedule,
 ) -> Result<Task, Fault> {
-    if let Some(old) = before.schedule.as_deref()
-        && context.has(Rule::PausesAreRecorded)
-    {
+    if let Some(old) = before.schedule.as_deref() {
         record_pause_change(context, old, &mut schedule)?;
     }
     let updated_at = model::next_updated_at(before, context.now);

@@ -12,7 +12,6 @@ use crate::kernel::context::{CommandError, Context};
 use crate::kernel::store::{Fault, Read, Store};
 use crate::protocol::command::board::Evidence;
 use crate::protocol::command::repos::Check;
-use crate::protocol::compat::Rule;
 use crate::protocol::limits::team;
 use crate::protocol::rejection::{EntityKind, Rejection};
 use crate::work::tasks::model::{Action, CodeChange, Step, StepDetail, StepKind, Task, Workflow};
@@ -99,7 +98,7 @@ impl TaskUpdate {
         detail: Option<StepDetail>,
         text: &str,
     ) -> Result<(), Fault> {
-        let detail = if context.has(Rule::StepsHaveDetails) { detail } else { None };
+        let detail = detail;
         let step = Step { detail, ..self.step(context, kind, text)? };
         self.push_step(context.state, &step)
     }
@@ -142,8 +141,7 @@ impl TaskUpdate {
 
     /// Returns the name of the caller's machine; `None` if nexus acts, or before state version 16.
     pub(crate) fn machine(&self, context: &Context<'_>) -> Result<Option<String>, Fault> {
-        let is_recorded = context.has(Rule::ActionsAreAudited)
-            && context.caller.is_some_and(|caller| caller.id == self.by);
+        let is_recorded = context.caller.is_some_and(|caller| caller.id == self.by);
         is_recorded.then(|| crate::cluster::display_name(context.state, context.node)).transpose()
     }
 
@@ -170,9 +168,6 @@ impl TaskUpdate {
 
     /// Like [`TaskUpdate::load`], but from state version 17 on also loads a to-do with its draft.
     pub(crate) fn load_any(context: &Context<'_>, id: TaskId) -> Result<Self, CommandError> {
-        if !context.has(Rule::ToDosHaveSettings) {
-            return Self::load(context, id);
-        }
         let task = lookup::task(context.state, id)?;
         let task = task.ok_or_else(|| Rejection::not_found(EntityKind::Task, id))?;
         let work = Workflow { stage: task.stage(), ..drafts::settings(context, &task)? };

@@ -8,7 +8,6 @@ use crate::kernel::context::Context;
 use crate::kernel::due::{self, DUE, Due};
 use crate::kernel::store::{Direction, Fault, Read};
 use crate::protocol::command::DueKind;
-use crate::protocol::compat::Rule;
 use crate::work::repos;
 use crate::work::tasks::queries::priorities::{List, Position};
 use crate::work::tasks::queries::{lists, open_agents};
@@ -29,7 +28,7 @@ pub(crate) fn schedule_assignment_from(
 }
 
 pub(crate) fn schedule_at(context: &mut Context<'_>, first: Position) -> Result<(), Fault> {
-    if !context.has(Rule::TasksAreScheduled) || List::Ready.first(context.state, first)?.is_none() {
+    if List::Ready.first(context.state, first)?.is_none() {
         return Ok(());
     }
     if pending_assignment(context.state)?
@@ -83,9 +82,7 @@ pub(crate) fn schedule_failover(context: &mut Context<'_>) -> Result<(), Fault> 
 
 /// Schedules a look at all holds, if there are any.
 pub(crate) fn schedule_release(context: &mut Context<'_>) -> Result<(), Fault> {
-    if !context.has(Rule::TasksLandAsChanges)
-        || lists::held(context.state).next().transpose()?.is_none()
-    {
+    if lists::held(context.state).next().transpose()?.is_none() {
         return Ok(());
     }
     context.arm(&Timer::Holds(TaskId(0)).due())

@@ -4,7 +4,6 @@
 use alloc::string::String;
 
 use crate::protocol::command::board::Evidence;
-use crate::protocol::compat::Rule;
 use crate::protocol::limits::team;
 use crate::protocol::rejection::Rejection;
 use crate::protocol::texts;
@@ -51,10 +50,7 @@ pub(crate) fn check(evidence: &Evidence) -> Result<(), Rejection> {
 /// Returns whether the evidence contains more than acknowledgements and statements of intent.
 pub(crate) fn shows_something(evidence: &Evidence, version: u32) -> bool {
     let parts = evidence.files.iter().chain([&evidence.diff, &evidence.output]);
-    let is_empty = |line: &str| {
-        is_filler(line)
-            || (Rule::ChineseFillerIsNoEvidence.holds_at(version) && is_chinese_filler(line))
-    };
+    let is_empty = |line: &str| is_filler(line) || (is_chinese_filler(line));
     parts.flat_map(|part| part.lines()).any(|line| !is_empty(line))
 }
 

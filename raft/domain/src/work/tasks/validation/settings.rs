@@ -13,7 +13,6 @@ use crate::kernel::store::Read;
 use crate::protocol::command::board::{Comment, Placement};
 use crate::protocol::command::landing::{Change, ChangePlan};
 use crate::protocol::command::tasks::Metadata;
-use crate::protocol::compat::Rule;
 use crate::protocol::limits::repos::CHANGE_ID_BYTES_MAX;
 use crate::protocol::limits::{self, AGENT_NAME_CHARS_MAX, TASK_URI_BYTES_MAX, team};
 use crate::protocol::rejection::{EntityKind, Rejection};
@@ -123,10 +122,7 @@ pub(crate) fn needs(
             return refuse(format!("task {task} cannot depend on itself; leave it out"));
         }
         let missing = || Rejection::not_found(EntityKind::Dependency, needed);
-        let other = lookup::task(state, *needed)?;
-        let other =
-            other.filter(|it| it.workflow.is_some() || context.has(Rule::ToDosHaveSettings));
-        let other = other.ok_or_else(missing)?;
+        let other = lookup::task(state, *needed)?.ok_or_else(missing)?;
         if other.live_schedule().is_some() {
             return refuse(format!(
                 "task {needed} is a schedule, which is never done; leave it out"
