@@ -22,7 +22,6 @@ use crate::protocol::command::{
     ClusterCommand, Command, NotificationCommand, ProfileCommand, ProjectCommand, RepoCommand,
     RetentionCommand, TokenCommand,
 };
-use crate::protocol::compat::Rule;
 use crate::protocol::entry::Actor;
 use crate::protocol::limits::audit::{
     DETAIL_CHARS_MAX, NAME_CHARS_MAX, RECORDS_MAX, REFUSALS_MAX, REFUSALS_PER_MACHINE_MAX,
@@ -100,9 +99,6 @@ pub(crate) fn record_by(
     subject: &str,
     detail: &str,
 ) -> Result<(), Fault> {
-    if !context.has(Rule::ActionsAreAudited) {
-        return Ok(());
-    }
     let record = new_record(context, by, [action, subject, detail])?;
     let number = append(context.state, &AUDIT, &record)?;
     let oldest = number.checked_sub(RECORDS_MAX);
@@ -111,9 +107,6 @@ pub(crate) fn record_by(
 
 /// Records a command that has succeeded, if commands of its kind are audited.
 pub(crate) fn record_command(context: &mut Context<'_>, command: &Command) -> Result<(), Fault> {
-    if !context.has(Rule::ActionsAreAudited) {
-        return Ok(());
-    }
     let Some((action, subject, detail)) = describe(context.state, command)? else { return Ok(()) };
     record(context, action, &subject, &detail)
 }
@@ -124,8 +117,7 @@ pub(crate) fn is_audited_refusal(
     command: &Command,
     refusal: &Rejection,
 ) -> Result<bool, Fault> {
-    Ok(context.has(Rule::ActionsAreAudited)
-        && matches!(refusal, Rejection::Forbidden { .. })
+    Ok(matches!(refusal, Rejection::Forbidden { .. })
         && describe(context.state, command)?.is_some())
 }
 

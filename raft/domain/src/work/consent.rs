@@ -26,7 +26,6 @@ use nexus_ids::{NodeId, RepoId, TaskId};
 use crate::kernel::context::{CommandError, Context};
 use crate::kernel::store::{Fault, Read};
 use crate::protocol::command::ConsentCommand;
-use crate::protocol::compat::Rule;
 use crate::protocol::event::Event;
 use crate::protocol::reply::Reply;
 use crate::work::repos::{self, Repository};
@@ -181,9 +180,6 @@ fn set_confined(
 
 /// Makes the scheduler, the merge queues and the nodes look again after a change of consent.
 pub(crate) fn reroute(context: &mut Context<'_>) -> Result<(), Fault> {
-    if !context.has(Rule::MachinesConsent) {
-        return Ok(());
-    }
     context.events.push(Event::Team);
     let repos = repos::all(context.state)?;
     context.events.extend(repos.into_iter().map(|repo| Event::Repo { id: repo.id }));
@@ -193,9 +189,6 @@ pub(crate) fn reroute(context: &mut Context<'_>) -> Result<(), Fault> {
 
 /// Forgets the choices of a removed member and those about it, and withdraws its settings.
 pub(crate) fn forget_member(context: &mut Context<'_>, node: NodeId) -> Result<(), Fault> {
-    if !context.has(Rule::MachinesConsent) {
-        return Ok(());
-    }
     trust::forget(context.state, node)?;
     settings::withdraw(context, node, None)?;
     reroute(context)

@@ -19,7 +19,6 @@ use crate::kernel::tables::{Table, TableId};
 use crate::kernel::tally;
 use crate::protocol::command::notifications::{NotificationCommand, Webhook};
 use crate::protocol::command::presence::NodeState;
-use crate::protocol::compat::Rule;
 use crate::protocol::event::Event;
 use crate::protocol::limits::notifications as limits;
 use crate::protocol::rejection::Rejection;
@@ -190,13 +189,13 @@ pub fn sender(state: &dyn Read, target: &Target) -> Result<Option<NodeId>, Fault
 /// # Errors
 /// A fault if the state cannot be read.
 pub fn may_send(state: &dyn Read, node: NodeId, target: &Target) -> Result<bool, Fault> {
-    Ok(!Rule::WebhooksNeedTrust.holds_in(state)? || consent::trusts(state, node, target.node)?)
+    Ok(consent::trusts(state, node, target.node)?)
 }
 
 /// Deletes the webhooks that a removed machine has added.
 pub(crate) fn forget_member(context: &mut Context<'_>, node: NodeId) -> Result<(), Fault> {
     for target in targets(context.state)? {
-        if context.has(Rule::WebhooksNeedTrust) && target.node == node {
+        if target.node == node {
             delete(context, target.id)?;
         }
     }
@@ -257,8 +256,7 @@ fn delete(context: &mut Context<'_>, id: u64) -> Result<(), Fault> {
 
 /// Checks that the proposing machine may change a person's webhooks.
 fn check_machine(context: &Context<'_>, person: &str) -> Result<(), CommandError> {
-    if context.has(Rule::WebhooksNeedTrust)
-        && let Some(own) = people::own_machine(context.state, person)?
+    if let Some(own) = people::own_machine(context.state, person)?
         && !consent::trusts(context.state, own, context.node)?
     {
         let name = person.caller_kind().person().unwrap_or(person);

@@ -15,7 +15,6 @@ use crate::conversation::{chat, people, tokens};
 use crate::kernel::context::{CommandError, Context};
 use crate::kernel::store::{Fault, Read};
 use crate::protocol::command::profiles::{ProfileCommand, ProfileSettings};
-use crate::protocol::compat::Rule;
 use crate::protocol::event::Event;
 use crate::protocol::limits::{AGENT_NAME_CHARS_MAX, CWD_BYTES_MAX, profiles as limits};
 use crate::protocol::rejection::Rejection;
@@ -25,8 +24,7 @@ use crate::work::{consent, repos, tasks};
 
 impl Author {
     fn of(context: &Context<'_>) -> Result<Self, CommandError> {
-        let is_source = context.has(Rule::MachinesConsent);
-        let changed = is_source.then_some((context.index, context.now.at));
+        let changed = Some((context.index, context.now.at));
         Ok(Self { person: people::check_person(context)?.into(), node: context.node, changed })
     }
 }

@@ -24,7 +24,6 @@ use crate::protocol::command::tasks::TaskStatus;
 use crate::protocol::command::{
     BoardCommand, ClusterCommand, Command, Origin, RepoCommand, RoomCommand, TaskCommand,
 };
-use crate::protocol::compat::Rule;
 use crate::protocol::entry::Actor;
 use crate::protocol::rejection::Rejection;
 use crate::work::{repos, tasks};
@@ -83,7 +82,7 @@ type Denial = Option<&'static str>;
 /// # Errors
 /// A fault if the state cannot be read.
 pub fn is_restricted(state: &dyn Read, node: NodeId) -> Result<bool, Fault> {
-    Ok(is_temporary(state, node)? && Rule::SendersAreRestricted.holds_in(state)?)
+    Ok(is_temporary(state, node)?)
 }
 
 /// Returns whether a machine may push directly to the target branches of a repository.
@@ -100,7 +99,7 @@ pub(crate) fn refusal(
     command: &Command,
 ) -> Result<Option<Rejection>, Fault> {
     // The leader accepts no forwarded command that is reserved for itself.
-    if !context.has(Rule::SendersAreRestricted) || command.origin() == Origin::Leader {
+    if command.origin() == Origin::Leader {
         return Ok(None);
     }
     if matches!(context.actor, Actor::Caller(id) if tokens::token_of(id).is_some())

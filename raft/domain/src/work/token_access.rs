@@ -13,7 +13,6 @@ use crate::conversation::tokens::{self, by_name, token_of};
 use crate::kernel::context::{CommandError, Context};
 use crate::kernel::store::{Fault, Read};
 use crate::protocol::command::tokens::{TokenCommand, TokenSpec};
-use crate::protocol::compat::Rule;
 use crate::protocol::rejection::{EntityKind, Rejection};
 use crate::protocol::reply::Reply;
 use crate::work::consent;
@@ -117,7 +116,6 @@ pub(crate) fn refuse_task(
     work: &Workflow,
 ) -> Result<Option<Rejection>, Fault> {
     if let Some(token) = token_of(caller)
-        && Rule::SendersAreRestricted.holds_in(state)?
         && let Some(repo) = work.repository(state)?
     {
         return refuse_repository(state, token, &repo);

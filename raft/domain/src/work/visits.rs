@@ -13,7 +13,6 @@ use crate::kernel::context::{CommandError, Context};
 use crate::kernel::store::{Direction, Fault, Read};
 use crate::kernel::tables::{Table, TableId};
 use crate::protocol::command::notifications::WorkTotals;
-use crate::protocol::compat::Rule;
 use crate::protocol::limits::notifications::{FINISHED_LISTED_MAX, PEOPLE_MAX, VISIT_MILLIS};
 use crate::protocol::rejection::Rejection;
 use crate::work::tasks::tables::TASKS;
@@ -141,13 +140,12 @@ pub(crate) fn count(
     after: &Task,
 ) -> Result<(), Fault> {
     let totals = |task: &Task| {
-        let is_open =
-            context.has(Rule::OpenPullRequestsAreUnfinished) && task.has_open_pull_request();
+        let is_open = task.has_open_pull_request();
         let totals = totals_of(task);
         WorkTotals { done: if is_open { 0 } else { totals.done }, ..totals }
     };
     let added = totals(after).minus(before.map(totals).unwrap_or_default());
-    if !context.has(Rule::WorkIsCounted) || added == WorkTotals::default() {
+    if added == WorkTotals::default() {
         return Ok(());
     }
     let mut row = work_done(context.state)?;

@@ -12,7 +12,6 @@ use super::backlog::follow_inviters;
 use super::{Backlog, Exposure, Trust, reroute, sources_of};
 use crate::kernel::context::{CommandError, Context};
 use crate::kernel::store::{Fault, Read};
-use crate::protocol::compat::Rule;
 use crate::protocol::limits::consent::CHANGE_CHARS_MAX;
 use crate::protocol::texts;
 use crate::work::repos::{self, Holder, Repository, Target};
@@ -81,9 +80,6 @@ pub(crate) fn record_move(
     branch: Option<&str>,
     movers: &[Mover],
 ) -> Result<(), CommandError> {
-    if !context.has(Rule::MachinesConsent) {
-        return Ok(());
-    }
     let before = repos::existing(context.state, &repo.id)?;
     let moved = repo.target_mut(branch)?;
     let name = moved.branch.clone();

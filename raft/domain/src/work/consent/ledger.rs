@@ -16,7 +16,6 @@ use crate::conversation::profiles::{self, Profile};
 use crate::conversation::{conversations, people, tokens};
 use crate::kernel::context::Context;
 use crate::kernel::store::{Direction, Fault, Read};
-use crate::protocol::compat::Rule;
 use crate::protocol::limits::consent::SOURCES_MAX;
 use crate::protocol::limits::team::SCAN_MAX;
 use crate::work::tasks::tables::TASK_SOURCES;
@@ -369,9 +368,6 @@ pub(crate) fn machine_of(state: &dyn Read, id: &str) -> Result<Option<NodeId>, F
 }
 
 fn ledger_of<'a>(context: &Context<'_>, work: &'a mut Workflow) -> Option<&'a mut Ledger> {
-    if !context.has(Rule::MachinesConsent) {
-        return None;
-    }
     Some(work.ledger_mut())
 }
 

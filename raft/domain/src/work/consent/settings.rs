@@ -22,7 +22,6 @@ use crate::kernel::context::{CommandError, Context};
 use crate::kernel::store::{Fault, Read};
 use crate::protocol::command::presence::NodeState;
 use crate::protocol::command::repos::{AddRepo, ContainerChoice, RepoSettings};
-use crate::protocol::compat::Rule;
 use crate::protocol::limits::consent::{INFORMED_MAX, SETTLED_MAX};
 use crate::protocol::reply::Reply;
 use crate::work::audit;
@@ -148,9 +147,7 @@ pub(super) fn waiting_for(
             found.push(node);
         }
     }
-    if Rule::ConsentStopsOneMachine.holds_in(state)?
-        && listed == proposed.wanted.settings.listed_approvers()
-    {
+    if listed == proposed.wanted.settings.listed_approvers() {
         let working = working_owners(state, trust, repo)?;
         let can_work_continue = working.iter().any(|it| proposed.is_accepted_by(trust, *it));
         // A denied machine must not stop a worker by changing the settings.
@@ -188,9 +185,6 @@ pub(crate) fn on_add(
     before: &Repository,
     add: &AddRepo,
 ) -> Result<(), Fault> {
-    if !context.has(Rule::MachinesConsent) {
-        return Ok(());
-    }
     if let Some(holder) = repo.holders.iter_mut().find(|it| it.node == context.node) {
         if let Some(open) = holder.unaccepted_settings.as_mut().filter(|it| it.is_declined) {
             open.revise(context);
@@ -336,8 +330,8 @@ pub(super) fn answer(
         let undo = declining.find_map(|owner| ProposedSettings::undo(context, &repo, owner));
         // While another worker accepts the settings, a decline stops only the declining machines.
         let accepts = |node| backlog(&repo, node).is_none_or(|it| it.block(&trust, node).is_none());
-        let can_work_continue = context.has(Rule::ConsentStopsOneMachine)
-            && working_owners(context.state, &trust, &repo)?.into_iter().any(accepts);
+        let can_work_continue =
+            working_owners(context.state, &trust, &repo)?.into_iter().any(accepts);
         if let Some(undo) = undo
             && trust.is_permanent(context.node)
             && !can_work_continue

@@ -13,7 +13,6 @@ use crate::kernel::context::{CommandError, Context};
 use crate::kernel::store::{Fault, Read, Store};
 use crate::protocol::command::AgentCommand;
 use crate::protocol::command::agents::Grantee;
-use crate::protocol::compat::Rule;
 use crate::protocol::limits::consent::DEPARTURES_MAX;
 use crate::work::consent::tables::TRUST;
 use crate::work::{agents, audit, notifications};
@@ -67,9 +66,6 @@ pub(crate) struct Trust {
 
 impl Trust {
     pub(crate) fn load(state: &dyn Read) -> Result<Self, Fault> {
-        if !Rule::MachinesConsent.holds_in(state)? {
-            return Ok(Self::default());
-        }
         let choices = TRUST.get(state, ())?.unwrap_or_default();
         let mut trust = Self { is_enforced: true, choices, ..Self::default() };
         for member in cluster::members(state)? {
@@ -260,9 +256,6 @@ pub(crate) fn on_grant(context: &mut Context<'_>, command: &AgentCommand) -> Res
     else {
         return Ok(());
     };
-    if !context.has(Rule::MachinesConsent) {
-        return Ok(());
-    }
     match (who, matches!(command, AgentCommand::Deny { .. })) {
         (Grantee::Member(other), true) => deny(context, *other)?,
         (Grantee::Member(other), false) => {

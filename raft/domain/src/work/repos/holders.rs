@@ -19,7 +19,6 @@ use crate::kernel::store::{Fault, Read};
 use crate::protocol::command::board::Offer;
 use crate::protocol::command::repos::{AddRepo, LandMode, RepoSettings, Stored, WorkerProblem};
 use crate::protocol::command::workers::ProjectFacts;
-use crate::protocol::compat::Rule;
 use crate::protocol::limits::repos::{
     CACHE_CHARS_MAX, CACHES_MAX, CHECK_SECONDS_MAX, COMMAND_CHARS_MAX, REPOS_MAX,
 };
@@ -61,9 +60,7 @@ pub(super) fn add(context: &mut Context<'_>, add: &AddRepo) -> Result<Reply, Com
         containers::apply(&mut repo, context.node, choice);
     }
     consent::on_add(context, &mut repo, &before, add)?;
-    if context.has(Rule::TasksLandAsChanges) {
-        follow_settings(&mut repo, &before, context.index);
-    }
+    follow_settings(&mut repo, &before, context.index);
     save(context, &repo)?;
     let detail = format!("on {}, at most {} at a time", add.branch, add.max_agents);
     events::record(context, "repo.add", Some(name.clone()), Some(detail))?;
@@ -77,10 +74,8 @@ pub(super) fn add(context: &mut Context<'_>, add: &AddRepo) -> Result<Reply, Com
         other_agents: Some(add.other_agents.clone()),
     };
     let reply = tasks::replace_offer(context, by, offer)?;
-    if context.has(Rule::ConsentStopsOneMachine) {
-        // A machine that has just become a worker can put its own settings in force.
-        consent::schedule_settling(context, &existing(context.state, &add.repo)?)?;
-    }
+    // A machine that has just become a worker can put its own settings in force.
+    consent::schedule_settling(context, &existing(context.state, &add.repo)?)?;
     Ok(reply)
 }
 
@@ -152,8 +147,7 @@ fn set_target(
     }
     let Some(settings) = &add.settings else { return Ok(()) };
     // Queued tasks were approved under the current mode.
-    if Rule::QueueKeepsItsLandMode.holds_at(version)
-        && settings.land != target.settings.land
+    if settings.land != target.settings.land
         && let Some(task) = queued
     {
         return Err(Rejection::conflict(format!(
@@ -274,9 +268,7 @@ pub(super) fn set_problem(
     update_holder(&mut repo, context.node, |holder| holder.problem = problem);
     save(context, &repo)?;
     tasks::schedule_assignment(context)?;
-    if context.has(Rule::TasksLandAsChanges) {
-        tasks::schedule_failover(context)?;
-    }
+    tasks::schedule_failover(context)?;
     Ok(Reply::Done)
 }
 

@@ -17,7 +17,6 @@ use crate::kernel::context::Context;
 use crate::kernel::store::{Fault, Read};
 use crate::protocol::command::agents::Right;
 use crate::protocol::command::{ClusterCommand, Command, RepoCommand};
-use crate::protocol::compat::Rule;
 use crate::protocol::limits::consent::INFORMED_MAX;
 use crate::protocol::rejection::Rejection;
 use crate::work::agents;
@@ -36,9 +35,6 @@ pub(super) fn refusal(
     context: &Context<'_>,
     command: &Command,
 ) -> Result<Option<Rejection>, Fault> {
-    if !context.has(Rule::ErasingNeedsTrust) {
-        return Ok(None);
-    }
     let state: &dyn Read = &*context.state;
     let sender = context.node;
     let why = if let Command::Cluster(ClusterCommand::Remove { node }) = command {
@@ -162,9 +158,6 @@ pub(crate) fn tell_of_purge(context: &mut Context<'_>, task: &Task) -> Result<()
     let Some(caller) = context.caller else {
         return Ok(());
     };
-    if !context.has(Rule::ErasingNeedsTrust) {
-        return Ok(());
-    }
     let mut told = Vec::from([task.created_by.clone()]);
     if let Some(node) = author_machine(context.state, task)? {
         told.extend(cluster::owner_of(context.state, node)?);
