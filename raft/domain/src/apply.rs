@@ -3,16 +3,15 @@
 //! The checks run in a fixed order, which is part of the contract (`tests/scripts/order/`):
 //!
 //! 1. the clock moves forward, or stays;
-//! 2. the cluster has the state version that the command needs;
-//! 3. the request id is well formed and belongs to the node; a repeated one gets its first answer
+//! 2. the request id is well formed and belongs to the node; a repeated one gets its first answer
 //!    again;
-//! 4. a node's request id that was answered and forgotten is refused;
-//! 5. the entry is not too late;
-//! 6. the actor may propose this command through this node;
-//! 7. there is room to record the answer;
-//! 8. if the actor belongs to an agent token, that token is valid and within its limits; and the
+//! 3. a node's request id that was answered and forgotten is refused;
+//! 4. the entry is not too late;
+//! 5. the actor may propose this command through this node;
+//! 6. there is room to record the answer;
+//! 7. if the actor belongs to an agent token, that token is valid and within its limits; and the
 //!    sender has the permission ([`senders`]), or else the audit log records the refusal;
-//! 9. the command runs on an overlay of its own; if it is refused, its writes and events are
+//! 8. the command runs on an overlay of its own; if it is refused, its writes and events are
 //!    discarded. Otherwise the moderated meetings that it changed take their next step.
 //!
 //! Then the answer is recorded, if the command ran or came too late. Any other refusal leaves the
@@ -22,7 +21,6 @@
 pub mod membership;
 pub mod system;
 mod timers;
-mod upgrades;
 
 use alloc::format;
 use alloc::vec::Vec;
@@ -55,7 +53,7 @@ use crate::work::{
 /// was done.
 ///
 /// # Errors
-/// A fault if the state cannot be read or written, or needs a newer binary.
+/// A fault if the state cannot be read or written.
 pub fn apply(
     store: &mut dyn Store,
     entry: &Entry,
@@ -63,15 +61,6 @@ pub fn apply(
 ) -> Result<Result<Reply, Rejection>, Fault> {
     // The clock also moves for an entry that is refused.
     let now = clock::advance(store, &entry.stamp)?;
-
-    let founds = matches!(entry.proposal.command, Command::Cluster(ClusterCommand::Found { .. }));
-    let is_current = founds && entry.proposal.version == crate::protocol::STATE_VERSION;
-    let version = system::state_version(store)?;
-    let version = if is_current { entry.proposal.version } else { version };
-    let needs = entry.proposal.version.max(entry.proposal.command.needs());
-    if needs > version {
-        return Ok(Err(Rejection::VersionTooNew { needs, has: version }));
-    }
 
     if let Err(refusal) = check_ids(entry) {
         return Ok(Err(refusal.truncated()));
@@ -87,7 +76,7 @@ pub fn apply(
     let outcome = match requests::look_up(store, entry, hash, watermark.as_ref())? {
         Lookup::Answered(outcome) => outcome,
         Lookup::Refused(refusal) => Err(refusal),
-        Lookup::New => run_new(store, entry, now, version, hash, &mut watermark, events)?,
+        Lookup::New => run_new(store, entry, now, hash, &mut watermark, events)?,
     };
 
     // Every proposal says which of its node's requests were answered, so that their records can be
@@ -122,7 +111,6 @@ fn run_new(
     store: &mut dyn Store,
     entry: &Entry,
     now: Clock,
-    version: u32,
     hash: [u8; 16],
     watermark: &mut Option<Watermark>,
     events: &mut Vec<Event>,
@@ -141,7 +129,7 @@ fn run_new(
     let outcome = if late {
         Err(Rejection::TooLate)
     } else {
-        let outcome = run_command(store, entry, now, version, caller.as_ref(), events)?;
+        let outcome = run_command(store, entry, now, caller.as_ref(), events)?;
         if matches!(entry.proposal.command, Command::System(_) | Command::Cluster(_)) {
             // These may have changed the watermark: by a boot, a removal, or the founding of the
             // cluster.
@@ -207,7 +195,6 @@ fn run_command(
     store: &mut dyn Store,
     entry: &Entry,
     now: Clock,
-    version: u32,
     caller: Option<&CallerRow>,
     events: &mut Vec<Event>,
 ) -> Result<Result<Reply, Rejection>, Fault> {
@@ -218,7 +205,6 @@ fn run_command(
         events: &mut caused,
         index: entry.index,
         now,
-        version,
         node: entry.stamp.node,
         actor: &entry.proposal.actor,
         caller,

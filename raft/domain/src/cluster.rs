@@ -25,7 +25,6 @@ use minicbor::{Decode, Encode};
 use nexus_ids::NodeId;
 
 pub use crate::cluster::former::may_have_left;
-pub(crate) use crate::cluster::former::remember_removals_above;
 pub(crate) use crate::cluster::invites::expire_invite;
 #[cfg(feature = "testing")]
 pub(crate) use crate::cluster::invites::timers;
@@ -38,7 +37,7 @@ pub(crate) use crate::cluster::voters::Voters;
 pub use crate::cluster::voters::{Availability, voters};
 use crate::kernel::context::{CommandError, Context};
 use crate::kernel::store::{Direction, Fault, Read};
-use crate::kernel::version::state_version;
+use crate::kernel::version::{VERSION, state_version};
 use crate::kernel::{names, requests};
 use crate::protocol::STATE_VERSION;
 use crate::protocol::command::{Role, Timing};
@@ -65,7 +64,7 @@ pub(crate) struct ClusterRow {
     /// The founding time.
     #[n(3)]
     pub(crate) founded_at: u64,
-    /// Every removed machine with a higher id is in `FORMER_NAMES`. Since state version 20.
+    /// Every removed machine with a higher id is in `FORMER_NAMES`.
     #[n(4)]
     pub(crate) remembered_above: Option<NodeId>,
 }
@@ -106,7 +105,7 @@ pub struct Member {
     /// The role that the member's invite specified.
     #[n(5)]
     pub role: Role,
-    /// The newest state version that its binary supports; 0 until its first start.
+    /// The state version of its binary; 0 until its first start.
     #[n(6)]
     pub supports: u32,
     /// The version of its binary, for display.
@@ -130,16 +129,17 @@ pub struct Member {
     /// Set if it joined with a reusable invite.
     #[n(13)]
     pub temporary: Option<Temporary>,
-    /// The id of the person who owns it, once its node has claimed one. State version 20.
+    /// The id of the person who owns it, once its node has claimed one.
     #[n(14)]
     pub owner: Option<String>,
-    /// True if it was admitted from state version 20 on, and so claims no other machine's owner.
+    /// True if it must not claim another machine's owner. Only a machine that is older than owners
+    /// may, because its login name was its person.
     #[n(15)]
     pub needs_new_owner: Option<bool>,
-    /// Set while it keeps the only vote for a trip. State version 23.
+    /// Set while it keeps the only vote for a trip.
     #[n(16)]
     pub trip: Option<Trip>,
-    /// The time before which only a person can end that trip. State version 25, as are those below.
+    /// The time before which only a person can end that trip.
     #[n(17)]
     pub trip_until: Option<u64>,
     /// True if it has been one of several voters.
@@ -286,16 +286,17 @@ pub(crate) fn found(
         authority: authority.into(),
         timing: Timing::Wired,
         founded_at: context.now.at,
-        remembered_above: (context.version == STATE_VERSION).then_some(NodeId(0)),
+        remembered_above: Some(NodeId(0)),
     };
     tables::CLUSTER.put(context.state, (), &row)?;
     let member = machine.member(context, FIRST_NODE, machine.name.into(), Role::Voter);
     tables::MEMBERS.put(context.state, FIRST_NODE, &member)?;
     requests::admit(context.state, FIRST_NODE)?;
-    if context.version == STATE_VERSION {
-        crate::kernel::version::VERSION.put(context.state, (), &STATE_VERSION)?;
-        tables::SIGNERS.put(context.state, (), &Signers::only(FIRST_NODE))?;
+    // A state that was migrated while it was still empty has its version already.
+    if !VERSION.has(context.state, ())? {
+        VERSION.put(context.state, (), &STATE_VERSION)?;
     }
+    tables::SIGNERS.put(context.state, (), &Signers::only(FIRST_NODE))?;
     events::record(context, "cluster.found", Some(cluster.into()), None)?;
     context.events.push(Event::Members { node: FIRST_NODE });
     context.events.push(Event::Timing);

@@ -25,7 +25,7 @@ use alloc::format;
 use alloc::string::{String, ToString};
 use alloc::vec::Vec;
 
-use nexus_ids::{CallerId as _, NodeId};
+use nexus_ids::NodeId;
 
 use crate::apply::membership;
 use crate::cluster::events::tables::{EVENT_ACTIONS, EVENT_WINDOW, EVENTS};
@@ -124,8 +124,8 @@ fn conversations(state: &dyn Read, found: &mut Vec<String>) -> Result<(), Fault>
             found.push(format!("conversation {id}: its row says {}", conversation.id));
         }
         let key = (conversation.last_active_tick, id.as_str());
-        let is_apart = !id.caller_kind().is_conversation() && INSTANCE_ACTIVITY.has(state, key)?;
-        if !is_apart && !ACTIVITY.has(state, key)? {
+        let index = if conversation.is_peer() { ACTIVITY } else { INSTANCE_ACTIVITY };
+        if !index.has(state, key)? {
             found.push(format!("conversation {id}: is not in the index of activity"));
         }
         if let Some(name) = conversation.held_name() {

@@ -20,13 +20,13 @@
 //! | Floor | Has |
 //! | --- | --- |
 //! | `migrate` | the conversion of old states and entries; no other floor uses it |
-//! | `apply` | the order of checks, timers, upgrades, and changes of membership |
+//! | `apply` | the order of checks, timers, and changes of membership |
 //! | `work` | tasks, repositories, runs, permissions, consent, webhooks, the audit log |
 //! | `content` | documents, projects and their files; it stands beside `work` |
 //! | `conversation` | agents, people, tokens, profiles; mail, chat, rooms, meetings, questions |
 //! | `cluster` | members, invites, voters, signers, liveness, the list of events |
 //! | `kernel` | store, tables, encoding, clock, timers, request ids, digests, `Context` |
-//! | `protocol` | entries, commands, replies, refusals, limits, state versions |
+//! | `protocol` | entries, commands, replies, refusals, limits, the state version |
 //!
 //! Layers: tests → testing → invariants → migrate → apply → content, work → conversation → cluster → kernel →
 //! protocol.
@@ -54,7 +54,6 @@
 //!    `conversation/meetings.rs` and `meetings/drafts.rs`: from a draft to its decision.
 //!    `meetings/news.rs`: how the other members learn of it.
 //! 7. `kernel/clock.rs`, `kernel/due.rs` and `apply/timers.rs`: time and timers.
-//!    `protocol/compat.rs`: state versions, and the [`Rule`]s that each has added.
 //!
 //! That is the core. For tasks, continue with `work/tasks.rs`.
 //!
@@ -65,12 +64,10 @@
 //!
 //! 1. Define it in its family's file in `protocol/command/`: a variant with the next number, who
 //!    may propose it (`origin`), and its name in logs (`kind`).
-//! 2. Give it a state version in `protocol/compat/needs.rs`. Unless your own change has added the
-//!    newest version, that has to be a new one, so that no node gets a command it does not know:
-//!    add it to `protocol/compat/versions.rs`, export it from this file, and raise [`SUPPORTED`].
-//!    `ops/docs/dev/state-versions.md` lists the tests that a new version needs. The command needs
-//!    no [`Rule`], unless it also changes what existing commands do. If temporary machines or
-//!    tokens need the command, list it in `work/senders.rs`.
+//! 2. Like any change of the rules, it needs a [`STATE_VERSION`] that no release has yet:
+//!    `ops/docs/dev/state-versions.md` says when to raise it. If temporary machines or tokens need
+//!    the command, list it in `work/senders.rs`. If it carries no content and no decision, list it
+//!    as housekeeping in `migrate/refusals.rs`.
 //! 3. Give it storage, if it needs any. Add an unused number above `0x10` to `TableId` in
 //!    `kernel/tables.rs`, and declare the table in the family's `tables.rs`, or at the top of the
 //!    family's only file. Everything that can grow needs a bound with its reason, in
@@ -80,24 +77,21 @@
 //!    That function first makes all checks in a fixed order, then all writes, and then adds the
 //!    events that wake waiters. It depends on nothing but its `Context`. Add the queries that read
 //!    the result.
-//! 5. If something is due later, add a `DueKind` in `protocol/command/system.rs`, its state version
-//!    in `needs.rs`, its number in `kernel/due.rs`, and a line in `apply/timers.rs`.
-//! 6. Add to `invariants` what must hold between its rows and others.
+//! 5. If something is due later, add a `DueKind` in `protocol/command/system.rs`, its number in
+//!    `kernel/due.rs`, and a line in `apply/timers.rs`.
+//! 6. Add to `invariants` what must hold between its rows and others. If it assumes a row or a field
+//!    that an older state lacks, let `migrate` write that.
 //! 7. Test it: one script for each situation, including every refusal, in
-//!    `tests/scripts/<family>/`, and one in `tests/scripts/compat/<family>/` for its refusal at the
-//!    previous version. Add a word for it to the scripts, in the repository's `tests/script/src`.
-//!    If its cost could grow with the state, measure that in `tests/domain/families/`.
+//!    `tests/scripts/<family>/`. Add a word for it to the scripts, in the repository's
+//!    `tests/script/src`. If its cost could grow with the state, measure that in
+//!    `tests/domain/families/`.
 //! 8. Teach `testing::Sequence` and `tests/domain/common` to generate it, and list it in
-//!    `tests/domain/properties.rs`. The generator must draw no random number for it before its
-//!    state version, or the replay of older versions fails: see `testing/sequence/pauses.rs`, or
-//!    without a [`Rule`], compare `system::state_version` with your version. If
-//!    `generated_sequences_are_not_trivial` then misses a rare command, widen its `SEEDS`.
+//!    `tests/domain/properties.rs`. If `generated_sequences_are_not_trivial` then misses a rare
+//!    command, widen its `SEEDS`.
 //! 9. Pin its encoding. Give it an unused number in `number` in `tests/domain/golden.rs`, or in the
-//!    family's function that `number` calls. For a new version, copy the newest
-//!    `tests/domain/logs/vN.rs`, list it in `all` in `logs/mod.rs`, and add its `COMMANDS` to the
-//!    sum in `every_command_keeps_its_bytes`. Then write the golden files with
-//!    `cargo run -p nexus-xtask -- fix`, and review the diff. Lines may be added, but only the
-//!    replay's hashes of scripts that you edited may change.
+//!    family's function that `number` calls. Add it to a log in `tests/domain/logs/`, and count it
+//!    in that log's `COMMANDS`. Then write the golden files with `cargo run -p nexus-xtask -- fix`,
+//!    and review the diff.
 #![no_std]
 #![deny(
     clippy::float_arithmetic,
@@ -144,15 +138,6 @@ pub use protocol::STATE_VERSION;
 pub use protocol::command::{
     AgentCommand, ChatCommand, ClusterCommand, Command, ConversationCommand, DocumentCommand,
     MailCommand, MeetingCommand, ProjectCommand, SystemCommand, TaskCommand,
-};
-pub use protocol::compat::Rule;
-pub use protocol::compat::versions::{
-    FIRST_VERSION, SUPPORTED, VERSION_AGENTS, VERSION_ASSET_NAMES, VERSION_CALLER_INDEXES,
-    VERSION_CHANGES, VERSION_CONSENT, VERSION_CONTAINERS, VERSION_HISTORY, VERSION_IDLE_RUNS,
-    VERSION_INVITATIONS, VERSION_LABELS, VERSION_MERGES, VERSION_NOTIFICATIONS,
-    VERSION_OFFER_FOLLOW_UPS, VERSION_OUTCOMES, VERSION_OWNERS, VERSION_PAUSES, VERSION_PEERS,
-    VERSION_PERMISSIONS, VERSION_PLANS, VERSION_QUESTIONS, VERSION_REPOSITORIES, VERSION_REVIEWS,
-    VERSION_REVISIONS, VERSION_SIGNERS, VERSION_TEAMS, VERSION_TEMPORARY_GRANTS, VERSION_VOTES,
 };
 pub use protocol::entry::{Actor, Answered, Entry, Proposal, RequestId, Stamp};
 pub use protocol::event::Event;

@@ -167,7 +167,6 @@ impl Migration {
             self.passes.pop();
         }
 
-        crate::conversation::meetings::index_all(store)?;
         // A machine may be upgraded again while it waits, and still has the same tail.
         if !PENDING.has(store, ())? {
             PENDING.put(store, (), &Pending::new(self.from))?;
@@ -196,7 +195,6 @@ fn as_node<T, E: From<Fault>>(
         events: &mut Vec::new(),
         index,
         now,
-        version: STATE_VERSION,
         node,
         actor: &Actor::Node,
         caller: None,

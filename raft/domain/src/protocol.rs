@@ -1,9 +1,8 @@
 //! The inputs and outputs of the state machine: log entries, commands, replies, refusals and
-//! events, with their limits and state versions. Nothing on this floor reads or writes the state.
+//! events, with their limits. Nothing on this floor reads or writes the state.
 
 pub(crate) mod calendar;
 pub mod command;
-pub(crate) mod compat;
 pub mod entry;
 pub mod event;
 pub mod labels;

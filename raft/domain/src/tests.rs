@@ -24,7 +24,7 @@ use crate::conversation::mail::{Inbox, MailTotals};
 use crate::conversation::meetings::tables::MEETING_READERS;
 use crate::kernel::requests::{CLIENT_COUNTS, CLIENT_HOURS};
 use crate::kernel::store::MemoryStore;
-use crate::kernel::version::VERSION;
+use crate::protocol::STATE_VERSION;
 use crate::protocol::command::mail::MailCommand;
 use crate::protocol::command::meetings::{Approver, MeetingCommand, Mode, Since};
 use crate::protocol::command::projects::{Content, Manifest, UploadTarget};
@@ -51,7 +51,7 @@ fn run(
         index,
         stamp: Stamp { tick: index, at: index, node: NodeId(1) },
         proposal: Proposal {
-            version: 1,
+            version: STATE_VERSION,
             request: RequestId::Node { node: NodeId(1), boot: 0, counter: index },
             actor,
             answered: Answered { boot: 0, below: 0 },
@@ -289,7 +289,7 @@ fn client_ids_are_limited_and_never_dropped() {
         let room = Room::Global;
         let category = Category::None;
         let proposal = Proposal {
-            version: 1,
+            version: STATE_VERSION,
             request: RequestId::Client(id.into()),
             actor: Actor::Caller("claude:a".into()),
             answered: Answered { boot: 0, below: 0 },
@@ -300,8 +300,6 @@ fn client_ids_are_limited_and_never_dropped() {
         apply(state, &Entry { index, stamp, proposal }, &mut Vec::new()).unwrap()
     };
     CLIENT_COUNTS.put(&mut state, "claude:a", &(limits::CLIENT_IDS_MAX - 1)).unwrap();
-    assert_eq!(post(&mut state, 5, "last"), Err(Rejection::TooManyRequests { limit: 1_000 }));
-    VERSION.put(&mut state, (), &crate::protocol::compat::versions::VERSION_PLANS).unwrap();
     let last = post(&mut state, 6, "last").unwrap();
     assert!(is_full(&post(&mut state, 7, "more"), "requestId"));
     assert_eq!(post(&mut state, 8, "last"), Ok(last));
@@ -316,8 +314,6 @@ fn local_read_marks_only_its_own_message() {
     send(&mut state, 6).unwrap();
     let mark =
         |message, is_confirmed| Command::Mail(MailCommand::MarkRead { message, is_confirmed });
-    assert!(matches!(run(&mut state, 7, "", mark(2, true)), Err(Rejection::VersionTooNew { .. })));
-    VERSION.put(&mut state, (), &crate::protocol::compat::versions::VERSION_PLANS).unwrap();
     let by_agent = run(&mut state, 8, "claude:a", mark(2, true));
     assert!(matches!(by_agent, Err(Rejection::Forbidden { .. })));
     assert!(matches!(run(&mut state, 9, "", mark(3, true)), Err(Rejection::NotFound { .. })));
@@ -338,7 +334,6 @@ fn expiry_of_client_ids_lets_other_timers_run() {
     use crate::protocol::command::{DueKind, SystemCommand};
 
     let mut state = cluster();
-    VERSION.put(&mut state, (), &crate::protocol::compat::versions::VERSION_PLANS).unwrap();
     for number in 0..=limits::FIRE_IDS_MAX {
         let id = format!("id-{number}");
         CLIENT_HOURS.put(&mut state, (0, "claude:a", id.as_str()), &()).unwrap();

@@ -107,7 +107,6 @@ fn system(
             software: text(args.take_key("software").unwrap_or("0.1.0")),
         },
         "clock-step" => SystemCommand::ClockStep { at: position(args, "time")? },
-        "upgrade" => SystemCommand::Upgrade { to: position(args, "version")? },
         // Without arguments it fires the first timer.
         "fire" => match args.next_pos() {
             Some(due) => SystemCommand::Fire {

@@ -28,7 +28,7 @@ use goldenscript::ArgumentConsumer;
 use nexus_domain::command::{ClusterCommand, Command, SystemCommand};
 use nexus_domain::{
     Actor, Answered, Clock, Entry, Event, MemoryStore, NodeId, Overlay, Proposal, RequestId,
-    SUPPORTED, Stamp, apply, cluster, codec, digest, due, invariants, limits,
+    STATE_VERSION, Stamp, apply, cluster, codec, digest, due, invariants, limits,
 };
 
 type Result<T> = std::result::Result<T, Box<dyn Error>>;
@@ -41,7 +41,7 @@ const HINTS_MAX: usize = 3;
 /// A command of the state machine is written as `name arguments`. These keys change its defaults:
 /// `node=` (1), `as=` (the caller; `node` for the node itself), `req=` (a client's request id),
 /// `boot=` and `n=` (a node's request id; by default its current boot and the next counter),
-/// `below=` (up to which counter of `abboot=` requests are answered), `version=`, `until=` (the
+/// `below=` (up to which counter of `abboot=` requests are answered), `until=` (the
 /// tick after which it is too late), `index=`. Time only moves with `pass`. Messages go to the
 /// global chat unless `in=` names a meeting. After each command the invariants must hold, and a
 /// refusal must not have changed the content.
@@ -58,21 +58,14 @@ const HINTS_MAX: usize = 3;
 /// From `team` on, `as=` takes names too, each answer follows its command's word, and in the place
 /// of hints (unless `hints` asks for them) come the first lines of the cluster's notifications.
 ///
-/// The cluster has the current state version, [`SUPPORTED`], which queries show as `current`;
-/// `started` takes `supports=current`. A new script needs no version of its own. The first line
-/// takes these keys:
+/// Queries show the state version as `current`, and `started` takes `supports=current`. The first
+/// line takes these keys:
 ///
 /// - `trusting=true`: every permanent machine trusts all others, so no task waits for consent.
-/// - `replay=N`: the script was written for version N, and the replay hashes it there. It keeps the
-///   boot number and the log indexes of that version.
-/// - `version=N`: the script is pinned to version N. Only scripts in `compat/` may be.
+/// - `skip=N`: alpha starts a second time, and N log indexes stay unused. Ids of machines, meetings
+///   and uploads are log indexes, which a script's lines may name. A new script needs no `skip=`.
 #[derive(Debug)]
 pub struct Runner {
-    mode: Mode,
-    /// The state version of a script that is not pinned.
-    current: u32,
-    /// The state version at which the first line has pinned the script.
-    pinned: Option<u32>,
     is_trusting: bool,
     store: MemoryStore,
     index: u64,
@@ -88,29 +81,9 @@ pub struct Runner {
     refusal: Option<String>,
 }
 
-/// The treatment of a version in a script's first line.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-enum Mode {
-    /// `version=` is refused.
-    Current,
-    /// `version=` pins the script.
-    Compat,
-    /// `replay=` pins it too.
-    Replay,
-}
-
-impl Runner {
-    /// Creates the runner for a script, given its path below the folder of all scripts.
-    #[must_use]
-    pub fn for_script(name: &str) -> Self {
-        Self::new(if name.starts_with("compat/") { Mode::Compat } else { Mode::Current })
-    }
-
-    fn new(mode: Mode) -> Self {
+impl Default for Runner {
+    fn default() -> Self {
         Self {
-            mode,
-            current: SUPPORTED,
-            pinned: None,
             is_trusting: false,
             store: MemoryStore::default(),
             index: 2,
@@ -209,35 +182,14 @@ pub fn scripts(folder: &Path) -> Result<BTreeMap<String, String>> {
     Ok(scripts)
 }
 
-/// The entries that a script applies.
-#[derive(Debug)]
-pub struct Log {
-    /// The entries, in their order.
-    pub entries: Vec<Entry>,
-    /// True if the state version came from the script's first line.
-    pub is_pinned: bool,
-}
-
-/// Returns a script's entries at the state version for which its output is written.
+/// Returns a script's entries.
 ///
 /// # Errors
 /// If a line is no valid command.
-pub fn log(script: &str) -> Result<Log> {
-    record(Runner::new(Mode::Compat), script)
-}
-
-/// Returns a script's entries at the state version in its first line, or else at `fallback`.
-///
-/// # Errors
-/// If a line is no valid command.
-pub fn replay_log(script: &str, fallback: u32) -> Result<Log> {
-    record(Runner { current: fallback, ..Runner::new(Mode::Replay) }, script)
-}
-
-fn record(mut runner: Runner, script: &str) -> Result<Log> {
-    runner.recorded = Some(Vec::new());
+pub fn log(script: &str) -> Result<Vec<Entry>> {
+    let mut runner = Runner { recorded: Some(Vec::new()), ..Runner::default() };
     goldenscript::generate(&mut runner, script)?;
-    Ok(Log { entries: runner.recorded.unwrap_or_default(), is_pinned: runner.pinned.is_some() })
+    Ok(runner.recorded.unwrap_or_default())
 }
 
 /// Returns the state after some lines of a script.
@@ -245,7 +197,7 @@ fn record(mut runner: Runner, script: &str) -> Result<Log> {
 /// # Errors
 /// If a line is no valid command, or is refused.
 pub fn state<'a>(lines: impl IntoIterator<Item = &'a str>) -> Result<MemoryStore> {
-    let mut runner = Runner::new(Mode::Compat);
+    let mut runner = Runner::default();
     for line in lines {
         goldenscript::generate(&mut runner, &format!("{line}\n---\n"))?;
         if let Some(refusal) = runner.refusal {
@@ -343,7 +295,7 @@ impl Runner {
             below: key(args, "below")?.unwrap_or(0),
         };
         let proposal = Proposal {
-            version: key(args, "version")?.unwrap_or_else(|| command.needs()),
+            version: STATE_VERSION,
             request,
             actor: Actor::Node,
             answered,
@@ -362,9 +314,7 @@ impl Runner {
     /// Applies an entry as a batch of its own, after encoding and decoding it.
     fn apply(&mut self, entry: &Entry) -> Result<String> {
         let bytes = codec::encode_entry(&entry.stamp, &entry.proposal);
-        if entry.proposal.version <= SUPPORTED {
-            assert_eq!(&codec::decode_entry(entry.index, &bytes)?, entry);
-        }
+        assert_eq!(&codec::decode_entry(entry.index, &bytes)?, entry);
         let before = digest::read(&self.store)?;
         let mut overlay = Overlay::new(&self.store);
         let mut events = Vec::new();

@@ -7,7 +7,7 @@ use nexus_domain::command::presence::NodeState;
 use nexus_domain::reply::IdRange;
 use nexus_domain::{
     Actor, Direction, KeyRange, MemoryStore, NodeId, Read, RequestId, chat, clock, cluster,
-    conversations, digest, due, events, requests, system,
+    conversations, digest, due, events, requests,
 };
 
 use super::{Result, agents, key, meetings, position, project_queries, work};
@@ -18,7 +18,7 @@ struct Version(u32);
 impl std::fmt::Debug for Version {
     fn fmt(&self, formatter: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
         match self.0 {
-            nexus_domain::SUPPORTED => write!(formatter, "current"),
+            nexus_domain::STATE_VERSION => write!(formatter, "current"),
             number => write!(formatter, "{number}"),
         }
     }
@@ -70,10 +70,6 @@ pub(super) fn run(
             let away: Vec<_> =
                 away.map(|record| (record.node, record.state, record.since)).collect();
             writeln!(out, "{away:?}")?;
-        }
-        "supported" => {
-            let tick = clock::clock(state)?.tick;
-            writeln!(out, "{:?}", Version(system::supported_by_all(state, tick)?))?;
         }
         "who-votes" => writeln!(out, "{:?}", cluster::voters(state)?)?,
         "who-signs" => writeln!(out, "{}", who_signs(state)?)?,

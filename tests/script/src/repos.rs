@@ -9,7 +9,7 @@
 use goldenscript::ArgumentConsumer;
 use nexus_domain::command::RepoCommand;
 use nexus_domain::command::repos::{
-    AddRepo, Approver, Check, Checkpoint, Container, ContainerChoice, LandMode, Landing,
+    AddRepo, Approver, Check, Checkpoint, Container, ContainerChoice, LandMode,
     NetworkAccess, Pause, RepoSettings, Report, Stored, Submission, WorkerProblem,
 };
 use nexus_domain::tasks::{self, CodeChange, Task, Workflow};
@@ -200,21 +200,6 @@ fn report(args: &mut ArgumentConsumer<'_>) -> Result<Report> {
         "blocked" => Report::Blocked { why: args.next_pos().map(text) },
         "interrupted" => Report::Interrupted { why: words(args) },
         "needs-person" => Report::NeedsPerson { why: words(args) },
-        "landed" => {
-            let from = commit(&words(args));
-            let to = stored(args)?;
-            Report::Landed { check: check(args, &to.commit)?, landing: Landing::Head { from, to } }
-        }
-        "pull-request" => {
-            Report::Landed { landing: Landing::PullRequest { url: words(args) }, check: None }
-        }
-        "conflict" => {
-            Report::Conflict { head: commit(&words(args)), files: list(args, "files", "") }
-        }
-        "merge-failed" => Report::MergeCheckFailed {
-            head: commit(&words(args)),
-            check: check(args, &commit("f"))?.ok_or("exit= must be given")?,
-        },
         word => return Err(format!("{word} is no report").into()),
     })
 }

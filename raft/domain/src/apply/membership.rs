@@ -1,7 +1,6 @@
 //! The commands of the cluster. Most are passed on to the floor `cluster`. Those that also concern
 //! people, trust or tasks are implemented here, above all of these.
 
-mod aliases;
 mod always_on;
 mod owners;
 mod rebuild;
@@ -31,9 +30,6 @@ pub(super) fn run(
     match command {
         ClusterCommand::Found { cluster, authority, public_key, name, host } => {
             let machine = Machine { public_key, name, host };
-            if context.version == crate::protocol::STATE_VERSION {
-                crate::conversation::meetings::index_all(context.state)?;
-            }
             cluster::found(context, cluster, authority, &machine)
         }
         ClusterCommand::Invite { id, secret_hash, role, ttl } => {
@@ -64,7 +60,6 @@ pub(super) fn run(
         ClusterCommand::BeginTrip { millis } => trips::begin(context, *millis),
         ClusterCommand::SetAlwaysOn { node } => always_on::choose(context, *node),
         ClusterCommand::ShareOwner { invite } => invites::share_owner(context, invite),
-        ClusterCommand::MergePerson { person } => aliases::merge(context, person),
         ClusterCommand::SetTiming { timing } => cluster::set_timing(context, *timing),
         ClusterCommand::Appoint { node } => signers::appoint(context, *node),
         ClusterCommand::HoldKey { generation } => signers::record_key(context, *generation),

@@ -1,24 +1,20 @@
-//! The commands of the system itself: boots, clock steps, upgrades and timers.
+//! The commands of the system itself: boots, clock steps and timers.
 
 use alloc::format;
 use alloc::string::ToString;
-use alloc::vec::Vec;
 
-use nexus_ids::NodeId;
-
-use super::{timers, upgrades};
+use super::timers;
+use crate::cluster;
 use crate::cluster::tables::MEMBERS;
-use crate::cluster::{self, events};
 use crate::conversation::conversations;
-use crate::kernel::clock::{self, CLOCK, Clock};
+use crate::kernel::clock::{CLOCK, Clock};
 use crate::kernel::context::{CommandError, Context};
 use crate::kernel::due::Due;
 use crate::kernel::store::{Fault, Read};
-use crate::kernel::version::VERSION;
 pub use crate::kernel::version::state_version;
 use crate::kernel::{alarms, requests};
+use crate::protocol::STATE_VERSION;
 use crate::protocol::command::{Command, SystemCommand};
-use crate::protocol::compat::versions::SUPPORTED;
 use crate::protocol::entry::Entry;
 use crate::protocol::event::Event;
 use crate::protocol::limits;
@@ -29,58 +25,26 @@ use crate::work::agents;
 /// The end of the year 9999, in milliseconds since 1970: the latest time in RFC 3339 format.
 pub(crate) const TIME_MAX: u64 = 253_402_300_799_999;
 
-/// Returns the newest state version that all members support, including sleeping ones, but not
-/// those that were away for more than 30 days (decision 103). Returns 0 if there are no members.
-///
-/// # Errors
-/// A fault if the state cannot be read.
-pub fn supported_by_all(state: &dyn Read, now_tick: u64) -> Result<u32, Fault> {
-    let gone = gone(state, now_tick)?;
-    let members = cluster::members(state)?;
-    let counted = members.iter().filter(|member| !gone.contains(&member.id));
-    Ok(counted.map(|member| member.supports).min().unwrap_or_default())
-}
-
-/// Returns the state version, if this binary supports it.
+/// Returns the version of a stored state, unless that is newer than this binary's.
 ///
 /// # Errors
 /// A fault that names the required binary version ([`Fault::is_too_old`]), or a fault if the state
 /// cannot be read.
 pub fn known_version(state: &dyn Read) -> Result<u32, Fault> {
     let version = state_version(state)?;
-    if version > crate::protocol::STATE_VERSION {
-        Err(too_old(state, version)?)
-    } else {
-        Ok(version)
+    if version <= STATE_VERSION {
+        return Ok(version);
     }
-}
 
-/// Returns the fault for a state version that needs a newer binary.
-fn too_old(state: &dyn Read, version: u32) -> Result<Fault, Fault> {
-    let members = cluster::members(state)?;
+    // A newer version may have changed the rows of members too.
+    let members = cluster::members(state).unwrap_or_default();
     let newest = members.iter().filter(|member| member.supports >= version);
     let program = newest.map(|member| member.software.as_str()).max().unwrap_or_default();
     let to = if program.is_empty() { "a newer program" } else { program };
-
-    let gone = gone(state, clock::clock(state)?.tick)?;
-    let mut left_out = members.iter().filter(|member| gone.contains(&member.id)).peekable();
-    let mut what = format!(
+    Err(Fault::too_old(format!(
         "this node is too old for the cluster: upgrade to {to}, the data stay; state version \
-         {version} is in use and {SUPPORTED} is what this program knows"
-    );
-
-    if left_out.peek().is_some() {
-        let names: Vec<&str> = left_out.map(|member| member.name.as_str()).collect();
-        what.push_str("; not waited for, being away for more than 30 days: ");
-        what.push_str(&names.join(", "));
-    }
-    Ok(Fault::too_old(what))
-}
-
-/// Returns the nodes for which the others no longer wait.
-fn gone(state: &dyn Read, now_tick: u64) -> Result<Vec<NodeId>, Fault> {
-    let records = conversations::nodes(state)?.into_iter();
-    Ok(records.filter(|record| record.is_gone(now_tick)).map(|record| record.node).collect())
+         {version} is in use and {STATE_VERSION} is what this program knows"
+    )))
 }
 
 pub(crate) fn run(
@@ -93,7 +57,6 @@ pub(crate) fn run(
             started(context, &start)
         }
         SystemCommand::ClockStep { at } => clock_step(context, *at),
-        SystemCommand::Upgrade { to } => upgrade(context, *to),
         SystemCommand::Fire { due, kind, id, generation } => {
             let due = Due { due: *due, kind: *kind, id: id.clone(), generation: *generation };
             timers::fire(context, &due)
@@ -174,40 +137,5 @@ fn clock_step(context: &mut Context<'_>, at: u64) -> Result<Reply, CommandError>
     context.now = Clock { tick: context.now.tick, at };
     CLOCK.put(context.state, (), &context.now)?;
     alarms::arm_timer(context)?;
-    Ok(Reply::Done)
-}
-
-fn upgrade(context: &mut Context<'_>, to: u32) -> Result<Reply, CommandError> {
-    let has = state_version(context.state)?;
-    if has.checked_add(1) != Some(to) {
-        let what = format!("state version: is {has} and can only increase by one, not to {to}");
-        return Err(Rejection::conflict(what).into());
-    }
-
-    let gone = gone(context.state, context.now.tick)?;
-    for member in cluster::members(context.state)? {
-        // The node that proposes this is up, whatever was recorded, so at least one member is
-        // checked.
-        let asked = member.id == context.node || !gone.contains(&member.id);
-        if member.supports < to && asked {
-            return Err(Rejection::conflict(format!(
-                "state version {to}: node {} ({}) supports {} only; upgrade it first",
-                member.id, member.name, member.supports
-            ))
-            .into());
-        }
-    }
-
-    if to > SUPPORTED {
-        // The checks passed, although this binary does not know the version: its node was away too
-        // long to be counted, or was downgraded. The other nodes upgrade, so this one has to stop.
-        return Err(too_old(context.state, to)?.into());
-    }
-
-    VERSION.put(context.state, (), &to)?;
-    upgrades::on_upgrade(context, to)?;
-    let detail = format!("state version {has} to {to}");
-    events::record(context, "cluster.upgrade", None, Some(detail))?;
-    context.events.push(Event::Version);
     Ok(Reply::Done)
 }

@@ -72,7 +72,7 @@ pub struct Invite {
     /// Set if several machines may join with it.
     #[n(9)]
     pub reusable: Option<Reusable>,
-    /// True if its machine gets the owner of the inviting one. State version 25.
+    /// True if its machine gets the owner of the inviting one.
     #[n(10)]
     pub shares_owner: Option<bool>,
 }

@@ -33,7 +33,7 @@ pub(crate) struct NodeRow {
     /// The tick of its timer for unread mail, if one is set.
     #[n(3)]
     pub(crate) due: Option<u64>,
-    /// Set if its own limit of automatic turns replaces loop protection. State version 26.
+    /// Set if its own limit of automatic turns replaces loop protection.
     #[n(4)]
     pub(crate) has_turn_limit: Option<bool>,
 }

@@ -2,8 +2,7 @@
 //!
 //! The leader appoints signers. Each fetches the key from an existing signer, and then records that
 //! here. A removed signer still knows the key, so a remaining one replaces the authority, which
-//! invalidates the old key. State version 3 added this; before it, nothing was recorded and the
-//! first node was the only signer.
+//! invalidates the old key.
 
 use alloc::format;
 use alloc::string::ToString;
@@ -12,7 +11,7 @@ use alloc::vec::Vec;
 use minicbor::{Decode, Encode};
 use nexus_ids::NodeId;
 
-use super::{display_name, existing, founder, temporary};
+use super::{display_name, existing, temporary};
 use crate::cluster::{events, tables};
 use crate::kernel::context::{CommandError, Context};
 use crate::kernel::store::{Fault, Read};
@@ -60,17 +59,12 @@ pub struct FormerAuthority {
     pub link: Vec<u8>,
 }
 
-/// Returns the signers. Before any were recorded, the first node is the only one.
+/// Returns the signers.
 ///
 /// # Errors
 /// A fault if the state cannot be read.
 pub fn signers(state: &dyn Read) -> Result<Signers, Fault> {
-    if let Some(row) = tables::SIGNERS.get(state, ())? {
-        return Ok(row);
-    }
-    let founder: Vec<NodeId> = founder(state)?.into_iter().map(|member| member.id).collect();
-    let exposed = founder.is_empty();
-    Ok(Signers { appointed: founder.clone(), holders: founder, exposed, ..Signers::default() })
+    Ok(tables::SIGNERS.get(state, ())?.unwrap_or_default())
 }
 
 pub(crate) fn appoint(context: &mut Context<'_>, node: NodeId) -> Result<Reply, CommandError> {

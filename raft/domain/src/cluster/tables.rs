@@ -17,7 +17,7 @@ pub(crate) const MEMBERS: Table<NodeId, Member> = Table::new(TableId::Members);
 pub(crate) const INVITES: Table<String, Invite> = Table::new(TableId::Invites);
 /// The last recorded voters, one row.
 pub(crate) const VOTERS: Table<(), Voters> = Table::new(TableId::Voters);
-/// The signers, one row; missing before state version 3.
+/// The signers, one row.
 pub(crate) const SIGNERS: Table<(), Signers> = Table::new(TableId::Signers);
 /// The state of nodes, if anything was recorded.
 pub(crate) const NODES: Table<NodeId, NodeRow> = Table::new(TableId::Nodes);

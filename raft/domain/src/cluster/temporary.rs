@@ -1,4 +1,4 @@
-//! Temporary members: workers that joined with a reusable invite. State version 11.
+//! Temporary members: workers that joined with a reusable invite.
 //!
 //! They are learners, so they never vote and never get the authority's key. They cannot invite, so
 //! revoking their invite stops all joins that it allowed. The leader removes one that has been away

@@ -3,8 +3,8 @@
 //! The state only records the request. The planner moves the vote by an ordinary change of
 //! Raft's membership, so there is never more than one log.
 //!
-//! A trip lasts for its duration, and then until the machines meet. One from before state version
-//! 25 has no duration, needs a cluster of two, and ends after the first absence of either machine.
+//! A trip lasts for its duration, and then until the machines meet. One without a duration
+//! needs a cluster of two, and ends after the first absence of either machine.
 
 use minicbor::{Decode, Encode};
 use nexus_ids::NodeId;

@@ -192,7 +192,7 @@ fn sync(
     events::record(context, "doc.sync", Some(id.into()), Some(title.into()))?;
     context.events.push(Event::Document { id: id.into() });
     let before = before.map(Document::written);
-    Ok(revisions::answer(context, before, &document.updated_by, Reply::Done))
+    Ok(revisions::answer(before, &document.updated_by, Reply::Done))
 }
 
 fn delete(context: &mut Context<'_>, id: &str) -> Result<Reply, CommandError> {
@@ -226,5 +226,5 @@ fn set_strategy(context: &mut Context<'_>, content: &Content) -> Result<Reply, C
     events::record(context, "strategy.update", None, None)?;
     context.events.push(Event::Strategy);
     let before = before.map(Strategy::written);
-    Ok(revisions::answer(context, before, &strategy.updated_by, Reply::Done))
+    Ok(revisions::answer(before, &strategy.updated_by, Reply::Done))
 }

@@ -112,8 +112,7 @@ pub(crate) struct Details {
     /// The creation time, in milliseconds since 1970.
     #[n(11)]
     pub(crate) created_at: u64,
-    /// The time of the last write to the manifest or notes; `None` if that was before state
-    /// version 2.
+    /// The time of the last write to the manifest or notes.
     #[n(12)]
     pub(crate) written_at: Option<u64>,
     /// The author of that write.

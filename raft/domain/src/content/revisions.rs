@@ -3,7 +3,7 @@
 //! Two callers that read the same text and both write it back must not lose the first one's work
 //! unnoticed. So a change can state what it expects to replace, and is refused if that is not what
 //! is there. A change that states nothing replaces anything, and its answer says whose text that
-//! was, unless it was the caller's own. Both need state version 2.
+//! was, unless it was the caller's own.
 
 use alloc::string::String;
 
@@ -68,12 +68,7 @@ pub(crate) fn time(context: &Context<'_>, replaced: Option<u64>) -> u64 {
 
 /// Returns the answer to a change by `by`, which names the previous writer if that was another
 /// caller.
-pub(crate) fn answer(
-    context: &Context<'_>,
-    replaced: Option<Written>,
-    by: &str,
-    answer: Reply,
-) -> Reply {
+pub(crate) fn answer(replaced: Option<Written>, by: &str, answer: Reply) -> Reply {
     match replaced {
         Some(old) if old.by != by => Reply::Replaced { at: old.at, by: old.by },
         _ => answer,

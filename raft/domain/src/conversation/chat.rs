@@ -130,7 +130,7 @@ pub(crate) struct RoomState {
     pub(crate) swept: Option<u64>,
 }
 
-/// The last pruning of the global chat, from state version 2 on.
+/// The last pruning of the global chat.
 #[derive(Clone, Debug, PartialEq, Eq, Encode, Decode)]
 pub struct Pruning {
     /// The id of the conversation or instance that pruned the chat.
@@ -202,7 +202,7 @@ fn room_state(state: &dyn Read, room: &Room) -> Result<RoomState, Fault> {
     Ok(tables::ROOMS.get(state, room_key(room))?.unwrap_or_default())
 }
 
-/// Returns the last pruning of the global chat; `None` if that was before state version 2.
+/// Returns the last pruning of the global chat; `None` if that was before nexus 0.2.
 ///
 /// # Errors
 /// A fault if the state cannot be read.

@@ -39,7 +39,6 @@ pub use crate::conversation::conversations::turns::is_awaited;
 pub use crate::kernel::callers::CallerRow;
 use crate::kernel::context::CommandError;
 use crate::kernel::store::{Direction, Fault, Read};
-use crate::kernel::version::state_version;
 use crate::protocol::command::{Client, Status};
 use crate::protocol::limits;
 use crate::protocol::rejection::Rejection;
@@ -57,7 +56,7 @@ pub(crate) struct Totals {
 /// # Errors
 /// A fault if the state cannot be read.
 pub fn next_name(state: &dyn Read, client: Client, id: &str, cwd: &str) -> Result<String, Fault> {
-    let first = presence::default_name(state_version(state)?, client, id, cwd);
+    let first = presence::default_name(client, id, cwd);
     if first.is_empty() {
         return Ok(first);
     }

@@ -20,6 +20,7 @@ use crate::kernel::context::{CommandError, Context};
 use crate::kernel::due::{self, Due};
 use crate::kernel::store::{Direction, Fault, Read};
 use crate::kernel::tally;
+use crate::kernel::wording::Text as _;
 use crate::protocol::command::decisions::Motion;
 use crate::protocol::command::{DecisionCommand, DueKind};
 use crate::protocol::event::Event;
@@ -232,7 +233,7 @@ fn reopen(
 ) -> Result<Decision, CommandError> {
     let mut decision = existing(context.state, id)?;
     let Phase::Decided { option, by: decider } = decision.phase.clone() else {
-        let what = context.render(&Refusal::Vote { id, why: "is still open; vote on it" });
+        let what = Refusal::Vote { id, why: "is still open; vote on it" }.render();
         return Err(Rejection::conflict(what).into());
     };
     if people::is_person(&decider) {
@@ -246,7 +247,7 @@ fn reopen(
     }
     if decision.reopenings.len() >= team::DECISION_ROUNDS_MAX {
         let why = "was reopened 10 times, which is the limit; the result is final";
-        return Err(Rejection::full(context.render(&Refusal::Vote { id, why })).into());
+        return Err(Rejection::full(Refusal::Vote { id, why }.render()).into());
     }
     decision.reopenings.push(Reopening { by: by.clone(), evidence: evidence.into(), was: option });
     decision.by = by;
@@ -303,7 +304,7 @@ fn undecided(context: &Context<'_>, id: u64) -> Result<Decision, CommandError> {
     let decision = existing(context.state, id)?;
     if let Phase::Decided { option, .. } = &decision.phase {
         let why = format!("is already decided ({option:.80}); reopen it if you have new evidence");
-        let what = context.render(&Refusal::Vote { id, why: &why });
+        let what = Refusal::Vote { id, why: &why }.render();
         return Err(Rejection::conflict(what).into());
     }
     Ok(decision)

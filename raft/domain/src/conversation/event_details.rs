@@ -1,7 +1,7 @@
 //! The details of events, worded for people.
 //!
 //! An event stores its details in a terse form that never changes. They are worded when they are
-//! read, because even a new cluster records its first events under the oldest state version. This
+//! read, so that their wording can change without a state version. This
 //! module is the only code that takes those forms apart for display.
 
 use alloc::format;

@@ -111,13 +111,13 @@ pub struct Envelope {
     /// Set if the message was read out of order, as from an outbox; true once that is certain.
     #[n(15)]
     pub local_read: Option<bool>,
-    /// The id of the copy that the reader's successor has got. State version 26.
+    /// The id of the copy that the reader's successor has got.
     #[n(16)]
     pub forwarded_as: Option<u64>,
-    /// For such a copy, the id that the sender knows. State version 26.
+    /// For such a copy, the id that the sender knows.
     #[n(17)]
     pub copy_of: Option<u64>,
-    /// The sender's successor, which gets the replies. State version 26.
+    /// The sender's successor, which gets the replies.
     #[n(18)]
     pub answer_to: Option<String>,
 }

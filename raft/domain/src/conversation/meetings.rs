@@ -53,10 +53,7 @@ pub(crate) use crate::conversation::meetings::drafts::remind;
 pub(crate) use crate::conversation::meetings::hearing::has_missed;
 pub use crate::conversation::meetings::ids::{by_short_id, short_id};
 pub use crate::conversation::meetings::invitations::Invitation;
-#[cfg(feature = "testing")]
-pub(crate) use crate::conversation::meetings::joined::is_indexed;
 pub use crate::conversation::meetings::joined::own_meeting;
-pub(crate) use crate::conversation::meetings::joined::{begin_index, index_all};
 pub(crate) use crate::conversation::meetings::lifecycle::{activate, create, end};
 pub(crate) use crate::conversation::meetings::members::release;
 pub(crate) use crate::conversation::meetings::moderator::{check_time, moderate_changed};
@@ -179,13 +176,13 @@ pub struct Meeting {
     /// The member that holds the user's seat, and so decides drafts.
     #[n(16)]
     pub seat: Option<String>,
-    /// The tick of its end; `None` while it is active, and if it ended before state version 11.
+    /// The tick of its end; `None` while it is active.
     #[n(17)]
     pub ended_tick: Option<u64>,
     /// The question, the limits and the progress of a moderated meeting.
     #[n(18)]
     pub agenda: Option<Agenda>,
-    /// The number of a person's newest message, other than a draft. State version 21.
+    /// The number of a person's newest message, other than a draft.
     #[n(19)]
     pub person_message: Option<u64>,
 }
@@ -305,16 +302,16 @@ pub struct Member {
     /// The number of requests that its node has answered for it.
     #[n(16)]
     pub runs: Option<usize>,
-    /// The last message that has asked this member alone for its turn. State version 21.
+    /// The last message that has asked this member alone for its turn.
     #[n(17)]
     pub asked: Option<u64>,
-    /// The last message that a prompt or a tool's result has shown it. State version 21.
+    /// The last message that a prompt or a tool's result has shown it.
     #[n(18)]
     pub shown: Option<u64>,
-    /// The machine and folder of an installed agent that has no profile. State version 21.
+    /// The machine and folder of an installed agent that has no profile.
     #[n(19)]
     pub host: Option<Host>,
-    /// The turn in which its model's provider has failed, until it answers. State version 21.
+    /// The turn in which its model's provider has failed, until it answers.
     #[n(20)]
     pub paused: Option<u64>,
 }
@@ -340,7 +337,7 @@ pub struct Stance {
     /// The time of the stance, in milliseconds since 1970.
     #[n(5)]
     pub at: u64,
-    /// The last message that an agent had been shown; `None` for a person. State version 21.
+    /// The last message that an agent had been shown; `None` for a person.
     #[n(6)]
     pub shown: Option<u64>,
 }
@@ -354,9 +351,6 @@ pub(crate) struct Totals {
     /// The number of starts and reopenings so far.
     #[n(1)]
     pub(crate) turns: u64,
-    /// That number at the upgrade to state version 12, from which on members are indexed.
-    #[n(2)]
-    pub(crate) indexed_after: Option<u64>,
 }
 
 pub(crate) fn run(
@@ -531,7 +525,7 @@ pub(crate) fn readers(state: &dyn Read, id: &str) -> Result<u64, Fault> {
 }
 
 /// Returns the given id; if it is empty, that of the caller's own meeting, or else of the default
-/// one. State version 1 always takes the default one.
+/// one.
 fn given_or_default(context: &Context<'_>, given: &str) -> Result<String, CommandError> {
     if !given.is_empty() {
         return Ok(given.into());

@@ -1,5 +1,5 @@
 //! The pauses of people, as meetings, questions and mentions read them. `work/pauses.rs` has the
-//! commands. State version 27.
+//! commands.
 
 use alloc::string::String;
 

@@ -6,7 +6,6 @@ use alloc::string::String;
 
 use nexus_ids::{CallerId as _, NodeId};
 
-use crate::cluster;
 use crate::cluster::tables::MEMBERS;
 use crate::conversation::conversations::{CallerRow, by_address, caller_row, shown_address};
 use crate::conversation::profiles::tables::PROFILES;
@@ -97,8 +96,7 @@ pub(crate) fn resolve(
     Ok(find(state, name)?.ok_or_else(|| Rejection::not_found(part, name))?.id)
 }
 
-/// Like [`name_of`], but tells agents with one name apart. Commands may store its result only from
-/// state version 14 on.
+/// Like [`name_of`], but tells agents with one name apart.
 ///
 /// # Errors
 /// A fault if the state cannot be read.
@@ -118,20 +116,9 @@ pub fn address_of(state: &dyn Read, id: &str) -> Result<String, Fault> {
 pub fn name_of(state: &dyn Read, id: &str) -> Result<String, Fault> {
     let name = caller_row(state, id)?.map(|row| row.name).filter(|name| !name.is_empty());
     if let Some(profile) = id.caller_kind().profile()
-        && (PROFILES.has(state, profile)? || (name.is_none()))
+        && (PROFILES.has(state, profile)? || name.is_none())
     {
         return Ok(profile.into());
     }
     Ok(name.unwrap_or_else(|| id.into()))
-}
-
-/// Returns whether a person has only ever been a name on this machine, and owns no machine.
-///
-/// # Errors
-/// A fault if the state cannot be read.
-pub fn is_spare_name(state: &dyn Read, person: &str, node: NodeId) -> Result<bool, Fault> {
-    let is_known = caller_row(state, person)?.is_some_and(|row| row.alias_of.is_none());
-    let is_owner =
-        cluster::members(state)?.iter().any(|member| member.owner.as_deref() == Some(person));
-    Ok(is_person(person) && is_known && !is_owner && own_machine(state, person)? == Some(node))
 }

@@ -63,7 +63,7 @@ pub struct Author {
     /// The machine that proposed the change.
     #[n(1)]
     pub node: NodeId,
-    /// The log index and time of that machine's last change. State version 16.
+    /// The log index and time of that machine's last change.
     #[n(2)]
     pub changed: Option<(u64, u64)>,
 }

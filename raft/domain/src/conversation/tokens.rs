@@ -22,7 +22,7 @@ use crate::cluster::events;
 use crate::conversation::conversations::tables::{CALLERS, NAMES};
 pub(crate) use crate::conversation::tokens::callers::{
     bind_process, count_caller, ended, forget_caller, is_counted, may_be_online, refuse_actor,
-    refuse_another_agent, token_at_version,
+    refuse_another_agent,
 };
 pub use crate::conversation::tokens::callers::{
     caller_id, conversation_of_process, online_agents, token_of,
@@ -113,8 +113,7 @@ pub(crate) fn has_name(state: &dyn Read, name: &str) -> Result<bool, Fault> {
     TOKEN_NAMES.has(state, name)
 }
 
-/// Returns whether a token holds a name, and the caller `id` does not belong to that token. Before
-/// state version 11, there are no tokens.
+/// Returns whether a token holds a name, and the caller `id` does not belong to that token.
 pub(crate) fn withholds_name(state: &dyn Read, name: &str, id: &str) -> Result<bool, Fault> {
     Ok(token_of(id) != Some(name) && has_name(state, name)?)
 }

@@ -1,7 +1,5 @@
 //! The texts of rooms, meetings and votes.
 
-mod first_wording;
-
 use alloc::format;
 use alloc::string::String;
 use alloc::vec::Vec;
@@ -53,8 +51,6 @@ pub(crate) enum RoomText<'a> {
         by: &'a Named,
         change: ApproverChange,
         draft: u64,
-        /// The revision of the list of approvers.
-        revision: u64,
         /// The first approvers.
         required: &'a [Named],
         /// The number of further approvers.
@@ -99,7 +95,7 @@ impl SeatNews<'_> {
 }
 
 impl Text for RoomText<'_> {
-    fn current(&self) -> String {
+    fn render(&self) -> String {
         match *self {
             Self::Mention { by, room, quote, is_for_person } => {
                 let mut text = format!("{by} mentioned you in {room}: {quote}");
@@ -142,7 +138,7 @@ pub(crate) enum VoteText<'a> {
 }
 
 impl Text for VoteText<'_> {
-    fn current(&self) -> String {
+    fn render(&self) -> String {
         match *self {
             Self::Opened { vote, is_for_agent } => {
                 let Decision { id, round, motion, .. } = vote;
@@ -199,7 +195,7 @@ fn counts(vote: &Decision) -> String {
     vote.motion.options.iter().map(counted).collect::<Vec<_>>().join(" | ")
 }
 
-/// The text of a refusal whose wording depends on the state version.
+/// The text of a refusal that several commands give.
 pub(crate) enum Refusal<'a> {
     /// The state of a vote does not allow the command.
     Vote { id: u64, why: &'a str },
@@ -208,7 +204,7 @@ pub(crate) enum Refusal<'a> {
 }
 
 impl Text for Refusal<'_> {
-    fn current(&self) -> String {
+    fn render(&self) -> String {
         match self {
             Self::Vote { id, why } => format!("vote {id}: {why}"),
             Self::NoInbox => "caller: has no session, so it has no direct messages; that needs an \

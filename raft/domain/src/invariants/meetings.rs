@@ -165,7 +165,7 @@ fn joined_index(state: &dyn Read, found: &mut Vec<String>) -> Result<(), Fault> 
     let mut expected = BTreeMap::new();
     for meeting in meetings::rows(state) {
         let meeting = meeting?;
-        if meetings::is_indexed(state, &meeting)? {
+        if meeting.may_be_default() {
             for member in rooms::members(state, &meeting.id)? {
                 expected.insert((member, meeting.activated), meeting.id.clone());
             }

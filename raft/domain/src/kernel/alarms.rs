@@ -24,9 +24,9 @@ pub(crate) enum Alarm {
     Reminder,
     /// A task's promise, by the task's number.
     Promise,
-    /// The earliest expiry among a machine's temporary grants, by its node id. State version 7.
+    /// The earliest expiry among a machine's temporary grants, by its node id.
     Grant,
-    /// The end of an agent token, by its number. State version 11.
+    /// The end of an agent token, by its number.
     Token,
 }
 

@@ -53,11 +53,10 @@ pub struct CallerRow {
     /// True if the conversation waits for messages at the end of its turns; `None` means false.
     #[n(13)]
     pub listens: Option<bool>,
-    /// For a person who has moved: the first permanent member that was their home. State version
-    /// 16.
+    /// For a person who has moved: the first permanent member that was their home.
     #[n(14)]
     pub first_home: Option<NodeId>,
-    /// The person of whom this is only a second name. State version 25.
+    /// The person of whom this is only a second name.
     #[n(15)]
     pub alias_of: Option<String>,
 }

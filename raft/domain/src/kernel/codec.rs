@@ -125,10 +125,7 @@ fn proposal(decoder: &mut Decoder<'_>) -> Result<Proposal, DecodeError> {
         return Err(DecodeError::TooNew);
     }
     let proposal: Proposal = strict(decoder)?;
-    // A command must state its version; otherwise an older binary could not tell it from
-    // corruption.
-    let says = proposal.version >= proposal.command.needs();
-    if says && decoder.position() == decoder.input().len() {
+    if decoder.position() == decoder.input().len() {
         Ok(proposal)
     } else {
         Err(DecodeError::Malformed)

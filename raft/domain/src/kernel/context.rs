@@ -1,6 +1,5 @@
 //! The context in which a command runs, and its early exits.
 
-use alloc::string::String;
 use alloc::vec::Vec;
 
 use nexus_ids::NodeId;
@@ -9,8 +8,6 @@ use crate::kernel::callers::CallerRow;
 use crate::kernel::clock::Clock;
 use crate::kernel::due::{self, Due};
 use crate::kernel::store::{Fault, Store};
-use crate::kernel::wording::{self, Text};
-use crate::protocol::compat::Rule;
 use crate::protocol::entry::Actor;
 use crate::protocol::event::Event;
 use crate::protocol::rejection::Rejection;
@@ -26,8 +23,6 @@ pub(crate) struct Context<'a> {
     pub(crate) index: u64,
     /// The cluster's clock at this entry.
     pub(crate) now: Clock,
-    /// The cluster's state version.
-    pub(crate) version: u32,
     /// The node that proposed the entry.
     pub(crate) node: NodeId,
     /// The command's actor.
@@ -41,8 +36,7 @@ pub(crate) struct Context<'a> {
 /// A change on the floor of conversations for which a task may be waiting.
 ///
 /// This is the only way in which a lower floor reaches a higher one. These changes happen deep
-/// inside commands, also inside those of tasks, and the reaction reads the state of that moment. If
-/// it ran after the command instead, it could set other timers than on a node with an older binary.
+/// inside commands, also inside those of tasks, and the reaction reads the state of that moment.
 #[derive(Clone, Copy, Debug)]
 pub(crate) enum Trigger<'a> {
     /// A caller's row was saved, perhaps with another status, home or working directory.
@@ -63,11 +57,6 @@ impl<'a> Context<'a> {
         self.caller.ok_or(Rejection::NotHere { home: NodeId(0) })
     }
 
-    /// Returns whether the cluster's state version has a rule.
-    pub(crate) fn has(&self, rule: Rule) -> bool {
-        rule.holds_at(self.version)
-    }
-
     /// Lets the floor of work react to a change, at once and as a part of this command.
     pub(crate) fn trigger(&mut self, trigger: Trigger<'_>) -> Result<(), Fault> {
         (self.react)(self, trigger)
@@ -76,11 +65,6 @@ impl<'a> Context<'a> {
     /// Returns the context for a part of the command that acts for another caller.
     pub(crate) fn on_behalf_of<'b>(&'b mut self, caller: &'b CallerRow) -> Context<'b> {
         Context { state: self.state, events: self.events, caller: Some(caller), ..*self }
-    }
-
-    /// Words a text for the cluster's state version.
-    pub(crate) fn render(&self, text: &impl Text) -> String {
-        wording::render(self.version, text)
     }
 
     /// Sets a timer, and wakes the leader for it.

@@ -113,9 +113,7 @@ pub fn kept(state: &dyn Read, index: u64) -> Result<Option<Digests>, Fault> {
 /// # Errors
 /// A fault if the state cannot be read.
 pub fn history(state: &dyn Read) -> Result<Vec<Mark>, Fault> {
-    // States written by older binaries may have a mark at index 0, which means nothing.
-    let marks = KeyRange { start: mark_key(1).into(), ..KeyRange::prefix(&[tables::DIGEST_MARKS]) };
-    let rows = state.scan(marks, Direction::Forward);
+    let rows = state.scan(KeyRange::prefix(&[tables::DIGEST_MARKS]), Direction::Forward);
     rows.map(|row| {
         let (key, value) = row?;
         let index = key.get(1..).and_then(|rest| rest.try_into().ok()).map(u64::from_be_bytes);

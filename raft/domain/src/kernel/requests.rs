@@ -17,10 +17,10 @@
 //!   `requests/repeat_is_one_effect`, `order/reused_before_everything_behind`
 //! - **`busy` is not kept:** if a command was refused only because a resource was in use, its id
 //!   stays free. `raft/domain/src/apply.rs`; `requests/busy_leaves_the_id_free`
-//! - **A client's id is kept for 24 hours of ticks.** An actor has 100,000 of them (1,000 before
-//!   state version 17); then its next *new* write is refused, and none is forgotten early.
+//! - **A client's id is kept for 24 hours of ticks.** An actor has 100,000 of them;
+//!   then its next *new* write is refused, and none is forgotten early.
 //!   `requests.rs`; `client_ids_are_limited_and_never_dropped`,
-//!   `requests/client_ids_last_a_day`, `requests/an_actor_has_a_thousand`
+//!   `requests/client_ids_last_a_day`
 //! - **A node's own id is its number, start and counter.** It ends when the node says that it has
 //!   the answer; after that it is refused, never run again. `requests.rs`;
 //!   `requests/node_ids_end_when_answered`, `requests/new_boot_forgets_older`,
@@ -64,9 +64,7 @@ use crate::kernel::context::{CommandError, Context};
 use crate::kernel::due::{self, Due};
 use crate::kernel::store::{Direction, Fault, KeyRange, Read, Store};
 use crate::kernel::tables::{Table, TableId};
-use crate::kernel::version::VERSION;
 use crate::protocol::command::{Command, DueKind};
-use crate::protocol::compat::Rule;
 use crate::protocol::entry::{Actor, Answered, Entry, RequestId};
 use crate::protocol::event::Event;
 use crate::protocol::limits;
@@ -88,7 +86,7 @@ pub(crate) const CLIENT_HOURS: Table<(u64, String, String), ()> = Table::new(Tab
 /// If more counters than this have to be swept, they are scanned rather than looked up one by one.
 const POINT_SWEEP_MAX: u64 = 512;
 /// The pause between two steps that delete an hour's client ids. One caller's ids can take 1,250
-/// steps, which must not delay other timers or writes. State version 17.
+/// steps, which must not delay other timers or writes.
 const EXPIRY_PAUSE_TICKS: u64 = 100;
 
 /// The record of an answered request.
@@ -278,25 +276,21 @@ pub(crate) fn check_capacity(
     entry: &Entry,
     watermark: Option<&Watermark>,
 ) -> Result<Option<Rejection>, Fault> {
-    let (kept, limit) = match &entry.proposal.request {
+    match &entry.proposal.request {
         RequestId::Node { .. } => {
-            (watermark.map_or(0, |watermark| watermark.kept), limits::NODE_IDS_MAX)
+            let limit = limits::NODE_IDS_MAX;
+            let is_full = watermark.is_some_and(|watermark| watermark.kept >= limit);
+            Ok(is_full.then_some(Rejection::TooManyRequests { limit }))
         }
         RequestId::Client(_) => {
             let actor = actor_key(&entry.proposal.actor, entry.stamp.node);
             let kept = CLIENT_COUNTS.get(state, &actor)?.unwrap_or_default();
-            if kept >= limits::OLD_CLIENT_IDS_MAX
-                && VERSION.get(state, ())?.is_some_and(|it| Rule::RequestIdsArePaced.holds_at(it))
-            {
-                // After `TooManyRequests`, nodes and clients would repeat the call without its id.
-                let what = "requestId: this caller has reached its limit of 100,000 writes in 24 \
-                    hours; wait until older request ids expire";
-                return Ok((kept >= limits::CLIENT_IDS_MAX).then(|| Rejection::full(what)));
-            }
-            (kept, limits::OLD_CLIENT_IDS_MAX)
+            // After `TooManyRequests`, nodes and clients would repeat the call without its id.
+            let what = "requestId: this caller has reached its limit of 100,000 writes in 24 \
+                        hours; wait until older request ids expire";
+            Ok((kept >= limits::CLIENT_IDS_MAX).then(|| Rejection::full(what)))
         }
-    };
-    Ok((kept >= limit).then_some(Rejection::TooManyRequests { limit }))
+    }
 }
 
 /// Records the answer to a request.
@@ -446,8 +440,7 @@ pub(crate) fn fire(context: &mut Context<'_>, due: &Due) -> Result<Reply, Comman
     };
     let (changed, more) = forget_hour(context.state, hour)?;
     if more {
-        let mut next = due.again();
-        next.due = context.now.tick.saturating_add(EXPIRY_PAUSE_TICKS);
+        let next = Due { due: context.now.tick.saturating_add(EXPIRY_PAUSE_TICKS), ..due.again() };
         due::arm(context.state, &next, context.events)?;
     }
     Ok(Reply::fired(changed))

@@ -1,27 +1,16 @@
-//! The cluster's state version, which decides the [`Rule`]s that hold.
+//! The version of a stored state. It decides whether a binary can use the state, and no rule.
 
 use crate::kernel::store::{Fault, Read};
 use crate::kernel::tables::{Table, TableId};
-use crate::protocol::compat::Rule;
-use crate::protocol::compat::versions::FIRST_VERSION;
+use crate::protocol::STATE_VERSION;
 
-/// The state version, one row.
+/// The state version; one row, once a cluster is founded.
 pub(crate) const VERSION: Table<(), u32> = Table::new(TableId::Version);
 
-/// Returns the cluster's state version (decision 103).
+/// Returns the cluster's state version (decision 103). An empty state has this binary's.
 ///
 /// # Errors
 /// A fault if the state cannot be read.
 pub fn state_version(state: &dyn Read) -> Result<u32, Fault> {
-    Ok(VERSION.get(state, ())?.unwrap_or(FIRST_VERSION))
-}
-
-impl Rule {
-    /// Returns whether the version of a state has the rule.
-    ///
-    /// # Errors
-    /// A fault if the state cannot be read.
-    pub fn holds_in(self, state: &dyn Read) -> Result<bool, Fault> {
-        Ok(self.holds_at(state_version(state)?))
-    }
+    Ok(VERSION.get(state, ())?.unwrap_or(STATE_VERSION))
 }

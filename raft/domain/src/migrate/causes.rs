@@ -7,7 +7,7 @@ use crate::protocol::problem::{Cause, Problem};
 
 /// Gives a problem the cause that its text names, unless it has one.
 pub(super) fn add(problem: &mut Problem, members: &[Member]) {
-    if problem.stored_cause().is_none()
+    if problem.cause().is_none()
         && let Some(cause) = infer(&problem.text, members)
     {
         *problem = Problem::new(cause, core::mem::take(&mut problem.text));

@@ -3,7 +3,7 @@
 use alloc::vec;
 use alloc::vec::Vec;
 
-use nexus_ids::{CallerId as _, NodeId};
+use nexus_ids::NodeId;
 
 use super::{Pass, causes};
 use crate::cluster::tables::{CLUSTER, SIGNERS, VOTERS};
@@ -14,7 +14,9 @@ use crate::conversation::conversations::tables::{ACTIVITY, CALLERS, INSTANCE_ACT
 use crate::conversation::mail::Inbox;
 use crate::conversation::mail::tables::INBOXES;
 use crate::conversation::meetings::Meeting;
-use crate::conversation::meetings::tables::{JOINED_MEETINGS, MEETING_MEMBERS, MEETINGS};
+use crate::conversation::meetings::tables::{
+    JOINED_MEETINGS, MEETING_MEMBERS, MEETING_TOTALS, MEETINGS,
+};
 use crate::conversation::people;
 use crate::kernel::clock;
 use crate::kernel::codec::decode_value;
@@ -34,6 +36,7 @@ pub(super) fn passes() -> Vec<Pass> {
         Pass { range: VOTERS.all(), migrate: remember_voters },
         Pass { range: ACTIVITY.all(), migrate: index_instance },
         Pass { range: MEETING_MEMBERS.all(), migrate: index_member },
+        Pass { range: MEETING_TOTALS.all(), migrate: drop_start_of_index },
         Pass { range: MEETINGS.all(), migrate: add_ended_tick },
         Pass { range: INBOXES.text_prefix_range(people::PERSON), migrate: mark_inbox_of_person },
         Pass { range: PROJECTS.all(), migrate: add_last_write },
@@ -69,7 +72,7 @@ fn remember_voters(store: &mut dyn Store, key: &[u8], value: &[u8]) -> Result<()
 /// Moves an instance that was last active before version 12 to the index of instances.
 fn index_instance(store: &mut dyn Store, key: &[u8], _value: &[u8]) -> Result<(), Fault> {
     let (tick, id) = ACTIVITY.parse(key)?;
-    if id.caller_kind().is_conversation() || CALLERS.require(store, &id)?.is_peer() {
+    if CALLERS.require(store, &id)?.is_peer() {
         return Ok(());
     }
     store.delete(key)?;
@@ -83,6 +86,11 @@ fn index_member(store: &mut dyn Store, key: &[u8], _value: &[u8]) -> Result<(), 
         return Ok(());
     };
     JOINED_MEETINGS.put(store, (&member, meeting.activated), &id)
+}
+
+/// Drops the record of the first meeting in that index, which now has all.
+fn drop_start_of_index(store: &mut dyn Store, key: &[u8], value: &[u8]) -> Result<(), Fault> {
+    MEETING_TOTALS.put(store, (), &decode_value(key, value)?)
 }
 
 /// Estimates the tick of a meeting's end from its time, which was all before version 11. Ticks

@@ -40,13 +40,11 @@ fn complete_task(store: &mut dyn Store, key: &[u8], value: &[u8]) -> Result<(), 
         mark_plan_steps(store, task.id, work)?;
     }
 
-    // Problems with the same text are equal, so only the bytes show a new cause.
-    let bytes = encode_value(&task);
-    if bytes == value {
+    if task == before {
         return Ok(());
     }
     tasks::reindex(store, &before, &task)?;
-    store.put(key, bytes)
+    TASKS.put(store, task.id, &task)
 }
 
 /// Returns the draft of a to-do from before version 17, which names only its first and last author.

@@ -1,8 +1,9 @@
 //! All commands that can appear in the log.
 //!
-//! Commands decode strictly, and their bytes never change: a new field or variant needs a new state
-//! version (decision 14). There is no `Option` of an enum here, because minicbor reads an unknown
-//! variant in one as `None`.
+//! Commands decode strictly: a new field or variant needs a new state version (decision 14). No
+//! number is ever changed or used again, because the records of requests hash the encoded command.
+//!
+//! There is no `Option` of an enum here, because minicbor reads an unknown variant in one as `None`.
 
 pub mod agents;
 pub mod board;
@@ -68,7 +69,7 @@ pub use crate::protocol::command::tokens::TokenCommand;
 /// A command, by family.
 #[derive(Clone, Debug, PartialEq, Eq, Encode, Decode)]
 pub enum Command {
-    /// Boots, clock, versions and timers.
+    /// Boots, clock and timers.
     #[n(0)]
     System(#[n(0)] SystemCommand),
     /// Nodes and invites.

@@ -2,7 +2,7 @@
 //!
 //! A member makes the [`Proposal`], the leader adds the [`Stamp`] (the time, and the node whose
 //! certificate authenticated the proposal), and the position in the log gives the index. The
-//! encoding of these types must never change: entries stay readable forever.
+//! encoding of these types must never change: every version reads that of any entry.
 
 use alloc::string::String;
 
@@ -59,7 +59,8 @@ pub struct Answered {
 /// A member's request to the leader to append a command to the log.
 #[derive(Clone, Debug, PartialEq, Eq, Encode, Decode)]
 pub struct Proposal {
-    /// The state version that the command needs (decision 103).
+    /// The state version of the proposing binary (decision 103). It tells an older binary that
+    /// the entry is not damaged, and a newer one that it has to be converted.
     #[n(0)]
     pub version: u32,
     /// The request id, the same for every retry.

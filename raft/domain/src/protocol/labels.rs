@@ -1,4 +1,4 @@
-//! The labels of workers, such as `linux` or `gpu`. State version 23.
+//! The labels of workers, such as `linux` or `gpu`.
 
 use alloc::format;
 use alloc::string::String;

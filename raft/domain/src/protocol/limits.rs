@@ -36,9 +36,6 @@ pub const OUTCOME_BYTES_MAX: usize = 256;
 /// An id is kept for up to 25 hours, so this allows a write every second.
 pub const CLIENT_IDS_MAX: u32 = 100_000;
 
-/// The value of [`CLIENT_IDS_MAX`] before state version 17.
-pub const OLD_CLIENT_IDS_MAX: u32 = 1_000;
-
 /// The minimum retention of a client id, in ticks: 24 hours are guaranteed.
 pub const CLIENT_ID_TICKS: u64 = DAY_TICKS;
 
@@ -381,10 +378,6 @@ pub const STANCE_NOTE_CHARS_MAX: usize = 2_000;
 /// Meetings that are kept. Beyond that a new one replaces the archived one that started first, or
 /// is refused if none is archived.
 pub const MEETINGS_MAX: u64 = 10_000;
-
-/// Active meetings from before state version 12 that are searched, newest first, for one that a
-/// speaker has joined. Posting a message must not scan all of them.
-pub const OWN_MEETING_ROWS_MAX: usize = 1_024;
 
 /// The retention of an archived meeting, in ticks: a year, which leaves time to copy anything
 /// important.

@@ -1,7 +1,7 @@
 //! A problem's text for people, together with its cause for code.
 //!
 //! Code that treats problems differently matches on the [`Cause`], so a text can be reworded. A
-//! problem without a cause is encoded as its text alone, as all were before state version 18.
+//! problem without a cause is encoded as its text alone.
 
 use alloc::string::String;
 use core::fmt;
@@ -32,7 +32,7 @@ pub enum Cause {
     /// A machine cannot open or follow pull requests.
     #[n(2)]
     Forge {
-        /// The machine; absent if the cause is inferred.
+        /// The machine; absent if an old text named none that is known.
         #[n(0)]
         node: Option<NodeId>,
         /// True if its login to the forge is missing or expired.
@@ -76,9 +76,8 @@ impl Cause {
     }
 }
 
-/// A problem. Two problems with the same text are equal, because a cluster before state version 18
-/// stores no causes.
-#[derive(Clone, Default, Eq)]
+/// A problem.
+#[derive(Clone, Default, PartialEq, Eq)]
 pub struct Problem {
     /// The problem and its fix.
     pub text: String,
@@ -95,21 +94,7 @@ impl Problem {
     /// Returns the cause, if code has to recognize it.
     #[must_use]
     pub fn cause(&self) -> Option<Cause> {
-        self.cause.or_else(|| crate::protocol::compat::infer_cause(&self.text))
-    }
-
-    pub(crate) fn stored_cause(&self) -> Option<Cause> {
         self.cause
-    }
-
-    /// Returns whether the encoding has a cause, which needs state version 18.
-    pub(crate) fn names_cause(&self) -> bool {
-        self.cause.is_some()
-    }
-
-    /// Makes the problem readable for machines before state version 18.
-    pub(crate) fn forget_cause(&mut self) {
-        self.cause = None;
     }
 }
 
@@ -130,12 +115,6 @@ impl Deref for Problem {
 
     fn deref(&self) -> &str {
         &self.text
-    }
-}
-
-impl PartialEq for Problem {
-    fn eq(&self, other: &Self) -> bool {
-        self.text == other.text
     }
 }
 
@@ -193,26 +172,5 @@ mod tests {
         let bytes = minicbor::to_vec(&problem).unwrap();
         let decoded = decode::<Problem>(&bytes).unwrap();
         assert_eq!((decoded.cause(), decoded), (Some(cause), problem));
-    }
-
-    #[test]
-    fn causes_of_old_texts_are_inferred() {
-        let login = "git's login for host is missing or expired: store a valid access token in \
-                     git's credential helper, so that `git push origin` works without a prompt";
-        let queue = alloc::format!("the merge queue of main is blocked: on desk, {login}");
-        for (text, cause) in [
-            (queue.as_str(), Some(Cause::Queue { is_login: true })),
-            ("cannot synchronize with origin/main (…)", Some(Cause::Origin { is_login: false })),
-            (
-                "desk cannot open or follow pull requests: the login has expired",
-                Some(Cause::Forge { node: None, is_login: true }),
-            ),
-            ("origin was rewritten. The branch has dropped task 3", Some(Cause::Rewritten)),
-            ("main had commits that origin lacked, and origin was rewritten", None),
-            ("origin refused the push to main: it is protected", Some(Cause::PushRefused)),
-            ("the merge queue cannot merge it: bad object", None),
-        ] {
-            assert_eq!(Problem::from(text).cause(), cause, "{text}");
-        }
     }
 }

@@ -214,7 +214,7 @@ pub enum EntityKind {
     /// A document.
     #[n(11)]
     Document,
-    /// A decision, by its number. State version 5, as are the next five.
+    /// A decision, by its number.
     #[n(12)]
     Decision,
     /// A reminder that is still to come, by its number.
@@ -232,10 +232,10 @@ pub enum EntityKind {
     /// A task of the board on which another is to depend, by its number.
     #[n(17)]
     Dependency,
-    /// A repository, by its id. State version 9.
+    /// A repository, by its id.
     #[n(18)]
     Repository,
-    /// An agent token, by its name. State version 11.
+    /// An agent token, by its name.
     #[n(19)]
     Token,
 }

@@ -26,7 +26,7 @@ pub enum Stage {
     /// The task was submitted.
     #[n(4)]
     Review,
-    /// The task was accepted, and is in its repository's merge queue. State version 9.
+    /// The task was accepted, and is in its repository's merge queue.
     #[n(9)]
     Merging,
     /// A person has to assign or cancel it.

@@ -26,8 +26,10 @@ use nexus_ids::NodeId;
 
 use crate::apply::apply;
 use crate::cluster;
+use crate::kernel::clock::{self, Clock};
 use crate::kernel::due;
-use crate::kernel::store::MemoryStore;
+use crate::kernel::store::{Fault, MemoryStore};
+use crate::protocol::STATE_VERSION;
 use crate::protocol::command::{
     Category, Change, ChatCommand, Client, ClusterCommand, Command, ConversationCommand, DueKind,
     Reuse, Role, Room, Status, SystemCommand, Timing,
@@ -98,10 +100,6 @@ pub struct Sequence {
     tick: u64,
     at: u64,
     clients: u64,
-    /// The state version that the log never exceeds.
-    newest: u32,
-    /// True while the log does nothing but upgrade to that version.
-    is_upgrading: bool,
     nodes: Vec<Node>,
     past: Vec<(NodeId, Proposal)>,
     state: MemoryStore,
@@ -136,21 +134,24 @@ impl Sequence {
             tick: 0,
             at: 1_700_000_000_000,
             clients: 0,
-            newest: crate::protocol::compat::versions::SUPPORTED,
-            is_upgrading: !seed.is_multiple_of(2),
             nodes: vec![first],
             past: Vec::new(),
             state: MemoryStore::default(),
         }
     }
 
-    /// Makes the next entries upgrade the cluster to a state version, at which it then stays.
+    /// Continues a founded cluster's log at an index. Its requests count as those of later boots.
     ///
-    /// The replay depends on such logs. So the commands of a new version must draw no random
-    /// number while the state has an older one.
-    pub fn hold_at(&mut self, version: u32) {
-        self.newest = version;
-        self.is_upgrading = true;
+    /// # Errors
+    /// A fault if the state cannot be read.
+    pub fn resume(seed: u64, state: MemoryStore, index: u64) -> Result<Self, Fault> {
+        let Clock { tick, at } = clock::clock(&state)?;
+        let node = |member: cluster::Member| {
+            let boot = member.boot.saturating_add(1);
+            Node { id: member.id, boot, nonce: member.nonce, counter: 0, below: 0 }
+        };
+        let nodes = cluster::members(&state)?.into_iter().map(node).collect();
+        Ok(Self { index, tick, at, clients: index, nodes, state, ..Self::new(seed) })
     }
 
     /// Returns the state that the log has made so far; it is never sealed.
@@ -206,11 +207,6 @@ impl Sequence {
     fn proposal(&mut self) -> (NodeId, Proposal) {
         if !matches!(cluster::info(&self.state), Ok(Some(_))) {
             return self.wrap(0, Actor::Node, found());
-        }
-        if self.is_upgrading
-            && let Some(proposal) = self.next_upgrade()
-        {
-            return proposal;
         }
         if self.is_due() && self.random.chance(20) {
             let member = self.some_member();
@@ -325,7 +321,7 @@ impl Sequence {
         }
         let not_after =
             if self.random.chance(97) { u64::MAX } else { self.random.below(self.tick) };
-        let version = command.needs();
+        let version = STATE_VERSION;
         (id, Proposal { version, request, actor, answered, not_after, command })
     }
 
@@ -395,12 +391,7 @@ impl Sequence {
                 let at = self.at.saturating_add(self.random.below(100_000));
                 Command::System(SystemCommand::ClockStep { at })
             }
-            48..=50 => {
-                let newest = u64::from(self.newest).saturating_add(1);
-                let to = u32::try_from(self.random.below(newest)).unwrap_or_default();
-                Command::System(SystemCommand::Upgrade { to })
-            }
-            51..=52 => self.quota(),
+            48..=52 => self.quota(),
             53..=58 => self.delivered_news(),
             59..=64 => Command::Agents(self.agent(position)),
             _ => Command::Cluster(self.cluster()),
@@ -435,7 +426,7 @@ impl Sequence {
             2..=3 => known,
             _ => (known.0.saturating_add(1), self.random.number()),
         };
-        let supports = if self.random.chance(90) { self.newest } else { 0 };
+        let supports = if self.random.chance(90) { STATE_VERSION } else { 0 };
         Command::System(SystemCommand::Started { boot, nonce, supports, software: "0.1.0".into() })
     }
 
@@ -490,14 +481,13 @@ impl Sequence {
                 if expired.contains(&node) {
                     return ClusterCommand::Expire { node };
                 }
-                let moves_votes = true;
-                if moves_votes && self.random.chance(30) {
+                if self.random.chance(30) {
                     return match self.random.below(2) {
                         0 => ClusterCommand::BeginTrip { millis: 60_000 },
                         _ => ClusterCommand::SetAlwaysOn { node },
                     };
                 }
-                if self.labels().is_some() && self.random.chance(40) {
+                if self.random.chance(40) {
                     return ClusterCommand::SetAway { is_away: self.random.chance(70) };
                 }
                 let person = "person:owner".into();
@@ -538,7 +528,7 @@ impl Sequence {
         let long = "\0ü".repeat(self.length(300));
         let (node, mut proposal) = self.wrap(position, Actor::Caller(long.clone()), command);
         match self.random.below(7) {
-            0 => proposal.version = u32::MAX,
+            0 => proposal.not_after = 0,
             1 => proposal.request = RequestId::Client(long),
             2 => proposal.request = RequestId::Node { node: NodeId(u64::MAX), boot: 1, counter: 1 },
             3 => {

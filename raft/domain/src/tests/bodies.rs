@@ -14,7 +14,6 @@ use crate::protocol::command::projects::{Content, Manifest};
 use crate::protocol::command::{
     Client, ClusterCommand, Command, ConversationCommand, DocumentCommand, ProjectCommand,
 };
-use crate::protocol::compat::versions::FIRST_VERSION;
 use crate::protocol::entry::{Actor, Answered, Entry, Proposal, RequestId, Stamp};
 use crate::protocol::limits;
 use crate::protocol::rejection::Rejection;
@@ -25,7 +24,7 @@ fn run(store: &mut MemoryStore, command: Command) -> Result<Reply, Rejection> {
     let actor = if founding { Actor::Node } else { Actor::Caller("mcp-1".into()) };
     let counter = u64::try_from(store.rows().count()).unwrap();
     let proposal = Proposal {
-        version: FIRST_VERSION,
+        version: crate::protocol::STATE_VERSION,
         request: RequestId::Client(format!("call-{counter}-{}", command.kind())),
         actor,
         answered: Answered { boot: 0, below: 0 },

@@ -13,12 +13,11 @@ use crate::conversation::conversations::tables::CALLERS;
 use crate::conversation::{chat, mail, people};
 use crate::invariants;
 use crate::kernel::store::MemoryStore;
-use crate::kernel::version::VERSION;
+use crate::protocol::STATE_VERSION;
 use crate::protocol::command::bus::{BusAction, ReadPositions};
 use crate::protocol::command::{
     BusCommand, Client, ClusterCommand, Command, ConversationCommand, MailCommand, Room, Status,
 };
-use crate::protocol::compat::versions::VERSION_TEAMS;
 use crate::protocol::entry::{Actor, Answered, Entry, Proposal, RequestId, Stamp};
 use crate::protocol::limits::team;
 use crate::protocol::reply::Reply;
@@ -41,7 +40,6 @@ impl Log {
             host: String::new(),
         };
         log.run("", Command::Cluster(found)).unwrap();
-        VERSION.put(&mut log.state, (), &VERSION_TEAMS).unwrap();
         for id in ["bus:a", "bus:b"] {
             log.register(id).unwrap();
             log.open(id, "team").unwrap();
@@ -54,7 +52,7 @@ impl Log {
         let index = self.index;
         let tick = self.index.saturating_mul(team::MINUTE_TICKS);
         let proposal = Proposal {
-            version: 1,
+            version: STATE_VERSION,
             request: RequestId::Node { node: NodeId(1), boot: 0, counter: index },
             actor: if id.is_empty() { Actor::Node } else { Actor::Caller(id.into()) },
             answered: Answered { boot: 0, below: index },

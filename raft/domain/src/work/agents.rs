@@ -2,8 +2,7 @@
 //! of moved sessions.
 //!
 //! Agents and their transcripts stay on their machine. The log holds only what other members need
-//! to know or agree on. State version 4 added this family, 6 fine-grained permissions, and 7
-//! temporary grants.
+//! to know or agree on.
 
 mod approvals;
 mod permissions;

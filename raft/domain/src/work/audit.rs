@@ -1,5 +1,5 @@
 //! The cluster's audit log: approvals, changes of settings and refused commands, each with the
-//! machine that sent it. State version 16.
+//! machine that sent it.
 //!
 //! Refusals are bookkeeping, because a refused command changes no content. They have their own
 //! table, so they cannot push out other records. All texts here are stored, so rewording one needs

@@ -1,10 +1,10 @@
 //! Consent: code that another machine chose runs outside a sandbox, or with this machine's
-//! credentials, only if this machine's owner agrees. State version 16.
+//! credentials, only if this machine's owner agrees.
 //!
 //! Each [`Subject`] records its *sources*, the machines that changed it. A machine proceeds if it
 //! trusts each source, or has consented since that source's last change. The state machine routes
 //! work by this rule, and a node calls [`missing`] again just before it runs or pushes anything.
-//! Changes from before state version 16 have no source.
+//! Work that is older than consent has no source, and its ledger says that it is exempt.
 //!
 //! `trust` has the lasting choices of machines. `ledger`, `settings` and `heads` apply the rule to
 //! tasks, settings and target branches. `requests` derives the open questions from the state, so a

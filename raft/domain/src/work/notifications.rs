@@ -189,7 +189,7 @@ pub fn sender(state: &dyn Read, target: &Target) -> Result<Option<NodeId>, Fault
 /// # Errors
 /// A fault if the state cannot be read.
 pub fn may_send(state: &dyn Read, node: NodeId, target: &Target) -> Result<bool, Fault> {
-    Ok(consent::trusts(state, node, target.node)?)
+    consent::trusts(state, node, target.node)
 }
 
 /// Deletes the webhooks that a removed machine has added.

@@ -1,4 +1,4 @@
-//! The pause of all of a person's work. State version 27.
+//! The pause of all of a person's work.
 //!
 //! A pause is one row, and changes no task or schedule. Every rule that would start work asks this
 //! module first, so a pause takes one entry, however much work it covers. A worker stops its own
@@ -41,7 +41,7 @@ impl Work<'_> {
     pub fn person(self, state: &dyn Read) -> Result<Option<String>, Fault> {
         let machine = match self {
             Self::Task(Workflow { person: Some(person), .. }) => return Ok(Some(person.clone())),
-            // The task is from before state version 27.
+            // The task has not recorded who started it.
             Self::Task(work) => work.consent.as_ref().and_then(|ledger| ledger.created_on),
             Self::Caller(id) => return person_behind(state, id),
             Self::Machine(node) => Some(node),

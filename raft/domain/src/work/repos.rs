@@ -75,28 +75,28 @@ pub struct Repository {
     /// repository with a target has none until it is added again.
     #[n(3)]
     pub holders: Vec<Holder>,
-    /// The container of its agents and commands. State version 11.
+    /// The container of its agents and commands.
     #[n(4)]
     pub container: Option<Container>,
-    /// The other target branches, without settings or a reviewer. State version 15.
+    /// The other target branches, without settings or a reviewer.
     #[n(5)]
     pub branches: Option<Vec<Target>>,
-    /// The reason why pull requests cannot be followed. State version 15.
+    /// The reason why pull requests cannot be followed.
     #[n(6)]
     pub forge_problem: Option<Problem>,
-    /// The log index of the last change of its settings or container. State version 15.
+    /// The log index of the last change of its settings or container.
     #[n(7)]
     pub settings_revision: Option<u64>,
-    /// The log index at which the forge's latest problem began. State version 15.
+    /// The log index at which the forge's latest problem began.
     #[n(8)]
     pub forge_problem_index: Option<u64>,
-    /// The settings that wait for consent. State version 16.
+    /// The settings that wait for consent.
     #[n(9)]
     pub proposed: Option<Box<ProposedSettings>>,
-    /// The addresses of its one origin. State version 20.
+    /// The addresses of its one origin.
     #[n(10)]
     pub origin: Option<Vec<String>>,
-    /// The facts of its project file, unless they are the default. State version 23.
+    /// The facts of its project file, unless they are the default.
     #[n(11)]
     pub project: Option<ProjectFacts>,
 }
@@ -147,19 +147,19 @@ pub struct Target {
     /// The merge queue: accepted tasks, in the order in which they land.
     #[n(5)]
     pub queue: Vec<TaskId>,
-    /// The profile that reviews each submission before its approver. State version 11.
+    /// The profile that reviews each submission before its approver.
     #[n(6)]
     pub reviewer: Option<String>,
-    /// The batches whose push has begun, and has no known outcome. State version 15.
+    /// The batches whose push has begun, and has no known outcome.
     #[n(7)]
     pub pushes: Option<Vec<Batch>>,
-    /// The earlier heads with work that this branch lacks. State version 15.
+    /// The earlier heads with work that this branch lacks.
     #[n(8)]
     pub rescued: Option<Vec<RescuedHead>>,
-    /// The log index at which its latest problem began. State version 15.
+    /// The log index at which its latest problem began.
     #[n(9)]
     pub problem_index: Option<u64>,
-    /// The time at which the branch last dropped a landed task. State version 15.
+    /// The time at which the branch last dropped a landed task.
     #[n(10)]
     pub dropped_at: Option<u64>,
 }
@@ -193,18 +193,18 @@ pub struct Holder {
     /// The projects under which the machine offers folders with this history.
     #[n(3)]
     pub offers: Vec<String>,
-    /// The reason why the machine cannot start tasks, as it last reported. State version 10.
+    /// The reason why the machine cannot start tasks, as it last reported.
     #[n(4)]
     pub problem: Option<WorkerProblem>,
     /// True if the machine's owner has agreed only to containers; `None` means false. No other
-    /// machine can change this. State version 11.
+    /// machine can change this.
     #[n(5)]
     pub needs_container: Option<bool>,
-    /// True if the machine only keeps a copy, without a clone. State version 15.
+    /// True if the machine only keeps a copy, without a clone.
     #[n(6)]
     pub is_copy: Option<bool>,
     /// True if all commands run in a sandbox or container without credentials, as the machine last
-    /// reported. State version 16, as are those below.
+    /// reported.
     #[n(7)]
     pub is_confined: Option<bool>,
     /// The changes of settings that are in force without the machine's consent.
@@ -214,7 +214,7 @@ pub struct Holder {
     #[n(9)]
     pub unaccepted_heads: Option<BTreeMap<String, Backlog<CommitId>>>,
     /// The address of its clone's origin, as the machine last reported; empty if the clone has
-    /// none. State version 20.
+    /// none.
     #[n(10)]
     pub origin: Option<String>,
 }

@@ -138,13 +138,8 @@ fn is_expired_task(state: &dyn Read, task: &Task, cutoff: u64) -> Result<bool, F
 }
 
 fn is_expired_meeting(meeting: &Meeting, days: u32, now: Clock) -> bool {
-    let (ended, now) = match (meeting.ended_tick, meeting.ended_at) {
-        (Some(tick), _) => (tick, now.tick),
-        // Older state versions recorded only the wall-clock time.
-        (None, Some(at)) => (at, now.at),
-        (None, None) => return false,
-    };
-    !rooms::is_named(&meeting.id) && cutoff(now, days).is_some_and(|cutoff| ended <= cutoff)
+    let Some(ended) = meeting.ended_tick else { return false };
+    !rooms::is_named(&meeting.id) && cutoff(now.tick, days).is_some_and(|cutoff| ended <= cutoff)
 }
 
 pub(crate) fn run(

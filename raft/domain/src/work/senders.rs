@@ -1,4 +1,4 @@
-//! The commands that temporary machines and agent tokens may propose. State version 16.
+//! The commands that temporary machines and agent tokens may propose.
 //!
 //! Both have an allow-list of command kinds, so a new command is refused until it is listed here.
 //! A token that calls through a temporary machine has to pass both lists. `approvers` limits who
@@ -15,7 +15,7 @@ use alloc::format;
 use nexus_ids::{NodeId, RepoId, TaskId};
 
 use crate::cluster;
-use crate::conversation::{conversations, people, rooms, tokens};
+use crate::conversation::{people, rooms, tokens};
 use crate::kernel::context::Context;
 use crate::kernel::store::{Fault, Read};
 use crate::protocol::command::board::Move;
@@ -77,12 +77,12 @@ const FOR_TEMPORARY: &[&str] = &[
 /// The action that a sender may not take, as it completes "cannot …"; `None` if it is allowed.
 type Denial = Option<&'static str>;
 
-/// Returns whether a machine is temporary, in a cluster that enforces the allow-list.
+/// Returns whether a machine is temporary, and so may send only the commands listed for it.
 ///
 /// # Errors
 /// A fault if the state cannot be read.
 pub fn is_restricted(state: &dyn Read, node: NodeId) -> Result<bool, Fault> {
-    Ok(is_temporary(state, node)?)
+    Ok(cluster::member(state, node)?.is_some_and(|member| member.temporary.is_some()))
 }
 
 /// Returns whether a machine may push directly to the target branches of a repository.
@@ -110,7 +110,7 @@ pub(crate) fn refusal(
     }
     // In this order, messages need no lookup of their machine.
     if let Some(action) = denied_to_temporary(context, command)?
-        && is_temporary(context.state, context.node)?
+        && is_restricted(context.state, context.node)?
     {
         let what = format!("this machine is temporary, so it cannot {action}; use a permanent one");
         return Ok(Some(Rejection::forbidden(what)));
@@ -119,10 +119,6 @@ pub(crate) fn refusal(
         None => erasing::refusal(context, command),
         refusal => Ok(refusal),
     }
-}
-
-fn is_temporary(state: &dyn Read, node: NodeId) -> Result<bool, Fault> {
-    Ok(cluster::member(state, node)?.is_some_and(|member| member.temporary.is_some()))
 }
 
 /// Returns whether a person has confirmed a task; `None` if it is missing or has no criteria.
@@ -253,13 +249,7 @@ fn move_denied_to_temporary(
 /// Denies the change of a task that was created on another machine.
 fn denied_unless_own(context: &Context<'_>, id: TaskId) -> Result<Denial, Fault> {
     let Some(task) = tasks::task(context.state, id)? else { return Ok(None) };
-    let machine = match task.settings().and_then(|work| work.consent.as_ref()?.created_on) {
-        Some(node) => Some(node),
-        None if task.workflow.is_some() => None,
-        // A to-do from before state version 17 records only its author.
-        None => people::own_machine(context.state, &task.created_by)?
-            .or(conversations::caller_row(context.state, &task.created_by)?.map(|row| row.home)),
-    };
+    let machine = task.settings().and_then(|work| work.consent.as_ref()?.created_on);
     Ok((machine != Some(context.node)).then_some("change or cancel another machine's task"))
 }
 

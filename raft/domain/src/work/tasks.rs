@@ -24,8 +24,8 @@
 //! # Rationale (decision 152)
 //!
 //! The tools of n2n-nexus have five statuses and allow any change between them, while tasks with
-//! acceptance criteria have more stages and strict rules. Existing logs contain both kinds, so one
-//! stored form would need a state version and still keep the old commands. A task without criteria
+//! acceptance criteria have more stages and strict rules. One stored form would still need
+//! both kinds of commands. A task without criteria
 //! stores its stage as its status, and `board` changes it by compare-and-set. Its settings wait in
 //! [`Task::draft`].
 #![expect(clippy::missing_errors_doc, reason = "a query fails only if the state cannot be read")]

@@ -1,4 +1,4 @@
-//! Five timers that share one [`DueKind`], because each new kind would have needed a state version.
+//! Five timers that share one [`DueKind`].
 
 use alloc::string::ToString;
 

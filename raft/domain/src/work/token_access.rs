@@ -1,7 +1,7 @@
 //! The commands of agent tokens, and their access to repositories. `conversation/tokens.rs` has the
 //! rows.
 //!
-//! From state version 16 on, a token's creator names its repositories, and the token reaches one
+//! A token's creator names its repositories, and the token reaches one
 //! only through a task that one of its agents has in progress.
 
 use alloc::format;

@@ -1,4 +1,4 @@
-//! The work that was done since a person last looked at their Inbox, from state version 17 on.
+//! The work that was done since a person last looked at their Inbox.
 //!
 //! One row counts the work of all tasks, and each visit stores the counters that the person saw. A
 //! summary is their difference, so it scans no tasks, and includes those that were deleted since.
@@ -18,7 +18,7 @@ use crate::protocol::rejection::Rejection;
 use crate::work::tasks::tables::TASKS;
 use crate::work::tasks::{Stage, Task};
 
-/// The work of all tasks since state version 17; one row.
+/// The work of all tasks; one row.
 pub(crate) const WORK_DONE: Table<(), WorkDone> = Table::new(TableId::WorkDone);
 /// Each person's last visits to their Inbox.
 pub(crate) const VISITS: Table<String, Visits> = Table::new(TableId::Visits);

@@ -1,7 +1,6 @@
 //! The texts about tasks and repositories. `kernel/wording.rs` says how to add one.
 
 mod changes;
-mod first_wording;
 pub(crate) mod plans;
 mod repos;
 mod tasks;

@@ -1,11 +1,10 @@
-//! Bytes that were written once must stay readable forever.
+//! The encodings of commands, rows and answers.
 //!
-//! `tests/golden/` holds, for each state version, a log with its commands, the state that results
-//! from it, and every answer as it is recorded. A program that reads or writes any of them
-//! differently cannot share a cluster with the others. So a new command adds lines, but no line
-//! ever changes. `UPDATE_GOLDENFILES=1` writes the files.
+//! `tests/golden/` has an example of every command, table and answer, and a hash of each log that
+//! they come from. `UPDATE_GOLDENFILES=1` writes the files. A changed line needs a new state version,
+//! and `migrate` must still read the old bytes.
 
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 use std::fmt::Write as _;
 
 use nexus_domain::command::mail::MailCommand;
@@ -18,11 +17,12 @@ use nexus_domain::command::{
 use nexus_domain::rejection::EntityKind;
 use nexus_domain::reply::IdRange;
 use nexus_domain::{
-    KeyRange, MemoryStore, NodeId, Read, Rejection, Reply, Store, TaskId, codec, digest,
+    MemoryStore, NodeId, Rejection, Reply, TaskId, codec,
     invariants, testing,
 };
+use sha2::{Digest as _, Sha256};
 
-use crate::logs::{self, Log};
+use crate::logs;
 
 /// Returns a number for each command; a new one must be added here, and to a log.
 fn number(command: &Command) -> usize {
@@ -30,7 +30,6 @@ fn number(command: &Command) -> usize {
         Command::Cluster(command) => cluster_number(command),
         Command::System(SystemCommand::Started { .. }) => 1,
         Command::System(SystemCommand::ClockStep { .. }) => 2,
-        Command::System(SystemCommand::Upgrade { .. }) => 3,
         Command::System(SystemCommand::Fire { .. }) => 4,
         Command::Conversation(ConversationCommand::Register { .. }) => 12,
         Command::Conversation(ConversationCommand::Transition { .. }) => 13,
@@ -76,17 +75,19 @@ fn number(command: &Command) -> usize {
         Command::Retention(RetentionCommand::Set(_)) => 2_103,
         Command::Retention(RetentionCommand::CleanUp) => 2_104,
         Command::Revise(_) => COMMANDS - 1,
-        Command::Agents(command) => COMMANDS - 5 - logs::v4::number(command),
-        Command::Room(command) => COMMANDS + logs::v5::room(command),
-        Command::Board(command) => COMMANDS + logs::v5::board(command),
-        Command::Decision(command) => COMMANDS + logs::v5::decision(command),
-        Command::Reminder(command) => COMMANDS + logs::v5::reminder(command),
-        Command::Principle(command) => COMMANDS + logs::v5::principle(command),
-        Command::Bus(command) => COMMANDS + logs::v5::COMMANDS + logs::bus::number(command),
-        Command::Repo(command) => COMMANDS_BEFORE_9 + logs::repos::number(command),
-        Command::Notification(command) => COMMANDS_BEFORE_10 + logs::notifications::number(command),
+        Command::Agents(command) => COMMANDS - 5 - logs::agents::number(command),
+        Command::Room(command) => COMMANDS + logs::team::room(command),
+        Command::Board(command) => COMMANDS + logs::team::board(command),
+        Command::Decision(command) => COMMANDS + logs::team::decision(command),
+        Command::Reminder(command) => COMMANDS + logs::team::reminder(command),
+        Command::Principle(command) => COMMANDS + logs::team::principle(command),
+        Command::Bus(command) => COMMANDS + logs::team::COMMANDS + logs::bus::number(command),
+        Command::Repo(command) => BEFORE_REPOS + logs::repos::number(command),
+        Command::Notification(command) => {
+            BEFORE_NOTIFICATIONS + logs::notifications::number(command)
+        }
         Command::Profile(command) => 2_000 + logs::profiles::number(command),
-        Command::Consent(command) => 2_300 + logs::v16::number(command),
+        Command::Consent(command) => 2_300 + logs::approvers::number(command),
         Command::Token(command) => FIRST_TOKEN_NUMBER + logs::tokens::number(command),
     }
 }
@@ -114,18 +115,22 @@ fn cluster_number(command: &ClusterCommand) -> usize {
         ClusterCommand::BeginTrip { .. } => 5_004,
         ClusterCommand::SetAlwaysOn { .. } => 5_005,
         ClusterCommand::ShareOwner { .. } => 5_006,
-        ClusterCommand::MergePerson { .. } => 5_007,
     }
 }
 
 /// The number of commands, not counting those of teams.
-const COMMANDS: usize = 47 + logs::meetings::COMMANDS + logs::v4::COMMANDS;
-/// The number of commands in the families that are older than state version 9.
-const COMMANDS_BEFORE_9: usize = COMMANDS + logs::v5::COMMANDS + logs::bus::COMMANDS;
-/// The number of commands in the families that are older than state version 10.
-const COMMANDS_BEFORE_10: usize = COMMANDS_BEFORE_9 + logs::repos::COMMANDS;
+const COMMANDS: usize = 47 + logs::meetings::COMMANDS + logs::agents::COMMANDS;
+/// The number of commands in the families that are numbered before repositories.
+const BEFORE_REPOS: usize = COMMANDS + logs::team::COMMANDS + logs::bus::COMMANDS;
+/// The number of commands in the families that are numbered before notifications.
+const BEFORE_NOTIFICATIONS: usize = BEFORE_REPOS + logs::repos::COMMANDS;
+/// The numbers below those of teams that no command has.
+const UNUSED_NUMBERS: usize = 1;
 /// The number of the first token command, far above those of other families.
 const FIRST_TOKEN_NUMBER: usize = 1_900;
+
+/// The length up to which a longer row is a better example of its table.
+const LINE_BYTES_MAX: usize = 2_000;
 
 fn hex(bytes: &[u8]) -> String {
     bytes.iter().fold(String::new(), |mut text, byte| {
@@ -134,67 +139,56 @@ fn hex(bytes: &[u8]) -> String {
     })
 }
 
-fn bytes(hex: &str) -> Vec<u8> {
-    let digit = |at: usize| u8::from_str_radix(&hex[at..at + 2], 16).unwrap();
-    (0..hex.len()).step_by(2).map(digit).collect()
-}
-
 /// Compares lines with a golden file, or writes it.
-fn golden(file: &str, lines: &[String]) -> String {
-    let package = std::env::var_os("CARGO_MANIFEST_DIR").unwrap();
-    let path = std::path::Path::new(&package).join("tests/golden").join(file);
+pub(crate) fn golden(file: &str, lines: &[String]) {
+    let path = crate::tests_folder().join("golden").join(file);
     let seen = lines.join("\n") + "\n";
     if std::env::var_os("UPDATE_GOLDENFILES").is_some() {
-        std::fs::create_dir_all(path.parent().unwrap()).unwrap();
         std::fs::write(&path, &seen).unwrap();
     }
     let known = std::fs::read_to_string(&path).unwrap();
-    assert_eq!(known, seen, "{file} differs: bytes that are in use must not change");
-    known
+    let first = known.lines().zip(seen.lines()).find(|(known, seen)| known != seen);
+    assert!(known == seen, "{file} differs, so read ops/docs/dev/state-versions.md: {first:#?}");
 }
 
-fn dump(store: &MemoryStore) -> Vec<String> {
-    store.rows().map(|(key, value)| format!("{} {}", hex(key), hex(value))).collect()
+/// Returns the start of a hash, in hexadecimal digits.
+pub(crate) fn short(hash: Sha256) -> String {
+    hex(&hash.finalize()[..8])
 }
 
 #[test]
 fn every_command_keeps_its_bytes() {
-    let mut covered = BTreeSet::new();
-    for Log { prefix, entries, shared } in logs::all() {
-        covered.extend(entries.iter().map(|entry| number(&entry.proposal.command)));
-        let own = &entries[shared..];
-        let lines: Vec<_> = own
-            .iter()
-            .map(|entry| {
-                let bytes = codec::encode_entry(&entry.stamp, &entry.proposal);
-                format!("{} {} {}", entry.index, entry.proposal.command.kind(), hex(&bytes))
-            })
-            .collect();
-        for (line, entry) in golden(&format!("{prefix}log.hex"), &lines).lines().zip(own) {
-            let bytes = bytes(line.rsplit(' ').next().unwrap());
-            assert_eq!(codec::decode_entry(entry.index, &bytes).as_ref(), Ok(entry));
-        }
+    let mut covered = BTreeMap::new();
+    for entry in logs::all().into_iter().flat_map(|(_, log)| log) {
+        let bytes = codec::encode_entry(&entry.stamp, &entry.proposal);
+        assert_eq!(codec::decode_entry(entry.index, &bytes).as_ref(), Ok(&entry));
+        let command = entry.proposal.command;
+        let line = format!("{} {}", command.kind(), hex(&codec::encode_value(&command)));
+        covered.entry(number(&command)).or_insert(line);
     }
+    golden("commands.hex", &Vec::from_iter(covered.values().cloned()));
+
     assert_eq!(
         covered.len(),
-        COMMANDS_BEFORE_10
+        BEFORE_NOTIFICATIONS - UNUSED_NUMBERS
             + logs::notifications::COMMANDS
             + logs::nodes::COMMANDS
-            + logs::compat::COMMANDS
+            + logs::broadcasts::COMMANDS
             + logs::profiles::COMMANDS
             + logs::tokens::COMMANDS
-            + logs::v14::COMMANDS
-            + logs::v16::COMMANDS
-            + logs::v17::COMMANDS
-            + logs::v20::COMMANDS
-            + logs::v21::COMMANDS
-            + logs::v22::COMMANDS
-            + logs::v23::COMMANDS
-            + logs::v24::COMMANDS
-            + logs::v25::COMMANDS
-            + logs::v26::COMMANDS
-            + logs::v27::COMMANDS,
-        "a command is missing in the logs: {covered:?}"
+            + logs::moderation::COMMANDS
+            + logs::approvers::COMMANDS
+            + logs::plans::COMMANDS
+            + logs::ownership::COMMANDS
+            + logs::answers::COMMANDS
+            + logs::reviews::COMMANDS
+            + logs::placement::COMMANDS
+            + logs::idle_runs::COMMANDS
+            + logs::votes::COMMANDS
+            + logs::peers::COMMANDS
+            + logs::pausing::COMMANDS,
+        "a command is missing in the logs: {:?}",
+        covered.keys()
     );
 }
 
@@ -202,12 +196,12 @@ fn every_command_keeps_its_bytes() {
 #[test]
 fn every_command_of_these_logs_succeeds() {
     for log in [
-        logs::compat::log(),
+        logs::broadcasts::log(),
         logs::repos::log(),
-        logs::repos::log_v10(),
+        logs::repos::checks_log(),
         logs::profiles::log(),
-        logs::v12::log(),
-        logs::v15::log(),
+        logs::own_meetings::log(),
+        logs::changes::log(),
     ] {
         let mut store = MemoryStore::default();
         for entry in log {
@@ -219,7 +213,38 @@ fn every_command_of_these_logs_succeeds() {
 
 #[test]
 fn every_row_keeps_its_bytes() {
-    let tables: BTreeSet<_> = logs::all().iter().flat_map(rows_keep_their_bytes).collect();
+    let mut longest = BTreeMap::<u8, String>::new();
+    let mut hashes = Vec::new();
+    for (name, log) in logs::all() {
+        let mut store = MemoryStore::default();
+        let mut hash = Sha256::new();
+        for batch in testing::batches(&log, 0) {
+            let outcomes = testing::apply_batch(&mut store, batch).unwrap();
+            for (entry, outcome) in batch.iter().zip(outcomes) {
+                hash.update(codec::encode_entry(&entry.stamp, &entry.proposal));
+                hash.update(outcome.as_ref().map_or_else(codec::encode_value, codec::encode_value));
+                if let Err(refusal) = outcome {
+                    hashes.push(format!("{name} {}: {refusal}", entry.proposal.command.kind()));
+                }
+            }
+        }
+        assert_eq!(invariants::check(&store).unwrap(), [""; 0], "{name}");
+
+        for (key, value) in store.rows() {
+            let line = format!("{} {}", hex(key), hex(value));
+            hash.update(&line);
+            let known = longest.entry(key[0]).or_default();
+            if known.is_empty() || (known.len()..LINE_BYTES_MAX).contains(&line.len()) {
+                *known = line;
+            }
+        }
+        hashes.push(format!("{name} {}", short(hash)));
+    }
+    golden("rows.hex", &Vec::from_iter(longest.values().cloned()));
+    golden("logs.txt", &hashes);
+
+    // Only a conversion writes the tables 0x0a and 0xa6.
+    let tables: BTreeSet<u8> = longest.into_keys().collect();
     let first = [
         0x01, 0x02, 0x03, 0x04, 0x05, 0x06, 0x07, 0x08, 0x0e, 0x0f, 0x10, 0x11, 0x12, 0x13, 0x14,
         0x18, 0x19, 0x1a, 0x1b, 0x1c, 0x1d, 0x1e, 0x1f, 0x20, 0x21, 0x22, 0x23, 0x24, 0x25, 0x28,
@@ -239,34 +264,6 @@ fn every_row_keeps_its_bytes() {
         .chain([0x09, 0x5e, 0x98, 0x99, 0xb8, 0xb9])
         .collect();
     assert_eq!(tables, all, "every table is filled");
-}
-
-/// Compares the answers to a log and the resulting rows with their golden files; returns which
-/// tables it fills.
-fn rows_keep_their_bytes(log: &Log) -> BTreeSet<u8> {
-    let Log { prefix, entries, shared } = log;
-    let mut store = MemoryStore::default();
-    let mut outcomes = Vec::new();
-    for batch in testing::batches(entries, 0) {
-        outcomes.extend(testing::apply_batch(&mut store, batch).unwrap());
-    }
-    let lines: Vec<_> =
-        outcomes.iter().skip(*shared).map(|outcome| format!("{outcome:?}")).collect();
-    golden(&format!("{prefix}answers.txt"), &lines);
-    let known = golden(&format!("{prefix}rows.hex"), &dump(&store));
-    // The file contains a state with which this binary can continue.
-    let mut loaded = MemoryStore::default();
-    for line in known.lines() {
-        let (key, value) = line.split_once(' ').unwrap();
-        loaded.put(&bytes(key), bytes(value)).unwrap();
-    }
-    assert_eq!(invariants::check(&loaded).unwrap(), Vec::<String>::new());
-    assert_eq!(digest::read(&loaded).unwrap(), digest::recompute(&loaded).unwrap());
-    (1..=255u8)
-        .filter(|table| {
-            loaded.scan(KeyRange::prefix(&[*table]), nexus_domain::Direction::Forward).count() > 0
-        })
-        .collect()
 }
 
 /// Returns one of each reply.
@@ -305,7 +302,7 @@ fn replies() -> [Reply; 16] {
     ]
 }
 
-/// Returns one of each reply that came with state version 2.
+/// Returns one of each reply about revisions.
 fn second_replies() -> [Reply; 2] {
     let again = IdRange::default();
     let fresh = IdRange { after: 3, upto: 300 };
@@ -315,7 +312,7 @@ fn second_replies() -> [Reply; 2] {
     ]
 }
 
-/// Returns one of each refusal that came with state version 2.
+/// Returns one of each refusal about revisions.
 fn second_refusals() -> [Rejection; 2] {
     [Some(70_000), None].map(|updated_at| Rejection::TextChanged { updated_at, by: "x".into() })
 }
@@ -364,30 +361,28 @@ fn refusals() -> Vec<Rejection> {
 
 #[test]
 fn every_answer_keeps_its_bytes() {
-    answers_keep_their_bytes("v1/values.hex", &replies(), &refusals());
-    answers_keep_their_bytes("v2/values.hex", &second_replies(), &second_refusals());
-    answers_keep_their_bytes("v5/values.hex", &logs::v5::replies(), &logs::v5::refusals());
-    answers_keep_their_bytes(
-        "v11/compat-values.hex",
-        &[Reply::Broadcast { id: 300, recipients: 7 }],
-        &[],
-    );
-    answers_keep_their_bytes("v9/values.hex", &logs::repos::replies(), &logs::repos::refusals());
-}
+    let mut replies = Vec::from(replies());
+    replies.extend(second_replies());
+    replies.extend(logs::team::replies());
+    replies.extend(logs::repos::replies());
+    replies.push(Reply::Broadcast { id: 300, recipients: 7 });
+    let mut refusals = refusals();
+    refusals.extend(second_refusals());
+    refusals.extend(logs::team::refusals());
+    refusals.extend(logs::repos::refusals());
 
-fn answers_keep_their_bytes(file: &str, replies: &[Reply], refusals: &[Rejection]) {
     let mut lines = Vec::new();
-    for reply in replies {
+    for reply in &replies {
         let bytes = codec::encode_value(reply);
         assert_eq!(codec::decode_value::<Reply>(b"", &bytes).as_ref(), Ok(reply));
         lines.push(format!("{reply:?} = {}", hex(&bytes)));
     }
-    for refusal in refusals {
+    for refusal in &refusals {
         let bytes = codec::encode_value(refusal);
         assert_eq!(codec::decode_value::<Rejection>(b"", &bytes).as_ref(), Ok(refusal));
         lines.push(format!("{refusal:?} = {}", hex(&bytes)));
     }
-    golden(file, &lines);
+    golden("answers.hex", &lines);
 }
 
 /// Records of answers outlive the program that wrote them.
@@ -401,13 +396,13 @@ fn answers_of_older_binaries_decode() {
 
 #[test]
 fn newer_and_damaged_bytes_are_told_apart() {
-    let entry = logs::all()[0].entries[1].clone();
+    let entry = logs::all()[0].1[1].clone();
     let bytes = codec::encode_entry(&entry.stamp, &entry.proposal);
     let mut newer = bytes;
     newer[0] = 2;
     assert_eq!(codec::decode_entry(3, &newer), Err(codec::DecodeError::TooNew));
     let mut proposal = entry.proposal;
-    proposal.version = nexus_domain::SUPPORTED + 1;
+    proposal.version = nexus_domain::STATE_VERSION + 1;
     let newer = codec::encode_proposal(&proposal);
     assert_eq!(codec::decode_proposal(&newer), Err(codec::DecodeError::TooNew));
     assert_eq!(codec::decode_proposal(&[]), Err(codec::DecodeError::Malformed));

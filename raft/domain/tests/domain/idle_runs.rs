@@ -3,16 +3,16 @@
 use nexus_domain::command::board::{Move, Plan};
 use nexus_domain::command::repos::Submission;
 use nexus_domain::tasks::{self, Outcome, Remarks, Shortfall, Stage, StepKind};
-use nexus_domain::{TaskId, VERSION_IDLE_RUNS, VERSION_LABELS, chat, invariants, visits};
+use nexus_domain::{TaskId, chat, invariants, visits};
 
+use crate::logs::idle_runs::{answer, comment, fire, result, schedule, start, submit, unscheduled};
 use crate::logs::owners::{ANNA, Owners, step};
-use crate::logs::v24::{answer, comment, fire, result, schedule, start, submit, unscheduled};
 
 const SCHEDULE: TaskId = TaskId(1);
 
 /// Returns a cluster with a schedule, and its first task, which is in progress.
-fn running(version: u32, settings: Plan) -> (Owners, TaskId) {
-    let mut owners = start(version);
+fn running(settings: Plan) -> (Owners, TaskId) {
+    let mut owners = start();
     assert_eq!(schedule(&mut owners, settings), SCHEDULE);
     let task = fire(&mut owners, SCHEDULE);
     (owners, task)
@@ -26,7 +26,7 @@ fn stage(owners: &Owners, task: TaskId) -> Stage {
 #[test]
 fn answer_is_done_unreviewed_and_the_next_run_follows() {
     for is_planned in [None, Some(true)] {
-        let (mut owners, task) = running(VERSION_IDLE_RUNS, Plan { is_planned, ..Plan::default() });
+        let (mut owners, task) = running(Plan { is_planned, ..Plan::default() });
         submit(&mut owners, task, answer());
         assert_eq!(stage(&owners, task), Stage::Done);
         let done = tasks::task(&owners.store, task).unwrap().unwrap();
@@ -54,7 +54,7 @@ fn questions_failures_doubts_and_changes_wait_for_a_review() {
     let answers = doubts.map(|remarks| Submission { remarks: Some(remarks), ..answer() });
     let changes = [result(), Submission { remarks: Some(plain()), ..result() }];
     for submission in answers.into_iter().chain(changes) {
-        let (mut owners, task) = running(VERSION_IDLE_RUNS, Plan::default());
+        let (mut owners, task) = running(Plan::default());
         submit(&mut owners, task, submission.clone());
         assert_eq!(stage(&owners, task), Stage::Review, "{submission:?}");
     }
@@ -62,7 +62,7 @@ fn questions_failures_doubts_and_changes_wait_for_a_review() {
 
 #[test]
 fn person_who_has_commented_gets_the_answer() {
-    let (mut owners, task) = running(VERSION_IDLE_RUNS, Plan::default());
+    let (mut owners, task) = running(Plan::default());
     comment(&mut owners, task, "Is serde current?");
     // The comment gives the agent one more turn.
     for expected in [Stage::InProgress, Stage::Review] {
@@ -73,7 +73,7 @@ fn person_who_has_commented_gets_the_answer() {
 
 #[test]
 fn person_who_has_replied_gets_the_answer() {
-    let (mut owners, task) = running(VERSION_IDLE_RUNS, Plan::default());
+    let (mut owners, task) = running(Plan::default());
     let remarks = Some(Remarks { outcome: Outcome::Question, ..Remarks::default() });
     submit(&mut owners, task, Submission { remarks, ..answer() });
     owners.run(ANNA, step(task, Move::Return));
@@ -83,7 +83,7 @@ fn person_who_has_replied_gets_the_answer() {
 
 #[test]
 fn comment_on_the_schedule_needs_no_answer() {
-    let mut owners = start(VERSION_IDLE_RUNS);
+    let mut owners = start();
     schedule(&mut owners, Plan::default());
     comment(&mut owners, SCHEDULE, "Skip major versions");
     let task = fire(&mut owners, SCHEDULE);
@@ -93,15 +93,8 @@ fn comment_on_the_schedule_needs_no_answer() {
 
 #[test]
 fn answer_waits_for_a_review_without_a_schedule() {
-    let mut owners = start(VERSION_IDLE_RUNS);
+    let mut owners = start();
     let task = unscheduled(&mut owners);
-    submit(&mut owners, task, answer());
-    assert_eq!(stage(&owners, task), Stage::Review);
-}
-
-#[test]
-fn answer_waits_for_a_review_before_version_24() {
-    let (mut owners, task) = running(VERSION_LABELS, Plan::default());
     submit(&mut owners, task, answer());
     assert_eq!(stage(&owners, task), Stage::Review);
 }

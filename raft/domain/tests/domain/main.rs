@@ -3,13 +3,14 @@
 
 mod colleagues;
 mod common;
-mod differences;
+mod effects;
 mod families;
 mod faults;
 mod golden;
 mod idle_runs;
 mod landing;
 mod logs;
+mod migration;
 mod offered;
 mod origins;
 mod overlay;
@@ -19,7 +20,6 @@ mod peers;
 mod pending_comments;
 mod plan_consent;
 mod properties;
-mod replay;
 mod requests;
 mod schedules;
 mod scripts;
@@ -29,3 +29,8 @@ mod transitions;
 mod visits;
 mod votes;
 mod webhooks;
+
+/// Returns the folder of the scripts and goldens.
+fn tests_folder() -> std::path::PathBuf {
+    std::path::Path::new(&std::env::var_os("CARGO_MANIFEST_DIR").unwrap()).join("tests")
+}

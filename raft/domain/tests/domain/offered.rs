@@ -7,11 +7,11 @@ use nexus_domain::command::{BoardCommand, Command};
 use nexus_domain::tasks::{self, Action, Person, Task, Workflow};
 use nexus_domain::testing::{self, Sequence};
 use nexus_domain::{
-    Actor, Entry, Event, MemoryStore, NodeId, Overlay, Rejection, RequestId, SUPPORTED, apply,
-    cluster, conversations, people,
+    Actor, Entry, Event, MemoryStore, NodeId, Overlay, Rejection, RequestId, apply, cluster,
+    conversations, people,
 };
 
-use crate::replay::tests_folder;
+use crate::tests_folder;
 
 /// The number of entries of each script that are tried. The long ones repeat a command.
 const SCRIPT_ENTRIES_MAX: usize = 150;
@@ -56,7 +56,7 @@ impl Moment<'_> {
         entry.index += 1;
         entry.stamp.node = node;
         entry.proposal.request = RequestId::Client("attempt".into());
-        entry.proposal.version = command.needs();
+        entry.proposal.version = nexus_domain::STATE_VERSION;
         entry.proposal.not_after = u64::MAX;
         entry.proposal.actor = Actor::Caller(by.into());
         entry.proposal.command = command;
@@ -151,16 +151,11 @@ fn every_offered_action_succeeds() {
         tally.try_log(&format!("seed {seed}"), Sequence::new(seed).take(2_000));
     }
     for (name, script) in nexus_script::scripts(&tests_folder().join("scripts")).unwrap() {
-        let (family, _) = name.trim_start_matches("compat/").split_once('/').unwrap();
+        let (family, _) = name.split_once('/').unwrap();
         if !["board", "changes", "consent", "profiles", "promises", "repos"].contains(&family) {
             continue;
         }
-        let log = nexus_script::log(&script).unwrap().entries;
-        let old_log = nexus_script::replay_log(&script, SUPPORTED).unwrap().entries;
-        if old_log != log {
-            let place = format!("{name}, at its old version");
-            tally.try_log(&place, old_log.into_iter().take(SCRIPT_ENTRIES_MAX));
-        }
+        let log = nexus_script::log(&script).unwrap();
         tally.try_log(&name, log.into_iter().take(SCRIPT_ENTRIES_MAX));
     }
     tally.check();

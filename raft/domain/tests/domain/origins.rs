@@ -7,7 +7,7 @@ use nexus_domain::{NodeId, repos};
 
 use crate::colleagues::{deny, was_told};
 use crate::logs::owners::{ALPHA, ANNA, BEN, BETA, GUEST, Owners, TEMPORARY, add, holding, repo};
-use crate::logs::v20::{choose_origin, report_origin, start};
+use crate::logs::ownership::{choose_origin, report_origin, start};
 
 /// Returns a cluster in which alpha has added the repository, and beta is its only worker.
 fn pushing() -> Owners {

@@ -12,7 +12,7 @@ use crate::colleagues::{answer, deny, remove, was_told};
 use crate::logs::owners::{
     ALPHA, ANNA, BEN, BETA, Owners, Sender, TEMPORARY, add, holding, plan, repo,
 };
-use crate::logs::v20::{claim, join, set_owner, start};
+use crate::logs::ownership::{claim, join, set_owner, start};
 
 fn owner(owners: &Owners, (node, _): Sender) -> String {
     cluster::owner_of(&owners.store, node).unwrap().unwrap()
@@ -40,9 +40,8 @@ fn is_stopped(owners: &Owners, (node, _): Sender) -> bool {
 }
 
 #[test]
-fn old_machines_keep_their_person_and_a_new_one_is_another() {
+fn machine_with_the_login_name_of_another_is_another_person() {
     let mut owners = Owners::start();
-    (17..=20).for_each(|to| owners.upgrade(to));
     let gamma = join(&mut owners, "gamma");
     // Before alpha has claimed her.
     owners.run(gamma, claim(ANNA.1));
@@ -52,7 +51,7 @@ fn old_machines_keep_their_person_and_a_new_one_is_another() {
     let delta = join(&mut owners, "delta");
     owners.run(delta, claim("person:dora"));
     let found = [ALPHA, BETA, gamma, delta].map(|machine| owner(&owners, machine));
-    assert_eq!(found, ["person:anna", "person:anna", "person:anna-gamma", "person:dora"]);
+    assert_eq!(found, ["person:anna", "person:anna-beta", "person:anna-gamma", "person:dora"]);
 }
 
 #[test]

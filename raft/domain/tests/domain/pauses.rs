@@ -6,16 +6,16 @@ use nexus_domain::command::{BoardCommand, ClusterCommand, Command, PauseCommand}
 use nexus_domain::limits::DAY_TICKS;
 use nexus_domain::meetings::{self, Phase};
 use nexus_domain::tasks::{self, Hold, Stage, Waiting, Workflow};
-use nexus_domain::{Reply, TaskId, VERSION_PAUSES, VERSION_PEERS, chat, invariants, questions};
+use nexus_domain::{Reply, TaskId, chat, invariants, questions};
 
 use crate::logs::owners::{ALPHA, ANNA, BEN, BETA, Owners, Sender, TOKEN, WORKER, step};
-use crate::logs::v17::{act, fire_timers};
-use crate::logs::v27::{MEETING_TICKS, convene, deny_alpha, give_back, pause, queued, resume};
-use crate::logs::{v24, v26};
+use crate::logs::pausing::{MEETING_TICKS, convene, deny_alpha, give_back, pause, queued, resume};
+use crate::logs::plans::{act, fire_timers};
+use crate::logs::{idle_runs, peers};
 
 /// Returns a cluster in which Anna owns the worker, and Ben the other machine.
-fn start(version: u32) -> Owners {
-    let mut owners = v24::start(version);
+fn start() -> Owners {
+    let mut owners = idle_runs::start();
     for (machine, (_, person)) in [(ALPHA, ANNA), (BETA, BEN)] {
         let owner = ClusterCommand::SetOwner { node: machine.0, person: person.into() };
         owners.run(machine, Command::Cluster(owner));
@@ -51,14 +51,14 @@ fn pass(owners: &mut Owners, ticks: u64) {
     for _ in 0..ticks.div_ceil(30_000) {
         owners.skip(30_000);
         // The clock moves only with an entry.
-        owners.run(ALPHA, v26::set_turn_limit(false));
+        owners.run(ALPHA, peers::set_turn_limit(false));
         fire_timers(owners);
     }
 }
 
 #[test]
 fn only_a_person_pauses_and_repeating_changes_nothing() {
-    let mut owners = start(VERSION_PAUSES);
+    let mut owners = start();
     owners.refuse(WORKER, Command::Pause(PauseCommand::Pause), "only a person");
     owners.refuse(TOKEN, Command::Pause(PauseCommand::Resume), "token");
 
@@ -72,13 +72,13 @@ fn only_a_person_pauses_and_repeating_changes_nothing() {
 
 #[test]
 fn task_resumes_on_its_machine_without_a_used_try() {
-    let mut owners = start(VERSION_PAUSES);
-    let task = v24::unscheduled(&mut owners);
+    let mut owners = start();
+    let task = idle_runs::unscheduled(&mut owners);
     let before = work(&owners, task);
 
     pause(&mut owners, ANNA);
     give_back(&mut owners, task);
-    let later = v24::unscheduled(&mut owners);
+    let later = idle_runs::unscheduled(&mut owners);
     assert!(is_waiting_for(&owners, task, ANNA) && is_waiting_for(&owners, later, ANNA));
     assert!(!work(&owners, task).code.unwrap().is_handed_over);
 
@@ -90,27 +90,15 @@ fn task_resumes_on_its_machine_without_a_used_try() {
 
 #[test]
 fn pause_of_another_person_leaves_a_task_alone() {
-    let mut owners = start(VERSION_PAUSES);
+    let mut owners = start();
     pause(&mut owners, BEN);
-    let task = v24::unscheduled(&mut owners);
+    let task = idle_runs::unscheduled(&mut owners);
     assert_eq!(work(&owners, task).stage, Stage::InProgress);
 }
 
 #[test]
-fn task_from_an_older_version_belongs_to_the_owner_of_its_first_machine() {
-    let mut owners = start(VERSION_PEERS);
-    let task = v24::unscheduled(&mut owners);
-    owners.upgrade(VERSION_PAUSES);
-
-    pause(&mut owners, ANNA);
-    give_back(&mut owners, task);
-    assert_eq!(work(&owners, task).person, None);
-    assert!(is_waiting_for(&owners, task, ANNA));
-}
-
-#[test]
 fn lease_outlasts_a_pause_and_then_ends_as_usual() {
-    let mut owners = start(VERSION_PAUSES);
+    let mut owners = start();
     let task = assign(&mut owners, ANNA, WORKER);
     let lease = work(&owners, task).lease_ticks;
 
@@ -126,7 +114,7 @@ fn lease_outlasts_a_pause_and_then_ends_as_usual() {
 
 #[test]
 fn open_agent_gets_no_paused_task() {
-    let mut owners = start(VERSION_PAUSES);
+    let mut owners = start();
     pause(&mut owners, ANNA);
     let task = assign(&mut owners, ANNA, WORKER);
     owners.run(WORKER, step(task, Move::Claim));
@@ -139,7 +127,7 @@ fn open_agent_gets_no_paused_task() {
 
 #[test]
 fn queued_task_is_held_and_keeps_its_approval() {
-    let mut owners = start(VERSION_PAUSES);
+    let mut owners = start();
     let task = queued(&mut owners);
     let merger = |owners: &Owners| work(owners, task).code.unwrap().merger;
     assert_eq!(merger(&owners), Some(ALPHA.0));
@@ -154,8 +142,8 @@ fn queued_task_is_held_and_keeps_its_approval() {
 
 #[test]
 fn schedule_creates_no_task_and_keeps_its_time() {
-    let mut owners = start(VERSION_PAUSES);
-    let schedule = v24::schedule(&mut owners, Plan::default());
+    let mut owners = start();
+    let schedule = idle_runs::schedule(&mut owners, Plan::default());
     let next = tasks::next_schedule(&owners.store).unwrap();
     let due = next.as_ref().unwrap().1.repeat.next;
 
@@ -172,7 +160,7 @@ fn schedule_creates_no_task_and_keeps_its_time() {
 
 #[test]
 fn meetings_have_no_turns_and_keep_their_remaining_time() {
-    let mut owners = start(VERSION_PAUSES);
+    let mut owners = start();
     let own: Vec<String> = (0..9).map(|_| convene(&mut owners, ANNA)).collect();
     let other = convene(&mut owners, BEN);
     let load = |owners: &Owners, id: &str| meetings::meeting(&owners.store, id).unwrap().unwrap();
@@ -198,26 +186,24 @@ fn meetings_have_no_turns_and_keep_their_remaining_time() {
 
 #[test]
 fn question_of_a_paused_agent_stays_open_but_a_colleague_is_told() {
-    let mut owners = start(VERSION_PAUSES);
-    owners.register(v26::PEER);
-    v26::send(&mut owners, WORKER, v26::PEER, "Which fee?");
-    v26::send(&mut owners, v26::PEER, TOKEN, "Which rate?");
+    let mut owners = start();
+    owners.register(peers::PEER);
+    peers::send(&mut owners, WORKER, peers::PEER, "Which fee?");
+    peers::send(&mut owners, peers::PEER, TOKEN, "Which rate?");
     let open = |owners: &Owners, (_, id): Sender| questions::asked_by(&owners.store, id).unwrap();
-    assert_eq!(open(&owners, v26::PEER).len(), 1);
+    assert_eq!(open(&owners, peers::PEER).len(), 1);
 
     pause(&mut owners, ANNA);
     owners.skip(DAY_TICKS);
     pass(&mut owners, 1);
-    assert_eq!((open(&owners, WORKER).len(), open(&owners, v26::PEER).len()), (1, 0));
+    assert_eq!((open(&owners, WORKER).len(), open(&owners, peers::PEER).len()), (1, 0));
     assert_eq!(invariants::check(&owners.store).unwrap(), [""; 0]);
 }
 
 #[test]
 fn only_a_grant_needs_no_home() {
     let elsewhere = (BETA.0, ANNA.1);
-    assert!(start(VERSION_PEERS).send(elsewhere, deny_alpha()).is_err());
-
-    let mut owners = start(VERSION_PAUSES);
+    let mut owners = start();
     owners.run(elsewhere, deny_alpha());
     assert!(owners.send((BETA.0, WORKER.1), deny_alpha()).is_err());
     assert!(owners.send(elsewhere, Command::Pause(PauseCommand::Pause)).is_err());

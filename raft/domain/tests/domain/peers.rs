@@ -9,12 +9,11 @@ use nexus_domain::mail::ReceiptState;
 use nexus_domain::{Reply, conversations, invariants, mail, meetings, questions};
 
 use crate::logs::owners::{ALPHA, ANNA, BEN, BETA, Owners, Sender, TOKEN, WORKER};
-use crate::logs::v17::fire_timers;
-use crate::logs::v25;
-use crate::logs::v26::{
+use crate::logs::peers::{
     BOT, CLEARED, PEER, appear, mark_shown, message, prompted, register_instance, replace, send,
     set_turn_limit, start,
 };
+use crate::logs::plans::fire_timers;
 
 fn texts_of(owners: &Owners, (_, reader): Sender) -> Vec<String> {
     let all = mail::all(&owners.store).map(Result::unwrap);
@@ -120,12 +119,6 @@ fn only_a_question_mark_or_the_senders_word_opens_a_question() {
     owners.run(WORKER, message(PEER.1, "Name the fee.", Some(true)));
     send(&mut owners, CLEARED, PEER, "Which fee?");
     assert_eq!([awaited_by(&owners, WORKER), awaited_by(&owners, CLEARED)], [[PEER.1], [PEER.1]]);
-
-    let mut older = v25::start();
-    older.register(PEER);
-    send(&mut older, WORKER, PEER, "FYI");
-    assert_eq!(awaited_by(&older, WORKER), [PEER.1]);
-}
 
 #[test]
 fn loop_stops_waking_and_tells_a_person_once() {

@@ -3,23 +3,23 @@
 use nexus_domain::command::board::{Move, Observation};
 use nexus_domain::command::repos::Report;
 use nexus_domain::command::{BoardCommand, Command};
-use nexus_domain::{TaskId, VERSION_IDLE_RUNS, VERSION_LABELS, invariants, limits, mail, tasks};
+use nexus_domain::{TaskId, invariants, limits, mail, tasks};
 
+use crate::logs::idle_runs::{comment, edit, result, start, submit, unscheduled};
 use crate::logs::owners::{ALPHA, ANNA, BEN, Owners, WORKER, step};
-use crate::logs::v24::{comment, edit, result, start, submit, unscheduled};
 
 const TOO_LATE: &str = "was sent or deleted";
 
 /// Returns a task that an open agent has submitted.
-fn in_review(version: u32) -> (Owners, TaskId) {
-    let mut owners = start(version);
+fn in_review() -> (Owners, TaskId) {
+    let mut owners = start();
     let task = owners.submit(ANNA, None);
     (owners, task)
 }
 
 /// Returns a task that a started agent has submitted.
 fn started_in_review() -> (Owners, TaskId) {
-    let mut owners = start(VERSION_IDLE_RUNS);
+    let mut owners = start();
     let task = unscheduled(&mut owners);
     let epoch = tasks::task(&owners.store, task).unwrap().unwrap().workflow.unwrap().epoch;
     let what = Observation::Began(WORKER.1.into());
@@ -51,7 +51,7 @@ fn assert_only_final(text: &str) {
 
 #[test]
 fn open_agent_gets_the_edited_text_and_no_deleted_one() {
-    let (mut owners, task) = in_review(VERSION_IDLE_RUNS);
+    let (mut owners, task) = in_review();
     change_comments(&mut owners, task);
     owners.run(ANNA, step(task, Move::Return));
     assert_only_final(&messages(&owners));
@@ -76,7 +76,7 @@ fn follow_up_in_the_workspace_sends_the_comments() {
 
 #[test]
 fn open_agent_gets_the_comments_that_its_brief_cuts_off() {
-    let (mut owners, task) = in_review(VERSION_IDLE_RUNS);
+    let (mut owners, task) = in_review();
     for _ in 0..7 {
         comment(&mut owners, task, &"x".repeat(limits::team::NOTE_CHARS_MAX));
     }
@@ -97,15 +97,5 @@ fn only_the_author_changes_a_comment_and_only_before_the_verdict() {
     owners.run(ANNA, step(task, Move::Return));
     owners.refuse(ANNA, edit(task, number, None), TOO_LATE);
     submit(&mut owners, task, result());
-    owners.refuse(ANNA, edit(task, number, None), TOO_LATE);
-}
-
-#[test]
-fn comment_from_before_version_24_was_sent_and_stays() {
-    let (mut owners, task) = in_review(VERSION_LABELS);
-    let number = comment(&mut owners, task, "Use cents");
-    assert!(messages(&owners).contains("Use cents"));
-    owners.send(ANNA, edit(task, number, None)).unwrap_err();
-    owners.upgrade(VERSION_IDLE_RUNS);
     owners.refuse(ANNA, edit(task, number, None), TOO_LATE);
 }

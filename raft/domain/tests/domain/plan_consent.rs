@@ -8,7 +8,6 @@ use nexus_domain::tasks::{self, Stage, Workflow};
 use nexus_domain::{TaskId, consent, due};
 
 use crate::logs::owners::{ALPHA, ANNA, BEN, BETA, GUEST, Owners, Sender, add, holding, step};
-use crate::todos::upgraded;
 
 const PARENT: TaskId = TaskId(1);
 const SUBTASK: TaskId = TaskId(2);
@@ -41,7 +40,7 @@ fn answer(owners: &mut Owners, task: TaskId, answer: Answer) {
 }
 
 fn proposed(author: Sender) -> Owners {
-    let mut owners = upgraded(Owners::start());
+    let mut owners = Owners::start();
     run(&mut owners, ANNA, add(AddRepo { max_agents: 1, ..holding() }));
     let title = "Support coupons".into();
     let criteria = vec!["they work".into()];

@@ -160,8 +160,7 @@ const DONE: [&str; 138] = [
 ];
 
 /// The codes of refusals that must occur in them.
-const REFUSED: [&str; 9] = [
-    "version_too_new",
+const REFUSED: [&str; 8] = [
     "request_expired",
     "conflict",
     "not_here",
@@ -228,7 +227,7 @@ fn following(last: &Entry, node: NodeId, actor: Actor, command: Command) -> Entr
     entry.stamp.node = node;
     let proposal = &mut entry.proposal;
     proposal.request = RequestId::Client(format!("after-{}", last.index));
-    proposal.version = command.needs();
+    proposal.version = nexus_domain::STATE_VERSION;
     proposal.not_after = u64::MAX;
     proposal.actor = actor;
     proposal.command = command;
@@ -361,8 +360,7 @@ proptest! {
             // the record.
             let kept = !matches!(
                 first,
-                Err(Rejection::VersionTooNew { .. }
-                    | Rejection::NotHere { .. }
+                Err( Rejection::NotHere { .. }
                     | Rejection::Forbidden { .. }
                     | Rejection::Invalid { .. })
             );
@@ -384,8 +382,7 @@ proptest! {
     fn arbitrary_team_commands_are_answered(
         seed: u64, commands in proptest::collection::vec(common::team::command(), 60),
     ) {
-        // The logs of odd seeds begin with the newest state version.
-        let mut entries = testing::entries(seed | 1, 200);
+        let mut entries = testing::entries(seed, 200);
         let (mut store, _) = run(&entries, seed);
         let mut entry = entries.pop().unwrap();
         let mut random = Random::new(seed);
@@ -424,11 +421,7 @@ proptest! {
     #![proptest_config(ProptestConfig { failure_persistence: None, ..ProptestConfig::default() })]
 
     #[test]
-    fn encoding_round_trips(mut entry in common::entry()) {
-        entry.proposal.version = 0;
-        let unsaid = codec::decode_proposal(&codec::encode_proposal(&entry.proposal));
-        prop_assert!(unsaid.is_err(), "a command that does not say what it needs is no proposal");
-        entry.proposal.version = entry.proposal.command.needs();
+    fn encoding_round_trips(entry in common::entry()) {
         let bytes = codec::encode_entry(&entry.stamp, &entry.proposal);
         let decoded = codec::decode_entry(entry.index, &bytes);
         let stamped = codec::stamp_proposal(&entry.stamp, &codec::encode_proposal(&entry.proposal));

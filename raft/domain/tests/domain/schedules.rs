@@ -4,7 +4,7 @@ use nexus_domain::command::board::{Evidence, Move, Plan, Priority};
 use nexus_domain::command::schedules::{Repeat, ScheduleAction};
 use nexus_domain::command::{BoardCommand, Command, SystemCommand};
 use nexus_domain::tasks::{self, PauseCause, Phase, Schedule, Task};
-use nexus_domain::{TaskId, VERSION_HISTORY, VERSION_PLANS, chat, clock, invariants};
+use nexus_domain::{TaskId, chat, clock, invariants};
 
 use crate::logs::owners::{
     ALPHA, ANNA, BEN, BETA, GUEST, Owners, TOKEN, WORKER, add, holding, step,
@@ -17,13 +17,6 @@ fn hour(count: u64) -> u64 {
     1_700_000_000_000 + count * HOUR
 }
 
-fn upgraded() -> Owners {
-    let mut owners = Owners::start();
-    owners.upgrade(VERSION_PLANS);
-    owners.upgrade(VERSION_HISTORY);
-    owners
-}
-
 fn hourly(plan: Plan) -> Command {
     let repeat = Some(Repeat { every: "1h".into(), time_zone: "UTC".into(), next: hour(1) });
     let plan = Plan { title: "Tidy".into(), is_to_do: Some(true), repeat, ..plan };
@@ -31,7 +24,7 @@ fn hourly(plan: Plan) -> Command {
 }
 
 fn scheduled() -> Owners {
-    let mut owners = upgraded();
+    let mut owners = Owners::start();
     owners.run(ANNA, hourly(Plan::default()));
     owners
 }
@@ -190,7 +183,7 @@ fn three_failures_in_a_row_pause_a_schedule() {
 
 #[test]
 fn task_has_the_settings_and_sources_of_its_schedule() {
-    let mut owners = upgraded();
+    let mut owners = Owners::start();
     owners.run(ANNA, add(holding()));
     let priority = Some(Priority::Low);
     let tokens_max = Some(500);

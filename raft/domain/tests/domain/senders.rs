@@ -28,10 +28,9 @@ const REVIEWER: Sender = (ALPHA.0, "claude:reviewer");
 /// Sends every command of the golden logs, which have all commands, to a fresh cluster. Returns the
 /// names of those that reached their family, and of those that were refused and audited.
 fn walk(caller: Sender, node: Option<Sender>) -> [BTreeSet<String>; 2] {
-    let mut start = Owners::start();
+    let start = Owners::start();
     let mut found = [BTreeSet::new(), BTreeSet::new()];
-    (17..=nexus_domain::SUPPORTED).for_each(|to| start.upgrade(to));
-    for entry in logs::all().into_iter().flat_map(|log| log.entries) {
+    for entry in logs::all().into_iter().flat_map(|(_, log)| log) {
         let command = entry.proposal.command;
         let mut owners = start.clone();
         let sender = match (command.origin(), node) {

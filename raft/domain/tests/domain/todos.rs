@@ -4,20 +4,9 @@ use nexus_domain::command::board::{Comment, Edit, Move, Offer, Plan, Priority};
 use nexus_domain::command::tasks::{Expected, TaskChange, TaskStatus};
 use nexus_domain::command::{BoardCommand, Command, SystemCommand, TaskCommand};
 use nexus_domain::tasks::{self, Stage, Task};
-use nexus_domain::{Reply, TaskId, VERSION_PLANS, due, invariants};
+use nexus_domain::{Reply, TaskId, due, invariants};
 
 use crate::logs::owners::{ALPHA, ANNA, BEN, BETA, GUEST, Owners, TEMPORARY, TOKEN, WORKER, step};
-
-pub(crate) fn upgraded(mut owners: Owners) -> Owners {
-    for node in [ALPHA, BETA, TEMPORARY] {
-        let supports = VERSION_PLANS;
-        let software = "0.17.0".into();
-        let started = SystemCommand::Started { boot: 1, nonce: 7, supports, software };
-        owners.run(node, Command::System(started));
-    }
-    owners.run(ALPHA, Command::System(SystemCommand::Upgrade { to: VERSION_PLANS }));
-    owners
-}
 
 fn to_do() -> Command {
     let title = Some("Buy a domain".into());
@@ -59,11 +48,9 @@ fn run_scheduler(owners: &mut Owners) {
 }
 
 #[test]
-fn old_to_do_starts_with_its_title_comments_and_every_source() {
+fn to_do_starts_with_its_title_comments_and_every_source() {
     let mut owners = Owners::start();
     owners.run(GUEST, to_do());
-    owners.refuse(ANNA, start(1), "needs state version 17");
-    let mut owners = upgraded(owners);
     owners.run(BEN, update(1, TaskChange { text: Some("By May".into()), ..TaskChange::default() }));
     let comment = Comment { text: "take .org".into(), ..Comment::default() };
     let comment = BoardCommand::Comment { task: TaskId(1), epoch: None, comment };
@@ -83,7 +70,7 @@ fn old_to_do_starts_with_its_title_comments_and_every_source() {
 
 #[test]
 fn only_a_person_confirms_a_to_do_by_starting_it() {
-    let mut owners = upgraded(Owners::start());
+    let mut owners = Owners::start();
     for author in [ANNA, WORKER, TOKEN] {
         owners.run(author, to_do());
     }
@@ -99,7 +86,7 @@ fn only_a_person_confirms_a_to_do_by_starting_it() {
 
 #[test]
 fn task_follows_the_to_do_on_which_it_depends() {
-    let mut owners = upgraded(Owners::start());
+    let mut owners = Owners::start();
     owners.run(ANNA, to_do());
     owners.run(ANNA, create(Plan { needs: vec![TaskId(1)], ..Plan::default() }));
     owners.run(ANNA, to_do());
@@ -123,7 +110,7 @@ fn task_follows_the_to_do_on_which_it_depends() {
 #[test]
 fn scheduler_takes_higher_priority_first_and_then_older() {
     use Priority::{High, Low, Normal, Urgent};
-    let mut owners = upgraded(Owners::start());
+    let mut owners = Owners::start();
     for priority in [Low, Normal, High, High, Low].map(Some) {
         owners.run(ANNA, create(Plan { priority, project: "shop".into(), ..Plan::default() }));
     }
@@ -145,7 +132,7 @@ fn scheduler_takes_higher_priority_first_and_then_older() {
 
 #[test]
 fn key_creates_one_task_from_any_machine() {
-    let mut owners = upgraded(Owners::start());
+    let mut owners = Owners::start();
     let keyed = |key: &str| create(Plan { key: Some(key.into()), ..Plan::default() });
     owners.run(ANNA, keyed("nightly"));
     let first = task(&owners, 1);

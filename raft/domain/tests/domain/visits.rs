@@ -2,21 +2,11 @@
 
 use nexus_domain::command::board::{Evidence, Move, Plan};
 use nexus_domain::command::notifications::WorkTotals;
-use nexus_domain::command::{BoardCommand, Command, NotificationCommand, SystemCommand};
+use nexus_domain::command::{BoardCommand, Command, NotificationCommand};
 use nexus_domain::limits::notifications::{FINISHED_LISTED_MAX, PEOPLE_MAX, VISIT_MILLIS};
-use nexus_domain::{Reply, TaskId, VERSION_PLANS, clock, visits};
+use nexus_domain::{Reply, TaskId, clock, visits};
 
 use crate::logs::owners::{ALPHA, ANNA, BEN, BETA, Owners, TEMPORARY, WORKER, step};
-
-fn upgrade(owners: &mut Owners) {
-    for node in [ALPHA, BETA, TEMPORARY] {
-        let supports = VERSION_PLANS;
-        let software = "0.17.0".into();
-        let started = SystemCommand::Started { boot: 1, nonce: 7, supports, software };
-        owners.run(node, Command::System(started));
-    }
-    owners.run(ALPHA, Command::System(SystemCommand::Upgrade { to: VERSION_PLANS }));
-}
 
 fn finish_task(owners: &mut Owners) -> TaskId {
     let title = "Add a cart".into();
@@ -43,9 +33,7 @@ fn finished(owners: &Owners, person: &str, now: u64) -> (u64, Vec<TaskId>) {
 #[test]
 fn summary_stays_during_a_visit_and_the_next_one_has_all_unseen_work() {
     let mut owners = Owners::start();
-    finish_task(&mut owners);
     assert_eq!(visits::to_record(&owners.store, ANNA.1, 0).unwrap(), None);
-    upgrade(&mut owners);
     let first = finish_task(&mut owners);
     let seen = visits::to_record(&owners.store, ANNA.1, 0).unwrap().unwrap();
     // This task finishes between the look and its entry.
@@ -64,7 +52,6 @@ fn summary_stays_during_a_visit_and_the_next_one_has_all_unseen_work() {
 fn visits_are_validated_and_bounded() {
     let mut owners = Owners::start();
     let none = WorkTotals::default();
-    upgrade(&mut owners);
     owners.refuse(ALPHA, visit(WORKER.1, none), "must begin with person:");
     owners.refuse(ALPHA, visit(ANNA.1, WorkTotals { done: 1, ..none }), "must not exceed");
     assert!(owners.send(TEMPORARY, visit(ANNA.1, none)).is_err());

@@ -1,18 +1,13 @@
-//! State version 25: trips with a duration, the machine that stays on, and one person for a
+//! Trips with a duration, the machine that stays on, and one person for a
 //! person's own machines.
 
 use nexus_domain::command::presence::{NodeChange, NodeState};
 use nexus_domain::command::{ClusterCommand, Command, ConversationCommand};
-use nexus_domain::{cluster, conversations, mail};
+use nexus_domain::cluster;
 
-use crate::logs::owners::{ALPHA, ANNA, BEN, BETA, Owners, TEMPORARY};
-use crate::logs::v20::{claim, set_owner};
-use crate::logs::v25::{SPARE, always_on, join_as_own, merge, send, start, trip, trust};
-
-fn texts_of(owners: &Owners, reader: &str) -> Vec<String> {
-    let all = mail::all(&owners.store).map(Result::unwrap);
-    all.filter(|(owner, ..)| owner == reader).filter_map(|(.., text)| text).collect()
-}
+use crate::logs::owners::{ALPHA, ANNA, BETA, Owners, TEMPORARY};
+use crate::logs::ownership::{claim, start};
+use crate::logs::votes::{always_on, join_as_own, trip, trust};
 
 #[test]
 fn no_absence_and_no_change_of_voters_ends_a_trip() {
@@ -56,32 +51,4 @@ fn own_machine_has_its_inviters_owner_whatever_its_login_name() {
     let gamma = join_as_own(&mut owners);
     owners.run(gamma, claim("person:a.smith"));
     assert_eq!(cluster::owner_of(&owners.store, gamma.0).unwrap().unwrap(), ANNA.1);
-}
-
-#[test]
-fn second_name_is_hidden_and_its_messages_reach_the_owner() {
-    let mut owners = start();
-    owners.register(SPARE);
-    for number in 1..=34 {
-        owners.run(BEN, send(SPARE.1, &format!("message {number}")));
-    }
-    owners.refuse(BETA, merge(SPARE), "belongs to another one");
-    owners.refuse(ALPHA, merge(ANNA), "owns a machine");
-
-    owners.run(ALPHA, merge(SPARE));
-    owners.run(BEN, send(SPARE.1, "afterwards"));
-
-    let texts = texts_of(&owners, ANNA.1);
-    assert_eq!(
-        (texts.len(), texts[0].as_str(), texts[33].as_str()),
-        (34, "message 1", "afterwards")
-    );
-    assert!(texts[32].contains("2 more unread messages"), "{}", texts[32]);
-    let peers = conversations::peers(&owners.store, Some(0), usize::MAX).unwrap();
-    assert!(peers.iter().all(|row| row.id != SPARE.1), "{peers:?}");
-
-    // A machine that is given to that name makes it a person again.
-    owners.run(BETA, set_owner(BETA, SPARE.1));
-    owners.run(ANNA, send(SPARE.1, "welcome"));
-    assert_eq!(texts_of(&owners, SPARE.1).last().unwrap(), "welcome");
 }

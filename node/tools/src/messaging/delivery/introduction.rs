@@ -42,7 +42,7 @@ pub(super) fn text(
     let mut all = conversations::peers(view, None, usize::MAX)?;
     all.retain(|row| own.previous.is_none_or(|previous| previous.id != row.id));
     let name = match (caller_row(view, own.id)?, own.previous) {
-        (Some(row), Some(previous)) if conversations::takes_name(view, &row, previous)? => {
+        (Some(row), Some(previous)) if conversations::takes_name(&row, previous) => {
             expected_address(&previous.name, own.node, &all, &machines)
         }
         (Some(row), _) => conversations::shown_address(view, &row)?,

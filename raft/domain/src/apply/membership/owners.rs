@@ -1,4 +1,4 @@
-//! The people who own machines. State version 20.
+//! The people who own machines.
 //!
 //! The owner is the person that a machine's commands act as, and who is told what happens to it.
 //! Any machine can name any person, so ownership gives no permission: only trust does.
@@ -10,7 +10,7 @@ use nexus_ids::{CallerId as _, NodeId};
 
 use crate::cluster::tables::MEMBERS;
 use crate::cluster::{Member, existing, members};
-use crate::conversation::conversations;
+use crate::conversation::conversations::{self, CallerRow};
 use crate::conversation::people::{self, PERSON};
 use crate::kernel::context::{CommandError, Context};
 use crate::kernel::names;
@@ -21,8 +21,8 @@ use crate::protocol::rejection::Rejection;
 use crate::protocol::reply::Reply;
 use crate::work::audit;
 
-/// Records a machine's first owner. A machine from before state version 20 keeps its person. A
-/// newer one is another person even if the login names are equal, and so gets a free name.
+/// Records a machine's first owner. A machine that is older than owners keeps its person. Any
+/// other is another person even if the login names are equal, and so gets a free name.
 pub(super) fn claim(context: &mut Context<'_>, person: &str) -> Result<Reply, CommandError> {
     let wanted = checked_name(person)?;
     let member = existing(context.state, context.node)?;
@@ -73,9 +73,17 @@ fn is_taken(state: &dyn Read, name: &str, own: NodeId) -> Result<bool, Fault> {
 }
 
 fn save(context: &mut Context<'_>, member: Member, owner: String) -> Result<Reply, CommandError> {
-    super::aliases::separate(context, &owner)?;
+    restore_second_name(context, &owner)?;
     let member = Member { owner: Some(owner), needs_new_owner: None, ..member };
     MEMBERS.put(context.state, member.id, &member)?;
     context.events.push(Event::Members { node: member.id });
     Ok(Reply::Done)
+}
+
+/// Makes a second name a person again, because a machine now belongs to it.
+fn restore_second_name(context: &mut Context<'_>, person: &str) -> Result<(), Fault> {
+    let row = conversations::caller_row(context.state, person)?;
+    let Some(alias) = row.filter(|row| row.alias_of.is_some()) else { return Ok(()) };
+    let person = CallerRow { alias_of: None, ..alias.clone() };
+    conversations::save(context.state, Some(&alias), &person)
 }

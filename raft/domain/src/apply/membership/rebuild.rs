@@ -15,7 +15,7 @@ use super::removal;
 use crate::apply::system;
 use crate::cluster::tables::{CLUSTER, MEMBERS, SIGNERS, VOTERS};
 use crate::cluster::voters::Voters;
-use crate::cluster::{ClusterRow, Machine, events, members};
+use crate::cluster::{ClusterRow, Machine, Signers, events, members};
 use crate::kernel::clock::{self, CLOCK};
 use crate::kernel::context::{CommandError, Context};
 use crate::kernel::store::{Fault, Store};
@@ -61,14 +61,13 @@ pub fn rebuild(
     // No other member remains whose clock could be compared.
     now.at = now.at.max(new.at.min(system::TIME_MAX));
     CLOCK.put(store, (), &now)?;
-    let version = system::known_version(store)?;
+    system::known_version(store)?;
     let context = &mut Context {
         state: store,
         // There are no waiters yet.
         events: &mut Vec::new(),
         index: node.0,
         now,
-        version,
         node,
         actor: &Actor::Node,
         caller: None,
@@ -101,10 +100,7 @@ fn replace_members(context: &mut Context<'_>, new: &NewCluster<'_>) -> Result<()
 
     let row = ClusterRow { cluster: new.cluster.into(), authority: new.authority.into(), ..before };
     CLUSTER.put(context.state, (), &row)?;
-    if SIGNERS.has(context.state, ())? {
-        // The new authority has one signer, which a missing row implies.
-        SIGNERS.delete(context.state, ())?;
-    }
+    SIGNERS.put(context.state, (), &Signers::only(context.node))?;
 
     let member = machine.member(context, context.node, new.name.into(), Role::Voter);
     MEMBERS.put(context.state, context.node, &member)?;

@@ -5,7 +5,6 @@
 
 use alloc::format;
 use alloc::vec::Vec;
-use core::cmp::Reverse;
 
 use nexus_ids::NodeId;
 
@@ -14,17 +13,14 @@ use crate::cluster::{
     Member, display_name, events, existing, former, invites, members, signers, voters,
 };
 use crate::conversation::conversations::nodes::Walk;
-use crate::conversation::conversations::tables::CALLERS;
-use crate::conversation::mail::{self, tell_owners};
-use crate::conversation::{conversations, people, tokens};
+use crate::conversation::mail::tell_owners;
+use crate::conversation::{conversations, tokens};
 use crate::kernel::context::{CommandError, Context};
 use crate::kernel::due::Due;
 use crate::kernel::requests::{self, WATERMARKS};
-use crate::kernel::store::{Direction, Fault};
+use crate::kernel::store::Fault;
 use crate::protocol::command::DueKind;
 use crate::protocol::event::Event;
-use crate::protocol::limits::consent::INFORMED_MAX;
-use crate::protocol::limits::team::SCAN_MAX;
 use crate::protocol::rejection::Rejection;
 use crate::protocol::reply::Reply;
 use crate::work::{agents, audit, consent, repos, tasks};
@@ -84,36 +80,9 @@ fn announce(context: &mut Context<'_>, removed: &Member) -> Result<(), Fault> {
     tell_owners(context, &machines, &text)
 }
 
-/// Before state version 20, tells people that a denied machine removes another.
-fn warn_if_denied(context: &mut Context<'_>, node: NodeId, name: &str) -> Result<(), Fault> {
-    let trust = consent::Trust::load(context.state)?;
-    let sender = context.node;
-    let denier = members(context.state)?.into_iter().find(|it| trust.has_denied(it.id, sender));
-    let Some(denier) = denier else { return Ok(()) };
-    if node == sender {
-        return Ok(());
-    }
-    let denier = denier.name;
-    let remover = display_name(context.state, sender)?;
-    let text = format!(
-        "{remover} removed {name} from the cluster, although {denier} had denied {remover}. If you \
-         did not expect this, check `nexus agents audit`. To add {name} again, run `nexus invite`."
-    );
-    let range = CALLERS.text_prefix_range(people::PERSON);
-    let rows = CALLERS.rows(context.state, range, Direction::Forward).take(SCAN_MAX);
-    let mut all: Vec<_> = rows.collect::<Result<_, _>>()?;
-    all.sort_by_key(|(_, row)| {
-        (row.first_home.unwrap_or(row.home) == sender, Reverse(row.last_active_tick))
-    });
-    for (person, _) in all.into_iter().take(INFORMED_MAX) {
-        mail::inform(context, &person, &text)?;
-    }
-    Ok(())
-}
-
 /// Revokes a member's access, and sets the timer that deletes its remaining data.
 pub(super) fn forget(context: &mut Context<'_>, node: NodeId) -> Result<(), Fault> {
-    // The order of these calls is part of the state version: each may set timers and record events.
+    // The order of these calls is part of the rules: each may set timers and record events.
     invites::withdraw_all(context.state, node)?;
     voters::forget(context.state, node)?;
     signers::forget(context, node)?;

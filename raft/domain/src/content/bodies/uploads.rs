@@ -43,7 +43,7 @@ pub enum UploadFor {
         /// The asset's name.
         #[n(1)]
         name: String,
-        /// The name as it was given; `None` if that was before state version 2.
+        /// The name as it was given; `None` if that was before nexus 0.2.
         #[n(2)]
         given: Option<String>,
     },

@@ -1,4 +1,4 @@
-//! The earlier revisions of documents and of the strategy, from state version 10 on.
+//! The earlier revisions of documents and of the strategy.
 //!
 //! The revisions of one text are one row of bounded size. They are not bodies, so they take nothing
 //! from the quota of current texts.

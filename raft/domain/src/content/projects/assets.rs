@@ -43,7 +43,7 @@ pub struct Asset {
     #[n(4)]
     pub updated_by: String,
     /// The name under which it was first uploaded, before that was cleaned; `None` if that was
-    /// before state version 2.
+    /// before nexus 0.2.
     #[n(5)]
     pub given: Option<String>,
 }
@@ -225,14 +225,8 @@ pub(super) fn target(
 ) -> Result<UploadFor, CommandError> {
     let name = check_name(given)?;
     let head = existing(context.state, project)?;
-    let given = recorded_name(context, given);
-    check_slot(context.state, &head, &Names { given, kept: &name })?;
-    Ok(UploadFor::Asset { project: head.number, name, given: given.map(String::from) })
-}
-
-/// Returns a file's original name, if this state version records it.
-fn recorded_name<'a>(context: &Context<'_>, given: &'a str) -> Option<&'a str> {
-    Some(given)
+    check_slot(context.state, &head, &Names { given: Some(given), kept: &name })?;
+    Ok(UploadFor::Asset { project: head.number, name, given: Some(given.into()) })
 }
 
 pub(super) fn put(
@@ -248,7 +242,7 @@ pub(super) fn put(
         return Err(Rejection::invalid("bytes", rule).into());
     }
     let head = existing(context.state, project)?;
-    let names = Names { given: recorded_name(context, given), kept: &name };
+    let names = Names { given: Some(given), kept: &name };
     let before = check_slot(context.state, &head, &names)?;
     let given = names.first_given(before.as_ref());
     let mut storage = bodies::storage(context.state)?;
@@ -315,7 +309,7 @@ fn store_asset(
     tables::ASSETS.put(context.state, (head.number, &asset.name), &asset)?;
     save(context, &head, &storage, "project.asset", &asset.name)?;
     let before = before.map(Asset::written);
-    Ok(revisions::answer(context, before, &asset.updated_by, Reply::Named { name: asset.name }))
+    Ok(revisions::answer(before, &asset.updated_by, Reply::Named { name: asset.name }))
 }
 
 fn subtract(head: &mut Head, storage: &mut Storage, asset: &Asset) {

@@ -123,7 +123,7 @@ fn sync(
     events::record(context, "project.sync", Some(manifest.id.clone()), detail)?;
     context.events.push(Event::Project { id: manifest.id.clone() });
     let before = before.map(|before| before.written());
-    Ok(revisions::answer(context, before, &by, Reply::Done))
+    Ok(revisions::answer(before, &by, Reply::Done))
 }
 
 /// Writes a project's rows; `before` is the present project.

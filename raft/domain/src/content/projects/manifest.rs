@@ -56,8 +56,7 @@ impl Stored {
 }
 
 impl Stored {
-    /// Returns the last write of the manifest or notes. For writes before state version 2, asset
-    /// changes count too.
+    /// Returns the last write of the manifest or notes.
     pub(super) fn written(&self) -> Written {
         let Self { head, details } = self;
         Written {

@@ -25,8 +25,7 @@ pub struct Project {
     pub asset_bytes: u64,
     /// The creation time, in milliseconds since 1970.
     pub created_at: u64,
-    /// The time of the last write to the manifest or notes. Before state version 2, asset changes
-    /// count too.
+    /// The time of the last write to the manifest or notes.
     pub updated_at: u64,
     /// The author of that write.
     pub updated_by: String,

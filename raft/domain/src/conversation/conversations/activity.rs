@@ -1,38 +1,32 @@
 //! The index of callers by the tick of their last activity.
 //!
-//! From state version 12, instances that are no peers have a table of their own, so that a list of
-//! peers does not pass over them. An older instance moves there when it is next active.
+//! Instances that are no peers have a table of their own, so that a list of peers does not pass
+//! over them.
 
 use alloc::string::String;
 use alloc::vec::Vec;
 
-use nexus_ids::CallerId as _;
-
 use super::CallerRow;
 use crate::conversation::conversations::tables::{self, ACTIVITY, INSTANCE_ACTIVITY};
 use crate::kernel::store::{Direction, Fault, KeyRange, Read, Store};
+use crate::kernel::tables::Table;
 use crate::protocol::limits;
 
 /// The tick of a caller's last activity, and its id.
 pub(super) type Position = (u64, String);
 
-fn is_instance(id: &str) -> bool {
-    !id.caller_kind().is_conversation()
+fn table_of(row: &CallerRow) -> Table<Position, ()> {
+    if row.is_peer() { ACTIVITY } else { INSTANCE_ACTIVITY }
 }
 
 /// Adds a caller to the index.
 pub(super) fn add(state: &mut dyn Store, row: &CallerRow) -> Result<(), Fault> {
-    let is_apart = !row.is_peer();
-    let table = if is_apart { INSTANCE_ACTIVITY } else { ACTIVITY };
-    table.put(state, (row.last_active_tick, &row.id), &())
+    table_of(row).put(state, (row.last_active_tick, &row.id), &())
 }
 
 /// Removes a caller from the index; `row` is the one that it was added with.
 pub(super) fn remove(state: &mut dyn Store, row: &CallerRow) -> Result<(), Fault> {
-    let key = (row.last_active_tick, row.id.as_str());
-    let is_apart = is_instance(&row.id) && INSTANCE_ACTIVITY.has(state, key)?;
-    let table = if is_apart { INSTANCE_ACTIVITY } else { ACTIVITY };
-    table.delete(state, key)
+    table_of(row).delete(state, (row.last_active_tick, &row.id))
 }
 
 /// Returns at most `limit` callers, most recently active first.
@@ -93,7 +87,7 @@ pub(super) fn recent_conversations(
         let row = tables::CALLERS.require(state, &id)?;
         if row.last_active_at < since {
             oldest = tick;
-        } else if row.is_peer() && wanted(&row) {
+        } else if wanted(&row) {
             found.push(row);
         }
     }

@@ -155,8 +155,8 @@ fn new_row(
     }
     totals.count = totals.count.saturating_add(1);
 
-    let token = tokens::token_at_version(context.version, id);
-    let name = match default_name(context.version, registration.client, id, registration.cwd) {
+    let token = tokens::token_of(id);
+    let name = match default_name(registration.client, id, registration.cwd) {
         name if name.is_empty() => name,
         name => free_name(context.state, id, token.unwrap_or(&name))?,
     };
@@ -304,7 +304,7 @@ fn set_profile(context: &mut Context<'_>, wanted: &Profile<'_>) -> Result<Reply,
 
     let mut after = before.clone();
     if let Some(name) = wanted.name {
-        if tokens::token_at_version(context.version, &before.id).is_some() {
+        if tokens::token_of(&before.id).is_some() {
             let what = "name: cannot change, because it is that of the agent token; leave it out";
             return Err(Rejection::forbidden(what).into());
         }

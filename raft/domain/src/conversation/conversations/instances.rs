@@ -1,4 +1,4 @@
-//! Instances that are peers. State version 26.
+//! Instances that are peers.
 //!
 //! An instance becomes a peer when it gets a name. It keeps its id, and with it its cursors, its
 //! tasks and its request ids.

@@ -160,7 +160,7 @@ pub(super) fn free_name(state: &dyn Read, id: &str, wanted: &str) -> Result<Stri
 
 /// Returns the default name of a new conversation: `<client>@<last part of its directory>`, or
 /// `task-12` in the workspace of task 12.
-pub(super) fn default_name(version: u32, client: Client, id: &str, cwd: &str) -> String {
+pub(super) fn default_name(client: Client, id: &str, cwd: &str) -> String {
     let word = match client {
         Client::Claude => "claude",
         Client::Codex => "codex",

@@ -1,4 +1,4 @@
-//! The session that replaces another one in its terminal. State version 26.
+//! The session that replaces another one in its terminal.
 //!
 //! People mean the terminal when they use an address. So the new session takes the name, and with
 //! it the unread messages, the open questions and the turns in meetings. Ids stay with their
@@ -11,8 +11,6 @@ use super::{CallerRow, caller_row, check_id_in, workspace_task};
 use crate::conversation::{mail, meetings, people, questions, tokens};
 use crate::kernel::context::{CommandError, Context, Trigger};
 use crate::kernel::names;
-use crate::kernel::store::{Fault, Read};
-use crate::kernel::version::state_version;
 use crate::protocol::command::Status;
 use crate::protocol::event::Event;
 use crate::protocol::rejection::{EntityKind, Rejection};
@@ -68,13 +66,11 @@ fn own_session(context: &Context<'_>, field: &str, id: &str) -> Result<CallerRow
 
 /// Returns whether a session takes the name of the one that it replaces. One that was resumed may
 /// have chosen another name, which it keeps.
-///
-/// # Errors
-/// A fault if the state cannot be read.
-pub fn takes_name(state: &dyn Read, row: &CallerRow, previous: &CallerRow) -> Result<bool, Fault> {
-    let default = default_name(state_version(state)?, row.client, &row.id, &row.cwd);
+#[must_use]
+pub fn takes_name(row: &CallerRow, previous: &CallerRow) -> bool {
+    let default = default_name(row.client, &row.id, &row.cwd);
     let own = names::base(&row.name, '#');
-    Ok(tokens::token_of(&row.id).is_some() || own == default || own == previous.name)
+    tokens::token_of(&row.id).is_some() || own == default || own == previous.name
 }
 
 /// Gives the successor the name of the session that has ended.
@@ -83,7 +79,7 @@ fn take_name(
     previous: &CallerRow,
     before: CallerRow,
 ) -> Result<CallerRow, CommandError> {
-    if !takes_name(context.state, &before, previous)? || before.name == previous.name {
+    if !takes_name(&before, previous) || before.name == previous.name {
         return Ok(before);
     }
 

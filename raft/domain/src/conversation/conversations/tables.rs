@@ -10,8 +10,7 @@ use crate::kernel::tables::{Table, TableId};
 pub(crate) const CALLERS: Table<String, CallerRow> = Table::new(TableId::Callers);
 /// The holder of each name; offline conversations hold none.
 pub(crate) const NAMES: Table<String, String> = Table::new(TableId::Names);
-/// Conversations by the tick of their last activity, and instances that were last active before
-/// state version 12.
+/// Peers by the tick of their last activity.
 pub(crate) const ACTIVITY: Table<(u64, String), ()> = Table::new(TableId::Activity);
 /// The instances that are not in [`ACTIVITY`], in the same order.
 pub(crate) const INSTANCE_ACTIVITY: Table<(u64, String), ()> =

@@ -19,6 +19,7 @@ use crate::kernel::context::{CommandError, Context};
 use crate::kernel::due::Due;
 use crate::kernel::store::{Direction, Read};
 use crate::kernel::tally;
+use crate::kernel::wording::Text as _;
 use crate::protocol::command::presence::NodeState;
 use crate::protocol::command::{Category, Room, Status};
 use crate::protocol::limits::team;
@@ -40,9 +41,9 @@ pub(super) fn begin(
     decision.votes.clear();
     set_phase(context, decision, Phase::Voting);
     let Decision { id, round, .. } = &*decision;
-    let text = context.render(&VoteText::Opened { vote: decision, is_for_agent: false });
+    let text = VoteText::Opened { vote: decision, is_for_agent: false }.render();
     announce(context, decision, &text, Category::Update)?;
-    let how = context.render(&VoteText::Opened { vote: decision, is_for_agent: true });
+    let how = VoteText::Opened { vote: decision, is_for_agent: true }.render();
     for voter in decision.voters.iter().filter(|voter| **voter != decision.by) {
         let text = if people::is_person(voter) { &text } else { &how };
         mail::notify(context, voter, &Subject::Vote(*id, *round), text, true)?;
@@ -113,7 +114,7 @@ pub(super) fn vote(
     vote: Vote,
 ) -> Result<(), CommandError> {
     let refuse = |why: &str| {
-        Err(Rejection::conflict(context.render(&Refusal::Vote { id: decision.id, why })).into())
+        Err(Rejection::conflict(Refusal::Vote { id: decision.id, why }.render()).into())
     };
     if round != decision.round {
         let now = decision.round;
@@ -148,8 +149,7 @@ pub(super) fn decide(
     by: &str,
 ) -> Result<(), CommandError> {
     let name = if people::is_person(by) { people::name_of(context.state, by)? } else { by.into() };
-    let text =
-        context.render(&VoteText::Decided { vote: decision, option: &option, by, name: &name });
+    let text = VoteText::Decided { vote: decision, option: &option, by, name: &name }.render();
     set_phase(context, decision, Phase::Decided { option, by: by.into() });
     tally::count(context.state, "decisions_made")?;
     announce(context, decision, &text, Category::Decision)?;
@@ -185,7 +185,7 @@ fn escalate(context: &mut Context<'_>, decision: &mut Decision) -> Result<(), Co
     set_phase(context, decision, Phase::Escalated);
     tally::count(context.state, "decisions_escalated")?;
     let Decision { id, round, .. } = &*decision;
-    let text = context.render(&VoteText::Escalated { vote: decision });
+    let text = VoteText::Escalated { vote: decision }.render();
     let range = CALLERS.text_prefix_range(people::PERSON);
     let all = CALLERS.rows(context.state, range, Direction::Forward).take(team::SCAN_MAX);
     let mut all: Vec<_> = all.collect::<Result<_, _>>()?;

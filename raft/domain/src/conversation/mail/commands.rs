@@ -19,6 +19,7 @@ use crate::conversation::wording::Refusal;
 use crate::conversation::{chat, people};
 use crate::kernel::context::{CommandError, Context, Trigger};
 use crate::kernel::store::{Direction, Fault, Read};
+use crate::kernel::wording::Text as _;
 use crate::protocol::command::Status;
 use crate::protocol::command::mail::MailCommand;
 use crate::protocol::event::Event;
@@ -28,7 +29,7 @@ use crate::protocol::{limits, texts};
 
 pub(crate) fn run(context: &mut Context<'_>, command: &MailCommand) -> Result<Reply, CommandError> {
     if context.caller.is_some_and(|caller| !caller.is_peer()) {
-        return Err(Rejection::forbidden(context.render(&Refusal::NoInbox)).into());
+        return Err(Rejection::forbidden(Refusal::NoInbox.render()).into());
     }
     match command {
         MailCommand::Send { to, text, expects_reply, wake, notify_when_idle, is_question } => {
@@ -131,7 +132,7 @@ fn converse(
 ) -> Result<u64, Fault> {
     let answered = questions::between(context.state, &recipient.id, &sender.id)?;
     let answers = answered.is_some();
-    let asks = asks(context, &sender.id, outgoing, answers);
+    let asks = asks(outgoing);
     let wake = loops::Wake { sender, recipient, asks, answers };
     let verdict = outgoing.wake.then(|| loops::judge(context, &wake)).transpose()?;
 
@@ -153,9 +154,8 @@ fn converse(
 
 /// Returns whether a message is a question. `expects_reply` is true unless the sender says
 /// otherwise, so it is not enough.
-fn asks(context: &Context<'_>, sender: &str, outgoing: &Outgoing<'_>, answers: bool) -> bool {
-    let is_implied = outgoing.is_question;
-    outgoing.expects_reply && (is_implied || questions::has_question_mark(outgoing.text))
+fn asks(outgoing: &Outgoing<'_>) -> bool {
+    outgoing.expects_reply && (outgoing.is_question || questions::has_question_mark(outgoing.text))
 }
 
 /// Sends a notification from the cluster itself. A recipient that is gone, has no inbox or has a
@@ -308,7 +308,7 @@ fn reply(
         return Err(Rejection::not_found(EntityKind::Message, message).into());
     };
     let mut answered = tables::ENVELOPES.require(context.state, (&owner, number))?;
-    if answered.subject.is_some() || (answered.from == chat::CLUSTER) {
+    if answered.subject.is_some() || answered.from == chat::CLUSTER {
         let rule = "is a notice from nexus, which does not read replies; its text says what to do";
         return Err(Rejection::invalid("messageId", rule).into());
     }

@@ -60,7 +60,7 @@ fn notify_senders(context: &mut Context<'_>, owner: &str, awake: u64) -> Result<
         if before.unread_at(&envelope) > awake {
             break;
         }
-        if !was_shown(context.state, &before, number, &envelope)? {
+        if !was_shown(&before, number, &envelope) {
             count(&mut senders, &envelope);
         }
         after.notified = number;
@@ -76,14 +76,9 @@ fn notify_senders(context: &mut Context<'_>, owner: &str, awake: u64) -> Result<
 }
 
 /// Returns whether the reader has the text of a message that it has not fetched.
-fn was_shown(
-    state: &dyn Store,
-    inbox: &Inbox,
-    number: u64,
-    envelope: &Envelope,
-) -> Result<bool, Fault> {
+fn was_shown(inbox: &Inbox, number: u64, envelope: &Envelope) -> bool {
     let was_quoted = number <= inbox.announced && envelope.is_short();
-    Ok((was_quoted || envelope.answered_by.is_some()))
+    was_quoted || envelope.answered_by.is_some()
 }
 
 /// Returns an inbox that an index or a timer refers to, and its reader's home.
@@ -180,7 +175,7 @@ fn expire(
         if oldest > inbox.swept {
             delete_text(state, owner, inbox, totals, oldest)?;
         }
-        if oldest > inbox.cursor.offered && !was_shown(state, inbox, oldest, &envelope)? {
+        if oldest > inbox.cursor.offered && !was_shown(inbox, oldest, &envelope) {
             count(senders, &envelope);
         }
         delete_envelope(state, owner, totals, oldest)?;

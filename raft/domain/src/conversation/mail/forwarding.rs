@@ -1,4 +1,4 @@
-//! Passes waiting messages on to the session that replaces their reader. State version 26.
+//! Passes waiting messages on to the session that replaces their reader.
 //!
 //! The successor gets a copy with an id of its own. The sender knows only the first id, so that
 //! one's receipt follows the copy, and a reply to the copy names it.

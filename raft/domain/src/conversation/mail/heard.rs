@@ -3,7 +3,7 @@
 use alloc::string::String;
 use alloc::vec::Vec;
 
-use super::{Envelope, Location, Receipt, followed_by, numbers, open, report, sent};
+use super::{Envelope, Location, numbers, open, report, sent};
 use crate::conversation::conversations::caller_row;
 use crate::conversation::mail::tables;
 use crate::kernel::context::Context;

@@ -69,10 +69,10 @@ pub(crate) struct Inbox {
     /// The last message that the reader certainly has from an outbox.
     #[n(13)]
     pub(crate) last_seen_locally: Option<u64>,
-    /// The messages between agents that have led to its newest waking one. State version 26.
+    /// The messages between agents that have led to its newest waking one.
     #[n(14)]
     pub(crate) streak: Option<Streak>,
-    /// Set once it has had a message from or to a person. State version 26.
+    /// Set once it has had a message from or to a person.
     #[n(15)]
     pub(crate) has_person: Option<bool>,
 }

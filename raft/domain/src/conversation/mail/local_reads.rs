@@ -1,4 +1,4 @@
-//! Messages that were read from a node's outbox before the log had them. State version 17.
+//! Messages that were read from a node's outbox before the log had them.
 //!
 //! Unread messages from other machines may precede such a message, so the reader's cursor cannot
 //! always move past it. The envelope records the read instead, and nodes skip the message.

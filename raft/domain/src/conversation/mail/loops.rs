@@ -1,4 +1,4 @@
-//! Loop protection for direct messages. State version 26.
+//! Loop protection for direct messages.
 //!
 //! As in rooms, agents can wake each other twelve times in a row. An inbox records how many
 //! messages between agents have led to its newest one, and its reader's next message counts one

@@ -1,5 +1,5 @@
 //! Messages that their reader has without a `read`: a notice has quoted them whole, or the reader
-//! has answered them. State version 26.
+//! has answered them.
 
 use super::inbox::save;
 use super::{Inbox, Location};

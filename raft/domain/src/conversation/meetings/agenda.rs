@@ -43,7 +43,7 @@ pub struct Agenda {
     /// The limit that has ended the meeting.
     #[n(10)]
     pub limit: Limit,
-    /// The time that remains, while the meeting is paused. State version 27.
+    /// The time that remains, while the meeting is paused.
     #[n(11)]
     pub ticks_left: Option<u64>,
 }

@@ -38,6 +38,7 @@ use crate::conversation::{people, rooms};
 use crate::kernel::context::{CommandError, Context};
 use crate::kernel::due::{self, Due};
 use crate::kernel::store::{Fault, Read, Store};
+use crate::kernel::wording::Text as _;
 use crate::protocol::command::meetings::{Approver, Opinion};
 use crate::protocol::command::{Category, DueKind, Room};
 use crate::protocol::entry::Actor;
@@ -46,8 +47,7 @@ use crate::protocol::rejection::{EntityKind, Rejection};
 use crate::protocol::reply::Reply;
 use crate::protocol::{limits, texts};
 
-/// Posts a message to the caller's own meeting, or to the global chat if it has joined none. State
-/// version 1 uses the default meeting, regardless of its members.
+/// Posts a message to the caller's own meeting, or to the global chat if it has joined none.
 pub(super) fn post(
     context: &mut Context<'_>,
     text: &str,
@@ -298,7 +298,7 @@ fn after_stance(
         if seat::may_veto(context.state, &meeting, proposal, &caller.id)? {
             return seat::veto(context, &mut meeting, by, note).map(|()| 0);
         }
-        let text = context.render(&RoomText::Objection { by, proposal: proposal.id, note });
+        let text = RoomText::Objection { by, proposal: proposal.id, note }.render();
         announce(context, &meeting, &text, Category::Update, &caller.id)?;
         // Agents revise within seconds, and must not decide before the person has seen the result.
         if meeting.agenda.is_some()
@@ -365,14 +365,14 @@ pub(super) fn approvers_changed(
     let version = draft.approvers_version;
 
     let now = approvals::of_draft(context.state, meeting)?.unwrap_or_default();
-    let text = context.render(&RoomText::ApproversChanged {
+    let text = RoomText::ApproversChanged {
         by: &named(caller),
         change,
         draft: number,
-        revision: version,
         required: &first_approvers(context.state, &now.required)?,
         more: now.required.len().saturating_sub(limits::APPROVERS_NAMED_MAX),
-    });
+    }
+    .render();
     announce(context, meeting, &text, Category::Update, &caller.id)?;
 
     if let Some(decision) = close_if_agreed(context, meeting, &caller.id)? {

@@ -1,4 +1,4 @@
-//! Stops a moderated meeting's clock while its initiator's work is paused. State version 27.
+//! Stops a moderated meeting's clock while its initiator's work is paused.
 
 use alloc::format;
 

@@ -21,6 +21,7 @@ use crate::conversation::rooms;
 use crate::conversation::wording::{Named, RoomText, SeatNews};
 use crate::kernel::context::{CommandError, Context};
 use crate::kernel::store::{Fault, Read};
+use crate::kernel::wording::Text as _;
 use crate::protocol::command::Category;
 use crate::protocol::command::meetings::Opinion;
 use crate::protocol::event::Event;
@@ -183,6 +184,6 @@ fn post(
     news: SeatNews<'_>,
     about: &str,
 ) -> Result<(), CommandError> {
-    let text = context.render(&RoomText::Seat(news));
+    let text = RoomText::Seat(news).render();
     announce(context, meeting, &text, Category::Update, about).map(drop)
 }

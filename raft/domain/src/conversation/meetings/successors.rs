@@ -1,4 +1,4 @@
-//! Passes a session's places in meetings on to the session that replaces it. State version 26.
+//! Passes a session's places in meetings on to the session that replaces it.
 
 use alloc::string::String;
 use alloc::vec::Vec;

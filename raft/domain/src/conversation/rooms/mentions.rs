@@ -18,6 +18,7 @@ use crate::conversation::{meetings, people};
 use crate::kernel::context::{CommandError, Context};
 use crate::kernel::names;
 use crate::kernel::store::{Fault, Read};
+use crate::kernel::wording::Text as _;
 use crate::protocol::command::{Category, Room};
 use crate::protocol::limits::profiles::MENTIONED_MAX;
 use crate::protocol::limits::{NAME_CHARS_MAX, team};
@@ -129,13 +130,13 @@ pub(crate) fn notify(
     let room_id = super::id_of(room);
     let quote = texts::truncate(text, team::NOTE_CHARS_MAX);
     for to in askers.difference(&callers) {
-        let text = context.render(&RoomText::Answer { by: &who, room: room_id, quote: &quote });
+        let text = RoomText::Answer { by: &who, room: room_id, quote: &quote }.render();
         mail::notify(context, to, &Subject::Mention(room.clone(), id), &text, wakes)?;
     }
     for to in &callers {
         let is_for_person = people::is_person(to);
         let mention = RoomText::Mention { by: &who, room: room_id, quote: &quote, is_for_person };
-        let text = context.render(&mention);
+        let text = mention.render();
         mail::notify(context, to, &Subject::Mention(room.clone(), id), &text, wakes)?;
     }
 

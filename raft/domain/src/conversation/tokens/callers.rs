@@ -38,11 +38,6 @@ pub fn token_of(id: &str) -> Option<&str> {
     suffix.strip_prefix(SEPARATOR).filter(|name| is_name(name))
 }
 
-/// Like [`token_of`], for a command: before state version 11, such an id has no special meaning.
-pub(crate) fn token_at_version(version: u32, id: &str) -> Option<&str> {
-    token_of(id)
-}
-
 /// Returns the agents of a token that are not offline. They are named `NAME`, `NAME#2` and so on.
 ///
 /// # Errors
@@ -108,7 +103,7 @@ fn refusal(
     id: &str,
     row: Option<&CallerRow>,
 ) -> Result<Option<Rejection>, Fault> {
-    let Some(token) = token_at_version(context.version, id) else { return Ok(None) };
+    let Some(token) = token_of(id) else { return Ok(None) };
     if people::is_person(id) {
         return Ok(Some(Rejection::forbidden("caller: an agent token cannot act as a person")));
     }

@@ -1,6 +1,4 @@
 //! Commands about a machine's coding agents: permissions, approvals, runs, and session ownership.
-//! State version 4 added them, 6 fine-grained permissions, and 7 temporary grants and grants bound
-//! to a machine.
 
 use alloc::string::String;
 use alloc::vec::Vec;
@@ -22,7 +20,7 @@ pub enum Grantee {
     /// A person, by the id of its conversation (`person:anna`), which need not exist yet.
     #[n(2)]
     Person(#[n(0)] String),
-    /// A person, but only for calls that come through one member. State version 7.
+    /// A person, but only for calls that come through one member.
     #[n(3)]
     PersonAt(#[n(0)] String, #[n(1)] NodeId),
 }

@@ -1,4 +1,4 @@
-//! Commands of the board, from state version 5 on.
+//! Commands of the board.
 
 use alloc::boxed::Box;
 use alloc::string::String;
@@ -53,26 +53,25 @@ pub struct Plan {
     /// The task's metadata.
     #[n(11)]
     pub metadata: Option<Metadata>,
-    /// The agent, model and machine that have to do the work. State version 9.
+    /// The agent, model and machine that have to do the work.
     #[n(12)]
     pub placement: Option<Placement>,
-    /// The choices about the task's change. State version 15.
+    /// The choices about the task's change.
     #[n(13)]
     pub change: Option<ChangePlan>,
-    /// The priority; normal by default. State version 17.
+    /// The priority; normal by default.
     #[n(14)]
     pub priority: Option<Priority>,
-    /// The key under which the task is created at most once. State version 17.
+    /// The key under which the task is created at most once.
     #[n(15)]
     pub key: Option<String>,
-    /// True if the task is not started yet. With either value, it needs no criteria. State version
-    /// 17.
+    /// True if the task is not started yet. With either value, it needs no criteria.
     #[n(16)]
     pub is_to_do: Option<bool>,
-    /// True if a read-only agent first proposes subtasks. State version 17.
+    /// True if a read-only agent first proposes subtasks.
     #[n(17)]
     pub is_planned: Option<bool>,
-    /// The times of a schedule. State version 17.
+    /// The times of a schedule.
     #[n(18)]
     pub repeat: Option<Repeat>,
 }
@@ -108,10 +107,10 @@ pub struct Placement {
     /// The name of the machine.
     #[n(2)]
     pub machine: Option<String>,
-    /// The profile, which decides the agent. State version 11.
+    /// The profile, which decides the agent.
     #[n(3)]
     pub profile: Option<String>,
-    /// The labels that the machine must have. State version 23.
+    /// The labels that the machine must have.
     #[n(4)]
     pub needs: Option<Vec<String>>,
 }
@@ -151,10 +150,10 @@ pub struct Edit {
     /// The parts of the placement to change; an empty value clears its part.
     #[n(7)]
     pub placement: Option<Placement>,
-    /// The priority. State version 17.
+    /// The priority.
     #[n(8)]
     pub priority: Option<Priority>,
-    /// The times of a schedule. State version 17.
+    /// The times of a schedule.
     #[n(9)]
     pub repeat: Option<Repeat>,
 }
@@ -292,7 +291,7 @@ pub enum Observation {
     /// The task's worktree is based on this commit.
     #[n(5)]
     Prepared(#[n(0)] CommitId),
-    /// The agent of a parent task has ended its turn with a plan. State version 17.
+    /// The agent of a parent task has ended its turn with a plan.
     #[n(6)]
     Proposed {
         /// The agent's message about the plan.
@@ -322,10 +321,10 @@ pub struct Offer {
     /// True if the agents run commands without asking for approval.
     #[n(4)]
     pub skips_approvals: bool,
-    /// The id of the repository, if `repo add` made the offer. State version 9.
+    /// The id of the repository, if `repo add` made the offer.
     #[n(5)]
     pub repo: Option<RepoId>,
-    /// The other coding agents that a task may name. State version 9.
+    /// The other coding agents that a task may name.
     #[n(6)]
     pub other_agents: Option<Vec<String>>,
 }
@@ -384,7 +383,7 @@ pub enum BoardCommand {
     /// Reports whether the daily budget is used up; from the node itself.
     #[n(5)]
     SetOverBudget(#[n(0)] bool),
-    /// Edits a task that is not finished. State version 9.
+    /// Edits a task that is not finished.
     #[n(6)]
     Edit {
         /// The task's number.
@@ -397,7 +396,7 @@ pub enum BoardCommand {
         #[n(2)]
         edit: Box<Edit>,
     },
-    /// Adds a comment to a task's history. State version 9.
+    /// Adds a comment to a task's history.
     #[n(7)]
     Comment {
         /// The task's number.
@@ -410,7 +409,7 @@ pub enum BoardCommand {
         #[n(2)]
         comment: Comment,
     },
-    /// Gives a to-do to an agent. State version 17.
+    /// Gives a to-do to an agent.
     #[n(8)]
     Start {
         /// The task's number.
@@ -423,7 +422,7 @@ pub enum BoardCommand {
         #[n(2)]
         edit: Box<Edit>,
     },
-    /// Creates the subtasks of a proposed plan. Only a person may do so. State version 17.
+    /// Creates the subtasks of a proposed plan. Only a person may do so.
     #[n(9)]
     ConfirmPlan {
         /// The parent's number.
@@ -439,7 +438,7 @@ pub enum BoardCommand {
         #[n(3)]
         note: Option<String>,
     },
-    /// Applies an action to a schedule. State version 17.
+    /// Applies an action to a schedule.
     #[n(10)]
     Schedule {
         /// The schedule's number.
@@ -449,13 +448,13 @@ pub enum BoardCommand {
         #[n(1)]
         what: ScheduleAction,
     },
-    /// Replaces the labels that the owner has given the calling person's node. State version 23.
+    /// Replaces the labels that the owner has given the calling person's node.
     #[n(11)]
     SetLabels(#[n(0)] Vec<String>),
-    /// Reports a worker's hardware; from the node itself. State version 23.
+    /// Reports a worker's hardware; from the node itself.
     #[n(12)]
     DescribeWorker(#[n(0)] Hardware),
-    /// Edits or deletes the caller's pending comment on a review. State version 24.
+    /// Edits or deletes the caller's pending comment on a review.
     #[n(13)]
     EditComment {
         /// The task's number.

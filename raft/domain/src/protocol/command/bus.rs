@@ -1,4 +1,4 @@
-//! Commands for the agents of 0xAgent, from state version 5 on.
+//! Commands for the agents of 0xAgent.
 
 use alloc::string::String;
 use alloc::vec::Vec;

@@ -49,7 +49,7 @@ pub struct Reuse {
     pub uses_max: Option<u32>,
 }
 
-/// Commands about nodes and invites.
+/// Commands about nodes and invites. The number 21 is retired.
 #[derive(Clone, Debug, PartialEq, Eq, Encode, Decode)]
 pub enum ClusterCommand {
     /// Founds the cluster; the first entry of node 1. Refused if there already is one.
@@ -151,21 +151,21 @@ pub enum ClusterCommand {
         #[n(0)]
         voters: Vec<NodeId>,
     },
-    /// Appoints a member to hold the authority's key. Leader only; state version 3.
+    /// Appoints a member to hold the authority's key. Leader only.
     #[n(9)]
     Appoint {
         /// The node's id.
         #[n(0)]
         node: NodeId,
     },
-    /// Records that the node has the authority's key on its disk. State version 3.
+    /// Records that the node has the authority's key on its disk.
     #[n(10)]
     HoldKey {
         /// The authority's generation: the number of authorities before it.
         #[n(0)]
         generation: u32,
     },
-    /// Replaces the authority, because a machine that was removed knows its key. State version 3.
+    /// Replaces the authority, because a machine that was removed knows its key.
     #[n(11)]
     ReplaceAuthority {
         /// The generation of the authority that is replaced.
@@ -178,7 +178,7 @@ pub enum ClusterCommand {
         #[cbor(n(2), with = "minicbor::bytes")]
         link: Vec<u8>,
     },
-    /// Opens an invite that admits any number of temporary members. State version 11.
+    /// Opens an invite that admits any number of temporary members.
     #[n(12)]
     InviteReusable {
         /// The public part of the code, six characters.
@@ -194,7 +194,7 @@ pub enum ClusterCommand {
         #[n(3)]
         reuse: Reuse,
     },
-    /// Removes a temporary member that has been away for too long. Leader only; state version 11.
+    /// Removes a temporary member that has been away for too long. Leader only.
     ///
     /// This is not a timer, because a removal may change more rows than a `Fire`.
     #[n(13)]
@@ -203,7 +203,7 @@ pub enum ClusterCommand {
         #[n(0)]
         node: NodeId,
     },
-    /// Gives the proposing machine its first owner. State version 20, as are those below.
+    /// Gives the proposing machine its first owner.
     #[n(14)]
     ClaimOwner {
         /// The id that the machine's login name suggests, such as `person:anna`.
@@ -228,15 +228,14 @@ pub enum ClusterCommand {
         #[n(0)]
         node: NodeId,
     },
-    /// Ends a trip of the proposing machine, or begins one without a duration. State version 23.
+    /// Ends a trip of the proposing machine, or begins one without a duration.
     #[n(17)]
     SetAway {
         /// True if the trip begins.
         #[n(0)]
         is_away: bool,
     },
-    /// Begins a trip of the proposing machine, on which it keeps the only vote. State version 25,
-    /// as are those below.
+    /// Begins a trip of the proposing machine, on which it keeps the only vote.
     #[n(18)]
     BeginTrip {
         /// The time before which only a person can end the trip.
@@ -257,13 +256,6 @@ pub enum ClusterCommand {
         #[n(0)]
         invite: String,
     },
-    /// Makes a person a second name of the proposing machine's owner.
-    #[n(21)]
-    MergePerson {
-        /// The person's id.
-        #[n(0)]
-        person: String,
-    },
 }
 
 impl ClusterCommand {
@@ -282,7 +274,6 @@ impl ClusterCommand {
             | Self::BeginTrip { .. }
             | Self::SetAlwaysOn { .. }
             | Self::ShareOwner { .. }
-            | Self::MergePerson { .. }
             | Self::SetTiming { .. }
             | Self::HoldKey { .. }
             | Self::ReplaceAuthority { .. } => Origin::Member,
@@ -319,7 +310,6 @@ impl ClusterCommand {
             Self::BeginTrip { .. } => "begin_trip",
             Self::SetAlwaysOn { .. } => "set_always_on",
             Self::ShareOwner { .. } => "share_owner",
-            Self::MergePerson { .. } => "merge_person",
         }
     }
 }

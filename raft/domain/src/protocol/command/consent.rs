@@ -1,4 +1,4 @@
-//! Commands about a machine's consent to code that other machines chose. State version 16.
+//! Commands about a machine's consent to code that other machines chose.
 
 use alloc::string::String;
 

@@ -106,15 +106,14 @@ pub enum ConversationCommand {
         #[n(0)]
         changes: Vec<NodeChange>,
     },
-    /// Makes the calling instance a peer. State version 26.
+    /// Makes the calling instance a peer.
     #[n(6)]
     Appear {
         /// The name that it wants. The instance of an agent token gets the token's name.
         #[n(0)]
         name: String,
     },
-    /// Reports that a session has replaced another in a terminal of the proposing node. State
-    /// version 26.
+    /// Reports that a session has replaced another in a terminal of the proposing node.
     #[n(7)]
     Replace {
         /// The session that the person has left.
@@ -125,7 +124,7 @@ pub enum ConversationCommand {
         successor: String,
     },
     /// Records whether the proposing node has its own limit of automatic turns, which replaces loop
-    /// protection for its agents. State version 26.
+    /// protection for its agents.
     #[n(8)]
     SetTurnLimit {
         /// True if its settings have `maxAutoTurns`.

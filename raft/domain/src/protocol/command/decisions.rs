@@ -1,4 +1,4 @@
-//! Commands about decisions, from state version 5 on.
+//! Commands about decisions.
 
 use alloc::string::String;
 use alloc::vec::Vec;

@@ -1,4 +1,4 @@
-//! The parts of repository commands that land a task as a change, from state version 15 on.
+//! The parts of repository commands that land a task as a change.
 //!
 //! A change is the difference from a task's base to its result. It lands as one commit.
 
@@ -133,7 +133,7 @@ pub struct Follow {
     /// The landed tasks whose changes the new head lacks: at most 16, and none with `accepted`.
     #[n(8)]
     pub dropped: Option<Vec<TaskId>>,
-    /// The commit that this machine has pushed to origin for a `git push`. State version 16.
+    /// The commit that this machine has pushed to origin for a `git push`.
     #[n(9)]
     pub pushed: Option<CommitId>,
 }
@@ -160,7 +160,7 @@ pub enum PullRequestNews {
         #[n(1)]
         keys: Vec<String>,
     },
-    /// It is open, and has nothing new for the agent. State version 22, as are those below.
+    /// It is open, and has nothing new for the agent.
     #[n(4)]
     Status {
         /// The things for which it waits.
@@ -190,7 +190,7 @@ pub enum PullRequestNews {
         #[n(0)]
         step: u64,
     },
-    /// nexus has brought the target branch into it. State version 28.
+    /// nexus has brought the target branch into it.
     #[n(7)]
     Updated {
         /// The new tip of its branch.
@@ -239,7 +239,7 @@ pub struct PullStatus {
     /// The first few reviewers whose comments the agent does not get, such as an untrusted bot.
     #[n(2)]
     pub withheld: Vec<String>,
-    /// The first few checks that count, and have no result yet. State version 28.
+    /// The first few checks that count, and have no result yet.
     #[n(3)]
     pub awaited: Option<Vec<String>>,
 }

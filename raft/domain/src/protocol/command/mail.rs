@@ -26,7 +26,7 @@ pub enum MailCommand {
         /// True if the sender wants to be notified once when the reader's turn ends.
         #[n(4)]
         notify_when_idle: bool,
-        /// True if the sender says that it asks, whatever the text is. State version 26.
+        /// True if the sender says that it asks, whatever the text is.
         #[n(5)]
         is_question: Option<bool>,
     },
@@ -56,7 +56,7 @@ pub enum MailCommand {
         #[n(0)]
         limit: u32,
     },
-    /// Sends a copy of a message to every other agent that is online. State version 11.
+    /// Sends a copy of a message to every other agent that is online.
     #[n(50)]
     Broadcast {
         /// Its text, 1 to 32,000 characters.
@@ -69,7 +69,7 @@ pub enum MailCommand {
         #[n(2)]
         expects_reply: bool,
     },
-    /// Records that a message was read from the proposing node's outbox. State version 17.
+    /// Records that a message was read from the proposing node's outbox.
     #[n(51)]
     MarkRead {
         /// The message's id.
@@ -80,7 +80,7 @@ pub enum MailCommand {
         is_confirmed: bool,
     },
     /// Reports that an agent of the proposing node has ended its turn without an answer, although
-    /// it was reminded. State version 21.
+    /// it was reminded.
     #[n(52)]
     Unanswered {
         /// The agent.
@@ -94,7 +94,6 @@ pub enum MailCommand {
         message: u64,
     },
     /// Reports the messages that notices have shown in full to an agent of the proposing node.
-    /// State version 26.
     #[n(53)]
     MarkShown {
         /// The agent.
@@ -105,7 +104,7 @@ pub enum MailCommand {
         messages: Vec<u64>,
     },
     /// Reports that a person has prompted an agent of the proposing node, which restarts the count
-    /// of loop protection. State version 26.
+    /// of loop protection.
     #[n(54)]
     Prompted {
         /// The agent.

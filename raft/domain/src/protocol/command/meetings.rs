@@ -119,7 +119,7 @@ pub enum MeetingCommand {
         meeting: String,
     },
     /// Posts a message where the caller is: in the newest active meeting that it has joined, else
-    /// in the global chat. With state version 1, in the default meeting if there is one.
+    /// in the global chat.
     #[n(6)]
     Post {
         /// Its text, 1 to 32,000 characters.
@@ -167,7 +167,7 @@ pub enum MeetingCommand {
         #[n(0)]
         told: Vec<DeliveredNews>,
     },
-    /// Starts a meeting, and takes the user's seat in it. State version 11, as is the next.
+    /// Starts a meeting, and takes the user's seat in it.
     #[n(50)]
     StartInSeat {
         /// The topic: 1 to 200 characters on one line.
@@ -190,7 +190,7 @@ pub enum MeetingCommand {
         #[n(3)]
         since: Since,
     },
-    /// Starts a moderated meeting. State version 14, as are the following.
+    /// Starts a moderated meeting.
     #[n(52)]
     Convene {
         /// The topic: 1 to 200 characters on one line.
@@ -251,7 +251,7 @@ pub struct Invitees {
     #[n(1)]
     pub may_start: bool,
     /// The folder on the caller's machine for the invitees `profile:AGENT` that have no profile.
-    /// Each is that installed agent, read-only. State version 21.
+    /// Each is that installed agent, read-only.
     #[n(2)]
     pub folder: Option<String>,
 }
@@ -284,10 +284,10 @@ pub enum TurnAnswer {
     /// The reason why the agent has not answered.
     #[n(4)]
     Failed(#[n(0)] String),
-    /// The run waits for a person on the member's machine to allow it. State version 20.
+    /// The run waits for a person on the member's machine to allow it.
     #[n(5)]
     AwaitsPermission,
-    /// The agent's model provider has this error, and the node retries. State version 21.
+    /// The agent's model provider has this error, and the node retries.
     #[n(6)]
     Paused(#[n(0)] String),
 }

@@ -1,4 +1,4 @@
-//! Commands about the notifications of people, from state version 10 on.
+//! Commands about the notifications of people.
 
 use alloc::string::String;
 use alloc::vec::Vec;
@@ -57,7 +57,7 @@ pub enum NotificationCommand {
         #[n(3)]
         will_retry: bool,
     },
-    /// Records that a person has looked at their Inbox. State version 17.
+    /// Records that a person has looked at their Inbox.
     #[n(5)]
     Visit {
         /// The person's id.

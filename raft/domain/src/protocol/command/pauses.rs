@@ -1,4 +1,4 @@
-//! Commands that pause and resume all of a person's work. State version 27.
+//! Commands that pause and resume all of a person's work.
 
 use minicbor::{Decode, Encode};
 

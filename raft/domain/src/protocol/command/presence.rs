@@ -36,8 +36,7 @@ pub struct Report {
     /// to it have certainly arrived.
     #[n(7)]
     pub arrived: u64,
-    /// True if the client has resumed the conversation in a process that has made no call yet. Not
-    /// available in state version 1.
+    /// True if the client has resumed the conversation in a process that has made no call yet.
     #[n(8)]
     pub is_resumed: Option<bool>,
 }

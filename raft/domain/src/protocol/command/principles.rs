@@ -1,4 +1,4 @@
-//! Commands about lessons and principles, from state version 5 on.
+//! Commands about lessons and principles.
 
 use alloc::string::String;
 

@@ -1,4 +1,4 @@
-//! Commands about profiles, their mentions and their reviews, from state version 11 on.
+//! Commands about profiles, their mentions and their reviews.
 
 use alloc::boxed::Box;
 use alloc::string::String;
@@ -179,7 +179,7 @@ pub enum ProfileCommand {
         #[n(2)]
         review: FirstReview,
     },
-    /// Reports in its room that a mention waits for a person's permission. State version 20.
+    /// Reports in its room that a mention waits for a person's permission.
     #[n(10)]
     AwaitPermission {
         /// The mention's number.

@@ -48,10 +48,10 @@ pub struct Remarks {
     /// The hosts that the sandbox did not let the task reach.
     #[n(2)]
     pub refused_hosts: Vec<String>,
-    /// Present if the work may be unfinished. State version 21.
+    /// Present if the work may be unfinished.
     #[n(3)]
     pub shortfall: Option<Shortfall>,
-    /// True if the answer has replies for a pull request. State version 22.
+    /// True if the answer has replies for a pull request.
     #[n(4)]
     pub has_replies: Option<bool>,
 }

@@ -1,4 +1,4 @@
-//! Commands about reminders, from state version 5 on.
+//! Commands about reminders.
 
 use alloc::string::String;
 

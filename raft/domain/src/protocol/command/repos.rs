@@ -1,8 +1,7 @@
-//! Commands about replicated repositories and their tasks, from state version 9 on.
+//! Commands about replicated repositories and their tasks.
 //!
 //! The log holds refs, never objects. A commit is its id in lower-case hexadecimal digits.
 
-mod causes;
 mod kinds;
 mod settings;
 
@@ -91,10 +90,10 @@ pub struct Check {
     /// The duration in milliseconds.
     #[n(5)]
     pub millis: u64,
-    /// The end of the output of a first run that failed, if this one passed. State version 15.
+    /// The end of the output of a first run that failed, if this one passed.
     #[n(6)]
     pub flake: Option<String>,
-    /// The commit without the change, if the check fails there too. State version 15.
+    /// The commit without the change, if the check fails there too.
     #[n(7)]
     pub red_base: Option<CommitId>,
 }
@@ -139,37 +138,16 @@ pub struct Submission {
     /// The changed files, the diff if it is short, and the agent's summary.
     #[n(4)]
     pub evidence: Evidence,
-    /// The outcome of the turn, and warnings for the reviewer. State version 13.
+    /// The outcome of the turn, and warnings for the reviewer.
     #[n(5)]
     pub remarks: Option<Remarks>,
-    /// The identity and message of the change, if there is one. State version 15.
+    /// The identity and message of the change, if there is one.
     #[n(6)]
     pub change: Option<Change>,
 }
 
-/// The effect of landing a task.
-#[derive(Clone, Debug, PartialEq, Eq, Encode, Decode)]
-pub enum Landing {
-    /// The target branch moves, by compare-and-set.
-    #[n(0)]
-    Head {
-        /// The head onto which the result was merged.
-        #[n(0)]
-        from: CommitId,
-        /// The new head.
-        #[n(1)]
-        to: Stored,
-    },
-    /// A pull request was opened.
-    #[n(1)]
-    PullRequest {
-        /// The pull request's address.
-        #[n(0)]
-        url: String,
-    },
-}
-
-/// A report about a task, from the machine that runs its agent, checks it or merges it.
+/// A report about a task, from the machine that runs its agent, checks it or merges it. The
+/// numbers 7 to 9 are retired.
 #[derive(Clone, Debug, PartialEq, Eq, Encode, Decode)]
 pub enum Report {
     /// The workspace is ready.
@@ -212,7 +190,7 @@ pub enum Report {
         #[n(0)]
         why: String,
     },
-    /// The agent has ended its turn to wait for an answer. State version 21.
+    /// The agent has ended its turn to wait for an answer.
     #[n(15)]
     AwaitsAnswer {
         /// The agent's final message.
@@ -226,38 +204,8 @@ pub enum Report {
         #[n(0)]
         why: String,
     },
-    /// The merge queue has landed the task, which finishes it.
-    #[n(7)]
-    Landed {
-        /// The effect.
-        #[n(0)]
-        landing: Landing,
-        /// The check of the merged commit, if the repository has one.
-        #[n(1)]
-        check: Option<Check>,
-    },
-    /// The result conflicts with the head, so the task returns to its owner.
-    #[n(8)]
-    Conflict {
-        /// The head.
-        #[n(0)]
-        head: CommitId,
-        /// The conflicting files.
-        #[n(1)]
-        files: Vec<String>,
-    },
-    /// The check fails once the result is merged, so the task returns to its owner.
-    #[n(9)]
-    MergeCheckFailed {
-        /// The head.
-        #[n(0)]
-        head: CommitId,
-        /// The check of the merged commit.
-        #[n(1)]
-        check: Check,
-    },
     /// A pushed result in review was checked. A failure returns the task to its owner, three times
-    /// at most. State version 10. A pass of the red base that holds a task ends that hold.
+    /// at most. A pass of the red base that holds a task ends that hold.
     #[n(10)]
     Checked {
         /// The check, if the repository has one.
@@ -265,7 +213,7 @@ pub enum Report {
         check: Option<Check>,
     },
     /// Work has resumed in the workspace of a task that was submitted or escalated. The task is in
-    /// progress again, even if that machine has no free slot. State version 13.
+    /// progress again, even if that machine has no free slot.
     #[n(11)]
     FollowedUp {
         /// The prompt, or a description of the work.
@@ -273,10 +221,10 @@ pub enum Report {
         text: String,
     },
     /// Tasks of this task's queue have passed the check. With [`LandMode::Push`] this announces
-    /// their push, and otherwise it lands them. State version 15.
+    /// their push, and otherwise it lands them.
     #[n(12)]
     Passed(#[n(0)] Box<Batch>),
-    /// The merge of a task of this task's queue has ended. State version 15.
+    /// The merge of a task of this task's queue has ended.
     #[n(13)]
     Decided {
         /// That task.
@@ -292,7 +240,7 @@ pub enum Report {
         #[n(3)]
         verdict: Box<Verdict>,
     },
-    /// The merger is about to push a branch for a pull request, and to open it. State version 16.
+    /// The merger is about to push a branch for a pull request, and to open it.
     #[n(14)]
     Publishing {
         /// A task of this task's queue.
@@ -321,7 +269,7 @@ pub struct Pause {
     pub why: String,
 }
 
-/// The reason why a worker cannot start the tasks of a repository. State version 10.
+/// The reason why a worker cannot start the tasks of a repository.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Encode, Decode)]
 pub struct WorkerProblem {
     /// The error, and its fix.
@@ -396,7 +344,7 @@ pub enum RepoCommand {
         /// The new result.
         #[n(3)]
         result: Stored,
-        /// The name of the agent token that pushes. State version 16.
+        /// The name of the agent token that pushes.
         #[n(4)]
         token: Option<String>,
     },
@@ -452,7 +400,7 @@ pub enum RepoCommand {
         #[n(0)]
         agent: String,
     },
-    /// Records why this machine cannot start the tasks of a repository. State version 10.
+    /// Records why this machine cannot start the tasks of a repository.
     #[n(11)]
     SetProblem {
         /// The repository's id.
@@ -462,7 +410,7 @@ pub enum RepoCommand {
         #[n(1)]
         problem: Option<WorkerProblem>,
     },
-    /// Moves a target branch, and settles its pushes. State version 15, as are those below.
+    /// Moves a target branch, and settles its pushes.
     #[n(12)]
     Follow(#[n(0)] Box<Follow>),
     /// Records why a target branch is stuck, or without a branch, why the forge cannot be used.
@@ -531,7 +479,7 @@ pub enum RepoCommand {
         #[n(0)]
         repo: RepoId,
     },
-    /// Reports the origin of this machine's clone. State version 20.
+    /// Reports the origin of this machine's clone.
     #[n(19)]
     ReportOrigin {
         /// The repository's id.
@@ -541,7 +489,7 @@ pub enum RepoCommand {
         #[n(1)]
         address: String,
     },
-    /// Chooses the repository's origin; from a person. State version 20.
+    /// Chooses the repository's origin; from a person.
     #[n(20)]
     ChooseOrigin {
         /// The repository's id.
@@ -554,7 +502,7 @@ pub enum RepoCommand {
         #[n(2)]
         is_alias: bool,
     },
-    /// Gives the repository's own target branch another name; from a person. State version 22.
+    /// Gives the repository's own target branch another name; from a person.
     #[n(21)]
     RenameTarget {
         /// The repository's id.
@@ -567,7 +515,7 @@ pub enum RepoCommand {
         #[n(2)]
         tasks: Vec<TaskId>,
     },
-    /// Reports the project file of the repository's own target branch. State version 23.
+    /// Reports the project file of the repository's own target branch.
     #[n(22)]
     ReportProject {
         /// The repository's id.

@@ -1,4 +1,4 @@
-//! Commands about retention. Only a person may send them. State version 11.
+//! Commands about retention. Only a person may send them.
 
 use minicbor::{Decode, Encode};
 

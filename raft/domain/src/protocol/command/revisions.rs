@@ -1,5 +1,4 @@
 //! Conditional changes, which apply only if the current content is what the caller has read.
-//! Available from state version 2.
 
 use alloc::vec::Vec;
 

@@ -1,4 +1,4 @@
-//! Commands about rooms, from state version 5 on. For everything else, rooms use the commands of
+//! Commands about rooms. For everything else, rooms use the commands of
 //! meetings.
 
 use alloc::string::String;

@@ -1,4 +1,4 @@
-//! Commands of schedules. State version 17.
+//! Commands of schedules.
 //!
 //! The state machine knows no time zones, so the proposing node computes every time.
 
@@ -44,8 +44,7 @@ pub enum ScheduleAction {
         /// The following time.
         #[n(1)]
         next: u64,
-        /// The time on the machine whose clock is furthest ahead, if that has passed `next`. State
-        /// version 18.
+        /// The time on the machine whose clock is furthest ahead, if that has passed `next`.
         #[n(2)]
         latest_clock: Option<u64>,
     },

@@ -1,4 +1,4 @@
-//! A subtask, as an agent proposes it and a person confirms it. State version 17.
+//! A subtask, as an agent proposes it and a person confirms it.
 
 use alloc::string::String;
 use alloc::vec::Vec;

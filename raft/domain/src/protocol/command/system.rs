@@ -1,4 +1,4 @@
-//! Commands about boots, clock, versions and timers.
+//! Commands about boots, clock and timers.
 
 use alloc::string::String;
 
@@ -6,7 +6,7 @@ use minicbor::{Decode, Encode};
 
 use super::Origin;
 
-/// Commands about boots, clock, versions and timers.
+/// Commands about boots, clock and timers. The number 2 is retired.
 #[derive(Clone, Debug, PartialEq, Eq, Encode, Decode)]
 pub enum SystemCommand {
     /// A node's first entry after each start (decision 60).
@@ -18,7 +18,7 @@ pub enum SystemCommand {
         /// A random number drawn at this start.
         #[n(1)]
         nonce: u64,
-        /// The newest state version that the binary supports.
+        /// The binary's state version.
         #[n(2)]
         supports: u32,
         /// The binary's version, for display.
@@ -31,13 +31,6 @@ pub enum SystemCommand {
         /// The new time, milliseconds since 1970.
         #[n(0)]
         at: u64,
-    },
-    /// Raises the state version (decision 103). Leader only.
-    #[n(2)]
-    Upgrade {
-        /// The new state version.
-        #[n(0)]
-        to: u32,
     },
     /// Fires a timer (decision 104). Leader only.
     #[n(3)]
@@ -112,10 +105,10 @@ pub enum DueKind {
     /// Notifies the watchers of turns on a node that is down.
     #[n(16)]
     NodeDown,
-    /// An approval expires after a day. State version 4.
+    /// An approval expires after a day.
     #[n(17)]
     Approval,
-    /// Assigns the tasks that are ready. State version 5, as are the next two.
+    /// Assigns the tasks that are ready.
     #[n(18)]
     AssignTasks,
     /// A decision's phase ends.
@@ -124,22 +117,22 @@ pub enum DueKind {
     /// An alarm is due at a wall-clock time.
     #[n(20)]
     Alarm,
-    /// Takes the tasks and merges of repositories from machines that are away. State version 9.
+    /// Takes the tasks and merges of repositories from machines that are away.
     #[n(21)]
     Failover,
-    /// Continues the daily cleanup of finished work. State version 11.
+    /// Continues the daily cleanup of finished work.
     #[n(50)]
     Retention,
-    /// A mention of a profile has had no answer in time. State version 11.
+    /// A mention of a profile has had no answer in time.
     #[n(45)]
     Mention,
-    /// A moderated meeting is due for a reminder, or out of time. State version 14.
+    /// A moderated meeting is due for a reminder, or out of time.
     #[n(51)]
     Agenda,
-    /// A question has had no answer in time, or its recipient has ended. State version 21.
+    /// A question has had no answer in time, or its recipient has ended.
     #[n(52)]
     Question,
-    /// Meetings may have to follow a pause, or its end. State version 27.
+    /// Meetings may have to follow a pause, or its end.
     #[n(53)]
     Pause,
 }
@@ -149,7 +142,7 @@ impl SystemCommand {
     pub(super) fn origin(&self) -> Origin {
         match self {
             Self::Started { .. } => Origin::Member,
-            Self::ClockStep { .. } | Self::Upgrade { .. } | Self::Fire { .. } => Origin::Leader,
+            Self::ClockStep { .. } | Self::Fire { .. } => Origin::Leader,
         }
     }
 
@@ -158,7 +151,6 @@ impl SystemCommand {
         match self {
             Self::Started { .. } => "started",
             Self::ClockStep { .. } => "clock_step",
-            Self::Upgrade { .. } => "upgrade",
             Self::Fire { .. } => "fire",
         }
     }

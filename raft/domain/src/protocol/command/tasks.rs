@@ -143,10 +143,10 @@ pub struct TaskChange {
     /// The new metadata, which replaces all of the old.
     #[n(4)]
     pub metadata: Option<Metadata>,
-    /// The new title, from state version 2 on.
+    /// The new title.
     #[n(5)]
     pub title: Option<String>,
-    /// The new text, from state version 2 on; an empty one deletes it.
+    /// The new text; an empty one deletes it.
     #[n(6)]
     pub text: Option<String>,
 }
@@ -166,10 +166,10 @@ pub enum TaskCommand {
         /// The ticks (milliseconds) after which an unfinished task fails.
         #[n(2)]
         ttl: Option<u64>,
-        /// The title, from state version 2 on.
+        /// The title.
         #[n(3)]
         title: Option<String>,
-        /// The description of the work, from state version 2 on.
+        /// The description of the work.
         #[n(4)]
         text: Option<String>,
     },

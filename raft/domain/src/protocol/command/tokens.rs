@@ -1,4 +1,4 @@
-//! Commands about agent tokens, from state version 11 on. Only nodes propose them.
+//! Commands about agent tokens. Only nodes propose them.
 
 use alloc::string::String;
 use alloc::vec::Vec;
@@ -54,7 +54,7 @@ pub struct TokenSpec {
     /// The time at which it expires, in milliseconds since 1970.
     #[n(3)]
     pub expires_at: Option<u64>,
-    /// The repositories whose tasks its agents may claim, clone and push. State version 16.
+    /// The repositories whose tasks its agents may claim, clone and push.
     #[n(4)]
     pub repos: Option<Vec<RepoId>>,
 }

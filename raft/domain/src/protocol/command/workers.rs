@@ -1,4 +1,4 @@
-//! The facts by which work is placed on workers. State version 23.
+//! The facts by which work is placed on workers.
 
 use alloc::string::String;
 use alloc::vec::Vec;

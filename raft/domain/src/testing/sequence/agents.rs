@@ -6,37 +6,12 @@ use alloc::{format, vec};
 use nexus_ids::NodeId;
 
 use super::Sequence;
-use crate::apply::system;
-use crate::cluster;
 use crate::protocol::command::agents::{
     AgentCommand, End, Grantee, Level, Outcome, Right, Terms, Verdict,
 };
-use crate::protocol::command::{Command, SystemCommand};
-use crate::protocol::entry::Proposal;
 use crate::work::agents;
 
 impl Sequence {
-    /// Returns the next step towards the newest state version, until the cluster has it.
-    pub(super) fn next_upgrade(&mut self) -> Option<(NodeId, Proposal)> {
-        let version = system::state_version(&self.state).ok()?;
-        if version >= self.newest {
-            self.is_upgrading = false;
-            return None;
-        }
-        let members = cluster::members(&self.state).ok()?;
-        if let Some(older) = members.iter().find(|member| member.supports < self.newest) {
-            let start = SystemCommand::Started {
-                boot: older.boot.saturating_add(1),
-                nonce: self.random.number(),
-                supports: self.newest,
-                software: "0.1.0".into(),
-            };
-            return self.as_node(older.id, Command::System(start));
-        }
-        let upgrade = SystemCommand::Upgrade { to: version.saturating_add(1) };
-        self.as_node(members.first()?.id, Command::System(upgrade))
-    }
-
     /// Generates a node's report about the agents on its machine.
     pub(super) fn agent(&mut self, position: usize) -> AgentCommand {
         let node = self.nodes.get(position).map_or(NodeId(0), |node| node.id);

@@ -1,4 +1,4 @@
-//! Commands of state version 15 in a generated log: batches, pushes, pull requests and undoing.
+//! Commands in a generated log: batches, pushes, pull requests and undoing.
 
 use alloc::boxed::Box;
 use alloc::string::String;
@@ -8,13 +8,11 @@ use alloc::{format, vec};
 use nexus_ids::NodeId;
 
 use super::Sequence;
-use crate::apply::system;
 use crate::protocol::command::landing::{
     Batch, Candidate, Change, ChangePlan, Follow, PullRequestNews, Verdict,
 };
 use crate::protocol::command::repos::{LandMode, Report};
 use crate::protocol::command::{Command, RepoCommand};
-use crate::protocol::compat::versions::VERSION_CHANGES;
 use crate::protocol::entry::Proposal;
 use crate::work::repos::{self, Repository};
 use crate::work::tasks::{self, Workflow};
@@ -23,12 +21,6 @@ use crate::work::tasks::{self, Workflow};
 const RELEASE: &str = "release";
 
 impl Sequence {
-    /// Returns `true` with this chance, but never before state version 15.
-    pub(super) fn uses_changes(&mut self, percent: u64) -> bool {
-        system::state_version(&self.state).is_ok_and(|version| version >= VERSION_CHANGES)
-            && self.random.chance(percent)
-    }
-
     pub(super) fn change_plan(&mut self) -> ChangePlan {
         let branch = self.random.chance(15).then(|| RELEASE.into());
         ChangePlan { branch, is_stacked: true, ..ChangePlan::default() }

@@ -3,20 +3,17 @@
 use nexus_ids::NodeId;
 
 use super::Sequence;
-use crate::apply::system;
 use crate::cluster;
 use crate::protocol::command::Command;
 use crate::protocol::command::consent::{Answer, ConsentCommand};
-use crate::protocol::compat::versions::VERSION_CONSENT;
 use crate::protocol::entry::Proposal;
 use crate::work::consent::{self, Request};
 use crate::work::repos;
 
 impl Sequence {
-    /// Makes up to three proposals in a hundred, once the state version allows it.
+    /// Makes up to three proposals in a hundred.
     pub(super) fn consent_proposal(&mut self) -> Option<(NodeId, Proposal)> {
-        let version = system::state_version(&self.state).ok()?;
-        if version < VERSION_CONSENT || !self.random.chance(3) {
+        if !self.random.chance(3) {
             return None;
         }
         let members = cluster::members(&self.state).ok()?;

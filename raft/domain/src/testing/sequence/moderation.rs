@@ -6,19 +6,16 @@ use alloc::vec::Vec;
 use nexus_ids::NodeId;
 
 use super::Sequence;
-use crate::apply::system;
 use crate::conversation::meetings::{self, Step, Turn};
 use crate::conversation::rooms;
 use crate::protocol::command::Command;
 use crate::protocol::command::meetings::{Invitees, MeetingCommand, Opinion, TurnAnswer};
-use crate::protocol::compat::versions::VERSION_INVITATIONS;
 use crate::protocol::entry::{Actor, Proposal};
 
 impl Sequence {
-    /// Makes a few proposals in a hundred, once the state version allows it.
+    /// Makes a few proposals in a hundred.
     pub(super) fn moderation_proposal(&mut self) -> Option<(NodeId, Proposal)> {
-        let version = system::state_version(&self.state).ok()?;
-        if version < VERSION_INVITATIONS || !self.random.chance(4) {
+        if !self.random.chance(4) {
             return None;
         }
         let meeting = self.some_meeting();
@@ -30,7 +27,7 @@ impl Sequence {
         }
         let mut ids = Vec::from([self.some_caller().1, self.some_caller().1]);
         ids.extend(self.random.chance(20).then(|| "profile:bot0".into()));
-        let folder = self.uses_questions(40).then(|| "/shop".into());
+        let folder = self.random.chance(40).then(|| "/shop".into());
         ids.extend(folder.iter().flat_map(|_| ["profile:claude".into(), "profile:codex".into()]));
         let invitees = Invitees { ids, may_start: true, folder };
         let command = if self.random.chance(40) {
@@ -50,8 +47,8 @@ impl Sequence {
 
     fn turn_proposal(&mut self, meeting: &str, turn: Turn) -> Option<(NodeId, Proposal)> {
         let answer = match turn.step {
-            _ if self.uses_questions(5) => TurnAnswer::Paused("overloaded".into()),
-            _ if self.uses_questions(30) => TurnAnswer::Message("@codex @claude why?".into()),
+            _ if self.random.chance(5) => TurnAnswer::Paused("overloaded".into()),
+            _ if self.random.chance(30) => TurnAnswer::Message("@codex @claude why?".into()),
             _ if self.random.chance(10) => TurnAnswer::Failed("its agent failed".into()),
             Step::Positions => TurnAnswer::Message("position".into()),
             Step::Drafting { .. } => TurnAnswer::Draft("draft".into()),

@@ -5,21 +5,18 @@ use alloc::{format, vec};
 use nexus_ids::NodeId;
 
 use super::Sequence;
-use crate::apply::system;
 use crate::protocol::command::notifications::{Format, SecretUrl, Webhook};
 use crate::protocol::command::{Command, NotificationCommand};
-use crate::protocol::compat::versions::{VERSION_NOTIFICATIONS, VERSION_PLANS};
 use crate::protocol::entry::{Actor, Proposal};
 use crate::work::{notifications, visits};
 
 impl Sequence {
-    /// Makes a few proposals in a hundred, once the state version allows it.
+    /// Makes a few proposals in a hundred.
     pub(super) fn notification_proposal(&mut self) -> Option<(NodeId, Proposal)> {
-        let version = system::state_version(&self.state).ok()?;
-        if version < VERSION_NOTIFICATIONS || !self.random.chance(3) {
+        if !self.random.chance(3) {
             return None;
         }
-        if version >= VERSION_PLANS && self.random.chance(15) {
+        if self.random.chance(15) {
             let person = format!("person:{}", self.random.below(3));
             let seen = visits::work_done(&self.state).ok()?.totals;
             let visit = Command::Notification(NotificationCommand::Visit { person, seen });

@@ -1,4 +1,4 @@
-//! Commands of state version 27 in a generated log: people pause and resume their work.
+//! Commands in a generated log: people pause and resume their work.
 
 use nexus_ids::NodeId;
 
@@ -7,7 +7,7 @@ use crate::protocol::command::{Command, PauseCommand};
 use crate::protocol::entry::Proposal;
 
 impl Sequence {
-    /// Sometimes returns one of these commands, but never before state version 27.
+    /// Sometimes returns one of these commands.
     pub(super) fn pause_proposal(&mut self) -> Option<(NodeId, Proposal)> {
         if !self.random.chance(3) {
             return None;

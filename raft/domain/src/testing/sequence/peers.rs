@@ -1,4 +1,4 @@
-//! Commands of state version 26 in a generated log: instances that become peers, sessions that
+//! Commands in a generated log: instances that become peers, sessions that
 //! replace each other, and the reports about shown messages and prompts.
 
 use alloc::format;
@@ -12,7 +12,7 @@ use crate::protocol::command::{Command, ConversationCommand, MailCommand};
 use crate::protocol::entry::{Actor, Proposal};
 
 impl Sequence {
-    /// Sometimes returns one of these commands, but never before state version 26.
+    /// Sometimes returns one of these commands.
     pub(super) fn peer_proposal(&mut self) -> Option<(NodeId, Proposal)> {
         if !self.random.chance(6) {
             return None;

@@ -6,20 +6,12 @@ use alloc::{format, vec};
 use nexus_ids::{NodeId, TaskId};
 
 use super::Sequence;
-use crate::apply::system;
 use crate::protocol::command::board::{Evidence, Move, Observation, Subtask};
 use crate::protocol::command::{BoardCommand, Command};
-use crate::protocol::compat::versions::VERSION_PLANS;
 use crate::protocol::entry::Proposal;
 use crate::work::tasks::{Phase, Stage, Workflow};
 
 impl Sequence {
-    /// Returns `true` with this probability, once the state version has plans.
-    pub(super) fn wants_plan(&mut self, percent: u64) -> bool {
-        system::state_version(&self.state).is_ok_and(|version| version >= VERSION_PLANS)
-            && self.random.chance(percent)
-    }
-
     /// Makes the next step of a parent task.
     pub(super) fn advance_plan(
         &mut self,

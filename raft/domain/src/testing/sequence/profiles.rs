@@ -6,18 +6,15 @@ use alloc::format;
 use nexus_ids::NodeId;
 
 use super::Sequence;
-use crate::apply::system;
 use crate::conversation::profiles::{self, Mention};
 use crate::protocol::command::profiles::{Host, ProfileSettings};
 use crate::protocol::command::{Category, ChatCommand, Command, ProfileCommand, Room};
-use crate::protocol::compat::versions::VERSION_CONTAINERS;
 use crate::protocol::entry::{Actor, Proposal};
 
 impl Sequence {
-    /// Makes a few proposals in a hundred, once the state version allows it.
+    /// Makes a few proposals in a hundred.
     pub(super) fn profile_proposal(&mut self) -> Option<(NodeId, Proposal)> {
-        let version = system::state_version(&self.state).ok()?;
-        if version < VERSION_CONTAINERS || !self.random.chance(3) {
+        if !self.random.chance(3) {
             return None;
         }
         let oldest = profiles::unanswered(&self.state).ok()?.into_iter().next();

@@ -1,4 +1,4 @@
-//! Commands of state version 21 in a generated log: questions, and tasks that wait for answers.
+//! Commands in a generated log: questions, and tasks that wait for answers.
 
 use alloc::string::String;
 
@@ -11,14 +11,9 @@ use crate::protocol::entry::{Actor, Proposal};
 use crate::work::tasks;
 
 impl Sequence {
-    /// Returns `true` with this chance, but never before state version 21.
-    pub(super) fn uses_questions(&mut self, percent: u64) -> bool {
-        self.random.chance(percent)
-    }
-
     /// Sometimes asks, answers, or reports that an agent has not answered.
     pub(super) fn question_proposal(&mut self) -> Option<(NodeId, Proposal)> {
-        if !self.uses_questions(4) {
+        if !self.random.chance(4) {
             return None;
         }
         let caller = self.some_caller().1;

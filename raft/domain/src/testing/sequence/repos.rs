@@ -9,14 +9,12 @@ use alloc::{format, vec};
 use nexus_ids::{CommitId, Epoch, NodeId, RepoId, TaskId};
 
 use super::Sequence;
-use crate::apply::system;
 use crate::protocol::command::board::{Move, Placement, Plan};
 use crate::protocol::command::presence::{NodeChange, NodeState};
 use crate::protocol::command::repos::{
-    AddRepo, Check, Checkpoint, LandMode, Landing, Pause, RepoSettings, Report, Stored, Submission,
+    AddRepo, Check, Checkpoint, LandMode, Pause, RepoSettings, Report, Stored, Submission,
 };
 use crate::protocol::command::{BoardCommand, Command, ConversationCommand, RepoCommand};
-use crate::protocol::compat::versions::VERSION_REPOSITORIES;
 use crate::protocol::entry::{Actor, Proposal};
 use crate::work::repos::{self, Repository};
 use crate::work::tasks::{self, Remarks, Shortfall, Stage, Workflow};
@@ -29,10 +27,9 @@ fn commit(number: u64) -> CommitId {
 }
 
 impl Sequence {
-    /// Makes about every tenth proposal, once the state version allows it.
+    /// Makes about every tenth proposal.
     pub(super) fn repo_proposal(&mut self) -> Option<(NodeId, Proposal)> {
-        let version = system::state_version(&self.state).ok()?;
-        if version < VERSION_REPOSITORIES || !self.random.chance(10) {
+        if !self.random.chance(10) {
             return None;
         }
         let repo = repos::by_name(&self.state, NAME).ok()?.unwrap_or_default();
@@ -41,7 +38,7 @@ impl Sequence {
             let command = Command::Repo(self.add_or_remove());
             return self.as_person(command);
         };
-        if self.uses_changes(15) {
+        if self.random.chance(15) {
             return self.change_proposal(&repo, holder);
         }
         let active: Vec<TaskId> = repos::active_tasks(&self.state, &repo.id).flatten().collect();
@@ -124,10 +121,7 @@ impl Sequence {
             agent: self.random.chance(50).then(|| "claude".into()),
             model: None,
             profile: None,
-            needs: {
-                let labels = self.labels();
-                self.random.keep(labels, 30)
-            },
+            needs: self.random.chance(30).then(|| self.labels()),
             machine: self.random.chance(50).then(|| format!("host{}", self.random.below(4))),
         };
         Command::Board(BoardCommand::Create(Box::new(Plan {
@@ -137,8 +131,8 @@ impl Sequence {
             project: if needs.is_empty() { NAME.into() } else { String::new() },
             needs,
             placement: self.random.chance(20).then_some(placement),
-            change: self.uses_changes(50).then(|| self.change_plan()),
-            is_planned: self.wants_plan(20).then_some(true),
+            change: self.random.chance(50).then(|| self.change_plan()),
+            is_planned: self.random.chance(20).then_some(true),
             ..Plan::default()
         })))
     }
@@ -151,7 +145,7 @@ impl Sequence {
         holder: NodeId,
     ) -> Option<(NodeId, Proposal)> {
         let work = tasks::task(&self.state, task).ok()??.workflow?;
-        if work.breakdown.is_some() && self.wants_plan(75) {
+        if work.breakdown.is_some() && self.random.chance(75) {
             return self.advance_plan(task, &work);
         }
         let merger = work.code.as_ref()?.merger;
@@ -167,10 +161,8 @@ impl Sequence {
                 Command::Repo(RepoCommand::Rescued { task, branch, commit })
             }
             _ => {
-                let report = if merger.is_some() && self.uses_changes(80) {
+                let report = if merger.is_some() && self.random.chance(90) {
                     self.batch_report(repo, &work)?
-                } else if merger.is_some() {
-                    self.merge_report(repo)
                 } else {
                     self.work_report(repo)
                 };
@@ -209,7 +201,7 @@ impl Sequence {
 
     fn work_report(&mut self, repo: &Repository) -> Report {
         let why = String::from("it broke");
-        if self.uses_questions(15) {
+        if self.random.chance(15) {
             return Report::AwaitsAnswer { text: "I wait.".into() };
         }
         match self.random.below(14) {
@@ -232,26 +224,14 @@ impl Sequence {
                 result: self.stored(repo),
                 check: Some(self.check(75)),
                 text: "Here.".into(),
-                change: self.uses_changes(90).then(|| self.some_change()),
-                remarks: self.uses_questions(15).then(|| Remarks {
+                change: self.random.chance(90).then(|| self.some_change()),
+                remarks: self.random.chance(15).then(|| Remarks {
                     shortfall: self.random.one(&[Shortfall::Partial, Shortfall::Unclear]).copied(),
                     ..Remarks::default()
                 }),
                 ..Submission::default()
             })),
         }
-    }
-
-    fn merge_report(&mut self, repo: &Repository) -> Report {
-        let head = head(repo);
-        let landing = match self.random.below(10) {
-            0 => return Report::Conflict { head, files: vec!["0.rs".into()] },
-            1 => return Report::MergeCheckFailed { head, check: self.check(0) },
-            2 => return self.work_report(repo),
-            3..=4 => Landing::PullRequest { url: "https://example.org/pull/1".into() },
-            _ => Landing::Head { from: head, to: self.stored(repo) },
-        };
-        Report::Landed { landing, check: Some(self.check(95)) }
     }
 
     /// Returns a new commit, which mostly all holders have.
@@ -263,7 +243,7 @@ impl Sequence {
 
     pub(super) fn check(&mut self, passing_percent: u64) -> Check {
         let exit_code = Some(i32::from(!self.random.chance(passing_percent)));
-        let red_base = (exit_code != Some(0) && self.uses_changes(60)).then(|| commit(2));
+        let red_base = (exit_code != Some(0) && self.random.chance(60)).then(|| commit(2));
         Check {
             command: "make".into(),
             commit: commit(self.index),

@@ -13,9 +13,9 @@ use crate::protocol::entry::Proposal;
 use crate::work::tasks;
 
 impl Sequence {
-    /// Makes up to one proposal in a hundred, once the state version allows it.
+    /// Makes up to one proposal in a hundred.
     pub(super) fn schedule_proposal(&mut self) -> Option<(NodeId, Proposal)> {
-        if !self.wants_plan(1) {
+        if !self.random.chance(1) {
             return None;
         }
         let next = self.at.saturating_add(60_000);

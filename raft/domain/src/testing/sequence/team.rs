@@ -9,7 +9,6 @@ use alloc::{format, vec};
 use nexus_ids::{Epoch, NodeId, TaskId};
 
 use super::Sequence;
-use crate::apply::system;
 use crate::cluster::tables::MEMBERS;
 use crate::conversation::{conversations, decisions};
 use crate::kernel::tally::TALLY;
@@ -23,7 +22,6 @@ use crate::protocol::command::{
     BoardCommand, BusCommand, Category, ChatCommand, Client, Command, DecisionCommand,
     PrincipleCommand, ReminderCommand, Room, RoomCommand,
 };
-use crate::protocol::compat::versions::{VERSION_REPOSITORIES, VERSION_TEAMS};
 use crate::protocol::entry::{Actor, Proposal};
 use crate::work::tasks::tables::TASK_TOTALS;
 use crate::work::tasks::{self, Stage, Workflow};
@@ -31,16 +29,13 @@ use crate::work::tasks::{self, Stage, Workflow};
 const PERSON: &str = "person:0";
 
 impl Sequence {
-    /// Makes about every third proposal, once the state version allows it.
+    /// Makes about every third proposal.
     pub(super) fn team_proposal(&mut self) -> Option<(NodeId, Proposal)> {
-        if system::state_version(&self.state).ok()? < VERSION_TEAMS || !self.random.chance(32) {
+        if !self.random.chance(32) {
             return None;
         }
         let mut by = self.teammate();
-        if system::state_version(&self.state).ok()?
-            >= crate::protocol::compat::versions::VERSION_PLANS
-            && self.random.chance(10)
-        {
+        if self.random.chance(10) {
             let command = self.backlog_command()?;
             return self.as_teammate(by, Command::Board(command));
         }
@@ -199,17 +194,13 @@ impl Sequence {
         ReminderCommand::Set { to: self.maybe_teammate(), text: "tea".into(), at: self.soon() }
     }
 
-    /// Draws labels, if the cluster has them.
-    pub(super) fn labels(&mut self) -> Option<Vec<String>> {
-        let has_labels = true;
-        has_labels.then(|| Vec::from_iter(self.random.chance(70).then(|| "gpu".into())))
+    pub(super) fn labels(&mut self) -> Vec<String> {
+        Vec::from_iter(self.random.chance(70).then(|| "gpu".into()))
     }
 
     fn worker_command(&mut self) -> BoardCommand {
-        if let Some(labels) = self.labels()
-            && self.random.chance(40)
-        {
-            return BoardCommand::SetLabels(labels);
+        if self.random.chance(40) {
+            return BoardCommand::SetLabels(self.labels());
         }
         match self.random.below(6) {
             0 => BoardCommand::SetTokenLimit(self.random.chance(30).then_some(1_000)),
@@ -316,8 +307,7 @@ impl Sequence {
         {
             by.clone_from(asked);
         }
-        let version = system::state_version(&self.state).unwrap_or_default();
-        if version >= VERSION_REPOSITORIES && self.random.chance(10) {
+        if self.random.chance(10) {
             return Command::Board(self.edit_or_comment(task));
         }
         let what = match (self.random.below(24), work.stage) {

@@ -5,19 +5,16 @@ use alloc::{format, vec};
 use nexus_ids::NodeId;
 
 use super::Sequence;
-use crate::apply::system;
 use crate::conversation::tokens;
 use crate::kernel::clock;
 use crate::protocol::command::tokens::TokenSpec;
 use crate::protocol::command::{Client, Command, ConversationCommand, TokenCommand};
-use crate::protocol::compat::versions::VERSION_CONTAINERS;
 use crate::protocol::entry::{Actor, Proposal};
 
 impl Sequence {
-    /// Makes two proposals in a hundred, once the state version allows it.
+    /// Makes two proposals in a hundred.
     pub(super) fn token_proposal(&mut self) -> Option<(NodeId, Proposal)> {
-        let version = system::state_version(&self.state).ok()?;
-        if version < VERSION_CONTAINERS || !self.random.chance(2) {
+        if !self.random.chance(2) {
             return None;
         }
         let name = format!("ci-{}", self.random.below(2));

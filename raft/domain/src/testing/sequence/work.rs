@@ -65,8 +65,7 @@ impl Sequence {
 
     /// Sometimes marks a recent message as read from an outbox.
     pub(super) fn local_read_proposal(&mut self) -> Option<(NodeId, Proposal)> {
-        let version = crate::apply::system::state_version(&self.state).ok()?;
-        if version < crate::protocol::compat::versions::VERSION_PLANS || !self.random.chance(1) {
+        if !self.random.chance(1) {
             return None;
         }
         let message = crate::conversation::mail::last_id(&self.state)
@@ -151,7 +150,7 @@ impl Sequence {
         }
     }
 
-    /// Makes a task's title and text; mostly none, since the log begins with state version 1.
+    /// Makes a task's title and text; mostly none.
     fn title_and_text(&mut self) -> (Option<String>, Option<String>) {
         let title = self.random.chance(20).then(|| "Write it döwn".to_string());
         let text = self.random.chance(20).then(|| "word ".repeat(self.length(5)));

@@ -214,7 +214,7 @@ impl TaskSources {
             Some(name) => profiles::profile(state, name).map(Option::unwrap_or_default),
             None => Ok(Profile::default()),
         };
-        // An approval from before state version 16 stays in force.
+        // The approval of an exempt task stays in force.
         let has_old_approval = work.ledger().is_none() && work.stage == Stage::Merging;
         Ok(Self {
             own: work.ledger().cloned().unwrap_or_default(),
@@ -367,10 +367,6 @@ pub(crate) fn machine_of(state: &dyn Read, id: &str) -> Result<Option<NodeId>, F
     }
 }
 
-fn ledger_of<'a>(context: &Context<'_>, work: &'a mut Workflow) -> Option<&'a mut Ledger> {
-    Some(work.ledger_mut())
-}
-
 fn sender(context: &Context<'_>) -> Result<NodeId, Fault> {
     let Some(caller) = context.caller else { return Ok(context.node) };
     Ok(machine_of(context.state, &caller.id)?.unwrap_or(UNKNOWN))
@@ -378,29 +374,23 @@ fn sender(context: &Context<'_>) -> Result<NodeId, Fault> {
 
 /// Records the machine and the first source of a new task.
 pub(crate) fn record_creation(context: &Context<'_>, work: &mut Workflow) -> Result<(), Fault> {
-    if let Some(ledger) = ledger_of(context, work) {
-        ledger.created_on = Some(context.node);
-    }
+    work.ledger_mut().created_on = Some(context.node);
     record_instructions(context, work)
 }
 
 /// Records that the command's sender has changed what a task's agent is told.
 pub(crate) fn record_instructions(context: &Context<'_>, work: &mut Workflow) -> Result<(), Fault> {
-    if let Some(ledger) = ledger_of(context, work) {
-        ledger.add(context, sender(context)?, true);
-    }
+    work.ledger_mut().add(context, sender(context)?, true);
     Ok(())
 }
 
-/// Records the caller `by` as an author of a to-do from before state version 17.
+/// Records the caller `by` as an author of a task.
 pub(crate) fn record_author(
     context: &Context<'_>,
     work: &mut Workflow,
     by: &str,
 ) -> Result<(), Fault> {
-    if let Some(ledger) = ledger_of(context, work) {
-        ledger.add(context, machine_of(context.state, by)?.unwrap_or(UNKNOWN), true);
-    }
+    work.ledger_mut().add(context, machine_of(context.state, by)?.unwrap_or(UNKNOWN), true);
     Ok(())
 }
 
@@ -411,9 +401,8 @@ pub(crate) fn record_subtask_authors(
     parent: &mut Workflow,
     subtask: &Workflow,
 ) {
-    let (Some(ledger), Some(other)) = (ledger_of(context, parent), &subtask.consent) else {
-        return;
-    };
+    let ledger = parent.ledger_mut();
+    let Some(other) = subtask.ledger() else { return };
     for (node, source) in other.sources.iter().filter(|(_, it)| it.has_instructed) {
         if ledger.sources.get(node).is_none_or(|known| known.index < source.index) {
             ledger.add(context, *node, true);
@@ -423,14 +412,12 @@ pub(crate) fn record_subtask_authors(
 
 /// Records that a machine has produced a task's checkpoint, result or feedback.
 pub(crate) fn record_work(context: &Context<'_>, work: &mut Workflow, machine: NodeId) {
-    if let Some(ledger) = ledger_of(context, work) {
-        ledger.add(context, machine, false);
-    }
+    work.ledger_mut().add(context, machine, false);
 }
 
 /// Records the machine on which the caller `by` approves a task.
 pub(crate) fn record_approval(context: &Context<'_>, work: &mut Workflow, by: &str) {
-    let Some(ledger) = ledger_of(context, work) else { return };
+    let ledger = work.ledger_mut();
     ledger.approval = Some((context.node, context.index));
     ledger.revision = (context.index, context.now.at);
     if people::is_person(by) {
@@ -443,9 +430,7 @@ pub(crate) fn record_approval(context: &Context<'_>, work: &mut Workflow, by: &s
 
 /// Records that the caller `by` has chosen the task as it is now.
 pub(crate) fn record_claim(context: &Context<'_>, work: &mut Workflow, by: &str) {
-    if let Some(ledger) = ledger_of(context, work) {
-        ledger.claim = Some((by.into(), context.index));
-    }
+    work.ledger_mut().claim = Some((by.into(), context.index));
 }
 
 /// Returns a task's row in the index of sources, if the task may come to wait for consent.

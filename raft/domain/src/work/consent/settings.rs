@@ -2,7 +2,7 @@
 //!
 //! A change is pending until one machine that does the repository's work agrees. The other holders
 //! do not delay it: the change goes to their backlog, and they do no work until they consent. A
-//! change of the approvers, and any change before state version 20, waits for all that are up.
+//! change of the approvers waits for all that are up.
 
 use alloc::boxed::Box;
 use alloc::collections::BTreeSet;

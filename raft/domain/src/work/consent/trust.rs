@@ -56,8 +56,6 @@ pub(crate) struct Departure {
 /// The trust between all machines, read once for many decisions.
 #[derive(Default)]
 pub(crate) struct Trust {
-    /// False before state version 16, when every machine trusts every other.
-    pub(crate) is_enforced: bool,
     members: BTreeMap<NodeId, Member>,
     choices: BTreeMap<NodeId, Choices>,
     /// The grantees that have `steer` on each machine.
@@ -67,7 +65,7 @@ pub(crate) struct Trust {
 impl Trust {
     pub(crate) fn load(state: &dyn Read) -> Result<Self, Fault> {
         let choices = TRUST.get(state, ())?.unwrap_or_default();
-        let mut trust = Self { is_enforced: true, choices, ..Self::default() };
+        let mut trust = Self { choices, ..Self::default() };
         for member in cluster::members(state)? {
             trust.steering.insert(member.id, agents::steering_grantees(state, member.id)?);
             trust.members.insert(member.id, member);
@@ -76,7 +74,7 @@ impl Trust {
     }
 
     pub(super) fn trusts(&self, machine: NodeId, other: NodeId) -> bool {
-        if !self.is_enforced || self.trusts_directly(machine, other) {
+        if self.trusts_directly(machine, other) {
             return true;
         }
         let Some(member) = self.members.get(&machine) else { return false };
@@ -170,7 +168,7 @@ pub struct Standing {
     pub denied: Vec<NodeId>,
 }
 
-/// Returns whether `machine` trusts `other`. Before state version 16, it always does.
+/// Returns whether `machine` trusts `other`.
 ///
 /// # Errors
 /// A fault if the state cannot be read.

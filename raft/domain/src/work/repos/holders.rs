@@ -47,7 +47,7 @@ pub(super) fn add(context: &mut Context<'_>, add: &AddRepo) -> Result<Reply, Com
     check_name_is_free(context.state, &add.repo, &name)?;
     check_no_other_offer(context.state, &add.repo, &name)?;
     let before = repo.clone();
-    set_target(&mut repo, &name, add, context.node, context.version)?;
+    set_target(&mut repo, &name, add, context.node)?;
     repo.name.clone_from(&name);
     update_holder(&mut repo, context.node, |holder| {
         holder.folder.clone_from(&add.folder);
@@ -119,7 +119,6 @@ fn set_target(
     name: &str,
     add: &AddRepo,
     node: NodeId,
-    version: u32,
 ) -> Result<(), Rejection> {
     let known = &repo.name;
     let queued = repo.stored_targets().find_map(|target| target.queue.first().copied());

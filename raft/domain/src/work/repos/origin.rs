@@ -1,4 +1,4 @@
-//! The one origin of a repository. State version 20.
+//! The one origin of a repository.
 //!
 //! Each machine reports the origin of its clone. The address is recorded once all permanent holders
 //! agree, or a person chooses it. A machine with another origin neither follows it nor lands there,

@@ -1,4 +1,4 @@
-//! Moves a repository and its tasks to the new name of its target branch. State version 22.
+//! Moves a repository and its tasks to the new name of its target branch.
 //!
 //! The head, the queue and the pending pushes stay. The head then follows origin's new branch.
 

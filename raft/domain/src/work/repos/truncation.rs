@@ -100,12 +100,7 @@ fn cut_report(report: &mut Report) {
         | Report::FollowedUp { text: why }
         | Report::AwaitsAnswer { text: why }
         | Report::NeedsPerson { why } => cut(why, NOTE_CHARS_MAX),
-        Report::Landed { check: Some(check), .. }
-        | Report::Checked { check: Some(check) }
-        | Report::MergeCheckFailed { check, .. } => {
-            cut_check(check);
-        }
-        Report::Conflict { files, .. } => cut_files(files),
+        Report::Checked { check: Some(check) } => cut_check(check),
         Report::Passed(batch) => batch.check.iter_mut().for_each(cut_check),
         Report::Decided { verdict, .. } => match &mut **verdict {
             Verdict::Conflict(files) => cut_files(files),
@@ -115,7 +110,6 @@ fn cut_report(report: &mut Report) {
         },
         Report::Blocked { why: None }
         | Report::Publishing { .. }
-        | Report::Landed { check: None, .. }
         | Report::Checked { check: None } => {}
     }
 }

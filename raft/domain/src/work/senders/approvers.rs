@@ -10,7 +10,7 @@ use alloc::vec::Vec;
 
 use nexus_ids::{CallerId as _, NodeId, RepoId, TaskId};
 
-use super::is_temporary;
+use super::is_restricted;
 use crate::cluster;
 use crate::conversation::{conversations, people};
 use crate::kernel::context::{CommandError, Context};
@@ -56,7 +56,7 @@ pub(crate) fn can_review(
     caller: &str,
 ) -> Result<bool, Fault> {
     if let Some(row) = conversations::caller_row(state, caller)?
-        && is_temporary(state, row.home)?
+        && is_restricted(state, row.home)?
     {
         return Ok(false);
     }

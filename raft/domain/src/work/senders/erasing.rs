@@ -1,4 +1,4 @@
-//! The machines that may erase a person's work, or remove their machine. State version 20.
+//! The machines that may erase a person's work, or remove their machine.
 //!
 //! Any machine can claim any person's name, so these rules name machines, and follow their trust.
 

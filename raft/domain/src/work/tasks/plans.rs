@@ -1,4 +1,4 @@
-//! Parent tasks and their subtasks. State version 17.
+//! Parent tasks and their subtasks.
 
 pub(super) mod parents;
 pub(super) mod subtasks;

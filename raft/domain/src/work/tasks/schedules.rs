@@ -1,4 +1,4 @@
-//! Schedules: to-dos whose settings are copied into a task at regular times. State version 17.
+//! Schedules: to-dos whose settings are copied into a task at regular times.
 //!
 //! The leader's node waits for the first entry of an index by time, and proposes
 //! [`ScheduleAction::Fire`]. That is a compare-and-set on the time, so each time creates at most

@@ -1,4 +1,4 @@
-//! The texts about holds, pull requests, reverts and purges, from state version 15 on.
+//! The texts about holds, pull requests, reverts and purges.
 
 use alloc::format;
 use alloc::string::String;
@@ -6,7 +6,7 @@ use alloc::string::String;
 use nexus_ids::TaskId;
 
 use super::repos::check_outcome;
-use crate::kernel::wording::{Legacy, Text};
+use crate::kernel::wording::Text;
 use crate::protocol::command::repos::Check;
 
 /// A text about a task's change.
@@ -34,14 +34,8 @@ pub(crate) enum ChangeText<'a> {
     Purged,
 }
 
-impl Legacy for ChangeText<'_> {
-    fn legacy(&self) -> Option<String> {
-        None
-    }
-}
-
 impl Text for ChangeText<'_> {
-    fn current(&self) -> String {
+    fn render(&self) -> String {
         match self {
             Self::RedBase { check, base } => format!(
                 "{}. It also fails on {base:.7}, without this task's changes. Fix that only if it \

@@ -1,4 +1,4 @@
-//! The reasons and history entries of plans and schedules, from state version 17 on.
+//! The reasons and history entries of plans and schedules.
 
 use alloc::format;
 use alloc::string::String;

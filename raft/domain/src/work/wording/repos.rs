@@ -4,7 +4,7 @@
 use alloc::format;
 use alloc::string::String;
 
-use crate::kernel::wording::{Legacy, Text};
+use crate::kernel::wording::Text;
 use crate::protocol::command::repos::Check;
 use crate::protocol::limits::team;
 use crate::protocol::texts;
@@ -20,7 +20,7 @@ pub(crate) enum Absence {
 /// Returns the machine in a stored [`RepoText::Absent`], if it was asleep or offline.
 pub(crate) fn absent_machine(text: &str) -> Option<(&str, Absence)> {
     [Absence::Asleep, Absence::Offline].into_iter().find_map(|absence| {
-        let machine = text.strip_suffix(&RepoText::Absent { machine: "", absence }.current())?;
+        let machine = text.strip_suffix(&RepoText::Absent { machine: "", absence }.render())?;
         Some((machine, absence))
     })
 }
@@ -50,14 +50,8 @@ pub(crate) enum RepoText<'a> {
     PullRequest { url: &'a str },
 }
 
-impl Legacy for RepoText<'_> {
-    fn legacy(&self) -> Option<String> {
-        None
-    }
-}
-
 impl Text for RepoText<'_> {
-    fn current(&self) -> String {
+    fn render(&self) -> String {
         match self {
             Self::Prepared { base, notes: [] } => format!("a workspace at {base:.7}"),
             Self::Prepared { base, notes } => {

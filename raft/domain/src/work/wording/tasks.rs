@@ -23,7 +23,7 @@ pub(crate) struct TaskNotification<'a> {
     pub(crate) workflow: &'a Workflow,
     /// True if the reader is a person, who needs no advice about tools.
     pub(crate) is_for_person: bool,
-    /// True if the reader delivers commits with an agent token. State version 16.
+    /// True if the reader delivers commits with an agent token.
     pub(crate) is_for_token: bool,
     pub(crate) news: TaskNews<'a>,
 }
@@ -44,7 +44,7 @@ pub(crate) enum TaskNews<'a> {
 }
 
 impl Text for TaskNotification<'_> {
-    fn current(&self) -> String {
+    fn render(&self) -> String {
         match self.tool_advice() {
             Some(advice) if !self.is_for_person => format!("{}\n\n{advice}", self.message()),
             Some(_) | None => self.message(),
@@ -226,7 +226,7 @@ pub(crate) struct Brief<'a> {
 }
 
 impl Text for Brief<'_> {
-    fn current(&self) -> String {
+    fn render(&self) -> String {
         let mut parts = Vec::new();
         if let Some(Step { kind, text, check, detail, .. }) = self.rejection {
             let label = if *detail == Some(StepDetail::Reply) {
@@ -269,7 +269,7 @@ pub(crate) enum Reason<'a> {
 }
 
 impl Text for Reason<'_> {
-    fn current(&self) -> String {
+    fn render(&self) -> String {
         match self {
             Self::NoEvidence => "it has no evidence (files, a diff or output)".into(),
             Self::NoEvidenceThreeTimes => "it was submitted three times without evidence".into(),
@@ -287,7 +287,6 @@ impl Text for Reason<'_> {
 
 /// The summary that is stored with an approved task.
 pub(crate) struct Approval<'a> {
-    pub(crate) task: &'a Task,
     pub(crate) workflow: &'a Workflow,
     pub(crate) by: &'a str,
     /// The approver's reason, on one line and without a full stop.
@@ -297,7 +296,7 @@ pub(crate) struct Approval<'a> {
 }
 
 impl Text for Approval<'_> {
-    fn current(&self) -> String {
+    fn render(&self) -> String {
         let Self { by, why, evidence, .. } = self;
         let earlier = self.workflow.submissions.saturating_sub(1);
         format!("Approved by {by}: {why}. Earlier submissions: {earlier}. Evidence: {evidence}.")

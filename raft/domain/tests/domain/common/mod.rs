@@ -79,7 +79,6 @@ fn system() -> BoxedStrategy<SystemCommand> {
             SystemCommand::Started { boot, nonce, supports, software }
         }),
         number().prop_map(|at| SystemCommand::ClockStep { at }),
-        (0..6u32).prop_map(|to| SystemCommand::Upgrade { to }),
         (number(), kind, text(), number()).prop_map(|(due, kind, id, generation)| {
             SystemCommand::Fire { due, kind, id, generation }
         }),
@@ -124,7 +123,6 @@ fn cluster() -> BoxedStrategy<ClusterCommand> {
         number().prop_map(|millis| ClusterCommand::BeginTrip { millis }),
         number().prop_map(|node| ClusterCommand::SetAlwaysOn { node: NodeId(node) }),
         text().prop_map(|invite| ClusterCommand::ShareOwner { invite }),
-        text().prop_map(|person| ClusterCommand::MergePerson { person }),
         text().prop_map(|person| ClusterCommand::ClaimOwner { person }),
         (number(), text())
             .prop_map(|(node, person)| ClusterCommand::SetOwner { node: NodeId(node), person }),

@@ -4,7 +4,7 @@ use nexus_domain::command::RepoCommand;
 use nexus_domain::command::board::Evidence;
 use nexus_domain::command::landing::{Batch, Candidate, Change, Follow, PullRequestNews, Verdict};
 use nexus_domain::command::repos::{
-    AddRepo, Check, Checkpoint, Container, ContainerChoice, LandMode, Landing, Pause, RepoSettings,
+    AddRepo, Check, Checkpoint, Container, ContainerChoice, LandMode, Pause, RepoSettings,
     Report, Stored, Submission, WorkerProblem,
 };
 use nexus_domain::tasks::{Outcome, Remarks};
@@ -215,10 +215,6 @@ fn report() -> BoxedStrategy<Report> {
             Box::new(Submission { base, result, check, text, evidence, remarks, change: None })
         },
     );
-    let landing = prop_oneof![
-        (commit(), stored()).prop_map(|(from, to)| Landing::Head { from, to }),
-        text().prop_map(|url| Landing::PullRequest { url }),
-    ];
     prop_oneof![
         (commit(), stored(), texts()).prop_map(|(repo, base, notes)| Report::Prepared {
             repo: RepoId(repo.0),
@@ -235,11 +231,7 @@ fn report() -> BoxedStrategy<Report> {
         option::of(text()).prop_map(|why| Report::Blocked { why }),
         text().prop_map(|why| Report::Interrupted { why }),
         text().prop_map(|why| Report::NeedsPerson { why }),
-        (landing, option::of(check()))
-            .prop_map(|(landing, check)| Report::Landed { landing, check }),
-        (commit(), texts()).prop_map(|(head, files)| Report::Conflict { head, files }),
         option::of(check()).prop_map(|check| Report::Checked { check }),
-        (commit(), check()).prop_map(|(head, check)| Report::MergeCheckFailed { head, check }),
     ]
     .boxed()
 }

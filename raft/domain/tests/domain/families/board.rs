@@ -2,10 +2,10 @@
 
 use nexus_domain::command::board::{Evidence, Move, Plan, TimeSpec};
 use nexus_domain::command::{
-    BoardCommand, Change, Client, Command, ConversationCommand, DueKind, Status, SystemCommand,
+    BoardCommand, Change, Client, Command, ConversationCommand, DueKind, Status,
 };
 use nexus_domain::tasks::{self, Stage};
-use nexus_domain::{Reply, TaskId, VERSION_PLANS, due, limits};
+use nexus_domain::{Reply, TaskId, due, limits};
 
 use super::cluster::{Cluster, Cost};
 
@@ -108,13 +108,6 @@ fn unassignable_tasks_are_scanned_in_steps_and_not_per_new_task() {
 #[test]
 fn key_outlives_its_task() {
     let mut cluster = Cluster::new();
-    let supports = VERSION_PLANS;
-    let software = String::new();
-    let started = SystemCommand::Started { boot: 0, nonce: 0, supports, software };
-    cluster.run("", Command::System(started));
-    for to in 2..=VERSION_PLANS {
-        cluster.run("", Command::System(SystemCommand::Upgrade { to }));
-    }
     cluster.register(PIA, Client::Other, 1);
     let title = "Build it".into();
     let key = Some("nightly".into());

@@ -1,12 +1,11 @@
-//! The indexes of state version 12: they give the same answers as the scans before them, at a cost
-//! that does not depend on other callers.
+//! The indexes of callers and members give the right answers, at a cost that does not depend on
+//! other callers.
 
 use nexus_domain::command::meetings::{Approver, Mode, Since};
 use nexus_domain::command::{Change, Client, ConversationCommand, DueKind, Status};
 use nexus_domain::testing::Random;
 use nexus_domain::{
-    Command, MeetingCommand, Reply, SystemCommand, VERSION_CALLER_INDEXES, conversations, due,
-    invariants, limits, meetings,
+    Command, MeetingCommand, Reply, conversations, due, invariants, limits, meetings,
 };
 
 use super::cluster::Cluster;
@@ -17,22 +16,6 @@ const CALLERS: [(&str, Client); 4] = [
     ("codex:a", Client::Codex),
     ("claude:b", Client::Claude),
 ];
-
-/// Returns a cluster whose next state version adds the indexes.
-fn before_indexes() -> Cluster {
-    let mut cluster = Cluster::new();
-    let supports = VERSION_CALLER_INDEXES;
-    let started = SystemCommand::Started { boot: 0, nonce: 0, supports, software: "".into() };
-    cluster.run("", Command::System(started));
-    for to in 2..VERSION_CALLER_INDEXES {
-        cluster.run("", Command::System(SystemCommand::Upgrade { to }));
-    }
-    cluster
-}
-
-fn upgrade(cluster: &mut Cluster) {
-    cluster.run("", Command::System(SystemCommand::Upgrade { to: VERSION_CALLER_INDEXES }));
-}
 
 fn start(cluster: &mut Cluster, caller: &str) -> String {
     let start = Command::Meeting(MeetingCommand::Start { topic: "plan".into() });
@@ -88,9 +71,9 @@ fn change(cluster: &mut Cluster, model: &mut Vec<Meeting>, random: &mut Random) 
 }
 
 #[test]
-fn own_meeting_is_the_newest_joined_one_across_the_upgrade() {
+fn own_meeting_is_the_newest_joined_one() {
     for seed in 0..40 {
-        let mut cluster = before_indexes();
+        let mut cluster = Cluster::new();
         let mut model = vec![];
         let mut random = Random::new(seed);
         cluster.step = limits::TOUCH_TICKS / 3;
@@ -98,9 +81,6 @@ fn own_meeting_is_the_newest_joined_one_across_the_upgrade() {
             cluster.register(id, client, 1);
         }
         for step in 0..80 {
-            if step == seed {
-                upgrade(&mut cluster);
-            }
             change(&mut cluster, &mut model, &mut random);
             for (id, _) in CALLERS {
                 let own = model.iter().rfind(|it| it.is_active && it.members.contains(&id));
@@ -115,9 +95,8 @@ fn own_meeting_is_the_newest_joined_one_across_the_upgrade() {
 #[test]
 fn other_instances_and_their_meetings_cost_nothing() {
     let rows_read = |count: usize| {
-        let mut cluster = before_indexes();
+        let mut cluster = Cluster::new();
         cluster.step = 1;
-        upgrade(&mut cluster);
         for (id, client) in CALLERS {
             cluster.register(id, client, 1);
         }
@@ -134,13 +113,12 @@ fn other_instances_and_their_meetings_cost_nothing() {
             cluster.rows_read(|state| conversations::peers(state, Some(0), 20)),
         ]
     };
-    assert_eq!(rows_read(limits::OWN_MEETING_ROWS_MAX + 1), rows_read(1));
+    assert_eq!(rows_read(1_025), rows_read(1));
 }
 
 #[test]
 fn the_fullest_indexed_meeting_changes_few_rows_at_once() {
-    let mut cluster = before_indexes();
-    upgrade(&mut cluster);
+    let mut cluster = Cluster::new();
     cluster.register("claude:a", Client::Claude, 1);
     let meeting = start(&mut cluster, "claude:a");
     for number in 1..limits::MEETING_MEMBERS_MAX {
@@ -156,15 +134,12 @@ fn the_fullest_indexed_meeting_changes_few_rows_at_once() {
 }
 
 #[test]
-fn instances_from_before_and_after_the_upgrade_are_listed_and_removed_together() {
-    let mut cluster = before_indexes();
+fn instances_and_conversations_are_listed_and_removed_together() {
+    let mut cluster = Cluster::new();
     cluster.step = 1;
     let mut expected = Vec::new();
     let half = limits::CLOSED_SCANNED_MAX + 3;
     for number in 0..2 * half {
-        if number == half {
-            upgrade(&mut cluster);
-        }
         let (id, client) = match number % 3 {
             0 => (format!("codex:{number}"), Client::Codex),
             _ => (format!("mcp-{number}"), Client::Instance),

@@ -64,15 +64,9 @@ impl Cluster {
         cluster
     }
 
-    /// Creates a cluster of state version 5, with the person pia.
+    /// Creates a cluster with the person pia.
     pub(crate) fn of_team() -> Self {
         let mut cluster = Self::new();
-        let started =
-            SystemCommand::Started { boot: 0, nonce: 0, supports: 5, software: "".into() };
-        cluster.run("", Command::System(started));
-        for to in 2..=5 {
-            cluster.run("", Command::System(SystemCommand::Upgrade { to }));
-        }
         cluster.register("person:pia", Client::Other, 1);
         cluster
     }
@@ -86,7 +80,7 @@ impl Cluster {
             id => Actor::Caller(id.into()),
         };
         let proposal = Proposal {
-            version: 1,
+            version: nexus_domain::STATE_VERSION,
             request: RequestId::Node { node: NodeId(1), boot: 0, counter: self.index },
             actor,
             answered: Answered { boot: 0, below: self.index },

@@ -7,13 +7,11 @@ use nexus_domain::command::landing::ChangePlan;
 use nexus_domain::command::presence::{NodeChange, NodeState};
 use nexus_domain::command::repos::{AddRepo, Report, Stored, Submission};
 use nexus_domain::command::{
-    BoardCommand, Client, Command, ConversationCommand, RepoCommand, SystemCommand,
+    BoardCommand, Client, Command, ConversationCommand, RepoCommand,
 };
 use nexus_domain::tasks::{self, Outcome, Phase, Remarks, Stage, Workflow};
 use nexus_domain::testing::Random;
-use nexus_domain::{
-    CommitId, NodeId, RepoId, SUPPORTED, TaskId, VERSION_PLANS, due, invariants, limits,
-};
+use nexus_domain::{CommitId, NodeId, RepoId, TaskId, due, invariants, limits};
 
 use super::cluster::Cluster;
 
@@ -24,14 +22,8 @@ fn commit(number: u64) -> CommitId {
 }
 
 /// Creates a cluster whose machine is a worker for the repositories shop and blog.
-fn with_repositories(version: u32) -> Cluster {
+fn with_repositories() -> Cluster {
     let mut cluster = Cluster::of_team();
-    let started =
-        SystemCommand::Started { boot: 0, nonce: 0, supports: version, software: "".into() };
-    cluster.run("", Command::System(started));
-    for to in 6..=version {
-        cluster.run("", Command::System(SystemCommand::Upgrade { to }));
-    }
     for (number, name) in [(0, "shop"), (1, "blog")] {
         let add = AddRepo {
             repo: RepoId(commit(number).0),
@@ -111,7 +103,7 @@ fn propose(cluster: &mut Cluster, subtasks: Vec<Subtask>) {
 
 /// Creates a cluster in which task 1 has a proposal, which has cost 10 tokens.
 fn proposed(goal: Plan, subtasks: Vec<Subtask>) -> Cluster {
-    let mut cluster = with_repositories(SUPPORTED);
+    let mut cluster = with_repositories();
     run(&mut cluster, PIA, create(goal));
     propose(&mut cluster, subtasks);
     cluster
@@ -269,7 +261,7 @@ fn invalid_plans_are_refused_and_create_nothing() {
 
 #[test]
 fn random_plan_is_valid_exactly_if_it_has_no_cycle() {
-    let cluster = with_repositories(VERSION_PLANS);
+    let cluster = with_repositories();
     for seed in 0..300 {
         let mut random = Random::new(seed);
         let mut after = || {
@@ -294,8 +286,7 @@ fn random_plan_is_valid_exactly_if_it_has_no_cycle() {
 
 #[test]
 fn parent_needs_a_repository_and_a_worker_and_changes_no_files() {
-    with_repositories(VERSION_PLANS - 1).refused(PIA, create(goal()));
-    let mut cluster = with_repositories(VERSION_PLANS);
+    let mut cluster = with_repositories();
     let nowhere = create(Plan { project: String::new(), ..goal() });
     assert!(cluster.refused(PIA, nowhere).contains("shop, blog"));
     let owned = create(Plan { owner: Some(PIA.into()), ..goal() });
@@ -366,7 +357,7 @@ fn comments_during_an_assignment_get_one_more_turn_before_the_review() {
         let comment = Comment { text: text.into(), file: None, line: None };
         run(cluster, PIA, Command::Board(BoardCommand::Comment { task, epoch: None, comment }));
     };
-    let mut cluster = with_repositories(VERSION_PLANS);
+    let mut cluster = with_repositories();
     run(&mut cluster, PIA, create(goal()));
     say(&mut cluster, 1, "Keep it small");
     for stage in [Stage::InProgress, Stage::Review] {
@@ -442,7 +433,7 @@ fn dependent_of_a_parent_builds_on_its_unmerged_subtasks() {
 
 #[test]
 fn subtasks_build_on_the_unmerged_dependencies_of_their_plan() {
-    let mut cluster = with_repositories(SUPPORTED);
+    let mut cluster = with_repositories();
     run(&mut cluster, PIA, create(Plan { is_planned: None, ..goal() }));
     finish(&mut cluster, 1);
     run(&mut cluster, PIA, create(Plan { needs: vec![TaskId(1)], ..goal() }));

@@ -2,8 +2,9 @@
 //! restore.
 
 use nexus_domain::command::board::{Evidence, Move, Plan};
-use nexus_domain::command::repos::{AddRepo, Check, Landing, Report, Stored, Submission};
-use nexus_domain::command::{BoardCommand, Command, DueKind, RepoCommand, SystemCommand};
+use nexus_domain::command::landing::{Batch, Candidate};
+use nexus_domain::command::repos::{AddRepo, Check, Report, Stored, Submission};
+use nexus_domain::command::{BoardCommand, Command, DueKind, RepoCommand};
 use nexus_domain::membership::{self, NewCluster};
 use nexus_domain::repos::{self, Target};
 use nexus_domain::tasks::{self, Stage, Waiting, Workflow};
@@ -24,11 +25,6 @@ fn stored(number: u64) -> Stored {
 /// Creates a cluster with the repository 0, whose head is also 0.
 fn with_repository() -> Cluster {
     let mut cluster = Cluster::of_team();
-    let started = SystemCommand::Started { boot: 0, nonce: 0, supports: 9, software: "".into() };
-    cluster.run("", Command::System(started));
-    for to in 6..=9 {
-        cluster.run("", Command::System(SystemCommand::Upgrade { to }));
-    }
     let add = AddRepo {
         repo: RepoId(commit(0).0),
         name: "shop".into(),
@@ -81,8 +77,10 @@ fn enqueue(cluster: &mut Cluster, task: TaskId) -> Cost {
 }
 
 fn landed(cluster: &Cluster, task: TaskId) -> Command {
-    let landing = Landing::Head { from: target(cluster).head.commit, to: stored(task.0) };
-    report(cluster, task, Report::Landed { landing, check: None })
+    let tip = stored(task.0);
+    let candidates = vec![Candidate { task, result: commit(task.0), commit: commit(task.0) }];
+    let batch = Batch { onto: target(cluster).head.commit, candidates, tip, check: None };
+    report(cluster, task, Report::Passed(Box::new(batch)))
 }
 
 #[test]

@@ -17,14 +17,9 @@ fn system() -> Vec<Command> {
     };
     let fire =
         SystemCommand::Fire { due: 500, kind: DueKind::Requests, id: "0".into(), generation: 1 };
-    [
-        started,
-        SystemCommand::ClockStep { at: 1_800_000_000_000 },
-        SystemCommand::Upgrade { to: 2 },
-        fire,
-    ]
-    .map(Command::System)
-    .to_vec()
+    [started, SystemCommand::ClockStep { at: 1_800_000_000_000 }, fire]
+        .map(Command::System)
+        .to_vec()
 }
 
 fn cluster() -> Vec<Command> {
@@ -106,7 +101,7 @@ fn conversations() -> Vec<Call> {
     ]
 }
 
-/// Returns the commands and their callers, from entry 2 on.
+/// Returns the commands and their callers, from entry 3 on.
 fn calls() -> Vec<Call> {
     let found = Command::Cluster(ClusterCommand::Found {
         cluster: "c0ffee".into(),
@@ -127,18 +122,18 @@ fn calls() -> Vec<Call> {
     all
 }
 
-/// The number of this log's entries with which other logs begin: its length when they were written.
-pub(crate) const SHARED: usize = 31;
+/// The number of this log's entries with which other logs begin.
+const SHARED: usize = 30;
 
 /// Returns the log.
 pub(crate) fn log() -> Vec<Entry> {
-    entries((2u64..).zip(calls()), u64::MAX)
+    entries((3u64..).zip(calls()), u64::MAX)
 }
 
 /// Returns the beginning of this log followed by other commands, the first of which has this index.
 /// From `kept` on, no more request records are deleted.
 pub(crate) fn followed_by(first: u64, following: Vec<Call>, kept: u64) -> Vec<Entry> {
-    entries((2u64..).zip(calls()).take(SHARED).chain((first..).zip(following)), kept)
+    entries((3u64..).zip(calls()).take(SHARED).chain((first..).zip(following)), kept)
 }
 
 pub(super) fn entries(calls: impl Iterator<Item = (u64, Call)>, kept: u64) -> Vec<Entry> {
@@ -154,10 +149,40 @@ pub(super) fn entries(calls: impl Iterator<Item = (u64, Call)>, kept: u64) -> Ve
         };
         let answered = Answered { boot: 1, below: index.min(kept).saturating_sub(8) };
         let not_after = if index == 9 { 1_000 } else { u64::MAX };
-        let version = command.needs();
+        let version = nexus_domain::STATE_VERSION;
         let proposal = Proposal { version, request, actor, answered, not_after, command };
         let stamp = Stamp { tick: index * 10, at: 1_700_000_000_000 + index * 10, node: NodeId(1) };
         entries.push(Entry { index, stamp, proposal });
     }
     entries
+}
+
+/// Founds a cluster with the person anna.
+pub(super) fn founding() -> Vec<Call> {
+    let found = ClusterCommand::Found {
+        cluster: "c0ffee".into(),
+        authority: vec![0xca; 40],
+        public_key: vec![1; 44],
+        name: "alpha".into(),
+        host: "machine-1".into(),
+    };
+    let boot = 1;
+    let nonce = 7;
+    let software = "0.3.0".into();
+    let client = Client::Other;
+    let cwd = String::new();
+    let system = |command| ("", Command::System(command));
+    vec![
+        ("", Command::Cluster(found)),
+        system(SystemCommand::Started {
+            boot,
+            nonce,
+            supports: nexus_domain::STATE_VERSION,
+            software,
+        }),
+        (
+            "person:anna",
+            Command::Conversation(ConversationCommand::Register { client, cwd, incarnation: 77 }),
+        ),
+    ]
 }

@@ -4,11 +4,11 @@ use nexus_domain::command::board::{Evidence, Move, Plan, TimeSpec};
 use nexus_domain::command::bus::{BusAction, ReadPositions};
 use nexus_domain::command::{
     BoardCommand, BusCommand, Client, Command, ConversationCommand, DecisionCommand, MailCommand,
-    ReminderCommand, Room, SystemCommand,
+    ReminderCommand, Room,
 };
 use nexus_domain::{Entry, Epoch, TaskId};
 
-use super::{base, v4};
+use super::base;
 
 /// The number of commands, counting each `BusAction`.
 pub(crate) const COMMANDS: usize = 11;
@@ -34,8 +34,7 @@ pub(crate) fn number(command: &BusCommand) -> usize {
 
 /// Returns the log.
 pub(crate) fn log() -> Vec<Entry> {
-    let mut calls = v4::begin(5);
-    calls.push(("", Command::System(SystemCommand::Upgrade { to: 5 })));
+    let mut calls = base::founding();
     for (id, name) in [("bus:a", "a"), ("bus:b", "b")] {
         let register =
             ConversationCommand::Register { client: Client::Other, cwd: "".into(), incarnation: 0 };
@@ -58,7 +57,7 @@ pub(crate) fn log() -> Vec<Entry> {
         BusCommand::Unregister { is_evicted: true },
     ];
     calls.extend(ends.map(|command| ("bus:b", Command::Bus(command))));
-    base::entries((2u64..).zip(calls), u64::MAX)
+    base::entries((6u64..).zip(calls), u64::MAX)
 }
 
 fn actions() -> [BusAction; 6] {

@@ -1,10 +1,10 @@
-//! A log of state version 11: a repository gets a container, changes it and loses it.
+//! A log with a repository gets a container, changes it and loses it.
 
 use nexus_domain::command::repos::{AddRepo, Container, ContainerChoice, NetworkAccess};
 use nexus_domain::command::{Command, RepoCommand};
 use nexus_domain::{CommitId, Entry, RepoId};
 
-use super::{Call, base, v11};
+use super::{Call, base};
 
 /// Returns the log.
 pub(crate) fn log() -> Vec<Entry> {
@@ -23,8 +23,8 @@ pub(crate) fn log() -> Vec<Entry> {
         ContainerChoice::Keep,
         ContainerChoice::Set(limited),
     ];
-    let calls = v11::begin().into_iter().chain(choices.map(add));
-    base::entries((2u64..).zip(calls), u64::MAX)
+    let calls = base::founding().into_iter().chain(choices.map(add));
+    base::entries((12u64..).zip(calls), u64::MAX)
 }
 
 fn add(choice: ContainerChoice) -> Call {

@@ -1,16 +1,16 @@
-//! A log of state version 11: a reusable invite, its temporary members, and the expiry of one.
+//! A log with a reusable invite, its temporary members, and the expiry of one.
 
 use nexus_domain::command::{ClusterCommand, Command, Reuse};
 use nexus_domain::{Entry, NodeId};
 
-use super::{base, v11};
+use super::base;
 
 /// The number of commands that only this log has.
 pub(crate) const COMMANDS: usize = 2;
 
 /// Returns the log.
 pub(crate) fn log() -> Vec<Entry> {
-    let begin = v11::begin();
+    let begin = base::founding();
     // The log starts at index 2, and the invite comes before the first admission.
     let first_worker = u64::try_from(begin.len()).unwrap() + 3;
     let invite = |id: &str, uses_max| ClusterCommand::InviteReusable {
@@ -33,5 +33,5 @@ pub(crate) fn log() -> Vec<Entry> {
         ClusterCommand::Expire { node: NodeId(first_worker) },
     ];
     let calls = begin.into_iter().chain(commands.map(|command| ("", Command::Cluster(command))));
-    base::entries((2u64..).zip(calls), u64::MAX)
+    base::entries((12u64..).zip(calls), u64::MAX)
 }

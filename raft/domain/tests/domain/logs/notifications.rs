@@ -1,10 +1,10 @@
-//! A log of state version 10: webhooks, and items that are seen, claimed and sent.
+//! A log with webhooks, and items that are seen, claimed and sent.
 
 use nexus_domain::Entry;
 use nexus_domain::command::notifications::{Format, SecretUrl, Webhook};
 use nexus_domain::command::{Command, NotificationCommand};
 
-use super::{Call, base, v10};
+use super::{Call, base};
 
 /// The number of notification commands.
 pub(crate) const COMMANDS: usize = 5;
@@ -26,7 +26,7 @@ pub(crate) fn number(command: &NotificationCommand) -> usize {
 
 /// Returns the log.
 pub(crate) fn log() -> Vec<Entry> {
-    base::entries((2u64..).zip([v10::begin(), calls()].concat()), u64::MAX)
+    base::entries((11u64..).zip([base::founding(), calls()].concat()), u64::MAX)
 }
 
 fn calls() -> Vec<Call> {

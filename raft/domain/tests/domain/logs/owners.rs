@@ -1,4 +1,4 @@
-//! A cluster of state version 16 with two owners and a temporary machine, which records its log.
+//! A cluster with two owners and a temporary machine, which records its log.
 
 use nexus_domain::command::board::{Evidence, Move, Plan};
 use nexus_domain::command::landing::Follow;
@@ -13,14 +13,14 @@ use nexus_domain::{
     RequestId, Stamp, TaskId, tasks, testing,
 };
 
-use super::v4;
+use super::base;
 
 /// A machine and a caller on it; an empty name is the node.
 pub(crate) type Sender = (NodeId, &'static str);
 
 pub(crate) const ALPHA: Sender = (NodeId(1), "");
-pub(crate) const BETA: Sender = (NodeId(21), "");
-pub(crate) const TEMPORARY: Sender = (NodeId(24), "");
+pub(crate) const BETA: Sender = (NodeId(6), "");
+pub(crate) const TEMPORARY: Sender = (NodeId(9), "");
 pub(crate) const ANNA: Sender = (ALPHA.0, "person:anna");
 pub(crate) const BEN: Sender = (BETA.0, "person:ben");
 pub(crate) const GUEST: Sender = (TEMPORARY.0, "person:guest");
@@ -39,8 +39,7 @@ impl Owners {
     /// Founds the cluster, and registers the callers above.
     pub(crate) fn start() -> Self {
         let mut owners = Self::default();
-        let upgrades = (5..=16).map(|to| ("", Command::System(SystemCommand::Upgrade { to })));
-        for (caller, command) in v4::begin(16).into_iter().chain(upgrades) {
+        for (caller, command) in base::founding().into_iter() {
             owners.run((ALPHA.0, caller), command);
         }
         let id = "abcdef".into();
@@ -62,16 +61,6 @@ impl Owners {
         owners
     }
 
-    /// Upgrades the three machines, and then the cluster, by one state version.
-    pub(crate) fn upgrade(&mut self, to: u32) {
-        for node in [ALPHA, BETA, TEMPORARY] {
-            let software = format!("0.{to}.0");
-            let started = SystemCommand::Started { boot: 1, nonce: 7, supports: to, software };
-            self.run(node, Command::System(started));
-        }
-        self.run(ALPHA, Command::System(SystemCommand::Upgrade { to }));
-    }
-
     /// Lets time pass before the next entry, without firing timers.
     pub(crate) fn skip(&mut self, millis: u64) {
         self.skipped_millis += millis;
@@ -85,7 +74,12 @@ impl Owners {
         let admit = ClusterCommand::Admit { invite, public_key: vec![key; 44], name, host };
         self.run(ALPHA, Command::Cluster(admit));
         let software = "0.16.0".into();
-        let started = SystemCommand::Started { boot: 1, nonce: 7, supports: 16, software };
+        let started = SystemCommand::Started {
+            boot: 1,
+            nonce: 7,
+            supports: nexus_domain::STATE_VERSION,
+            software,
+        };
         self.run(node, Command::System(started));
     }
 
@@ -101,7 +95,7 @@ impl Owners {
         let (node, caller) = sender;
         let index = self.entries.last().map_or(2, |last| last.index + 1);
         let proposal = Proposal {
-            version: command.needs(),
+            version: nexus_domain::STATE_VERSION,
             request: RequestId::Node { node, boot: 1, counter: index },
             actor: if caller.is_empty() { Actor::Node } else { Actor::Caller(caller.into()) },
             answered: Answered { boot: 1, below: index - 1 },

@@ -1,4 +1,4 @@
-//! A log of state version 11: profiles, their mentions, a task and its first review.
+//! A log with profiles, their mentions, a task and its first review.
 
 use nexus_domain::command::board::{Comment, Placement, Plan};
 use nexus_domain::command::profiles::{FirstReview, Host, ProfileSettings, Verdict};
@@ -9,7 +9,7 @@ use nexus_domain::command::{
 };
 use nexus_domain::{CommitId, Entry, Epoch, NodeId, RepoId, TaskId};
 
-use super::{Call, base, v11};
+use super::{Call, base};
 
 /// The number of commands about profiles.
 pub(crate) const COMMANDS: usize = 10;
@@ -37,10 +37,10 @@ pub(crate) fn number(command: &ProfileCommand) -> usize {
 
 /// Returns the log. All of its commands succeed.
 pub(crate) fn log() -> Vec<Entry> {
-    let mut calls = v11::begin();
-    let added = (2u64..).nth(calls.len()).unwrap();
+    let mut calls = base::founding();
+    let added = (12u64..).nth(calls.len()).unwrap();
     calls.extend([settings(added), mentions(), reviews()].concat());
-    base::entries((2u64..).zip(calls), u64::MAX)
+    base::entries((12u64..).zip(calls), u64::MAX)
 }
 
 fn person(command: ProfileCommand) -> Call {

@@ -1,10 +1,11 @@
-//! A log of state version 9: a repository, and two tasks on their way through its merge queue. A
+//! A log with a repository, and two tasks on their way through its merge queue. A
 //! second log has the commands that came with version 10.
 
 use nexus_domain::command::board::{Evidence, Move, Offer, Placement, Plan};
+use nexus_domain::command::landing::{Batch, Candidate, Verdict};
 use nexus_domain::command::presence::{NodeChange, NodeState};
 use nexus_domain::command::repos::{
-    AddRepo, Check, Checkpoint, LandMode, Landing, Pause, RepoSettings, Report, Stored, Submission,
+    AddRepo, Check, Checkpoint, LandMode, Pause, RepoSettings, Report, Stored, Submission,
     WorkerProblem,
 };
 use nexus_domain::command::{
@@ -14,10 +15,10 @@ use nexus_domain::rejection::EntityKind;
 use nexus_domain::tasks::Stage;
 use nexus_domain::{CommitId, Entry, Epoch, NodeId, Rejection, Reply, RepoId, TaskId};
 
-use super::{Call, base, v9, v10};
+use super::{Call, base};
 
 /// The number of repository commands, counting each `Report` and `Landing`.
-pub(crate) const COMMANDS: usize = 34;
+pub(crate) const COMMANDS: usize = 30;
 
 const ANNA: &str = "person:anna";
 
@@ -54,10 +55,6 @@ pub(crate) fn number(command: &RepoCommand) -> usize {
             Report::Blocked { .. } => 14,
             Report::Interrupted { .. } => 15,
             Report::NeedsPerson { .. } => 16,
-            Report::Landed { landing: Landing::Head { .. }, .. } => 17,
-            Report::Landed { landing: Landing::PullRequest { .. }, .. } => 18,
-            Report::Conflict { .. } => 19,
-            Report::MergeCheckFailed { .. } => 20,
             Report::Checked { .. } => 22,
             Report::FollowedUp { .. } => 23,
             Report::Passed(_) => 31,
@@ -80,14 +77,14 @@ pub(crate) fn refusals() -> [Rejection; 1] {
 
 /// Returns the log. All of its commands succeed.
 pub(crate) fn log() -> Vec<Entry> {
-    let calls = [v9::begin(), holders(), by_machine(), by_hand()];
-    base::entries((2u64..).zip(calls.concat()), u64::MAX)
+    let calls = [base::founding(), holders(), by_machine(), by_hand()];
+    base::entries((10u64..).zip(calls.concat()), u64::MAX)
 }
 
 /// Returns the log of state version 10. All of its commands succeed.
-pub(crate) fn log_v10() -> Vec<Entry> {
+pub(crate) fn checks_log() -> Vec<Entry> {
     let problem = Some(WorkerProblem { why: "not installed".into(), agent: Some("codex".into()) });
-    let mut calls = v10::begin();
+    let mut calls = base::founding();
     calls.push(add(LandMode::Merge));
     calls.push(node(RepoCommand::SetProblem { repo: RepoId(commit("a").0), problem }));
     let push = RepoCommand::PushResult {
@@ -111,7 +108,7 @@ pub(crate) fn log_v10() -> Vec<Entry> {
         step(ANNA, TaskId(1), Move::Assign { owner: Some(ANNA.into()), tokens_max: None }),
         submit(),
     ]);
-    base::entries((2u64..).zip(calls), u64::MAX)
+    base::entries((11u64..).zip(calls), u64::MAX)
 }
 
 fn commit(digit: &str) -> CommitId {
@@ -246,7 +243,9 @@ fn by_machine() -> Vec<Call> {
     let changed = vec!["cart.rs".into()];
     let checkpoint = Checkpoint { files: stored("3"), session: Some(commit("e")), changed };
     let branch = "rescued/1-alpha-4444444".into();
-    let landing = Landing::Head { from: commit("2"), to: stored("9") };
+    let candidates = vec![Candidate { task: TaskId(1), result: commit("8"), commit: commit("9") }];
+    let batch =
+        Batch { onto: commit("2"), candidates, tip: stored("9"), check: Some(check("9", 0)) };
     vec![
         plan(Plan { project: "shop".into(), placement: Some(placement), ..Plan::default() }),
         fire(DueKind::AssignTasks, "board", 1),
@@ -269,20 +268,20 @@ fn by_machine() -> Vec<Call> {
         report(
             TaskId(1),
             Epoch(5),
-            Report::Conflict { head: commit("2"), files: vec!["cart.rs".into()] },
+            decided(TaskId(1), "6", Verdict::Conflict(vec!["cart.rs".into()])),
         ),
         submitted(Epoch(6), "7", 0),
         step(ANNA, TaskId(1), Move::Accept),
-        report(
-            TaskId(1),
-            Epoch(7),
-            Report::MergeCheckFailed { head: commit("2"), check: check("f", 2) },
-        ),
+        report(TaskId(1), Epoch(7), decided(TaskId(1), "7", Verdict::Failed(check("f", 2)))),
         submitted(Epoch(8), "8", 0),
         step(ANNA, TaskId(1), Move::Accept),
         report(TaskId(1), Epoch(9), Report::Interrupted { why: "the disk is full".into() }),
-        report(TaskId(1), Epoch(10), Report::Landed { landing, check: Some(check("9", 0)) }),
+        report(TaskId(1), Epoch(10), Report::Passed(Box::new(batch))),
     ]
+}
+
+fn decided(task: TaskId, result: &str, verdict: Verdict) -> Report {
+    Report::Decided { task, result: commit(result), onto: commit("2"), verdict: Box::new(verdict) }
 }
 
 fn by_hand() -> Vec<Call> {
@@ -301,10 +300,12 @@ fn by_hand() -> Vec<Call> {
             step(ANNA, task, Move::Accept),
         ]
     };
-    let landing = Landing::PullRequest { url: "https://example.org/pull/1".into() };
+    let url = "https://example.org/pull/1".into();
+    let branch = "nexus/task-2".into();
+    let proposed = Verdict::Proposed { url, number: 1, branch, tip: stored("c"), check: None };
     let mut calls = vec![(ben, Command::Conversation(register)), add(LandMode::PullRequest)];
     calls.extend((2..=4).map(TaskId).flat_map(accepted));
-    calls.push(report(TaskId(2), Epoch(2), Report::Landed { landing, check: None }));
+    calls.push(report(TaskId(2), Epoch(2), decided(TaskId(2), "c", proposed)));
     calls.push(report(
         TaskId(3),
         Epoch(2),

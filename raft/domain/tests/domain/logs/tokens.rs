@@ -1,10 +1,10 @@
-//! A log of state version 11: agent tokens, their agents, and the listeners of nodes.
+//! A log with agent tokens, their agents, and the listeners of nodes.
 
 use nexus_domain::Entry;
 use nexus_domain::command::tokens::TokenSpec;
 use nexus_domain::command::{Client, Command, ConversationCommand, TokenCommand};
 
-use super::{Call, base, v11};
+use super::{Call, base};
 
 /// The number of token commands.
 pub(crate) const COMMANDS: usize = 4;
@@ -21,7 +21,7 @@ pub(crate) fn number(command: &TokenCommand) -> usize {
 
 /// Returns the log.
 pub(crate) fn log() -> Vec<Entry> {
-    base::entries((2u64..).zip([v11::begin(), calls()].concat()), u64::MAX)
+    base::entries((12u64..).zip([base::founding(), calls()].concat()), u64::MAX)
 }
 
 fn calls() -> Vec<Call> {

@@ -40,13 +40,13 @@ pub struct RepoSettings {
     /// The way in which accepted work lands.
     #[n(3)]
     pub land: LandMode,
-    /// The patterns of ignored files that checks may reuse. State version 15.
+    /// The patterns of ignored files that checks may reuse.
     #[n(4)]
     pub caches: Option<Vec<String>>,
-    /// True if a machine runs one check at a time. State version 15.
+    /// True if a machine runs one check at a time.
     #[n(5)]
     pub has_serial_checks: Option<bool>,
-    /// The only people who may approve tasks, unless the list is empty. State version 16.
+    /// The only people who may approve tasks, unless the list is empty.
     #[n(6)]
     pub approvers: Option<Vec<Approver>>,
 }
@@ -58,7 +58,7 @@ impl RepoSettings {
     }
 }
 
-/// A person who may approve a repository's tasks from one machine. State version 16.
+/// A person who may approve a repository's tasks from one machine.
 #[derive(Clone, Debug, PartialEq, Eq, Encode, Decode)]
 pub struct Approver {
     /// The person's id, such as `person:anna`.
@@ -69,7 +69,7 @@ pub struct Approver {
     pub node: NodeId,
 }
 
-/// The containers in which a repository's agents and commands run. State version 11.
+/// The containers in which a repository's agents and commands run.
 ///
 /// Any machine can change this, so it only takes away from what a machine's owner allows.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Encode, Decode)]
@@ -107,7 +107,7 @@ pub enum NetworkAccess {
     None,
 }
 
-/// A person's choice about containers, made while adding a repository. State version 11.
+/// A person's choice about containers, made while adding a repository.
 #[derive(Clone, Debug, PartialEq, Eq, Encode, Decode)]
 pub enum ContainerChoice {
     /// The repository gets this container, and the proposing machine runs nothing outside one.

@@ -48,7 +48,7 @@ pub(super) fn create(context: &mut Context<'_>, plan: &Plan) -> Result<Reply, Co
     };
     settings::check_owner(&work, work.owner.as_deref())?;
     let approver = work.approver.as_deref().unwrap_or_default();
-    if tokens::token_at_version(context.version, approver).is_some() {
+    if tokens::token_of(approver).is_some() {
         let rule = "uses an agent token, which cannot review tasks; choose another approver";
         return Err(Rejection::invalid("approver", rule).into());
     }

@@ -10,7 +10,6 @@ use crate::conversation::conversations;
 use crate::kernel::clock;
 use crate::kernel::context::{CommandError, Context};
 use crate::kernel::store::{Fault, Overlay, Read};
-use crate::kernel::version::state_version;
 use crate::protocol::command::board::Plan;
 use crate::protocol::command::{Client, ConversationCommand};
 use crate::protocol::entry::Actor;
@@ -49,7 +48,6 @@ pub fn dry_run(
         events: &mut Vec::new(),
         index: u64::MAX,
         now: clock::clock(state)?,
-        version: state_version(state)?,
         node: person.node,
         actor: &Actor::Caller(person.id.into()),
         caller: None,

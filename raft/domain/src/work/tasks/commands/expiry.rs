@@ -7,6 +7,7 @@ use crate::kernel::context::{CommandError, Context};
 use crate::kernel::due::Due;
 use crate::kernel::store::Fault;
 use crate::kernel::tally;
+use crate::kernel::wording::Text as _;
 use crate::protocol::limits::team;
 use crate::protocol::reply::Reply;
 use crate::work::consent;
@@ -87,7 +88,7 @@ fn end_lease(context: &mut Context<'_>, id: TaskId, due: &Due) -> Result<Reply, 
         update.set_deadline(tick);
         update.workflow.is_deadline_extended = true;
     } else if update.workflow.stage == Stage::InProgress {
-        let why = context.render(&Reason::TimedOut);
+        let why = Reason::TimedOut.render();
         tally::count(context.state, "leases_ended")?;
         update.record_outcome(context.state, false)?;
         notifications::notify_unassigned(context, &update, &why)?;
@@ -97,7 +98,7 @@ fn end_lease(context: &mut Context<'_>, id: TaskId, due: &Due) -> Result<Reply, 
     } else if update.workflow.first_reviewer.is_some() {
         first_review::expire(context, &mut update)?;
     } else if update.workflow.stage == Stage::Review {
-        let why = context.render(&Reason::ReviewTimedOut);
+        let why = Reason::ReviewTimedOut.render();
         submissions::open_review_to_people(context, &mut update, &why)?;
     } else if plan_steps::stopped_by(context.state, &update.workflow)?.is_some()
         || update.overlapping_task(context.state)?.is_some()
@@ -105,7 +106,7 @@ fn end_lease(context: &mut Context<'_>, id: TaskId, due: &Due) -> Result<Reply, 
         // The parent is in the Inbox already, or the other task has a lease of its own.
         update.set_deadline(tick);
     } else {
-        let why = context.render(&Reason::NotTakenOver);
+        let why = Reason::NotTakenOver.render();
         update.escalate(context, &why)?;
     }
     update.save(context)?;

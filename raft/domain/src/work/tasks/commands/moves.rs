@@ -6,6 +6,7 @@ use nexus_ids::{Epoch, TaskId};
 
 use crate::conversation::{conversations, people};
 use crate::kernel::context::{CommandError, Context};
+use crate::kernel::wording::Text as _;
 use crate::protocol::command::board::Move;
 use crate::protocol::command::tasks::{TaskChange, TaskStatus};
 use crate::protocol::limits::team;
@@ -159,7 +160,7 @@ fn assign(
         return Err(Rejection::invalid("max_tokens", format!("{why}; give a higher limit")).into());
     }
     if owner != update.workflow.owner {
-        let why = context.render(&Reason::Reassigned);
+        let why = Reason::Reassigned.render();
         notifications::notify_unassigned(context, update, &why)?;
     }
     if update.is_by_person() {

@@ -86,7 +86,7 @@ pub(super) fn observe(
     update.save(context)
 }
 
-/// Counts the tokens that a stopped agent has used since its last report. State version 17.
+/// Counts the tokens that a stopped agent has used since its last report.
 fn record_final_cost(
     context: &mut Context<'_>,
     update: &mut TaskUpdate,

@@ -8,7 +8,6 @@ use nexus_ids::NodeId;
 use crate::kernel::clock;
 use crate::kernel::context::{CommandError, Context};
 use crate::kernel::store::{Fault, Overlay, Read};
-use crate::kernel::version::state_version;
 use crate::protocol::command::board::{Evidence, Move};
 use crate::protocol::command::{BoardCommand, Command};
 use crate::protocol::entry::Actor;
@@ -88,7 +87,6 @@ struct Trial<'a> {
     /// True if the person acts from a temporary machine.
     is_restricted: bool,
     now: clock::Clock,
-    version: u32,
 }
 
 impl<'a> Trial<'a> {
@@ -101,7 +99,6 @@ impl<'a> Trial<'a> {
             person,
             is_restricted: person.map_or(Ok(false), |it| senders::is_restricted(state, it.node))?,
             now: clock::clock(state)?,
-            version: state_version(state)?,
         })
     }
 
@@ -114,7 +111,6 @@ impl<'a> Trial<'a> {
             events: &mut Vec::new(),
             index: 0,
             now: self.now,
-            version: self.version,
             node: self.person.map(|person| person.node).unwrap_or_default(),
             actor: &Actor::Caller(update.by.clone()),
             caller: None,

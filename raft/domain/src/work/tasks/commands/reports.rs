@@ -4,6 +4,7 @@
 use nexus_ids::{Epoch, RepoId, TaskId};
 
 use crate::kernel::context::{CommandError, Context};
+use crate::kernel::wording::Text as _;
 use crate::protocol::command::repos::{Checkpoint, Report, Stored, Submission};
 use crate::protocol::problem::Cause;
 use crate::protocol::reply::Reply;
@@ -79,7 +80,7 @@ fn from_worker(
     match report {
         Report::Prepared { repo, base, notes } => {
             if prepare(context, update, repo, base)? || !notes.is_empty() {
-                let text = context.render(&RepoText::Prepared { base: &base.commit, notes });
+                let text = RepoText::Prepared { base: &base.commit, notes }.render();
                 update.add_step(context, StepKind::Prepared, &text, None)?;
             }
             lifecycle::renew(update, context.now.tick);
@@ -107,12 +108,7 @@ fn from_worker(
         }
         Report::AwaitsAnswer { text } => peer_waits::begin(context, update, text)?,
         Report::NeedsPerson { why } => update.escalate(context, why)?,
-        Report::Landed { .. }
-        | Report::Conflict { .. }
-        | Report::MergeCheckFailed { .. }
-        | Report::Passed(_)
-        | Report::Publishing { .. }
-        | Report::Decided { .. } => {
+        Report::Passed(_) | Report::Publishing { .. } | Report::Decided { .. } => {
             return Err(update.conflict("it is not in the merge queue").into());
         }
         Report::Checked { .. } => return Err(update.conflict("it waits for no check").into()),

@@ -1,4 +1,4 @@
-//! Undoing a task: a revert if it has landed, and a purge if it has not. State version 15.
+//! Undoing a task: a revert if it has landed, and a purge if it has not.
 
 use alloc::collections::BTreeSet;
 use alloc::format;
@@ -11,6 +11,7 @@ use crate::cluster::events;
 use crate::conversation::{chat, people};
 use crate::kernel::context::{CommandError, Context};
 use crate::kernel::store::{Direction, Fault, Read, Store};
+use crate::kernel::wording::Text as _;
 use crate::protocol::command::board::Evidence;
 use crate::protocol::command::landing::{Change, ChangePlan};
 use crate::protocol::command::repos::Stored;
@@ -58,7 +59,7 @@ pub(crate) fn revert(
     let branch = branch.map(String::from);
     let work = Workflow {
         stage: Stage::Review,
-        criteria: Vec::from([context.render(&ChangeText::RevertCriterion(task))]),
+        criteria: Vec::from([ChangeText::RevertCriterion(task).render()]),
         project: repo.name,
         is_confirmed: true,
         lease_ticks: team::LEASE_TICKS,
@@ -102,7 +103,7 @@ fn check_revertible(state: &dyn Read, update: &mut TaskUpdate) -> Result<(), Com
         let why = "its target branch has dropped its commit, so there is nothing to revert";
         return Err(update.conflict(why).into());
     }
-    // A pull request from before state version 15 is not followed, and may have been merged.
+    // A pull request from before nexus 0.15 is not followed, and may have been merged.
     let may_be_merged = is_done && code.pull_request.is_some() && code.pull.is_none();
     let was_merged = is_cancelled && code.has_merged_pull_request();
     if code.landed.is_none() && !may_be_merged && !was_merged {
@@ -130,7 +131,7 @@ pub(crate) fn mark_dropped(
     let tracking = code_of(&mut update)?.landing_notes.get_or_insert_default();
     tracking.is_dropped = Some(true);
     let revert = tracking.reverted_by;
-    let text = context.render(&ChangeText::Dropped { branch, commit: &commit });
+    let text = ChangeText::Dropped { branch, commit: &commit }.render();
     update.add_step(context, StepKind::Commented, &text, None)?;
     update.save_in_batch(context)?;
     // A revert has had no review, and could publish dropped files again.
@@ -138,7 +139,7 @@ pub(crate) fn mark_dropped(
         && lookup::stage_of(context.state, id)? == Some(Stage::Merging)
     {
         let mut update = TaskUpdate::load(context, id)?;
-        let why = context.render(&ChangeText::RevertsDropped(task));
+        let why = ChangeText::RevertsDropped(task).render();
         update.workflow.withdraw_approval();
         update.escalate(context, &why)?;
         update.save_in_batch(context)?;
@@ -153,7 +154,7 @@ pub(crate) fn purge(context: &mut Context<'_>, task: TaskId) -> Result<Reply, Co
     let mut update = TaskUpdate::load(context, task)?;
     let old = code_of(&mut update)?.clone();
     check_purgeable(context.state, &update, &old)?;
-    let why = context.render(&ChangeText::Purged);
+    let why = ChangeText::Purged.render();
     notifications::notify_unassigned(context, &update, &why)?;
     crate::work::senders::tell_of_purge(context, &update.task)?;
     erase_steps(context.state, task)?;

@@ -1,4 +1,4 @@
-//! The outcomes of a merge from state version 15 on: a batch that has passed its check, and the
+//! The outcomes of a merge: a batch that has passed its check, and the
 //! verdict on a single task.
 //!
 //! With [`LandMode::Push`] a batch is logged before its push, and its tasks stay in the queue until
@@ -10,9 +10,9 @@ use alloc::vec::Vec;
 
 use nexus_ids::{CommitId, TaskId};
 
-use crate::conversation::chat;
 use crate::kernel::context::{CommandError, Context};
 use crate::kernel::tally;
+use crate::kernel::wording::Text as _;
 use crate::protocol::command::landing::{Batch, Candidate, Verdict};
 use crate::protocol::command::repos::{Check, LandMode};
 use crate::protocol::limits::repos::{BATCH_MAX, PUSHED_TASKS_MAX, PUSHES_MAX};
@@ -23,7 +23,7 @@ use crate::work::pauses::Work;
 use crate::work::repos::{self, Target};
 use crate::work::tasks::landing::pull_requests::{self, Pushed};
 use crate::work::tasks::landing::{holds, queue, result_checks};
-use crate::work::tasks::model::{Approved, Stage, StepKind};
+use crate::work::tasks::model::{Stage, StepKind};
 use crate::work::tasks::queries::routing;
 use crate::work::tasks::tables;
 use crate::work::tasks::updates::task_update::{TaskUpdate, code_of};
@@ -172,11 +172,11 @@ pub(super) fn record(
 ) -> Result<(), CommandError> {
     let is_by_forge = code_of(update)?.has_merged_pull_request();
     let text = if !is_complete {
-        context.render(&ChangeText::LandedInPart { branch, commit })
+        ChangeText::LandedInPart { branch, commit }.render()
     } else if update.workflow.stage == Stage::Cancelled && !is_by_forge {
-        context.render(&ChangeText::LandedDespiteCancel { branch, commit })
+        ChangeText::LandedDespiteCancel { branch, commit }.render()
     } else {
-        context.render(&RepoText::Landed { branch, commit })
+        RepoText::Landed { branch, commit }.render()
     };
     update.add_check_step(context, StepKind::Landed, &text, check)?;
     let code = code_of(update)?;
@@ -234,10 +234,9 @@ pub(crate) fn decided(
     let first = if first.task.id == task { task } else { renew(context, first)? };
     let mut update = queued(context, &target, task, result)?;
     let branch = target.branch.as_str();
-    keep_approval(&mut update)?;
     match verdict {
         Verdict::Conflict(files) => {
-            let text = context.render(&RepoText::Conflict { branch, head, files });
+            let text = RepoText::Conflict { branch, head, files }.render();
             update.add_step(context, StepKind::Conflicted, &text, None)?;
             holds::order_conflict(context, &mut update, files)?;
         }
@@ -246,7 +245,7 @@ pub(crate) fn decided(
             if let Some(base) = &check.red_base {
                 result_checks::fail_on_red_base(context, &mut update, check, base)?;
             } else {
-                let text = context.render(&RepoText::MergeCheckFailed { branch, head, check });
+                let text = RepoText::MergeCheckFailed { branch, head, check }.render();
                 update.add_check_step(context, StepKind::CheckFailed, &text, Some(check))?;
                 queue::send_back(context, &mut update)?;
             }
@@ -267,19 +266,4 @@ pub(crate) fn decided(
     }
     update.save(context)?;
     reply(context, first)
-}
-
-/// Lets a person queue a task again although it has no stored approval, as after an upgrade.
-fn keep_approval(update: &mut TaskUpdate) -> Result<(), Rejection> {
-    let code = code_of(update)?;
-    if code.approved.is_none() {
-        let by = chat::CLUSTER.into();
-        let reason = code.approval_reason().unwrap_or_default();
-        let change = None;
-        let node = None;
-        let machine = None;
-        code.approved =
-            code.commits().map(|commits| Approved { change, commits, by, reason, node, machine });
-    }
-    Ok(())
 }

@@ -9,6 +9,7 @@ use nexus_ids::{CommitId, TaskId};
 use crate::cluster;
 use crate::kernel::context::{CommandError, Context};
 use crate::kernel::store::{Fault, Read};
+use crate::kernel::wording::Text as _;
 use crate::protocol::command::repos::Stored;
 use crate::protocol::limits::repos::RESCUED_MAX;
 use crate::protocol::rejection::Rejection;
@@ -32,7 +33,7 @@ pub(crate) fn reopen(context: &Context<'_>, work: &mut Workflow) -> Result<(), F
         // The base and the result stay, so that the same change lands again.
         code.landed = None;
     }
-    if (code.landed.is_some() || code.has_open_pull_request()) {
+    if code.landed.is_some() || code.has_open_pull_request() {
         // The published result is the base of further work, so no worker applies it again.
         code.base = code.result.take().or(code.base.take());
     }
@@ -104,7 +105,7 @@ pub(crate) fn push_result(
     check_stored(context.state, code, result)?;
     code.set_result(base, result);
     code.change = None;
-    code.pushed_from = (may_check).then_some(pusher);
+    code.pushed_from = may_check.then_some(pusher);
     code.retire_checkpoint(task);
     crate::work::consent::record_work(context, &mut update.workflow, pusher);
     lifecycle::renew(&mut update, context.now.tick);
@@ -136,7 +137,7 @@ pub(crate) fn check_diff_is_pushed(
     Err(update.conflict(&why).into())
 }
 
-/// Refuses the approval of such a diff, which can be from before state version 16.
+/// Refuses the approval of such a diff, which can be from before nexus 0.16.
 pub(crate) fn check_submission_is_pushed(
     context: &Context<'_>,
     update: &TaskUpdate,
@@ -179,7 +180,7 @@ pub(crate) fn keep_rescued(
     }
     check_stored(context.state, code, &commit)?;
     let machine = cluster::display_name(context.state, context.node)?;
-    let text = context.render(&RepoText::Rescued { machine: &machine, branch: &branch });
+    let text = RepoText::Rescued { machine: &machine, branch: &branch }.render();
     code.rescued.push((branch, commit));
     update.add_step(context, StepKind::Rescued, &text, None)?;
     update.save(context)

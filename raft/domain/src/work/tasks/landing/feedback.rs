@@ -11,6 +11,7 @@ use nexus_ids::CommitId;
 use crate::conversation::people;
 use crate::kernel::context::{CommandError, Context};
 use crate::kernel::store::Fault;
+use crate::kernel::wording::Text as _;
 use crate::protocol::command::repos::Stored;
 use crate::protocol::limits::repos::{
     FEEDBACK_KEY_BYTES_MAX, FEEDBACK_KEYS_MAX, FEEDBACK_ROUNDS_MAX, IDLE_TURNS_MAX, UNPOSTED_MAX,
@@ -61,7 +62,7 @@ pub(super) fn begin_round(
     pull.problem = None;
     pull.rounds = pull.rounds.saturating_add(is_counted.into());
     if pull.rounds > FEEDBACK_ROUNDS_MAX {
-        pull.problem = Some(context.render(&ChangeText::TooMuchFeedback(task)).into());
+        pull.problem = Some(ChangeText::TooMuchFeedback(task).render().into());
         return Ok(update.add_step(context, StepKind::Commented, text, None)?);
     }
     update.add_step(context, StepKind::Reopened, text, None)?;

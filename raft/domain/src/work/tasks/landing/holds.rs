@@ -12,6 +12,7 @@ use nexus_ids::{CommitId, TaskId};
 use crate::kernel::context::{CommandError, Context};
 use crate::kernel::due::Due;
 use crate::kernel::store::{Fault, Read};
+use crate::kernel::wording::Text as _;
 use crate::protocol::limits::repos::RELEASED_MAX;
 use crate::protocol::limits::team::SCAN_MAX;
 use crate::protocol::reply::Reply;
@@ -162,7 +163,7 @@ fn escalate_orphan(
     update: &mut TaskUpdate,
     task: TaskId,
 ) -> Result<(), Fault> {
-    let why = context.render(&ChangeText::DependencyCancelled(task));
+    let why = ChangeText::DependencyCancelled(task).render();
     update.escalate(context, &why)
 }
 
@@ -200,7 +201,7 @@ pub(super) fn order_conflict(
     code.landing_notes.get_or_insert_default().conflict = Some((context.index, files.to_vec()));
     let Some(first) = first else { return queue::send_back(context, update) };
     code.hold = Some(Hold::Conflict(first));
-    let text = context.render(&ChangeText::BehindConflict(first));
+    let text = ChangeText::BehindConflict(first).render();
     Ok(update.add_step(context, StepKind::Queued, &text, None)?)
 }
 

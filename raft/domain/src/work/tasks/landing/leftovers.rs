@@ -1,4 +1,4 @@
-//! The unpublished work of a task whose pull request was merged. State version 28.
+//! The unpublished work of a task whose pull request was merged.
 //!
 //! The resolution of a conflict is dropped, and cancelled work stays under a branch. Any other
 //! work moves to a follow-up task, for which no agent starts without a person's approval.
@@ -12,6 +12,7 @@ use nexus_ids::TaskId;
 use crate::conversation::{chat, people};
 use crate::kernel::context::{CommandError, Context};
 use crate::kernel::store::{Direction, Fault};
+use crate::kernel::wording::Text as _;
 use crate::protocol::command::landing::ChangePlan;
 use crate::protocol::command::repos::{Checkpoint, Stored};
 use crate::protocol::limits::TASK_TITLE_CHARS_MAX;
@@ -65,7 +66,7 @@ impl Leftover {
         own.checkpoint = None;
         own.checkpoint_at = None;
         own.approval_reason = None;
-        // A push from before state version 22 has not recorded its base.
+        // A push from before nexus 0.22 has not recorded its base.
         own.set_result(&tip.commit, &tip);
         let published = feedback::restore_published(update)?;
         code_of(update)?.approved = published;
@@ -84,7 +85,7 @@ impl Leftover {
             return Ok(None);
         }
         if self.is_only_resolution() {
-            let text = context.render(&ChangeText::ResolutionDropped);
+            let text = ChangeText::ResolutionDropped.render();
             update.add_step(context, StepKind::Commented, &text, None)?;
             return Ok(None);
         }
@@ -93,7 +94,7 @@ impl Leftover {
         }
 
         let offer = self.into_offer(context, update)?;
-        let text = context.render(&ChangeText::MovedToFollowUp(offer.update.task.id));
+        let text = ChangeText::MovedToFollowUp(offer.update.task.id).render();
         update.add_step(context, StepKind::Commented, &text, None)?;
         Ok(Some(offer))
     }
@@ -147,7 +148,7 @@ impl Leftover {
             return Ok(());
         };
         let branch = format!("rescued/{}-cancelled-{:.7}", update.task.id, newest.commit);
-        let text = context.render(&ChangeText::CancelledWorkKept(&branch));
+        let text = ChangeText::CancelledWorkKept(&branch).render();
         let rescued = &mut code_of(update)?.rescued;
         if rescued.iter().all(|(_, it)| it.commit != newest.commit) {
             rescued.push((branch, newest.clone()));
@@ -163,10 +164,10 @@ impl Leftover {
     ) -> Result<Offer, CommandError> {
         let task = merged.task.id;
         let title = merged.task.title.as_deref().unwrap_or_default();
-        let title = context.render(&ChangeText::FollowUpTitle { task, title });
+        let title = ChangeText::FollowUpTitle { task, title }.render();
         let title = texts::truncate(&title, TASK_TITLE_CHARS_MAX.saturating_sub(1));
         let url = self.code.pull_request.as_deref().unwrap_or_default();
-        let text = context.render(&ChangeText::FollowUpText { task, url });
+        let text = ChangeText::FollowUpText { task, url }.render();
         let wanted = NewTask {
             source_meeting: None,
             metadata: None,
@@ -175,7 +176,7 @@ impl Leftover {
             text: Some(&text),
         };
 
-        let criterion = context.render(&ChangeText::FollowUpCriterion(task));
+        let criterion = ChangeText::FollowUpCriterion(task).render();
         let work = self.follow_up(criterion);
         let mut update = new_tasks::derive(context, &merged.task.created_by, &wanted, work)?;
         // Unlike the task's text, its history does not go into a pull request's description.

@@ -1,4 +1,4 @@
-//! The merge of a task's pull request. From state version 28 on, that always finishes the task.
+//! The merge of a task's pull request, which always finishes the task.
 
 use alloc::string::String;
 use alloc::vec::Vec;
@@ -6,11 +6,12 @@ use alloc::vec::Vec;
 use nexus_ids::{CommitId, TaskId};
 
 use crate::kernel::context::{CommandError, Context};
+use crate::kernel::wording::Text as _;
 use crate::protocol::reply::Reply;
 use crate::work::repos::{self, Target};
 use crate::work::tasks::landing::leftovers::Leftover;
 use crate::work::tasks::landing::pull_requests::{is_all_proposed, pull};
-use crate::work::tasks::landing::{batches, feedback, queue};
+use crate::work::tasks::landing::{batches, queue};
 use crate::work::tasks::model::{PullRequestState, Stage};
 use crate::work::tasks::queries::lookup;
 use crate::work::tasks::updates::task_update::TaskUpdate;
@@ -55,7 +56,7 @@ pub(crate) fn record(
 
 /// Resumes the tasks that need a person only because a task was cancelled, which has now landed.
 fn resume_dependents(context: &mut Context<'_>, task: TaskId) -> Result<(), CommandError> {
-    let why = context.render(&ChangeText::DependencyCancelled(task));
+    let why = ChangeText::DependencyCancelled(task).render();
     for id in lookup::dependents(context.state, task)? {
         let work = lookup::work_of(context.state, id)?.unwrap_or_default();
         if work.stage != Stage::Escalated || work.attention_reason.is_none_or(|it| it.text != why) {

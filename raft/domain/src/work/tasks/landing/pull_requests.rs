@@ -1,4 +1,4 @@
-//! A task's pull request, from its opening until it is merged or closed. State version 15.
+//! A task's pull request, from its opening until it is merged or closed.
 //!
 //! The task is done once its pull request is open, and has landed once that is merged.
 
@@ -6,6 +6,7 @@ use nexus_ids::{CommitId, TaskId};
 
 use crate::kernel::context::{CommandError, Context};
 use crate::kernel::tally;
+use crate::kernel::wording::Text as _;
 use crate::protocol::command::landing::PullRequestNews;
 use crate::protocol::command::repos::{Check, Stored};
 use crate::protocol::limits::TASK_URI_BYTES_MAX;
@@ -62,7 +63,7 @@ pub(super) fn open(
     code.pull_request = Some(url.into());
     code.landing_notes.get_or_insert_default().proposed = code.commits().map(|it| it.result);
     let reason = code.approval_reason().unwrap_or_default();
-    let text = context.render(&RepoText::PullRequest { url });
+    let text = RepoText::PullRequest { url }.render();
     update.add_check_step(context, StepKind::Landed, &text, check)?;
     Ok(lifecycle::finish(context, update, reason)?)
 }
@@ -104,7 +105,7 @@ pub(crate) fn observe_pull_request(
             repos::check_commit("commit", commit)?;
             let branch = update.workflow.branch().unwrap_or(&own.branch);
             let is_rebase = *is_rebase;
-            let text = context.render(&ChangeText::Updated { branch, commit, is_rebase });
+            let text = ChangeText::Updated { branch, commit, is_rebase }.render();
             update.add_step(context, StepKind::Commented, &text, None)?;
         }
         PullRequestNews::Posted { step } => {
@@ -183,7 +184,7 @@ fn resume(context: &mut Context<'_>, update: &mut TaskUpdate) -> Result<(), Comm
         && let Some(reason) = code_of(update)?.approval_reason()
     {
         let url = code_of(update)?.pull_request.clone().unwrap_or_default();
-        let text = context.render(&RepoText::PullRequest { url: &url });
+        let text = RepoText::PullRequest { url: &url }.render();
         update.add_step(context, StepKind::Landed, &text, None)?;
         return Ok(lifecycle::finish(context, update, reason)?);
     }

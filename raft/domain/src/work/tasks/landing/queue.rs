@@ -9,15 +9,12 @@ use alloc::string::String;
 
 use crate::kernel::context::{CommandError, Context};
 use crate::kernel::store::Read;
-use crate::kernel::tally;
-use crate::protocol::command::repos::{Check, LandMode, Landing, Report};
-use crate::protocol::limits::TASK_URI_BYTES_MAX;
+use crate::kernel::wording::Text as _;
+use crate::protocol::command::repos::{LandMode, Report};
 use crate::protocol::limits::repos::{MERGE_TIMEOUTS_MAX, QUEUE_MAX, QUEUE_RETURNS_MAX};
 use crate::protocol::rejection::Rejection;
-use crate::protocol::texts;
-use crate::work::consent::Mover;
 use crate::work::repos::{self, Repository, Target};
-use crate::work::tasks::landing::{batches, holds};
+use crate::work::tasks::landing::holds;
 use crate::work::tasks::model::{CodeChange, Stage, StepKind};
 use crate::work::tasks::queries::routing;
 use crate::work::tasks::scheduling::scheduler;
@@ -81,8 +78,7 @@ pub(super) fn enqueue_approved(
     let target = repo.target_for(update.workflow.branch()).filter(|it| check_room(it).is_ok());
     let Some((approved, target)) = approved.zip(target) else { return Ok(()) };
 
-    let text =
-        context.render(&ChangeText::StillApproved { branch: &target.branch, by: &approved.by });
+    let text = ChangeText::StillApproved { branch: &target.branch, by: &approved.by }.render();
     enqueue(context, update, &target, approved.reason, &text)
 }
 
@@ -106,10 +102,10 @@ pub(crate) fn expire(
     let code = code_of(update)?;
     code.merge_timeouts = code.merge_timeouts.saturating_add(1);
     if code.merge_timeouts > MERGE_TIMEOUTS_MAX {
-        let why = context.render(&RepoText::MergeTimedOutTooOften);
+        let why = RepoText::MergeTimedOutTooOften.render();
         return Ok(update.escalate(context, &why)?);
     }
-    let why = context.render(&RepoText::MergeTimedOut);
+    let why = RepoText::MergeTimedOut.render();
     replace_merger(context, update, &why)
 }
 
@@ -131,28 +127,8 @@ pub(crate) fn report(
     update: &mut TaskUpdate,
     report: &Report,
 ) -> Result<(), CommandError> {
-    let (_, Target { branch, settings, .. }) = merged_here(context, update)?;
+    merged_here(context, update)?;
     match report {
-        Report::Landed { landing, check } => {
-            let text = land(context, update, &branch, settings.land, landing, check.as_ref())?;
-            update.add_check_step(context, StepKind::Landed, &text, check.as_ref())?;
-            let approval = code_of(update)?.approval_reason.take().unwrap_or_default();
-            tally::count(context.state, "tasks_landed")?;
-            Ok(lifecycle::finish(context, update, approval)?)
-        }
-        Report::Conflict { head, files } => {
-            repos::check_commit("head", head)?;
-            let text = context.render(&RepoText::Conflict { branch: &branch, head, files });
-            update.add_step(context, StepKind::Conflicted, &text, None)?;
-            send_back(context, update)
-        }
-        Report::MergeCheckFailed { head, check } => {
-            repos::check_commit("head", head)?;
-            repos::check_commit("check", &check.commit)?;
-            let text = context.render(&RepoText::MergeCheckFailed { branch: &branch, head, check });
-            update.add_check_step(context, StepKind::CheckFailed, &text, Some(check))?;
-            send_back(context, update)
-        }
         Report::Blocked { why } => {
             code_of(update)?.blocked.clone_from(why);
             lifecycle::renew(update, context.now.tick);
@@ -173,43 +149,6 @@ pub(crate) fn report(
     }
 }
 
-/// Moves the head or records the pull request, and returns the text for the task's history.
-fn land(
-    context: &mut Context<'_>,
-    update: &mut TaskUpdate,
-    branch: &str,
-    mode: LandMode,
-    landing: &Landing,
-    check: Option<&Check>,
-) -> Result<String, CommandError> {
-    batches::check_passed(check)?;
-    let movers = [Mover::Task(update.task.id), Mover::Merger(context.node)];
-    let code = code_of(update)?;
-    // Only a task that was approved before state version 15 can have pushed without logging it.
-    if mode == LandMode::Push
-        && code.approved.is_some()
-        && matches!(landing, Landing::Head { from, to } if to.commit != *from)
-    {
-        return Err(update.conflict("it lands only once origin has accepted its push").into());
-    }
-    match (landing, mode == LandMode::PullRequest) {
-        // A result that the head already contains needs no pull request.
-        (Landing::Head { from, to }, is_pull_request) if !is_pull_request || to.commit == *from => {
-            repos::move_head(context, &code.repo, Some(branch), from, to, &movers)?;
-            code.landed = Some(to.commit.clone());
-            Ok(context.render(&RepoText::Landed { branch, commit: &to.commit }))
-        }
-        (Landing::PullRequest { url }, true) => {
-            texts::check_line("url", url, TASK_URI_BYTES_MAX)?;
-            code.pull_request = Some(url.clone());
-            Ok(context.render(&RepoText::PullRequest { url }))
-        }
-        (Landing::Head { .. } | Landing::PullRequest { .. }, _) => {
-            Err(batches::other_mode(branch).into())
-        }
-    }
-}
-
 /// Returns a task to its owner, who has to merge the head, or else asks a person.
 pub(super) fn send_back(
     context: &mut Context<'_>,
@@ -222,6 +161,6 @@ pub(super) fn send_back(
         return Ok(scheduler::give_back(context, update)?);
     }
     code.queue_returns = 0;
-    let why = context.render(&RepoText::ReturnedTooOften);
+    let why = RepoText::ReturnedTooOften.render();
     Ok(update.escalate(context, &why)?)
 }

@@ -1,5 +1,4 @@
-//! The check of a task's result. A worker checks its agent's result before it submits it. From
-//! state version 10 on, a result that a person or open agent has pushed is checked during its
+//! The check of a task's result. A worker checks its agent's result before it submits it. A result that a person or open agent has pushed is checked during its
 //! review. Either failure goes back to the task's owner.
 
 use nexus_ids::{CommitId, TaskId};
@@ -7,6 +6,7 @@ use nexus_ids::{CommitId, TaskId};
 use crate::kernel::context::{CommandError, Context};
 use crate::kernel::store::{Direction, Fault, Store};
 use crate::kernel::tally;
+use crate::kernel::wording::Text as _;
 use crate::protocol::command::repos::{Check, Report};
 use crate::protocol::limits::repos::CHECK_FAILURES_MAX;
 use crate::protocol::rejection::Rejection;
@@ -20,7 +20,7 @@ use crate::work::tasks::updates::task_update::{TaskUpdate, code_of};
 use crate::work::wording::{ChangeText, RepoText};
 
 /// Requests the check of a result that is being submitted, unless a worker has made it.
-pub(crate) fn request(work: &mut Workflow, version: u32) {
+pub(crate) fn request(work: &mut Workflow) {
     if work.started.is_none()
         && let Some(code) = work.code.as_mut().filter(|it| !it.is_offered && it.has_changes())
     {
@@ -82,7 +82,7 @@ pub(crate) fn fail(
     {
         return fail_on_red_base(context, update, check, base);
     }
-    let why = context.render(&RepoText::CheckFailed { check });
+    let why = RepoText::CheckFailed { check }.render();
     update.add_check_step(context, StepKind::CheckFailed, &why, Some(check))?;
     try_again(context, update)
 }
@@ -99,9 +99,9 @@ pub(super) fn fail_on_red_base(
     let tracking = code_of(update)?.landing_notes.get_or_insert_default();
     let was_told = core::mem::replace(&mut tracking.knows_red_base, true);
     let text = if was_told {
-        context.render(&ChangeText::StillRedBase { check, base })
+        ChangeText::StillRedBase { check, base }.render()
     } else {
-        context.render(&ChangeText::RedBase { check, base })
+        ChangeText::RedBase { check, base }.render()
     };
     update.add_check_step(context, StepKind::CheckFailed, &text, Some(check))?;
     if was_told && update.workflow.stage == Stage::Review {
@@ -127,7 +127,7 @@ pub(crate) fn try_again(
     if failures > CHECK_FAILURES_MAX {
         update.workflow.check_failures = None;
         update.record_outcome(context.state, false)?;
-        let why = context.render(&RepoText::CheckFailedTooOften);
+        let why = RepoText::CheckFailedTooOften.render();
         return Ok(update.escalate(context, &why)?);
     }
     next_turn(context, update)

@@ -70,45 +70,44 @@ pub struct CodeChange {
     /// True if the checkpoint's files have changed since the latest result.
     #[n(17)]
     pub is_checkpoint_newer: bool,
-    /// In review: true until a pushed result has been checked. State version 10.
+    /// In review: true until a pushed result has been checked.
     #[n(18)]
     pub is_check_pending: Option<bool>,
-    /// The machine from which the result was pushed. State version 10.
+    /// The machine from which the result was pushed.
     #[n(19)]
     pub pushed_from: Option<NodeId>,
-    /// The worker's remarks on the latest result. State version 13.
+    /// The worker's remarks on the latest result.
     #[n(20)]
     pub remarks: Option<Remarks>,
     /// In progress: true if a person directs the work, so that the worker only waits for its end
-    /// and submits it. State version 13.
+    /// and submits it.
     #[n(21)]
     pub is_follow_up: Option<bool>,
-    /// The change that a worker submitted last. State version 15.
+    /// The change that a worker submitted last.
     #[n(22)]
     pub change: Option<Change>,
-    /// The last approval, until a reviewer withdraws it or the task lands. State version 15.
+    /// The last approval, until a reviewer withdraws it or the task lands.
     #[n(23)]
     pub approved: Option<Approved>,
-    /// The reason why the task waits. State version 15.
+    /// The reason why the task waits.
     #[n(24)]
     pub hold: Option<Hold>,
-    /// The task on whose result this one resolves its conflicts. State version 15.
+    /// The task on whose result this one resolves its conflicts.
     #[n(25)]
     pub stacked_on: Option<TaskId>,
-    /// In progress: true if the agent is needed only for conflicts. State version 15.
+    /// In progress: true if the agent is needed only for conflicts.
     #[n(26)]
     pub is_recheck: Option<bool>,
-    /// The state of the pull request. State version 15.
+    /// The state of the pull request.
     #[n(27)]
     pub pull: Option<PullRequest>,
-    /// The time at which its commits were erased. State version 15.
+    /// The time at which its commits were erased.
     #[n(28)]
     pub purged_at: Option<u64>,
-    /// The state machine's own notes. State version 15.
+    /// The state machine's own notes.
     #[n(29)]
     pub landing_notes: Option<Box<LandingNotes>>,
-    /// The branch that a merger may have pushed, until its pull request is recorded. State
-    /// version 16.
+    /// The branch that a merger may have pushed, until its pull request is recorded.
     #[n(30)]
     pub unrecorded_branch: Option<String>,
 }

@@ -7,7 +7,6 @@ use nexus_ids::CommitId;
 
 use crate::protocol::command::board::Evidence;
 use crate::protocol::command::repos::Check;
-use crate::protocol::problem::Cause;
 
 /// One step in a task's history.
 #[derive(Clone, Debug, PartialEq, Eq, Encode, Decode)]
@@ -36,13 +35,13 @@ pub struct Step {
     /// The check that nexus ran for this step.
     #[n(7)]
     pub check: Option<Check>,
-    /// The commits of a submission that has changes. State version 10.
+    /// The commits of a submission that has changes.
     #[n(8)]
     pub commits: Option<Commits>,
-    /// The name of the machine through which a caller took the step. State version 16.
+    /// The name of the machine through which a caller took the step.
     #[n(9)]
     pub machine: Option<String>,
-    /// The meaning of the step, if its kind has several. State version 18.
+    /// The meaning of the step, if its kind has several.
     #[n(10)]
     pub detail: Option<StepDetail>,
 }
@@ -52,8 +51,6 @@ impl Step {
     #[must_use]
     pub fn is_hook_refusal(&self) -> bool {
         self.detail == Some(StepDetail::HookRefusal)
-            || (self.kind == StepKind::Refused
-                && crate::protocol::compat::infer_cause(&self.text) == Some(Cause::Hook))
     }
 }
 
@@ -85,7 +82,7 @@ pub enum StepDetail {
     /// The submission is a parent's combined answer.
     #[n(7)]
     CombinedAnswer,
-    /// The comment was not sent when it was written, and waits for the verdict. State version 24.
+    /// The comment was not sent when it was written, and waits for the verdict.
     #[n(8)]
     Pending,
 }
@@ -138,13 +135,13 @@ pub enum StepKind {
     /// A promise was made, or has ended.
     #[n(10)]
     Promised,
-    /// The task was edited. State version 9.
+    /// The task was edited.
     #[n(11)]
     Edited,
-    /// A comment was added. State version 9.
+    /// A comment was added.
     #[n(12)]
     Commented,
-    /// A workspace was prepared. State version 9, as are those below.
+    /// A workspace was prepared.
     #[n(13)]
     Prepared,
     /// The check failed, on the result or after its merge.
@@ -165,16 +162,16 @@ pub enum StepKind {
     /// Work that no checkpoint has was kept under a branch.
     #[n(19)]
     Rescued,
-    /// A first review ended without sending the task back. State version 11.
+    /// A first review ended without sending the task back.
     #[n(45)]
     Reviewed,
-    /// The agent has ended its turn to wait for an answer. State version 21, as is the next.
+    /// The agent has ended its turn to wait for an answer.
     #[n(46)]
     Waited,
     /// That wait has ended with a message.
     #[n(47)]
     Heard,
-    /// The task was done without a review. State version 24, as is the next.
+    /// The task was done without a review.
     #[n(48)]
     Finished,
     /// A comment was deleted. Its empty step keeps the numbers of the others.

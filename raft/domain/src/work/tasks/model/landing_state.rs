@@ -1,4 +1,4 @@
-//! The stored state of a task's change on its way to the target branch. State version 15.
+//! The stored state of a task's change on its way to the target branch.
 
 use alloc::string::String;
 use alloc::vec::Vec;
@@ -24,10 +24,10 @@ pub struct Approved {
     /// The task's reason once it has landed.
     #[n(3)]
     pub reason: String,
-    /// The machine that sent the approval. State version 16.
+    /// The machine that sent the approval.
     #[n(4)]
     pub node: Option<NodeId>,
-    /// That machine's name at the time. State version 16.
+    /// That machine's name at the time.
     #[n(5)]
     pub machine: Option<String>,
 }
@@ -44,13 +44,13 @@ pub enum Hold {
     /// This task has to land first.
     #[n(2)]
     Dependency(#[n(0)] TaskId),
-    /// No machine that could merge the task consents to it. State version 16.
+    /// No machine that could merge the task consents to it.
     #[n(3)]
     Consent,
-    /// The task's agent has asked another agent or a person. State version 21.
+    /// The task's agent has asked another agent or a person.
     #[n(4)]
     Answer,
-    /// The task is queued, and its person has paused their work. State version 27.
+    /// The task is queued, and its person has paused their work.
     #[n(5)]
     Pause,
 }

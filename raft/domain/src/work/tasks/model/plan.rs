@@ -1,4 +1,4 @@
-//! The state of a parent task's plan. State version 17.
+//! The state of a parent task's plan.
 //!
 //! ```text
 //! phase:  planning ⇄ proposed → running              → combining
@@ -61,8 +61,7 @@ pub struct Breakdown {
     /// The number of the confirmation's step in the parent's history.
     #[n(8)]
     pub confirmed_step: Option<u64>,
-    /// The parent's dependencies at the confirmation, on which its subtasks build. State version
-    /// 18.
+    /// The parent's dependencies at the confirmation, on which its subtasks build.
     #[n(9)]
     pub needs: Option<Vec<TaskId>>,
 }

@@ -54,7 +54,7 @@ pub struct PullRequest {
     /// The log index at which that problem last changed.
     #[n(7)]
     pub problem_index: Option<u64>,
-    /// The things for which it waits. State version 22, as are those below.
+    /// The things for which it waits.
     #[n(8)]
     pub status: Option<PullStatus>,
     /// The feedback that has not been dealt with yet.
@@ -72,7 +72,7 @@ pub struct PullRequest {
     /// The number of turns that have published nothing.
     #[n(13)]
     pub idle_turns: Option<u32>,
-    /// True if it is followed while it is closed, even if its task is cancelled. State version 28.
+    /// True if it is followed while it is closed, even if its task is cancelled.
     #[n(14)]
     pub outlives_task: Option<bool>,
 }

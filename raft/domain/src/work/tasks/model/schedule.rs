@@ -1,4 +1,4 @@
-//! The times and the state of a schedule. State version 17.
+//! The times and the state of a schedule.
 
 use alloc::collections::BTreeSet;
 use alloc::string::String;
@@ -36,11 +36,11 @@ pub struct Schedule {
     /// The occurrences that have failed since the last success.
     #[n(5)]
     pub(crate) failed: BTreeSet<TaskId>,
-    /// The time on a machine whose clock was ahead at the latest occurrence. State version 18.
+    /// The time on a machine whose clock was ahead at the latest occurrence.
     #[n(6)]
     pub(crate) latest_clock: Option<u64>,
     /// The latest pauses and their ends, oldest first. They are no steps, which would displace the
-    /// comments that each occurrence gets. State version 18.
+    /// comments that each occurrence gets.
     #[n(7)]
     pub pause_changes: Option<Vec<PauseChange>>,
 }

@@ -70,16 +70,16 @@ pub struct Task {
     /// The criteria, assignment and review, if the task has criteria.
     #[n(17)]
     pub workflow: Option<Workflow>,
-    /// The settings with which a to-do will start. State version 17.
+    /// The settings with which a to-do will start.
     #[n(18)]
     pub draft: Option<Box<Workflow>>,
-    /// The key under which the task was created. State version 17.
+    /// The key under which the task was created.
     #[n(19)]
     pub key: Option<String>,
-    /// The schedule by which a to-do creates tasks. State version 17.
+    /// The schedule by which a to-do creates tasks.
     #[n(20)]
     pub schedule: Option<Box<Schedule>>,
-    /// The schedule that has created this task. State version 17.
+    /// The schedule that has created this task.
     #[n(21)]
     pub scheduled_by: Option<TaskId>,
 }
@@ -174,7 +174,7 @@ pub(crate) struct TaskTotals {
     /// The number of kept tasks.
     #[n(1)]
     pub(crate) count: u64,
-    /// The number of deleted tasks whose keys are kept. State version 17.
+    /// The number of deleted tasks whose keys are kept.
     #[n(2)]
     pub(crate) deleted_keys: Option<u64>,
 }

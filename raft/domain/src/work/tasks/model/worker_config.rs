@@ -25,13 +25,13 @@ pub struct WorkerConfig {
     /// True if the daily budget is used up.
     #[n(3)]
     pub is_over_budget: bool,
-    /// The agents that the machine does not start for now, if there are any. State version 9.
+    /// The agents that the machine does not start for now, if there are any.
     #[n(4)]
     pub pauses: Option<Vec<Pause>>,
-    /// The labels that the owner has added, if there are any. State version 23.
+    /// The labels that the owner has added, if there are any.
     #[n(5)]
     pub added_labels: Option<Vec<String>>,
-    /// The hardware, as the machine last reported. State version 23.
+    /// The hardware, as the machine last reported.
     #[n(6)]
     pub hardware: Option<Hardware>,
 }

@@ -105,43 +105,43 @@ pub struct Workflow {
     /// The commit from which its started agent began; another machine needs it after a move.
     #[n(28)]
     pub base: Option<CommitId>,
-    /// The repository and commits, once the task is assigned in a repository. State version 9.
+    /// The repository and commits, once the task is assigned in a repository.
     #[n(29)]
     pub code: Option<CodeChange>,
-    /// The agent, model and machine that have to do the work. State version 9.
+    /// The agent, model and machine that have to do the work.
     #[n(30)]
     pub placement: Option<Placement>,
-    /// The number of consecutive checks or commits that have failed. State version 9.
+    /// The number of consecutive checks or commits that have failed.
     #[n(31)]
     pub check_failures: Option<u32>,
-    /// In review: the profile whose first review is pending. State version 11.
+    /// In review: the profile whose first review is pending.
     #[n(32)]
     pub first_reviewer: Option<String>,
-    /// The number of change requests by first reviewers. State version 11.
+    /// The number of change requests by first reviewers.
     #[n(33)]
     pub first_review_returns: Option<u32>,
-    /// The choices about the task's change. State version 15.
+    /// The choices about the task's change.
     #[n(34)]
     pub change: Option<ChangePlan>,
-    /// The machines that have changed the task, and the consents to it. State version 16.
+    /// The machines that have changed the task, and the consents to it.
     #[n(35)]
     pub consent: Option<Box<Ledger>>,
-    /// The priority, unless it is normal. State version 17.
+    /// The priority, unless it is normal.
     #[n(36)]
     pub priority: Option<Priority>,
-    /// The state of the plan, if the task is a parent. State version 17.
+    /// The state of the plan, if the task is a parent.
     #[n(37)]
     pub breakdown: Option<Breakdown>,
-    /// The task whose plan has created this one. State version 17.
+    /// The task whose plan has created this one.
     #[n(38)]
     pub parent: Option<TaskId>,
-    /// True if a person has commented since the agent's latest turn was assigned. State version 17.
+    /// True if a person has commented since the agent's latest turn was assigned.
     #[n(39)]
     pub has_new_comment: Option<bool>,
-    /// The waits of its started agent for answers, since the last submission. State version 21.
+    /// The waits of its started agent for answers, since the last submission.
     #[n(40)]
     pub waits: Option<Box<PeerWaits>>,
-    /// The person who has started the task, directly or through an agent. State version 27.
+    /// The person who has started the task, directly or through an agent.
     #[n(41)]
     pub person: Option<String>,
 }

@@ -7,8 +7,7 @@ use nexus_ids::TaskId;
 
 use crate::conversation::people;
 use crate::kernel::store::{Fault, Read};
-use crate::kernel::version::state_version;
-use crate::kernel::wording::render;
+use crate::kernel::wording::Text as _;
 use crate::protocol::limits::team;
 use crate::protocol::texts;
 use crate::work::tasks::model::{Stage, Step, StepDetail, StepKind, Task, Workflow};
@@ -152,5 +151,5 @@ pub(crate) fn brief_with(
         description: description.as_deref(),
         criteria: &work.criteria,
     };
-    Ok(render(state_version(state)?, &brief))
+    Ok(brief.render())
 }

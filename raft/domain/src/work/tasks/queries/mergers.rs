@@ -82,8 +82,8 @@ pub(crate) fn is_fitting(merger: Option<NodeId>, candidates: &[NodeId]) -> bool 
     merger.map_or(candidates.is_empty(), |merger| candidates.contains(&merger))
 }
 
-/// Returns the machines that may merge now: the [`repos::landing_machines`] that are up. From state
-/// version 15 on, those that cannot run checks are left out, unless that is all of them.
+/// Returns the machines that may merge now: the [`repos::landing_machines`] that are up. Those
+/// that cannot run checks are left out, unless that is all of them.
 pub(crate) fn mergers(state: &dyn Read, repo: &Repository) -> Result<Vec<NodeId>, Fault> {
     let nodes = repos::landing_machines(state, repo)?;
     let mut up = Vec::new();

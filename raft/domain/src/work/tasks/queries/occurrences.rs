@@ -1,4 +1,4 @@
-//! Keeps the agents of a schedule's occurrences from working at the same time. State version 18.
+//! Keeps the agents of a schedule's occurrences from working at the same time.
 //!
 //! A schedule creates no task while its last one is unfinished. But an older task can come back,
 //! for example with feedback on its pull request or a conflict in the merge queue. It then takes

@@ -1,4 +1,4 @@
-//! The next step that keeps a parent and its subtasks in step. State version 17.
+//! The next step that keeps a parent and its subtasks in step.
 
 use alloc::string::String;
 

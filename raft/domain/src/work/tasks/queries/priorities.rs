@@ -1,7 +1,7 @@
 //! The order of ready tasks: higher priority first, then older.
 //!
 //! The index of stages lists each priority under its own number, so the scheduler never reads past
-//! tasks of another priority. Normal tasks have the numbers and timers of earlier state versions.
+//! tasks of another priority.
 
 use alloc::vec::Vec;
 

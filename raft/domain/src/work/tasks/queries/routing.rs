@@ -87,7 +87,7 @@ impl<'a> Gate<'a> {
 
     /// Judges the machine of an open agent; `None` for a person, or an agent that is gone.
     fn agent(&self, state: &dyn Read, id: &str) -> Result<Option<Candidate>, Fault> {
-        if !self.trust.is_enforced || people::is_person(id) {
+        if people::is_person(id) {
             return Ok(None);
         }
         Ok(consent::machine_of(state, id)?.map(|node| self.candidate(node, Exposure::Agent(id))))
@@ -301,7 +301,7 @@ pub(super) fn waiting(
     }
     let machines = Machines::load(state)?;
     // Lists explain every task, so agents are read only for a task that could go to one.
-    let routing = if machines.trust.is_enforced && !machines.needs_worker(work) {
+    let routing = if !machines.needs_worker(work) {
         Routing::load(state)?
     } else {
         Routing { machines, idle: Vec::new() }

@@ -1,5 +1,5 @@
 //! The first review: a repository's read-only profile reviews a submission before its approver is
-//! asked. From state version 11 on.
+//! asked.
 //!
 //! The task is in review meanwhile, so a person can decide at any time. The profile can send the
 //! task back twice, and never approves it. Every other outcome, including a failure and a timeout,

@@ -4,6 +4,7 @@ use crate::conversation::{chat, people, questions};
 use crate::kernel::context::{CommandError, Context};
 use crate::kernel::store::Fault;
 use crate::kernel::tally;
+use crate::kernel::wording::Text as _;
 use crate::protocol::command::board::Evidence;
 use crate::protocol::command::repos::Check;
 use crate::protocol::limits::repos::QUEUE_MAX;
@@ -37,14 +38,14 @@ pub(crate) fn submit(
     }
     let is_idle = feedback::needs_no_approval(context, update)?;
     let is_shown = is_idle
-        || evidence::shows_something(evidence, context.version)
+        || evidence::shows_something(evidence)
         || update.workflow.code.as_ref().is_some_and(CodeChange::has_changes)
         || matches!(update.workflow.outcome(), Outcome::Question | Outcome::GaveUp)
         || update.workflow.shortfall().is_some();
     if !is_shown && update.workflow.refusals < team::STRIKES_MAX {
         update.workflow.refusals = update.workflow.refusals.saturating_add(1);
         tally::count(context.state, "evidence_refused")?;
-        let why = context.render(&Reason::NoEvidence);
+        let why = Reason::NoEvidence.render();
         update.add_step(context, StepKind::Refused, &why, None)?;
         if update.workflow.started.is_some() {
             // The started agent has ended its turn, so it needs a new assignment.
@@ -61,12 +62,11 @@ pub(crate) fn submit(
     {
         questions::end_agent(context, agent)?;
     }
-    result_checks::request(&mut update.workflow, context.version);
+    result_checks::request(&mut update.workflow);
     update.workflow.refusals = 0;
     update.workflow.submissions = update.workflow.submissions.saturating_add(1);
     let step = update.step(context, StepKind::Submitted, text)?;
     let commits = update.workflow.code.as_ref().and_then(CodeChange::commits);
-    let commits = commits;
     let detail = update.workflow.outcome().detail();
     let step =
         Step { evidence: Some(evidence.clone()), check: check.cloned(), commits, detail, ..step };
@@ -75,7 +75,7 @@ pub(crate) fn submit(
         return feedback::end_idle_turn(context, update);
     }
     if !is_shown {
-        let why = context.render(&Reason::NoEvidenceThreeTimes);
+        let why = Reason::NoEvidenceThreeTimes.render();
         return Ok(open_review_to_people(context, update, &why)?);
     }
     if is_idle_run(context, update)? {
@@ -153,8 +153,7 @@ fn requeue_unchanged(
     let (Some(approved), Some(commits)) = (approved, code.commits()) else { return Ok(false) };
     let target = queue::target_to_land_on(context.state, update)?;
     let Some(target) = target.filter(|it| it.queue.len() < QUEUE_MAX) else { return Ok(false) };
-    let text =
-        context.render(&ChangeText::StillApproved { branch: &target.branch, by: &approved.by });
+    let text = ChangeText::StillApproved { branch: &target.branch, by: &approved.by }.render();
     let approval = approved.reason.clone();
     code_of(update)?.approved = Some(Approved { commits, ..approved });
     queue::enqueue(context, update, &target, approval, &text).map(|()| true)

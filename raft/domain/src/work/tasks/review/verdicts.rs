@@ -8,6 +8,7 @@ use crate::conversation::people;
 use crate::kernel::context::{CommandError, Context};
 use crate::kernel::store::Fault;
 use crate::kernel::tally;
+use crate::kernel::wording::Text as _;
 use crate::protocol::limits::team;
 use crate::work::consent;
 use crate::work::tasks::landing::{commits, feedback, queue};
@@ -44,7 +45,7 @@ pub(crate) fn accept(
     let change = if is_result { code.change.clone() } else { None };
     code.approved =
         code.commits().map(|commits| Approved { change, commits, by, reason, node, machine });
-    let text = context.render(&RepoText::Queued { branch: &target.branch });
+    let text = RepoText::Queued { branch: &target.branch }.render();
     queue::enqueue(context, update, &target, approval, &text)
 }
 
@@ -66,7 +67,7 @@ fn reason(context: &Context<'_>, update: &TaskUpdate, why: &str) -> Result<Strin
     let by = people::name_of(context.state, &update.by)?;
     let task = &update.task;
     let work = &update.workflow;
-    Ok(context.render(&Approval { task, workflow: work, by: &by, why, evidence: &kinds }))
+    Ok(Approval { workflow: work, by: &by, why, evidence: &kinds }.render())
 }
 
 pub(crate) fn request_changes(
@@ -110,7 +111,7 @@ fn rework(context: &mut Context<'_>, update: &mut TaskUpdate) -> Result<(), Faul
     }
     if update.workflow.returns > team::STRIKES_MAX {
         update.record_outcome(context.state, false)?;
-        let why = context.render(&Reason::ChangesRequestedThreeTimes);
+        let why = Reason::ChangesRequestedThreeTimes.render();
         return update.escalate(context, &why);
     }
     scheduler::give_back(context, update)

@@ -14,6 +14,7 @@ use crate::conversation::conversations::node_state;
 use crate::kernel::context::{CommandError, Context};
 use crate::kernel::store::{Fault, Read};
 use crate::kernel::tally;
+use crate::kernel::wording::Text as _;
 use crate::protocol::command::presence::NodeState;
 use crate::protocol::limits::team;
 use crate::protocol::reply::Reply;
@@ -49,7 +50,7 @@ pub(crate) fn fail_over(context: &mut Context<'_>) -> Result<Reply, CommandError
         let mut update = TaskUpdate::load(context, *id)?;
         if let Some((node, absence)) = absence(context.state, &update.workflow)? {
             let machine = cluster::display_name(context.state, node)?;
-            let why = context.render(&RepoText::Absent { machine: &machine, absence });
+            let why = RepoText::Absent { machine: &machine, absence }.render();
             interrupt(context, &mut update, why)?;
         }
         queue_order::hold_if_needed(context.state, &mut update)?;
@@ -127,10 +128,10 @@ pub(super) fn resume(
     }
     if let Some(last) = last.filter(|last| *last != node) {
         let machine = cluster::display_name(context.state, node)?;
-        let text = context.render(&RepoText::Resumed { machine: &machine });
+        let text = RepoText::Resumed { machine: &machine }.render();
         update.add_step(context, StepKind::Assigned, &text, None)?;
         let from = cluster::display_name(context.state, last)?;
-        let why = context.render(&RepoText::Moved { from: &from, to: &machine });
+        let why = RepoText::Moved { from: &from, to: &machine }.render();
         if let Some(code) = &mut update.workflow.code {
             code.interruption.get_or_insert(why);
         }

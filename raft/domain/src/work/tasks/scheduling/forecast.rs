@@ -13,7 +13,6 @@ use crate::conversation::{conversations, people};
 use crate::kernel::clock;
 use crate::kernel::context::{CommandError, Context};
 use crate::kernel::store::{Direction, Fault, Overlay, Read};
-use crate::kernel::version::state_version;
 use crate::protocol::command::presence::{NodeChange, NodeState};
 use crate::protocol::entry::Actor;
 use crate::protocol::limits::team::SCAN_MAX;
@@ -82,7 +81,6 @@ pub fn fates(state: &dyn Read, absence: NodeChange, tasks: &[TaskId]) -> Result<
         events: &mut Vec::new(),
         index: 0,
         now: clock::clock(state)?,
-        version: state_version(state)?,
         node: absence.node,
         actor: &Actor::Node,
         caller: None,

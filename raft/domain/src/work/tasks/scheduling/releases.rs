@@ -2,6 +2,7 @@
 
 use crate::kernel::context::Context;
 use crate::kernel::store::Fault;
+use crate::kernel::wording::Text as _;
 use crate::work::tasks::model::{self, Phase, StepKind};
 use crate::work::tasks::updates::lifecycle;
 use crate::work::tasks::updates::task_update::TaskUpdate;
@@ -19,7 +20,7 @@ pub(crate) fn release(
     let is_second = !update.workflow.former.is_empty();
     update.add_step(context, StepKind::Released, why, None)?;
     if is_second {
-        let why = context.render(&Reason::ReleasedTwice(why));
+        let why = Reason::ReleasedTwice(why).render();
         return update.escalate(context, &why);
     }
     if let Some(why) = model::over_limit(&update.workflow) {

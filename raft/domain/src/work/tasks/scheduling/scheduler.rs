@@ -14,6 +14,7 @@ use crate::kernel::context::{CommandError, Context};
 use crate::kernel::due::Due;
 use crate::kernel::store::{Fault, Read};
 use crate::kernel::tally;
+use crate::kernel::wording::Text as _;
 use crate::protocol::command::presence::NodeState;
 use crate::protocol::limits::team;
 use crate::protocol::reply::Reply;
@@ -43,7 +44,7 @@ fn resume(
     }
     match find_capacity(context.state, machines, &mut update.workflow)? {
         None => {
-            let why = context.render(&Reason::NoWorker);
+            let why = Reason::NoWorker.render();
             update.escalate(context, &why)?;
         }
         Some(true) => update.begin(context)?,

@@ -1,4 +1,4 @@
-//! Records the milestones of tasks as events, from state version 10 on.
+//! Records the milestones of tasks as events.
 //!
 //! They are derived from the difference between a task's stored row and its new one, so no command
 //! can forget them. An event's target is the task's number, and its detail the title, because the

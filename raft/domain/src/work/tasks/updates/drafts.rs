@@ -1,4 +1,4 @@
-//! The drafts of to-dos. State version 17.
+//! The drafts of to-dos.
 //!
 //! A to-do keeps its settings, sources and history in a draft, which is a [`Workflow`] that the
 //! scheduler does not see. Edits, comments and dependencies therefore use the same code for every
@@ -6,7 +6,7 @@
 
 use alloc::boxed::Box;
 
-use crate::conversation::{chat, people, tokens};
+use crate::conversation::{people, tokens};
 use crate::kernel::context::Context;
 use crate::kernel::store::Fault;
 use crate::protocol::command::tasks::TaskChange;
@@ -26,16 +26,9 @@ pub(crate) fn empty_draft(task: &Task) -> Workflow {
     }
 }
 
-/// Returns a task's settings. An old to-do has none, and names only its first and last author.
-pub(super) fn settings(context: &Context<'_>, task: &Task) -> Result<Workflow, Fault> {
-    if let Some(work) = task.settings() {
-        return Ok(work.clone());
-    }
-    let mut draft = empty_draft(task);
-    for by in [&task.created_by, &task.updated_by].into_iter().filter(|by| *by != chat::CLUSTER) {
-        consent::record_author(context, &mut draft, by)?;
-    }
-    Ok(draft)
+/// Returns a task's settings.
+pub(super) fn settings(task: &Task) -> Workflow {
+    task.settings().cloned().unwrap_or_else(|| empty_draft(task))
 }
 
 /// Records the source of a to-do that has just been created without settings.
@@ -55,7 +48,7 @@ pub(crate) fn record_update(
     if task.workflow.is_some() {
         return Ok(());
     }
-    let mut draft = settings(context, task)?;
+    let mut draft = settings(task);
     if change.title.is_some() || change.text.is_some() || change.metadata.is_some() {
         consent::record_instructions(context, &mut draft)?;
     }

@@ -111,7 +111,7 @@ impl TaskUpdate {
             return Ok(());
         }
         self.enter(Stage::Ready, context.now.tick);
-        // A task from an earlier state version may build on tasks that have sources.
+        // An exempt task may build on tasks that have sources.
         self.workflow.ledger_mut();
         for (needed, stage) in stacks::unmet_needs(context.state, &self.workflow)? {
             if stage == Stage::Cancelled {

@@ -8,6 +8,7 @@ use crate::conversation::mail::{self, Subject};
 use crate::conversation::{chat, people};
 use crate::kernel::context::Context;
 use crate::kernel::store::Fault;
+use crate::kernel::wording::Text as _;
 use crate::protocol::command::board::Evidence;
 use crate::protocol::command::repos::Check;
 use crate::protocol::limits::team;
@@ -67,13 +68,8 @@ pub(crate) fn send(
     };
     let is_for_person = people::is_person(to);
     let is_for_token = crate::conversation::tokens::token_of(to).is_some();
-    let text = context.render(&TaskNotification {
-        task,
-        workflow: work,
-        is_for_person,
-        is_for_token,
-        news,
-    });
+    let text =
+        TaskNotification { task, workflow: work, is_for_person, is_for_token, news }.render();
     mail::notify(context, to, &subject, &text, wakes)
 }
 
@@ -186,14 +182,14 @@ pub(crate) fn notify_unrecorded_branch(
     let branch = update.workflow.code.as_ref().and_then(|code| code.unrecorded_branch.as_deref());
     let Some(branch) = branch else { return Ok(()) };
     let task = update.task.id;
-    let text = context.render(&ChangeText::UnrecordedBranch { task, branch });
+    let text = ChangeText::UnrecordedBranch { task, branch }.render();
     let by_person = lookup::steps(context.state, task)
         .find(|step| !step.as_ref().is_ok_and(|step| !people::is_person(&step.by)))
         .transpose()?;
     let mut recipients = BTreeSet::from([update.task.created_by.clone()]);
     recipients.extend(by_person.map(|step| step.by));
     // An agent could take the command for an instruction.
-    let with_fix = [text.clone(), context.render(&ChangeText::WithdrawBranch(branch))].join(" ");
+    let with_fix = [text.clone(), ChangeText::WithdrawBranch(branch).render()].join(" ");
     for to in recipients {
         let message = if people::is_person(&to) { &with_fix } else { &text };
         mail::notify(context, &to, &Subject::Task(task), message, false)?;

@@ -73,8 +73,8 @@ fn keep_ahead(queue: &mut [TaskId], first: TaskId, released: TaskId) {
     }
 }
 
-/// Gives a merger to the task that has become first. From state version 15 on that is the merger of
-/// the `previous` one, which may have checked this task already.
+/// Gives a merger to the task that has become first: that of the
+/// `previous` one, which may have checked this task already.
 pub(super) fn advance(
     context: &mut Context<'_>,
     id: TaskId,

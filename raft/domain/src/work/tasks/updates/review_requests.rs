@@ -20,7 +20,7 @@ pub(crate) fn ask_approver(
 ) -> Result<(), Fault> {
     let author = Some(&update.task.created_by)
         .filter(|id| id.caller_kind().is_conversation() && **id != update.by);
-    let author = author.filter(|id| tokens::token_at_version(context.version, id).is_none());
+    let author = author.filter(|id| tokens::token_of(id).is_none());
     update.workflow.reviewer = update.workflow.approver.as_ref().or(author).cloned();
     if let Some(reviewer) = &update.workflow.reviewer
         && !crate::work::senders::can_review(

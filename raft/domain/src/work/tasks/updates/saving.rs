@@ -32,7 +32,7 @@ impl TaskUpdate {
     }
 
     /// Writes a repository's task in an entry that changes many rows. A timer requeues its
-    /// dependents. State version 15.
+    /// dependents.
     pub(crate) fn save_in_batch(
         mut self,
         context: &mut Context<'_>,
@@ -154,7 +154,7 @@ fn forget_old_session(update: &mut TaskUpdate) {
 
 /// Sets the timers for the tasks that may wait for a task which has just been written.
 fn schedule_followers(context: &mut Context<'_>, update: &TaskUpdate) -> Result<(), Fault> {
-    if (update.workflow.code.is_none() && update.workflow.parent.is_none()) {
+    if update.workflow.code.is_none() && update.workflow.parent.is_none() {
         return Ok(());
     }
     let progress = |work: &Workflow| {

@@ -98,7 +98,6 @@ impl TaskUpdate {
         detail: Option<StepDetail>,
         text: &str,
     ) -> Result<(), Fault> {
-        let detail = detail;
         let step = Step { detail, ..self.step(context, kind, text)? };
         self.push_step(context.state, &step)
     }
@@ -139,7 +138,7 @@ impl TaskUpdate {
         })
     }
 
-    /// Returns the name of the caller's machine; `None` if nexus acts, or before state version 16.
+    /// Returns the name of the caller's machine; `None` if nexus acts.
     pub(crate) fn machine(&self, context: &Context<'_>) -> Result<Option<String>, Fault> {
         let is_recorded = context.caller.is_some_and(|caller| caller.id == self.by);
         is_recorded.then(|| crate::cluster::display_name(context.state, context.node)).transpose()
@@ -166,11 +165,11 @@ impl TaskUpdate {
         HISTORIES.put(state, owner, &history)
     }
 
-    /// Like [`TaskUpdate::load`], but from state version 17 on also loads a to-do with its draft.
+    /// Like [`TaskUpdate::load`], but also loads a to-do with its draft.
     pub(crate) fn load_any(context: &Context<'_>, id: TaskId) -> Result<Self, CommandError> {
         let task = lookup::task(context.state, id)?;
         let task = task.ok_or_else(|| Rejection::not_found(EntityKind::Task, id))?;
-        let work = Workflow { stage: task.stage(), ..drafts::settings(context, &task)? };
+        let work = Workflow { stage: task.stage(), ..drafts::settings(&task) };
         let by = context.caller.map_or(chat::CLUSTER, |caller| &caller.id).into();
         Ok(Self { task, workflow: work, by })
     }

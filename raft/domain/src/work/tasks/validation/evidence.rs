@@ -48,9 +48,9 @@ pub(crate) fn check(evidence: &Evidence) -> Result<(), Rejection> {
 }
 
 /// Returns whether the evidence contains more than acknowledgements and statements of intent.
-pub(crate) fn shows_something(evidence: &Evidence, version: u32) -> bool {
+pub(crate) fn shows_something(evidence: &Evidence) -> bool {
     let parts = evidence.files.iter().chain([&evidence.diff, &evidence.output]);
-    let is_empty = |line: &str| is_filler(line) || (is_chinese_filler(line));
+    let is_empty = |line: &str| is_filler(line) || is_chinese_filler(line);
     parts.flat_map(|part| part.lines()).any(|line| !is_empty(line))
 }
 
@@ -104,10 +104,9 @@ fn is_filler(text: &str) -> bool {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::protocol::compat::versions::{VERSION_PERMISSIONS, VERSION_TEMPORARY_GRANTS};
 
-    fn shows(output: &str, version: u32) -> bool {
-        shows_something(&Evidence { output: output.into(), ..Evidence::default() }, version)
+    fn shows(output: &str) -> bool {
+        shows_something(&Evidence { output: output.into(), ..Evidence::default() })
     }
 
     #[test]
@@ -118,13 +117,12 @@ mod tests {
             "OK, 我會處理",
             "没问题，正在处理中…",
         ] {
-            assert!(!shows(talk, VERSION_TEMPORARY_GRANTS), "{talk}");
-            assert!(shows(talk, VERSION_PERMISSIONS), "older nodes accept it: {talk}");
+            assert!(!shows(talk), "{talk}");
         }
         for result in
             ["已完成：12 个测试全部通过", "我将超时改为 30 秒", "好的，总和是 42", "41，我会再查"]
         {
-            assert!(shows(result, VERSION_TEMPORARY_GRANTS), "{result}");
+            assert!(shows(result), "{result}");
         }
     }
 }

@@ -1,0 +1,316 @@
+//! The conversion of states that the rules of versions 1 to 28 have written.
+//!
+//! `golden/old_states.cbor.gz` cannot be made again, because those rules are gone. Its states come
+//! from seeded logs (`seed/`), from hand-written ones (`log/`, `cut/`, `whole/`), and from a few
+//! commands for each part of the migration (`case/`).
+
+use std::io::Read as _;
+use std::sync::LazyLock;
+
+use minicbor::bytes::ByteVec;
+use nexus_domain::command::{Command, NotificationCommand};
+use nexus_domain::migrate::{self, Migration};
+use nexus_domain::tasks::{self, Stage, StepDetail, StepKind, Workflow};
+use nexus_domain::testing::{self, Sequence};
+use nexus_domain::{
+    Cause, MemoryStore, NodeId, Overlay, RequestId, STATE_VERSION, Store, TaskId, cluster, codec,
+    conversations, digest, due, events, invariants, mail, meetings, repos, requests, saved_entries,
+};
+
+use crate::logs::owners::{ALPHA, Owners};
+
+/// An old entry: its index, its bytes, and whether a caller was told that it succeeded.
+type OldEntry = (u64, ByteVec, bool);
+
+/// An old state, and the entries that follow it.
+#[derive(minicbor::Decode)]
+struct Fixture {
+    #[n(0)]
+    name: String,
+    #[n(1)]
+    rows: Vec<(ByteVec, ByteVec)>,
+    #[n(2)]
+    tail: Vec<OldEntry>,
+    /// The log index after the tail.
+    #[n(3)]
+    index: u64,
+    /// The tasks that were done after the tail, under the old rules.
+    #[n(4)]
+    done: Vec<u64>,
+}
+
+static FIXTURES: LazyLock<Vec<Fixture>> = LazyLock::new(|| {
+    let file = std::fs::File::open(crate::tests_folder().join("golden/old_states.cbor.gz"));
+    let mut bytes = Vec::new();
+    flate2::read::GzDecoder::new(file.unwrap()).read_to_end(&mut bytes).unwrap();
+    minicbor::decode(&bytes).unwrap()
+});
+
+/// Makes a change as a node does: on an overlay, whose digests are then sealed.
+fn sealed<T>(state: &mut MemoryStore, change: impl FnOnce(&mut dyn Store) -> T) -> T {
+    let mut overlay = Overlay::new(&*state);
+    let result = change(&mut overlay);
+    digest::seal(&mut overlay, 1).unwrap();
+    state.absorb(overlay.into_changes());
+    result
+}
+
+/// Migrates a state, and returns the number of steps.
+fn migrate_rows(state: &mut MemoryStore, mut migration: Migration) -> usize {
+    (1..).find(|_| sealed(state, |store| migration.step(store).unwrap())).unwrap()
+}
+
+impl Fixture {
+    fn state(&self) -> MemoryStore {
+        let mut state = MemoryStore::default();
+        for (key, value) in &self.rows {
+            state.put(key, value.to_vec()).unwrap();
+        }
+        state
+    }
+
+    fn pending(&self) -> MemoryStore {
+        let mut state = self.state();
+        let migration = Migration::new(&state).unwrap();
+        migrate_rows(&mut state, migration);
+        state
+    }
+
+    /// Converts the state, and checks that no acknowledged entry is lost on the way.
+    fn converted(&self) -> MemoryStore {
+        let name = &self.name;
+        let mut state = self.pending();
+        assert_eq!(invariants::check(&state).unwrap(), [""; 0], "{name}, while pending");
+
+        for (index, bytes, was_acknowledged) in &self.tail {
+            assert!(migrate::entry_version(bytes).unwrap() < STATE_VERSION);
+            sealed(&mut state, |store| migrate::apply_old(store, *index, bytes).unwrap());
+            assert!(!was_acknowledged || is_kept(&state, *index, bytes), "{name}: entry {index}");
+        }
+
+        sealed(&mut state, |store| migrate::finish(store, self.index).unwrap());
+        assert_eq!(invariants::check(&state).unwrap(), [""; 0], "{name}");
+        state
+    }
+}
+
+/// Returns whether an entry that was just applied has succeeded or is saved.
+fn is_kept(state: &MemoryStore, index: u64, bytes: &[u8]) -> bool {
+    let entry = codec::decode_entry(index, bytes).unwrap();
+    let proposal = &entry.proposal;
+    let reply = requests::reply(state, &proposal.actor, entry.stamp.node, &proposal.request);
+    reply.unwrap().is_some() || saved_entries::entry(state, index).unwrap().is_some()
+}
+
+fn case(name: &str) -> &'static Fixture {
+    FIXTURES.iter().find(|it| it.name.strip_prefix("case/") == Some(name)).unwrap()
+}
+
+fn work(state: &MemoryStore, task: u64) -> Workflow {
+    tasks::task(state, TaskId(task)).unwrap().unwrap().settings().unwrap().clone()
+}
+
+fn target(state: &MemoryStore) -> repos::Target {
+    repos::by_name(state, "shop").unwrap().unwrap().target.unwrap()
+}
+
+/// Applies a command of node 1, which must succeed.
+fn run(state: &mut MemoryStore, index: u64, command: Command) {
+    let mut entry = Sequence::new(0).next().unwrap();
+    entry.index = index;
+    entry.proposal.request = RequestId::Client(format!("after-{index}"));
+    entry.proposal.not_after = u64::MAX;
+    entry.proposal.command = command;
+    testing::apply_batch(state, &[entry]).unwrap().remove(0).unwrap();
+}
+
+#[test]
+fn every_old_state_converts_and_continues() {
+    let mut versions = std::collections::BTreeSet::new();
+    for (seed, fixture) in (0..).zip(FIXTURES.iter()) {
+        let name = &fixture.name;
+        versions.extend(migrate::stored_version(&fixture.state()).unwrap());
+        let mut state = fixture.converted();
+        assert_eq!(migrate::pending(&state), Ok(None));
+        assert_eq!(migrate::stored_version(&state), Ok(Some(STATE_VERSION)));
+        assert!(!events::list(&state, Some("cluster.upgrade"), 1).unwrap().is_empty(), "{name}");
+
+        let sequence = Sequence::resume(seed, state.clone(), fixture.index + 1).unwrap();
+        let entries: Vec<_> = sequence.take(150).collect();
+        let mut done = 0;
+        for batch in testing::batches(&entries, seed) {
+            done += testing::apply_batch(&mut state, batch).unwrap().iter().flatten().count();
+        }
+        assert!(entries.len() == 150 && done > 10, "{name}: {done} of {}", entries.len());
+        assert_eq!(invariants::check(&state).unwrap(), [""; 0], "{name}, continued");
+    }
+    assert_eq!(Vec::from_iter(versions), Vec::from_iter(1..=28));
+}
+
+#[test]
+fn pending_state_keeps_its_old_version_and_its_messages() {
+    let is_message = |(key, _): &(&Vec<u8>, &Vec<u8>)| nexus_domain::is_write_once(key);
+    for fixture in FIXTURES.iter() {
+        let old = fixture.state();
+        let pending = fixture.pending();
+        let version = migrate::stored_version(&old).unwrap().unwrap_or(1);
+        assert_eq!(migrate::pending(&pending), Ok(Some(version)));
+        assert!(old.rows().filter(is_message).eq(pending.rows().filter(is_message)));
+    }
+}
+
+#[test]
+fn current_and_damaged_states_are_refused() {
+    let current = Owners::start().store;
+    assert!(Migration::new(&current).unwrap_err().what.contains("cannot be migrated"));
+    assert!(migrate::finish(&mut current.clone(), 99).is_err());
+
+    let mut damaged = case("queued").state();
+    let (task, _) = damaged.rows().find(|(key, _)| key[0] == 0x50).unwrap();
+    damaged.put(&task.clone(), vec![1, 0xff]).unwrap();
+    let fault = Migration::new(&damaged).unwrap().step(&mut damaged).unwrap_err();
+    assert!(fault.what.contains("damaged"), "{fault}");
+
+    let fixture = case("pushed");
+    let (index, bytes, _) = &fixture.tail[0];
+    let cut = &bytes[..bytes.len() - 9];
+    assert!(migrate::apply_old(&mut fixture.pending(), *index, cut).is_err());
+    assert_eq!(migrate::entry_version(&bytes[..3]), None);
+}
+
+#[test]
+fn large_table_takes_several_steps_and_loses_no_row() {
+    let mut state = case("meeting").state();
+    let (key, value) = state.rows().find(|(key, _)| key[0] == 0x45).unwrap();
+    let (key, value) = (key.clone(), value.clone());
+    let meeting = &key[..key.len() - "claude:ada\0\x01".len()];
+    let members: Vec<_> = (0..5_000).map(|number| format!("codex:{number}")).collect();
+    for member in &members {
+        state.put(&[meeting, member.as_bytes(), b"\0\x01"].concat(), value.clone()).unwrap();
+    }
+
+    let migration = Migration::new(&state).unwrap();
+    assert_eq!(migrate_rows(&mut state, migration), 3);
+    assert!(members.iter().all(|member| meetings::own_meeting(&state, member).unwrap().is_some()));
+    assert_eq!(meetings::own_meeting(&state, "claude:bob"), Ok(None));
+}
+
+#[test]
+fn retired_merge_reports_finish_the_same_tasks() {
+    // In the others, today's rules want consent or refuse a step on the way.
+    let names = ["conflict", "from_task_to_head", "pull_request", "pushed_by_hand", "reopened"];
+    let whole = |it: &&Fixture| names.iter().any(|name| it.name == format!("whole/repos/{name}"));
+    let mut fixtures: Vec<_> = FIXTURES.iter().filter(whole).collect();
+    assert_eq!(fixtures.len(), names.len());
+    fixtures.extend([case("pushed"), case("pull_request")]);
+
+    for fixture in fixtures {
+        let state = fixture.converted();
+        let done = tasks::in_stage(&state, Stage::Done).map(|task| task.unwrap().id.0);
+        assert_eq!(Vec::from_iter(done), fixture.done, "{}", fixture.name);
+    }
+}
+
+#[test]
+fn old_push_moves_the_head_and_old_pull_request_is_not_followed() {
+    let target = target(&case("pushed").converted());
+    assert_eq!((target.head.commit.0, target.pushes), ("5".repeat(40), None));
+
+    let code = work(&case("pull_request").converted(), 1).code.unwrap();
+    assert_eq!(code.pull_request.as_deref(), Some("https://example.org/pull/1"));
+    assert_eq!(code.pull, None);
+}
+
+#[test]
+fn removal_that_needed_no_trust_stays_in_force() {
+    let state = case("removal").converted();
+    assert_eq!(cluster::member(&state, NodeId(50)), Ok(None));
+    assert_eq!(cluster::may_have_left(&state, NodeId(50)), Ok(true));
+    assert_eq!(cluster::may_have_left(&state, NodeId(9_000)), Ok(false));
+}
+
+#[test]
+fn refused_entry_is_saved_until_a_retry_succeeds_and_leaves_the_inbox_once_seen() {
+    // The tail also has a post that succeeded at its second attempt, and one that was too new.
+    let fixture = case("refused");
+    let mut state = fixture.converted();
+    let [saved] = saved_entries::list(&state, 0, 10).unwrap().try_into().unwrap();
+    assert_eq!((saved.kind.as_str(), saved.caller.as_deref()), ("board_offer", Some("person:pia")));
+    assert!(saved.text.contains("\n/other\n"), "{}", saved.text);
+    assert!(saved.refusal.contains("another folder is offered"), "{}", saved.refusal);
+    assert_eq!((saved.index, &saved.bytes), (fixture.tail[0].0, &*fixture.tail[0].1));
+    assert_eq!(saved_entries::list(&state, saved.index, 10), Ok(vec![]));
+
+    let seen = NotificationCommand::Seen { person: "person:pia".into(), keys: vec![saved.key()] };
+    run(&mut state, fixture.index + 1, Command::Notification(seen));
+    assert_eq!(saved_entries::unseen(&state, "person:pia", 10), Ok(vec![]));
+    assert_eq!(saved_entries::unseen(&state, "person:max", 10), Ok(vec![saved]));
+}
+
+#[test]
+fn work_from_before_consent_needs_none() {
+    let fixture = case("before_consent");
+    let mut state = fixture.converted();
+    let mut index = fixture.index;
+    while let Some(first) = due::first(&state).unwrap().filter(|it| it.due == 0) {
+        let due::Due { due, kind, id, generation } = first;
+        index += 1;
+        let fire = nexus_domain::SystemCommand::Fire { due, kind, id, generation };
+        run(&mut state, index, Command::System(fire));
+    }
+
+    // The task is from beta, which alpha does not trust.
+    assert_eq!(nexus_domain::consent::trusts(&state, ALPHA.0, NodeId(50)), Ok(false));
+    assert_eq!(work(&state, 1).started.unwrap().node, ALPHA.0);
+}
+
+#[test]
+fn old_tasks_get_their_sources_approvals_and_causes() {
+    let to_do = work(&case("to_do").converted(), 1).consent.unwrap();
+    assert_eq!(Vec::from_iter(to_do.authors()), [NodeId(50)]);
+
+    assert!(work(&case("queued").converted(), 1).code.unwrap().approved.is_some());
+
+    let why = work(&case("cancelled_dependency").converted(), 2).attention_reason.unwrap();
+    assert_eq!(why.cause(), Some(Cause::DependencyCancelled { task: TaskId(1) }));
+}
+
+#[test]
+fn old_steps_and_problems_get_their_meanings() {
+    let state = case("plan").converted();
+    let steps = tasks::steps(&state, TaskId(1)).map(Result::unwrap);
+    let marked = steps.filter(|step| step.detail == Some(StepDetail::Plan)).map(|step| step.kind);
+    assert_eq!(Vec::from_iter(marked), [StepKind::Confirmed, StepKind::Submitted]);
+
+    let state = case("problems").converted();
+    assert!(tasks::steps(&state, TaskId(1)).any(|step| step.unwrap().is_hook_refusal()));
+    assert_eq!(target(&state).problem.unwrap().cause(), Some(Cause::Rewritten));
+    let forge = repos::by_name(&state, "shop").unwrap().unwrap().forge_problem.unwrap();
+    assert_eq!(forge.cause(), Some(Cause::Forge { node: Some(ALPHA.0), is_login: true }));
+}
+
+#[test]
+fn task_that_was_merged_during_a_fix_is_done_and_its_fix_follows_up() {
+    let fixture = case("merged_during_fix");
+    assert_eq!(work(&fixture.pending(), 1).stage, Stage::Review);
+
+    let state = fixture.converted();
+    let merged = work(&state, 1);
+    assert_eq!(merged.stage, Stage::Done);
+    assert_eq!(merged.code.unwrap().landed.unwrap().0, "9".repeat(40));
+
+    let follow_up = work(&state, 2);
+    assert_eq!(follow_up.stage, Stage::Review);
+    assert_eq!(follow_up.code.unwrap().result.unwrap().commit.0, "4".repeat(40));
+}
+
+#[test]
+fn first_name_of_an_own_machine_is_hidden_and_its_messages_reach_the_owner() {
+    let state = case("second_name").converted();
+    let alias_of = |id| conversations::caller_row(&state, id).unwrap().unwrap().alias_of;
+    assert_eq!(alias_of("person:asmith").as_deref(), Some("person:anna"));
+    assert_eq!(alias_of("person:visitor"), None);
+
+    let mut all = mail::all(&state).map(Result::unwrap);
+    assert!(all.any(|(to, _, text)| to == "person:anna" && text.as_deref() == Some("Lunch?")));
+}
