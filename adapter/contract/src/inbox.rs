@@ -53,7 +53,7 @@ pub struct EarlierMessage {
     pub state: Option<Receipt>,
 }
 
-/// A request to hide a repository's warning, or to deny an access request.
+/// A request to hide a warning or a saved change, or to deny an access request.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 pub struct Dismissal {
     /// The person: `person:NAME`.
@@ -108,6 +108,9 @@ pub struct Pending {
     /// The changes that were queued on this machine, and no longer fitted on its return.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub refused_actions: Vec<QueuedAction>,
+    /// The changes that an upgrade could not apply, oldest first.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub saved_changes: Vec<SavedChange>,
     /// The person's approvals and replies that wait on this machine for a majority. Their tasks are
     /// still in `tasks`, but not in `items`.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
@@ -127,6 +130,23 @@ pub struct Pending {
     /// The work since the person last looked.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub summary: Option<Summary>,
+}
+
+/// A change that was made just before an upgrade, and that the new version refused.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+pub struct SavedChange {
+    /// Its index in the log.
+    pub index: u64,
+    /// The time at which it was made (RFC 3339).
+    pub at: String,
+    /// The name of the person or agent who made it, or else of its machine.
+    pub from: String,
+    /// The name of its command, such as `chat_send`.
+    pub kind: String,
+    /// The texts in it, each on a line of its own.
+    pub text: String,
+    /// The reason why it was refused.
+    pub refusal: String,
 }
 
 /// The work on all tasks since a person last looked at their Inbox.
@@ -307,6 +327,9 @@ pub struct Item {
     /// For an escalation: true if it is about a queued change that was not applied.
     #[serde(default, skip_serializing_if = "crate::marks::is_false")]
     pub is_refused_action: bool,
+    /// For an escalation: true if it is about a change of `from` that an upgrade could not apply.
+    #[serde(default, skip_serializing_if = "crate::marks::is_false")]
+    pub is_saved_change: bool,
     /// For an escalation: true if it is about the repository `from`.
     #[serde(default, skip_serializing_if = "crate::marks::is_false")]
     pub is_repository: bool,
@@ -349,6 +372,7 @@ pub enum Headline {
     HasQuestion,
     MachinesDiffer,
     ActionWasRefused,
+    ChangeWasSaved,
     WorkerCannotStartTasks,
     RepositoryNeedsAttention,
     ScheduleIsPaused,
@@ -379,6 +403,7 @@ impl Item {
             ItemKind::Question => Headline::HasQuestion,
             ItemKind::Escalation if self.is_cluster => Headline::MachinesDiffer,
             ItemKind::Escalation if self.is_refused_action => Headline::ActionWasRefused,
+            ItemKind::Escalation if self.is_saved_change => Headline::ChangeWasSaved,
             ItemKind::Escalation if self.is_worker => Headline::WorkerCannotStartTasks,
             ItemKind::Escalation if self.is_repository => Headline::RepositoryNeedsAttention,
             ItemKind::Escalation if self.is_paused => Headline::ScheduleIsPaused,

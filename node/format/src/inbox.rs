@@ -9,7 +9,7 @@ use nexus_contract::board::{Outcome, Participant, Risk, Situation, Work};
 use nexus_contract::consent::ConsentRequest;
 use nexus_contract::decisions::{Decision, State};
 use nexus_contract::inbox::{
-    Headline, Item, ItemKind, PausedWorker, Pending, PlanOfItem, RepositoryAlert,
+    Headline, Item, ItemKind, PausedWorker, Pending, PlanOfItem, RepositoryAlert, SavedChange,
 };
 use nexus_contract::meetings::Meeting;
 use nexus_contract::outbox::QueuedAction;
@@ -51,6 +51,8 @@ pub enum Subject<'a> {
     Cluster(&'a str),
     /// A queued change that was not applied.
     Action(&'a QueuedAction),
+    /// A change that an upgrade could not apply.
+    Saved(&'a SavedChange),
 }
 
 /// Returns the items that wait for `person`, worst first.
@@ -73,6 +75,7 @@ pub fn entries<'a>(pending: &'a Pending, person: &str) -> Vec<(Item, Subject<'a>
     }
     all.extend(pending.cluster_problems.iter().map(|it| (cluster_item(it), Subject::Cluster(it))));
     all.extend(pending.refused_actions.iter().map(|it| (action_item(it), Subject::Action(it))));
+    all.extend(pending.saved_changes.iter().map(|it| (saved_item(it), Subject::Saved(it))));
     all.extend(pending.consent_requests.iter().map(|it| (consent_item(it), Subject::Consent(it))));
     sort(&mut all, |(item, _)| item);
     all
@@ -181,6 +184,7 @@ pub fn headline(item: &Item) -> String {
         Headline::HasQuestion => format!("{from} has a question"),
         Headline::MachinesDiffer => "The machines have different data".to_owned(),
         Headline::ActionWasRefused => "A queued change was not applied".to_owned(),
+        Headline::ChangeWasSaved => format!("The upgrade could not apply a change from {from}"),
         Headline::WorkerCannotStartTasks => format!("{from} cannot start tasks"),
         Headline::RepositoryNeedsAttention => format!("Repository {from} needs attention"),
         Headline::ScheduleIsPaused | Headline::ScheduleMissedTime => {
@@ -227,6 +231,7 @@ pub fn item(kind: ItemKind, key: String, title: &str) -> Item {
         is_worker: false,
         is_cluster: false,
         is_refused_action: false,
+        is_saved_change: false,
         is_repository: false,
         is_warning: false,
         is_plan: false,
@@ -396,6 +401,15 @@ fn action_item(action: &QueuedAction) -> Item {
     let key = key("action", &hash(&format!("{} {}", action.id, action.queued_at)));
     let base = item(ItemKind::Escalation, key, &crate::outbox::summary(action));
     Item { is_refused_action: true, at: action.queued_at.clone(), ..base }
+}
+
+/// Returns the item of a saved change. Its key is marked as soon as the Inbox is shown, so it
+/// differs from the key under which the log records a dismissal.
+fn saved_item(change: &SavedChange) -> Item {
+    let key = key("upgrade", &change.index.to_string());
+    let title = if change.text.trim().is_empty() { &change.kind } else { &change.text };
+    let base = item(ItemKind::Escalation, key, title);
+    Item { is_saved_change: true, from: one_line(&change.from), at: change.at.clone(), ..base }
 }
 
 /// Returns the item of an alert. Its key ignores the text, which may differ with each retry.

@@ -303,6 +303,7 @@ fn own_items(state: &dyn Read, inbox: &Inbox) -> Result<BTreeSet<String>, Fault>
             | Subject::Repository(_)
             | Subject::Cluster(_)
             | Subject::Action(_)
+            | Subject::Saved(_)
             | Subject::Worker(_) => false,
         };
         if is_own {

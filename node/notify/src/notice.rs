@@ -149,6 +149,7 @@ pub(crate) mod tests {
             is_worker: false,
             is_cluster: false,
             is_refused_action: false,
+            is_saved_change: false,
             may_be_unfinished: false,
             is_repository: false,
             is_warning: false,

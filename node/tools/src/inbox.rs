@@ -1,6 +1,7 @@
 //! The items that wait for a person. The web UI, `nexus inbox` and notifications share this list.
 
 mod dismissals;
+mod saved_changes;
 mod summary;
 
 use std::collections::{BTreeMap, BTreeSet};
@@ -94,6 +95,10 @@ impl Inbox {
                 .cluster
                 .read_local(|view| repository_alerts(view, person))
                 .map_err(errors::read_failed)?,
+            saved_changes: context
+                .cluster
+                .read_local(|view| saved_changes::list(view, person))
+                .map_err(errors::read_failed)?,
             paused_since: context
                 .cluster
                 .read_local(|view| nexus_domain::pauses::since(view, person))
@@ -129,7 +134,7 @@ impl Inbox {
     }
 }
 
-/// Hides a repository's warning from a person, or denies an access request.
+/// Hides a repository's warning or a saved change from a person, or denies an access request.
 ///
 /// # Errors
 /// If the person has no such item, or it is of a kind that needs an answer or a fix.
@@ -145,6 +150,10 @@ pub async fn dismiss(
     let keys = match found.map(|(_, subject)| subject) {
         Some(Subject::Repository(alert)) if alert.can_be_dismissed() => {
             let marks = context.cluster.read_local(|view| dismissals::marks(view, alert));
+            marks.map_err(errors::read_failed)?
+        }
+        Some(Subject::Saved(change)) => {
+            let marks = context.cluster.read_local(|view| saved_changes::marks(view, change));
             marks.map_err(errors::read_failed)?
         }
         Some(Subject::AccessRequest(request)) => {
@@ -246,6 +255,7 @@ fn load_times(
             | Subject::Repository(_)
             | Subject::Cluster(_)
             | Subject::Action(_)
+            | Subject::Saved(_)
             | Subject::Worker(_) => None,
         };
         if let Some(at) = at {

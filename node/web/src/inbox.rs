@@ -157,6 +157,7 @@ pub(crate) fn headline(item: &Item) -> String {
         Headline::HasQuestion => strings::question(from),
         Headline::MachinesDiffer => strings::cluster_problem().to_owned(),
         Headline::ActionWasRefused => strings::action_refused().to_owned(),
+        Headline::ChangeWasSaved => strings::change_saved(from),
         Headline::WorkerCannotStartTasks => strings::worker_paused(from),
         Headline::RepositoryNeedsAttention => strings::repository_alert(from),
         Headline::ScheduleIsPaused => plans::schedule_headline().to_owned(),
@@ -242,6 +243,12 @@ async fn contents(
         Content::Pending(Subject::Vote(vote)) => chat::vote_form(visit, vote),
         Content::Pending(Subject::Cluster(problem)) => html! { p { (reasons::render(problem)) } },
         Content::Pending(Subject::Action(action)) => outbox::refused(action),
+        Content::Pending(Subject::Saved(change)) => html! {
+            p { code { (ui::text(&change.kind)) } " " (reasons::render(&change.refusal)) }
+            @if !change.text.is_empty() { (ui::output(&change.text)) }
+            p.muted.small { (strings::change_saved_hint()) }
+            (dismiss_form(item))
+        },
         Content::Pending(Subject::Worker(worker)) => html! {
             p { (reasons::render(&worker.why)) }
             p.muted.small { (strings::worker_resumes()) }
@@ -257,14 +264,7 @@ async fn contents(
             } @else {
                 a.small.inbox-link href="/repositories" { (strings::open_repositories()) }
             }
-            @if alert.can_be_dismissed() {
-                form method="post" action="/" {
-                    (ui::hidden("key", &item.key))
-                    button.quiet.small name="do" value="dismiss" data-key="e" {
-                        (ui::icon(lucide::LuCheck)) (strings::dismiss()) (ui::key("e"))
-                    }
-                }
-            }
+            @if alert.can_be_dismissed() { (dismiss_form(item)) }
         },
         Content::Message(message, earlier) => html! {
             @let queued = &visit.inbox().await.pending.queued_replies;
@@ -282,6 +282,17 @@ async fn contents(
             }
         },
     })
+}
+
+fn dismiss_form(item: &Item) -> Markup {
+    html! {
+        form method="post" action="/" {
+            (ui::hidden("key", &item.key))
+            button.quiet.small name="do" value="dismiss" data-key="e" {
+                (ui::icon(lucide::LuCheck)) (strings::dismiss()) (ui::key("e"))
+            }
+        }
+    }
 }
 
 /// Renders the outcomes of recent approvals, so that none disappears silently.

@@ -2,7 +2,7 @@
 
 use nexus_contract::board::{Action, NextStep, Situation};
 use nexus_contract::decisions::State;
-use nexus_contract::inbox::{Item, Pending, PlanOfItem};
+use nexus_contract::inbox::{Item, Pending, PlanOfItem, SavedChange};
 use nexus_contract::rights::{Access, AccessRequestView};
 use nexus_contract::tasks::Task;
 use nexus_node_format::inbox::{self, Subject};
@@ -57,6 +57,12 @@ pub(super) fn show_access_request(request: &AccessRequestView, out: &mut Out) {
     }
 }
 
+/// Prints a change that an upgrade could not apply, with all of its text.
+pub(super) fn show_saved(item: &Item, change: &SavedChange, out: &mut Out) {
+    out.line(&format!("{} ({}): {}", inbox::headline(item), change.kind, change.refusal));
+    change.text.lines().for_each(|line| out.line(&format!("  {line}")));
+}
+
 pub(super) fn with_commands(entries: &[(Item, Subject<'_>)], tasks: &[Task], out: &mut Out) {
     out.line(&format!("Waiting for you: {}", entries.len()));
     let mut before: Option<&Item> = None;
@@ -92,6 +98,13 @@ pub(super) fn with_commands(entries: &[(Item, Subject<'_>)], tasks: &[Task], out
             }
             Subject::Cluster(problem) => out.line(&format!("{}: {problem}", inbox::headline(item))),
             Subject::Action(action) => outbox::show_refused(action, out),
+            Subject::Saved(change) => {
+                show_saved(item, change, out);
+                out.hint(&format!(
+                    "repeat it if it still applies, then run `nexus inbox --dismiss {}`",
+                    item.key
+                ));
+            }
             Subject::Repository(alert) => {
                 out.line(&format!("{}:", inbox::headline(item)));
                 alert.text.lines().for_each(|line| out.line(&format!("  {line}")));

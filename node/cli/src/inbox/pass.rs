@@ -86,6 +86,12 @@ async fn ask(
                 super::discard(caller, action.id, out).await?;
             }
         }
+        Subject::Saved(change) => {
+            super::list::show_saved(item, change, out);
+            if prompt::choose(&[("d", "dismiss", ())], out)?.is_some() {
+                super::dismiss(caller, &item.key, out).await?;
+            }
+        }
         Subject::Worker(worker) => {
             out.line(&format!("{}: {}", inbox::headline(item), worker.why));
             out.note("It resumes by itself once that is fixed.");

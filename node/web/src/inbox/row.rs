@@ -38,6 +38,7 @@ fn style(headline: Headline) -> (icondata_core::Icon, Tone) {
         }
         Headline::MachinesDiffer
         | Headline::ActionWasRefused
+        | Headline::ChangeWasSaved
         | Headline::WorkerCannotStartTasks
         | Headline::RepositoryNeedsAttention
         | Headline::ScheduleIsPaused
@@ -80,6 +81,7 @@ pub(super) fn render(
             Subject::AccessRequest(_)
             | Subject::Vote(_)
             | Subject::Cluster(_)
+            | Subject::Saved(_)
             | Subject::Worker(_)
             | Subject::Repository(_),
         )

@@ -17,6 +17,9 @@ catalogue! {
     gave_up(name) = "{name} gave up", "{name} 已放弃";
     worker_paused(name) = "{name} cannot start tasks", "{name} 无法开始任务";
     action_refused = "A queued change was not applied", "排队的更改未能生效";
+    change_saved(from) = "The upgrade could not apply a change from {from}", "升级时未能应用 {from} 的一项更改";
+    change_saved_hint = "It was made just before the upgrade. Repeat it if it still applies.",
+        "此更改发生在升级之前。如果仍然需要，请重新操作。";
     queued = "Queued. It is applied once a majority of the machines is reachable.",
         "已排队。多数机器可连接后即会生效。";
     queued_count(count) = "{count} change waits on this machine",
