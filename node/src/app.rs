@@ -238,11 +238,6 @@ impl App {
         let parts = entry::Parts { config, discovery: &discovery, clock, jobs, stop: &stop };
         let entered = entry::enter(&parts, lock, out).await?;
         running_mark::set(config.folder.path(), &config.machine).map_err(EntryError::Mark)?;
-
-        // A new state begins at version 1, whose rules must not apply to the first calls.
-        if entered.cluster.boot() == 1 {
-            entered.cluster.wait_for_upgrade().await;
-        }
         prepared.assemble(entered, discovery, metrics, stop).await
     }
 

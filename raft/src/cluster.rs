@@ -18,7 +18,7 @@ use std::time::Duration;
 
 use bytes::Bytes;
 use nexus_domain::command::ClusterCommand;
-use nexus_domain::{Actor, Command, Fault, NodeId, digest};
+use nexus_domain::{Actor, Command, Fault, NodeId, STATE_VERSION, digest};
 use nexus_rt::boxed;
 use tokio::sync::{broadcast, watch};
 
@@ -29,7 +29,7 @@ use crate::core::Core;
 use crate::core::ask_handler::{AskError, AskHandler};
 use crate::core::condition::LeaveStage;
 use crate::core::credentials::CertificateStatus;
-use crate::jobs::{conflicts, duties, raft_status, renewal, upkeep};
+use crate::jobs::{conflicts, conversion, duties, raft_status, renewal, upkeep};
 use crate::leader::{campaigns, catch_up, compare, disk, ticks, timing};
 use crate::membership::{runner, signers};
 use crate::messages::Call;
@@ -47,6 +47,8 @@ use crate::transport::quic::QuicTransport;
 const HAND_OVER_TIMEOUT: Duration = Duration::from_millis(1500);
 /// The timeout for announcing a shutdown to the other members.
 const LEAVE_TIMEOUT: Duration = Duration::from_millis(500);
+/// The time for which the start of the only voter waits for its conversion.
+const CONVERSION_TIMEOUT: Duration = Duration::from_secs(5);
 /// The timeout for stopping Raft, and then for closing the log.
 const CLOSE_TIMEOUT: Duration = Duration::from_secs(3);
 
@@ -104,7 +106,7 @@ impl Cluster {
         let (member, identity) = prepare(&config, start).await?;
         selftest::pre_vote_can_be_refused().await?;
 
-        let opened = open_folder(&config, &member).await?;
+        let opened = open_folder(&config, &member, STATE_VERSION).await?;
         let quic = bind_quic(&config, &identity, &opened)?;
         let detours = build_detours(&config, &identity, &opened, Arc::new(quic.clone()))?;
         let core = build_core(&config, &identity, opened, Arc::new(detours.clone())).await?;
@@ -125,6 +127,11 @@ impl Cluster {
 
         if is_founding {
             core.wait_until_founded().await;
+        }
+        // The only voter needs nobody for a conversion, so its first callers should not notice one.
+        if core.voters() == [core.node] {
+            let converted = core.progress.wait_until_converted();
+            let _in_time = tokio::time::timeout(CONVERSION_TIMEOUT, converted).await;
         }
         Ok(Self { core, quic: Some(quic) })
     }
@@ -294,15 +301,6 @@ impl Cluster {
     #[boxed]
     pub async fn ready(&self, timeout: Duration) -> bool {
         tokio::time::timeout(timeout, self.core.confirm()).await.unwrap_or(false)
-    }
-
-    /// Waits a few seconds at most until this node has the newest state version, unless an older
-    /// member prevents it.
-    #[boxed]
-    pub async fn wait_for_upgrade(&self) {
-        if let Err(error) = self.core.wait_for_version(nexus_domain::SUPPORTED).await {
-            tracing::debug!(%error, "the state version is not the newest");
-        }
     }
 
     /// Publishes this node's name and addresses.
@@ -517,6 +515,7 @@ pub(crate) fn spawn_jobs(
     jobs.spawn_core("seek", until_stopped(core, duties::seek(core.clone())));
     jobs.spawn_core("conflicts", until_stopped(core, conflicts::run(core.clone())));
     jobs.spawn_core("publish conflicts", until_stopped(core, conflicts::publish(core.clone())));
+    jobs.spawn_core("conversion", until_stopped(core, conversion::run(core.clone())));
     jobs.spawn_core("campaigns", until_stopped(core, campaigns::run(core.clone())));
     jobs.spawn_core("ticks", until_stopped(core, ticks::run(core.clone())));
     jobs.spawn_core("timing", until_stopped(core, timing::run(core.clone())));

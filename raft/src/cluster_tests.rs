@@ -5,6 +5,7 @@ mod address_exchange;
 mod aging;
 mod clock;
 mod compare;
+mod conversion;
 mod copied_folder;
 mod detours;
 mod disk;

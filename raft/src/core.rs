@@ -17,6 +17,7 @@ pub(crate) mod tick_counter;
 pub(crate) mod wrong_secrets;
 
 use std::collections::BTreeMap;
+use std::io;
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -128,6 +129,18 @@ impl Core {
     /// Returns whether this node leads, as far as it knows.
     pub(crate) fn leads(&self) -> bool {
         self.leader() == Some(self.node)
+    }
+
+    /// Runs work on a thread that may block on the disk.
+    ///
+    /// # Errors
+    /// Returns the work's error, or fails if the node stops.
+    pub(crate) async fn blocking<T: Send + 'static>(
+        &self,
+        name: &'static str,
+        work: impl FnOnce() -> io::Result<T> + Send + 'static,
+    ) -> io::Result<T> {
+        self.jobs.blocking(name, work).await.map_err(io::Error::other)?
     }
 
     /// Returns the applied index.

@@ -5,7 +5,8 @@
 //! any node, and watch hints about changes.
 //!
 //! From the bottom up: `types` (openraft's configuration), `wire` (our encodings), `store` (the
-//! log, the state, local files), `progress`, `timing`, `snapshot`, `messages`, `peers` (knowledge
+//! log, the state, local files), `progress`, `timing`, `conversion` (the change to a new
+//! release's rules), `snapshot`, `messages`, `peers` (knowledge
 //! of other members), `network` (Raft's messages), `machine` (applying entries), `core` (shared
 //! state), `planner` (who votes), `calls` (writes and reads), `leader`, `membership`, `jobs`
 //! (background work), `server` (answers members), `start`, `recovery` (backup, restore and recover)
@@ -13,13 +14,13 @@
 //!
 //! Layers: `cluster_tests`, `store_tests`, fuzzing → testing → cluster → `recovery` → start, server
 //! → jobs → leader, membership → calls → planner → core → machine, network → peers → messages →
-//! snapshot → store, progress, timing → wire → compat, types.
+//! snapshot → conversion → progress, timing → store → wire → types.
 
 mod calls;
 mod cluster;
 #[cfg(test)]
 mod cluster_tests;
-mod compat;
+mod conversion;
 mod core;
 #[cfg(feature = "testing")]
 pub mod fuzzing;
@@ -73,4 +74,4 @@ pub use store::StoreError;
 pub use store::database_guard::wait_until_closed;
 pub use store::state::View;
 #[cfg(feature = "testing")]
-pub use testing::probe::{Ballot, EntryId, RaftProbe};
+pub use testing::probe::{Ballot, ConversionStep, EntryId, RaftProbe};

@@ -3,20 +3,25 @@
 //! An entry is applied only once it is on this disk (decision 15). A batch ends at an index that is
 //! a multiple of 64 (digests are compared there, decision 122), at 4 MiB, or when no further entry
 //! is ready. A fault discards the batch and stops the node (decision 10).
+//!
+//! While the cluster is converted to this node's rules, its entries are deferred: see `waiting`.
+
+pub(crate) mod waiting;
 
 use std::io;
 use std::path::Path;
 use std::sync::Arc;
 
 use futures::{FutureExt as _, Stream, StreamExt as _};
-use nexus_domain::{Event, Overlay};
+use nexus_domain::{Event, NodeId, Overlay};
 use nexus_rt::{Clock, KnownBug};
 use openraft::entry::RaftEntry as _;
 use openraft::storage::{ApplyResponder, EntryResponder, RaftStateMachine};
 use openraft::{EntryPayload, OptionalSend};
 
+use crate::conversion::{self, EntryKind};
 use crate::peers::second_copy::SecondCopy;
-use crate::progress::{Applied, Hint, Progress};
+use crate::progress::{Applied, Hint, Progress, Waiting};
 use crate::snapshot::{Builder, SnapshotFolder, Snapshots};
 use crate::store::log::LogStore;
 use crate::store::state::{Generation, StateStore};
@@ -34,6 +39,7 @@ pub(crate) type Raft = openraft::Raft<TypeConfig, Machine>;
 /// openraft's state machine.
 #[derive(Debug)]
 pub(crate) struct Machine {
+    node: NodeId,
     state: Arc<StateStore>,
     log: LogStore,
     snapshots: Arc<Snapshots>,
@@ -46,13 +52,23 @@ pub(crate) struct Machine {
 /// An entry of a batch, and the responder for its result.
 type BatchItem = (LogEntry, Option<ApplyResponder<TypeConfig>>);
 
+/// The rules for which entries were written.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) enum Rules {
+    /// Those of this binary, unless an entry says otherwise.
+    Current,
+    /// Any: the entries are the tail of a conversion, and one that is refused is saved.
+    Tail,
+}
+
 impl Machine {
     /// Creates the state machine over open stores.
     ///
     /// # Errors
     /// [`StoreError::Damaged`] when the state cannot be read or does not fit the log: then this
-    /// member must be replaced. [`StoreError::TooNew`] when a newer program has continued it.
+    /// member must be replaced.
     pub(crate) fn new(
+        node: NodeId,
         state: Arc<StateStore>,
         log: LogStore,
         snapshots: Arc<Snapshots>,
@@ -72,13 +88,17 @@ impl Machine {
             log.flusher().record_on_disk(id);
         }
 
-        // A binary that is too old for the state must stop before it applies anything.
-        nexus_domain::system::known_version(&*generation)
-            .map_err(|fault| StoreError::fault(path, &fault))?;
-
-        let machine = Self { state, log, snapshots, progress, copies, clock, membership };
-        machine.publish_applied(applied).map_err(|fault| StoreError::fault(path, &fault))?;
+        let machine = Self { node, state, log, snapshots, progress, copies, clock, membership };
+        machine.begin_at(applied).map_err(|fault| StoreError::damaged(path, fault))?;
         Ok(machine)
+    }
+
+    /// Publishes the position of a state that was opened or installed, and whether it is pending.
+    fn begin_at(&self, applied: Option<LogId>) -> Result<(), nexus_domain::Fault> {
+        let is_pending = conversion::is_pending(&*self.state.current())?;
+        self.publish_applied(applied)?;
+        self.progress.waiting.send_replace(is_pending.then(Waiting::default));
+        Ok(())
     }
 
     /// Publishes the applied position and the state's clock.
@@ -119,7 +139,10 @@ impl Machine {
         let mut events = Vec::new();
         let entries = batch.iter().map(|(entry, _)| entry);
         let generation = self.state.current();
-        let written = write_entries(&generation, entries, &mut self.membership, &mut events);
+        let version = self.state.version();
+        let membership = &mut self.membership;
+        let written =
+            write_entries(&generation, entries, Rules::Current, version, membership, &mut events);
         let outcomes = match written {
             Ok(outcomes) => outcomes,
             Err(error) => {
@@ -144,13 +167,15 @@ impl Machine {
 }
 
 /// Applies entries to a state, and writes the changes and the new position in one batch. Updates
-/// `membership` along the way.
+/// `membership` along the way. `version` is the state version of this node.
 ///
 /// # Errors
 /// Fails if an entry cannot be decoded, or the state cannot be read or written.
 pub(crate) fn write_entries<'a>(
     generation: &Generation,
     entries: impl Iterator<Item = &'a LogEntry>,
+    rules: Rules,
+    version: u32,
     membership: &mut StoredMembership,
     events: &mut Vec<Event>,
 ) -> io::Result<Vec<Outcome>> {
@@ -166,6 +191,13 @@ pub(crate) fn write_entries<'a>(
             EntryPayload::Blank => Outcome::Nothing,
             EntryPayload::Membership(new) => {
                 *membership = StoredMembership::new(last, new.clone());
+                Outcome::Nothing
+            }
+            EntryPayload::Normal(_)
+                if rules == Rules::Tail || EntryKind::of(entry, version) != EntryKind::Current =>
+            {
+                conversion::apply_tail(&mut overlay, entry, version)
+                    .map_err(|fault| fault_error(generation, &fault))?;
                 Outcome::Nothing
             }
             EntryPayload::Normal(data) => {
@@ -242,10 +274,6 @@ fn undecodable(id: LogId, error: &nexus_domain::codec::DecodeError) -> io::Error
 }
 
 fn fault_error(generation: &Generation, fault: &nexus_domain::Fault) -> io::Error {
-    if fault.is_too_old() {
-        // The data is intact, so the error must not advise replacing this member.
-        return io::Error::other(fault.what.clone());
-    }
     io::Error::other(format!(
         "{}: {fault}; replace this member: remove it from another node, then join again",
         generation.path().display()
@@ -288,6 +316,14 @@ impl RaftStateMachine<TypeConfig> for Machine {
             };
 
             let (entry, responder) = item?;
+            let is_current = EntryKind::of(&entry, self.state.version()) == EntryKind::Current;
+            if !is_current || self.progress.is_waiting() {
+                self.apply_batch(std::mem::take(&mut batch)).await?;
+                bytes = 0;
+                self.defer((entry, responder)).await?;
+                continue;
+            }
+
             let index = entry.log_id().index;
             if let EntryPayload::Normal(data) = &entry.payload {
                 bytes = bytes.saturating_add(data.0.len());
@@ -339,7 +375,7 @@ impl RaftStateMachine<TypeConfig> for Machine {
         self.membership = meta.last_membership.clone();
 
         // A snapshot brings no events, so every listener has to read the state again.
-        self.publish_applied(meta.last_log_id).map_err(|fault| self.fault_error(&fault))?;
+        self.begin_at(meta.last_log_id).map_err(|fault| self.fault_error(&fault))?;
         self.progress.publish(Hint::Reset);
         Ok(())
     }

@@ -1,6 +1,10 @@
 //! The messages between members. Fields are numbered, and unknown fields are ignored.
 //!
 //! `network` sends them, and `server` answers them.
+//!
+//! Members with different state versions still exchange Raft's messages, `Ping`, `Status`,
+//! `Addresses` and `Ask`, until all are upgraded. Their encodings must stay readable for every
+//! release, and the optional fields that some releases leave out must stay optional.
 
 mod consensus;
 pub(crate) mod status;
@@ -75,7 +79,6 @@ pub(crate) enum Call {
     #[n(7)]
     Propose(#[cbor(n(0), with = "crate::wire::bytes_codec")] Bytes),
     /// Asks for the index that a linearizable read must wait for, with the sender's durable vote.
-    /// Older nodes send `None`, and ignore the vote.
     #[n(8)]
     ReadIndex(#[n(0)] Option<WireVote>),
     /// Asks for the leader's view of the cluster.
@@ -116,19 +119,56 @@ pub(crate) enum Call {
     /// An application call, which is passed to the receiver's handler.
     #[n(22)]
     Ask(#[cbor(n(0), with = "crate::wire::bytes_codec")] Bytes),
-    /// Several proposals, for a leader that has said that it accepts batches.
+    /// Several proposals for the leader.
     #[n(23)]
     ProposeBatch(#[n(0)] Vec<ByteVec>),
-    /// Asks for the vote on the receiver's disk, to confirm a read. Older nodes refuse this call.
+    /// Asks for the vote on the receiver's disk, to confirm a read.
     #[n(24)]
     DurableVote,
     /// The sender is a voter that is about to sleep or stop, so the leader should manage without
-    /// its vote. Older nodes refuse this call, and the next.
+    /// its vote.
     #[n(25)]
     HandOver,
     /// The sender is the only signer, and is about to leave the cluster.
     #[n(26)]
     AppointSigner,
+    /// Asks how far the receiver has applied the log, to choose the source of a conversion.
+    #[n(27)]
+    Applied,
+    /// Asks for the manifest of a snapshot that reaches at least to an index.
+    #[n(28)]
+    DescribeSnapshot {
+        #[n(0)]
+        from: u64,
+    },
+    /// Asks for a piece of one of that snapshot's files.
+    #[n(29)]
+    ReadChunk {
+        #[n(0)]
+        id: String,
+        #[n(1)]
+        file: u32,
+        #[n(2)]
+        offset: u64,
+        #[n(3)]
+        length: u64,
+    },
+}
+
+impl Call {
+    /// Returns whether the call makes sense only between nodes with the same state version.
+    pub(crate) fn needs_same_rules(&self) -> bool {
+        matches!(
+            self,
+            Self::Propose(_)
+                | Self::ProposeBatch(_)
+                | Self::ReadIndex(_)
+                | Self::Admit(_)
+                | Self::Digest { .. }
+                | Self::DescribeSnapshot { .. }
+                | Self::ReadChunk { .. }
+        )
+    }
 }
 
 /// The answer to a [`Call`].
@@ -181,9 +221,6 @@ pub(crate) enum Answer {
         index: u64,
         #[n(1)]
         outcome: WireOutcome,
-        /// True if this node knows [`Call::ProposeBatch`]. Older nodes send `None`.
-        #[n(2)]
-        accepts_batches: Option<bool>,
     },
     /// This node does not lead; it knows of this leader (0: none).
     #[n(7)]
@@ -211,15 +248,14 @@ pub(crate) enum Answer {
         /// True if the same request may be retried.
         #[n(1)]
         retryable: bool,
-        /// True if the node does not know an application call. Older nodes send `None`: see
-        /// `crate::compat`.
-        #[n(2)]
-        is_unsupported: Option<bool>,
+        /// True if the node does not know an application call.
+        #[cbor(n(2), default)]
+        is_unsupported: bool,
     },
     /// The answer to a join.
     #[n(11)]
     Joined(#[n(0)] JoinAnswer),
-    /// The members' addresses, and the authority that certifies them. Older nodes send `None`.
+    /// The members' addresses, and the authority that certifies them, if the state has one.
     #[n(13)]
     Addresses(#[n(0)] Vec<MemberAddresses>, #[n(1)] Option<CurrentAuthority>),
     /// A certificate (DER).
@@ -250,6 +286,18 @@ pub(crate) enum Answer {
     /// The vote on this node's disk, if it has voted.
     #[n(24)]
     DurableVote(#[n(0)] Option<WireVote>),
+    /// The index of the last entry that this node has applied.
+    #[n(25)]
+    Applied {
+        #[n(0)]
+        index: u64,
+    },
+    /// The manifest of this node's newest snapshot.
+    #[n(26)]
+    Snapshot(#[n(0)] Manifest),
+    /// A piece of one of that snapshot's files.
+    #[n(27)]
+    Chunk(#[cbor(n(0), with = "crate::wire::bytes_codec")] Bytes),
 }
 
 /// The cluster's authority, as a member's state records it.
@@ -335,6 +383,16 @@ pub(crate) struct MemberAddresses {
     pub(crate) node: NodeId,
     #[n(1)]
     pub(crate) addresses: Vec<String>,
+}
+
+/// A join request or its answer, with the sender's state version. Releases up to 0.28 send both
+/// without it, so neither side can read the other's, and no invite is used up.
+#[derive(Debug, Encode, Decode)]
+pub(crate) struct Versioned<T> {
+    #[n(0)]
+    pub(crate) state_version: u32,
+    #[n(1)]
+    pub(crate) message: T,
 }
 
 /// The join request of a machine that has no certificate yet.
@@ -434,10 +492,10 @@ impl From<WireOutcome> for Result<Reply, Rejection> {
 
 /// Returns the answer to a call that failed and may be sent again.
 pub(crate) fn failed(text: impl ToString) -> Answer {
-    Answer::Failed { text: text.to_string(), retryable: true, is_unsupported: Some(false) }
+    Answer::Failed { text: text.to_string(), retryable: true, is_unsupported: false }
 }
 
 /// Returns the answer to a call that would fail again.
 pub(crate) fn failed_permanently(text: String) -> Answer {
-    Answer::Failed { text, retryable: false, is_unsupported: Some(false) }
+    Answer::Failed { text, retryable: false, is_unsupported: false }
 }

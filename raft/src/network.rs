@@ -5,6 +5,10 @@
 //!
 //! Every message that claims to come from a leader or candidate is checked where it arrives,
 //! against the certificate of its sender: openraft would let any node claim any vote.
+//!
+//! A member with older rules would stop at a Convert entry or a migrated snapshot, so it gets
+//! neither. After the conversion it gets only heartbeats, from which it knows whom to ask for the
+//! status. openraft does not see their answers, so the member counts as offline.
 
 mod append_stream;
 mod commit_notice;
@@ -36,6 +40,8 @@ use crate::peers::clocks::Clocks;
 use crate::peers::conflicts::Conflicts;
 use crate::peers::freshness::Freshness;
 use crate::peers::raft_view::RaftView;
+use crate::peers::versions::Versions;
+use crate::progress::Progress;
 use crate::snapshot::{Snapshot, SnapshotFolder};
 use crate::transport::{CallError, Lane, Transport};
 use crate::types::{TypeConfig, Vote};
@@ -54,6 +60,8 @@ pub(crate) struct Factory {
     pub(crate) freshness: Arc<Freshness>,
     pub(crate) clocks: Arc<Clocks>,
     pub(crate) conflicts: Arc<Conflicts>,
+    pub(crate) versions: Arc<Versions>,
+    pub(crate) progress: Arc<Progress>,
 }
 
 impl RaftNetworkFactory<TypeConfig> for Factory {
@@ -97,6 +105,11 @@ impl Network {
             return Err(network_error(text));
         }
         Ok(answer)
+    }
+
+    /// Returns whether the target has older rules, and the cluster has been converted without it.
+    fn is_left_behind(&self) -> bool {
+        self.factory.versions.is_older(self.target) && !self.factory.progress.is_before_conversion()
     }
 
     /// Converts a transport error. openraft backs off after `Unreachable`.
@@ -162,12 +175,14 @@ impl Network {
         }
 
         let answer = answer?;
+        if self.is_left_behind() {
+            return Err(outdated());
+        }
         self.factory.followers.record_contact(self.target);
         let Answer::Append(result, reading, wall_millis, portable, conflicts) = answer else {
             return Err(unexpected(&answer));
         };
 
-        // Older nodes leave these fields out.
         if let Some(reading) = reading {
             self.factory.freshness.record_clock(self.target, reading);
         }
@@ -208,8 +223,14 @@ impl Network {
             self.rpc_error(&error, RPCTypes::AppendEntries, OPEN_TIMEOUT)
         })?;
 
+        // The member has connected by now, so its version is known.
+        if self.is_left_behind() {
+            return Err(outdated());
+        }
+        let version = self.factory.versions.of(self.target).unwrap_or_default();
+
         let urgent = self.factory.followers.commit_signal(self.target);
-        let stream = AppendStream::new(input, duplex, urgent, self.factory.raft.clone());
+        let stream = AppendStream::new(input, duplex, urgent, self.factory.raft.clone(), version);
         let timeout = Timeout {
             action: RPCTypes::AppendEntries,
             id: self.factory.node,
@@ -226,6 +247,11 @@ impl Network {
             Some((answer, continues.then_some((stream, timeout))))
         })))
     }
+}
+
+/// Returns the error for a member that cannot take what it is due. openraft backs off after it.
+fn outdated() -> Rpc {
+    RPCError::Unreachable(Unreachable::from_string("the member runs an older nexus"))
 }
 
 fn network_error(text: impl ToString) -> Rpc {
@@ -291,6 +317,16 @@ impl RaftNetworkV2<TypeConfig> for Network {
         _option: RPCOption,
     ) -> Result<SnapshotResponse<TypeConfig>, StreamingError<TypeConfig>> {
         let transport = self.factory.transport.as_ref();
+        let versions = &self.factory.versions;
+        if versions.of(self.target).is_none() {
+            // Any call connects, and so tells the member's version.
+            let ping = transport.call(self.target, Lane::Rpc, encode(&Call::Ping), OPEN_TIMEOUT);
+            let _connected = ping.await;
+        }
+        if versions.of(self.target) < Some(versions.own()) {
+            return Err(outdated().into());
+        }
+
         let kind = RPCTypes::InstallSnapshot;
         let sending = snapshots::send(transport, self.target, vote, &snapshot.snapshot);
         tokio::select! {

@@ -5,7 +5,7 @@
 //! `portables` laptops, and `reconnects` reconnected members. `freshness` tracks how current the
 //! local state is, and `second_copy` waits for a second disk. `raft_view` exposes Raft's metrics.
 //! `history` refuses a peer whose log has forked or gone backwards, and `conflicts` records that.
-//! `pauses` remembers the times without a leader.
+//! `pauses` remembers the times without a leader, and `versions` the members' binaries.
 
 pub(crate) mod clocks;
 pub(crate) mod conflicts;
@@ -19,3 +19,4 @@ pub(crate) mod raft_view;
 pub(crate) mod reachability;
 pub(crate) mod reconnects;
 pub(crate) mod second_copy;
+pub(crate) mod versions;

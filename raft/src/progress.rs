@@ -2,10 +2,12 @@
 //! fatal errors.
 
 use std::sync::Arc;
+use std::sync::atomic::{AtomicBool, Ordering};
 
 use nexus_domain::Event;
 use tokio::sync::{broadcast, watch};
 
+use crate::store::is_disk_full;
 use crate::types::LogId;
 
 /// The maximum number of hints that a listener may lag behind before it gets a reset instead.
@@ -50,10 +52,32 @@ impl Applied {
     }
 }
 
+/// The position of a node that applies no entries until its cluster is converted.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+pub(crate) struct Waiting {
+    /// The last committed entry that it has passed over. Its changes are not signalled.
+    pub(crate) committed: Option<LogId>,
+    /// The index of the last Convert entry among those.
+    pub(crate) convert: Option<u64>,
+}
+
+/// Marks a node as fetching the converted state, until it is dropped.
+#[derive(Debug)]
+pub(crate) struct Copying<'a>(&'a AtomicBool);
+
+impl Drop for Copying<'_> {
+    fn drop(&mut self) {
+        self.0.store(false, Ordering::Relaxed);
+    }
+}
+
 /// The channels from the state machine to the rest of the node.
 #[derive(Debug)]
 pub(crate) struct Progress {
     pub(crate) applied: watch::Sender<Applied>,
+    /// Set while this node waits for its cluster's conversion.
+    pub(crate) waiting: watch::Sender<Option<Waiting>>,
+    is_copying: AtomicBool,
     hints: broadcast::Sender<Hint>,
     /// The hints that report more than messages and timers.
     background_hints: broadcast::Sender<Hint>,
@@ -77,6 +101,8 @@ impl Progress {
     pub(crate) fn new() -> Self {
         Self {
             applied: watch::Sender::new(Applied::default()),
+            waiting: watch::Sender::new(None),
+            is_copying: AtomicBool::new(false),
             hints: broadcast::Sender::new(HINTS_MAX),
             background_hints: broadcast::Sender::new(HINTS_MAX),
             members: watch::Sender::new(()),
@@ -87,6 +113,32 @@ impl Progress {
             #[cfg(test)]
             postponed: watch::Sender::new(0),
         }
+    }
+
+    /// Returns whether this node waits for its cluster's conversion.
+    pub(crate) fn is_waiting(&self) -> bool {
+        self.waiting.borrow().is_some()
+    }
+
+    /// Returns whether this node waits, and knows of no committed Convert entry.
+    pub(crate) fn is_before_conversion(&self) -> bool {
+        self.waiting.borrow().is_some_and(|waiting| waiting.convert.is_none())
+    }
+
+    /// Waits until this node applies entries.
+    pub(crate) async fn wait_until_converted(&self) {
+        drop(self.waiting.subscribe().wait_for(Option::is_none).await);
+    }
+
+    /// Records that a member sends the converted state.
+    pub(crate) fn begin_copying(&self) -> Copying<'_> {
+        self.is_copying.store(true, Ordering::Relaxed);
+        Copying(&self.is_copying)
+    }
+
+    /// Returns whether a member sends the converted state.
+    pub(crate) fn is_copying(&self) -> bool {
+        self.is_copying.load(Ordering::Relaxed)
     }
 
     /// Returns hints about changes from now on.
@@ -106,7 +158,7 @@ impl Progress {
                 let affects_members =
                     |event: &Event| matches!(event, Event::Members { .. } | Event::Timing);
                 let members = events.iter().any(affects_members);
-                let due = |event: &Event| matches!(event, Event::Due | Event::Version);
+                let due = |event: &Event| matches!(event, Event::Due);
                 (members, members || events.iter().any(due))
             }
             Hint::Reset => (true, true),
@@ -153,11 +205,6 @@ fn fatal_text(error: &str) -> String {
             .to_owned();
     }
     error.to_owned()
-}
-
-/// Returns whether an error's text says that the disk is full: RocksDB gives no error code.
-pub(crate) fn is_disk_full(error: &str) -> bool {
-    error.contains("No space left on device")
 }
 
 #[cfg(test)]

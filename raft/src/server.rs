@@ -15,8 +15,8 @@ use openraft::raft::{AppendEntriesRequest, TransferLeaderRequest};
 
 use crate::core::Core;
 use crate::messages::{
-    Answer, Call, JoinAnswer, JoinRequest, KIND_APPEND, KIND_APPLICATION, WireAppend,
-    WireStreamAnswer, failed, failed_permanently,
+    Answer, Call, KIND_APPEND, KIND_APPLICATION, WireAppend, WireStreamAnswer, failed,
+    failed_permanently,
 };
 use crate::peers::history::Sender;
 use crate::snapshot::SnapshotFolder;
@@ -41,6 +41,8 @@ enum AppendRefused {
     /// The sender's identity or history is not acceptable.
     #[error("{}", .0.text)]
     Sender(#[from] Refusal),
+    #[error("the cluster runs a newer nexus: run `nexus upgrade`")]
+    Outdated,
 }
 
 /// A snapshot that would make openraft panic.
@@ -67,6 +69,7 @@ impl Handler for Server {
     ) -> BoxFuture<'static, Result<Bytes, Refusal>> {
         let core = self.core.clone();
         let sender = Sender::from(&from.hello);
+        let version = from.hello.state_version;
         let from = from.node;
         Box::pin(async move {
             // Checked for every call, because a copy of the sender may have started since it
@@ -76,6 +79,14 @@ impl Handler for Server {
             check_sender(&call, from)?;
 
             let answer = match lane {
+                _ if call.needs_same_rules() && version != core.state.version() => {
+                    other_version(&call)
+                }
+                Lane::Log | Lane::Heartbeat | Lane::Snapshot
+                    if !matches!(call, Call::Ping) && core.refuses_as_leader(from) =>
+                {
+                    failed(AppendRefused::Outdated)
+                }
                 Lane::Log | Lane::Heartbeat => core.raft_call(sender, call).await,
                 Lane::Snapshot => core.snapshot_call(call).await,
                 Lane::Rpc => core.member_call(from, call).await,
@@ -110,7 +121,7 @@ impl Handler for Server {
         request: Bytes,
     ) -> BoxFuture<'static, Bytes> {
         let core = self.core.clone();
-        Box::pin(async move { encode(&core.serve_join(from, binding, &request).await) })
+        Box::pin(async move { core.answer_join(from, binding, &request).await })
     }
 }
 
@@ -142,6 +153,9 @@ fn check_sender(call: &Call, from: NodeId) -> Result<(), Refusal> {
         | Call::AppointSigner
         | Call::Ping
         | Call::Ask(_)
+        | Call::Applied
+        | Call::DescribeSnapshot { .. }
+        | Call::ReadChunk { .. }
         | Call::Key => return Ok(()),
     };
     check_vote(claimed, from)
@@ -155,7 +169,24 @@ fn check_vote(claimed: WireVote, from: NodeId) -> Result<(), Refusal> {
     Err(Refusal::new(code::NODE, text))
 }
 
+/// Answers a call that needs the same rules on both sides.
+fn other_version(call: &Call) -> Answer {
+    if matches!(call, Call::Propose(_)) {
+        // Any failure would be final, or leave the outcome open. This answer keeps a message queued.
+        return Answer::NotLeader { leader: NodeId(0), maybe_written: false };
+    }
+    failed("the machines run different versions of nexus: run `nexus upgrade` on the older one")
+}
+
 impl Core {
+    /// Returns whether a member may neither lead this node nor get its vote. An older one may only
+    /// while too few voters are upgraded to convert the cluster.
+    fn refuses_as_leader(&self, node: NodeId) -> bool {
+        let versions = self.peers.versions();
+        versions.is_older(node)
+            && (versions.has_majority() || !self.progress.is_before_conversion())
+    }
+
     /// Answers Raft's own messages.
     #[expect(
         clippy::wildcard_enum_match_arm,
@@ -189,6 +220,7 @@ impl Core {
             }
             Call::DurableVote => Answer::DurableVote(self.durable_vote()),
             Call::Ping => self.answer_ping(),
+            Call::Applied => Answer::Applied { index: self.applied() },
             Call::Vote(request) => match raft.vote(request.into_request(self.durable_vote())).await
             {
                 Ok(answer) => answer.into(),
@@ -246,6 +278,10 @@ impl Core {
     async fn snapshot_call(self: &Arc<Self>, call: Call) -> Answer {
         let core = self.clone();
         match call {
+            Call::DescribeSnapshot { from } => self.describe_snapshot(from).await,
+            Call::ReadChunk { id, file, offset, length } => {
+                self.read_chunk(&id, file, offset, length).await
+            }
             Call::Offer { vote, manifest } => {
                 if let Some(higher) = self.higher_vote(vote) {
                     return Answer::Installed { vote: higher };
@@ -254,6 +290,7 @@ impl Core {
                     return failed_permanently(error.to_string());
                 }
 
+                self.snapshots.receiver().record_offer();
                 let own = self.snapshots.newest_folder();
                 let id = manifest.id();
                 let begin = move || core.snapshots.receiver().begin(manifest, own.as_ref());
@@ -263,6 +300,7 @@ impl Core {
                 }
             }
             Call::Chunk { id, file, offset, bytes } => {
+                self.snapshots.receiver().record_offer();
                 let write = move || core.snapshots.receiver().chunk(&id, file, offset, &bytes);
                 match self.blocking("snapshot-chunk", write).await {
                     Ok(()) => Answer::Written,
@@ -295,7 +333,7 @@ impl Core {
         let id = id.to_owned();
         let finish = move || {
             let folder = core.snapshots.receiver().finish(&id)?;
-            let too_new = folder.verify()?;
+            let too_new = folder.verify(core.state.version())?;
             Ok((folder, too_new))
         };
         let folder = match self.blocking("snapshot-finish", finish).await {
@@ -364,14 +402,6 @@ impl Core {
         (ours > Vote::from(theirs)).then(|| ours.into())
     }
 
-    async fn blocking<T: Send + 'static>(
-        &self,
-        name: &'static str,
-        work: impl FnOnce() -> io::Result<T> + Send + 'static,
-    ) -> io::Result<T> {
-        self.jobs.blocking(name, work).await.map_err(io::Error::other)?
-    }
-
     /// Answers calls between members.
     #[expect(
         clippy::wildcard_enum_match_arm,
@@ -407,29 +437,6 @@ impl Core {
             Call::Ask(question) => self.answer_question(from, question).await,
             other => unexpected(&other),
         }
-    }
-
-    /// Answers a machine that has no certificate yet.
-    async fn serve_join(
-        self: &Arc<Self>,
-        from: SocketAddr,
-        binding: ChannelBinding,
-        request: &[u8],
-    ) -> JoinAnswer {
-        let request: JoinRequest = match decode(request) {
-            Ok(request) => request,
-            Err(error) => return JoinAnswer::Refused(format!("join request: {error}")),
-        };
-        if !crate::identity::join_proof_is_valid(&request.public_key, &binding, &request.proof) {
-            return JoinAnswer::Refused(
-                "join request: does not prove that the sender holds its key".to_owned(),
-            );
-        }
-
-        let invite = &request.invite;
-        let name = &request.name;
-        tracing::info!(%from, invite, name, "a machine wants to join");
-        self.join_machine(JoinRequest { proof: Vec::new(), ..request }).await
     }
 }
 
@@ -468,6 +475,7 @@ async fn next_append(
 
     match accept_append_frame(core, leader, &frame) {
         Ok(request) => Some((request, receiver)),
+        Err(AppendRefused::Outdated) => None,
         Err(error) => {
             tracing::warn!(from = from.0, "append stream: {error}");
             None
@@ -485,6 +493,9 @@ fn accept_append_frame(
     let append: WireAppend = decode(frame)?;
     check_vote(append.vote, leader.node)?;
     core.peers.check_connection(leader)?;
+    if core.refuses_as_leader(leader.node) {
+        return Err(AppendRefused::Outdated);
+    }
     core.accept_append(leader, append)
 }
 

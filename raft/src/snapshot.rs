@@ -23,16 +23,19 @@ pub(crate) mod receive;
 
 use std::fs;
 use std::io;
+use std::os::unix::fs::FileExt as _;
 use std::path::{Path, PathBuf};
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::{Arc, Mutex, Weak};
 
 pub(crate) use build::Builder;
+use bytes::Bytes;
 use manifest::Manifest;
 use nexus_rt::{Jobs, lock};
 use openraft::type_config::alias::SnapshotOf;
 use receive::Receiver;
 
+use crate::conversion::migration::{Age, migrate};
 use crate::store::failpoint::failpoint;
 use crate::store::folder::sync_files;
 use crate::store::rocks::Direct;
@@ -94,8 +97,20 @@ impl SnapshotFolder {
     }
 
     /// Checks its files, as [`verify`] does.
-    pub(crate) fn verify(&self) -> io::Result<Option<String>> {
-        verify(self.path(), self.manifest())
+    pub(crate) fn verify(&self, version: u32) -> io::Result<Option<String>> {
+        verify(self.path(), self.manifest(), version)
+    }
+
+    /// Reads a piece of the file at a position in the manifest.
+    ///
+    /// # Errors
+    /// Fails if there is no such piece, or disk I/O fails.
+    pub(crate) fn read(&self, file: u32, offset: u64, length: u64) -> io::Result<Bytes> {
+        let entry = usize::try_from(file).ok().and_then(|file| self.manifest().files.get(file));
+        let entry = entry.ok_or_else(|| io::Error::other("snapshot: no such file"))?;
+        let mut bytes = vec![0; usize::try_from(length).map_err(io::Error::other)?];
+        fs::File::open(self.path().join(&entry.name))?.read_exact_at(&mut bytes, offset)?;
+        Ok(bytes.into())
     }
 }
 
@@ -229,7 +244,8 @@ impl Snapshots {
                             "snapshot: its state does not match its metadata",
                         ));
                     }
-                    Ok(())
+                    // A node that waits for its cluster's conversion may follow an older leader.
+                    migrate(generation, state.version())
                 },
             )?;
             snapshots.adopt(&snapshot);
@@ -241,11 +257,15 @@ impl Snapshots {
 }
 
 /// Opens the files of a snapshot before they are used, and compares them with its metadata. Returns
-/// the reason if this binary cannot use the snapshot.
+/// the reason if a binary with this state version cannot use the snapshot.
 ///
 /// # Errors
 /// Fails if they do not open, or hold another state.
-pub(crate) fn verify(folder: &Path, manifest: &Manifest) -> io::Result<Option<String>> {
+pub(crate) fn verify(
+    folder: &Path,
+    manifest: &Manifest,
+    version: u32,
+) -> io::Result<Option<String>> {
     let mut options = rocksdb::Options::default();
     options.set_paranoid_checks(true);
     let db = rocksdb::DB::open_for_read_only(&options, folder, false)
@@ -257,9 +277,9 @@ pub(crate) fn verify(folder: &Path, manifest: &Manifest) -> io::Result<Option<St
         return Err(io::Error::other("snapshot: its state does not match its metadata"));
     }
 
-    match nexus_domain::system::known_version(&Direct(&db)) {
-        Ok(_known) => Ok(None),
-        Err(fault) if fault.is_too_old() => Ok(Some(fault.what)),
+    match Age::of(&Direct(&db), version) {
+        Ok(Age::Current | Age::Older(_)) => Ok(None),
+        Ok(Age::Newer(text)) => Ok(Some(text)),
         Err(fault) => Err(io::Error::other(fault.to_string())),
     }
 }

@@ -1,6 +1,7 @@
 //! Node startup: opens the folder, binds the transport, and builds Raft and the shared state.
 
 pub(crate) mod former;
+pub(crate) mod old_state;
 pub(crate) mod open;
 pub(crate) mod selftest;
 
@@ -36,8 +37,10 @@ use crate::peers::second_copy::SecondCopy;
 use crate::progress::Progress;
 use crate::snapshot::Snapshots;
 use crate::start::former::former_identity;
+use crate::start::old_state::migrate_if_older;
 use crate::start::open::{Config, MemberFile, OpenError};
 use crate::store::StoreError;
+use crate::store::folder::write_format;
 use crate::store::local::Local;
 use crate::store::log::LogStore;
 use crate::store::rocks;
@@ -64,9 +67,10 @@ async fn begin_start(
     config: &Config,
     member: &MemberFile,
     log: &LogStore,
+    state_version: u32,
 ) -> std::io::Result<ThisNode> {
     let nonce = u64::from_be_bytes(nexus_rt::unique_bytes());
-    let starts = log.begin_start(nonce).await?;
+    let starts = log.begin_start(nonce, state_version).await?;
     Ok(ThisNode {
         node: member.node,
         cluster: member.cluster.clone(),
@@ -74,21 +78,36 @@ async fn begin_start(
         nonce,
         starts,
         software: config.software.clone(),
+        state_version,
         authority: CertificateDer::from(member.authority.clone()),
     })
 }
 
-/// Opens the stores of a folder.
-pub(crate) async fn open_folder(config: &Config, member: &MemberFile) -> Result<Opened, OpenError> {
+/// Opens the stores of a folder, for a binary with this state version.
+pub(crate) async fn open_folder(
+    config: &Config,
+    member: &MemberFile,
+    version: u32,
+) -> Result<Opened, OpenError> {
     let io = |source| OpenError::from(StoreError::io(&config.data)(source));
     let cache = rocks::cache();
     let log = LogStore::open(&config.data, &cache)?;
-    let state = Arc::new(StateStore::open(&config.data, &cache)?);
+    let state = Arc::new(StateStore::open(&config.data, &cache)?.with_version(version));
+
+    // The format comes after the migration: until that succeeds, the previous binary can still
+    // open the folder.
+    let last_version = log.last_version().map_err(io)?;
+    let old = state.clone();
+    let migrating =
+        config.jobs.blocking("migrate state", move || migrate_if_older(&old, last_version));
+    migrating.await.map_err(|error| io(std::io::Error::other(error)))??;
+    write_format(&config.data)?;
+
     let snapshots = Arc::new(Snapshots::open(&state, config.jobs.clone()).map_err(io)?);
     let local = Local::open(&config.data)?;
 
     let progress = Arc::new(Progress::new());
-    let this_node = begin_start(config, member, &log).await.map_err(io)?;
+    let this_node = begin_start(config, member, &log, version).await.map_err(io)?;
 
     let clock = &config.clock;
     let boot = this_node.boot;
@@ -104,7 +123,7 @@ pub(crate) async fn open_folder(config: &Config, member: &MemberFile) -> Result<
 
     // The members are loaded before the transport starts, which admits connections by them.
     let generation = state.current();
-    let fault = |fault| StoreError::fault(generation.path(), &fault);
+    let fault = |fault| StoreError::damaged(generation.path(), fault);
     peers.refresh(&state).map_err(fault)?;
     let recorded = state.view(|view| nexus_domain::cluster::info(view)).map_err(fault)?;
     let timing = CurrentTiming::new(config.timing, recorded.map(|info| info.timing));
@@ -154,6 +173,7 @@ fn build_network(
     config: &Config,
     peers: &PeerDirectory,
     freshness: &Arc<Freshness>,
+    progress: &Arc<Progress>,
     raft: RaftView,
     transport: Arc<dyn Transport>,
 ) -> Factory {
@@ -168,6 +188,8 @@ fn build_network(
         freshness: freshness.clone(),
         clocks: peers.clocks().clone(),
         conflicts: peers.history.conflicts.clone(),
+        versions: peers.versions().clone(),
+        progress: progress.clone(),
     }
 }
 
@@ -180,11 +202,13 @@ pub(crate) async fn build_core(
 ) -> Result<Arc<Core>, OpenError> {
     let Opened { peers, log, state, snapshots, progress, freshness, raft: view, timing } = opened;
     let node = identity.subject().node;
-    let network = build_network(config, &peers, &freshness, view.clone(), transport.clone());
+    let network =
+        build_network(config, &peers, &freshness, &progress, view.clone(), transport.clone());
 
     let profile = profile(timing.get());
     let copies = Arc::new(SecondCopy::new(node, profile.heartbeat(), view.clone()));
     let machine = Machine::new(
+        node,
         state.clone(),
         log.clone(),
         snapshots.clone(),

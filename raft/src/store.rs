@@ -102,17 +102,38 @@ pub enum StoreError {
         /// A description of the binary that can open it.
         text: String,
     },
+    /// The state of an older release cannot be migrated. It is kept as it was.
+    #[error(
+        "{}: the data of the previous nexus cannot be converted ({text}), and is unchanged: \
+         {remedy}",
+        path.display()
+    )]
+    Migration {
+        /// The path of the database.
+        path: PathBuf,
+        /// The cause.
+        text: String,
+        /// The fix.
+        remedy: &'static str,
+    },
+}
+
+/// Returns whether an error's text says that the disk is full: RocksDB gives no error code.
+pub(crate) fn is_disk_full(error: &str) -> bool {
+    error.contains("No space left on device")
 }
 
 impl StoreError {
-    /// Returns the error for a fault of the domain that was found in a database.
-    pub(crate) fn fault(path: &Path, fault: &nexus_domain::Fault) -> Self {
-        let path = path.to_owned();
-        if fault.is_too_old() {
-            Self::TooNew { path, text: fault.what.clone() }
+    /// Returns the error for an older state that could not be migrated.
+    pub(crate) fn migration(path: &Path, source: &io::Error) -> Self {
+        let text = source.to_string();
+        let remedy = if is_disk_full(&text) {
+            "free space on that disk, then start the node again"
         } else {
-            Self::Damaged { path, text: fault.to_string() }
-        }
+            "if it is damaged, restore a backup with `nexus restore`, or remove this machine from \
+             another one and join again"
+        };
+        Self::Migration { path: path.to_owned(), text, remedy }
     }
 
     /// Returns the error for data that is missing or unreadable.

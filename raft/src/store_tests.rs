@@ -8,6 +8,7 @@ mod disk;
 mod hanging;
 mod log_model;
 mod measure;
+mod migration;
 mod suite;
 
 use std::path::Path;
@@ -17,7 +18,7 @@ use std::time::Duration;
 use bytes::Bytes;
 use nexus_domain::codec::encode_entry;
 use nexus_domain::digest::{self, Digests};
-use nexus_domain::{Entry, MemoryStore, NodeId, SUPPORTED, testing};
+use nexus_domain::{Entry, MemoryStore, NodeId, STATE_VERSION, testing};
 use nexus_rt::{Jobs, SystemClock};
 use openraft::StorageError;
 use openraft::entry::RaftEntry as _;
@@ -59,8 +60,15 @@ impl Stores {
         let progress = Arc::new(Progress::new());
         let clock = Arc::new(SystemClock);
         let copies = Arc::new(SecondCopy::new(NODE, Duration::ZERO, RaftView::default()));
-        let machine =
-            Machine::new(state.clone(), log.clone(), snapshots.clone(), progress, copies, clock)?;
+        let machine = Machine::new(
+            NODE,
+            state.clone(),
+            log.clone(),
+            snapshots.clone(),
+            progress,
+            copies,
+            clock,
+        )?;
         Ok(Self { log, state, snapshots, machine })
     }
 
@@ -127,7 +135,7 @@ impl Script {
         for entry in &mut entries {
             // An entry that needs a newer program stops a node, and no leader lets one into the
             // log.
-            entry.proposal.version = entry.proposal.version.min(SUPPORTED);
+            entry.proposal.version = STATE_VERSION;
         }
         Self { entries }
     }

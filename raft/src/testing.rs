@@ -8,6 +8,7 @@ pub(crate) mod probe;
 use std::sync::Arc;
 use std::time::Duration;
 
+use nexus_domain::STATE_VERSION;
 use nexus_domain::command::Role;
 
 use crate::cluster::{Cluster, spawn_jobs};
@@ -30,8 +31,20 @@ impl Cluster {
     /// # Errors
     /// See [`OpenError`].
     pub async fn open_in_memory(net: &MemoryNet, config: Config) -> Result<Self, OpenError> {
+        Self::open_release_in_memory(net, config, STATE_VERSION).await
+    }
+
+    /// Like [`Self::open_in_memory`], for a release with this state version and today's rules.
+    ///
+    /// # Errors
+    /// See [`OpenError`].
+    pub async fn open_release_in_memory(
+        net: &MemoryNet,
+        config: Config,
+        version: u32,
+    ) -> Result<Self, OpenError> {
         let (member, identity) = prepare(&config, Start::Found).await?;
-        let (core, ..) = start_in_memory(net, &config, &member, &identity).await?;
+        let (core, ..) = start_in_memory(net, &config, &member, &identity, version).await?;
         if member.founder {
             core.wait_until_founded().await;
         }
@@ -87,8 +100,9 @@ pub(crate) async fn start_in_memory(
     config: &Config,
     member: &MemberFile,
     identity: &NodeIdentity,
+    version: u32,
 ) -> Result<(Arc<Core>, Detours, MemoryTransport), OpenError> {
-    let opened = open_folder(config, member).await?;
+    let opened = open_folder(config, member, version).await?;
     let peers = opened.peers.clone();
     let key = identity.key().public_key();
     let transport = net.attach_with_key(member.node, peers, config.jobs.clone(), key);

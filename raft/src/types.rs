@@ -43,6 +43,8 @@ impl fmt::Display for LogData {
 pub enum Outcome {
     /// A blank entry or a change of membership.
     Nothing,
+    /// The entry is committed, but this node waits for its cluster's conversion.
+    Deferred,
     /// A command was applied or refused.
     Done(Result<Reply, Rejection>),
 }

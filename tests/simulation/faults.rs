@@ -5,6 +5,7 @@ pub(crate) mod membership;
 pub(crate) mod network;
 pub(crate) mod sleep;
 mod storage;
+pub(crate) mod upgrade;
 
 use futures::FutureExt as _;
 

@@ -7,6 +7,7 @@ use nexus_raft::Role;
 use nexus_raft::planner::plan::VOTERS;
 
 use crate::director::Director;
+use crate::faults::upgrade;
 use crate::handover;
 use crate::invariants::digests;
 use crate::workload::{Node, Violation};
@@ -101,6 +102,9 @@ fn unhealthy(world: &mut World) -> Option<String> {
     }
     if nodes.iter().any(|node| node.cluster.probe().applied != last) {
         return Some(format!("not all nodes have applied the log: {}", describe(&nodes)));
+    }
+    if let Some(problem) = upgrade::unconverted(world) {
+        return Some(problem);
     }
     if let Some(node) = nodes.iter().find(|node| !node.cluster.conflicts().is_empty()) {
         return Some(format!("{} reports {:?}", node.name, node.cluster.conflicts()));

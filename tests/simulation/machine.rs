@@ -30,6 +30,8 @@ pub(crate) struct Machine {
     /// The data folder of the running process, or else of the next one.
     pub(crate) data: PathBuf,
     pub(crate) boots: u32,
+    /// The state version of the installed release.
+    pub(crate) state_version: u32,
     pub(crate) process: Option<Process>,
     /// True while a fault controls the process, so that no other fault does.
     pub(crate) is_claimed: bool,
@@ -94,10 +96,11 @@ impl Process {
     }
 
     /// Begins to open the node.
-    pub(crate) fn open(&self, net: MemoryNet, config: Config) {
+    pub(crate) fn open(&self, net: MemoryNet, config: Config, state_version: u32) {
         let opened = self.opened.clone();
         self.host.jobs.spawn("open", async move {
-            let cluster = Box::pin(Cluster::open_in_memory(&net, config)).await;
+            let cluster =
+                Box::pin(Cluster::open_release_in_memory(&net, config, state_version)).await;
             opened.set(cluster.map_err(|error| nexus_rt::error_chain(&error))).unwrap();
         });
     }

@@ -9,6 +9,7 @@
 //!    paused runtime of its own, a `disk` that loses unsynced data, and clocks (`time`).
 //! 3. After each such round, `invariants` checks the nodes whose state has changed.
 //! 4. Between rounds, the scripts of `run` and `faults` act on the world through `director`.
+//!    Some runs also `upgrade` the machines to a new state version.
 //! 5. When the faults end, the cluster must `heal`, and the `workloads` verify their results.
 //!    Some runs also check the `handover` from sleeping machines in the healed cluster.
 //! 6. Some runs then follow a `routine` of absences, which checks forecasts and liveness.

@@ -2,7 +2,7 @@
 
 use std::path::PathBuf;
 
-use nexus_domain::{SUPPORTED, cluster, system};
+use nexus_domain::cluster;
 use nexus_raft::Role;
 use nexus_rt::KnownBug;
 use rand::SeedableRng as _;
@@ -12,7 +12,7 @@ use rand::seq::IndexedRandom as _;
 use crate::director::Director;
 use crate::scenario::Scenario;
 use crate::trace::Trace;
-use crate::workload::{Node, Violation};
+use crate::workload::Violation;
 use crate::world::World;
 use crate::{faults, forks, heal, journeys, routine};
 
@@ -29,6 +29,7 @@ pub(crate) fn world_of(seed: u64, bug: Option<KnownBug>, trace: Trace, folder: P
         // No kept seed has these remainders, and a further draw would change their runs.
         scenario.has_plans = seed % 8 < 2 && !scenario.has_tasks;
         scenario.has_routine = seed.is_multiple_of(3);
+        scenario.has_upgrade = seed % 16 == 9;
         if seed % 8 == 7 {
             scenario.add_journeys();
         }
@@ -43,6 +44,9 @@ pub(crate) async fn run(director: &Director) -> Result<(), Violation> {
     let scenario = director.world().scenario.clone();
     if scenario.has_journeys {
         journeys::travel(director).await?;
+    }
+    if scenario.has_upgrade {
+        director.spawn(faults::upgrade::run(director.clone()));
     }
     for _ in 0..scenario.fault_count {
         // A fault that follows at once meets the cluster while it reacts to the previous one.
@@ -66,13 +70,8 @@ async fn form_cluster(director: &Director) -> Result<(), Violation> {
     director.world().machines[founder].id = Some(cluster::FIRST_NODE);
     director.world().invariants.node_ids.admit(cluster::FIRST_NODE)?;
     director.world().start(founder);
-    let is_upgraded = || {
-        let nodes = director.world().nodes();
-        let version =
-            |node: &Node| node.cluster.read_local(|view| system::state_version(view)).unwrap();
-        nodes.first().map(version) == Some(SUPPORTED)
-    };
-    let mut is_formed = director.until(FORMING_MILLIS_MAX, is_upgraded).await;
+    let is_founded = || !director.world().nodes().is_empty();
+    let mut is_formed = director.until(FORMING_MILLIS_MAX, is_founded).await;
     let machines = director.world().scenario.machines;
     let deadline = director.now() + FORMING_MILLIS_MAX;
     for _ in 1..machines {

@@ -45,6 +45,8 @@ pub(crate) struct Scenario {
     pub(crate) has_journeys: bool,
     /// True if machines leave and return one at a time, after the cluster has healed.
     pub(crate) has_routine: bool,
+    /// True if the machines get a release with a new state version during the faults.
+    pub(crate) has_upgrade: bool,
 }
 
 impl Scenario {
@@ -76,6 +78,7 @@ impl Scenario {
             has_plans: false,
             has_journeys: false,
             has_routine: false,
+            has_upgrade: false,
         }
     }
 

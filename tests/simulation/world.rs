@@ -96,6 +96,7 @@ impl World {
             id: None,
             data,
             boots: 0,
+            state_version: nexus_domain::STATE_VERSION,
             process: None,
             is_claimed: false,
         });
@@ -128,7 +129,8 @@ impl World {
         self.trace.of(name).event(format_args!("starts"));
         let disk = Disk::new(data.clone(), self.scenario.sync_millis.clone(), random);
         let process = Process::new(name, disk);
-        process.open(self.net.clone(), self.config(machine, process.host.jobs.clone()));
+        let config = self.config(machine, process.host.jobs.clone());
+        process.open(self.net.clone(), config, self.machines[machine].state_version);
         self.machines[machine].process = Some(process);
     }
 

@@ -160,6 +160,8 @@ fn cluster_view(status: &Status, own: NodeId) -> ClusterView {
         signers: Vec::new(),
         moved_on: moved_on(status).map(str::to_owned).collect(),
         seems_removed: problems::seems_removed(status),
+        outdated: status.outdated.iter().map(|id| status.name_of(*id)).collect(),
+        is_waiting: status.is_waiting,
         stale: status.stale.then_some(true),
         as_of: None,
         time_ahead_millis: 0,

@@ -1,5 +1,7 @@
 //! A short summary of the cluster's health, and the effects of blocked writes.
 
+mod upgrades;
+
 use nexus_contract::http::{ClusterView, MemberState, MemberView, OutageView, Role};
 
 use crate::join_names;
@@ -20,6 +22,9 @@ pub fn summary(view: &ClusterView) -> (HealthLevel, String) {
     if is_blocked_by_problem(view) {
         let text = "Writes are blocked: the machines do not have the same data.";
         return (HealthLevel::Bad, text.to_owned());
+    }
+    if let Some(text) = upgrades::obstacle(view) {
+        return (HealthLevel::Bad, text);
     }
     let (up, offline) = voters(view);
     let missing = quorum(view).saturating_sub(up.len());
@@ -54,6 +59,9 @@ pub fn summary(view: &ClusterView) -> (HealthLevel, String) {
     if !view.problems.is_empty() {
         let text = "Writes work, but not all machines have the same data.";
         return (HealthLevel::Fair, text.to_owned());
+    }
+    if let Some(text) = upgrades::summary(view) {
+        return (HealthLevel::Fair, text);
     }
     let count = view.members.len();
     let online = view.members.iter().filter(|member| member.state == MemberState::Up).count();
@@ -90,10 +98,13 @@ fn fork_summary(view: &ClusterView) -> (HealthLevel, String) {
     (HealthLevel::Fair, text)
 }
 
-/// Describes the effects of blocked writes on this machine; `None` if writes work, or the machine
-/// was removed.
+/// Describes the effects of blocked writes on this machine; `None` if writes work, the machine was
+/// removed, or the summary names an upgrade as the fix.
 pub fn outage(view: &ClusterView, has_outbox: bool) -> Option<OutageView> {
     if is_removed(view) || view.seems_removed || summary(view).0 != HealthLevel::Bad {
+        return None;
+    }
+    if upgrades::obstacle(view).is_some() {
         return None;
     }
     let mut works = vec!["reading this machine's copy of the data"];
@@ -147,7 +158,8 @@ pub fn waits_for_last_machine(view: &ClusterView) -> bool {
 
 /// Returns whether the view is stale although a quorum is up, so an election should fix it.
 pub fn is_electing(view: &ClusterView) -> bool {
-    view.stale == Some(true) && view.problems.is_empty() && voters(view).0.len() >= quorum(view)
+    let has_quorum = voters(view).0.len() >= quorum(view);
+    view.stale == Some(true) && view.problems.is_empty() && view.outdated.is_empty() && has_quorum
 }
 
 /// Returns whether writes are blocked by machines that refuse each other. They only seem offline.
@@ -254,6 +266,42 @@ mod tests {
         view
     }
 
+    #[test]
+    fn machines_with_older_rules_are_named_with_their_command() {
+        let up = |name| (name, Role::Voter, MemberState::Up);
+        let health = |outdated: &[&str], leader: Option<&str>, is_waiting| {
+            let view = ClusterView {
+                outdated: outdated.iter().map(ToString::to_string).collect(),
+                leader: leader.map(str::to_owned),
+                stale: leader.is_none().then_some(true),
+                is_waiting,
+                ..cluster(0, &[up("desk"), up("lap"), up("pi")])
+            };
+            assert_eq!(outage(&view, true), None);
+            summary(&view)
+        };
+        let fair = |text: &str| (HealthLevel::Fair, format!("Writes work, but not on {text}."));
+        let bad = |text: &str| (HealthLevel::Bad, format!("Writes are {text}."));
+
+        assert_eq!(health(&["pi"], Some("lap"), false), fair("pi. Run `nexus upgrade` on pi"));
+        assert_eq!(
+            health(&["desk", "lap"], Some("lap"), false),
+            fair("pi. Run `nexus upgrade` on desk and lap")
+        );
+        assert_eq!(
+            health(&["lap", "pi"], Some("lap"), true),
+            bad("blocked: too few machines run this nexus. Run `nexus upgrade` on lap and pi")
+        );
+        assert_eq!(
+            health(&["desk"], Some("lap"), false),
+            bad("blocked: the cluster runs a newer nexus. Run `nexus upgrade` here")
+        );
+        assert_eq!(
+            health(&["pi"], None, true),
+            bad("paused: the cluster's data is being converted for this nexus")
+        );
+    }
+
     fn cluster(tolerance: u32, members: &[(&str, Role, MemberState)]) -> ClusterView {
         let member = |&(name, role, state): &(&str, Role, MemberState)| MemberView {
             id: 1,
@@ -286,6 +334,8 @@ mod tests {
             signers: Vec::new(),
             moved_on: Vec::new(),
             seems_removed: false,
+            outdated: Vec::new(),
+            is_waiting: false,
             stale: None,
             as_of: None,
             time_ahead_millis: 0,

@@ -24,7 +24,8 @@ pub struct Tolerance<'a> {
 impl<'a> Tolerance<'a> {
     /// Sorts the machines; `None` if there is only one, or no forecast can be trusted.
     pub fn of(view: &'a ClusterView) -> Option<Self> {
-        if view.members.len() < 2 || view.stale == Some(true) || !view.problems.is_empty() {
+        let has_problem = !view.problems.is_empty() || !view.outdated.is_empty();
+        if view.members.len() < 2 || view.stale == Some(true) || has_problem {
             return None;
         }
 

@@ -1,7 +1,7 @@
 //! Forwarding proposals to the leader: singly while there are few, and in batches under load.
 //!
-//! A batch needs one call and usually one append, however many proposals it has. A leader says in
-//! its answer to a single proposal that it accepts batches, so older nodes never get one.
+//! A batch needs one call and usually one append, however many proposals it has. Batches go to
+//! the leader that has answered the latest single proposal.
 
 use std::pin::pin;
 use std::sync::Arc;
@@ -76,8 +76,8 @@ impl Core {
     ) -> Answer {
         let answer = self.ask_leader_at(leader, &Call::Propose(bytes.clone()), timeout).await;
         let answer = answer.unwrap_or_else(|error| unanswered(error.sent));
-        let accepts = matches!(answer, Answer::Proposed { accepts_batches: Some(true), .. });
-        self.forwards.set_batch_leader(accepts.then_some(leader));
+        let has_written = matches!(answer, Answer::Proposed { .. });
+        self.forwards.set_batch_leader(has_written.then_some(leader));
         answer
     }
 
@@ -115,8 +115,7 @@ impl Core {
             Some(Err(error)) => error.sent,
         };
 
-        // The leader may have restarted with an older binary, which knows no batches. Proposals go
-        // singly until an answer says otherwise.
+        // Proposals go singly until a leader answers again.
         self.forwards.set_batch_leader(None);
         Err(sent)
     }

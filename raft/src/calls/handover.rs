@@ -35,7 +35,8 @@ impl Core {
     /// time itself.
     pub(super) async fn continue_without_locked(&self, leaver: NodeId, timeout: Duration) {
         let Some(mut view) = self.planner_view().ok() else { return };
-        if !self.leads() {
+        // The state of a waiting node does not tell who the members are.
+        if !self.leads() || self.progress.is_waiting() {
             return;
         }
 

@@ -52,7 +52,7 @@ impl Core {
     }
 
     /// Asks the other candidates concurrently, and returns the first that can take over.
-    pub(super) async fn find_successor(
+    pub(crate) async fn find_successor(
         &self,
         candidates: Vec<NodeId>,
         timeout: Duration,

@@ -24,6 +24,9 @@ impl Core {
         if let Some(conflict) = self.local_status().describe_conflicts().pop() {
             return conflict;
         }
+        if let Some(obstacle) = self.version_obstacle() {
+            return obstacle;
+        }
         if let Some(refusal) = self.reach.refusal() {
             return format!("another member refuses this node: {}", refusal.text);
         }
@@ -69,6 +72,33 @@ impl Core {
             "no majority of the machines is reachable: wake the others ({}) or check the network",
             others.join(", ")
         )
+    }
+
+    /// Returns why this node cannot write, if the machines' versions are the cause.
+    pub(crate) fn version_obstacle(&self) -> Option<String> {
+        let versions = self.peers.versions();
+        if self.leader().is_some_and(|leader| versions.of(leader) > Some(versions.own())) {
+            return Some("the cluster runs a newer nexus: run `nexus upgrade` here".to_owned());
+        }
+        if !self.progress.is_waiting() {
+            return None;
+        }
+
+        let status = self.local_status();
+        let mut older = self.voters();
+        older.retain(|node| *node != self.node && status.outdated.contains(node));
+        if older.is_empty() || !self.progress.is_before_conversion() || versions.has_majority() {
+            // If the other voters are offline, that is the cause to name.
+            let is_progressing = versions.has_majority() || self.has_leader_contact();
+            let text =
+                "the cluster's data is being converted for this nexus; try again in a moment";
+            return is_progressing.then(|| text.to_owned());
+        }
+        let names: Vec<String> = older.into_iter().map(|node| status.name_of(node)).collect();
+        Some(format!(
+            "this machine has a newer nexus than the cluster: run `nexus upgrade` on {}",
+            names.join(", ")
+        ))
     }
 
     /// Returns the other voters that have not answered lately, or all of them if each has.

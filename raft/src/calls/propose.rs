@@ -11,8 +11,8 @@ use std::time::Duration;
 use bytes::Bytes;
 use nexus_domain::command::{ClusterCommand, Origin};
 use nexus_domain::{
-    Actor, Answered, Command, FIRST_VERSION, NodeId, Proposal, Rejection, Reply, RequestId,
-    SUPPORTED, Stamp, clock, cluster, codec, system,
+    Actor, Answered, Command, NodeId, Proposal, Rejection, Reply, RequestId, STATE_VERSION, Stamp,
+    clock, codec,
 };
 use nexus_rt::{Backoff, KnownBug};
 use openraft::async_runtime::WatchReceiver as _;
@@ -27,14 +27,11 @@ use crate::core::Core;
 use crate::core::requests::OpenRequest;
 use crate::messages::{Answer, WireOutcome, failed, failed_permanently};
 use crate::peers::reachability::Leader;
-use crate::progress::is_disk_full;
-use crate::store::state::View;
+use crate::store::is_disk_full;
 use crate::types::{LogData, Outcome, TypeConfig, WriteError};
 
 /// After this long without an answer, the outcome of a write is unknown.
 pub(crate) const WRITE_TIMEOUT: Duration = Duration::from_secs(10);
-/// The maximum wait for a pending upgrade to the state version that a command needs.
-const VERSION_WAIT: Duration = Duration::from_secs(5);
 /// The retry delay that a busy node suggests.
 const BUSY_RETRY: Duration = Duration::from_millis(200);
 /// The placeholder index of a proposal that the leader declined before it was in the log.
@@ -192,7 +189,6 @@ impl Core {
         if self.condition.is_stopping() || (!is_own && self.condition.is_about_to_sleep()) {
             return Err(ProposeError::Stopping);
         }
-        self.wait_for_version(request.command.needs()).await?;
 
         // The permits and the open id are held until this call returns, or its caller drops it.
         let busy = |_full| ProposeError::Busy { retry_after: BUSY_RETRY };
@@ -210,14 +206,13 @@ impl Core {
 
         // `answered` lets the state forget the results of this node's earlier requests.
         let proposal = Proposal {
-            version: request.command.needs(),
+            version: STATE_VERSION,
             request: id.clone(),
             actor: request.actor,
             answered: Answered { boot: this_node.boot, below: self.requests.below() },
             not_after: last_tick,
             command: request.command,
         };
-        assert!(proposal.version <= SUPPORTED);
 
         // An entry that `apply` cannot decode would stop every node. Decoding checks the size
         // limits, so it is tried here first.
@@ -260,42 +255,6 @@ impl Core {
         let left = WRITE_TIMEOUT.saturating_sub(begun.elapsed());
         let applied_here = !hangs && self.wait_applied(index, left).await;
         Ok(Committed { reply, index, applied_here, request: id })
-    }
-
-    /// Waits for a pending upgrade to the state version that a command needs: the leader raises the
-    /// version shortly after a start or an upgrade. Otherwise refuses the command, because an entry
-    /// ahead of its version would stop the members that do not support it (decision 103).
-    pub(crate) async fn wait_for_version(&self, needs: u32) -> Result<(), ProposeError> {
-        if needs <= FIRST_VERSION.max(self.requests.known_state_version()) {
-            return Ok(());
-        }
-
-        let mut applied = self.progress.applied.subscribe();
-        let begun = Instant::now();
-        loop {
-            // Before the state is read, so that an upgrade in between ends the wait below.
-            applied.mark_unchanged();
-            let probe = |view: &View<'_>| {
-                let has = system::state_version(view)?;
-                let own = cluster::member(view, self.node)?.map_or(0, |member| member.supports);
-                let all = system::supported_by_all(view, clock::clock(view)?.tick)?;
-                // The upgrade comes once all members support the version. If this node's own
-                // support is not recorded yet, its start is still on the way to the log.
-                Ok((has, own < needs || all >= needs))
-            };
-            let (has, is_coming) =
-                self.state.view(probe).map_err(|fault| ProposeError::Fatal(fault.to_string()))?;
-            if has >= needs {
-                self.requests.record_state_version(has);
-                return Ok(());
-            }
-
-            let left = VERSION_WAIT.saturating_sub(begun.elapsed());
-            if !is_coming || left.is_zero() {
-                return Err(ProposeError::Rejected(Rejection::VersionTooNew { needs, has }));
-            }
-            let _in_time = tokio::time::timeout(left, applied.changed()).await;
-        }
     }
 
     /// Parses an id that a caller gave: its own, or one that was reported with an unknown outcome.
@@ -431,6 +390,11 @@ impl Core {
             return Attempt::Refused("command: only the leader itself may propose it".to_owned());
         }
 
+        // A stamp needs the cluster's clock, which a waiting node does not know.
+        if self.progress.is_waiting() {
+            return Attempt::NotLeader(self.leader().filter(|leader| *leader != self.node));
+        }
+
         // After a start or a sleep, this node's folder may be an outdated copy. An entry would then
         // fork the log, so the members are asked first.
         if self.leads() {
@@ -504,7 +468,7 @@ impl Core {
             Attempt::Applied { index, outcome } => {
                 // The forwarding node answers its caller only after it learns of the commit.
                 self.followers.send_commit_now(from);
-                Answer::Proposed { index, outcome: outcome.into(), accepts_batches: Some(true) }
+                Answer::Proposed { index, outcome: outcome.into() }
             }
             Attempt::NotLeader(leader) => {
                 Answer::NotLeader { leader: leader.unwrap_or(NodeId(0)), maybe_written: false }
@@ -512,7 +476,7 @@ impl Core {
             Attempt::MaybeWritten => Answer::NotLeader { leader: NodeId(0), maybe_written: true },
             Attempt::Declined(rejection) => {
                 let outcome = Err(rejection).into();
-                Answer::Proposed { index: DECLINED, outcome, accepts_batches: Some(true) }
+                Answer::Proposed { index: DECLINED, outcome }
             }
             Attempt::Refused(text) => failed_permanently(text),
             Attempt::Fatal(text) => failed(text),
@@ -532,6 +496,7 @@ fn attempt_from_write(written: Written) -> Attempt {
     match written {
         Ok(written) => match written.data {
             Outcome::Done(outcome) => Attempt::Applied { index: written.log_id.index, outcome },
+            Outcome::Deferred => Attempt::MaybeWritten,
             Outcome::Nothing => Attempt::Fatal("a command was applied as a blank entry".into()),
         },
         Err(RaftError::APIError(ClientWriteError::ForwardToLeader(forward))) => {
@@ -558,12 +523,10 @@ fn stopped_error(why: &str, proposal: &Proposal) -> ProposeError {
 )]
 fn attempt_from_answer(answer: Answer) -> Attempt {
     match answer {
-        Answer::Proposed {
-            index: DECLINED, outcome: WireOutcome::Rejection(rejection), ..
-        } => Attempt::Declined(rejection),
-        Answer::Proposed { index, outcome, .. } => {
-            Attempt::Applied { index, outcome: outcome.into() }
+        Answer::Proposed { index: DECLINED, outcome: WireOutcome::Rejection(rejection) } => {
+            Attempt::Declined(rejection)
         }
+        Answer::Proposed { index, outcome } => Attempt::Applied { index, outcome: outcome.into() },
         Answer::NotLeader { maybe_written: true, .. } => Attempt::MaybeWritten,
         Answer::NotLeader { leader, .. } => {
             Attempt::NotLeader((leader > NodeId(0)).then_some(leader))

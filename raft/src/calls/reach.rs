@@ -41,6 +41,8 @@ enum NoAnswerCause {
     /// This node stopped waiting, because it learned of another leader.
     #[error("the leader has changed")]
     Replaced,
+    #[error("the leader runs another version of nexus")]
+    OtherVersion,
     #[error(transparent)]
     Call(CallError),
 }
@@ -207,6 +209,11 @@ impl Core {
             }
         }
 
+        // The leader has connected by now, so its version is known.
+        if call.needs_same_rules() && self.peers.versions().differs(leader) {
+            return Err(NoAnswer { sent: false, cause: NoAnswerCause::OtherVersion });
+        }
+
         // From here on, the call may have been handled even if no answer arrives.
         let answered = tokio::select! {
             biased;
@@ -253,7 +260,7 @@ impl Core {
             match call.await.ok().and_then(|bytes| decode::<Answer>(&bytes).ok()) {
                 Some(Answer::Pong { .. }) => return Intent::Stays,
                 Some(Answer::Failed { retryable: true, .. }) => return Intent::Leaves,
-                // Older nodes answer pings only on the rpc lane.
+                // Early releases answer only on the rpc lane, and a waiting leader yields to them.
                 Some(_) => {}
                 None => break,
             }

@@ -9,7 +9,7 @@
 //!
 //! A leader is settled if it has committed an entry of its own, and is a voter of a membership that
 //! is committed and not joint. Every other leader uses openraft's round. So does a leader that
-//! gets no majority, for example because older nodes refuse the call.
+//! gets no majority.
 //!
 //! # Why such a read is linearizable
 //!
@@ -256,18 +256,5 @@ mod tests {
             [chosen(3, NodeId(1)), chosen(3, NodeId(2)), chosen(4, NodeId(1))],
             [true, false, false]
         );
-    }
-
-    #[test]
-    fn read_index_request_is_compatible_with_older_nodes() {
-        #[derive(Debug, minicbor::Encode, minicbor::Decode)]
-        enum OlderCall {
-            #[n(8)]
-            ReadIndex,
-        }
-        let vote = WireVote { term: 3, node: NodeId(1), committed: true };
-        decode::<OlderCall>(&encode(&Call::ReadIndex(Some(vote)))).unwrap();
-        let call = decode::<Call>(&encode(&OlderCall::ReadIndex)).unwrap();
-        assert!(matches!(call, Call::ReadIndex(None)), "{call:?}");
     }
 }

@@ -15,6 +15,9 @@ use crate::peers::directory::is_not_a_member;
 /// Without a leader, a member counts as up for this long after its last contact. It covers slow
 /// answers and lost packets over several rounds of `seek`, which polls all members each second.
 const LIVENESS_TTL: Duration = Duration::from_secs(10);
+/// A member with older rules counts as up for this long after its last answer. The leader polls it
+/// every five seconds, as it does every member that Raft does not hear.
+const OUTDATED_TTL: Duration = Duration::from_secs(8);
 
 impl Core {
     /// Returns the status as the leader reports it, or a local view, marked stale, if no leader
@@ -33,7 +36,13 @@ impl Core {
             let asked = tokio::time::timeout(timeout, self.ask_leader(&Call::Status, timeout));
             if let Ok(Ok(Answer::Status(mut status))) = asked.await {
                 status.conflicts.extend(self.reported_conflicts());
-                return Status { node: self.node, ..self.mark_self_up(status) };
+                // An older leader may not know what its members need.
+                if status.leader.is_some_and(|leader| self.peers.versions().is_older(leader)) {
+                    status.outdated = self.outdated_members();
+                    self.show_binaries(&mut status.members);
+                }
+                let is_waiting = self.progress.is_waiting();
+                return Status { node: self.node, is_waiting, ..self.mark_self_up(status) };
             }
         }
 
@@ -94,7 +103,7 @@ impl Core {
         let voters: Vec<NodeId> = membership.voter_ids().collect();
         let leads = metrics.current_leader == Some(self.node);
 
-        let members: Vec<MemberStatus> = rows
+        let mut members: Vec<MemberStatus> = rows
             .into_iter()
             .map(|row| {
                 let role =
@@ -140,6 +149,9 @@ impl Core {
             .iter()
             .filter(|member| member.role == MemberRole::Voter && member.state == MemberState::Up)
             .count();
+
+        // This comes after the count: an outdated member is online, but helps no write.
+        self.show_binaries(&mut members);
         Status {
             cluster: self.peers.this_node().cluster.clone(),
             node: self.node,
@@ -157,8 +169,43 @@ impl Core {
             always_on: None,
             conflicts: self.reported_conflicts(),
             stuck: if leads { self.stuck_members() } else { Vec::new() },
+            outdated: self.outdated_members(),
+            is_waiting: self.progress.is_waiting(),
             refused: None,
             is_removed: false,
+        }
+    }
+
+    /// Returns the members whose rules are older than this node's, or than another member's.
+    fn outdated_members(&self) -> Vec<NodeId> {
+        let versions = self.peers.versions();
+        let rows = self.state.view(|view| nexus_domain::cluster::members(view)).unwrap_or_default();
+        let known = rows.iter().filter_map(|row| {
+            // A member that has never started has recorded no version.
+            let recorded = (row.boot > 0).then_some(row.supports);
+            let own = (row.id == self.node).then(|| versions.own());
+            Some((row.id, own.or_else(|| versions.of(row.id)).or(recorded)?))
+        });
+        let known: Vec<(NodeId, u32)> = known.collect();
+
+        let newest = known.iter().map(|(_, version)| *version).max().unwrap_or_default();
+        known.into_iter().filter(|(_, version)| *version < newest).map(|(node, _)| node).collect()
+    }
+
+    /// Corrects the rows of members with other rules, which cannot record their start in the log,
+    /// and whose answers Raft does not count.
+    fn show_binaries(&self, members: &mut [MemberStatus]) {
+        let versions = self.peers.versions();
+        for member in members {
+            if member.id == self.node {
+                member.version.clone_from(&self.peers.this_node().software);
+            } else if let Some(binary) = versions.binary(member.id) {
+                member.version = binary.software;
+            }
+            if versions.is_older(member.id) && self.reach.has_answered(member.id, OUTDATED_TTL) {
+                member.state = MemberState::Up;
+                member.link = None;
+            }
         }
     }
 

@@ -1,8 +1,7 @@
 //! Application streams between members, for data that is too large for a call. This crate only
 //! carries them, on the snapshot lane, so that they never delay entries or heartbeats.
 //!
-//! The receiver's first frame is empty if it accepts the stream, and otherwise has the reason. An
-//! older node closes the stream without a frame.
+//! The receiver's first frame is empty if it accepts the stream, and otherwise has the reason.
 
 use std::sync::Arc;
 use std::time::Duration;

@@ -29,6 +29,6 @@ impl Cluster {
                 && theirs == checksums::tail(own, applied)?;
             Ok((!is_contained).then(|| compare(&former, own)))
         });
-        Ok(compared.map_err(|fault| StoreError::fault(data, &fault))?)
+        Ok(compared.map_err(|fault| StoreError::damaged(data, fault))?)
     }
 }

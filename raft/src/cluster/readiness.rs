@@ -14,10 +14,18 @@ impl Cluster {
         let core = &self.core;
         // A leader that still sends heartbeats may have lost its quorum. Reads have then been
         // failing for a while, which `quorum_lost` reports.
-        if core.has_live_quorum() && !core.quorum_lost() && core.reach.refusal().is_none() {
+        let is_served = core.has_live_quorum() && !core.quorum_lost();
+        if is_served && core.reach.refusal().is_none() && core.version_obstacle().is_none() {
             return None;
         }
         Some(core.outage_reason())
+    }
+
+    /// Returns whether this node applies no entries until its cluster is converted to its rules.
+    /// Its state is then as old as its upgrade.
+    #[must_use]
+    pub fn is_waiting(&self) -> bool {
+        self.core.progress.is_waiting()
     }
 
     /// Returns whether the local state has all writes that are older than `age`. It uses only local

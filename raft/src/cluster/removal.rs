@@ -1,7 +1,7 @@
 //! The removal of a member, which may be this node.
 
+use nexus_domain::NodeId;
 use nexus_domain::command::ClusterCommand;
-use nexus_domain::{NodeId, Rule};
 use nexus_rt::boxed;
 
 use crate::calls::propose::ProposeError;
@@ -33,11 +33,8 @@ impl Cluster {
     /// See [`ProposeError`].
     #[boxed]
     pub async fn remove_lost(&self, node: NodeId) -> Result<(), ProposeError> {
-        let needs_trust = self.read_local(|view| {
-            Ok(Rule::ErasingNeedsTrust.holds_in(view)?
-                && !nexus_domain::consent::trusts(view, node, self.node())?)
-        });
-        if needs_trust.unwrap_or(false) {
+        let trusts = self.read_local(|view| nexus_domain::consent::trusts(view, node, self.node()));
+        if !trusts.unwrap_or(true) {
             return self.act(ClusterCommand::RemoveLost { node }).await;
         }
         self.remove(node).await

@@ -1,56 +1,27 @@
-//! A binary that is too old for its cluster stops and names the required version (decision 103).
+//! A binary refuses the state of a newer one, and a machine with another version cannot join.
 //! Offline members are recorded.
 
+use nexus_domain::command::ConversationCommand;
 use nexus_domain::command::presence::{NodeChange, NodeState};
-use nexus_domain::command::{ConversationCommand, SystemCommand};
 use nexus_domain::conversations::NodeRecord;
 
 use super::*;
 use crate::StoreError;
+use crate::identity::NodeKey;
+use crate::messages::{JoinAnswer, JoinRequest, Versioned};
+use crate::wire::{decode, encode};
 
 async fn propose(node: &Node, command: Command) {
     let request = Request { actor: Actor::Node, id: None, command };
-    // A command that stops the node is never answered.
-    let answer = tokio::time::timeout(TIMEOUT, node.cluster.propose(request)).await;
-    drop(answer.unwrap());
-}
-
-/// Waits until the leader has raised the version to the one that this program supports.
-async fn wait_for_upgrade(node: &Node) {
-    let version = || node.cluster.read_local(|view| nexus_domain::system::state_version(view));
-    let is_newest = |version: &u32| *version == nexus_domain::SUPPORTED;
-    wait_for("the newest version", || version().unwrap(), is_newest).await;
-}
-
-#[tokio::test(flavor = "multi_thread")]
-async fn outdated_node_names_the_required_version() {
-    let folder = tempfile::tempdir().unwrap();
-    let node = Node::found(&folder, Arc::new(SystemClock)).await;
-    wait_for_upgrade(&node).await;
-    // The other members support a newer version. This one said so, too, and was downgraded since.
-    let started = SystemCommand::Started {
-        boot: node.cluster.boot(),
-        nonce: node.cluster.nonce(),
-        supports: nexus_domain::SUPPORTED + 1,
-        software: "9.9.9".to_owned(),
-    };
-    propose(&node, Command::System(started)).await;
-    assert_eq!(*node.cluster.fatal().borrow(), None, "the leader upgraded beyond its program");
-    let upgrade = SystemCommand::Upgrade { to: nexus_domain::SUPPORTED + 1 };
-    propose(&node, Command::System(upgrade)).await;
-    let fatal = || node.cluster.fatal().borrow().clone();
-    let text = wait_for("its end", fatal, Option::is_some).await.unwrap();
-    assert!(text.contains("too old for the cluster: upgrade to 9.9.9"), "{text}");
-    assert!(!text.contains("replace"), "the disk is well: {text}");
+    node.cluster.propose(request).await.unwrap();
 }
 
 #[tokio::test(flavor = "multi_thread")]
 async fn state_of_a_newer_binary_is_refused() {
     let folder = tempfile::tempdir().unwrap();
     let node = Node::found(&folder, Arc::new(SystemClock)).await;
-    wait_for_upgrade(&node).await;
     // The state version, a single row: the newer program has raised it.
-    let newer = nexus_domain::codec::encode_value(&(nexus_domain::SUPPORTED + 1));
+    let newer = nexus_domain::codec::encode_value(&(nexus_domain::STATE_VERSION + 1));
     node.cluster.core.state.current().put([0x02], newer).unwrap();
     let config = node.stop().await;
     let refused = Node::start(config).await.err();
@@ -58,7 +29,30 @@ async fn state_of_a_newer_binary_is_refused() {
         panic!("{refused:?}");
     };
     assert!(path.starts_with(folder.path()), "{}", path.display());
-    assert!(text.contains("too old for the cluster: upgrade to a newer program"), "{text}");
+    assert!(text.contains("install a newer nexus"), "{text}");
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn machine_with_another_version_is_refused_and_keeps_its_invite() {
+    let world = world::World::found().await;
+    let key = NodeKey::generate().unwrap();
+    let binding = [7; 32];
+    let request = world.invited("two", Role::Learner, &key).await;
+    let request = JoinRequest { proof: key.prove_join(&binding).unwrap(), ..request };
+    let from = SocketAddr::from(([127, 0, 0, 1], 1));
+    let ask = async |bytes: &[u8]| world.one.core.answer_join(from, binding, bytes).await;
+    let ask_as = async |state_version| {
+        let answer = ask(&encode(&Versioned { state_version, message: request.clone() })).await;
+        decode::<Versioned<JoinAnswer>>(&answer).unwrap().message
+    };
+
+    let unversioned: JoinAnswer = decode(&ask(&encode(&request)).await).unwrap();
+    for answer in [unversioned, ask_as(nexus_domain::STATE_VERSION + 1).await] {
+        let JoinAnswer::Refused(text) = answer else { panic!("{answer:?}") };
+        assert!(text.contains("install the same version on both machines"), "{text}");
+    }
+    let answer = ask_as(nexus_domain::STATE_VERSION).await;
+    assert!(matches!(answer, JoinAnswer::Welcome { .. }), "{answer:?}");
 }
 
 #[tokio::test(flavor = "multi_thread")]

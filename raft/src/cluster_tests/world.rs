@@ -53,7 +53,9 @@ async fn start(
     identity: NodeIdentity,
 ) -> Node {
     let (core, detours, transport) =
-        start_in_memory(net, &config, &member, &identity).await.unwrap();
+        start_in_memory(net, &config, &member, &identity, nexus_domain::STATE_VERSION)
+            .await
+            .unwrap();
     Node { core, detours, transport, jobs: config.jobs, _folder: folder }
 }
 

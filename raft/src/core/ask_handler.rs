@@ -7,7 +7,6 @@ use bytes::Bytes;
 use futures::future::BoxFuture;
 use nexus_domain::NodeId;
 
-use crate::compat::UNKNOWN_QUESTION;
 use crate::transport::Duplex;
 
 /// A failed application call.
@@ -24,7 +23,7 @@ pub enum AskError {
 impl AskError {
     /// Returns the error with which this version of nexus refuses an unknown call.
     pub fn unsupported_by(version: &str) -> Self {
-        Self::Unsupported(format!("it runs nexus {version}, which {UNKNOWN_QUESTION}"))
+        Self::Unsupported(format!("it runs nexus {version}, which cannot answer that"))
     }
 }
 

@@ -20,7 +20,7 @@ pub(crate) type Queued = (Bytes, oneshot::Sender<Answer>);
 pub(crate) struct Forwards {
     /// Permits for proposals that bypass the queue.
     single: Semaphore,
-    /// The leader whose latest answer said that it accepts batches.
+    /// The leader that has answered the latest single proposal.
     batch_leader: Mutex<Option<NodeId>>,
     /// Set when the job that sends the batches starts. The limit of pending proposals bounds it.
     queue: OnceLock<mpsc::UnboundedSender<Queued>>,
@@ -45,7 +45,7 @@ impl Forwards {
         self.single.try_acquire().ok()
     }
 
-    /// Returns the queue, if it is open and `leader` accepts batches.
+    /// Returns the queue, if it is open and batches go to `leader`.
     pub(crate) fn queue_for(&self, leader: NodeId) -> Option<&mpsc::UnboundedSender<Queued>> {
         if self.batch_leader() == Some(leader) { self.queue.get() } else { None }
     }
@@ -55,7 +55,7 @@ impl Forwards {
         *lock(&self.batch_leader)
     }
 
-    /// Records the leader that accepts batches. With `None`, proposals are forwarded singly.
+    /// Records the leader to which batches go. With `None`, proposals are forwarded singly.
     pub(crate) fn set_batch_leader(&self, leader: Option<NodeId>) {
         *lock(&self.batch_leader) = leader;
     }

@@ -4,7 +4,7 @@
 //! open for long while others are made.
 
 use std::collections::BTreeMap;
-use std::sync::atomic::{AtomicU32, AtomicU64, Ordering};
+use std::sync::atomic::{AtomicU64, Ordering};
 use std::sync::{Mutex, MutexGuard};
 use std::time::Duration;
 
@@ -34,9 +34,6 @@ pub(crate) struct Requests {
     slots: Semaphore,
     /// One permit for each byte that may be pending.
     bytes: Semaphore,
-    /// A state version that the cluster is known to have reached. The version never falls, so most
-    /// writes need not read it from the state.
-    state_version: AtomicU32,
 }
 
 /// The state of an open request.
@@ -58,7 +55,6 @@ impl Requests {
             open: Mutex::default(),
             slots: Semaphore::new(waiting),
             bytes: Semaphore::new(bytes),
-            state_version: AtomicU32::new(0),
         }
     }
 
@@ -103,16 +99,6 @@ impl Requests {
             open.pop_first();
         }
         open
-    }
-
-    /// Returns the highest state version that a write has found so far; 0 before the first.
-    pub(crate) fn known_state_version(&self) -> u32 {
-        self.state_version.load(Ordering::Relaxed)
-    }
-
-    /// Records that the cluster has reached a state version.
-    pub(crate) fn record_state_version(&self, version: u32) {
-        self.state_version.fetch_max(version, Ordering::Relaxed);
     }
 }
 

@@ -1,4 +1,4 @@
-//! Background duties: timers, the cluster's time, the state version, finding lost members, and what
+//! Background duties: timers, the cluster's time, finding lost members, and what
 //! each node announces after a start.
 
 use std::net::SocketAddr;
@@ -7,7 +7,7 @@ use std::time::Duration;
 
 use futures::StreamExt as _;
 use nexus_domain::command::ClusterCommand;
-use nexus_domain::{Actor, Command, NodeId, Rejection, SUPPORTED, SystemCommand};
+use nexus_domain::{Actor, Command, NodeId, Rejection, SystemCommand};
 use nexus_rt::next_aligned_tick;
 
 use crate::calls::propose::{ProposeError, Request};
@@ -58,8 +58,7 @@ pub(crate) async fn follow_state(core: Arc<Core>) {
     }
 }
 
-/// While this node leads, fires due timers, corrects the cluster's time and raises the state
-/// version.
+/// While this node leads, fires due timers and corrects the cluster's time.
 pub(crate) async fn run_leader_duties(core: Arc<Core>) {
     let mut duties = core.progress.duties.subscribe();
     let mut raft = core.raft_status.subscribe();
@@ -108,12 +107,8 @@ pub(crate) async fn announce(
     describe: ClusterCommand,
 ) {
     let this_node = core.peers.this_node();
-    let started = Command::System(SystemCommand::Started {
-        boot: this_node.boot,
-        nonce: this_node.nonce,
-        supports: SUPPORTED,
-        software: this_node.software.clone(),
-    });
+    let started = core.started_command();
+    core.progress.wait_until_converted().await;
     let founded = core.state.view(|view| nexus_domain::cluster::info(view));
     let founding = if matches!(founded, Ok(None)) { founding } else { None };
     let describe = Command::Cluster(describe);
@@ -145,6 +140,17 @@ pub(crate) async fn announce(
 }
 
 impl Core {
+    /// Returns the command that records this node's start.
+    pub(super) fn started_command(&self) -> Command {
+        let this_node = self.peers.this_node();
+        Command::System(SystemCommand::Started {
+            boot: this_node.boot,
+            nonce: this_node.nonce,
+            supports: this_node.state_version,
+            software: this_node.software.clone(),
+        })
+    }
+
     /// Waits until [`announce`] has founded the cluster. Before that, this node is not a member,
     /// and its writes would be refused.
     pub(crate) async fn wait_until_founded(&self) {
@@ -195,6 +201,7 @@ impl Core {
                 self.reach.forget(&gone);
                 self.peers.history.retain_conflicts(&self.peers.others());
                 self.peers.clocks().forget(&gone);
+                self.peers.versions().forget(&gone);
                 self.freshness.forget(&gone);
                 gone.into_iter().for_each(|node| self.transport.disconnect(node));
             }
@@ -244,13 +251,7 @@ impl Core {
         let wall = self.clock.wall_millis();
         let (tick, at) = self.stamp();
         let now = nexus_domain::clock::Clock { tick, at };
-        let (first, supported, version) = self.state.view(|view| {
-            Ok((
-                nexus_domain::due::first(view)?,
-                nexus_domain::system::supported_by_all(view, tick)?,
-                nexus_domain::system::state_version(view)?,
-            ))
-        })?;
+        let first = self.state.view(|view| nexus_domain::due::first(view))?;
 
         let step = nexus_domain::clock::needs_step(now, wall);
         if let Some(at) = step
@@ -259,12 +260,6 @@ impl Core {
             return Ok(LeaderAction::Propose(SystemCommand::ClockStep { at }));
         }
         let idle = if step.is_some() { CLOCK_CHECK_INTERVAL } else { CHECK_INTERVAL_MAX };
-
-        // Never beyond this binary's version, whatever an earlier boot announced.
-        if supported.min(SUPPORTED) > version {
-            let to = version.saturating_add(1);
-            return Ok(LeaderAction::Propose(SystemCommand::Upgrade { to }));
-        }
 
         let Some(due) = first else { return Ok(LeaderAction::Wait(idle)) };
         if due.due > tick {

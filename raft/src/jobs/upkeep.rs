@@ -13,6 +13,7 @@ use crate::core::Core;
 use crate::jobs::retention::{self, KEEP_BYTES_MAX, KEEP_TICKS, PurgeInput};
 use crate::machine::gauge;
 use crate::peers::freshness::min_replicated_index;
+use crate::snapshot::SnapshotFolder;
 use crate::store::log::LogStore;
 
 /// The interval between upkeep runs.
@@ -22,6 +23,12 @@ const CHECK_INTERVAL: Duration =
 const AGE_CHECK_INTERVAL: Duration = Duration::from_secs(if cfg!(test) { 0 } else { 60 });
 /// The maximum number of consecutive entries without a timestamp; each election adds one.
 const UNTIMED_ENTRIES_MAX: u64 = 64;
+/// The timeout for a snapshot, including the wait for an earlier backup that is still being read.
+pub(crate) const SNAPSHOT_TIMEOUT: Duration = Duration::from_secs(120);
+/// The interval between snapshot requests.
+const TRIGGER_INTERVAL: Duration = Duration::from_secs(2);
+/// The interval between checks of the newest snapshot.
+const POLL_INTERVAL: Duration = Duration::from_millis(20);
 
 /// The state that upkeep keeps between runs.
 #[derive(Debug)]
@@ -95,6 +102,26 @@ impl Core {
         }
     }
 
+    /// Returns a snapshot that reaches at least up to an index, and makes one if there is none.
+    pub(crate) async fn snapshot_from(&self, index: u64) -> Option<SnapshotFolder> {
+        let newest = || {
+            let folder = self.snapshots.newest_folder();
+            folder.filter(|folder| folder.manifest().index() >= index)
+        };
+        let begun = Instant::now();
+        while begun.elapsed() < SNAPSHOT_TIMEOUT {
+            if let Some(folder) = newest() {
+                return Some(folder);
+            }
+            self.snapshot().await;
+            let asked = Instant::now();
+            while asked.elapsed() < TRIGGER_INTERVAL && newest().is_none() {
+                tokio::time::sleep(POLL_INTERVAL).await;
+            }
+        }
+        newest()
+    }
+
     /// Purges the part of the log that a snapshot durably covers and no known member needs any
     /// more.
     async fn purge(&self, state: &mut UpkeepState) {
@@ -165,14 +192,15 @@ impl Core {
     }
 }
 
-/// Returns the tick of an entry, or of the next one that has a tick. Blank and membership entries
-/// have none.
+/// Returns the tick of an entry, or of the next one that has a tick. Blank, membership and Convert
+/// entries have none, and a command of an older release may not be readable.
 fn tick_at(log: &LogStore, index: u64) -> io::Result<Option<u64>> {
     for index in index..index.saturating_add(UNTIMED_ENTRIES_MAX) {
         let Some(entry) = log.entry(index)? else { return Ok(None) };
-        if let EntryPayload::Normal(data) = &entry.payload {
-            let entry = nexus_domain::codec::decode_entry(index, &data.0);
-            return entry.map(|entry| Some(entry.stamp.tick)).map_err(io::Error::other);
+        if let EntryPayload::Normal(data) = &entry.payload
+            && let Ok(entry) = nexus_domain::codec::decode_entry(index, &data.0)
+        {
+            return Ok(Some(entry.stamp.tick));
         }
     }
     Ok(None)

@@ -92,7 +92,7 @@ pub(crate) async fn run(core: Arc<Core>) {
     let mut compared = ComparisonState::default();
     loop {
         tokio::time::sleep(COMPARE_INTERVAL).await;
-        if !core.leads() {
+        if !core.leads() || core.progress.is_waiting() {
             compared = ComparisonState::default();
             core.divergence.publish(None);
             continue;
@@ -219,6 +219,10 @@ impl Core {
         majority: Option<WireDigests>,
     ) -> Answer {
         self.wait_applied(index, APPLY_TIMEOUT).await;
+        // This state is about to be replaced by the converted one.
+        if self.progress.is_waiting() {
+            return Answer::Digest { kept: None };
+        }
         let kept = match self.state.view(|view| digest::kept(view, index)) {
             Ok(kept) => kept,
             Err(fault) => return failed(fault),

@@ -20,7 +20,7 @@
 //!    secret, its public key, a proof bound to this connection, its name, and the addresses at
 //!    which it listens.
 //! 4. Any member: `quic/accept.rs` `newcomer` (attempts are counted by source, `quic/rate.rs`) →
-//!    `raft/src/server.rs` `serve_join` → `membership/join.rs` `join_machine`, which asks the
+//!    `raft/src/membership/join.rs` `answer_join` → `join_machine`, which asks the
 //!    leader (`Call::Admit`) unless it leads itself.
 //! 5. Leader: `admit_machine` confirms that it leads, checks the secret, and proposes `Admit`.
 //!    `raft/domain/src/cluster.rs` `admit` uses up the invite, and makes the node id from the
@@ -36,15 +36,16 @@ use std::net::SocketAddr;
 use std::sync::Arc;
 use std::time::Duration;
 
+use bytes::Bytes;
 use nexus_domain::command::ClusterCommand;
 use nexus_domain::{Actor, Command, Fault, NodeId, Rejection, Reply};
 
 use crate::calls::propose::{ProposeError, Request};
 use crate::core::Core;
-use crate::identity::{AuthorityError, SecretHash};
+use crate::identity::{AuthorityError, SecretHash, join_proof_is_valid};
 use crate::membership::signers::SignerError;
-use crate::messages::{Answer, Call, JoinAnswer, JoinRequest, KnownMember};
-use crate::transport::Lane;
+use crate::messages::{Answer, Call, JoinAnswer, JoinRequest, KnownMember, Versioned};
+use crate::transport::{ChannelBinding, Lane};
 use crate::wire::{decode, encode};
 
 /// The number of wrong secrets that invalidates an invite.
@@ -71,6 +72,53 @@ pub(crate) enum CertifyError {
 }
 
 impl Core {
+    /// Answers a machine that has no certificate yet.
+    pub(crate) async fn answer_join(
+        self: &Arc<Self>,
+        from: SocketAddr,
+        binding: ChannelBinding,
+        request: &[u8],
+    ) -> Bytes {
+        let state_version = self.state.version();
+        let other_version = || {
+            JoinAnswer::Refused(format!(
+                "the cluster runs nexus {}, whose data differs from that of this nexus: install \
+                 the same version on both machines, then use the invite again",
+                self.peers.this_node().software
+            ))
+        };
+        // A release that sends no version can read only an answer without one.
+        let Ok(request) = decode::<Versioned<JoinRequest>>(request) else {
+            return encode(&other_version());
+        };
+
+        let message = if request.state_version == state_version {
+            self.serve_join(from, binding, request.message).await
+        } else {
+            other_version()
+        };
+        encode(&Versioned { state_version, message })
+    }
+
+    /// Checks that a joining machine holds its key, and has it admitted.
+    async fn serve_join(
+        self: &Arc<Self>,
+        from: SocketAddr,
+        binding: ChannelBinding,
+        request: JoinRequest,
+    ) -> JoinAnswer {
+        if !join_proof_is_valid(&request.public_key, &binding, &request.proof) {
+            return JoinAnswer::Refused(
+                "join request: does not prove that the sender holds its key".to_owned(),
+            );
+        }
+
+        let invite = &request.invite;
+        let name = &request.name;
+        tracing::info!(%from, invite, name, "a machine wants to join");
+        self.join_machine(JoinRequest { proof: Vec::new(), ..request }).await
+    }
+
     /// Answers a joining machine, as the leader or by asking it.
     pub(crate) async fn join_machine(self: &Arc<Self>, request: JoinRequest) -> JoinAnswer {
         if self.leads() {

@@ -181,7 +181,7 @@ impl Core {
         }
         self.propose_states(vec![NodeChange { node, state }]).await;
 
-        // A third voter may have left since the member's handover, and older nodes ask for none.
+        // A third voter may have left since the member's handover.
         self.continue_without(node, HANDOVER_TIMEOUT).await;
         // A leader that was handing over could not write the entry. Repeating it is harmless.
         if self.leads() { Answer::Written } else { redirect() }

@@ -46,7 +46,8 @@ pub(crate) async fn run(core: Arc<Core>) {
             resumed_at = Some(Instant::now());
         }
 
-        let now_leads = core.leads();
+        // A waiting node would plan with the members of an outdated state.
+        let now_leads = core.leads() && !core.progress.is_waiting();
         if now_leads != leads {
             resumed_at = None;
             leads = now_leads;

@@ -12,7 +12,7 @@ use std::time::Duration;
 
 use nexus_domain::cluster::{ClusterInfo, Signers};
 use nexus_domain::command::{ClusterCommand, Role};
-use nexus_domain::{Actor, Command, Fault, NodeId, Rule};
+use nexus_domain::{Actor, Command, Fault, NodeId};
 use nexus_rt::{JobError, error_chain, next_aligned_tick};
 use rustls::pki_types::CertificateDer;
 use tokio::time::timeout_at;
@@ -125,7 +125,7 @@ impl Core {
     /// Takes the next step towards having enough signers with the current authority's key.
     async fn reconcile_signers(&self, data: &Path) -> Result<(), SignerError> {
         let Some((info, signers)) = self.signers()? else { return Ok(()) };
-        if !Rule::SignersAreRecorded.holds_at(info.state_version) {
+        if self.progress.is_waiting() {
             return Ok(());
         }
 

@@ -54,6 +54,13 @@ pub struct Status {
     /// The member that has the only vote whenever it is online, if the cluster has one voter.
     #[n(15)]
     pub always_on: Option<NodeId>,
+    /// The members whose binary has older rules than another member's, and so needs an upgrade.
+    #[cbor(n(16), default)]
+    pub outdated: Vec<NodeId>,
+    /// True if the answering node applies no entries until the cluster is converted to its rules.
+    /// Never sent by the leader.
+    #[cbor(skip)]
+    pub is_waiting: bool,
     /// The reason why another member rejects the answering node, and the fix. Never sent by the
     /// leader.
     #[cbor(skip)]
@@ -94,10 +101,10 @@ pub struct MemberStatus {
     /// The lead of its wall clock over the leader's, in milliseconds, if a leader knows it.
     #[n(8)]
     pub clock_ahead_millis: Option<i64>,
-    /// The leader's prediction for a member that is online. Older leaders send `None`.
+    /// The leader's prediction for a member that is online.
     #[n(9)]
     pub writes_without: Option<WritesWithout>,
-    /// Its link with the leader, while the log has it as online. Older leaders send `None`.
+    /// Its link with the leader, while the log has it as online.
     #[n(10)]
     pub link: Option<LinkStatus>,
 }

@@ -21,6 +21,7 @@ use openraft::errors::{NetworkError, RPCError, Timeout};
 use openraft::raft::{AppendEntriesRequest, AppendResult};
 use tokio::sync::Notify;
 
+use crate::conversion::converts_to;
 use crate::messages::{WireAppend, WireStreamAnswer};
 use crate::network::commit_notice::Coalesced;
 use crate::peers::raft_view::RaftView;
@@ -50,14 +51,22 @@ pub(super) struct AppendStream<S> {
     /// Signals that a caller on the follower waits for a commit notice.
     urgent: Arc<Notify>,
     raft: RaftView,
+    /// The follower's state version.
+    version: u32,
 }
 
 impl<S: Stream<Item = Request> + Unpin> AppendStream<S> {
-    pub(super) fn new(requests: S, duplex: Duplex, urgent: Arc<Notify>, raft: RaftView) -> Self {
+    pub(super) fn new(
+        requests: S,
+        duplex: Duplex,
+        urgent: Arc<Notify>,
+        raft: RaftView,
+        version: u32,
+    ) -> Self {
         let Duplex { sender, receiver } = duplex;
         let requests = Coalesced::new(requests, urgent.clone());
         let answers = Answers { receiver, ignored: 0 };
-        Self { requests, sender, answers, acknowledged: None, urgent, raft }
+        Self { requests, sender, answers, acknowledged: None, urgent, raft, version }
     }
 
     /// Sends the next request and returns its answer; `None` if either side has ended the stream.
@@ -73,6 +82,10 @@ impl<S: Stream<Item = Request> + Unpin> AppendStream<S> {
             };
             if commits_for_later_leader(&request) {
                 return None;
+            }
+            // A follower that lacks this entry accepts no later one either.
+            if request.entries.iter().any(|entry| converts_to(entry) > Some(self.version)) {
+                return Some(Err(super::outdated()));
             }
             if needs_answer(&request, self.acknowledged) {
                 break request;

@@ -1,8 +1,6 @@
 //! Sending a snapshot: first its manifest, then only what the receiver lacks.
 
-use std::fs::File;
 use std::io;
-use std::os::unix::fs::FileExt as _;
 use std::time::Duration;
 
 use nexus_domain::NodeId;
@@ -10,6 +8,7 @@ use tokio::time::Instant;
 
 use crate::messages::{Answer, Call};
 use crate::snapshot::SnapshotFolder;
+use crate::snapshot::manifest::Manifest;
 use crate::snapshot::receive::Missing;
 use crate::transport::{CallError, Lane, Transport};
 use crate::types::Vote;
@@ -18,7 +17,7 @@ use crate::wire::{WireError, decode, encode};
 /// The size of a transfer's first chunk, which takes about five seconds at 0.1 Mbit/s.
 const CHUNK_BYTES_MIN: u64 = 64 << 10;
 /// The size of a chunk on a fast link.
-const CHUNK_BYTES_MAX: u64 = 512 << 10;
+pub(crate) const CHUNK_BYTES_MAX: u64 = 512 << 10;
 /// Chunks grow while they take less than this, and shrink if they take longer.
 const CHUNK_TIME_TARGET: Duration = Duration::from_secs(2);
 /// The timeout for one chunk.
@@ -38,8 +37,8 @@ const PROGRESS_INTERVAL: Duration = Duration::from_secs(5);
 pub(crate) enum SendError {
     #[error(transparent)]
     Call(CallError),
-    #[error("snapshot file {name} cannot be read")]
-    Read { name: String, source: io::Error },
+    #[error("a snapshot file cannot be read")]
+    Read(#[source] io::Error),
     #[error("receiver: {0}")]
     Receiver(String),
     #[error("receiver: {0}")]
@@ -69,7 +68,7 @@ pub(crate) async fn send(
         other => return Err(unexpected(&other)),
     };
 
-    let mut progress = Progress::new(to, missing.iter().map(|part| size(snapshot, *part)).sum());
+    let mut progress = Progress::new(to, missing.iter().map(|part| size(manifest, *part)).sum());
     for part in missing {
         send_file(transport, to, snapshot, &id, part, &mut progress).await?;
     }
@@ -83,7 +82,7 @@ pub(crate) async fn send(
 /// Sends the request to install, and repeats it while it has no answer: a lost call looks like a
 /// long installation, and the receiver gets no entries until this ends.
 ///
-/// A repeat counts only if it succeeds, because older receivers refuse it while they install.
+/// A repeat counts only if it succeeds: the first call reports a failure.
 async fn install(
     transport: &dyn Transport,
     to: NodeId,
@@ -113,19 +112,13 @@ async fn send_file(
     part: Missing,
     progress: &mut Progress,
 ) -> Result<(), SendError> {
-    let entry = usize::try_from(part.file)
-        .ok()
-        .and_then(|file| snapshot.manifest().files.get(file))
-        .ok_or_else(|| SendError::Receiver(format!("wants file {}, there is none", part.file)))?;
-    let read = |source| SendError::Read { name: entry.name.clone(), source };
-    let file = File::open(snapshot.path().join(&entry.name)).map_err(read)?;
+    let Missing { file, mut offset } = part;
+    let end = offset.saturating_add(size(snapshot.manifest(), part));
 
-    let mut offset = part.offset;
-    while offset < entry.bytes {
-        let length = progress.chunk_bytes.min(entry.bytes.saturating_sub(offset));
-        let mut bytes = vec![0; usize::try_from(length).unwrap_or_default()];
-        file.read_exact_at(&mut bytes, offset).map_err(read)?;
-        let chunk = Call::Chunk { id: id.into(), file: part.file, offset, bytes: bytes.into() };
+    while offset < end {
+        let length = progress.chunk_bytes.min(end.saturating_sub(offset));
+        let bytes = snapshot.read(file, offset, length).map_err(SendError::Read)?;
+        let chunk = Call::Chunk { id: id.into(), file, offset, bytes };
 
         let begun = Instant::now();
         let answer = call(transport, to, &chunk, CHUNK_TIMEOUT).await?;
@@ -134,21 +127,24 @@ async fn send_file(
         }
 
         offset = offset.saturating_add(length);
-        progress.resize_chunks(length, begun.elapsed());
-        progress.advance(length).await;
+        progress.advance(length, begun.elapsed()).await;
     }
     Ok(())
 }
 
 /// Returns the size in bytes of a missing part.
-fn size(snapshot: &SnapshotFolder, part: Missing) -> u64 {
+pub(crate) fn size(manifest: &Manifest, part: Missing) -> u64 {
     usize::try_from(part.file)
         .ok()
-        .and_then(|file| snapshot.manifest().files.get(file))
+        .and_then(|file| manifest.files.get(file))
         .map_or(0, |file| file.bytes.saturating_sub(part.offset))
 }
 
-async fn call(
+/// Makes a call of a transfer.
+///
+/// # Errors
+/// Fails if the link breaks, or the member answers with a failure.
+pub(crate) async fn call(
     transport: &dyn Transport,
     to: NodeId,
     call: &Call,
@@ -170,8 +166,8 @@ fn unexpected(answer: &Answer) -> SendError {
 }
 
 /// Fits the chunks to the link, limits the rate, and logs the progress.
-struct Progress {
-    to: NodeId,
+pub(crate) struct Progress {
+    peer: NodeId,
     total: u64,
     sent: u64,
     chunk_bytes: u64,
@@ -180,10 +176,16 @@ struct Progress {
 }
 
 impl Progress {
-    fn new(to: NodeId, total: u64) -> Self {
-        tracing::info!(to = to.0, bytes = total, "snapshot: sending");
+    /// Begins a transfer of `total` bytes to a member, or from it.
+    pub(crate) fn new(peer: NodeId, total: u64) -> Self {
+        tracing::info!(peer = peer.0, bytes = total, "snapshot: transferring");
         let now = Instant::now();
-        Self { to, total, sent: 0, chunk_bytes: CHUNK_BYTES_MIN, begun: now, logged_at: now }
+        Self { peer, total, sent: 0, chunk_bytes: CHUNK_BYTES_MIN, begun: now, logged_at: now }
+    }
+
+    /// Returns the size of the next chunk.
+    pub(crate) fn chunk_bytes(&self) -> u64 {
+        self.chunk_bytes
     }
 
     fn resize_chunks(&mut self, sent: u64, elapsed: Duration) {
@@ -197,11 +199,13 @@ impl Progress {
     }
 
     /// Counts a chunk as sent, and pauses if the transfer is ahead of [`BYTES_PER_SECOND`].
-    async fn advance(&mut self, bytes: u64) {
+    pub(crate) async fn advance(&mut self, bytes: u64, elapsed: Duration) {
+        self.resize_chunks(bytes, elapsed);
         self.sent = self.sent.saturating_add(bytes);
         if self.logged_at.elapsed() >= PROGRESS_INTERVAL {
             self.logged_at = Instant::now();
-            tracing::info!(to = self.to.0, sent = self.sent, of = self.total, "snapshot: sending");
+            let Self { peer, sent, total, .. } = *self;
+            tracing::info!(peer = peer.0, sent, of = total, "snapshot: transferring");
         }
         let due = Duration::from_millis(self.sent.saturating_mul(1000) / BYTES_PER_SECOND);
         tokio::time::sleep_until(self.begun + due).await;

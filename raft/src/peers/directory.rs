@@ -13,23 +13,25 @@ use std::net::SocketAddr;
 use std::sync::atomic::{AtomicU64, Ordering};
 use std::sync::{Arc, Mutex};
 
-use nexus_domain::{NodeId, SUPPORTED};
+use nexus_domain::NodeId;
 use nexus_rt::lock;
 use rustls::pki_types::CertificateDer;
 
-use crate::compat;
 use crate::messages::{CurrentAuthority, KnownMember, MemberAddresses};
 use crate::peers::clocks::Clocks;
 use crate::peers::history::{History, Sender};
+use crate::peers::versions::Versions;
 use crate::snapshot::manifest;
 use crate::store::local::{Local, PeerRecord, PeerRecords};
 use crate::store::state::StateStore;
 use crate::transport::{Directory, Hello, Lane, PROTOCOL, Refusal, code};
 
-/// Refusal code: there is no such member. Older nodes send `code::OWNER` for this and the next.
+/// Refusal code: there is no such member.
 const NOT_A_MEMBER: u32 = code::OWNER + 2;
 /// Refusal code: the key is not the one recorded for this member.
 const WRONG_KEY: u32 = code::OWNER + 3;
+/// Part of that refusal's text, which is all that a TLS handshake can carry.
+const NOT_A_MEMBER_TEXT: &str = "is not a member of this cluster";
 /// Addresses kept per node from discovery, other members and the user.
 const HINTS_MAX: usize = 8;
 /// The file in `local/` that holds the peer records.
@@ -45,6 +47,7 @@ pub(crate) struct ThisNode {
     /// Boot numbers and nonces of the folder's latest starts, this one last.
     pub(crate) starts: Vec<(u64, u64)>,
     pub(crate) software: String,
+    pub(crate) state_version: u32,
     /// The authority that has admitted it; it may have been replaced since.
     pub(crate) authority: CertificateDer<'static>,
 }
@@ -55,6 +58,7 @@ pub(crate) struct PeerDirectory {
     this_node: ThisNode,
     pub(crate) history: History,
     clocks: Arc<Clocks>,
+    versions: Arc<Versions>,
     local: Local,
     /// The highest applied index seen: a node with a greater id may have been admitted since.
     applied: AtomicU64,
@@ -120,6 +124,7 @@ impl PeerDirectory {
             );
         }
         Self {
+            versions: Arc::new(Versions::new(this_node.state_version)),
             this_node,
             history,
             clocks,
@@ -302,6 +307,11 @@ impl PeerDirectory {
     pub(crate) fn clocks(&self) -> &Arc<Clocks> {
         &self.clocks
     }
+
+    /// Returns the members' versions.
+    pub(crate) fn versions(&self) -> &Arc<Versions> {
+        &self.versions
+    }
 }
 
 impl Tables {
@@ -358,10 +368,8 @@ fn check_record(seen: &PeerRecord, peer: &Hello) -> Result<(), OldFolder> {
 pub(crate) fn is_not_a_member(refusal: &Refusal) -> bool {
     // TLS has no codes of ours, and refuses a removed node whose authority is long forgotten.
     let is_in_handshake =
-        refusal.code == code::CERTIFICATE && refusal.text.contains(compat::NOT_A_MEMBER);
-    refusal.code == NOT_A_MEMBER
-        || is_in_handshake
-        || compat::is_not_a_member(refusal.code, &refusal.text)
+        refusal.code == code::CERTIFICATE && refusal.text.contains(NOT_A_MEMBER_TEXT);
+    refusal.code == NOT_A_MEMBER || is_in_handshake
 }
 
 impl Directory for PeerDirectory {
@@ -373,7 +381,7 @@ impl Directory for PeerDirectory {
             boot: self.this_node.boot,
             nonce: self.this_node.nonce,
             snapshot_format: manifest::FORMAT,
-            state_version: SUPPORTED,
+            state_version: self.this_node.state_version,
             software: self.this_node.software.clone(),
             wall_millis: self.clocks.wall_millis(),
             starts: self.this_node.starts.clone(),
@@ -398,9 +406,8 @@ impl Directory for PeerDirectory {
             Lane::Log | Lane::Heartbeat | Lane::Snapshot | Lane::Relay if newer => Ok(()),
             Lane::Log | Lane::Heartbeat | Lane::Snapshot | Lane::Rpc | Lane::Relay => {
                 let text = format!(
-                    "node {node} {} (removed, or not known here yet); a removed machine joins \
-                     again with a new invite and an empty folder",
-                    compat::NOT_A_MEMBER
+                    "node {node} {NOT_A_MEMBER_TEXT} (removed, or not known here yet); a removed \
+                     machine joins again with a new invite and an empty folder"
                 );
                 Err(Refusal::new(NOT_A_MEMBER, text))
             }
@@ -444,6 +451,7 @@ impl Directory for PeerDirectory {
         }
         drop(tables);
         self.clocks.record(peer.node, peer.wall_millis);
+        self.versions.record(peer);
         Ok(())
     }
 

@@ -11,14 +11,13 @@ use std::fs::File;
 use std::io::{self, Read as _, Seek as _, Write};
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
-use std::time::Duration;
 
 use nexus_domain::{Direction, Fault, KeyRange};
 use tar::{EntryType, Header};
-use tokio::time::Instant;
 
 use crate::calls::read::{Fresh, ReadError};
 use crate::core::Core;
+use crate::jobs::upkeep::SNAPSHOT_TIMEOUT;
 use crate::snapshot::manifest::{self, FileEntry, Manifest};
 use crate::snapshot::{MANIFEST, SnapshotFolder};
 use crate::store::rocks::{Direct, io_error, scan};
@@ -28,12 +27,6 @@ use crate::wire::seal;
 pub(super) const TAR_BLOCK_BYTES: u64 = 512;
 /// The size of the two empty blocks that end an archive.
 pub(super) const TAR_END_BYTES: u64 = 2 * TAR_BLOCK_BYTES;
-/// The timeout for a snapshot, including the wait for an earlier backup that is still being read.
-const SNAPSHOT_TIMEOUT: Duration = Duration::from_secs(120);
-/// The interval between snapshot requests.
-const TRIGGER_INTERVAL: Duration = Duration::from_secs(2);
-/// The interval between checks of the newest snapshot.
-const POLL_INTERVAL: Duration = Duration::from_millis(20);
 /// The name of the list of attachments.
 pub(super) const ATTACHMENTS: &str = "attachments";
 
@@ -198,26 +191,6 @@ impl Core {
         let snapshot = self.snapshot_from(applied).await.ok_or(BackupError::NoSnapshot)?;
         let applied = snapshot.manifest().index();
         Ok(Fresh { value: Backup { snapshot, attachments: Vec::new() }, applied, stale })
-    }
-
-    /// Returns a snapshot that reaches at least up to an index, and makes one if there is none.
-    async fn snapshot_from(&self, index: u64) -> Option<SnapshotFolder> {
-        let newest = || {
-            let folder = self.snapshots.newest_folder();
-            folder.filter(|folder| folder.manifest().index() >= index)
-        };
-        let begun = Instant::now();
-        while begun.elapsed() < SNAPSHOT_TIMEOUT {
-            if let Some(folder) = newest() {
-                return Some(folder);
-            }
-            self.snapshot().await;
-            let asked = Instant::now();
-            while asked.elapsed() < TRIGGER_INTERVAL && newest().is_none() {
-                tokio::time::sleep(POLL_INTERVAL).await;
-            }
-        }
-        newest()
     }
 }
 

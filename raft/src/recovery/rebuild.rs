@@ -17,11 +17,14 @@ use nexus_domain::repos::{self, Repository};
 use nexus_domain::{NodeId, Overlay, codec, digest};
 use nexus_rt::{Jobs, boxed, error_chain};
 use openraft::storage::{RaftLogStorage as _, RaftSnapshotBuilder as _};
-use openraft::{EmptyNode, EntryPayload, RaftLogReader as _};
+use openraft::{EmptyNode, EntryPayload};
 
+use crate::conversion;
+use crate::conversion::migration::migrate;
 use crate::identity::NodeIdentity;
 use crate::jobs::conflicts;
-use crate::machine::{BATCH_ENTRIES, write_entries};
+use crate::machine::Rules;
+use crate::machine::waiting::replay;
 use crate::peers::freshness::saved_complete_time;
 use crate::recovery::backup::BackupError;
 use crate::recovery::unpack::unpack;
@@ -176,7 +179,7 @@ fn summarize(data: &Path) -> Result<FolderSummary, RebuildError> {
     let state = StateStore::open(data, &cache())?;
     let generation = state.current();
     let unusable = |source| RebuildError::from(StoreError::io(data)(source));
-    let fault = |fault| RebuildError::from(StoreError::fault(generation.path(), &fault));
+    let fault = |fault| RebuildError::from(StoreError::damaged(generation.path(), fault));
 
     let voters = voters(&log, &generation).map_err(unusable)?;
     let members = cluster::members(&*generation).map_err(fault)?;
@@ -255,7 +258,7 @@ pub async fn restore(
     let unpacked = destination.jobs.blocking("unpack backup", work);
     let damage = unpacked.await.map_err(|error| RebuildError::Refused(error.to_string()))??;
 
-    let state = StateStore::open(&destination.data, &cache())?;
+    let state = open_migrated(&destination.data)?;
     Ok(Restored { cluster: rebuild(destination, state, "cluster.restore").await?, damage })
 }
 
@@ -285,10 +288,10 @@ pub async fn recover(
 
     // The log is replayed on the copy. Its tail may hold the newest acknowledged writes, because a
     // follower learns of a commit only with the leader's next message.
-    let state = StateStore::open(&destination.data, &cache())?;
+    let state = open_migrated(&destination.data)?;
     let committed = log.read_committed().await.map_err(unusable)?.max(applied);
     let last = if drop_unconfirmed { committed } else { log.last().max(committed) };
-    let unconfirmed = replay(&mut log, &state, committed, last).await.map_err(unusable)?;
+    let unconfirmed = apply_log(&mut log, &state, committed, last).await.map_err(unusable)?;
     drop(log);
 
     // The old members know only the old key, which is needed to tell them of the new cluster.
@@ -311,30 +314,30 @@ pub async fn recover(
 }
 
 /// Applies the log up to `last`, and returns the entries after `committed`.
-async fn replay(
+async fn apply_log(
     log: &mut LogStore,
     state: &StateStore,
     committed: Option<LogId>,
     last: Option<LogId>,
 ) -> io::Result<Vec<Unconfirmed>> {
-    let generation = state.current();
-    let (applied, mut membership) = generation.position()?;
-    let mut next = applied.map_or(0, |id| id.index.saturating_add(1));
-    let end = last.map_or(0, |id| id.index.saturating_add(1));
+    let Some(last) = last else { return Ok(Vec::new()) };
     let mut unconfirmed = Vec::new();
-
-    while next < end {
-        let until = next.next_multiple_of(BATCH_ENTRIES).saturating_add(1).min(end);
-        let entries = log.try_get_log_entries(next..until).await?;
-        if entries.first().map(|entry| entry.log_id.index) != Some(next) {
-            return Err(io::Error::other(format!("log entry {next} is missing on this disk")));
+    let note = |entry: &LogEntry| {
+        if Some(entry.log_id) > committed {
+            unconfirmed.extend(describe(entry));
         }
-        write_entries(&generation, entries.iter(), &mut membership, &mut Vec::new())?;
-        let is_unconfirmed = |entry: &&LogEntry| Some(entry.log_id) > committed;
-        unconfirmed.extend(entries.iter().filter(is_unconfirmed).filter_map(describe));
-        next = until;
-    }
+    };
+    replay(log, &state.current(), last.index, Rules::Current, state.version(), note).await?;
     Ok(unconfirmed)
+}
+
+/// Opens the state in a folder that is being rebuilt, and migrates it if it is older.
+fn open_migrated(data: &Path) -> Result<StateStore, StoreError> {
+    let state = StateStore::open(data, &cache())?;
+    let generation = state.current();
+    let failed = |source| StoreError::migration(generation.path(), &source);
+    migrate(&generation, state.version()).map_err(failed)?;
+    Ok(state)
 }
 
 /// Describes an entry that carries a command.
@@ -354,7 +357,7 @@ async fn rebuild(
     let data = &destination.data;
     let unusable = |source| RebuildError::from(StoreError::io(data)(source));
     let generation = state.current();
-    let fault = |fault| RebuildError::from(StoreError::fault(generation.path(), &fault));
+    let fault = |fault| RebuildError::from(StoreError::damaged(generation.path(), fault));
     let (applied, _members) = generation.position().map_err(unusable)?;
     let nothing = || RebuildError::Refused("there is no cluster state to rebuild from".to_owned());
     let applied = applied.ok_or_else(nothing)?;
@@ -377,6 +380,7 @@ async fn rebuild(
     };
 
     let mut overlay = Overlay::new(&*generation);
+    conversion::finish(&mut overlay, applied.index).map_err(fault)?;
     let rebuilt = membership::rebuild(&mut overlay, node, &new).map_err(fault)?;
     rebuilt.map_err(|refusal| RebuildError::Refused(refusal.to_string()))?;
     digest::seal(&mut overlay, node.0).map_err(fault)?;

@@ -5,15 +5,19 @@ use std::fs::{self, File};
 use std::io::{self, BufReader, Read, Seek, SeekFrom, Write as _};
 use std::path::Path;
 
+use nexus_domain::STATE_VERSION;
 use sha2::{Digest as _, Sha256};
 use tar::{Archive, Entries, Entry};
 
 use super::backup::{
     ATTACHMENTS, BackupError, OpenBackup, TAR_BLOCK_BYTES, TAR_END_BYTES, length_of,
 };
+use crate::conversion::migration::migrate;
 use crate::snapshot::manifest::{self, FileEntry, Manifest};
 use crate::snapshot::{MANIFEST, verify};
 use crate::store::folder::sync_files;
+use crate::store::rocks::cache;
+use crate::store::state::{StateStore, first_generation};
 use crate::wire::unseal;
 
 /// Bytes that are read at a time.
@@ -65,7 +69,7 @@ pub fn remove_attachments(path: &Path) -> Result<u64, BackupError> {
     Ok(bytes.min(total))
 }
 
-/// Unpacks a backup into a new folder, and opens its state. `progress` is as for
+/// Unpacks a backup into a new folder, and opens its state in today's shapes. `progress` is as for
 /// [`crate::restore`].
 ///
 /// # Errors
@@ -75,8 +79,13 @@ pub fn open_backup(
     to: &Path,
     progress: &dyn Fn(u64, u64),
 ) -> Result<OpenBackup, BackupError> {
-    unpack(path, to, None, progress)?;
-    OpenBackup::open(to)
+    let folder = first_generation(to);
+    unpack(path, &folder, None, progress)?;
+
+    let state = StateStore::open(to, &cache()).map_err(io::Error::other);
+    let migrated = state.and_then(|state| migrate(&state.current(), STATE_VERSION));
+    migrated.map_err(|source| BackupError::Io { path: path.into(), source })?;
+    OpenBackup::open(&folder)
 }
 
 /// Unpacks a backup's state into a new folder, checks all of it, and makes it durable. Unpacks its
@@ -110,7 +119,7 @@ pub(crate) fn unpack(
         unpacking.file(file, to)?;
     }
     sync_files(to).map_err(unusable(to))?;
-    if let Some(text) = verify(to, &manifest).map_err(unusable(path))? {
+    if let Some(text) = verify(to, &manifest, STATE_VERSION).map_err(unusable(path))? {
         return Err(BackupError::TooNew { path: path.into(), text });
     }
 

@@ -11,6 +11,7 @@ use std::time::Duration;
 
 use minicbor::{Decode, Encode};
 use nexus_rt::lock;
+use tokio::time::Instant;
 
 use super::manifest::{Manifest, checksum};
 use super::{Inner, MANIFEST, SnapshotFolder, remove_folder};
@@ -55,6 +56,8 @@ pub(crate) struct Receiver {
     /// Checksums of files that were found damaged: they are not taken from this disk again.
     distrusted: Mutex<BTreeSet<Vec<u8>>>,
     last_install: tokio::sync::Mutex<Option<Install>>,
+    /// The time of the last call of a leader's transfer.
+    offered_at: Mutex<Option<Instant>>,
 }
 
 #[derive(Debug)]
@@ -76,7 +79,18 @@ impl Receiver {
             finished: Mutex::default(),
             distrusted: Mutex::default(),
             last_install: tokio::sync::Mutex::default(),
+            offered_at: Mutex::default(),
         }
+    }
+
+    /// Records that a leader is sending a snapshot.
+    pub(crate) fn record_offer(&self) {
+        *lock(&self.offered_at) = Some(Instant::now());
+    }
+
+    /// Returns whether a leader was sending a snapshot within this time.
+    pub(crate) fn was_offered_within(&self, time: Duration) -> bool {
+        lock(&self.offered_at).is_some_and(|at| at.elapsed() < time)
     }
 
     /// Waits until no snapshot is being installed, and returns the last successful request. The

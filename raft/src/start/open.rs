@@ -9,16 +9,16 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use minicbor::{Decode, Encode};
-use nexus_domain::NodeId;
 use nexus_domain::cluster::Availability;
 use nexus_domain::command::Timing;
+use nexus_domain::{NodeId, STATE_VERSION};
 use nexus_rt::{Clock, Jobs};
 use rustls::pki_types::CertificateDer;
 
 use crate::identity::{
     Authority, AuthorityError, IdentityError, InviteCode, InviteError, NodeIdentity, NodeKey,
 };
-use crate::messages::{JoinAnswer, JoinRequest, KnownMember};
+use crate::messages::{JoinAnswer, JoinRequest, KnownMember, Versioned};
 use crate::store::StoreError;
 use crate::store::folder::{check_format, write_file, write_format};
 use crate::transport::quic::{self, JoinError, StartError};
@@ -423,7 +423,7 @@ async fn ask_to_join(
         let noted = write_file(&joining, &told).inspect_err(|error| {
             tracing::warn!("{}: cannot be written: {error}", joining.display());
         });
-        encode(&JoinRequest {
+        let message = JoinRequest {
             invite: code.id().to_owned(),
             secret: code.secret().to_vec(),
             public_key: proof_key.public_key(),
@@ -436,20 +436,31 @@ async fn ask_to_join(
             name: config.name.clone(),
             host: config.host.clone(),
             addresses: config.advertised(config.bind),
-        })
+        };
+        encode(&Versioned { state_version: STATE_VERSION, message })
     };
 
     let answered = quic::join(code, seeds, config.clock.clone(), request, JOIN_TIMEOUT).await;
     let bytes = answered.map_err(OpenError::Unreachable)?;
-    let answer = decode::<JoinAnswer>(&bytes)
-        .map_err(|error| OpenError::Later(format!("the answer cannot be read: {error}")))?;
-    let (member, identity) = welcomed(answer, key, &config.host)?;
+    let (member, identity) = welcomed(read_answer(&bytes)?, key, &config.host)?;
 
     // `joining` is deleted last, so that a crash leaves either a member or a join that can resume.
     identity.save(&config.data)?;
     save_member(&config.data, &member)?;
     std::fs::remove_file(&joining).map_err(StoreError::io(&joining))?;
     Ok((member, identity))
+}
+
+/// Decodes the answer to a join. An answer without a version is that of an older release.
+fn read_answer(bytes: &[u8]) -> Result<JoinAnswer, OpenError> {
+    match decode::<Versioned<JoinAnswer>>(bytes) {
+        Ok(answer) => Ok(answer.message),
+        Err(_) if decode::<JoinAnswer>(bytes).is_ok() => Err(OpenError::Refused(
+            "the cluster runs an older nexus: upgrade its machines, then use the invite again"
+                .to_owned(),
+        )),
+        Err(error) => Err(OpenError::Later(format!("the answer cannot be read: {error}"))),
+    }
 }
 
 /// Returns the member file and the identity that the answer to a join gives a machine.

@@ -21,6 +21,7 @@ use crate::peers::clocks::Clocks;
 use crate::peers::conflicts::Conflicts;
 use crate::peers::freshness::Freshness;
 use crate::peers::raft_view::RaftView;
+use crate::peers::versions::Versions;
 use crate::progress::Progress;
 use crate::start::open::OpenError;
 use crate::transport::{CallError, Duplex, Lane, Transport};
@@ -78,7 +79,7 @@ impl Transport for Refusing {
 pub(crate) async fn pre_vote_can_be_refused() -> Result<(), OpenError> {
     let clock = Arc::new(SystemClock);
     let progress = Arc::new(Progress::new());
-    let freshness = Freshness::new(NodeId(1), 1, clock, progress, RaftView::default());
+    let freshness = Freshness::new(NodeId(1), 1, clock, progress.clone(), RaftView::default());
     let transport = Arc::new(Refusing);
     let freshness = Arc::new(freshness);
     let clocks = Arc::new(Clocks::new(Arc::new(SystemClock)));
@@ -90,6 +91,8 @@ pub(crate) async fn pre_vote_can_be_refused() -> Result<(), OpenError> {
         freshness,
         clocks,
         conflicts: Arc::new(Conflicts::new(Arc::new(SystemClock))),
+        versions: Arc::new(Versions::new(nexus_domain::STATE_VERSION)),
+        progress,
     };
 
     let mut network = factory.new_client(NodeId(2), &EmptyNode::new()).await;

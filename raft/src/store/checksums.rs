@@ -2,7 +2,7 @@
 //!
 //! Log ids cannot do that, because a copy of the only voter writes other entries under the same
 //! ids. The checksums are rows of the state, so they outlast the log and travel with snapshots. A
-//! row has those of 64 entries, and is in no digest: an older binary records none.
+//! row has those of 64 entries, and is in no digest: early releases recorded none.
 
 use nexus_domain::{Fault, Read};
 use openraft::EntryPayload;

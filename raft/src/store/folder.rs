@@ -2,13 +2,14 @@
 
 use std::fs::{self, File};
 use std::io;
+use std::os::unix::fs::FileExt as _;
 use std::path::Path;
 
 use super::StoreError;
 use super::failpoint::failpoint;
 
-/// The format of the data folders that this program writes.
-pub(crate) const FORMAT: u32 = 1;
+/// The format of the data folders that this program writes. It also opens all earlier ones.
+pub(crate) const FORMAT: u32 = 2;
 
 /// Writes a file atomically: temporary name, fsync, rename, fsync of the folder.
 ///
@@ -55,20 +56,30 @@ pub(crate) fn check_format(data: &Path) -> Result<bool, StoreError> {
         Err(error) if error.kind() == io::ErrorKind::NotFound => return Ok(false),
         Err(error) => return Err(StoreError::io(&path)(error)),
     };
-    if text.trim() == FORMAT.to_string() {
+    if (1..=FORMAT).any(|known| text.trim() == known.to_string()) {
         return Ok(true);
     }
     let found = text.trim().chars().take(40).collect();
     Err(StoreError::Format { path, found, known: FORMAT })
 }
 
-/// Writes the format file of a new data folder.
+/// Writes the format file, unless it names this program's format already.
 ///
 /// # Errors
 /// Fails if disk I/O fails.
 pub(crate) fn write_format(data: &Path) -> Result<(), StoreError> {
     let path = data.join("format");
-    write_file(&path, format!("{FORMAT}\n").as_bytes()).map_err(StoreError::io(&path))
+    let text = format!("{FORMAT}\n");
+    let written = match fs::read_to_string(&path) {
+        Ok(found) if found == text => Ok(()),
+        // A node tells its folder from a copy by this file's inode, so the file is not replaced.
+        Ok(_) => File::options().write(true).open(&path).and_then(|file| {
+            file.write_all_at(text.as_bytes(), 0)?;
+            file.sync_all()
+        }),
+        Err(_) => write_file(&path, text.as_bytes()),
+    };
+    written.map_err(StoreError::io(&path))
 }
 
 /// Copies a folder with everything in it.

@@ -149,13 +149,18 @@ impl LogStore {
         Ok(self.read(index, index.saturating_add(1), READ_BYTES_MAX)?.pop())
     }
 
-    /// Raises the boot number, and makes it durable with the nonce of this start (decision 60).
+    /// Raises the boot number, and makes it durable with the nonce of this start (decision 60) and
+    /// the binary's state version.
     ///
     /// Returns boot numbers and nonces of the folder's latest starts, this one last.
     ///
     /// # Errors
     /// Fails if disk I/O fails.
-    pub(crate) async fn begin_start(&self, nonce: u64) -> io::Result<Vec<(u64, u64)>> {
+    pub(crate) async fn begin_start(
+        &self,
+        nonce: u64,
+        version: u32,
+    ) -> io::Result<Vec<(u64, u64)>> {
         let boot = self.marker::<u64>("boot")?.unwrap_or(0).saturating_add(1);
         let mut starts: Vec<(u64, u64)> = self.marker("starts")?.unwrap_or_default();
         starts.push((boot, nonce));
@@ -164,8 +169,19 @@ impl LogStore {
         let mut batch = WriteBatch::default();
         batch.put(meta_key("boot"), seal(&boot));
         batch.put(meta_key("starts"), seal(&starts));
+        batch.put(meta_key("version"), seal(&version));
         self.write_durable(batch, MarkUpdate::default()).await?;
         Ok(starts)
+    }
+
+    /// Returns the state version of the binary that started last; `None` before the first start.
+    /// Releases that recorded none count as version 1.
+    ///
+    /// # Errors
+    /// Fails if disk I/O fails.
+    pub(crate) fn last_version(&self) -> io::Result<Option<u32>> {
+        let has_started = self.marker::<u64>("boot")?.is_some();
+        Ok(self.marker("version")?.or(has_started.then_some(1)))
     }
 
     fn marker<T: for<'b> Decode<'b, ()>>(&self, name: &str) -> io::Result<Option<T>> {

@@ -3,6 +3,7 @@
 //! ```text
 //! state/CURRENT      names the generation in use
 //! state/g-000012/    a generation: replicated keys only (decision 13)
+//! state/before-29/   the last generation before the conversion to that state version; never used
 //! state/s-…/         a snapshot: a checkpoint's files and their manifest
 //! state/r-…/         a snapshot that is being received
 //! ```
@@ -66,6 +67,8 @@ struct AppliedPosition {
 pub(crate) struct StateStore {
     root: PathBuf,
     cache: Cache,
+    /// The state version of this binary.
+    version: u32,
     current: RwLock<Arc<Generation>>,
     /// The state that a test shows to queries, in place of the current one.
     #[cfg(feature = "testing")]
@@ -196,7 +199,11 @@ impl Generation {
         })
     }
 
-    fn write_rows(&self, changes: Changes) -> io::Result<()> {
+    /// Writes one batch, and leaves the position as it is.
+    ///
+    /// # Errors
+    /// Fails if the database rejects the write. Nothing is written then.
+    pub(crate) fn write_rows(&self, changes: Changes) -> io::Result<()> {
         let mut batch = WriteBatch::with_capacity_bytes(BATCH_CAPACITY_BYTES);
         for (key, change) in &changes {
             self.counters.rows.add_one();
@@ -281,10 +288,21 @@ impl StateStore {
         Ok(Self {
             root,
             cache: cache.clone(),
+            version: nexus_domain::STATE_VERSION,
             current,
             #[cfg(feature = "testing")]
             shown: RwLock::default(),
         })
+    }
+
+    /// Sets the state version, so that a test can play another release.
+    pub(crate) fn with_version(self, version: u32) -> Self {
+        Self { version, ..self }
+    }
+
+    /// Returns the state version to which older states are converted.
+    pub(crate) fn version(&self) -> u32 {
+        self.version
     }
 
     /// Returns the folder of generations and snapshots.
@@ -297,8 +315,8 @@ impl StateStore {
         self.current.read().unwrap_or_else(PoisonError::into_inner).clone()
     }
 
-    /// Installs the next generation: `fill` fills its folder, `check` checks the open database, and
-    /// then it becomes the current one.
+    /// Installs the next generation: `fill` fills its folder, `check` checks or migrates the open
+    /// database, and then it becomes the current one.
     ///
     /// # Errors
     /// Fails if `fill`, `check` or disk I/O fails. The current generation is then kept.
@@ -314,15 +332,14 @@ impl StateStore {
         }
         fs::create_dir(&path)?;
         failpoint("install.folder");
-        fill(&path)?;
-        failpoint("install.filled");
-
-        let generation =
-            Generation::open(&self.root, number, false, &self.cache).map_err(io::Error::other)?;
-        if let Err(error) = check(&generation) {
-            generation.delete_on_drop.store(true, Ordering::Relaxed);
-            return Err(error);
-        }
+        let prepared = fill(&path).and_then(|()| {
+            failpoint("install.filled");
+            let opened = Generation::open(&self.root, number, false, &self.cache);
+            let generation = opened.map_err(io::Error::other)?;
+            check(&generation).map(|()| generation)
+        });
+        // A folder that cannot be deleted now is deleted at the next start.
+        let generation = prepared.inspect_err(|_| drop(fs::remove_dir_all(&path)))?;
 
         // Writing `CURRENT` is the switch: a crash before it restarts on the old generation, and
         // one after it on the new. So the new folder must be durable first.

@@ -194,7 +194,7 @@ impl Workload {
             }
         }
         let folder = receiver.finish(&manifest.id()).unwrap();
-        assert_eq!(folder.verify().unwrap(), None);
+        assert_eq!(folder.verify(nexus_domain::STATE_VERSION).unwrap(), None);
         let meta = manifest.meta().unwrap();
         self.stores.machine.install_snapshot(&meta, folder).await.unwrap();
         self.acks.record("installed", DONOR_LAST_INDEX, DONOR_TERM);

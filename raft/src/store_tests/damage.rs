@@ -258,7 +258,7 @@ fn contents(folder: &Path) -> Vec<(PathBuf, Vec<u8>)> {
 #[tokio::test(flavor = "multi_thread")]
 async fn another_format_is_refused_and_nothing_is_touched() {
     let data = write_log(5).await;
-    for text in ["2\n", "", "one", "1.5\n", &"9".repeat(5000)] {
+    for text in ["3\n", "0\n", "", "one", "1.5\n", &"9".repeat(5000)] {
         fs::write(data.path().join("format"), text).unwrap();
         let before = contents(data.path());
         let error = crate::start::open::inspect(data.path()).unwrap_err();
@@ -266,7 +266,7 @@ async fn another_format_is_refused_and_nothing_is_touched() {
             panic!("{text:?}: {error}");
         };
         let said = error.to_string();
-        assert!(said.contains("this version supports format 1"), "{said}");
+        assert!(said.contains("this version supports format 2"), "{said}");
         assert!(said.contains("nothing was touched") && said.len() < 500, "{said}");
         assert_eq!(contents(data.path()), before, "{text:?}");
     }

@@ -40,7 +40,7 @@ async fn transfer(from: &Stores, to: &mut Stores) -> LogId {
         receiver.chunk(&id, part.file, part.offset, &bytes[from..]).unwrap();
     }
     let folder = receiver.finish(&id).unwrap();
-    assert_eq!(folder.verify().unwrap(), None);
+    assert_eq!(folder.verify(nexus_domain::STATE_VERSION).unwrap(), None);
     let meta = folder.manifest().meta().unwrap();
     to.machine.install_snapshot(&meta, folder).await.unwrap();
     let last = meta.last_log_id.unwrap();

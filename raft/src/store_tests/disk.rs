@@ -105,7 +105,7 @@ async fn snapshot_is_copied_without_hard_links() {
     refuse_links(stores.state.root(), 799);
     assert_eq!(stores.build().await, 799);
     let snapshot = stores.snapshots.newest_folder().unwrap();
-    assert_eq!(snapshot.verify().unwrap(), None);
+    assert_eq!(snapshot.verify(nexus_domain::STATE_VERSION).unwrap(), None);
     // Another member can install it.
     let data = tempfile::tempdir().unwrap();
     let mut other = Stores::open(data.path()).unwrap();
@@ -256,7 +256,7 @@ async fn transfer_resumes_with_only_the_missing_parts() {
     let receiver = Receiver::new(&root);
     assert_eq!(receiver.begin(next.clone(), None).unwrap(), []);
     let folder = receiver.finish(&next.id()).unwrap();
-    assert_eq!(folder.verify().unwrap(), None);
+    assert_eq!(folder.verify(nexus_domain::STATE_VERSION).unwrap(), None);
     let meta = folder.manifest().meta().unwrap();
     stores.machine.install_snapshot(&meta, folder).await.unwrap();
     assert_eq!(stores.digests(), donor.stores.digests());
@@ -421,12 +421,12 @@ async fn snapshot_of_a_newer_binary_is_detected_before_install() {
     let mut stores = Stores::open(data.path()).unwrap();
     write(&mut stores, &script, 0..100).await;
     // The state version, one row.
-    let newer = nexus_domain::codec::encode_value(&(nexus_domain::SUPPORTED + 1));
+    let newer = nexus_domain::codec::encode_value(&(nexus_domain::STATE_VERSION + 1));
     stores.state.current().put([0x02], newer).unwrap();
     stores.build().await;
     let folder = stores.snapshots.newest_folder().unwrap();
-    let why = folder.verify().unwrap();
-    assert!(why.as_ref().is_some_and(|why| why.contains("too old for the cluster")), "{why:?}");
+    let why = folder.verify(nexus_domain::STATE_VERSION).unwrap();
+    assert!(why.as_ref().is_some_and(|why| why.contains("install a newer nexus")), "{why:?}");
 }
 
 #[tokio::test(flavor = "multi_thread")]

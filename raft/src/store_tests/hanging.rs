@@ -35,7 +35,11 @@ async fn log_on_hanging_disk_can_be_dropped_but_not_reopened() {
     let data = tempfile::tempdir().unwrap();
     let log = LogStore::open(data.path(), &rocks::cache()).unwrap();
     log.flusher().set_fault(DiskFault::Hangs);
-    let starting = tokio::time::timeout(Duration::from_millis(50), log.begin_start(1)).await;
+    let starting = tokio::time::timeout(
+        Duration::from_millis(50),
+        log.begin_start(1, nexus_domain::STATE_VERSION),
+    )
+    .await;
     assert!(starting.is_err(), "{starting:?}");
     assert!(log.flusher().busy_for().is_some());
     drop(log);

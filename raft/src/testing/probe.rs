@@ -7,6 +7,7 @@ use openraft::ServerState;
 use openraft::async_runtime::WatchReceiver as _;
 
 use crate::cluster::Cluster;
+use crate::conversion::converts_to;
 use crate::messages::status::Conflict;
 use crate::types::{LeaderId, LogId};
 use crate::wire::{WireEntry, encode};
@@ -42,6 +43,23 @@ pub struct RaftProbe {
     pub purged: Option<EntryId>,
 }
 
+/// A node's step in the conversion of its cluster.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum ConversionStep {
+    /// It waits for a Convert entry.
+    Waiting,
+    /// It leads, and has not written one.
+    Leading,
+    /// It leads, and its Convert entry is not committed.
+    Proposed,
+    /// It has just applied its own Convert entry.
+    Converted,
+    /// It has stopped at another member's Convert entry.
+    Behind,
+    /// It fetches the converted state.
+    Copying,
+}
+
 fn ballot(leader: LeaderId) -> Ballot {
     (leader.term, leader.node_id)
 }
@@ -71,6 +89,34 @@ impl Cluster {
             applied: core.progress.applied.borrow().id.map(entry_id),
             purged: core.log.purged().map(entry_id),
         }
+    }
+
+    /// Returns this node's step in a conversion, if one is under way.
+    #[must_use]
+    pub fn conversion_step(&self) -> Option<ConversionStep> {
+        let core = &self.core;
+        let is_own_convert = |id: Option<LogId>| {
+            let entry = id.and_then(|id| core.log.entry(id.index).ok()?);
+            entry.is_some_and(|entry| {
+                converts_to(&entry).is_some() && entry.log_id.leader_id.node_id == core.node
+            })
+        };
+
+        let Some(waiting) = *core.progress.waiting.borrow() else {
+            let applied = core.progress.applied.borrow().id;
+            return is_own_convert(applied).then_some(ConversionStep::Converted);
+        };
+        Some(if core.progress.is_copying() {
+            ConversionStep::Copying
+        } else if core.leads() && is_own_convert(core.log.last()) {
+            ConversionStep::Proposed
+        } else if core.leads() {
+            ConversionStep::Leading
+        } else if waiting.convert.is_some() {
+            ConversionStep::Behind
+        } else {
+            ConversionStep::Waiting
+        })
     }
 
     /// Returns Raft's voters as this node knows them; two sets while a change is under way.

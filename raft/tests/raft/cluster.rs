@@ -174,8 +174,6 @@ async fn without_a_quorum_writes_fail_certainly_and_reads_are_stale() {
 #[tokio::test(flavor = "multi_thread")]
 async fn wrong_secrets_do_not_close_a_reusable_invite() {
     let one = Node::found("one").await;
-    let version = || one.cluster.read_local(|view| nexus_domain::system::state_version(view)).ok();
-    wait_for("the newest version", version, |seen| *seen == Some(nexus_domain::SUPPORTED)).await;
     let reuse = nexus_domain::command::Reuse { absence_ticks_max: 3_600_000, uses_max: None };
     let code = one.cluster.invite_reusable(reuse, TIMEOUT * 10).await.unwrap().code;
     let text = code.encode();
@@ -313,7 +311,6 @@ async fn a_voter_that_the_others_need_leaves_its_vote_with_the_last_machine() {
     let tolerance = || one.cluster.local_status().tolerance;
     wait_for("a tolerance of one", tolerance, |tolerance| *tolerance == 1).await;
     // The command that removes a lost member depends on the state version.
-    wait_for_newest_version(&one).await;
     register(&two, "mcp-two").await.unwrap();
     let gone = three.cluster.node();
     let _three = three.crash().await;
@@ -326,15 +323,8 @@ async fn a_voter_that_the_others_need_leaves_its_vote_with_the_last_machine() {
     assert_eq!(post(&one, "mcp-one", "without both").await.unwrap(), 1);
 }
 
-async fn wait_for_newest_version(node: &Node) {
-    let version = || node.cluster.read_local(|view| nexus_domain::system::state_version(view));
-    wait_for("the newest version", || version().unwrap(), |it| *it == nexus_domain::SUPPORTED)
-        .await;
-}
-
 /// Lets `other` remove `node`.
 async fn trust(node: &Node, other: &Node) {
-    wait_for_newest_version(node).await;
     let machine = Some(other.cluster.node());
     let trust = nexus_domain::command::ConsentCommand::Trust { machine, by: "anna".into() };
     let actor = nexus_domain::Actor::Node;

@@ -35,16 +35,21 @@ pub(super) fn blackout(director: &Director) {
     }
 }
 
-/// Stops a node gracefully. Sometimes the machine turns off before that is done.
+/// Stops a node gracefully, and starts it again later.
 pub(super) async fn stop(director: &Director, machine: usize) {
     director.count("stops");
+    shut_down(director, machine).await;
+    restart(director, machine).await;
+}
+
+/// Stops a node gracefully. Sometimes the machine turns off before that is done.
+pub(super) async fn shut_down(director: &Director, machine: usize) {
     director.world().machines[machine].process.as_mut().unwrap().is_stopping = true;
     let stopped = director.call(machine, async |cluster| cluster.shutdown().await);
     let limit = if director.chance(0.2) { director.draw(0..=200) } else { STOP_MILLIS_MAX };
     director.within(limit, stopped).await;
     let loses_power = director.chance(0.3);
     director.world().crash(machine, loses_power);
-    restart(director, machine).await;
 }
 
 /// Starts a dead machine after a while.

@@ -43,6 +43,8 @@ pub(crate) async fn admit(director: &Director, inviter: usize) -> bool {
         world.trace.fail(violation);
     }
     world.machines[machine].id = Some(node);
+    // An invite comes with the inviter's binary.
+    world.machines[machine].state_version = world.machines[inviter].state_version;
     world.start(machine);
     true
 }

@@ -1,24 +1,26 @@
-//! All nodes have the same digests at the same index, and the digests match the stored rows.
+//! All nodes have the same digests at the same index and version, and the digests match the stored rows.
 
 use std::collections::BTreeMap;
 
-use nexus_domain::{digest, invariants};
+use nexus_domain::{digest, invariants, system};
 
 use super::Observation;
 use crate::workload::{Node, Violation};
 
-/// The digests at each index at which a node was seen.
+/// The digests at each index and state version at which a node was seen.
 #[derive(Default)]
-pub(super) struct Digests(BTreeMap<u64, digest::Digests>);
+pub(super) struct Digests(BTreeMap<(u64, u32), digest::Digests>);
 
 impl Digests {
     pub(super) fn check(&mut self, seen: &Observation<'_>) -> Result<(), Violation> {
-        if seen.now.applied == seen.before.applied {
+        // The state of a waiting node is its own, and is replaced by the converted one.
+        if seen.now.applied == seen.before.applied || seen.node.cluster.is_waiting() {
             return Ok(());
         }
-        let read = seen.node.cluster.read_local(|view| Ok((view.applied()?, digest::read(view)?)));
-        let (index, found) = read?;
-        if *self.0.entry(index).or_insert(found) != found {
+        let (index, version, found) = seen.node.cluster.read_local(|view| {
+            Ok((view.applied()?, system::state_version(view)?, digest::read(view)?))
+        })?;
+        if *self.0.entry((index, version)).or_insert(found) != found {
             return Err(seen.violation("equal digests", &format!("they differ at {index}")));
         }
         if seen.installed_snapshot() { check_rows(seen.node) } else { Ok(()) }

@@ -163,6 +163,12 @@ pub struct ClusterView {
     /// True if another machine refuses the answering one as no member, which follows a removal.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub seems_removed: bool,
+    /// The members whose nexus has older rules than another member's. Only one side can write.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub outdated: Vec<String>,
+    /// True if the answering machine is upgraded, and waits for the conversion of the cluster.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub is_waiting: bool,
     /// True if it is this node's own view.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub stale: Option<bool>,

@@ -134,6 +134,8 @@ mod tests {
             signers: Vec::new(),
             moved_on: Vec::new(),
             seems_removed: false,
+            outdated: Vec::new(),
+            is_waiting: false,
             away_until: None,
             always_on: None,
             newest_writes: Vec::new(),

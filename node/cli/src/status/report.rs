@@ -285,6 +285,8 @@ mod tests {
             signers: Vec::new(),
             moved_on: Vec::new(),
             seems_removed: false,
+            outdated: Vec::new(),
+            is_waiting: false,
             stale: (up < quorum).then_some(true),
             as_of: None,
             time_ahead_millis: 0,

@@ -17,7 +17,7 @@ pub(super) fn section(cluster: &ClusterView) -> Markup {
         div.stack #health {
             (ui::callout(tone, &html! {
                 p role="status" { b { (headline) } }
-                @if tone == Tone::Danger { p { (reasons::render(&summary(cluster).1)) } }
+                @if tone == Tone::Danger || !cluster.outdated.is_empty() { p { (reasons::render(&summary(cluster).1)) } }
                 @else if !is_unsettled(cluster) { (offline::summary(cluster)) }
                 @else if cluster.stale.is_none() { p { (strings::writes_continue()) } }
             }))

@@ -20,7 +20,7 @@ fn open(data: &Path) -> PeerDirectory {
 async fn start(data: &Path) -> Hello {
     let log = LogStore::open(data, &rocks::cache()).unwrap();
     let nonce = u64::from_be_bytes(nexus_rt::unique_bytes());
-    let starts = log.begin_start(nonce).await.unwrap();
+    let starts = log.begin_start(nonce, nexus_domain::STATE_VERSION).await.unwrap();
     directory(data, log, starts).hello()
 }
 
@@ -32,6 +32,7 @@ fn directory(data: &Path, log: LogStore, starts: Vec<(u64, u64)>) -> PeerDirecto
         boot,
         nonce,
         starts,
+        state_version: nexus_domain::STATE_VERSION,
         software: String::new(),
         authority: CertificateDer::from(vec![0]),
     };
@@ -135,15 +136,14 @@ async fn members_from_join_are_kept_until_own_admission_is_applied() {
 }
 
 #[tokio::test]
-async fn a_missing_member_is_told_apart_from_a_wrong_key_in_all_versions() {
+async fn a_missing_member_is_told_apart_from_a_wrong_key() {
     let folder = tempfile::tempdir().unwrap();
     let directory = open(folder.path());
     let stranger = directory.admit(NodeId(10), &[7], Lane::Rpc).unwrap_err();
     let wrong_key = directory.admit(NodeId(2), &[7], Lane::Rpc).unwrap_err();
-    // Older nodes match on these words.
     assert!(stranger.text.contains("is not a member of this cluster"), "{stranger}");
     for (Refusal { code, text }, expected) in [(stranger, true), (wrong_key, false)] {
         assert_eq!(is_not_a_member(&Refusal::new(code, "reworded")), expected);
-        assert_eq!(is_not_a_member(&Refusal::new(code::OWNER, text)), expected);
+        assert_eq!(is_not_a_member(&Refusal::new(code::CERTIFICATE, text)), expected);
     }
 }
