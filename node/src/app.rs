@@ -184,7 +184,8 @@ impl Prepared {
         let context = Context::new(cluster, Arc::clone(&clock), jobs.clone(), &config);
         let is_new_member = context.cluster.boot() == 1;
         let node = Node::new(context, &config, (name, lan), metrics, stop);
-        let questions = PeerRequestHandler::new(BinaryServer::new(jobs.clone()), &node.agents);
+        let binaries = BinaryServer::new(jobs.clone());
+        let questions = PeerRequestHandler::new(binaries, &node.agents, &node.rollouts);
         node.cluster.set_ask_handler(Arc::new(questions));
         let shared = shared_state(node, &config, (token.clone(), &url), &jobs);
         let web = WebUi::open(Arc::clone(&shared), &token, config.http.port());
@@ -259,6 +260,7 @@ impl App {
         jobs.spawn("queued actions", posting::send_actions(node.context.clone(), jobs.token()));
         jobs.spawn("rights", Arc::clone(&node.agents.grant_enforcer).run(jobs.token()));
         jobs.spawn("own machines", Arc::clone(&node.agents.own_machines).run(jobs.token()));
+        jobs.spawn("upgrades", Arc::clone(&node.rollouts).follow(node.stopping.clone()));
         // The worker stops before the runs do, so it does not treat them as stopped by a person.
         jobs.spawn("board", Arc::clone(&node.agents.worker).run(node.stopping.clone()));
         let mentions = Arc::clone(&node.agents.mentions);
@@ -271,9 +273,6 @@ impl App {
         jobs.spawn("seeds", lan::check_seeds(config.seeds.clone(), jobs.token()));
         jobs.spawn("name", Arc::clone(node).sync_name(jobs.token()));
         jobs.spawn("owner", owner::follow(node.context.clone(), jobs.token()));
-        let is_own = node.agents.own_machines.has_joined();
-        let spare_names = owner::hide_spare_names(node.context.clone(), is_own, jobs.token());
-        jobs.spawn("spare names", spare_names);
         jobs.spawn("first read", Arc::clone(node).first_read(jobs.token()));
         let files = config.invite_files.clone();
         jobs.spawn("invite files", invite_files::write(Arc::clone(node), files, jobs.token()));

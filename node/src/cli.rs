@@ -25,11 +25,11 @@ use nexus_node_cli::machines;
 use nexus_node_cli::out::Out;
 use nexus_node_cli::person::CallerArgs;
 use nexus_node_cli::{
-    Exit, Failure, access, agents, attach, backup, call, chat, completions, consent, decide, doc,
-    doctor, down, hook, inbox, install, invite, leave, mcp, meeting, move_session, notify, open,
-    peers, principles, profile, quota, receipts, remind, repo, report, restart, retention, room,
-    runs, search, secret, send, service, sessions, setup, status, task, token, upgrade, usage,
-    version, work_pause,
+    Exit, Failure, access, agents, attach, backup, call, chat, completions, decide, doc, doctor,
+    down, hook, inbox, install, invite, leave, mcp, meeting, move_session, notify, open, peers,
+    principles, profile, quota, receipts, remind, repo, report, restart, retention, room, runs,
+    search, secret, send, service, sessions, setup, status, task, token, upgrade, usage, version,
+    work_pause,
 };
 use nexus_rt::console;
 
@@ -114,9 +114,6 @@ enum Verb {
     Agents(agents::AgentsArgs),
     /// Decide what other machines may see, run and push here
     Access(access::AccessArgs),
-    /// The old spelling of `nexus access consent`
-    #[command(hide = true)]
-    Consent(consent::ConsentArgs),
     /// Name an agent with its model, instructions and image
     #[command(alias = "profiles")]
     Profile(profile::ProfileArgs),
@@ -350,7 +347,6 @@ async fn dispatch(verb: Verb, out: &mut Out) -> Result<Exit, Failure> {
         Verb::Remind(args) => remind::run(args, out).await,
         Verb::Principles(args) => principles::run(args, out).await,
         Verb::Agents(args) => agents::run(args, out).await,
-        Verb::Consent(args) => consent::run(args, out).await,
         Verb::Profile(args) => Box::pin(profile::run(args, out)).await,
         Verb::Sessions(args) => sessions::run(args, out).await,
         Verb::Usage(args) => usage::run(args, out).await,
@@ -453,7 +449,6 @@ impl Verb {
             Self::Remind(args) => args.caller.json,
             Self::Principles(args) => args.caller.json,
             Self::Agents(args) => args.json,
-            Self::Consent(args) => args.caller.json,
             Self::Profile(args) => args.caller.json,
             Self::Sessions(args) => args.json,
             Self::Usage(args) => args.json,

@@ -182,10 +182,11 @@ def write_repository(node: Node) -> None:
         node.nexus("task", "offer", "shop", "--agent", "claude")
 
     def wait_for_stage(task: str, stage: str) -> None:
-        def show() -> dict:
-            return node.call(person(), "board", action="show", taskId=task)
+        def stage_now() -> str:
+            shown = node.call(person(), "board", action="show", taskId=task)["task"]
+            return shown.get("stage") or shown["board"]["stage"]
 
-        wait_for(f"{task} in {stage}", lambda: show()["task"]["board"]["stage"] == stage)
+        wait_for(f"{task} in {stage}", lambda: stage_now() == stage)
 
     for title in ["Cart", "Checkout"]:
         (shared / "scripts" / title).write_text(f"echo {title} > {title}.txt\n")

@@ -6,8 +6,8 @@
 //!
 //! 1. **Migrate.** A node that starts on an older state keeps that generation, and brings the rows
 //!    of a copy into today's shapes (`migration`). The copy is *pending*.
-//! 2. **Wait.** The node stores entries and votes, but applies nothing (`machine/waiting.rs`). So an
-//!    older majority keeps working. If the node is elected, it passes the leadership on.
+//! 2. **Wait.** The node stores entries and votes, but applies nothing (`machine/waiting.rs`). So
+//!    an older majority keeps working. If the node is elected, it passes the leadership on.
 //! 3. **Elect.** Once a majority of the voters has its version, the node refuses older leaders
 //!    (`jobs/conversion.rs`). Raft's election gives the next leader every acknowledged entry.
 //! 4. **Convert.** The leadership goes to the voter that has applied most, and so has the shortest
@@ -26,8 +26,8 @@
 //! # Rationale
 //!
 //! Rules that depend on a version would be exact, but every fix would have to keep the old
-//! behaviour for ever. The price of a conversion is that the tail runs under the new rules. An entry
-//! that they refuse is saved, and reported in the Inbox.
+//! behaviour for ever. The price of a conversion is that the tail runs under the new rules. An
+//! entry that they refuse is saved, and reported in the Inbox.
 
 pub(crate) mod migration;
 

@@ -1,6 +1,7 @@
 //! A node's background jobs: timers and announcements (`duties`), snapshots and purging (`upkeep`,
 //! by the rules in `retention`), certificate renewal (`renewal`), the comparison of histories
-//! (`conflicts`), the wait for a conversion (`conversion`), and changes of Raft's status (`raft_status`).
+//! (`conflicts`), the wait for a conversion (`conversion`), and changes of Raft's status
+//! (`raft_status`).
 
 pub(crate) mod conflicts;
 pub(crate) mod conversion;

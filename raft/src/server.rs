@@ -14,6 +14,7 @@ use openraft::async_runtime::WatchReceiver as _;
 use openraft::raft::{AppendEntriesRequest, TransferLeaderRequest};
 
 use crate::core::Core;
+use crate::jobs::conversion::old_releases::is_old_read;
 use crate::messages::{
     Answer, Call, KIND_APPEND, KIND_APPLICATION, WireAppend, WireStreamAnswer, failed,
     failed_permanently,
@@ -78,10 +79,9 @@ impl Handler for Server {
             let call: Call = decode(&request).map_err(|error| malformed(&error))?;
             check_sender(&call, from)?;
 
+            let needs_same_rules = call.needs_same_rules() && !is_old_read(&call, version);
             let answer = match lane {
-                _ if call.needs_same_rules() && version != core.state.version() => {
-                    other_version(&call)
-                }
+                _ if needs_same_rules && version != core.state.version() => other_version(&call),
                 Lane::Log | Lane::Heartbeat | Lane::Snapshot
                     if !matches!(call, Call::Ping) && core.refuses_as_leader(from) =>
                 {
@@ -172,7 +172,8 @@ fn check_vote(claimed: WireVote, from: NodeId) -> Result<(), Refusal> {
 /// Answers a call that needs the same rules on both sides.
 fn other_version(call: &Call) -> Answer {
     if matches!(call, Call::Propose(_)) {
-        // Any failure would be final, or leave the outcome open. This answer keeps a message queued.
+        // Any failure would be final, or leave the outcome open. This answer keeps a message
+        // queued.
         return Answer::NotLeader { leader: NodeId(0), maybe_written: false };
     }
     failed("the machines run different versions of nexus: run `nexus upgrade` on the older one")

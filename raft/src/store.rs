@@ -85,7 +85,7 @@ pub enum StoreError {
     #[error(
         "{}: acknowledged entries are damaged or missing ({text}); this member must be replaced: \
          remove it from another node with `nexus machine remove`, then join again with an empty \
-         folder",
+         folder. If it is the only machine, run `nexus restore` with a backup",
         path.display()
     )]
     Damaged {

@@ -45,7 +45,8 @@ impl Cluster {
     ) -> Result<Self, OpenError> {
         let (member, identity) = prepare(&config, Start::Found).await?;
         let (core, ..) = start_in_memory(net, &config, &member, &identity, version).await?;
-        if member.founder {
+        // A state that a power failure has emptied stays so until the conversion.
+        if member.founder && !core.progress.is_waiting() {
             core.wait_until_founded().await;
         }
         Ok(Self { core, quic: None })

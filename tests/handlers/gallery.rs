@@ -54,9 +54,6 @@ pub(crate) fn exhibits() -> Vec<Exhibit> {
                 None => script.push(line.to_owned()),
             }
         }
-        if script[0].contains("version=") && !name.starts_with("old_") {
-            faults.push(format!("{name}: only a script named old_... may pin its state version"));
-        }
         match nexus_script::state(script.iter().map(String::as_str)) {
             Ok(state) => {
                 exhibits.push(Exhibit {

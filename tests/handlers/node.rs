@@ -10,7 +10,7 @@ use std::time::Duration;
 
 use nexus_contract::outbox::QueuedAction;
 use nexus_domain::command::{Role, Status};
-use nexus_domain::{MemoryStore, SUPPORTED, cluster, conversations, system};
+use nexus_domain::{MemoryStore, cluster, conversations};
 use nexus_node::InMemoryNode;
 use nexus_raft::Cluster;
 use nexus_tests::api::{self, Endpoint};
@@ -75,12 +75,6 @@ impl Node {
             Box::pin(InMemoryNode::start_without_jobs(name, data, home)).await.unwrap()
         };
         let node = Self::start_with(name, &Setup::default().settings, start).await;
-        wait::until("the newest state version", TIMEOUT, async || {
-            let read = node.running.cluster().read_local(|view| system::state_version(view));
-            let version = read.unwrap();
-            (version == SUPPORTED).then_some(()).ok_or(version)
-        })
-        .await;
         node.ignore_activity();
         node
     }
@@ -214,11 +208,11 @@ async fn wait_until_settled(nodes: &[&Node], voter_count: usize) {
                 let started = members.iter().filter(|it| !it.addresses.is_empty()).count();
                 let voters = cluster::voters(view)?.len();
                 let signers = cluster::signers(view)?.holders.len();
-                Ok((system::state_version(view)?, started, voters, signers))
+                Ok((started, voters, signers))
             });
             let seen = seen.unwrap();
-            let is_settled = seen == (SUPPORTED, nodes.len(), voter_count, voter_count);
-            is_settled.then_some(()).ok_or(format!("version, members, voters, signers: {seen:?}"))
+            let is_settled = seen == (nodes.len(), voter_count, voter_count);
+            is_settled.then_some(()).ok_or(format!("members, voters, signers: {seen:?}"))
         })
         .await;
     }

@@ -82,19 +82,6 @@ fn check(name: &str, state: &MemoryStore) -> Vec<Situation> {
         let standing = Standing::of(&view, &row).unwrap();
         let place = format!("{name}: task {} with {standing:?}", task.id);
         assert_eq!(task.situation, Some(standing.situation), "{place}");
-        // A client of an older node infers the same, except what only the node knows.
-        let inferred = Task { situation: None, ..task.clone() }.situation();
-        let is_unknown = [
-            Situation::Stalled,
-            Situation::PausedByFailure,
-            Situation::PartlyDone,
-            Situation::UnclearEnding,
-        ]
-        .contains(&task.situation());
-        // No node that leaves out the situation can pause.
-        let waiting = task.board.as_ref().and_then(|work| work.waiting_for.as_deref());
-        let is_paused = matches!(waiting, Some(Wait::WorkPaused { .. }));
-        assert!(inferred == standing.situation || is_unknown || is_paused, "{place}: {inferred:?}");
         assert_eq!(board.blocked.contains(&task.id), standing.is_blocked(), "{place}");
         for (person, inbox) in PEOPLE.into_iter().zip(&inboxes) {
             let is_in_hand = task.situation() == Situation::InProgress && task.updated_by == person;

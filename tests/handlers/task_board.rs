@@ -211,7 +211,7 @@ async fn done_tasks_are_sorted_by_their_finishing_time() {
 /// Returns a state in which task 1 has the running subtasks 2 and 3, after further script lines.
 fn plan_with(lines: &[&str]) -> MemoryStore {
     let start = [
-        "one-worker version=20 tasks=0",
+        "one-worker tasks=0",
         r#"plan "Add a cart" project=shop planned=true tokens=100 as=pia"#,
         "fire-due",
         r#"saw 1 began "codex:s1""#,

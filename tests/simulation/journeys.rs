@@ -57,7 +57,7 @@ async fn with_vote(director: &Director, traveller: usize) -> Result<(), Violatio
         cut_handover(director, traveller).await?;
     }
     let has_vote =
-        director.call(traveller, async |it| it.take_vote_along(Some(TRIP), VOTE_TIMEOUT).await);
+        director.call(traveller, async |it| it.take_vote_along(TRIP, VOTE_TIMEOUT).await);
     require(matches!(has_vote.await, Some(Ok(true))), "the vote can be taken along")?;
     if director.chance(0.3) {
         // The lid closes while the machines are still together.
@@ -81,8 +81,7 @@ async fn with_vote(director: &Director, traveller: usize) -> Result<(), Violatio
 /// Cuts the network or the power of either machine while the vote moves. If the traveller was told
 /// that it has the vote, it must have it. In any case, the cluster must recover on return.
 async fn cut_handover(director: &Director, traveller: usize) -> Result<(), Violation> {
-    let asked =
-        director.call(traveller, async |it| it.take_vote_along(Some(TRIP), VOTE_TIMEOUT).await);
+    let asked = director.call(traveller, async |it| it.take_vote_along(TRIP, VOTE_TIMEOUT).await);
     let longest = director.choose(&[30, 200, 1_500]).unwrap();
     director.wait(director.draw(0..=longest)).await;
     let links = network::unplug(director, traveller);

@@ -2,23 +2,18 @@
 
 use serde_json::Value;
 
-use crate::process::{Node, TIMEOUT, text, wait_upgraded};
+use crate::process::{Node, TIMEOUT, text};
 use crate::wait;
 
 impl Node {
     /// Consents to everything that permanent machines choose.
     pub async fn trust_all(&self) {
-        if self.is_current_release() {
-            wait_upgraded(self).await;
-        }
-        if self.has_consent().await {
-            drop(self.nexus(&["consent", "always", "--all"]).await.success());
-        }
+        drop(self.nexus(&["access", "trust", "--all"]).await.success());
     }
 
     /// Returns the open requests for consent.
     pub async fn consent_requests(&self) -> Vec<Value> {
-        let list = self.nexus(&["consent", "--json"]).await.success().json();
+        let list = self.nexus(&["access", "consent", "--json"]).await.success().json();
         list["requests"].as_array().cloned().unwrap_or_default()
     }
 

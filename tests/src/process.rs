@@ -45,6 +45,8 @@ pub struct Setup {
     pub log: String,
     /// The binary to run; the default is the one under test.
     pub binary: Option<PathBuf>,
+    /// True if that binary is an earlier release.
+    pub is_old_release: bool,
     /// Environment variables of `nexus up`.
     pub variables: Vec<(String, String)>,
 }
@@ -59,6 +61,7 @@ impl Default for Setup {
             data: None,
             log: "info".to_owned(),
             binary: None,
+            is_old_release: false,
             variables: Vec::new(),
         }
     }
@@ -429,14 +432,9 @@ impl Node {
         self.endpoint.http = Http::of_folder(&self.data).expect("the node serves");
     }
 
-    /// Returns whether the node has the binary under test.
-    pub(crate) fn is_current_release(&self) -> bool {
-        self.setup.binary.as_ref().is_none_or(|binary| *binary == command::binary())
-    }
-
-    /// Returns whether the node's release has consent and sandboxes.
-    pub(crate) async fn has_consent(&self) -> bool {
-        self.is_current_release() || self.nexus(&["consent", "--help"]).await.status.success()
+    /// Returns whether the node started with an earlier release.
+    pub(crate) fn is_old_release(&self) -> bool {
+        self.setup.is_old_release
     }
 
     /// Returns a command of another binary, with this node's environment and namespace.

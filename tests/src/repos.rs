@@ -105,10 +105,12 @@ impl TeamSetup {
         team
     }
 
-    /// Starts three voters that trust each other, and waits for the newest state version.
+    /// Starts three voters that trust each other.
     pub async fn start_without_grants(self) -> Team {
         let team = self.start_mixed().await;
-        wait_upgraded(&team.machines[0].node).await;
+        if team.machines[0].node.is_old_release() {
+            wait_upgraded(&team.machines[0].node).await;
+        }
         for machine in &team.machines {
             machine.node.trust_all().await;
         }
@@ -119,7 +121,6 @@ impl TeamSetup {
     pub async fn start_colleagues(self) -> Team {
         let [mut desk, mut lap, mut temporary] = self.create_nodes();
         desk.start(&[]).await;
-        wait_upgraded(&desk).await;
         lap.join_via(&desk, &["--learner"]).await;
         temporary.join_via(&desk, &["--reusable", "--for", "1d"]).await;
         self.into_team([desk, lap, temporary])
@@ -129,7 +130,6 @@ impl TeamSetup {
     pub async fn start_owner_and_colleague(self) -> Team {
         let [mut desk, mut lap, mut colleague] = self.create_nodes();
         desk.start(&[]).await;
-        wait_upgraded(&desk).await;
         lap.join_via(&desk, &["--learner", "--mine"]).await;
         colleague.join_as_colleague(&desk, &["--learner"]).await;
         self.into_team([desk, lap, colleague])
@@ -165,7 +165,6 @@ impl TeamSetup {
         self.nodes[1].settings["portable"] = true.into();
         let [mut desk, mut lap, _] = self.create_nodes();
         tokio::join!(desk.start(&[]), lap.start(&[]));
-        wait_upgraded(&desk).await;
         self.into_team([desk, lap])
     }
 
@@ -212,7 +211,7 @@ impl Team {
 
     /// Lets all machines read each other's sessions, so that a task's session moves with it.
     async fn share_sessions(&self) {
-        for machine in self.machines.iter().filter(|it| it.node.is_current_release()) {
+        for machine in self.machines.iter().filter(|it| !it.node.is_old_release()) {
             machine.nexus(&["access", "allow", "all", "read"]).await;
         }
     }

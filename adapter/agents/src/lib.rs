@@ -51,7 +51,6 @@ pub mod sandbox;
 pub mod sessions;
 pub mod terminals;
 pub mod transfer;
-pub mod worktrees;
 
 pub use executor::Executor;
 pub use nexus_git::foreground::user_pager;

@@ -7,6 +7,9 @@ use serde::{Deserialize, Serialize};
 pub const PATH_PROGRAM: &str = "/api/program";
 /// `GET` the offered binary, as a compressed tar archive. `?from=NAME` selects the machine.
 pub const PATH_ARCHIVE: &str = "/api/program/archive";
+/// `POST` without a body to make the owner's other machines install this node's binary. That and
+/// `GET` return the [`Rollout`].
+pub const PATH_ROLLOUT: &str = "/api/program/rollout";
 /// `POST` without a body; returns [`crate::http::Done`]. The node shuts down cleanly and restarts
 /// with the installed binary.
 pub const PATH_RESTART: &str = "/api/node/restart";
@@ -36,4 +39,44 @@ pub struct BinaryOffer {
     pub hash: String,
     /// The size of the compressed archive.
     pub bytes: u64,
+}
+
+/// The progress of `nexus upgrade --all`.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+pub struct Rollout {
+    /// The version that this node runs.
+    pub version: String,
+    /// All other machines.
+    pub machines: Vec<RolloutMachine>,
+}
+
+/// A machine's part in a [`Rollout`].
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+pub struct RolloutMachine {
+    /// Its name.
+    pub name: String,
+    /// The version that it runs, or ran last.
+    pub version: String,
+    /// Its progress.
+    #[serde(flatten)]
+    pub step: RolloutStep,
+}
+
+/// The progress of one machine.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(tag = "state", rename_all = "snake_case")]
+pub enum RolloutStep {
+    /// It runs this version, or a newer one.
+    Current,
+    /// It waits for its turn, or is installing the version.
+    Upgrading,
+    /// It installs the version when it is online again.
+    Offline,
+    /// It is not one of the owner's machines, or does not follow for another reason.
+    Manual,
+    /// It cannot install the version.
+    Failed {
+        /// The reason.
+        why: String,
+    },
 }

@@ -20,11 +20,11 @@ pub const PATH_SLEEP_RISK: &str = "/api/sleep-risk";
 /// A repository in which a machine starts agents.
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 pub struct Offer {
-    /// The absolute path. Tasks name its last component as their project.
+    /// The absolute path of its clone.
     pub folder: String,
     /// The agent to start.
     pub agent: String,
-    /// The maximum number of agents that work on the machine at once; 0 removes the offer.
+    /// The maximum number of agents that work on the machine at once.
     pub most: u32,
     /// True if the agents run commands without approval.
     #[serde(default, skip_serializing_if = "is_false")]
@@ -36,9 +36,6 @@ pub struct Offer {
 pub struct WorkerRequest {
     /// The requester, as `person:NAME`.
     pub by: String,
-    /// The repository in which to start agents.
-    #[serde(default, skip_serializing_if = "Option::is_none")]
-    pub offer: Option<Offer>,
     /// The daily token budget, after which the machine gets no more tasks; 0 for no limit.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub tokens_a_day: Option<u64>,

@@ -118,7 +118,7 @@ pub async fn replace(
     }
 
     let mut report = format!("Removed the old entry of {}. This machine is now {name}.", old.name);
-    if old.is_always_on.is_some() && handle.set_always_on(handle.node()).await.is_err() {
+    if old.is_always_on && handle.set_always_on(handle.node()).await.is_err() {
         report.push_str(&format!(
             " To give it the vote again, run `nexus machine always-on {name}` on the other machine."
         ));

@@ -16,6 +16,7 @@ mod newest_writes;
 pub mod outbox;
 pub mod peer_requests;
 pub mod quota;
+pub mod rollout;
 pub mod status;
 pub mod tokens;
 pub mod trips;

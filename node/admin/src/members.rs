@@ -6,7 +6,6 @@ use nexus_contract::{ApiError, CallerId as _, ErrorCode, Hint, Listing};
 use nexus_domain::cluster::{self, Member};
 use nexus_domain::{NodeId, Rejection};
 use nexus_node_config::value;
-use nexus_node_core::machines::require_permanent;
 use nexus_node_core::{Context, errors, owner};
 use nexus_raft::{Cluster, ProposeError};
 use nexus_rt::boxed;
@@ -122,9 +121,9 @@ pub async fn remove(handle: &Cluster, name: &str, options: Removal) -> Result<Do
     let (members, signers) = handle.read_local(known).map_err(errors::read_failed)?;
     let member = find(&members, name)?;
     let is_temporary = members.iter().any(|it| it.id == handle.node() && it.temporary.is_some());
-    if is_temporary && member.id != handle.node() {
-        require_permanent(handle, "remove another machine")?;
-    } else if signers == [member.id] && members.len() > 1 && !options.accepts_losing_key {
+    // The log refuses a temporary machine in any case, and audits its attempt.
+    let is_refused = is_temporary && member.id != handle.node();
+    if !is_refused && signers == [member.id] && members.len() > 1 && !options.accepts_losing_key {
         if handle.local_status().conflicts.iter().any(|conflict| conflict.is_fork) {
             let text = format!(
                 "only {} has the key that lets machines join, so nothing was done. To keep this \

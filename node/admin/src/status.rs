@@ -44,7 +44,7 @@ pub async fn view(context: &Context) -> ClusterView {
     // A leader that has restarted does not know whether an offline machine is portable.
     let is_certain = |id: &NodeId| {
         let is_up = |it: &MemberStatus| it.id == *id && it.state == nexus_raft::MemberState::Up;
-        status.members.iter().any(is_up) || rows.iter().any(|row| row.is_always_on.is_some())
+        status.members.iter().any(is_up) || rows.iter().any(|row| row.is_always_on)
     };
     view.always_on = status.always_on.filter(is_certain).map(|id| status.name_of(id));
     let traveller = rows.iter().find(|row| row.trip.is_some());

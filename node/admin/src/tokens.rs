@@ -12,7 +12,7 @@ use nexus_domain::command::tokens::TokenSpec;
 use nexus_domain::tokens::{self, Token};
 use nexus_domain::{Fault, NodeId, RepoId, cluster, conversations, repos};
 use nexus_node_core::agent_tokens::{self, Channel, RunGrant, SOCKET_NAME};
-use nexus_node_core::machines::{Machines, require_permanent};
+use nexus_node_core::machines::Machines;
 use nexus_node_core::{Context, caller, errors, names};
 use nexus_node_format::time;
 use nexus_raft::View;
@@ -37,7 +37,6 @@ const CREATE: &str = "token create";
 /// If this machine is temporary, the log refuses the token, or its listener cannot be opened.
 #[boxed]
 pub async fn create(context: &Context, request: &TokenRequest) -> Result<NewToken, ApiError> {
-    require_permanent(&context.cluster, "create agent tokens")?;
     if let Some(seconds) = request.ttl_seconds.filter(|it| !(1..=TTL_SECONDS_MAX).contains(it)) {
         let rule = format!("is {seconds}; give 1 to {TTL_SECONDS_MAX} (a year), or leave it out");
         return Err(ApiError::invalid_arguments(CREATE, Violation::new("ttlSeconds", rule)));

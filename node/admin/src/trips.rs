@@ -31,7 +31,7 @@ pub async fn begin(handle: &Cluster, request: &TripRequest) -> Result<Done, ApiE
     let earlier =
         handle.read_local(|view| cluster::traveller(view)).map_err(errors::read_failed)?;
     let seconds = request.seconds.unwrap_or_else(|| default_seconds(handle, earlier.as_ref()));
-    let has_vote = handle.take_vote_along(Some(Duration::from_secs(seconds)), TIMEOUT).await;
+    let has_vote = handle.take_vote_along(Duration::from_secs(seconds), TIMEOUT).await;
     if !has_vote.map_err(|error| errors::admin_write_failed("away", error, HOW_TO_CHECK))? {
         let text = "the vote has not reached this machine, and no machine may be able to write \
                     until they are connected. Nothing is lost";

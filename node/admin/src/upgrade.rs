@@ -69,6 +69,18 @@ pub(crate) enum UpgradeRequest {
         /// The number of bytes that were already received.
         from: usize,
     },
+    /// Ask for a turn in `nexus upgrade --all`.
+    Follow {
+        /// The asker's operating system and architecture.
+        system: String,
+        /// The upgrade that has failed there, or that its owner has undone.
+        skipped: Option<u64>,
+    },
+    /// End that turn without the new version.
+    Failed {
+        /// The error.
+        why: String,
+    },
 }
 
 impl BinaryServer {
@@ -137,7 +149,7 @@ impl BinaryServer {
 }
 
 /// Returns the operating system and the architecture of this binary.
-fn system() -> String {
+pub(crate) fn system() -> String {
     format!("{} {}", std::env::consts::OS, std::env::consts::ARCH)
 }
 

@@ -52,9 +52,6 @@ pub struct AgentsArgs {
 
 #[derive(Debug, clap::Subcommand)]
 enum AgentsVerb {
-    /// The old spelling of `nexus access audit`
-    #[command(hide = true)]
-    Audit(audit::AuditArgs),
     /// Answer an agent's approval request or question, on any machine
     Answer(AnswerArgs),
     /// Search the sessions of all machines
@@ -126,7 +123,6 @@ fn parse_yes_no(word: &str) -> Result<bool, String> {
 pub async fn run(args: AgentsArgs, out: &mut Out) -> Result<Exit, Failure> {
     match args.verb {
         None => show(&args.machine, out).await,
-        Some(AgentsVerb::Audit(args)) => audit::show(&args, out).await,
         Some(AgentsVerb::Answer(given)) => answer(given, out).await,
         Some(AgentsVerb::Search(search)) => search_sessions(&search, out).await,
         Some(AgentsVerb::Add(args)) => endpoints::add(args, out).await,

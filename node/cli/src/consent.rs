@@ -1,12 +1,11 @@
 //! The commands of `nexus access` that decide what other machines may run on this one, and push
-//! from it. `nexus consent` is their old spelling.
+//! from it.
 
 use nexus_contract::consent::{
     Answer, ConsentAnswer, ConsentKind, ConsentList, ConsentRequest, PATH_CONSENT,
     PATH_CONSENT_ANSWER, PATH_CONSENT_TRUST, TrustRequest,
 };
 use nexus_node_format::time::stale_notice;
-use nexus_rt::boxed;
 use nexus_rt::terminal::revealed;
 
 use crate::out::Out;
@@ -16,28 +15,16 @@ use crate::{Exit, Failure};
 /// The other machines that `access consent --always` and `access deny` reach.
 pub(crate) const STEERED_MACHINES: &str = "any machine where this one has `steer` (as with --mine)";
 
-/// Arguments of `nexus consent`.
-#[derive(Debug, clap::Args)]
-pub struct ConsentArgs {
-    #[command(subcommand)]
-    request: Option<Request>,
-    /// The acting person and the output format.
-    #[command(flatten)]
-    pub caller: CallerArgs,
-}
-
 /// A question or a decision about consent.
-#[derive(Debug, clap::Subcommand)]
+#[derive(Debug)]
 pub(crate) enum Request {
     /// List the open requests, and the machines that need no consent
-    #[command(alias = "ls")]
     List,
     /// Consent to a request
     Give {
         /// The request's id
         id: String,
         /// Also consent to all later changes from the same machines
-        #[arg(long)]
         always: bool,
     },
     /// Decline a request
@@ -57,15 +44,6 @@ pub(crate) struct TrustArgs {
     /// Consent to all permanent machines, including those that join later
     #[arg(long, conflicts_with = "machine")]
     all: bool,
-}
-
-/// Runs the command.
-///
-/// # Errors
-/// If the node is unreachable or refuses the request.
-#[boxed]
-pub async fn run(args: ConsentArgs, out: &mut Out) -> Result<Exit, Failure> {
-    send(args.request.unwrap_or(Request::List), &args.caller, out).await
 }
 
 /// Sends a request to the node, and shows its answer.

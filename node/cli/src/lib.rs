@@ -77,6 +77,7 @@ pub mod usage;
 pub mod version;
 pub mod words;
 pub mod work_pause;
+mod workers;
 
 use std::path::PathBuf;
 use std::process::ExitCode;

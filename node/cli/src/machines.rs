@@ -15,7 +15,7 @@ use serde_json::json;
 
 use crate::out::Out;
 use crate::person::{CallerArgs, PersonArgs};
-use crate::task::offer;
+use crate::workers;
 use crate::{Exit, Failure, LocalArgs, percent_encoded};
 
 const OWNER_HELP: &str = "\
@@ -196,7 +196,7 @@ async fn change_worker(
     request: WorkerRequest,
     out: &mut Out,
 ) -> Result<Exit, Failure> {
-    offer::change(&CallerArgs { person, local, json: out.is_json() }, request, out).await
+    workers::change(&CallerArgs { person, local, json: out.is_json() }, request, out).await
 }
 
 async fn remove(args: &RemoveArgs, out: &mut Out) -> Result<(), Failure> {

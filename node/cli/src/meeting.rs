@@ -269,7 +269,7 @@ async fn create_task(
         return Err(ApiError::new(ErrorCode::Conflict, text).into());
     };
     let project = match project {
-        None => task::project::default_name(&caller.local).await,
+        None => task::project::of_current_clone(&caller.local).await,
         given => given,
     };
     if let Some(task) = existing_task(caller, &meeting, project.as_deref()).await? {

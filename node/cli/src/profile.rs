@@ -55,9 +55,6 @@ enum Verb {
     List,
     /// Show a profile, with its instructions and its authors
     Show(ProfileRef),
-    /// The old spelling of `nexus access trust-profile`
-    #[command(hide = true)]
-    Trust(ProfileRef),
     /// Remove a profile that no task and no repository uses
     #[command(alias = "rm")]
     Remove(ProfileRef),
@@ -149,7 +146,6 @@ pub async fn run(args: ProfileArgs, out: &mut Out) -> Result<Exit, Failure> {
         }
         Verb::Set(settings) => node.post(&settings.target.path(), &request(*settings, by)?).await,
         Verb::Show(target) => node.get(&target.path()).await,
-        Verb::Trust(target) => return trust(&caller, &target, out).await,
     };
     show(&answer?, out);
     Ok(Exit::Done)

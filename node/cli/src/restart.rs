@@ -2,9 +2,10 @@
 
 use std::time::Duration;
 
-use nexus_contract::http::{Done, Health, PATH_HEALTH};
+use nexus_contract::http::{ClusterView, Done, Health, PATH_CLUSTER, PATH_HEALTH};
 use nexus_contract::upgrade::PATH_RESTART;
 use nexus_contract::{ErrorCode, Hint};
+use nexus_node_format::health;
 use nexus_rt::boxed;
 use serde_json::json;
 use tokio::time::Instant;
@@ -16,6 +17,10 @@ use crate::{Exit, Failure, LocalArgs, kill_hint};
 const RESTART_TIMEOUT: Duration = Duration::from_secs(60);
 /// The poll interval for the restarted node.
 const POLL_INTERVAL: Duration = Duration::from_millis(50);
+/// The longest wait for a leader after an upgrade.
+const LEADER_TIMEOUT: Duration = Duration::from_secs(5);
+/// The time in which a node tells a new leader its version.
+const ANNOUNCEMENT_DELAY: Duration = Duration::from_secs(1);
 
 const AFTER_HELP: &str = "\
 The node keeps its process id and its arguments, however it was started. Run this after you install
@@ -52,7 +57,28 @@ pub async fn run(args: RestartArgs, out: &mut Out) -> Result<Exit, Failure> {
     } else {
         out.line(&format!("Restarted the node with nexus {}.", health.version));
     }
+    report_pending_conversion(&args.local, out).await;
     Ok(Exit::Done)
+}
+
+/// Says what to do next if the node cannot write before other machines are upgraded.
+///
+/// It first waits until an older machine leads and has heard of this one, because `nexus upgrade`
+/// on the others would not find the binary before that.
+async fn report_pending_conversion(local: &LocalArgs, out: &mut Out) {
+    let Ok(node) = local.node() else { return };
+    let since = Instant::now();
+    while let Ok(view) = node.get::<ClusterView>(PATH_CLUSTER).await
+        && view.is_waiting
+    {
+        let is_led_by_older = view.leader.as_ref().is_some_and(|it| view.outdated.contains(it));
+        if is_led_by_older || since.elapsed() >= LEADER_TIMEOUT {
+            tokio::time::sleep(ANNOUNCEMENT_DELAY).await;
+            out.warning(&health::summary(&view).1);
+            return;
+        }
+        tokio::time::sleep(POLL_INTERVAL).await;
+    }
 }
 
 /// Restarts the node, waits until it is ready, and returns its health. Returns `None` without

@@ -8,8 +8,6 @@ mod approve;
 mod attachments;
 mod changes;
 mod diff;
-pub(crate) mod offer;
-mod offered;
 mod open;
 pub(crate) mod own_clone;
 mod plan;
@@ -26,7 +24,6 @@ pub(crate) mod wait;
 
 use nexus_contract::board::{Action, Board, BoardInput, Priority, Stage};
 use nexus_contract::tasks::{ListTasks, ListTasksInput};
-use nexus_contract::workers::WorkerRequest;
 use nexus_contract::{ErrorCode, Hint, limits};
 use nexus_node_config::value;
 use nexus_rt::boxed;
@@ -221,15 +218,6 @@ enum Verb {
     Revert(undo::RevertArgs),
     /// Cancel a task that has not landed, and erase its work on all machines
     Purge(undo::PurgeArgs),
-    /// Make this machine a worker, which starts agents for tasks but does not merge their results
-    Offer(offer::OfferArgs),
-    /// The old spelling of `nexus machine labels`
-    #[command(hide = true)]
-    Labels {
-        /// All labels besides those of its system and processor; "" clears them
-        #[arg(value_name = "LABEL", value_delimiter = ',')]
-        labels: Option<Vec<String>>,
-    },
     /// List or delete the files that were in no commit when their workspace was removed
     SetAside(set_aside::SetAsideArgs),
 }
@@ -412,11 +400,6 @@ async fn dispatch(caller: &CallerArgs, verb: Verb, out: &mut Out) -> Result<Exit
         Verb::SetAside(wanted) => return set_aside::run(&caller.local, &wanted, out),
         Verb::Add(new) => return add::run(caller, *new, out).await,
         Verb::Start(wanted) => return start::run(caller, *wanted, out).await,
-        Verb::Offer(wanted) => return offer::run(caller, wanted, out).await,
-        Verb::Labels { labels } => {
-            let request = WorkerRequest { labels, ..WorkerRequest::default() };
-            return offer::change(caller, request, out).await;
-        }
         Verb::Edit(edit) => edit_input(*edit)?,
         Verb::Comment { id, text, file, line, queue: _ } => {
             BoardInput { file, line, ..with_comment(Action::Comment, TaskRef { id, text }) }

@@ -1,8 +1,10 @@
 //! `nexus upgrade`: installs a newer binary from another machine, and restarts the node.
 //!
-//! Only a person on this machine starts an upgrade, and confirms its source. Any member can claim a
-//! newer version, and automatic upgrades would spread a faulty one before anyone noticed.
+//! Only a person starts an upgrade: on this machine, where they confirm its source, or with `--all`
+//! on another of their own. Any member can claim a newer version, and automatic upgrades would
+//! spread a faulty one before anyone noticed.
 
+mod rollout;
 mod staging;
 
 use std::fs::File;
@@ -33,9 +35,10 @@ const RECENTLY_STOPPED_MILLIS: u64 = 2 * 60 * 1_000;
 const POLL_INTERVAL: Duration = Duration::from_millis(500);
 
 const AFTER_HELP: &str = "\
-Run this on each machine, one after another or all at once: each waits for machines that are
-restarting. Machines with different versions keep working together. `nexus status` shows the
-version of each machine.
+Install the new version on one machine, and run `nexus upgrade --all` there. The machines that you
+joined with --mine then install it one after another, and one that sleeps does so when it returns.
+On any other machine, run `nexus upgrade`. `nexus status` shows the version of each machine, and
+names those that cannot write until they are upgraded.
 
 Any machine in the cluster can offer a binary, and that binary then runs with your permissions. So
 nexus shows the machine, the version and the hashes, and runs nothing until you accept them.
@@ -43,6 +46,7 @@ Scripts accept with --sha256 or --yes.
 
 Examples:
   nexus upgrade                      install the newest binary of any online machine
+  nexus upgrade --all                give all your machines the binary of this one
   nexus upgrade --check              only check for a newer version
   nexus upgrade --from desk          install the binary of desk, even if it is older
   nexus upgrade --from desk --yes    the same, without asking";
@@ -51,6 +55,10 @@ Examples:
 #[derive(Debug, clap::Args)]
 #[command(after_help = AFTER_HELP)]
 pub struct UpgradeArgs {
+    /// Restart with the installed binary, and have all your own machines of this platform install
+    /// it
+    #[arg(long, conflicts_with_all = ["from", "check", "sha256"])]
+    all: bool,
     /// Install the binary of the named machine, even if it is older
     #[arg(long, value_name = "NAME")]
     from: Option<String>,
@@ -80,6 +88,9 @@ pub async fn run(args: UpgradeArgs, out: &mut Out) -> Result<Exit, Failure> {
         let text = "only the local node can be upgraded: remove --endpoint, and unset \
                     NEXUS_ENDPOINT";
         return Err(Failure::Usage(text.to_owned()));
+    }
+    if args.all {
+        return rollout::run(&args.local, out).await;
     }
     let view = query(&args).await?;
     let Some(offer) = view.offer else {

@@ -80,7 +80,7 @@ impl Components {
         sessions.restore_folders(arrivals.folders());
         sessions.set_history_only(arrivals.history_only());
         let store = SessionStore::new(context, &sessions);
-        let owners = SessionOwners::new(context, &arrivals, &peers, &store);
+        let owners = SessionOwners::new(context, &arrivals, &peers);
         let terminals = Terminals::new(context, &sessions, &runs, &store, &owners);
         let status = LiveStatus::new(context, &runs, &store, &owners, &terminals);
         let approvals = Approvals::new(context, &sessions, &runs, &terminals);

@@ -12,7 +12,7 @@
 //! `usage_reports`, watch, worker → lists, replies, search → router → overview, queries, transfer
 //! → runs → copies → archives → components → approvals, profiles, `remote_agents` → access, models,
 //! usage → sessions → peers → protocol, persisted, `log_entries` → authors, outages, purposes,
-//! schemas, unprompted → compat.
+//! schemas, unprompted.
 
 mod access;
 mod agents;
@@ -20,7 +20,6 @@ mod approvals;
 mod approver;
 mod archives;
 mod authors;
-mod compat;
 mod components;
 mod copies;
 mod events;

@@ -13,7 +13,7 @@ use nexus_contract::coding::{AgentsView, SendRequest};
 use nexus_contract::moving::{CopyList, CopyView, MoveRequest, Moved};
 use nexus_contract::{ApiError, ErrorCode, Hint, Reason};
 use nexus_domain::command::agents::AgentCommand;
-use nexus_domain::{Command, Fault, NodeId, Read, TaskId, repos, tasks};
+use nexus_domain::{Command, Fault, NodeId, Read, TaskId, repos};
 use nexus_node_core::caller::{CallerState, person_caller};
 use nexus_node_core::{Call, Context};
 use nexus_raft::MemberStatus;
@@ -153,7 +153,7 @@ impl Move<'_> {
             Err(error) if error.is(Reason::DeviceOffline) => Some(self.find_copy(&error).await?),
             Err(error) => return Err(error),
         };
-        let has_task = self.check_task()?;
+        self.check_task()?;
         self.send_step::<()>(to, TransferStep::Expect { agent, id, from: from.id }).await?;
         if owner != to.id {
             self.transfer_ownership(owner, to.id).await?;
@@ -163,8 +163,6 @@ impl Move<'_> {
             Some(copy) => self.install_copy(copy).await,
             None => self.transfer(&mut work).await,
         };
-        // The worker resumes agents that work on tasks.
-        work.turn_mode = if has_task { None } else { work.turn_mode };
         match transferred {
             Ok(moved) => {
                 let (run, trouble) = self.resume_work(to, MOVED_PROMPT, work).await;
@@ -189,9 +187,8 @@ impl Move<'_> {
         }
     }
 
-    /// Returns whether the session belongs to a task in progress. Fails if the target is not a
-    /// worker for that task's project, or if the task's checkpoints carry the session.
-    fn check_task(&self) -> Result<bool, ApiError> {
+    /// Fails if a task's checkpoints carry the session.
+    fn check_task(&self) -> Result<(), ApiError> {
         let (agent, id) = self.session();
         let owner = session_key(agent, &id);
         let held = self.mover.context.cluster.read_local(|view| repository_task_of(view, &owner));
@@ -202,20 +199,7 @@ impl Move<'_> {
                 self.from.name
             )));
         }
-        let read = self.mover.context.cluster.read_local(|view| {
-            Ok((tasks::started_for(view, agent.id(), &id)?, tasks::worker_configs(view)?))
-        });
-        let (task, workshops) = read.map_err(ApiError::internal)?;
-        let Some(started) = task.and_then(|task| task.workflow?.started) else { return Ok(false) };
-        if workshops.get(&self.to.id).and_then(|it| it.offer_for(&started.project)).is_some() {
-            return Ok(true);
-        }
-        let text = format!(
-            "this agent works on a task of the project {}, and {} is not a worker for it: run \
-             `nexus task offer` in that repository there, then try again",
-            started.project, self.to.name
-        );
-        Err(ApiError::invalid(text))
+        Ok(())
     }
 
     /// Finds the target's copy of a session whose machine is offline.

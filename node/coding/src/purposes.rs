@@ -1,15 +1,15 @@
 //! Finds runs by their purpose, also after a restart.
 
+mod migrate;
+
 use data_encoding::HEXLOWER;
 use nexus_contract::agents::{Purpose, Run};
 use nexus_domain::{Epoch, TaskId};
 use sha2::{Digest as _, Sha256};
 
-use crate::compat::stored_runs;
-
 /// Returns the purpose of a run.
 pub(crate) fn of(run: &Run) -> Purpose {
-    run.purpose.clone().unwrap_or_else(|| stored_runs::purpose(run))
+    run.purpose.clone().unwrap_or_else(|| migrate::purpose(run))
 }
 
 /// Returns the purpose of an assignment's run, whose prompt delivers these comments.
@@ -29,7 +29,7 @@ pub(crate) fn has_delivered(run: &Run, current: &str) -> bool {
         _ if current.is_empty() => true,
         Some(Purpose::Task { comments, .. }) => *comments == fingerprint(current),
         Some(_) => false,
-        None => stored_runs::has_delivered(run, current),
+        None => migrate::has_delivered(run, current),
     }
 }
 

@@ -1,12 +1,10 @@
 //! The worker: starts agents for the tasks that are assigned to this machine.
 //!
-//! `runner` takes each assignment through `flow`, under one of two policies: `repository_task` for
-//! a repository from `nexus repo add`, and `offer_task` for a folder from `nexus task offer`. Both
-//! run the agent through `agent_runs`, and everything else through `steps`, which retries transient
-//! errors.
+//! `runner` takes each assignment through `flow`, whose steps are in `repository_task`. The agent
+//! runs through `agent_runs`, and everything else through `steps`, which retries transient errors.
 //!
 //! Beside them, `cleanup` removes the folders of finished tasks, `pauses` waits out usage limits,
-//! `offers` tells the log which repositories and agents this machine has, and `health` which of
+//! `other_agents` tells the log which agents this machine has, and `health` which of
 //! them are broken. `first_reviews` runs a repository's first reviewer, and `follow_ups` resumes
 //! a task whose workspace a person works in.
 
@@ -28,8 +26,7 @@ mod handover;
 mod hardware;
 mod health;
 mod logins;
-mod offer_task;
-mod offers;
+mod other_agents;
 mod pauses;
 mod peer_questions;
 mod placeholders;
@@ -110,7 +107,7 @@ impl Worker {
             runner,
             follow_ups,
             progress: Progress::new(components, &assignments),
-            cleanup: Cleanup::new(components, &settings, &folders, &checkpoints),
+            cleanup: Cleanup::new(components, &folders, &checkpoints),
             pauses: Pauses::new(context, &settings),
             health: Health::new(components, &settings),
             first_reviews: FirstReviews::new(components, router, &settings, &folders),
@@ -131,7 +128,7 @@ impl Worker {
                 Box::pin(self.first_reviews.run()),
                 Box::pin(self.pauses.end_on_time()),
                 Box::pin(self.health.report_changes()),
-                Box::pin(offers::keep_current(&self.context, &self.settings)),
+                Box::pin(other_agents::keep_current(&self.context, &self.settings)),
                 Box::pin(hardware::keep_current(&self.context, &self.settings)),
                 Box::pin(self.settings.watch_daily_limit())
             )
@@ -194,11 +191,10 @@ impl Worker {
                         epoch = u64::from(key.1)
                     );
                     followed.push(async move {
-                        match &found.workflow.started {
-                            Some(started) => {
-                                Box::pin(self.runner.run(&found, started)).instrument(span).await;
-                            }
-                            None => self.progress.renew_lease(&found).await,
+                        if found.workflow.started.is_some() {
+                            Box::pin(self.runner.run(&found)).instrument(span).await;
+                        } else {
+                            self.progress.renew_lease(&found).await;
                         }
                         tokio::time::sleep(POLL_INTERVAL).await;
                         key

@@ -345,7 +345,6 @@ mod tests {
             (Rejection::Conflict { what: "x".into() }, ErrorCode::Conflict),
             (Rejection::Forbidden { what: "x".into() }, ErrorCode::Conflict),
             (Rejection::TooLate, ErrorCode::Conflict),
-            (Rejection::VersionTooNew { needs: 2, has: 1 }, ErrorCode::Conflict),
             (Rejection::Impossible { what: "x".into() }, ErrorCode::Internal),
             (Rejection::Busy { what: "x".into() }, ErrorCode::Busy),
             (Rejection::Full { what: "x".into() }, ErrorCode::Full),

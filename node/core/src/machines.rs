@@ -3,13 +3,11 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use nexus_contract::conversations::Status;
-use nexus_contract::{ApiError, ErrorCode, Hint, Reason};
+use nexus_contract::{ApiError, ErrorCode, Hint};
 use nexus_domain::command::presence::NodeState;
 use nexus_domain::conversations::{self, CallerRow};
-use nexus_domain::{Fault, NodeId, Read, cluster, command, senders};
-use nexus_raft::{Cluster, MemberState, MemberStatus};
-
-use crate::errors;
+use nexus_domain::{Fault, NodeId, Read, cluster, command};
+use nexus_raft::{MemberState, MemberStatus};
 
 /// The names and states of the machines, which are part of a conversation's profile.
 #[derive(Debug, Default)]
@@ -101,23 +99,6 @@ fn status_on(machine: NodeState, own: command::Status) -> Status {
         NodeState::Down => Status::Offline,
         NodeState::Up | NodeState::Asleep => own,
     }
-}
-
-/// Refuses an action on a temporary member, because its effect would outlast the membership. From
-/// state version 16 on, the log refuses and audits such actions instead.
-///
-/// # Errors
-/// If this node is a temporary member, or the local state cannot be read.
-pub fn require_permanent(handle: &Cluster, action: &str) -> Result<(), ApiError> {
-    let node = handle.node();
-    let is_refused_here = handle.read_local(|view| {
-        Ok(temporary_members(view)?.contains(&node) && !senders::is_restricted(view, node)?)
-    });
-    if is_refused_here.map_err(errors::read_failed)? {
-        let text = format!("this machine is temporary, so it cannot {action}: use a permanent one");
-        return Err(ApiError::because(Reason::NotAllowed, text));
-    }
-    Ok(())
 }
 
 /// Returns the members that joined with a reusable invite, and so may leave at any time.

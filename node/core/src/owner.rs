@@ -1,7 +1,5 @@
 //! The person who owns this machine.
 
-mod spare_names;
-
 use std::time::Duration;
 
 use nexus_contract::browsers::PERSON;
@@ -12,7 +10,6 @@ use nexus_raft::{Hint, Request};
 use nexus_rt::{CancellationToken, boxed};
 
 use crate::{Context, errors};
-pub use spare_names::hide_spare_names;
 
 /// The delay before a failed claim is repeated.
 const RETRY_DELAY: Duration = Duration::from_secs(1);

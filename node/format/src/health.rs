@@ -124,7 +124,7 @@ pub fn outage(view: &ClusterView, has_outbox: bool) -> Option<OutageView> {
     }
     if has_outbox {
         works.push("direct messages between agents and people on this machine");
-        waits.push("messages to rooms and to other machines, for up to 24 hours");
+        waits.push("messages to rooms and to other machines");
         waits.push("new tasks, comments, replies, and approvals with --commit, for any time");
     } else {
         fails.insert(0, "sending messages and adding tasks, because the setting `outbox` is off");

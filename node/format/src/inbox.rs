@@ -564,8 +564,10 @@ mod tests {
     fn proposed_plan_is_a_confirmation() {
         let plan = json!({"phase": "proposed", "revision": 1, "done": 0, "total": 5});
         let plan = serde_json::from_value(plan).unwrap();
+        let situation = Some(Situation::PlanProposed);
         let item =
-            task_item(&Task { plan, ..task("1", "review", "low", "") }, "person:ann").unwrap();
+            task_item(&Task { plan, situation, ..task("1", "review", "low", "") }, "person:ann")
+                .unwrap();
         assert_eq!([headline(&item), item.link], ["A plan needs your confirmation", "/tasks/1"]);
     }
 

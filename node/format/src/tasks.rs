@@ -73,12 +73,7 @@ pub fn short_commit(commit: &str) -> &str {
     commit.get(..SHORT_COMMIT_CHARS).unwrap_or(commit)
 }
 
-/// Returns the name under which the log records an `abandoned/` branch.
-pub fn logged_branch(abandoned: &str) -> String {
-    abandoned.replace(ABANDONED_IN_CLONE, ABANDONED_IN_LOG)
-}
-
-/// Reverses [`logged_branch`] in a text, because an offered clone has no remote for the log's name.
+/// Names the branches of `task offer` in a text as its clone does, which has no remote for the log.
 pub fn with_abandoned_branch(text: &str) -> String {
     text.replace(ABANDONED_IN_LOG, ABANDONED_IN_CLONE)
 }

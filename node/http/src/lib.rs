@@ -76,7 +76,7 @@ use nexus_contract::pause::PATH_PAUSE;
 use nexus_contract::repos::{PATH_REPO_PROGRESS, PATH_REPOS};
 use nexus_contract::search::PATH_SEARCH_ALL;
 use nexus_contract::tokens::PATH_TOKENS;
-use nexus_contract::upgrade::{PATH_ARCHIVE, PATH_PROGRAM, PATH_RESTART};
+use nexus_contract::upgrade::{PATH_ARCHIVE, PATH_PROGRAM, PATH_RESTART, PATH_ROLLOUT};
 use nexus_contract::workers::{PATH_SLEEP_RISK, PATH_WORKERS};
 use nexus_rt::Jobs;
 use node::Node;
@@ -219,6 +219,8 @@ fn node_routes() -> Routes<Arc<Shared>> {
         .post(PATH_RESTART, upgrade::restart, INTERNAL)
         .get(PATH_PROGRAM, upgrade::view, INTERNAL)
         .get(PATH_ARCHIVE, upgrade::archive, INTERNAL)
+        .get(PATH_ROLLOUT, upgrade::rollout, INTERNAL)
+        .post(PATH_ROLLOUT, upgrade::roll_out, INTERNAL)
 }
 
 fn content_routes() -> Routes<Arc<Shared>> {

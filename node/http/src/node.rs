@@ -8,6 +8,7 @@ use std::time::Duration;
 use metrics_exporter_prometheus::PrometheusHandle;
 use nexus_contract::{ApiError, ErrorCode};
 use nexus_node_admin::lan::{Lan, own_name};
+use nexus_node_admin::rollout::Rollouts;
 use nexus_node_coding::Agents;
 use nexus_node_config::Config;
 use nexus_node_core::Context;
@@ -52,6 +53,8 @@ pub struct Node {
     pub delivery: Arc<Delivery>,
     /// This node on the LAN.
     pub lan: Arc<Lan>,
+    /// The upgrades of the owner's machines.
+    pub rollouts: Arc<Rollouts>,
     /// The metrics.
     pub metrics: PrometheusHandle,
     /// This node's name in the cluster.
@@ -90,6 +93,7 @@ impl Node {
             tools: Tools::new(context.clone(), &agents, Arc::clone(&delivery)),
             visitors: Visitors::new(context.clone()),
             notifier: Notifier::new(&context, &agents, config),
+            rollouts: Rollouts::new(&context, &agents),
             delivery,
             cluster: context.cluster.clone(),
             presence: Arc::clone(&context.presence),

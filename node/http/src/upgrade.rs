@@ -9,7 +9,7 @@ use axum::http::header::CONTENT_LENGTH;
 use axum::response::{IntoResponse as _, Response};
 use nexus_contract::ApiError;
 use nexus_contract::http::Done;
-use nexus_contract::upgrade::BinaryView;
+use nexus_contract::upgrade::{BinaryView, Rollout};
 use nexus_node_admin::upgrade;
 
 use crate::Shared;
@@ -49,6 +49,20 @@ pub(super) async fn archive(
     let from = from.ok_or_else(|| bad_query("from is missing: give from=NAME".to_owned()))?;
     let (bytes, parts) = upgrade::archive(&shared.node.context, &from).await?;
     Ok(([(CONTENT_LENGTH, bytes)], Body::from_stream(parts)).into_response())
+}
+
+/// `GET /api/program/rollout`.
+pub(super) async fn rollout(
+    State(shared): State<Arc<Shared>>,
+) -> Result<Json<Rollout>, ErrorResponse> {
+    Ok(Json(shared.node.rollouts.view().await?))
+}
+
+/// `POST /api/program/rollout`.
+pub(super) async fn roll_out(
+    State(shared): State<Arc<Shared>>,
+) -> Result<Json<Rollout>, ErrorResponse> {
+    Ok(Json(shared.node.rollouts.start().await?))
 }
 
 /// `POST /api/node/restart`.

@@ -120,7 +120,6 @@ impl<'a> Channel<'a> {
             | Event::Due
             | Event::Pause
             | Event::Timing
-            | Event::Version
             | Event::Project { .. }
             | Event::Document { .. }
             | Event::Strategy => false,

@@ -142,7 +142,7 @@ impl ConsentGate {
         let mut agents = Vec::new();
         if let Some(offer) = configs.get(&node).and_then(|config| config.offer_in(repo)) {
             agents.push(offer.agent.as_str());
-            agents.extend(offer.other_agents.iter().flatten().map(String::as_str));
+            agents.extend(offer.other_agents.iter().map(String::as_str));
         }
         // Any task may name a profile, whose image replaces the sandbox.
         for profile in self.cluster.read_local(|view| profiles::all(view))? {

@@ -81,8 +81,8 @@ impl ConsentReports<'_> {
             let mut delay = if added.is_empty() { Duration::MAX } else { EXPOSURE_INTERVAL };
             for repo in added {
                 let is_confined = self.gate.is_confined(&repo.id);
-                let logged = repo.holder(cluster.node()).and_then(|holder| holder.is_confined);
-                if logged.unwrap_or(false) != is_confined {
+                let logged = repo.holder(cluster.node()).is_some_and(|holder| holder.is_confined);
+                if logged != is_confined {
                     let report = ConsentCommand::SetConfined { repo: repo.id, is_confined };
                     match self.propose(report).await {
                         Ok(()) => backoff.reset(),
@@ -181,7 +181,7 @@ impl ConsentReports<'_> {
     fn is_asked(&self, head: &Head) -> bool {
         let cluster = &self.context.cluster;
         let row = repository(cluster, &head.repo).unwrap_or_default();
-        let open = row.holder(cluster.node()).and_then(|holder| holder.unaccepted_heads.as_ref());
+        let open = row.holder(cluster.node()).map(|holder| &holder.unaccepted_heads);
         open.and_then(|open| open.get(&head.name)).is_some_and(|it| it.text.is_some())
     }
 
@@ -233,7 +233,7 @@ impl ConsentReports<'_> {
 }
 
 fn may_change_consent(event: &Event) -> bool {
-    matches!(event, Event::Repo { .. } | Event::Team | Event::Members { .. } | Event::Version)
+    matches!(event, Event::Repo { .. } | Event::Team | Event::Members { .. })
 }
 
 fn may_change_need(event: &Event) -> bool {
@@ -268,7 +268,7 @@ fn has_unchecked_push(state: &dyn Read, repo: &RepoId, node: NodeId) -> Result<b
     for task in tasks::in_stage(state, Stage::Review).take(SCAN_MAX) {
         let Some(work) = task?.workflow else { continue };
         let is_pending = work.code.as_ref().is_some_and(|it| {
-            it.repo == *repo && it.pushed_from == Some(node) && it.is_check_pending == Some(true)
+            it.repo == *repo && it.pushed_from == Some(node) && it.is_check_pending
         });
         if is_pending && tasks::checker(state, &work)?.is_none() {
             return Ok(true);

@@ -142,8 +142,7 @@ impl Containers {
     ) -> Result<Option<ContainerPlan>, RepoError> {
         let cluster = &self.context.cluster;
         let row = repository(cluster, repo)?;
-        let is_needed =
-            row.holder(cluster.node()).is_some_and(|it| it.needs_container == Some(true));
+        let is_needed = row.holder(cluster.node()).is_some_and(|it| it.needs_container);
         if row.container.is_none() && is_needed {
             return Err(RepoError::Unavailable(format!(
                 "the container of {} was removed on another machine: run `nexus repo add` here \

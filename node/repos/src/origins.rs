@@ -289,7 +289,7 @@ impl Origins {
         let mut attempts = 1;
         loop {
             let now = self.target(repo, &target.branch)?;
-            let pending = now.pushes.iter().flatten().find(|it| it.tip.commit == tip.commit);
+            let pending = now.pushes.iter().find(|it| it.tip.commit == tip.commit);
             let Some(batch) = pending else { return Ok(()) };
             let mut follow = staying(repo, &now);
             let outcomes = if is_accepted { &mut follow.accepted } else { &mut follow.lost };

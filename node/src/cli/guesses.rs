@@ -6,7 +6,7 @@ use clap::error::{ContextKind, ContextValue, ErrorKind};
 
 /// Commands that people guess or know from n2n-nexus, and the advice for them. `ID` stands for the
 /// number that was typed.
-const GUESSES: [(&[&str], &str); 40] = [
+const GUESSES: [(&[&str], &str); 41] = [
     (&["start", "serve"], "did you mean `nexus up`?"),
     (
         &["stop", "kill", "halt", "abort"],
@@ -28,6 +28,10 @@ const GUESSES: [(&[&str], &str); 40] = [
     (&["rename"], "did you mean `nexus machine rename NAME`?"),
     (&["away"], "did you mean `nexus machine away`?"),
     (&["lan"], "did you mean `nexus machine lan off`?"),
+    (
+        &["task offer"],
+        "`nexus repo add --land branch` makes this machine a worker that only commits to branches",
+    ),
     (&["task limit"], "did you mean `nexus machine limit TOKENS`?"),
     (&["workers", "task workers", "task machines"], "did you mean `nexus machine workers`?"),
     (&["cost", "costs"], "did you mean `nexus usage`?"),

@@ -52,8 +52,7 @@ const GROUPS: [Group; 6] = [
 ];
 
 /// Subcommands that only `nexus help --all` lists, each with the command that covers most uses.
-const OVERLAPPING: [(&str, &str, &str); 2] =
-    [("task", "offer", "repo add"), ("agents", "search", "search")];
+const OVERLAPPING: [(&str, &str, &str); 1] = [("agents", "search", "search")];
 
 const SHORT_FOOTER: &str =
     "Use `nexus help COMMAND` for details, and `nexus help --all` for all commands.";

@@ -167,7 +167,7 @@ fn exit_codes() -> String {
 #[test]
 fn page_lists_arguments_flags_and_defaults() {
     let page = page();
-    for part in ["### nexus task offer\n", "| `TITLE` |", "`-n`, `--lines N`", "[default: 100]"] {
+    for part in ["### nexus task purge\n", "| `TITLE` |", "`-n`, `--lines N`", "[default: 100]"] {
         assert!(page.contains(part), "{part}");
     }
 }

@@ -5,9 +5,8 @@
 //! list it in the table in [`dispatch`].
 //!
 //! Layers: directory, inbox → dispatch, people → `token_rules` → work → messaging, content, events,
-//! visitors → compat, consent, deadlines, pagination, recurrence, suggestions.
+//! visitors → consent, deadlines, pagination, recurrence, suggestions.
 
-mod compat;
 pub mod consent;
 pub mod content;
 mod deadlines;

@@ -34,7 +34,7 @@ use nexus_contract::maintenance::PATH_RETENTION;
 use nexus_contract::notifications::{PATH_DESKTOP, PATH_NOTIFICATION_TEST, PATH_NOTIFICATIONS};
 use nexus_contract::search::PATH_SEARCH_ALL;
 use nexus_contract::tokens::PATH_TOKENS;
-use nexus_contract::upgrade::{PATH_ARCHIVE, PATH_PROGRAM, PATH_RESTART};
+use nexus_contract::upgrade::{PATH_ARCHIVE, PATH_PROGRAM, PATH_RESTART, PATH_ROLLOUT};
 use nexus_contract::workers::PATH_WORKERS;
 use nexus_contract::{ApiError, ErrorCode, Reason};
 use nexus_node_http::respond::{ErrorResponse, panicked};
@@ -249,6 +249,7 @@ fn known_path(uri: &Uri) -> &'static str {
         PATH_RESTART,
         PATH_ARCHIVE,
         PATH_PROGRAM,
+        PATH_ROLLOUT,
         PATH_BROWSERS,
         PATH_CODING,
         PATH_SOCKET,

@@ -122,7 +122,7 @@ impl Demo<'_> {
         let work = found.pointer("/task/board").context("the task has not started")?;
         let is_on_server = text(work, "/started_on") == SERVER;
 
-        Ok(Some(match text(work, "/stage") {
+        Ok(Some(match text(&found, "/task/stage") {
             "in_progress" if is_on_server => Progress::OnServer,
             "review" => {
                 let has_passed = work.pointer("/code/check/passed") == Some(&json!(true));

@@ -36,7 +36,7 @@ pub(super) async fn start(cluster: &Cluster<'_>) -> anyhow::Result<String> {
     output(&mut git(home, "init --initial-branch main clone-one")).await?;
     output(&mut git(home, "-C clone-one commit --allow-empty --message Start")).await?;
     for (node, role) in [(ONE, "start"), (TWO, "finish")] {
-        wait_for(&mut cluster.nexus(node, "consent always --all"), "").await?;
+        wait_for(&mut cluster.nexus(node, "access trust --all"), "").await?;
         let agent = format!(r#"/bin/sh -c 'exec /bin/sh "$HOME/agent.sh" {role}'"#);
         output(cluster.nexus(node, "agents add scripted --acp").arg(agent)).await?;
     }

@@ -134,8 +134,8 @@ pub struct Member {
     pub owner: Option<String>,
     /// True if it must not claim another machine's owner. Only a machine that is older than owners
     /// may, because its login name was its person.
-    #[n(15)]
-    pub needs_new_owner: Option<bool>,
+    #[cbor(n(15), with = "crate::kernel::omitted", has_nil)]
+    pub needs_new_owner: bool,
     /// Set while it keeps the only vote for a trip.
     #[n(16)]
     pub trip: Option<Trip>,
@@ -143,11 +143,11 @@ pub struct Member {
     #[n(17)]
     pub trip_until: Option<u64>,
     /// True if it has been one of several voters.
-    #[n(18)]
-    pub has_voted: Option<bool>,
+    #[cbor(n(18), with = "crate::kernel::omitted", has_nil)]
+    pub has_voted: bool,
     /// True if a person has chosen it to have the only vote whenever it is online.
-    #[n(19)]
-    pub is_always_on: Option<bool>,
+    #[cbor(n(19), with = "crate::kernel::omitted", has_nil)]
+    pub is_always_on: bool,
 }
 
 /// Returns information about the cluster as a whole; `None` before it is founded.
@@ -247,11 +247,11 @@ impl Machine<'_> {
             invited_by: None,
             temporary: None,
             owner: None,
-            needs_new_owner: None,
+            needs_new_owner: false,
             trip: None,
             trip_until: None,
-            has_voted: None,
-            is_always_on: None,
+            has_voted: false,
+            is_always_on: false,
         }
     }
 }
@@ -345,11 +345,11 @@ pub(crate) fn admit(
     let name = free_name(&members, machine.name, None)?;
     let mut member = machine.member(context, NodeId(context.index), name.clone(), invite.role);
     member.invited_by = Some(invite.by);
-    if invite.shares_owner.is_some() {
+    if invite.shares_owner {
         member.owner = owner_of(context.state, invite.by)?;
     }
     let is_ownerless = member.owner.is_none();
-    member.needs_new_owner = is_ownerless.then_some(true);
+    member.needs_new_owner = is_ownerless;
     member.temporary = invite.reusable.map(|reusable| Temporary {
         invite: invite.id.clone(),
         absence_ticks_max: reusable.limits.absence_ticks_max,

@@ -10,6 +10,7 @@ pub mod digest;
 pub mod due;
 pub(crate) mod keys;
 pub mod names;
+pub(crate) mod omitted;
 pub mod requests;
 pub mod store;
 pub(crate) mod tables;

@@ -28,8 +28,8 @@
 //! | `kernel` | store, tables, encoding, clock, timers, request ids, digests, `Context` |
 //! | `protocol` | entries, commands, replies, refusals, limits, the state version |
 //!
-//! Layers: tests → testing → invariants → migrate → apply → content, work → conversation → cluster → kernel →
-//! protocol.
+//! Layers: tests → testing → invariants → migrate → apply → content, work → conversation → cluster
+//! → kernel → protocol.
 //!
 //! A command that concerns two floors is implemented on the higher one, which calls down. There are
 //! two exceptions, both between conversations and tasks. A `Trigger` (`kernel/context.rs`) lets
@@ -79,8 +79,8 @@
 //!    the result.
 //! 5. If something is due later, add a `DueKind` in `protocol/command/system.rs`, its number in
 //!    `kernel/due.rs`, and a line in `apply/timers.rs`.
-//! 6. Add to `invariants` what must hold between its rows and others. If it assumes a row or a field
-//!    that an older state lacks, let `migrate` write that.
+//! 6. Add to `invariants` what must hold between its rows and others. If it assumes a row or a
+//!    field that an older state lacks, let `migrate` write that.
 //! 7. Test it: one script for each situation, including every refusal, in
 //!    `tests/scripts/<family>/`. Add a word for it to the scripts, in the repository's
 //!    `tests/script/src`. If its cost could grow with the state, measure that in

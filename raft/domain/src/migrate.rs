@@ -14,6 +14,7 @@
 mod causes;
 mod completion;
 mod entries;
+mod offers;
 mod refusals;
 mod retired;
 mod rows;
@@ -91,9 +92,11 @@ pub fn pending(state: &dyn Read) -> Result<Option<u32>, Fault> {
 struct Pass {
     /// The keys that are still to be read.
     range: KeyRange,
-    /// Brings one row up to date, given its key and value. A current row stays as it is.
-    migrate: fn(&mut dyn Store, &[u8], &[u8]) -> Result<(), Fault>,
+    migrate: MigrateRow,
 }
+
+/// Brings one row up to date, given its key and value. A current row stays as it is.
+type MigrateRow = fn(&mut dyn Store, &[u8], &[u8]) -> Result<(), Fault>;
 
 /// The rewrite of an old state's rows, in bounded steps.
 ///
@@ -132,6 +135,7 @@ impl Migration {
 
         // A row keeps its shape through later versions, so every state needs every pass.
         let mut passes = rows::passes();
+        passes.push(offers::pass());
         passes.extend(task_rows::passes());
         passes.reverse();
         Ok(Self { from, to, passes })

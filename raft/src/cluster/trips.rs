@@ -18,20 +18,17 @@ const POLL_INTERVAL: Duration = Duration::from_millis(20);
 impl Cluster {
     /// Asks for the only vote, and returns whether this node has written alone within `timeout`.
     /// It then keeps the vote across sleeps and restarts, until it meets another machine after
-    /// `duration`. A cluster before state version 25 knows no duration, and takes `None`.
+    /// `duration`.
     ///
     /// # Errors
     /// If the log refuses the trip, or no quorum answers.
     #[boxed]
     pub async fn take_vote_along(
         &self,
-        duration: Option<Duration>,
+        duration: Duration,
         timeout: Duration,
     ) -> Result<bool, ProposeError> {
-        let request = || match duration {
-            Some(duration) => ClusterCommand::BeginTrip { millis: self.trip_millis(duration) },
-            None => ClusterCommand::SetAway { is_away: true },
-        };
+        let request = || ClusterCommand::BeginTrip { millis: self.trip_millis(duration) };
         self.act(request()).await?;
 
         let core = &self.core;

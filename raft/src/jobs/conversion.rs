@@ -2,7 +2,7 @@
 //! the leader, chooses the source. `conversion.rs` at the top of the crate describes the steps.
 
 pub(crate) mod copying;
-mod old_leader;
+pub(crate) mod old_releases;
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
@@ -42,7 +42,7 @@ pub(crate) async fn run(core: Arc<Core>) {
     let mut waiting = core.progress.waiting.subscribe();
     while waiting.wait_for(Option::is_some).await.is_ok() {
         let helping = async {
-            tokio::join!(follow_voters(&core), copying::run(&core), old_leader::announce(&core))
+            tokio::join!(follow_voters(&core), copying::run(&core), old_releases::announce(&core))
         };
         tokio::select! {
             biased;

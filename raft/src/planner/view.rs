@@ -31,7 +31,7 @@ impl Core {
         let liveness = self.liveness.all();
 
         let traveller = rows.iter().find(|row| row.trip.is_some()).map(|row| row.id);
-        let chosen = rows.iter().find(|row| row.is_always_on.is_some()).map(|row| row.id);
+        let chosen = rows.iter().find(|row| row.is_always_on).map(|row| row.id);
         let members = rows
             .into_iter()
             .map(|row| {
@@ -44,7 +44,7 @@ impl Core {
                     caught_up: near && observed.is_some(),
                     steady: near
                         && observed.is_some_and(|it| it.since.elapsed() >= PROMOTION_DELAY),
-                    has_voted: row.has_voted.is_some(),
+                    has_voted: row.has_voted,
                     asleep: is_recorded(row.id, NodeState::Asleep),
                     down: is_recorded(row.id, NodeState::Down),
                     portable: self.followers.is_portable(row.id),

@@ -189,7 +189,7 @@ pub(super) fn query(
                     tasks::mergeable(state, &target)?.iter().map(|it| it.id).collect();
                 let Target { branch, head, queue, pushes, .. } = target;
                 let head = head.commit;
-                let pushes = pushes.unwrap_or_default().len();
+                let pushes = pushes.len();
                 lines.push(format!("{branch}={head:.1} {queue:?} batch={batch:?} pushes={pushes}"));
             }
         }
@@ -214,8 +214,8 @@ fn describe(state: &MemoryStore, id: TaskId) -> Result<String> {
         ("approved", code.approved.map(|it| format!("{:.1}", it.commits.result))),
         ("hold", code.hold.map(|hold| format!("{hold:?}"))),
         ("below", (!below.is_empty()).then(|| format!("{below:?}"))),
-        ("recheck", code.is_recheck.map(|it| it.to_string())),
-        ("failures", work.check_failures.map(|it| it.to_string())),
+        ("recheck", code.is_recheck.then(|| "true".into())),
+        ("failures", (work.check_failures > 0).then(|| work.check_failures.to_string())),
         ("merger", code.merger.map(|node| node.to_string())),
         ("pull", code.pull.map(|pull| format!("{:?}/{}", pull.state, pull.rounds))),
         ("landed", code.landed.map(|commit| format!("{commit:.1}"))),

@@ -40,13 +40,13 @@ pub(super) fn query(
         "schedule-pauses" => {
             let task = tasks::task(state, position(args, "task")?)?;
             let schedule = task.and_then(|task| task.schedule).ok_or("the task is no schedule")?;
-            for change in schedule.pause_changes.unwrap_or_default() {
+            for change in schedule.pause_changes {
                 lines.push(format!("{:?} by {}", change.cause, change.by));
             }
         }
         "who-has-voted" => {
             let mut members = cluster::members(state)?;
-            members.retain(|member| member.has_voted == Some(true));
+            members.retain(|member| member.has_voted);
             lines.extend(members.into_iter().map(|member| member.name));
         }
         "may-have-left" => {

@@ -2,15 +2,14 @@
 //!
 //! A commit is written as one hexadecimal digit, which stands for forty of them. The repository is
 //! `id=` (a), its first head is 1, and a commit has the `copies=` of nodes 1 and 50. `task-report
-//! TASK WHAT` sends a report, by default for the task's current epoch. The reports `landed`,
-//! `pull-request`, `conflict` and `merge-failed` are for `compat/`: today's mergers send the ones
-//! in `changes`.
+//! TASK WHAT` sends a report, by default for the task's current epoch. Those of mergers are in
+//! `changes`.
 
 use goldenscript::ArgumentConsumer;
 use nexus_domain::command::RepoCommand;
 use nexus_domain::command::repos::{
-    AddRepo, Approver, Check, Checkpoint, Container, ContainerChoice, LandMode,
-    NetworkAccess, Pause, RepoSettings, Report, Stored, Submission, WorkerProblem,
+    AddRepo, Approver, Check, Checkpoint, Container, ContainerChoice, LandMode, NetworkAccess,
+    Pause, RepoSettings, Report, Stored, Submission, WorkerProblem,
 };
 use nexus_domain::tasks::{self, CodeChange, Task, Workflow};
 use nexus_domain::{CommitId, Epoch, MemoryStore, NodeId, RepoId, TaskId, repos};
@@ -60,11 +59,6 @@ pub(super) fn command(
     Ok(Some(match name {
         "repo-add" => RepoCommand::Add(Box::new(add(args)?)),
         "repo-remove" => RepoCommand::Remove { repo: repo(args) },
-        "attach" => RepoCommand::Attach {
-            repo: repo(args),
-            name: words(args),
-            folder: given(args, "folder", "/shop"),
-        },
         "set-agents" => {
             RepoCommand::SetAgents { repo: repo(args), other_agents: list(args, "agents", "") }
         }
@@ -280,7 +274,7 @@ pub(super) fn query(
         }
         "containers" => {
             for repo in repos::all(state)? {
-                let needing = repo.holders.iter().filter(|it| it.needs_container == Some(true));
+                let needing = repo.holders.iter().filter(|it| it.needs_container);
                 let nodes: Vec<_> = needing.map(|holder| holder.node).collect();
                 lines.push(format!("{} {:?} needed_by={nodes:?}", repo.name, repo.container));
             }
@@ -319,7 +313,6 @@ fn describe_code(code: CodeChange) -> String {
     let session = code.checkpoint.as_ref().and_then(|checkpoint| checkpoint.session.clone());
     let rescued: Vec<_> = code.rescued.into_iter().map(|(branch, _)| branch).collect();
     let parts = [
-        ("offered", code.is_offered.then(|| "yes".into())),
         ("base", code.base.map(short)),
         ("checkpoint", code.checkpoint.map(|checkpoint| short(checkpoint.files))),
         ("session", session.map(|commit| format!("{commit:.1}"))),
@@ -336,8 +329,7 @@ fn describe_code(code: CodeChange) -> String {
 }
 
 fn describe_repo(state: &MemoryStore, repo: &repos::Repository) -> Result<String> {
-    let holders: Vec<_> =
-        repo.holders.iter().map(|it| (it.node, it.is_added, &it.offers)).collect();
+    let holders: Vec<_> = repo.holders.iter().map(|it| (it.node, it.is_added)).collect();
     let workers = repos::workers(state, &repo.id)?;
     let target = repo.target.as_ref().map(|target| {
         let repos::Target { branch, head, settings, origin_tip, problem, queue, .. } = target;

@@ -4,7 +4,7 @@
 
 use goldenscript::ArgumentConsumer;
 use nexus_domain::command::board::{
-    Comment, Edit, Evidence, Move, Observation, Offer, Placement, Plan, Subtask, TimeSpec,
+    Comment, Edit, Evidence, Move, Observation, Placement, Plan, Subtask, TimeSpec,
 };
 use nexus_domain::command::decisions::Motion;
 use nexus_domain::command::meetings::Mode;
@@ -13,7 +13,7 @@ use nexus_domain::command::workers::{Hardware, Power};
 use nexus_domain::command::{
     BoardCommand, Command, DecisionCommand, PrincipleCommand, ReminderCommand, RoomCommand,
 };
-use nexus_domain::{CommitId, Epoch, MemoryStore, RepoId, TaskId, conversations};
+use nexus_domain::{Epoch, MemoryStore, TaskId, conversations};
 
 use super::{Result, Runner, key, meetings, position, text};
 
@@ -152,8 +152,6 @@ fn board(name: &str, args: &mut ArgumentConsumer<'_>) -> Result<Option<BoardComm
                 "progress" => Observation::Progress,
                 "cost" => Observation::Cost,
                 "began" => Observation::Began(words(args)),
-                "prepared" => Observation::Prepared(CommitId(words(args))),
-                "ended" => Observation::Ended { text: words(args), evidence: evidence(args) },
                 "proposed" => {
                     let subtask = |title| Subtask { title, ..Subtask::default() };
                     let subtasks = list(args, "subtasks", "").into_iter().map(subtask).collect();
@@ -162,15 +160,7 @@ fn board(name: &str, args: &mut ArgumentConsumer<'_>) -> Result<Option<BoardComm
                 word => Observation::Failed { why: words(args), was_stopped: word == "stopped" },
             },
         },
-        "offer" => BoardCommand::Offer(Offer {
-            project: words(args),
-            folder: given(args, "folder", "/shop"),
-            agent: given(args, "agent", "codex"),
-            max_agents: key(args, "most")?.unwrap_or(1),
-            skips_approvals: false,
-            repo: args.take_key("repo").map(text).map(RepoId),
-            other_agents: args.take_key("agents").map(|agent| vec![text(agent)]),
-        }),
+        "stop-worker" => BoardCommand::Withdraw(words(args)),
         "edit" | "comment" => edit_or_comment(name, args)?,
         "day-limit" => BoardCommand::SetTokenLimit(key(args, "tokens")?),
         "labels" => BoardCommand::SetLabels(list(args, "labels", "")),

@@ -315,7 +315,7 @@ fn conversation_query(
             let since = key(args, "offline-since")?;
             let limit = key(args, "limit")?.unwrap_or(100);
             for row in conversations::peers(state, since, limit)? {
-                let listens = row.listens.unwrap_or(false);
+                let listens = row.listens;
                 writeln!(
                     out,
                     "{} {:?} {:?} {:?} listens={listens} active={}",

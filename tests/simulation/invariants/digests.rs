@@ -1,4 +1,5 @@
-//! All nodes have the same digests at the same index and version, and the digests match the stored rows.
+//! All nodes have the same digests at the same index and version, and the digests match the stored
+//! rows.
 
 use std::collections::BTreeMap;
 

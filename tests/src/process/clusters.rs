@@ -4,7 +4,6 @@ use std::time::Duration;
 
 use super::{Node, TIMEOUT};
 use crate::api::{self, Endpoint};
-use crate::call::Caller;
 use crate::wait;
 
 /// Waits until all nodes have the same digests, and returns the content digest.
@@ -32,28 +31,19 @@ pub async fn every_role(names: [&str; 4]) -> [Node; 4] {
         if own == Some((true, true)) { Ok(()) } else { Err(format!("{status:#}")) }
     })
     .await;
-    wait_upgraded(&first).await;
     converge(&[&first, &second, &third, &learner], TIMEOUT).await;
     [first, second, third, learner]
 }
 
-/// Waits until a new cluster has the newest state version, which takes a few entries.
-/// `NEXUS_TEST_STATE_VERSION` names that version if `NEXUS_BIN` is an earlier release.
+/// Waits until a new cluster of release 0.28 has climbed to its newest state version.
 ///
 /// # Panics
 /// On timeout, with the upgrade events so far.
 pub async fn wait_upgraded(node: &Node) {
-    let given = std::env::var_os("NEXUS_TEST_STATE_VERSION").map(|it| it.display().to_string());
-    let version = given.unwrap_or_else(|| nexus_domain::SUPPORTED.to_string());
     wait::until("the newest state version", TIMEOUT, async || {
-        let asked = serde_json::json!({"action": "cluster.upgrade"});
-        let found = if node.http.is_reachable {
-            let found = node.http.call_as(&Caller::Anonymous, "list_events", asked, None).await;
-            found.unwrap_or_default().to_string()
-        } else {
-            node.nexus(&["call", "list_events", &asked.to_string()]).await.stdout
-        };
-        found.contains(&format!(" to {version}")).then_some(()).ok_or(found)
+        let asked = r#"{"action": "cluster.upgrade"}"#;
+        let found = node.nexus(&["call", "list_events", asked]).await.stdout;
+        found.contains(" to 28").then_some(()).ok_or(found)
     })
     .await;
 }

@@ -87,7 +87,7 @@ impl Machine {
     pub async fn add_repository(&self, arguments: &[&str]) {
         let mut all = [&["repo", "add", PROJECT][..], arguments].concat();
         let has_chosen = arguments.iter().any(|it| it.starts_with("--sandbox"));
-        if !has_chosen && self.home.join("bin/claude").exists() && self.node.has_consent().await {
+        if !has_chosen && self.home.join("bin/claude").exists() {
             all.push("--sandbox=false");
         }
         self.nexus(&all).await;

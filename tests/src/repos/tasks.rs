@@ -36,7 +36,7 @@ impl Task {
 
     /// Returns the stage.
     pub fn stage(&self) -> &str {
-        self.0["stage"].as_str().unwrap_or_default()
+        self.0["task"]["stage"].as_str().unwrap_or_default()
     }
 
     /// Returns the reason for waiting; empty if there is none.

@@ -8,7 +8,7 @@ mod starts;
 
 use nexus_tests::call::CallOptions;
 use nexus_tests::command::Output;
-use nexus_tests::process::{Node, TIMEOUT, wait_upgraded};
+use nexus_tests::process::{Node, TIMEOUT};
 use nexus_tests::wait;
 use serde_json::json;
 
@@ -22,7 +22,6 @@ struct CheckedNode {
 impl CheckedNode {
     async fn new() -> Self {
         let node = Node::bootstrap("intact").await;
-        wait_upgraded(&node).await;
         // A new cluster records its voter shortly after it starts.
         wait::until("the first voter's entry", TIMEOUT, async || {
             let events =

@@ -1,7 +1,7 @@
 //! `nexus notify`: webhooks whose machine is killed, commands, and the desktop.
 
 use nexus_tests::command::{self, Output};
-use nexus_tests::process::{Node, TIMEOUT, three_voters, wait_upgraded};
+use nexus_tests::process::{Node, TIMEOUT, three_voters};
 use nexus_tests::wait;
 use nexus_tests::webhook::{SECRET, Webhook};
 use serde_json::Value;
@@ -22,7 +22,6 @@ async fn tell_anna(node: &Node, text: &str) {
 #[tokio::test(flavor = "multi_thread")]
 async fn webhook_keeps_working_after_the_leader_that_added_it_is_killed() {
     let [mut first, second, third] = three_voters(["first", "second", "third"]).await;
-    wait_upgraded(&first).await;
     tokio::join!(second.trust_all(), third.trust_all());
     let webhook = Webhook::start(&[]).await;
     let added = notify(&first, &["add", &webhook.url]).await.success();
@@ -49,7 +48,6 @@ async fn webhook_keeps_working_after_the_leader_that_added_it_is_killed() {
 #[tokio::test(flavor = "multi_thread")]
 async fn another_machines_webhook_needs_trust_and_ends_with_deny_or_removal() {
     let desk = Node::bootstrap("desk").await;
-    wait_upgraded(&desk).await;
     let lap = Node::join("lap", &desk, &["--learner"]).await;
     let own = Webhook::start(&[]).await;
     let foreign = Webhook::start(&[]).await;
@@ -64,7 +62,7 @@ async fn another_machines_webhook_needs_trust_and_ends_with_deny_or_removal() {
     };
     lap.trust_all().await;
     for ending in [&["access", "deny", "lap"][..], &["node", "remove", "lap"]] {
-        let _trusted = desk.nexus(&["consent", "always", "lap"]).await.success();
+        let _trusted = desk.nexus(&["access", "trust", "lap"]).await.success();
         let _added = notify(&lap, &["add", &foreign.url]).await.success();
         assert_eq!(machines().await, ["desk", "lap"]);
         let _ended = desk.nexus(ending).await.success();

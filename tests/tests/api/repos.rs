@@ -12,7 +12,7 @@ use std::process::Command;
 
 use nexus_tests::agent::Home;
 use nexus_tests::command::{self, Output};
-use nexus_tests::process::{Node, text, wait_upgraded};
+use nexus_tests::process::{Node, text};
 use serde_json::Value;
 
 /// A machine with a fake Claude Code, and the place of its clone.
@@ -34,7 +34,6 @@ impl Machine {
         let mut desk = Self::new("desk");
         init(&desk.shop).await;
         desk.node.start(&[]).await;
-        wait_upgraded(&desk.node).await;
         desk
     }
 

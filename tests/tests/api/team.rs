@@ -16,7 +16,7 @@ mod timers;
 mod workers;
 
 use nexus_tests::call::{CallError, Caller};
-use nexus_tests::process::{Node, TIMEOUT, text, wait_upgraded};
+use nexus_tests::process::{Node, TIMEOUT, text};
 use nexus_tests::wait;
 use serde_json::{Value, json};
 
@@ -65,9 +65,7 @@ impl<'a> Agent<'a> {
 }
 
 async fn desk() -> Node {
-    let node = Node::bootstrap("desk").await;
-    wait_upgraded(&node).await;
-    node
+    Node::bootstrap("desk").await
 }
 
 /// Types a command as anna, and returns what it prints.

@@ -8,7 +8,7 @@ use nexus_tests::api::delivery::Conversation;
 use nexus_tests::api::tokens::{self, TokenClient, assert_refused, url_of};
 use nexus_tests::api::{Endpoint, codex, texts, wait_for_status};
 use nexus_tests::call::CallError;
-use nexus_tests::process::{Node, Setup, TIMEOUT, text, three_voters, wait_upgraded};
+use nexus_tests::process::{Node, Setup, TIMEOUT, text, three_voters};
 use nexus_tests::web::Session;
 use nexus_tests::{command, wait};
 use reqwest::Method;
@@ -43,7 +43,6 @@ async fn nodes_listen_on_the_lan_only_while_a_token_for_it_is_valid() {
     let mut desk = on_any_port("desk");
     let mut lap = on_any_port("lap");
     desk.start(&[]).await;
-    wait_upgraded(&desk).await;
     lap.join_via(&desk, &["--learner"]).await;
 
     let created = desk.nexus(&["token", "create", "box", "--for", "90d"]).await.success();
@@ -146,7 +145,6 @@ async fn assert_woken(node: &Endpoint, host: &Conversation<'_>, kind: &str, sess
 #[tokio::test(flavor = "multi_thread")]
 async fn agent_keeps_its_name_inbox_and_wake_ups_when_its_node_freezes() {
     let [first, second, third] = three_voters(["first", "second", "third"]).await;
-    wait_upgraded(&first).await;
     let host = Conversation::start(&first, "host").await;
     let secret = tokens::create(&first, "ci").await;
     let before = TokenClient::connect(second.data(), &secret).await;

@@ -4,7 +4,7 @@ use std::fmt::Write as _;
 
 use insta::assert_snapshot;
 use nexus_tests::command;
-use nexus_tests::process::{Node, wait_upgraded};
+use nexus_tests::process::Node;
 
 /// The forms of times, with 0 for any digit.
 const TIMES: [&str; 4] = ["0000-00-00T00:00:00.000Z", "0000-00-00", "00:00:00", "00:00"];
@@ -13,7 +13,6 @@ const TIMES: [&str; 4] = ["0000-00-00T00:00:00.000Z", "0000-00-00", "00:00:00", 
 async fn transcript(session: &str) -> String {
     let node = Node::bootstrap("desk").await;
     let mut all = String::new();
-    wait_upgraded(&node).await;
     for line in session.lines().map(str::trim) {
         let person = if line.contains("--as") { "" } else { "--as anna" };
         let words = shlex::split(&format!("{line} {person}")).unwrap();

@@ -17,7 +17,7 @@ use nexus_contract::approvals::PATH_APPROVALS;
 use nexus_tests::agent::{Home, SESSION};
 use nexus_tests::approval::Dialog;
 use nexus_tests::browser::Browser;
-use nexus_tests::process::{Node, text, wait_upgraded};
+use nexus_tests::process::{Node, text};
 use nexus_tests::repos::Team;
 use nexus_tests::web::Session;
 use nexus_tests::webhook::Webhook;
@@ -121,7 +121,6 @@ async fn measure_pages_and_approvals_in_a_large_cluster() {
     let mut desk = Node::with("desk", home.setup());
     desk.start(&[]).await;
     let sofa = Node::join("sofa", &desk, &["--learner"]).await;
-    wait_upgraded(&desk).await;
     let _granted = desk.nexus(&["access", "allow", "sofa", "steer"]).await.success();
     let paths = Box::pin(data::add_one_of_each(&desk)).await;
     let session = Session::sign_in(&link(&desk).await).await;

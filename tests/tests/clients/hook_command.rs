@@ -9,7 +9,7 @@ use std::process::Command;
 use nexus_rt::platform;
 use nexus_tests::call::Caller;
 use nexus_tests::command::{self, Output, Running};
-use nexus_tests::process::{Node, TIMEOUT, wait_upgraded};
+use nexus_tests::process::{Node, TIMEOUT};
 use nexus_tests::wait;
 use serde_json::{Value, json};
 
@@ -75,7 +75,6 @@ async fn wait_announced(node: &Node) {
 #[tokio::test(flavor = "multi_thread")]
 async fn hook_prints_the_clients_format_and_wakes_it() {
     let node = Node::bootstrap("desk").await;
-    wait_upgraded(&node).await;
     let client = client();
     let tell = async |name: &str| {
         let input = event(name, "c").to_string();

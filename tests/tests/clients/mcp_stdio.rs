@@ -6,7 +6,7 @@ use std::path::PathBuf;
 use std::process::{Child, ChildStdin, Stdio};
 
 use nexus_tests::api::{call, codex, texts, wait_for_status};
-use nexus_tests::process::{Node, TIMEOUT, wait_upgraded};
+use nexus_tests::process::{Node, TIMEOUT};
 use nexus_tests::{command, wait};
 use serde_json::{Value, json};
 
@@ -395,7 +395,6 @@ async fn hook_bound_tool_use_is_attributed_to_its_conversation() {
 async fn client_is_listed_from_its_first_call_and_opencode_by_its_session() {
     for_both_protocols(async |stateless| {
         let node = Node::bootstrap("desk").await;
-        wait_upgraded(&node).await;
         let mut opencode = Mcp::ready(&node, stateless).await;
         let mut plain = Mcp::ready(&node, stateless).await;
         let listed = plain.call("peers", json!({})).await["structuredContent"].clone();

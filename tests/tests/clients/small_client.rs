@@ -7,7 +7,7 @@ pub(crate) mod support;
 
 use nexus_contract::client_url::ClientUrl;
 use nexus_tests::network::Network;
-use nexus_tests::process::{Node, Setup, TIMEOUT, converge, wait_upgraded};
+use nexus_tests::process::{Node, Setup, TIMEOUT, converge};
 use nexus_tests::{api, command, skip, wait};
 use serde_json::json;
 
@@ -107,11 +107,12 @@ async fn nexus_runs_tool_commands_with_a_token_and_refuses_the_others() {
     assert!(nexus(&["inbox"]).await.success().stdout.contains("thank you"));
     assert!(nexus(&["peers"]).await.success().stdout.contains("box"));
     assert!(nexus(&["doctor"]).await.success().stdout.contains("the token is valid"));
+    let _added = nexus(&["task", "add", "Tidy up"]).await.success();
     for (words, expected) in [
         (&["down"][..], "cannot run `nexus down`"),
         (&["token", "create", "more"], "cannot run `nexus token`"),
         (&["chat", "--as", "ann", "hello"], "cannot act as a person"),
-        (&["task", "offer"], "the agent token in NEXUS_URL cannot"),
+        (&["task", "purge", "1", "--yes"], "the agent token in NEXUS_URL cannot"),
     ] {
         let refused = nexus(words).await;
         assert!(refused.code() == 1 && refused.stderr.contains(expected), "{words:?}: {refused}");
@@ -181,7 +182,6 @@ async fn client_finds_a_node_by_mdns_when_its_addresses_fail() {
     let mut node = Node::with("desk", setup(first));
     let guest = Node::with("guest", setup(second));
     node.start(&[]).await;
-    wait_upgraded(&node).await;
     let addresses = vec!["10.78.0.1:1".to_owned()];
     let url = ClientUrl { addresses, socket: None, ..create_token(&node, "box").await };
     wait::until("a node on the LAN", TIMEOUT, async || {

@@ -5,7 +5,7 @@ use std::path::{Path, PathBuf};
 use std::process::Command;
 
 use nexus_tests::call::Caller;
-use nexus_tests::process::{Node, TIMEOUT, converge, text, three_voters, wait_upgraded};
+use nexus_tests::process::{Node, TIMEOUT, converge, text, three_voters};
 use nexus_tests::wait;
 use serde_json::{Value, json};
 
@@ -57,7 +57,6 @@ fn set_machine(node: &Node, id: &str) {
 /// Starts a cluster in which only the first machine votes, with the document `shared`.
 async fn with_one_voter<const N: usize>() -> [Node; N] {
     let mut nodes = vec![Node::bootstrap("desk").await];
-    wait_upgraded(&nodes[0]).await;
     for name in ["lap", "mini", "sofa", "box"].into_iter().take(N - 1) {
         nodes.push(Node::join(name, &nodes[0], &["--learner"]).await);
     }

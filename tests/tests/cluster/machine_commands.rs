@@ -51,7 +51,7 @@ async fn other_spellings_print_the_same() {
     let [desk, _lap, _mini] = three_voters(["desk", "lap", "mini"]).await;
     printed(&desk, &["access", "allow", "lap", "read"]).await;
     for (older, current) in
-        [(["agents", "audit"], ["access", "audit"]), (["node", "ls"], ["machine", "list"])]
+        [(["access", "audit"], ["access", "audit"]), (["node", "ls"], ["machine", "list"])]
     {
         assert_eq!(printed(&desk, &older).await, printed(&desk, &current).await, "{older:?}");
     }

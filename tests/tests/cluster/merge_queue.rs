@@ -7,7 +7,7 @@ use std::os::unix::fs::PermissionsExt as _;
 use std::path::{Path, PathBuf};
 
 use nexus_tests::agent::{Home, git, repository};
-use nexus_tests::process::{Node, TIMEOUT, text, wait_upgraded};
+use nexus_tests::process::{Node, TIMEOUT, text};
 use nexus_tests::wait;
 use serde_json::Value;
 
@@ -40,7 +40,6 @@ impl Shop {
         setup.variables.extend(variables);
         let mut node = Node::with("desk", setup);
         node.start(&[]).await;
-        wait_upgraded(&node).await;
         add(&node, &clone, options).await;
         Self { node, home, clone, origin }
     }

@@ -50,7 +50,8 @@ impl Installation {
     }
 
     fn setup(&self, base: Setup) -> Setup {
-        Setup { binary: Some(self.binary()), cluster: Some(self.address.clone()), ..base }
+        let cluster = Some(self.address.clone());
+        Setup { binary: Some(self.binary()), is_old_release: true, cluster, ..base }
     }
 
     /// Installs today's binary by hand, and runs `nexus restart`.

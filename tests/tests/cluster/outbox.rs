@@ -147,7 +147,6 @@ async fn calls_that_cannot_be_queued_fail_without_quorum() {
     one.start(&[]).await;
 }
 
-/// Before state version 17, a caller had 1,000 request ids a day.
 #[tokio::test(flavor = "multi_thread")]
 async fn outbox_drains_after_a_thousand_request_ids() {
     let one = Node::bootstrap("one").await;

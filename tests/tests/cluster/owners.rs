@@ -1,6 +1,6 @@
 //! People own machines: an invite decides who a machine belongs to, and who may remove it.
 
-use nexus_tests::process::{Node, Setup, text, wait_upgraded};
+use nexus_tests::process::{Node, Setup, text};
 
 /// A machine whose commands and node run under one login name.
 struct Account {
@@ -16,7 +16,6 @@ impl Account {
             node.join_as_colleague(&inviter.node, arguments).await;
         } else {
             node.start(&[]).await;
-            wait_upgraded(&node).await;
         }
         Self { node, login }
     }
@@ -96,7 +95,7 @@ async fn colleagues_machine_is_removed_only_as_lost_and_owners_are_told() {
     assert!(mini.nexus(&plain).await.stderr.contains("lap does not trust this machine"));
     assert!(mini.nexus(&lost).await.stderr.contains("lap is online, so it is not lost"));
     lap.node.kill();
-    assert!(mini.nexus(&plain).await.stderr.contains("`nexus node remove lap --lost`"));
+    assert!(mini.nexus(&plain).await.stderr.contains("`nexus machine remove lap --lost`"));
     assert_eq!(desk.owners().await, ["ann", "ben", "eve"]);
 
     drop(mini.nexus(&lost).await.success());

@@ -28,7 +28,6 @@ mod long_run;
 mod machine_faults;
 mod merger;
 mod merges;
-mod offers;
 mod ordinary_day;
 mod outcomes;
 mod pause;

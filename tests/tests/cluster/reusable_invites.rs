@@ -1,6 +1,6 @@
 //! Workers that join with a reusable invite, expire while they are away, and come back.
 
-use nexus_tests::process::{Node, Setup, TIMEOUT, text, wait_upgraded};
+use nexus_tests::process::{Node, Setup, TIMEOUT, text};
 use nexus_tests::wait;
 use serde_json::{Value, json};
 
@@ -29,7 +29,6 @@ async fn wait_for_workers(desk: &Node, names: &[&str]) {
 #[tokio::test(flavor = "multi_thread")]
 async fn workers_join_with_one_code_expire_and_rejoin() {
     let desk = Node::bootstrap("desk").await;
-    wait_upgraded(&desk).await;
     let limits = ["--reusable", "--for", "1d", "--uses", "5", "--remove-after", "1s"];
     let invite = desk.invite(&limits).await;
     let code = text(&invite["code"]);

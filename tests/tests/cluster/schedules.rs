@@ -2,7 +2,7 @@
 
 use jiff::Timestamp;
 use nexus_tests::api::bus::person_call;
-use nexus_tests::process::{Node, Setup, TIMEOUT, converge, start_voters, text, wait_upgraded};
+use nexus_tests::process::{Node, Setup, TIMEOUT, converge, start_voters, text};
 use nexus_tests::webhook::Webhook;
 use nexus_tests::{command, skip, wait};
 use serde_json::{Value, json};
@@ -47,7 +47,6 @@ async fn start_with_schedule(timing: &str) -> Option<([Node; 3], i64)> {
         Node::with(name, Setup { binary: binary.clone(), settings, ..Setup::default() })
     };
     let nodes = start_voters(["one", "two", "three"].map(node)).await;
-    wait_upgraded(&nodes[1]).await;
     let add = ["task", "add", "Tidy", "--every", "1h", "--time-zone", "UTC"];
     let added = nodes[1].nexus(&add).await.success().stdout;
     assert!(added.starts_with("Task 1 is a schedule: 1h (UTC). Next: "), "{added}");
@@ -139,7 +138,6 @@ async fn fork_runs_no_schedule_until_it_gives_up_the_other_machine() {
     let mut nodes = ["one", "two"].map(node);
     let [one, two] = &mut nodes;
     one.start(&[]).await;
-    wait_upgraded(one).await;
     // A colleague's recovery does not block this machine's writes.
     two.join_as_colleague(one, &["--voter"]).await;
     drop(one.nexus(&["task", "add", "Tidy", "--every", "1h"]).await.success());

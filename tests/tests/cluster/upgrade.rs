@@ -128,3 +128,97 @@ async fn nothing_runs_before_consent_and_a_bad_hook_installs_nothing() {
     assert!(accepted.stderr.contains("nexus-hook from lap does not run here"), "{accepted}");
     assert!(mark.exists() && !own.join("nexus-hook").exists() && installed() == before);
 }
+
+/// Waits until a node reports that a machine is online with a version.
+async fn wait_for_version(node: &Node, machine: &str, wanted: &str) {
+    wait::until(&format!("nexus {wanted} on {machine}"), 4 * TIMEOUT, async || {
+        let status = node.status().await;
+        let mut members = status["members"].as_array().unwrap().iter();
+        let is_it = |it: &serde_json::Value| {
+            it["name"] == machine && it["state"] == "up" && it["version"] == wanted
+        };
+        if members.any(is_it) { Ok(()) } else { Err(status) }
+    })
+    .await;
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn one_command_upgrades_own_machines_and_a_sleeper_but_no_colleague() {
+    let folder = tempfile::tempdir_in(command::scratch()).unwrap();
+    let binary = |name: &str| folder.path().join(name).join("nexus");
+    let [mut desk, mut lap, mut mini, mut ben] = ["desk", "lap", "mini", "ben"].map(|name| {
+        let binary = Some(program(&folder.path().join(name), None));
+        Node::with(name, Setup { binary, ..Setup::default() })
+    });
+    desk.start(&[]).await;
+    lap.join_via(&desk, &["--voter", "--mine"]).await;
+    mini.join_via(&desk, &["--learner", "--mine"]).await;
+    ben.join_as_colleague(&desk, &["--learner"]).await;
+    wait::until("the grants between lap and mini", TIMEOUT, async || {
+        let mut shown = String::new();
+        for node in [&lap, &mini] {
+            shown += &std::fs::read_to_string(node.data().join("coding/own-machines.json"))
+                .unwrap_or_default();
+        }
+        if shown.matches("adopted").count() == 4 { Ok(()) } else { Err(shown) }
+    })
+    .await;
+
+    // A colleague's newer version reaches nobody, even if the machine claims to be the owner's.
+    let before = version(&binary("desk")).await;
+    let install = |digit: u8, name: &str| {
+        let new = program(&folder.path().join(format!("{name}-new")), Some(digit));
+        std::fs::rename(new, binary(name)).unwrap();
+    };
+    install(b'8', "ben");
+    let pushed = ben.nexus(&["upgrade", "--all", "--json"]).await.success().json();
+    let states = pushed["machines"].as_array().unwrap().iter().map(|it| &it["state"]);
+    assert_eq!(Vec::from_iter(states), ["manual"; 3], "{pushed}");
+    let foreign = version(&binary("ben")).await;
+
+    mini.terminate().await;
+    install(b'9', "desk");
+    let after = version(&binary("desk")).await;
+    let done = desk.nexus(&["upgrade", "--all"]).await.success();
+    desk.follow_restart();
+    for line in [
+        format!("This machine runs nexus {after}."),
+        format!("lap runs nexus {after}."),
+        "mini is offline, and upgrades when it returns".to_owned(),
+        format!("ben stays on nexus {foreign}: run `nexus upgrade` there"),
+    ] {
+        assert!(done.stdout.contains(&line), "{line}: {done}");
+    }
+    assert_eq!(version(&binary("mini")).await, before);
+
+    // The sleeper gets the version from a machine that has followed.
+    desk.terminate().await;
+    mini.start(&[]).await;
+    wait::until("the sleeper's upgrade", 4 * TIMEOUT, async || {
+        let now = version(&binary("mini")).await;
+        if now == after { Ok(()) } else { Err(now) }
+    })
+    .await;
+    desk.start(&[]).await;
+    wait_for_version(&desk, "mini", &after).await;
+    assert_eq!(version(&binary("ben")).await, foreign);
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn machine_that_cannot_follow_is_reported_and_keeps_its_binary() {
+    let folder = tempfile::tempdir_in(command::scratch()).unwrap();
+    let with = |binary: PathBuf| Setup { binary: Some(binary), ..Setup::default() };
+    let mut desk = Node::with("desk", with(program(&folder.path().join("desk"), Some(b'9'))));
+    std::fs::write(folder.path().join("desk/nexus-hook"), "#!/bin/sh\nexit 3\n").unwrap();
+    let old = program(&folder.path().join("lap"), None);
+    let mut lap = Node::with("lap", with(old.clone()));
+    desk.start(&[]).await;
+    lap.join_via(&desk, &["--learner", "--mine"]).await;
+
+    let failed = desk.nexus(&["upgrade", "--all"]).await;
+    assert_eq!(failed.code(), 1, "{failed}");
+    let line =
+        format!("lap stays on nexus {}: nexus-hook from desk does", env!("CARGO_PKG_VERSION"));
+    assert!(failed.stdout.contains(&line), "{failed}");
+    assert_eq!(version(&old).await, env!("CARGO_PKG_VERSION"));
+}

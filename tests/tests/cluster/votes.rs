@@ -2,13 +2,12 @@
 //! `leave` and `node replace`.
 
 use jiff::Timestamp;
-use nexus_tests::process::{Node, TIMEOUT, text, three_voters, wait_upgraded};
+use nexus_tests::process::{Node, TIMEOUT, text, three_voters};
 use nexus_tests::wait;
 use serde_json::{Value, json};
 
 async fn pair(invite: &[&str]) -> (Node, Node) {
     let desk = Node::bootstrap("desk").await;
-    wait_upgraded(&desk).await;
     let lap = Node::join("lap", &desk, invite).await;
     (desk, lap)
 }
@@ -37,7 +36,6 @@ async fn write(node: &Node) {
 #[tokio::test(flavor = "multi_thread")]
 async fn second_shutdown_leaves_the_last_machine_able_to_write() {
     let [mut desk, mut lap, pi] = three_voters(["desk", "lap", "pi"]).await;
-    wait_upgraded(&desk).await;
 
     lap.terminate().await;
     let status = wait_for_voters(&pi, &["desk", "lap", "pi"]).await;
@@ -64,7 +62,7 @@ async fn vote_returns_to_the_chosen_machine_after_each_restart() {
     wait_for_voters(&lap, &["desk"]).await;
 
     let refused = lap.nexus(&["node", "always-on", "lap"]).await;
-    assert!(refused.stderr.contains("run `nexus node always-on lap` on desk"), "{refused}");
+    assert!(refused.stderr.contains("run `nexus machine always-on lap` on desk"), "{refused}");
     let chosen = desk.nexus(&["node", "always-on", "lap"]).await.success();
     assert!(chosen.stdout.starts_with("Keep lap on"), "{chosen}");
     wait_for_voters(&desk, &["lap"]).await;

@@ -7,7 +7,6 @@ use std::fs;
 use std::path::Path;
 
 use nexus_agents::repos::{Isolation, Workspace};
-use nexus_agents::worktrees::Worktree;
 use proptest::collection::vec;
 use proptest::prelude::*;
 use proptest::sample::select;
@@ -55,7 +54,7 @@ fn step() -> impl Strategy<Value = Step> {
 
 /// Does the same work in each kind of folder, and returns the files that come out of each. The
 /// second argument of `work` takes a checkpoint.
-fn results(shop: &Shop, work: impl Fn(&Path, &dyn Fn())) -> [(&'static str, String); 4] {
+fn results(shop: &Shop, work: impl Fn(&Path, &dyn Fn())) -> [(&'static str, String); 3] {
     let base = shop.publish();
     let changes = |folder: &Path, to: &str| {
         git(folder, &["-c", "core.quotePath=false", "diff-tree", "-r", &base, to])
@@ -69,12 +68,6 @@ fn results(shop: &Shop, work: impl Fn(&Path, &dyn Fn())) -> [(&'static str, Stri
     let confined = shop.workspace("confined").with_isolation(Isolation::Sandbox);
     work_in(&confined);
 
-    let folder = shop.root.join("offer");
-    let aside = shop.root.join("aside");
-    let offer = Worktree { folder, branch: "offer".to_owned(), now: 1 << 30, aside };
-    offer.prepare(&shop.clone, &[]).unwrap();
-    work(&offer.folder, &|| {});
-
     work(&shop.clone, &|| {});
     let machines = Machines::new();
     machines.pack(&shop.clone, &[]);
@@ -83,7 +76,6 @@ fn results(shop: &Shop, work: impl Fn(&Path, &dyn Fn())) -> [(&'static str, Stri
     [
         ("task", changes(task.folder(), &done(&task, &base, &base).1)),
         ("checkpoint", changes(task.folder(), &confined.snapshot(&base).unwrap().commit)),
-        ("offer", changes(&offer.folder, &offer.collect("work", 0).unwrap().commit)),
         ("move", changes(&moved, "HEAD")),
     ]
 }

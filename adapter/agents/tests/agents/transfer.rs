@@ -11,4 +11,3 @@ mod no_loss;
 mod rollouts;
 mod sessions;
 pub(crate) mod support;
-mod worktrees;

@@ -35,7 +35,7 @@ pub struct Placement {
 pub struct Code {
     /// The repository's name.
     pub repository: String,
-    /// The branch on which the task lands. A task of `nexus task offer` has none.
+    /// The branch on which the task lands. A task of `task offer` has none.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub target: Option<String>,
     /// The repository's current way of landing approved work, if the task has a target.

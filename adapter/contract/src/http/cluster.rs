@@ -63,7 +63,7 @@ pub struct MemberView {
     /// True if it joined with a reusable invite, and so is removed when it stays offline.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub temporary: bool,
-    /// The name of the person who owns it; absent before state version 20.
+    /// The name of the person who owns it, if it has an owner.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub owner: Option<String>,
     /// What follows if it goes offline now. Absent if it is offline, or no leader has confirmed it.

@@ -87,7 +87,7 @@ async fn ask(
             }
         }
         Subject::Saved(change) => {
-            super::list::show_saved(item, change, out);
+            list::show_saved(item, change, out);
             if prompt::choose(&[("d", "dismiss", ())], out)?.is_some() {
                 super::dismiss(caller, &item.key, out).await?;
             }

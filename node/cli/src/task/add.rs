@@ -9,7 +9,7 @@ use nexus_node_config::value;
 use nexus_node_format::schedules::local_zone;
 use nexus_node_format::titles::Request;
 
-use super::{attachments, offered, own_clone, project, show, text_or_stdin, wait};
+use super::{attachments, own_clone, project, show, text_or_stdin, wait};
 use crate::out::Out;
 use crate::outbox::QueueArgs;
 use crate::person::CallerArgs;
@@ -162,10 +162,7 @@ pub(super) async fn run(caller: &CallerArgs, new: AddArgs, out: &mut Out) -> Res
     let hint = if new.branch.is_none() { clone.as_ref() } else { None };
     let hint = hint.and_then(|(repo, current)| project::branch_hint(repo, current.as_deref()?));
     let names_project = new.project.is_some();
-    let name = match new.project.or(clone.map(|(repo, _)| repo.name)) {
-        None if reads_clone => offered::current_project(&caller.local).await,
-        name => name,
-    };
+    let name = new.project.or(clone.map(|(repo, _)| repo.name));
     let (title, text) = match (new.title, text_or_stdin(new.text)?) {
         (None, text) if new.issue.is_some() => (None, text),
         (None, prompt) => parts(Request::of_prompt(&prompt.unwrap_or_default(), None)),

@@ -2,7 +2,6 @@
 
 use std::path::{Path, PathBuf};
 use std::process::Command;
-use std::time::Duration;
 
 use anyhow::{Context as _, anyhow};
 use nexus_agents::repos::{Visits, is_state_folder, is_worktree};
@@ -16,11 +15,6 @@ use crate::machine::MachineArgs;
 use crate::out::Out;
 use crate::person::CallerArgs;
 use crate::{Exit, Failure};
-
-/// The interval and the number of polls for the node to notice a shell's edits. It looks every
-/// second.
-const POLL_INTERVAL: Duration = Duration::from_millis(200);
-const POLLS_MAX: u32 = 25;
 
 #[derive(Debug, clap::Args)]
 pub(super) struct OpenArgs {
@@ -84,28 +78,24 @@ async fn open(
     command: Vec<String>,
     out: &mut Out,
 ) -> Result<Exit, Failure> {
-    let visits = Visits::of(folder);
-    let is_offer = is_worktree(folder);
-    let shell = visits
+    if is_worktree(folder) {
+        let folder = folder.display();
+        return Err(anyhow!("{folder} is a worktree of `task offer`: open it yourself").into());
+    }
+    let shell = Visits::of(folder)
         .open_shell(&caller.person.name(&caller.local))
         .context("cannot open the workspace")?;
     if task.stage() == Stage::InProgress {
         out.warning("the task is in progress, so its agent may change these files too");
     }
-    let is_watched = task.stage() == Stage::Review && task.code().is_some();
-    let effect = match (is_offer, is_watched) {
-        (false, _) => "nexus checks and submits your changes",
-        (true, true) => "nexus submits your changes",
-        (true, false) => "your changes stay here, and are submitted with the agent's next result",
-    };
     if !command.is_empty() {
-        out.note(&format!("If this command changes files, {effect}."));
+        out.note("If this command changes files, nexus checks and submits your changes.");
     }
     let mut words = command.into_iter().map(Into::into);
     let program = words.next().unwrap_or_else(|| {
         out.note(&format!(
             "Opening {}\nThis shell has no sandbox, and an agent wrote these files and their git \
-             settings.\nWhen you exit, {effect}.",
+             settings.\nWhen you exit, nexus checks and submits your changes.",
             folder.display()
         ));
         std::env::var_os("SHELL").unwrap_or_else(|| "/bin/sh".into())
@@ -116,40 +106,15 @@ async fn open(
     if !status.success() {
         out.note(&format!("{} ended with {status}.", program.display()));
     }
-    // No merge follows the approval of an offer's task, so the node must see the edits before it.
-    let polls = if is_offer && is_watched { POLLS_MAX } else { 0 };
     let id = &task.id;
-    let branch = match stage_afterwards(caller, id, &visits, polls).await {
-        Some(Stage::Done) if is_offer => Some("abandoned/…".to_owned()),
-        Some(Stage::Cancelled) if is_offer => Some(format!("nexus/task-{id}-…")),
-        Some(Stage::Done | Stage::Cancelled) => Some("rescued/…".to_owned()),
-        Some(_) | None => None,
-    };
-    if let Some(branch) = branch {
+    let stage = super::approve::get(caller, id).await.map(|task| task.stage());
+    if matches!(stage, Ok(Stage::Done | Stage::Cancelled)) {
         out.warning(&format!(
             "task {id} has ended meanwhile, so your latest changes were not submitted. They go \
-             to a branch {branch} within a minute"
+             to a branch rescued/… within a minute"
         ));
     }
     Ok(if status.success() { Exit::Done } else { Exit::Failed })
-}
-
-/// Returns the stage of a task. While it is in review, this first polls until the node has
-/// looked for the edits of the shell.
-async fn stage_afterwards(
-    caller: &CallerArgs,
-    id: &str,
-    visits: &Visits,
-    polls: u32,
-) -> Option<Stage> {
-    let stage = async || super::approve::get(caller, id).await.ok().map(|task| task.stage());
-    for _ in 0..polls {
-        if !visits.had_shell() || visits.has_shell() || stage().await != Some(Stage::Review) {
-            break;
-        }
-        tokio::time::sleep(POLL_INTERVAL).await;
-    }
-    stage().await
 }
 
 /// Returns this machine's workspace of a task. An earlier cluster may have left an older one.

@@ -10,14 +10,6 @@ use crate::out::Out;
 use crate::person::CallerArgs;
 use crate::{Failure, LocalArgs, prompt, repo};
 
-/// Returns the project of a task that is added in the current folder.
-pub(crate) async fn default_name(local: &LocalArgs) -> Option<String> {
-    match of_current_clone(local).await {
-        None => super::offered::current_project(local).await,
-        added => added,
-    }
-}
-
 /// Returns the name of the added repository of which the current folder is a clone or worktree.
 ///
 /// Errors are not reported: creating the task reports an unreachable node itself.
@@ -47,7 +39,7 @@ pub(super) async fn offer_to_add(caller: &CallerArgs, out: &mut Out) -> Result<(
     }
     // This reports an unreachable node, which would look like a repository that is not added.
     caller.local.node()?.get::<RepoList>(PATH_REPOS).await?;
-    if default_name(&caller.local).await.is_some() {
+    if of_current_clone(&caller.local).await.is_some() {
         return Ok(());
     }
     let folder = clone.root().display();

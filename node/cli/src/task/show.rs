@@ -12,7 +12,7 @@ use nexus_node_format::tasks::{
 };
 use nexus_node_format::time::{local_text, local_times};
 
-use super::{diff, offered, plan_summary};
+use super::{diff, plan_summary};
 use crate::out::Out;
 use crate::person::CallerArgs;
 use crate::{Exit, Failure, call};
@@ -169,20 +169,13 @@ pub(super) async fn task(
     };
     if let Some(task) = &found.task {
         let plan = plan_summary::section(caller, task).await?;
-        let abandoned = offered::abandoned_work(&caller.local, task).await;
-        details(found, resolution, plan, abandoned, out);
+        details(found, resolution, plan, out);
     }
     call::show_marks(&result, out);
     Ok(Exit::Done)
 }
 
-fn details(
-    found: BoardOutput,
-    resolution: Option<String>,
-    plan: String,
-    abandoned: String,
-    out: &mut Out,
-) {
+fn details(found: BoardOutput, resolution: Option<String>, plan: String, out: &mut Out) {
     let Some(task) = &found.task else { return };
     let work = task.settings().cloned().unwrap_or_default();
     let evidence = found.evidence.unwrap_or_default();
@@ -221,11 +214,10 @@ fn details(
         ("Requires", work.placement.as_ref().map(placement_text).unwrap_or_default()),
         ("Acceptance criteria", work.criteria.join("\n")),
         ("Code", work.code.as_ref().map(code_lines).unwrap_or_default()),
-        ("Work that was not reviewed", abandoned),
         ("Commit message", message.unwrap_or_default()),
         ("Overlaps", overlaps.collect()),
         ("Warnings", warning_lines(&work)),
-        ("Check (run by nexus)", check_lines(&task, &work)),
+        ("Check (run by nexus)", check_lines(task, &work)),
         ("Result", task.result_uri.clone().unwrap_or_default()),
         (summary_heading(task, &work), evidence.output),
         ("Plan", plan),
@@ -347,6 +339,7 @@ mod tests {
         let task = serde_json::json!({
             "id": "7", "status": "pending", "progress": 0, "created_at": "", "created_by": "",
             "updated_at": "", "updated_by": "", "actions": [], "plan": plan, "stage": "ready",
+            "situation": "to_do",
         });
         serde_json::from_value(task).unwrap()
     }

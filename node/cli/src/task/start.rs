@@ -67,7 +67,7 @@ pub(super) async fn run(
         return Err(Failure::Usage("--wait follows one task: give one id".to_owned()));
     }
     let clone =
-        if args.project.is_none() { project::default_name(&caller.local).await } else { None };
+        if args.project.is_none() { project::of_current_clone(&caller.local).await } else { None };
     let shared = BoardInput {
         action: Action::Start,
         criteria: Some(args.criterion).filter(|criteria| !criteria.is_empty()),

@@ -107,7 +107,5 @@ impl GrantEnforcer {
 
 fn affects_grants(hint: &Hint) -> bool {
     let Hint::Applied { events, .. } = hint else { return true };
-    events
-        .iter()
-        .any(|it| matches!(it, Event::Agents { .. } | Event::Members { .. } | Event::Version))
+    events.iter().any(|it| matches!(it, Event::Agents { .. } | Event::Members { .. }))
 }

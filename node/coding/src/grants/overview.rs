@@ -66,7 +66,7 @@ fn collect(
 fn sandboxed_repositories(state: &dyn Read, node: NodeId) -> Result<Vec<String>, Fault> {
     let mut names = Vec::new();
     for repo in repos::all(state)? {
-        let is_confined = repo.holder(node).is_some_and(|holder| holder.is_confined == Some(true));
+        let is_confined = repo.holder(node).is_some_and(|holder| holder.is_confined);
         if is_confined && repos::workers(state, &repo.id)?.contains(&node) {
             names.push(repo.name);
         }

@@ -110,12 +110,6 @@ impl OwnMachines {
         })
     }
 
-    /// Returns whether this machine has joined with `--mine`, and its inviter has confirmed that.
-    #[must_use]
-    pub fn has_joined(&self) -> bool {
-        self.snapshot().confirmed.is_some()
-    }
-
     /// Records that this machine joined with `--mine`, and waits briefly for the inviter. Returns a
     /// report for the user.
     ///
@@ -361,7 +355,10 @@ impl OwnMachines {
 
     /// Returns the adopted machines that still have `steer` here. Removing a machine deletes its
     /// grants.
-    fn trusted(&self) -> Result<Machines, ApiError> {
+    ///
+    /// # Errors
+    /// If the local state cannot be read.
+    pub fn trusted(&self) -> Result<BTreeSet<NodeId>, ApiError> {
         let grants = self.control.active_grants().map_err(errors::read_failed)?;
         let steers = |node: NodeId| {
             grants.get(&Grantee::Member(node)).is_some_and(|(terms, _)| terms.has(Access::Steer))

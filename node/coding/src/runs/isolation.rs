@@ -300,10 +300,9 @@ impl RunIsolation {
         folder: &Path,
     ) -> Result<(Container, Rules), RepoError> {
         let data = canonical(&self.context.data);
-        let is_worktree = self.workspace_of(folder).is_some_and(|root| root.join(".git").is_file());
         if data.starts_with(folder)
             || canonical(&self.user_home).starts_with(folder)
-            || (folder.starts_with(&data) && !is_worktree)
+            || folder.starts_with(&data)
         {
             return Err(RepoError::Invalid(format!(
                 "a container in {} would see your home or the data of nexus: choose the folder of \

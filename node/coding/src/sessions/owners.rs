@@ -8,20 +8,16 @@
 //! through a hook, and start no run in it. A disconnected machine, or a client without the hooks,
 //! is not blocked.
 
-use std::path::PathBuf;
 use std::sync::Arc;
 
 use nexus_adapter::hook::closed;
 use nexus_contract::agents::{AgentKind, Session};
-use nexus_contract::{ApiError, Reason};
 use nexus_domain::{NodeId, agents};
 use nexus_node_config::folder::replace_file;
 use nexus_node_core::Context;
 use nexus_node_core::machines::Machines;
 
 use super::arrivals::Arrivals;
-use super::ids::parse_session_key;
-use super::store::SessionStore;
 use crate::peers::Peers;
 
 /// Tracks which machine may write to a session that has moved.
@@ -30,7 +26,6 @@ pub(crate) struct SessionOwners {
     context: Context,
     arrivals: Arc<Arrivals>,
     peers: Arc<Peers>,
-    store: Arc<SessionStore>,
 }
 
 impl SessionOwners {
@@ -38,13 +33,11 @@ impl SessionOwners {
         context: &Context,
         arrivals: &Arc<Arrivals>,
         peers: &Arc<Peers>,
-        store: &Arc<SessionStore>,
     ) -> Arc<Self> {
         Arc::new(Self {
             context: context.clone(),
             arrivals: Arc::clone(arrivals),
             peers: Arc::clone(peers),
-            store: Arc::clone(store),
         })
     }
 
@@ -76,21 +69,6 @@ impl SessionOwners {
             }
         };
         Some(format!("{why}: nexus move {session} --to {own}"))
-    }
-
-    /// Returns the folder of an agent that was moved here; `None` while it is in transit.
-    pub(crate) async fn arrival_folder(&self, id: &str) -> Result<Option<PathBuf>, ApiError> {
-        let no_folder = || {
-            ApiError::because(
-                Reason::NoSession,
-                format!("the folder of {id} was not found on the agent's machine"),
-            )
-        };
-        let (agent, session) = parse_session_key(id).ok_or_else(no_folder)?;
-        if self.closed_reason(agent, &session).is_some() {
-            return Ok(None);
-        }
-        self.store.origin_of(agent, &session).await?.folder.ok_or_else(no_folder).map(Some)
     }
 
     /// Writes or removes a session's closed marker, which hooks read when the node is down.

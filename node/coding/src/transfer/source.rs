@@ -90,8 +90,6 @@ impl MoveSource {
             self.runs.end_commands(agent, id).await;
         }
         self.wait_until_idle(agent, id).await?;
-        let turn_mode =
-            if interrupted_run.as_ref().is_none_or(is_carried) { turn_mode } else { None };
         Ok(SuspendedSession {
             work: InterruptedWork { turn_mode, interrupted_run, queued },
             offer: self.archives.describe_folder(agent, id).await?,

@@ -90,7 +90,7 @@ impl AgentRuns {
     /// Returns whether the newest run in an assignment's folder is its own, and has succeeded.
     pub(crate) fn has_finished(&self, assignment: &Assignment, folder: &Path) -> bool {
         let Assignment { task, workflow: work } = assignment;
-        let is_follow_up = work.code.as_ref().is_some_and(|it| it.is_follow_up == Some(true));
+        let is_follow_up = work.code.as_ref().is_some_and(|it| it.is_follow_up);
         self.latest_in(folder).is_some_and(|run| {
             run.status == RunStatus::Done
                 && (is_follow_up || purposes::epoch_in(&run, task.id) == Some(work.epoch))
@@ -125,12 +125,6 @@ impl AgentRuns {
     /// Returns the kind of an attempt's agent, unless this machine has none of that name.
     pub(crate) fn kind(&self, attempt: &Attempt) -> Option<AgentKind> {
         self.models.resolve(attempt.agent()).ok().map(|(kind, _)| kind)
-    }
-
-    /// Returns the task's session, if the agent of this attempt is of the kind that wrote it.
-    pub(crate) fn matching_session<'a>(&self, attempt: &'a Attempt) -> Option<(&'a str, &'a str)> {
-        let kind = self.kind(attempt)?;
-        attempt.session().filter(|(agent, _)| *agent == kind.id())
     }
 
     /// Starts the agent in a folder, in `session` or else in a new one. The paragraphs follow the

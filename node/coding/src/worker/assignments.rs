@@ -145,14 +145,6 @@ impl Assignments {
         count.unwrap_or(0)
     }
 
-    /// Returns whether an assignment's agent has come from another machine.
-    pub(crate) fn has_moved(&self, assignment: &Assignment) -> bool {
-        matches!(
-            self.context.cluster.read_local(|view| tasks::moved_to(view, &assignment.workflow)),
-            Ok(Some(_))
-        )
-    }
-
     /// Reports progress or an outcome. A repeated outcome is harmless, because the first one ends
     /// the epoch.
     pub(crate) async fn report(

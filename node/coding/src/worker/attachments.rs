@@ -1,13 +1,11 @@
 //! Gives an agent the files that are attached to its task.
 
-use std::path::{Path, PathBuf};
-use std::{fs, io};
+use std::path::PathBuf;
 
 use nexus_contract::CallerId as _;
 use nexus_domain::{Fault, Read, TaskId, bodies, projects, tasks};
 use nexus_node_format::{attachments, to_u64};
 use nexus_raft::Cluster;
-use tempfile::TempDir;
 
 use super::attempt::TaskError;
 
@@ -74,18 +72,6 @@ pub(super) fn write<E>(
         paragraph += &format!("\n- {}", save(name, content)?.display());
     }
     Ok(paragraph)
-}
-
-/// As [`write()`], into a new folder of a worktree that git ignores. The folder stays, because the
-/// agent may save work in it.
-pub(super) fn write_ignored(files: &[Attachment], tree: &Path) -> io::Result<String> {
-    let folder = TempDir::with_prefix_in(".attachments-", tree)?.keep();
-    let save = |name: &str, content: &[u8]| {
-        let path = folder.join(name);
-        fs::write(&path, content).map(|()| path)
-    };
-    save(".gitignore", b"*\n")?;
-    write(files, save)
 }
 
 /// Reads a file. It gets its stored name, because the name in a description may be a path.

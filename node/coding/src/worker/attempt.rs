@@ -5,9 +5,10 @@ use std::path::PathBuf;
 use nexus_contract::CallerId as _;
 use nexus_contract::agents::{PermissionMode, Run};
 use nexus_domain::RepoId;
-use nexus_domain::command::board::{Evidence, Offer, Placement};
+use nexus_domain::command::board::{Evidence, Placement};
 use nexus_domain::limits::team;
 use nexus_domain::profiles::Profile;
+use nexus_domain::tasks::Offer;
 use nexus_node_repos::{ConsentGate, RepoError};
 use nexus_raft::ReadError;
 
@@ -23,7 +24,7 @@ pub(crate) struct Attempt {
     pub(crate) offer: Offer,
     /// The person with whose permissions the agent runs.
     pub(crate) by: String,
-    /// The task's workspace or worktree on this machine.
+    /// The task's workspace on this machine.
     pub(crate) folder: PathBuf,
     /// The task's profile, as it was at the start of the attempt.
     pub(crate) profile: Option<Profile>,

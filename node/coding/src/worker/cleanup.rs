@@ -7,33 +7,26 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use nexus_agents::repos::{Visits, Workspace, is_worktree};
-use nexus_agents::worktrees::{FinalTip, abandoned_branches, abandoned_tip};
-use nexus_domain::command::board::Offer;
-use nexus_domain::command::repos::RepoCommand;
-use nexus_domain::tasks::{self, Stage, Task, Workflow};
-use nexus_domain::{CommitId, Event, RepoId, TaskId};
+use nexus_domain::tasks::{self, Task};
+use nexus_domain::{Event, RepoId, TaskId};
 use nexus_node_core::Context;
-use nexus_node_format::tasks::logged_branch;
-use nexus_node_repos::{RepoError, Repos, blocking, propose};
+use nexus_node_repos::{RepoError, Repos, blocking};
 use tokio::time::{Instant, timeout};
 
 use super::assignments::wait_for_event;
 use super::checkpoints::Checkpoints;
-use super::folders::{Folders, offer_branch};
-use super::offers::export;
+use super::folders::Folders;
 use super::purges::{Purges, purged_at};
-use super::settings::WorkerSettings;
 use crate::components::Components;
 
 /// The delay before a removal is retried after a transient error.
 const RETRY_INTERVAL: Duration = Duration::from_secs(10);
 
-/// Removes worktrees and workspaces.
+/// Removes workspaces.
 #[derive(Debug)]
 pub(crate) struct Cleanup {
     context: Context,
     repos: Arc<Repos>,
-    settings: Arc<WorkerSettings>,
     folders: Arc<Folders>,
     checkpoints: Arc<Checkpoints>,
     purges: Purges,
@@ -42,14 +35,12 @@ pub(crate) struct Cleanup {
 impl Cleanup {
     pub(crate) fn new(
         components: &Components,
-        settings: &Arc<WorkerSettings>,
         folders: &Arc<Folders>,
         checkpoints: &Arc<Checkpoints>,
     ) -> Self {
         Self {
             context: components.context.clone(),
             repos: Arc::clone(&components.repos),
-            settings: Arc::clone(settings),
             folders: Arc::clone(folders),
             checkpoints: Arc::clone(checkpoints),
             purges: Purges::new(components, folders),
@@ -76,7 +67,7 @@ impl Cleanup {
                 if failed.contains_key(&folder) || !self.is_unneeded(&task, &folder) {
                     continue;
                 }
-                match Box::pin(self.remove(task.id, &project, &folder)).await {
+                match Box::pin(self.remove(task.id, &folder)).await {
                     Ok(()) => {}
                     // A conflict means that a second copy of rescued work has become possible.
                     Err(error)
@@ -110,10 +101,10 @@ impl Cleanup {
         }
         let started = task.workflow.as_ref().and_then(|work| work.started.as_ref());
         let is_elsewhere = started.is_some_and(|it| it.node != self.context.cluster.node());
-        task.status.is_finished() || (is_elsewhere && workspace_repo(task, folder).is_some())
+        (task.status.is_finished() || is_elsewhere) && workspace_repo(task, folder).is_some()
     }
 
-    async fn remove(&self, id: TaskId, project: &str, folder: &Path) -> Result<(), RepoError> {
+    async fn remove(&self, id: TaskId, folder: &Path) -> Result<(), RepoError> {
         // A task that has come back keeps the lock for a whole run, and other folders are waiting.
         let in_use = |_elapsed| RepoError::Unavailable("an attempt uses the folder".to_owned());
         let _folder = timeout(RETRY_INTERVAL, self.folders.lock(id)).await.map_err(in_use)?;
@@ -128,19 +119,8 @@ impl Cleanup {
         if Visits::of(folder).has_shell() {
             return Err(RepoError::Unavailable("a person has the workspace open".to_owned()));
         }
-        let notes = match workspace_repo(&task, folder) {
-            Some(repo) => Box::pin(self.remove_workspace(&task, repo, folder)).await?,
-            None => {
-                let tip = Box::pin(self.final_tip(&task, project)).await?;
-                let tree = self.folders.worktree(&task, folder);
-                let notes = blocking(&self.context.jobs, move || tree.remove(&tip)).await?;
-                // The branch stays in any case, and `nexus task show` finds it on this machine.
-                if let Err(error) = Box::pin(self.record_abandoned(&task, project)).await {
-                    tracing::warn!(task = id.0, %error, "cannot record unreviewed work");
-                }
-                notes
-            }
-        };
+        let Some(repo) = workspace_repo(&task, folder) else { return Ok(()) };
+        let notes = Box::pin(self.remove_workspace(&task, repo, folder)).await?;
         match task.workflow.as_ref().and_then(|work| work.code.as_ref()?.landed.as_ref()) {
             Some(commit) => tracing::info!(task = id.0, %commit, "merged and cleaned up"),
             None if !task.status.is_finished() => {
@@ -171,76 +151,10 @@ impl Cleanup {
         let aside = self.folders.aside(task);
         blocking(&self.context.jobs, move || workspace.remove(&aside)).await
     }
-
-    /// Returns the commit at which the branch of an offer's task stays: the approved one.
-    async fn final_tip(&self, task: &Task, project: &str) -> Result<FinalTip, RepoError> {
-        let cluster = &self.context.cluster;
-        let approved = task.workflow.as_ref().filter(|work| work.stage == Stage::Done);
-        // A person or an open agent that took the task over may have used this branch.
-        let Some((work, started)) = approved.and_then(|work| Some((work, work.started.as_ref()?)))
-        else {
-            return Ok(FinalTip::Latest);
-        };
-        let has_moved = cluster.read_local(|view| tasks::moved_to(view, work))?.is_some();
-        if started.node == cluster.node() && !has_moved {
-            return Ok(FinalTip::Collected);
-        }
-        Ok(FinalTip::Elsewhere(self.fetch_result(work, project).await))
-    }
-
-    /// Brings a task's result into the offered folder, if that is possible now.
-    async fn fetch_result(&self, work: &Workflow, project: &str) -> Option<CommitId> {
-        let code = work.code.as_ref()?;
-        let offer = self.offer_of(&code.repo, project)?;
-        let result = code.result.as_ref()?;
-        export(&self.context, &self.repos, &code.repo, result, &offer).await.ok()?;
-        Some(result.commit.clone())
-    }
-
-    /// Records a task's `abandoned/` branches as rescued work, so that every machine names them.
-    async fn record_abandoned(&self, task: &Task, project: &str) -> Result<(), RepoError> {
-        let Some(code) = task.workflow.as_ref().and_then(|work| work.code.as_ref()) else {
-            return Ok(());
-        };
-        let Some((offer, base)) = self.offer_of(&code.repo, project).zip(code.base.as_ref()) else {
-            return Ok(());
-        };
-        let replicas = &self.repos.replicas;
-        let base = base.commit.clone();
-        let replica = replicas.open(&code.repo).await?;
-        let clone = PathBuf::from(offer.folder);
-        let pattern = format!("{}-*", offer_branch(task));
-        let import = move || {
-            let mut found = Vec::new();
-            for branch in abandoned_branches(&clone, &pattern)? {
-                if let Some(tip) = abandoned_tip(&clone, &branch, &base)? {
-                    replica.import(&clone, &tip)?;
-                    found.push((logged_branch(&branch), tip));
-                }
-            }
-            Ok(found)
-        };
-        for (branch, tip) in blocking(&self.context.jobs, import).await? {
-            let commit = replicas.publish_for(Some(task.id), &code.repo, &tip, None).await?;
-            let command = RepoCommand::Rescued { task: task.id, branch, commit };
-            propose(&self.context.cluster, command).await?;
-        }
-        Ok(())
-    }
-
-    /// Returns this machine's offer for a project, if its folder has a repository's history. The
-    /// machine that made a result may have offered another one.
-    fn offer_of(&self, repo: &RepoId, project: &str) -> Option<Offer> {
-        let settings = self.settings.own();
-        let cluster = &self.context.cluster;
-        let offer = settings.offer_for(project)?;
-        let repository = nexus_node_repos::repository(cluster, repo).ok()?;
-        repository.holder(cluster.node()).filter(|it| it.offers.contains(&offer.project))?;
-        Some(offer.clone())
-    }
 }
 
-/// Returns the repository of a task whose folder is a workspace.
+/// Returns the repository of a task whose folder is a workspace. A worktree of `task offer`
+/// is its owner's to remove.
 fn workspace_repo<'a>(task: &'a Task, folder: &Path) -> Option<&'a RepoId> {
     let repo = task.workflow.as_ref()?.repo()?;
     if is_worktree(folder) { None } else { Some(repo) }

@@ -3,8 +3,8 @@
 use std::collections::{BTreeSet, VecDeque};
 
 use nexus_domain::command::repos::Stored;
-use nexus_domain::tasks::{self, Stage, Task, Workflow};
-use nexus_domain::{Fault, NodeId, Read, RepoId, TaskId};
+use nexus_domain::tasks::{self, CodeChange, Stage, Task, Workflow};
+use nexus_domain::{Fault, Read, RepoId};
 
 use super::prompt::{self, shortened};
 
@@ -18,10 +18,6 @@ const DEPENDENCIES_MAX: usize = 64;
 pub(crate) struct Dependency {
     pub(crate) task: Task,
     pub(crate) workflow: Workflow,
-    /// The submitted diff; empty if it was too large.
-    pub(crate) diff: String,
-    /// The machine whose worktree has the result, unless its agent has moved.
-    pub(crate) machine: Option<NodeId>,
 }
 
 impl Dependency {
@@ -35,10 +31,10 @@ impl Dependency {
     }
 
     /// Returns a note if the changes do not belong in a folder of this repository and project.
-    pub(crate) fn exclusion(&self, repo: Option<&RepoId>, project: &str) -> Option<String> {
+    pub(crate) fn exclusion(&self, repo: &RepoId, project: &str) -> Option<String> {
         // A task without a project has worked in that of its machine's offer.
         let own = self.workflow.started.as_ref().map_or(&self.workflow.project, |it| &it.project);
-        let has_commit = repo.and_then(|repo| self.result_in(repo)).is_some();
+        let has_commit = self.result_in(repo).is_some();
         let reason = if self.workflow.stage != Stage::Done {
             "it is no longer approved".to_owned()
         } else if !has_commit && !own.is_empty() && own != project {
@@ -52,52 +48,28 @@ impl Dependency {
 
 /// Returns the direct and indirect dependencies of a task, in the order of their approval.
 pub(crate) fn of(state: &dyn Read, work: &Workflow) -> Result<Vec<Dependency>, Fault> {
-    Ok(with_gaps(state, work, None)?.0)
-}
-
-/// Like [`of`]. Also returns the dependencies that have expired or are beyond the limit, unless the
-/// commit of a later one in `repo` contains them.
-pub(crate) fn with_gaps(
-    state: &dyn Read,
-    work: &Workflow,
-    repo: Option<&RepoId>,
-) -> Result<(Vec<Dependency>, Vec<TaskId>), Fault> {
     let mut seen = BTreeSet::new();
     let mut found = Vec::new();
-    let mut unread = BTreeSet::new();
-    let mut contained = BTreeSet::new();
     let mut next = VecDeque::from(tasks::needs_with_subtasks(state, work)?);
-    while let Some(id) = next.pop_front() {
-        if seen.contains(&id) {
+    while let Some(id) = next.pop_front()
+        && seen.len() < DEPENDENCIES_MAX
+    {
+        let Some(task) = tasks::task(state, id)? else { continue };
+        if !seen.insert(id) {
             continue;
         }
-        let Some(task) = tasks::task(state, id)? else {
-            unread.insert(id);
-            continue;
-        };
-        if seen.len() >= DEPENDENCIES_MAX {
-            unread.insert(id);
-            continue;
-        }
-        seen.insert(id);
         let Some(work) = task.workflow.clone() else { continue };
-        let needs = tasks::needs_with_subtasks(state, &work)?;
-        next.extend(&needs);
+        next.extend(tasks::needs_with_subtasks(state, &work)?);
+
         let evidence =
             tasks::last_submission(state, id)?.and_then(|step| step.evidence).unwrap_or_default();
-        let code = work.code.as_ref().filter(|code| code.has_changes());
-        let has_commit = code.is_some();
-        if contained.contains(&id) || code.is_some_and(|code| Some(&code.repo) == repo) {
-            contained.extend(needs);
-        }
+        let has_commit = work.code.as_ref().is_some_and(CodeChange::has_changes);
         if has_commit || !evidence.diff.is_empty() || !evidence.files.is_empty() {
-            let has_moved = tasks::moved_to(state, &work)?.is_some();
-            let machine = if has_moved { None } else { work.started.as_ref().map(|it| it.node) };
-            found.push(Dependency { task, workflow: work, diff: evidence.diff, machine });
+            found.push(Dependency { task, workflow: work });
         }
     }
     found.sort_by_key(|dependency| dependency.task.finished_tick);
-    Ok((found, unread.difference(&contained).copied().collect()))
+    Ok(found)
 }
 
 /// Returns a paragraph with the final answer of each direct dependency.

@@ -11,6 +11,7 @@ use super::agent_runs::AgentRuns;
 use super::attempt::{Attempt, TaskError};
 use super::ending::{Claim, Ending};
 use super::prompt;
+use super::repository_task::{Prepared, RepositoryTasks};
 
 /// The paragraph for a resumed session whose brief has comments.
 const COMMENTS: &str = "Some of the comments above may be new to you. Act on those that you have \
@@ -21,50 +22,6 @@ const UNCLEAR: &str = "nexus cannot tell how your last turn has ended. If work i
     it. Then give your whole final answer again, with exactly one outcome.";
 const WAITS_FOR_NOBODY: &str = "You have ended your turn to wait, but no question of yours is \
     open, so nothing would resume you. Continue, or choose another outcome.";
-
-/// The steps in which an added repository and an offer differ.
-pub(super) trait Policy {
-    /// A folder that has the task's files.
-    type Prepared;
-
-    /// Submits work that a person has done instead of a turn. Returns false if there is none.
-    async fn submit_follow_up(&self, attempt: &Attempt) -> Result<bool, TaskError>;
-
-    /// Creates the task's folder, or resumes it.
-    async fn prepare(&self, attempt: &Attempt) -> Result<Self::Prepared, TaskError>;
-
-    /// Returns a run that has finished the work in that folder, but was not submitted.
-    fn finished_run(&self, attempt: &Attempt, prepared: &Self::Prepared) -> Option<Run>;
-
-    /// Sets the folder up for a turn of the agent.
-    async fn plan_turn<'a>(
-        &self,
-        attempt: &'a Attempt,
-        prepared: &mut Self::Prepared,
-    ) -> Result<Turn<'a>, TaskError>;
-
-    /// Submits the earlier work again if it needs no turn after all. Returns false if it needs one.
-    async fn resubmit(&self, _: &Attempt, _: &Self::Prepared) -> Result<bool, TaskError> {
-        Ok(false)
-    }
-
-    /// Waits for the end of the turn.
-    async fn follow(
-        &self,
-        attempt: &Attempt,
-        prepared: &Self::Prepared,
-        run: &Run,
-    ) -> Result<Run, TaskError>;
-
-    /// Commits the agent's work, and reports it. `run` is the last one of the turn.
-    async fn submit_run(
-        &self,
-        attempt: &Attempt,
-        prepared: Self::Prepared,
-        run: Run,
-        ending: Ending,
-    ) -> Result<(), TaskError>;
-}
 
 /// The place and the instructions of an agent's turn.
 pub(super) struct Turn<'a> {
@@ -77,40 +34,40 @@ pub(super) struct Turn<'a> {
 
 /// Runs an attempt up to the submission of its result.
 pub(super) async fn run(
-    policy: &impl Policy,
+    tasks: &RepositoryTasks,
     agents: &AgentRuns,
     attempt: &Attempt,
 ) -> Result<(), TaskError> {
     agents.require_consent_to_continue(attempt)?;
-    if Box::pin(policy.submit_follow_up(attempt)).await? {
+    if Box::pin(tasks.submit_follow_up(attempt)).await? {
         return Ok(());
     }
-    let mut prepared = policy.prepare(attempt).await?;
-    let run = if let Some(run) = policy.finished_run(attempt, &prepared) {
+    let mut prepared = tasks.prepare(attempt).await?;
+    let run = if let Some(run) = tasks.finished_run(attempt) {
         run
     } else {
         let Turn { folder, session, mut paragraphs } =
-            Box::pin(policy.plan_turn(attempt, &mut prepared)).await?;
-        if Box::pin(policy.resubmit(attempt, &prepared)).await? {
+            Box::pin(tasks.plan_turn(attempt, &mut prepared)).await?;
+        if Box::pin(tasks.resubmit(attempt, &prepared)).await? {
             return Ok(());
         }
         if session.is_some() && agents.comments(attempt)?.is_some() {
             paragraphs.push(COMMENTS.to_owned());
         }
         let run = agents.start(attempt, &folder, session, &paragraphs).await?;
-        Box::pin(policy.follow(attempt, &prepared, &run)).await?
+        Box::pin(tasks.follow(attempt, &prepared, &run)).await?
     };
-    let (run, ending) = Box::pin(conclude(policy, agents, attempt, &prepared, run)).await?;
-    Box::pin(policy.submit_run(attempt, prepared, run, ending)).await
+    let (run, ending) = Box::pin(conclude(tasks, agents, attempt, &prepared, run)).await?;
+    Box::pin(tasks.submit_run(attempt, prepared, run, ending)).await
 }
 
 /// Returns the last run of a turn, and its ending. An agent whose ending is unclear, or who owes an
 /// answer, is asked once more in the same session. A parent's plan has its own corrections.
-async fn conclude<P: Policy>(
-    policy: &P,
+async fn conclude(
+    tasks: &RepositoryTasks,
     agents: &AgentRuns,
     attempt: &Attempt,
-    prepared: &P::Prepared,
+    prepared: &Prepared,
     mut run: Run,
 ) -> Result<(Run, Ending), TaskError> {
     let mut ending = Ending::of(&run);
@@ -133,7 +90,7 @@ async fn conclude<P: Policy>(
     if can_resume && !paragraphs.is_empty() {
         paragraphs.push(prompt::OUTCOMES.to_owned());
         let again = agents.start(&current, &folder, current.session(), &paragraphs).await?;
-        run = Box::pin(policy.follow(&current, prepared, &again)).await?;
+        run = Box::pin(tasks.follow(&current, prepared, &again)).await?;
         ending = ending.clarified_by(Ending::of(&run));
         current = agents.reload(attempt)?;
         questions = agents.peer_questions(&current)?;

@@ -1,11 +1,9 @@
-//! The names of tasks' folders and branches, and a lock for each task's folder.
+//! The names of tasks' folders, and a lock for each task's folder.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::path::{Path, PathBuf};
 use std::sync::{Arc, Mutex, Weak};
 
-use nexus_agents::repos::Visits;
-use nexus_agents::worktrees::Worktree;
 use nexus_domain::TaskId;
 use nexus_domain::tasks::{self, Task};
 use nexus_node_core::Context;
@@ -63,16 +61,6 @@ impl Folders {
         is_own.then_some(self.root.join(names.next()?).join(names.next()?))
     }
 
-    /// Returns the worktree of an offer's task. Its commits get the current time.
-    pub(crate) fn worktree(&self, task: &Task, folder: &Path) -> Worktree {
-        Worktree {
-            folder: folder.to_owned(),
-            branch: offer_branch(task),
-            now: self.context.clock.wall_millis() / 1_000,
-            aside: self.aside(task),
-        }
-    }
-
     /// Returns the tasks that have a folder here, each with the folder's project.
     pub(crate) fn list(&self) -> Vec<(Task, String)> {
         let task_of = |name: &str| {
@@ -84,17 +72,13 @@ impl Folders {
         for name in subfolders(&self.root) {
             let Some(task) = task_of(&name) else { continue };
             let mut names = subfolders(&self.root.join(name));
-            names.retain(|name| name != Visits::WORKTREE_RECORDS);
+            // This folder lies beside a worktree of `task offer`.
+            names.retain(|name| name != ".nexus");
             let projects: BTreeSet<_> = names.iter().map(|name| project_of(name)).collect();
             found.extend(projects.into_iter().map(|project| (task.clone(), project.to_owned())));
         }
         found
     }
-}
-
-/// Returns the branch of an offer's task in the owner's clone.
-pub(crate) fn offer_branch(task: &Task) -> String {
-    format!("nexus/{}", folder_name(task))
 }
 
 /// Returns a task's folder name. The suffix distinguishes equal task ids of different clusters.

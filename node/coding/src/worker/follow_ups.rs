@@ -1,4 +1,4 @@
-//! Returns a submitted task to In progress when work resumes in its workspace or worktree: through
+//! Returns a submitted task to In progress when work resumes in its workspace: through
 //! a prompt from anywhere, or in the shell of `nexus task open`.
 
 use std::collections::BTreeMap;
@@ -10,7 +10,7 @@ use nexus_agents::GitError;
 use nexus_agents::repos::{Visits, Workspace};
 use nexus_agents::runs::Runs;
 use nexus_domain::command::repos::{RepoCommand, Report};
-use nexus_domain::tasks::{self, CodeChange, Stage, Task, Workflow};
+use nexus_domain::tasks::{CodeChange, Stage, Task};
 use nexus_domain::{CommitId, Event, TaskId};
 use nexus_node_core::Context;
 use nexus_node_core::hook::{Kind, ParsedHook};
@@ -160,12 +160,7 @@ impl FollowUps {
         };
         work.started.as_ref().is_some_and(|started| started.node == self.context.cluster.node())
             && matches!(task.stage(), Stage::Review | Stage::Merging | Stage::Escalated)
-            && (work.repo().is_some() || self.offer_takes_follow_ups(work))
-    }
-
-    fn offer_takes_follow_ups(&self, work: &Workflow) -> bool {
-        let moved_to = self.context.cluster.read_local(|view| tasks::moved_to(view, work));
-        work.code.is_some() && matches!(moved_to, Ok(None))
+            && work.repo().is_some()
     }
 
     async fn inspect_all(&self, waiting: &[(Task, String)]) {
@@ -181,8 +176,6 @@ impl FollowUps {
         let visits = Visits::of(&folder);
         let text = match visits.prompt() {
             Some(prompt) => prompt,
-            // Without checkpoints, a person's edits look like those of an agent that has failed.
-            None if work.repo().is_none() && work.stage != Stage::Review => return Ok(()),
             None if visits.had_shell() => {
                 let opened_at = visits.shell_opened_at();
                 let was_open = visits.has_shell();
@@ -242,10 +235,6 @@ impl FollowUps {
     /// Returns an id of the work in a task's folder, if the task lacks some of it.
     async fn edits(&self, task: &Task, folder: &Path) -> Result<Option<String>, RepoError> {
         match task.workflow.as_ref().and_then(|work| work.code.as_ref()) {
-            Some(code) if code.is_offered => {
-                let tree = self.folders.worktree(task, folder);
-                blocking(&self.context.jobs, move || tree.edits()).await
-            }
             Some(code) => Ok(self.workspace_edits(code, folder).await?.map(String::from)),
             None => Ok(None),
         }

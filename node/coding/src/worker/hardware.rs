@@ -29,7 +29,7 @@ pub(super) async fn keep_current(context: &Context, settings: &WorkerSettings) {
                 propose(&context.cluster, BoardCommand::DescribeWorker(hardware)).await.ok();
             }
         }
-        let changed = wait_for_event(&mut hints, |it| matches!(it, Event::Team | Event::Version));
+        let changed = wait_for_event(&mut hints, |it| matches!(it, Event::Team));
         if is_reported {
             timeout(CHECK_INTERVAL, changed).await.ok();
         } else {

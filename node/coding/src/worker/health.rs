@@ -6,8 +6,8 @@ use std::time::Duration;
 
 use nexus_agents::GitError;
 use nexus_agents::programs::Programs;
-use nexus_domain::command::board::Offer;
 use nexus_domain::command::repos::{RepoCommand, WorkerProblem};
+use nexus_domain::tasks::Offer;
 use nexus_domain::{Event, RepoId, tasks};
 use nexus_node_core::Context;
 use nexus_node_repos::{
@@ -62,13 +62,10 @@ impl Health {
             let offers = self.settings.own().offers;
             let mut interval = Duration::MAX;
             for offer in &offers {
-                if let Some(repo) = &offer.repo {
-                    let is_healthy = Box::pin(self.report(repo, offer)).await.unwrap_or(false);
-                    interval = interval.min(if is_healthy { INTERVAL } else { PROBLEM_INTERVAL });
-                }
+                let is_healthy = Box::pin(self.report(&offer.repo, offer)).await.unwrap_or(false);
+                interval = interval.min(if is_healthy { INTERVAL } else { PROBLEM_INTERVAL });
             }
-            let changed =
-                wait_for_event(&mut hints, |event| matches!(event, Event::Team | Event::Version));
+            let changed = wait_for_event(&mut hints, |event| matches!(event, Event::Team));
             tokio::select! {
                 _elapsed = timeout(interval, changed) => {}
                 () = self.environments.changed.notified() => {}

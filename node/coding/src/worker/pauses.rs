@@ -74,7 +74,7 @@ impl Pauses {
         let cluster = &self.context.cluster;
         let mut hints = cluster.background_hints();
         loop {
-            let pauses = self.settings.own().pauses.unwrap_or_default();
+            let pauses = self.settings.own().pauses;
             let changed = wait_for_event(&mut hints, |event| *event == Event::Team);
             let Some(Pause { agent, until, .. }) = pauses.into_iter().min_by_key(|it| it.until)
             else {

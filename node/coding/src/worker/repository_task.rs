@@ -1,4 +1,4 @@
-//! The policy of a replicated repository: workspace, setup, agent, commit, check, submit.
+//! The steps of a task in a repository: workspace, setup, agent, commit, check, submit.
 //!
 //! `base` chooses the commit on which the work builds, `updates` moves the work to it before each
 //! turn, `environment` prepares the place in which the work runs, `result` submits it with
@@ -23,7 +23,6 @@ use std::sync::atomic::{AtomicBool, Ordering};
 
 use nexus_agents::repos::{Isolation, Visits, Workspace, is_worktree, state_folder};
 use nexus_agents::runs::Fence;
-use nexus_agents::worktrees::FinalTip;
 use nexus_contract::agents::Run;
 use nexus_domain::command::repos::Report;
 use nexus_domain::tasks::{self, CodeChange, Phase, Shortfall};
@@ -37,7 +36,7 @@ use super::assignments::Assignments;
 use super::attempt::{Attempt, TaskError};
 use super::checkpoints::Checkpoints;
 use super::ending::{COMMIT_MESSAGE, Claim, Ending};
-use super::flow::{Policy, Turn};
+use super::flow::Turn;
 use super::folders::Folders;
 use super::follow_ups::FollowUps;
 use super::prompt;
@@ -80,18 +79,36 @@ struct Commit {
     notes: Vec<String>,
 }
 
-impl Policy for RepositoryTasks {
-    type Prepared = Prepared;
+impl RepositoryTasks {
+    pub(crate) fn new(
+        components: &Components,
+        assignments: &Arc<Assignments>,
+        folders: &Arc<Folders>,
+        follow_ups: &Arc<FollowUps>,
+        checkpoints: &Arc<Checkpoints>,
+        agents: &Arc<AgentRuns>,
+    ) -> Self {
+        Self {
+            context: components.context.clone(),
+            repos: Arc::clone(&components.repos),
+            assignments: Arc::clone(assignments),
+            folders: Arc::clone(folders),
+            follow_ups: Arc::clone(follow_ups),
+            checkpoints: Arc::clone(checkpoints),
+            agents: Arc::clone(agents),
+            steps: Steps::new(&components.context.cluster, assignments),
+        }
+    }
 
-    async fn submit_follow_up(&self, attempt: &Attempt) -> Result<bool, TaskError> {
+    /// Submits work that a person has done instead of a turn. Returns false if there is none.
+    pub(super) async fn submit_follow_up(&self, attempt: &Attempt) -> Result<bool, TaskError> {
         let steps = &self.steps;
         let repo = attempt.repo()?;
         let visits = Visits::of(&attempt.folder);
         let has_prompt = visits.prompt().is_some();
         // If a restart has cut off the run of a follow-up, the agent resumes it.
         let is_by_hand = !has_prompt && visits.had_shell() && !prompt_marker(attempt).exists();
-        let is_follow_up =
-            self.code(attempt)?.is_follow_up == Some(true) && (has_prompt || is_by_hand);
+        let is_follow_up = self.code(attempt)?.is_follow_up && (has_prompt || is_by_hand);
         if is_follow_up {
             if is_by_hand && visits.has_shell() {
                 self.follow_ups.wait_for_shells(steps, attempt).await?;
@@ -103,21 +120,24 @@ impl Policy for RepositoryTasks {
         Ok(is_follow_up)
     }
 
-    async fn prepare(&self, attempt: &Attempt) -> Result<Prepared, TaskError> {
+    /// Creates the task's workspace, or resumes it.
+    pub(super) async fn prepare(&self, attempt: &Attempt) -> Result<Prepared, TaskError> {
         let steps = &self.steps;
         let repo = attempt.repo()?;
         steps.run(attempt, || self.require_environment(attempt, repo)).await?;
         steps.run(attempt, || self.prepare_workspace(attempt, repo)).await
     }
 
-    fn finished_run(&self, attempt: &Attempt, _: &Prepared) -> Option<Run> {
+    /// Returns a run that has finished the work in that workspace, but was not submitted.
+    pub(super) fn finished_run(&self, attempt: &Attempt) -> Option<Run> {
         // A clean restart interrupts the task, so the run may belong to an earlier attempt.
         let earlier = self.assignments.interruptions(&attempt.assignment);
         let run = self.agents.finished(attempt, &attempt.folder, earlier);
         run.filter(|run| run_marker(attempt, run).exists())
     }
 
-    async fn plan_turn<'a>(
+    /// Sets the workspace up for a turn of the agent.
+    pub(super) async fn plan_turn<'a>(
         &self,
         attempt: &'a Attempt,
         prepared: &mut Prepared,
@@ -167,8 +187,13 @@ impl Policy for RepositoryTasks {
         Ok(Turn { folder: attempt.folder.clone(), session, paragraphs })
     }
 
-    async fn resubmit(&self, attempt: &Attempt, prepared: &Prepared) -> Result<bool, TaskError> {
-        let is_recheck = self.code(attempt)?.is_recheck == Some(true);
+    /// Submits the earlier work again if it needs no turn after all. Returns false if it needs one.
+    pub(super) async fn resubmit(
+        &self,
+        attempt: &Attempt,
+        prepared: &Prepared,
+    ) -> Result<bool, TaskError> {
+        let is_recheck = self.code(attempt)?.is_recheck;
         if !(is_recheck && prepared.is_resumed && prepared.is_up_to_date) {
             return Ok(false);
         }
@@ -187,7 +212,8 @@ impl Policy for RepositoryTasks {
         Box::pin(self.submit_files(attempt, attempt.repo()?, &ending)).await.map(|()| true)
     }
 
-    async fn follow(
+    /// Waits for the end of the turn.
+    pub(super) async fn follow(
         &self,
         attempt: &Attempt,
         prepared: &Prepared,
@@ -196,7 +222,8 @@ impl Policy for RepositoryTasks {
         self.follow_run(attempt, attempt.repo()?, &prepared.workspace, run).await
     }
 
-    async fn submit_run(
+    /// Commits the agent's work, and reports it. `run` is the last one of the turn.
+    pub(super) async fn submit_run(
         &self,
         attempt: &Attempt,
         prepared: Prepared,
@@ -211,28 +238,6 @@ impl Policy for RepositoryTasks {
         let repo = attempt.repo()?;
         let later = self.steps.run(attempt, || self.follow_up(attempt, repo)).await?;
         Box::pin(self.finish(attempt, repo, &later.unwrap_or(ending))).await
-    }
-}
-
-impl RepositoryTasks {
-    pub(crate) fn new(
-        components: &Components,
-        assignments: &Arc<Assignments>,
-        folders: &Arc<Folders>,
-        follow_ups: &Arc<FollowUps>,
-        checkpoints: &Arc<Checkpoints>,
-        agents: &Arc<AgentRuns>,
-    ) -> Self {
-        Self {
-            context: components.context.clone(),
-            repos: Arc::clone(&components.repos),
-            assignments: Arc::clone(assignments),
-            folders: Arc::clone(folders),
-            follow_ups: Arc::clone(follow_ups),
-            checkpoints: Arc::clone(checkpoints),
-            agents: Arc::clone(agents),
-            steps: Steps::new(&components.context.cluster, assignments),
-        }
     }
 
     /// Waits for the work that people have started in the workspace. Returns the ending of its last
@@ -267,9 +272,11 @@ impl RepositoryTasks {
     ) -> Result<Prepared, TaskError> {
         let assignment = &attempt.assignment;
         if is_worktree(&attempt.folder) {
-            // The task began under an offer. That work stays on its branch in the owner's clone.
-            let tree = self.folders.worktree(&assignment.task, &attempt.folder);
-            blocking(&self.context.jobs, move || tree.remove(&FinalTip::Latest)).await?;
+            return Err(TaskError::Permanent(format!(
+                "{} is a worktree of `task offer`: commit what you need, remove it with `git \
+                 worktree remove`, and retry the task",
+                attempt.folder.display()
+            )));
         }
         let workspace = self.workspace(attempt, repo).await?;
         let resumed = Box::pin(self.checkpoints.resume(assignment, &workspace)).await?;

@@ -9,7 +9,6 @@ use nexus_contract::agents::{Outage, Run, RunStatus};
 use nexus_domain::command::board::Observation;
 use nexus_domain::command::repos::Report;
 use nexus_domain::profiles::{self, Profile};
-use nexus_domain::tasks::Started;
 use nexus_node_core::Context;
 use nexus_node_repos::RepoError;
 use nexus_rt::{boxed, terminal};
@@ -23,29 +22,24 @@ use super::checkpoints::Checkpoints;
 use super::flow;
 use super::folders::Folders;
 use super::follow_ups::FollowUps;
-use super::offer_task::OfferTasks;
 use super::pauses::Pauses;
 use super::repository_task::RepositoryTasks;
 use super::settings::WorkerSettings;
 use crate::components::Components;
 use crate::peers::Peers;
-use crate::profiles::Profiles;
-use crate::protocol::Requester;
 use crate::router::Router;
 
-/// Chooses the policy for an assignment, and turns its errors into reports.
+/// Runs assignments, and turns their errors into reports.
 #[derive(Debug)]
 pub(crate) struct TaskRunner {
     context: Context,
     peers: Arc<Peers>,
-    profiles: Arc<Profiles>,
     assignments: Arc<Assignments>,
     settings: Arc<WorkerSettings>,
     folders: Arc<Folders>,
     pauses: Pauses,
     agents: Arc<AgentRuns>,
     repository_tasks: RepositoryTasks,
-    offer_tasks: OfferTasks,
 }
 
 impl TaskRunner {
@@ -61,7 +55,6 @@ impl TaskRunner {
         Self {
             context: components.context.clone(),
             peers: Arc::clone(&components.peers),
-            profiles: Arc::clone(&components.profiles),
             assignments: Arc::clone(assignments),
             settings: Arc::clone(settings),
             folders: Arc::clone(folders),
@@ -74,14 +67,13 @@ impl TaskRunner {
                 checkpoints,
                 &agents,
             ),
-            offer_tasks: OfferTasks::new(components, assignments, folders, follow_ups, &agents),
             agents,
         }
     }
 
     /// Runs an agent on an assignment, and writes the outcome to the log. If the assignment is
     /// still current afterwards, the caller runs it again.
-    pub(crate) async fn run(&self, assignment: &Assignment, started: &Started) {
+    pub(crate) async fn run(&self, assignment: &Assignment) {
         let _folder = self.folders.lock(assignment.task.id).await;
         // After sleeping, this node may not know yet that the task was reassigned.
         let fresh = self.context.read(|view| assignment.is_current(view)).await;
@@ -93,17 +85,10 @@ impl TaskRunner {
             return;
         }
         let settings = self.settings.own();
-        let offer = match assignment.workflow.repo() {
-            Some(repo) => settings.offer_in(repo),
-            None => settings.offer_for(&started.project),
-        };
+        let offer = assignment.workflow.repo().and_then(|repo| settings.offer_in(repo));
         let Some(offer) = offer.cloned() else {
-            if assignment.workflow.repo().is_some() {
-                // The log is about to move the task to another worker.
-                return sleep(RETRY_DELAY).await;
-            }
-            let why = "the machine is no longer a worker for this project".to_owned();
-            return self.assignments.finish(&assignment, None, failure(why)).await;
+            // The log is about to move the task to another worker.
+            return sleep(RETRY_DELAY).await;
         };
         let interruption =
             assignment.workflow.code.as_ref().and_then(|it| it.interruption.as_ref());
@@ -138,10 +123,7 @@ impl TaskRunner {
 
     #[boxed]
     async fn run_flow(&self, attempt: &Attempt) -> Result<(), TaskError> {
-        match attempt.assignment.workflow.repo() {
-            Some(_) => Box::pin(flow::run(&self.repository_tasks, &self.agents, attempt)).await,
-            None => Box::pin(flow::run(&self.offer_tasks, &self.agents, attempt)).await,
-        }
+        Box::pin(flow::run(&self.repository_tasks, &self.agents, attempt)).await
     }
 
     /// Returns the profile that a task names. A reopened task may have lost it, and then does not
@@ -157,13 +139,6 @@ impl TaskRunner {
                 attempt.assignment.task.id
             )));
         };
-        // Adding a repository permits people to choose its image. An offer does not.
-        if profile.settings.image.is_some() && attempt.assignment.workflow.repo().is_none() {
-            let node = self.context.cluster.node();
-            let owner = Requester::new(node, &attempt.by);
-            let trusted = self.profiles.check_trusted(&profile, owner);
-            trusted.map_err(|error| TaskError::Permanent(error.to_string()))?;
-        }
         Ok(Some(profile))
     }
 
@@ -174,17 +149,17 @@ impl TaskRunner {
                 self.give_back_if_paused(assignment).await;
             }
             // The task is run again.
-            TaskError::Transient(_) if self.assignments.has_repositories() => {
+            TaskError::Transient(_) => {
                 sleep(RETRY_DELAY).await;
             }
-            TaskError::Permanent(why) if self.assignments.has_repositories() => {
+            TaskError::Permanent(why) => {
                 let report = Report::NeedsPerson { why: format!("on {}: {why}", self.machine()) };
                 self.deliver(assignment, || {
                     self.assignments.report_code(assignment, None, report.clone())
                 })
                 .await;
             }
-            TaskError::Transient(why) | TaskError::Permanent(why) | TaskError::NotStarted(why) => {
+            TaskError::NotStarted(why) => {
                 self.assignments.finish(assignment, None, failure(why)).await;
             }
             TaskError::NeedsConsent(why) => {
@@ -203,32 +178,19 @@ impl TaskRunner {
     /// Reports a run that failed or was stopped.
     async fn report_run(&self, attempt: &Attempt, run: &Run) {
         let tokens = self.agents.tokens_used(attempt, run).await;
-        let has_repositories = self.assignments.has_repositories();
-        // Only the worker of an added repository can report its login to the Inbox.
-        let has_health = attempt.assignment.workflow.repo().is_some();
         let task = attempt.assignment.task.id;
         let is_unknown_outage = run.has_unknown_api_error
             && self.agents.unknown_errors.is_outage(attempt.agent(), task, run.tools > 0);
         let outage = run.outage.or(is_unknown_outage.then_some(Outage::UNAVAILABLE));
         let outcome = if run.status == RunStatus::Stopped {
             Observation::Failed { why: "the agent was stopped".into(), was_stopped: true }
-        } else if let Some(outage) =
-            outage.filter(|it| has_repositories && (has_health || !it.needs_login))
-        {
+        } else if let Some(outage) = outage {
             return self.report_outage(attempt, run, outage, tokens).await;
         } else if let Some(error) = Box::pin(self.start_error(attempt, run)).await {
             let why = format!("{} on {} does not start: {error}", attempt.agent(), self.machine());
             let pause = || self.pauses.pause_until_reported(attempt.agent(), &error);
             self.deliver(&attempt.assignment, pause).await;
             return self.give_back(&attempt.assignment, why, tokens).await;
-        } else if has_repositories && attempt.assignment.workflow.repo().is_none() {
-            // Another machine would start without these files.
-            let machine = self.machine();
-            let folder = &run.workspace;
-            failure(format!(
-                "the agent failed: {} (its work is in {folder} on {machine})",
-                run.error
-            ))
         } else {
             failure(format!("the agent failed: {}", run.error))
         };

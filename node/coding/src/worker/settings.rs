@@ -1,22 +1,20 @@
 //! Worker settings: the repositories in which this machine starts agents, and its daily token
 //! limit.
 
-use std::path::{Path, PathBuf};
 use std::sync::Arc;
 use std::time::Duration;
 
 use nexus_contract::agents::AgentKind;
 use nexus_contract::workers::{Offer, Pause, WorkerList, WorkerRequest, WorkerView};
 use nexus_contract::{ApiError, ErrorCode};
-use nexus_domain::command::repos::RepoCommand;
+use nexus_domain::command::BoardCommand;
 use nexus_domain::command::workers::Power;
-use nexus_domain::command::{BoardCommand, board as command};
-use nexus_domain::{Command, Event, RepoId, people, repos, tasks};
+use nexus_domain::{Command, Event, people, repos, tasks};
 use nexus_node_core::caller::{CallerState, person_caller};
 use nexus_node_core::machines::Machines;
-use nexus_node_core::{Call, Context, names};
+use nexus_node_core::{Call, Context};
 use nexus_node_format::time;
-use nexus_node_repos::{Containers, blocking};
+use nexus_node_repos::Containers;
 use nexus_rt::boxed;
 
 use super::agent_trials::AgentTrials;
@@ -65,7 +63,7 @@ impl WorkerSettings {
             })
             .await?
             .value;
-        let offer = |it: command::Offer| Offer {
+        let offer = |it: tasks::Offer| Offer {
             folder: it.folder,
             agent: it.agent,
             most: it.max_agents,
@@ -83,7 +81,7 @@ impl WorkerSettings {
             tokens_a_day: row.tokens_a_day,
             is_over_budget: row.is_over_budget,
             problems: repos.iter().filter_map(|repo| problem(repo, node)).collect(),
-            pauses: (row.pauses.into_iter().flatten())
+            pauses: (row.pauses.into_iter())
                 .map(|it| Pause { agent: it.agent, until: time::text(it.until), why: it.why })
                 .collect(),
         });
@@ -111,12 +109,6 @@ impl WorkerSettings {
             ));
         }
         let call = Call::new("nexus task", CallerState::Known(person_caller(&request.by)));
-        if let Some(offer) = request.offer {
-            let offer = self.validate_offer(offer).await?;
-            let agent = offer.agent.clone();
-            self.context.propose(&call, Command::Board(BoardCommand::Offer(offer))).await?;
-            self.end_pause(&agent).await;
-        }
         if let Some(tokens) = request.tokens_a_day {
             let limit = BoardCommand::SetTokenLimit(Some(tokens).filter(|tokens| *tokens > 0));
             self.context.propose(&call, Command::Board(limit)).await?;
@@ -137,7 +129,7 @@ impl WorkerSettings {
         let tasks::WorkerConfig { by, offers, .. } = self.own();
         let call = Call::new("nexus agents", CallerState::Known(person_caller(&by)));
         for offer in offers.into_iter().filter(|offer| offer.agent.eq_ignore_ascii_case(agent)) {
-            let end = BoardCommand::Offer(command::Offer { max_agents: 0, ..offer });
+            let end = BoardCommand::Withdraw(offer.project);
             self.context.propose(&call, Command::Board(end)).await?;
         }
         Ok(())
@@ -162,12 +154,8 @@ impl WorkerSettings {
     }
 
     /// Returns the further agents that this machine can start for the tasks of a repository.
-    pub(crate) async fn other_agents_in(
-        &self,
-        repo: &RepoId,
-        offer: &command::Offer,
-    ) -> Vec<String> {
-        let Ok(Some(plan)) = self.containers.plan(repo, None) else {
+    pub(crate) async fn other_agents_in(&self, offer: &tasks::Offer) -> Vec<String> {
+        let Ok(Some(plan)) = self.containers.plan(&offer.repo, None) else {
             return self.other_agents(&offer.agent, offer.skips_approvals);
         };
         let in_image = Box::pin(self.containers.agents(&plan)).await.into_iter().map(AgentKind::id);
@@ -223,53 +211,6 @@ impl WorkerSettings {
         }
     }
 
-    async fn validate_offer(&self, offer: Offer) -> Result<command::Offer, ApiError> {
-        let Offer { folder, agent, most, free } = offer;
-        let given = PathBuf::from(&folder);
-        let find = move || nexus_agents::worktrees::repository(&given);
-        let found = blocking(&self.context.jobs, find).await.map_err(ApiError::invalid)?;
-        let root = match found {
-            Some(root) if Path::new(&folder).is_absolute() => root,
-            // An offer can be ended after its folder is gone.
-            _ if most == 0 => PathBuf::from(folder),
-            _ => {
-                let text = format!(
-                    "{folder} is not in a git repository that has a commit: choose another folder"
-                );
-                return Err(ApiError::invalid(text).with_field("folder"));
-            }
-        };
-        if most > 0 {
-            self.check_usable(&agent, free)?;
-            self.check_not_encrypted(&root).await?;
-        }
-        let offer = command::Offer {
-            project: names::composed(&root.file_name().unwrap_or_default().to_string_lossy()),
-            folder: root.display().to_string(),
-            agent,
-            max_agents: most,
-            skips_approvals: free,
-            ..command::Offer::default()
-        };
-        self.check_replaces_nothing(&offer)?;
-        Ok(offer)
-    }
-
-    /// Refuses a repository in which git-crypt would make every task fail.
-    async fn check_not_encrypted(&self, root: &Path) -> Result<(), ApiError> {
-        let folder = root.to_owned();
-        let check = move || nexus_agents::worktrees::needs_git_crypt(&folder);
-        if !blocking(&self.context.jobs, check).await.map_err(ApiError::invalid)? {
-            return Ok(());
-        }
-        let text = format!(
-            "{} uses git-crypt, which finds no key in a task's worktree: use `nexus repo add` \
-             instead, or offer a locked clone",
-            root.display()
-        );
-        Err(ApiError::invalid(text).with_field("folder"))
-    }
-
     /// Checks that this machine can start an agent for tasks.
     pub(crate) fn check_usable(&self, agent: &str, skips_approvals: bool) -> Result<(), ApiError> {
         self.check_permitted(agent, skips_approvals)?;
@@ -288,49 +229,5 @@ impl WorkerSettings {
             )));
         }
         Ok(())
-    }
-
-    /// Checks that an offer takes neither the place of an added repository, nor the name of another
-    /// folder.
-    fn check_replaces_nothing(&self, offer: &command::Offer) -> Result<(), ApiError> {
-        let cluster = &self.context.cluster;
-        let folder = &offer.folder;
-        let has_name = |name: &str| name.eq_ignore_ascii_case(&offer.project);
-        let all = cluster.read_local(|view| repos::all(view)).map_err(ApiError::internal)?;
-        let added = all.iter().find_map(|repo| {
-            let holder = repo.holder(cluster.node()).filter(|holder| holder.is_added)?;
-            (holder.folder == *folder || has_name(&repo.name)).then_some((&repo.name, holder))
-        });
-        let text = if let Some((name, holder)) = added {
-            format!(
-                "{} was added with `nexus repo add` as {name}: change its agents with `nexus repo \
-                 add --agent AGENT --max-agents N`, or run `nexus repo remove {name}` first",
-                holder.folder
-            )
-        } else {
-            let own = self.own();
-            let same_name = own.offers.iter().find(|known| has_name(&known.project));
-            // The offer of a repository that was moved can be withdrawn from its new place.
-            let is_other = |known: &&command::Offer| {
-                known.folder != *folder && Path::new(&known.folder).join(".git").exists()
-            };
-            let Some(known) = same_name.filter(is_other) else { return Ok(()) };
-            format!(
-                "this machine already offers {} as {}: withdraw that offer with `nexus task offer \
-                 {} --max-agents 0`, or run `nexus repo add {folder} --name NAME`",
-                known.folder, known.project, known.folder
-            )
-        };
-        Err(ApiError::invalid(text).with_field("folder"))
-    }
-
-    /// Ends an agent's pause, because its owner may have raised the limit.
-    async fn end_pause(&self, agent: &str) {
-        let paused = self.own().pause_of(agent).map(|pause| pause.agent.clone());
-        if let Some(agent) = paused {
-            // If this fails, the list shows the pause, which still ends on time.
-            let command = RepoCommand::Unpause { agent };
-            nexus_node_repos::propose(&self.context.cluster, command).await.ok();
-        }
     }
 }

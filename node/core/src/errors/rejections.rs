@@ -34,8 +34,7 @@ pub(super) fn to_error(tool: &str, rejection: &Rejection) -> ApiError {
         | Rejection::TaskChanged { .. }
         | Rejection::TextChanged { .. }
         | Rejection::RequestReused
-        | Rejection::TooLate
-        | Rejection::VersionTooNew { .. } => error(ErrorCode::Conflict),
+        | Rejection::TooLate => error(ErrorCode::Conflict),
     }
 }
 

@@ -122,8 +122,7 @@ async fn attempt(context: &Context, action: &StoredAction, last_tick: u64) -> Ou
         let in_doubt = |_| Outcome::Refused(IN_DOUBT.to_owned());
         return action.last_tick.map_or(Outcome::NotSent, in_doubt);
     }
-    // `VersionTooNew` is final here: an upgrade may never come, and would block later actions.
-    if outcome_of(&rejection).is_none() && !matches!(rejection, Rejection::VersionTooNew { .. }) {
+    if outcome_of(&rejection).is_none() {
         return Outcome::NotSent;
     }
     Outcome::Refused(explain(context, &command, rejection))

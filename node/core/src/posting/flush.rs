@@ -232,8 +232,7 @@ pub(super) fn outcome_of(rejection: &Rejection) -> Option<End> {
         Rejection::TooLate
         | Rejection::NotHere { .. }
         | Rejection::TooManyRequests { .. }
-        | Rejection::Busy { .. }
-        | Rejection::VersionTooNew { .. } => None,
+        | Rejection::Busy { .. } => None,
         Rejection::RequestReused
         | Rejection::RequestExpired
         | Rejection::Invalid { .. }

@@ -185,7 +185,7 @@ impl PendingReport {
             || (self.arrived > 0 && has_unconfirmed_mail)
             || self.announced > 0
             || self.noticed > 0
-            || (ended && row.listens.is_some())
+            || (ended && row.listens)
             || (is_stale && status != Status::Offline);
 
         is_new.then(|| Report {
@@ -303,7 +303,7 @@ mod tests {
             registered_at: 0,
             last_active_at: 0,
             last_active_tick: 7,
-            listens: None,
+            listens: false,
             first_home: None,
             alias_of: None,
         }
@@ -390,7 +390,7 @@ mod tests {
         let announced = PendingReport { announced: 3, ..report(Activity::Announced) };
         let idle = row(Status::Idle);
         let offline = row(Status::Offline);
-        let listens = CallerRow { listens: Some(true), ..offline.clone() };
+        let listens = CallerRow { listens: true, ..offline.clone() };
         for (what, pending, row, stale, has_unconfirmed_mail, expected) in [
             ("unchanged", report(IDLE), &idle, false, false, None),
             ("unchanged and stale", report(IDLE), &idle, true, false, Some(Status::Idle)),

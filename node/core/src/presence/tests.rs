@@ -8,7 +8,7 @@ use nexus_domain::command::mail::MailCommand;
 use nexus_domain::command::{ConversationCommand, Status};
 use nexus_domain::conversations::{self, CallerRow};
 use nexus_domain::notices::{self, Fact};
-use nexus_domain::{Actor, Command, NodeId, Reply, SUPPORTED, system};
+use nexus_domain::{Actor, Command, NodeId, Reply};
 use nexus_raft::{Config, Request, Start, View};
 use nexus_rt::{Jobs, ManualClock, SystemClock};
 use tokio::time::Instant;
@@ -50,12 +50,10 @@ impl TestNode {
         // A new cluster writes entries about itself, which would be counted.
         let since = Instant::now();
         loop {
-            let query = |view: &View<'_>| {
-                Ok((voters(view)?, member(view, NodeId(1))?, system::state_version(view)?))
-            };
-            let (voters, own, version) = cluster.read_local(query).unwrap();
+            let query = |view: &View<'_>| Ok((voters(view)?, member(view, NodeId(1))?));
+            let (voters, own) = cluster.read_local(query).unwrap();
             let has_started = own.as_ref().is_some_and(|own| !own.software.is_empty());
-            if voters == [NodeId(1)] && has_started && version == SUPPORTED {
+            if voters == [NodeId(1)] && has_started {
                 break;
             }
             assert!(since.elapsed() < TIMEOUT, "voters {voters:?}, {own:?}");

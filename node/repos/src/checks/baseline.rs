@@ -130,7 +130,7 @@ impl Checks {
     fn require_labels(&self, needs: &[String]) -> Result<(), RepoError> {
         let cluster = &self.context.cluster;
         let configs = cluster.read_local(|view| tasks::worker_configs(view))?;
-        let added = configs.get(&cluster.node()).and_then(|it| it.added_labels.clone());
+        let added = configs.get(&cluster.node()).map(|it| it.added_labels.clone());
         let has = |label: &&String| {
             [OS, ARCH].contains(&label.as_str()) || added.iter().flatten().any(|it| it == *label)
         };
@@ -255,7 +255,7 @@ impl Checks {
         loop {
             let configs = cluster.read_local(|view| tasks::worker_configs(view));
             let own = configs.unwrap_or_default().remove(&cluster.node()).unwrap_or_default();
-            for repo in own.offers.into_iter().filter_map(|offer| offer.repo) {
+            for repo in own.offers.into_iter().map(|offer| offer.repo) {
                 // No task would start the next trial of an image that lacks a tool.
                 let lacks_tool = self.environments.image_problem(&repo).is_some();
                 if (lacks_tool || matches!(self.environments.has_trial(&repo), Ok(true)))

@@ -29,7 +29,7 @@ impl Checks {
             for repo in &all {
                 has_failed |= Box::pin(self.report_project(repo, &mut read)).await.is_err();
             }
-            let is_relevant = |event: &Event| matches!(event, Event::Repo { .. } | Event::Version);
+            let is_relevant = |event: &Event| matches!(event, Event::Repo { .. });
             let changed = wait_for_event(&mut hints, is_relevant);
             if has_failed {
                 timeout(RETRY_DELAY, changed).await.ok();

@@ -36,7 +36,7 @@ impl Abandoned {
 /// Returns the pending pushes with a task that has left the queue.
 pub(super) fn find(state: &dyn Read, target: &Target) -> Result<Vec<Key>, Fault> {
     let mut found = Vec::new();
-    for push in target.pushes.iter().flatten() {
+    for push in target.pushes.iter() {
         if let Some(left) = push.candidates.iter().find(|it| !target.queue.contains(&it.task)) {
             let updated_at = tasks::task(state, left.task)?.map(|task| task.updated_at);
             found.push((push.tip.commit.clone(), updated_at));

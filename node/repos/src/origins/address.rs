@@ -99,7 +99,7 @@ impl Origins {
             }
             due
         };
-        let is_relevant = |event: &Event| matches!(event, Event::Repo { .. } | Event::Version);
+        let is_relevant = |event: &Event| matches!(event, Event::Repo { .. });
         run_due(cluster.background_hints(), is_relevant, due).await;
     }
 }

@@ -249,9 +249,9 @@ impl Advance<'_> {
         let Self { origins, repo, target, fetched, .. } = *self;
         let mut follow = Box::new(staying(repo, target));
         follow.origin_tip = (target.origin_tip.as_ref() != Some(tip)).then(|| tip.clone());
-        let earlier = fetched.before.as_ref().and_then(|before| before.pushes.as_deref());
+        let earlier = fetched.before.as_ref().map(|before| before.pushes.as_slice());
         let ended = self.ended_pushes()?;
-        for batch in target.pushes.as_deref().unwrap_or_default() {
+        for batch in &target.pushes {
             if self.was_published(&batch.tip.commit).await? {
                 if batch.onto == target.head.commit
                     && !self.is_in(&batch.tip.commit, vec![tip.clone()]).await?
@@ -314,7 +314,7 @@ impl Advance<'_> {
 
 /// Returns the rescued heads that origin has dropped, which this machine's clone may not have seen.
 pub(crate) fn dropped_heads(target: &Target) -> Vec<CommitId> {
-    let rescued = target.rescued.iter().flatten();
+    let rescued = target.rescued.iter();
     rescued
         .filter(|it| it.why.cause() == Some(Cause::Rewritten))
         .map(|it| it.head.commit.clone())

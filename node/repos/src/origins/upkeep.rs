@@ -95,7 +95,7 @@ fn turn(state: &dyn Read, repo: &RepoId, name: &str, node: NodeId) -> Result<Opt
     let Some(found) = found else { return Ok(None) };
     let Some(target) = found.target_for(Some(name)) else { return Ok(None) };
     let is_due = target.problem.is_some()
-        || target.pushes.as_ref().is_some_and(|pushes| !pushes.is_empty())
+        || !target.pushes.is_empty()
         || (origin_decides(target.settings.land) && differs_from_origin(&target))
         || has_red_base(state, &found, name)?;
     if !is_due {

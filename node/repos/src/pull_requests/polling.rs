@@ -163,7 +163,7 @@ impl PullRequests {
             pull = self.forges.call(repo, move |it| read_pull(it, &known)).await?;
         }
         let state = pull.as_ref().map_or(PullRequestState::Closed, |pull| pull.state);
-        if let Some((pull, answer)) = pull.as_ref().zip(known.unposted.iter().flatten().next()) {
+        if let Some((pull, answer)) = pull.as_ref().zip(known.unposted.first()) {
             memory.activities.remove(&task.id);
             if memory.polls < 2 {
                 return Ok(());

@@ -108,13 +108,9 @@ fn prefix(machines: &Machines, node: NodeId) -> String {
 /// Returns the machine that has recorded a repository's problem, if it is online.
 pub(super) fn reporter(state: &dyn Read, repo: &Repository) -> Result<Option<NodeId>, Fault> {
     let Some(problem) = &repo.forge_problem else { return Ok(None) };
-    let machines = Machines::load(state)?;
+    let Some(Cause::Forge { node: reporter, .. }) = problem.cause() else { return Ok(None) };
     let online = online_mergers(state, &repo.id)?;
-    Ok(online.into_iter().find(|node| match problem.cause() {
-        Some(Cause::Forge { node: Some(reporter), .. }) => reporter == *node,
-        // Before state version 18, only the text names the machine.
-        Some(_) | None => problem.starts_with(&prefix(&machines, *node)),
-    }))
+    Ok(reporter.filter(|node| online.contains(node)))
 }
 
 /// Returns the online machines that may merge a repository's tasks.

@@ -5,7 +5,7 @@ use nexus_agents::repos::{Merged, ProjectFile};
 use nexus_domain::command::repos::Stored;
 use nexus_domain::limits::repos::MESSAGE_CHARS_MAX;
 use nexus_domain::tasks::{Commits, PullRequest, Task};
-use nexus_domain::{CommitId, Epoch, TaskId};
+use nexus_domain::{CommitId, TaskId};
 
 use super::memory::Applied;
 use super::round::{Round, outdated};
@@ -20,7 +20,6 @@ const SUBJECTS_MAX: usize = 100;
 #[derive(Debug, Clone)]
 pub(super) struct Entry {
     pub(super) task: TaskId,
-    pub(super) epoch: Epoch,
     pub(super) base: CommitId,
     pub(super) result: Stored,
     pub(super) pull: Option<PullRequest>,
@@ -34,7 +33,6 @@ impl Entry {
         let code = work.code?;
         Some(Self {
             task: task.id,
-            epoch: work.epoch,
             base: code.base?.commit,
             result: code.result?,
             pull: code.pull,

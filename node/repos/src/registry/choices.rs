@@ -6,8 +6,8 @@ use nexus_agents::repos::ProjectFile;
 use nexus_contract::agents::AgentKind;
 use nexus_contract::repos::{self as contract, AddRequest, FileKey};
 use nexus_contract::{ApiError, Hint, Reason};
-use nexus_domain::command::board::Offer;
 use nexus_domain::command::repos::{Approver, LandMode, RepoSettings};
+use nexus_domain::tasks::Offer;
 
 use crate::environments::IdleAgent;
 
@@ -189,8 +189,8 @@ mod tests {
             agent: "codex".into(),
             max_agents: 3,
             skips_approvals: true,
-            repo: None,
-            other_agents: None,
+            repo: nexus_domain::RepoId::default(),
+            other_agents: Vec::new(),
         };
         let request = AddRequest::default();
         assert_eq!(chosen(&request, Some(&offer), true), ("codex".into(), 3, true));

@@ -8,9 +8,9 @@ use nexus_contract::agents::AgentKind;
 use nexus_contract::repos::{self as contract, AddRequest, Added, ContainerRequest, Problem};
 use nexus_contract::{ApiError, ErrorCode};
 use nexus_domain::RepoId;
-use nexus_domain::command::board::Offer;
 use nexus_domain::command::repos::ContainerChoice;
 use nexus_domain::repos::{Container, NetworkAccess};
+use nexus_domain::tasks::Offer;
 use nexus_node_config::Settings;
 use nexus_rt::error_chain;
 use serde_json::{Value, json};
@@ -33,7 +33,7 @@ impl Registry {
         check_agent: &AgentCheck<'_>,
     ) -> Result<(Agents, Option<ContainerChoice>), ApiError> {
         let holder = known.and_then(|known| known.holder_on(self.context.cluster.node()));
-        let had_container = holder.is_some_and(|holder| holder.needs_container == Some(true));
+        let had_container = holder.is_some_and(|holder| holder.needs_container);
         let asked = request.container.clone().unwrap_or_default();
         check_names(&asked)?;
         let choice = choice(asked, known.and_then(|known| known.container.as_ref()))?;
@@ -57,7 +57,7 @@ impl Registry {
         }
         if has_container {
             // The worker reports them once it has looked into the image.
-            agents.others = offer.and_then(|offer| offer.other_agents.clone()).unwrap_or_default();
+            agents.others = offer.map(|offer| offer.other_agents.clone()).unwrap_or_default();
         }
         Ok((agents, choice))
     }

@@ -93,7 +93,7 @@ fn is_purged(task: &Task) -> bool {
 pub(super) fn needed_commits<'a>(entry: &'a Entry, tasks: &'a [Task]) -> Vec<Needed<'a>> {
     let mut all = Vec::new();
     for target in &entry.targets {
-        let rescued = target.rescued.iter().flatten().map(|it| (&it.branch, &it.head));
+        let rescued = target.rescued.iter().map(|it| (&it.branch, &it.head));
         for (branch, stored) in std::iter::once((&target.branch, &target.head)).chain(rescued) {
             all.push(Needed { what: format!("branch {branch}"), stored, session: None });
         }

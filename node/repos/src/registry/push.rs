@@ -299,7 +299,7 @@ fn reworded(refusal: &str, update: &Update<'_>) -> String {
 fn update_of<'a>(request: &'a PushRequest, targets: &'a [Target]) -> Result<Update<'a>, String> {
     let branch = request.name.strip_prefix("refs/heads/").unwrap_or_default();
     let Some(to) = request.to.as_deref().map(CommitId::from) else {
-        let mut rescued = targets.iter().flat_map(|target| target.rescued.iter().flatten());
+        let mut rescued = targets.iter().flat_map(|target| target.rescued.iter());
         if rescued.any(|head| head.branch == branch) {
             return Ok(Update::DropRescued(branch));
         }
@@ -333,7 +333,7 @@ mod tests {
 
     fn target(branch: &str) -> Target {
         let rescued = RescuedHead { branch: "rescued/head-1".into(), ..RescuedHead::default() };
-        Target { branch: branch.into(), rescued: Some(vec![rescued]), ..Target::default() }
+        Target { branch: branch.into(), rescued: vec![rescued], ..Target::default() }
     }
 
     fn parse(name: &str, to: Option<&str>) -> Result<String, String> {

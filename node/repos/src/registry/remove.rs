@@ -53,8 +53,7 @@ impl Registry {
         let others: Vec<NodeId> =
             entry.holders.iter().map(|holder| holder.node).filter(|it| *it != node).collect();
         let machines: Vec<String> = others.iter().map(|other| names.name(*other)).collect();
-        let is_witness =
-            repository(cluster, &entry.id)?.holder(node).is_some_and(|it| it.is_copy == Some(true));
+        let is_witness = repository(cluster, &entry.id)?.holder(node).is_some_and(|it| it.is_copy);
         if entry.holder_on(node).is_none() && !is_witness && !others.is_empty() {
             return Err(RepoError::Conflict(format!(
                 "this machine does not have {}: run the command on {}",
@@ -74,11 +73,9 @@ impl Registry {
                 elsewhere.insert(needed.stored.commit.clone());
             }
         }
-        let has_offers =
-            repository(cluster, &entry.id)?.holder(node).is_some_and(|it| !it.offers.is_empty());
         let replica = self.replicas.open(&entry.id).await?;
         let clone = self.replicas.owner_clone(&entry.id).await.ok();
-        if !has_offers && tasks.iter().all(|task| task.status.is_finished()) {
+        if tasks.iter().all(|task| task.status.is_finished()) {
             self.wait_for_workspaces(&replica).await;
         }
         self.replicas.decline_copy(&entry.id)?;
@@ -96,7 +93,6 @@ impl Registry {
             clone,
             aside: self.context.data.join(KEPT_FOLDER).join(kept_name),
             elsewhere,
-            has_offers,
             workspaces: self.context.data.join(tasks::WORKTREES),
         };
         let clean_up = move || {
@@ -188,7 +184,6 @@ struct Cleanup {
     aside: PathBuf,
     /// The commits that stay in the cluster.
     elsewhere: BTreeSet<CommitId>,
-    has_offers: bool,
     workspaces: PathBuf,
 }
 
@@ -214,7 +209,7 @@ impl Cleanup {
                 return (Some(shown(folder)), notes);
             }
         };
-        if self.has_offers || self.replica.is_borrowed(&self.workspaces) {
+        if self.replica.is_borrowed(&self.workspaces) {
             notes.push(format!("{} stays, because tasks on this machine use it", shown(folder)));
         } else if let Err(error) = self.replica.delete() {
             note("cannot delete this machine's copy", error);

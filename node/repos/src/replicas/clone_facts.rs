@@ -28,7 +28,7 @@ impl Replicas {
         loop {
             let configs = cluster.read_local(|view| tasks::worker_configs(view));
             let own = configs.unwrap_or_default().remove(&cluster.node()).unwrap_or_default();
-            for repo in own.offers.into_iter().filter_map(|offer| offer.repo) {
+            for repo in own.offers.into_iter().map(|offer| offer.repo) {
                 let Ok(row) = repository(cluster, &repo) else { continue };
                 let online = self.peers(&repo, &[]).map(|it| it.online()).unwrap_or_default();
                 let machines = Vec::from_iter(online.iter().map(|peer| peer.node));

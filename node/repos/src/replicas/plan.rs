@@ -67,13 +67,13 @@ impl Plan {
     fn add_targets(&mut self, row: &Repository) {
         let named = |branch: &String, head: &Stored| (branch.clone(), head.commit.clone());
         let refs = &mut self.refs;
-        let others = row.branches.iter().flatten();
+        let others = row.branches.iter();
         refs.target = row.target.as_ref().map(|it| named(&it.branch, &it.head));
         refs.branches.extend(others.clone().map(|it| named(&it.branch, &it.head)));
         for target in row.target.iter().chain(others) {
-            let rescued = target.rescued.iter().flatten();
+            let rescued = target.rescued.iter();
             refs.branches.extend(rescued.map(|it| named(&it.branch, &it.head)));
-            refs.pushes.extend(target.pushes.iter().flatten().map(|it| it.tip.commit.clone()));
+            refs.pushes.extend(target.pushes.iter().map(|it| it.tip.commit.clone()));
         }
         for Stored { commit, copies } in target_commits(row) {
             self.copies.entry(commit.clone()).or_default().extend(copies);
@@ -185,9 +185,9 @@ pub(crate) fn logged_code(state: &dyn Read, row: &Repository) -> Result<BTreeSet
 
 /// Returns the heads, rescued heads and pending pushes of all target branches.
 fn target_commits(row: &Repository) -> impl Iterator<Item = &Stored> {
-    row.target.iter().chain(row.branches.iter().flatten()).flat_map(|target| {
-        let rescued = target.rescued.iter().flatten().map(|rescued| &rescued.head);
-        let pushes = target.pushes.iter().flatten().map(|batch| &batch.tip);
+    row.target.iter().chain(row.branches.iter()).flat_map(|target| {
+        let rescued = target.rescued.iter().map(|rescued| &rescued.head);
+        let pushes = target.pushes.iter().map(|batch| &batch.tip);
         std::iter::once(&target.head).chain(rescued).chain(pushes)
     })
 }

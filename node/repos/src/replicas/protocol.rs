@@ -42,7 +42,6 @@ pub(crate) enum PreviewRequest {
 }
 
 /// A request that another worker check a commit: any for a merger, and the head for other workers.
-/// State version 15.
 #[derive(Debug, Serialize, Deserialize)]
 pub(crate) struct CheckRequest {
     pub(crate) repo: RepoId,

@@ -40,9 +40,8 @@ impl Replicas {
                 continue;
             }
             backoff.reset();
-            let is_relevant = |event: &Event| {
-                matches!(event, Event::Repo { .. } | Event::Members { .. } | Event::Version)
-            };
+            let is_relevant =
+                |event: &Event| matches!(event, Event::Repo { .. } | Event::Members { .. });
             wait_for_event(&mut hints, is_relevant).await;
         }
     }

@@ -94,7 +94,7 @@ fn not_erased(state: &dyn Read, task: TaskId) -> Result<Vec<String>, Fault> {
             places.push(format!("origin's branch {branch} and its pull request, if they exist"));
         }
         if code.is_offered {
-            places.push("the task's branch in the folder of `nexus task offer`".to_owned());
+            places.push("the task's branch in the folder of `task offer`".to_owned());
         }
     }
     places.extend(OUT_OF_REACH.map(str::to_owned));

@@ -34,7 +34,6 @@ nexus task reopen 1 "An empty cart panics."
 nexus task preview 1
 nexus task revert 1 --wait
 nexus task purge 1
-nexus task offer --agent codex
 nexus machine limit 2M
 nexus machine labels gpu
 nexus task add "Support coupons" --plan

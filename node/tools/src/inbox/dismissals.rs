@@ -31,7 +31,7 @@ pub(super) fn marks(state: &dyn Read, alert: &RepositoryAlert) -> Result<Vec<Str
 fn single_copy(state: &dyn Read, repo: &Repository) -> Result<Vec<String>, Fault> {
     let holder = repo.holders.first().map(|holder| holder.node);
     let second_copy = latest(state, |event| suggests_second_copy(event, &repo.name, holder))?;
-    let targets = repo.target.iter().chain(repo.branches.iter().flatten());
+    let targets = repo.target.iter().chain(repo.branches.iter());
     let tips: Vec<String> =
         targets.filter_map(|it| it.origin_tip.as_ref()).map(ToString::to_string).collect();
     Ok(single_copy_occurrences(second_copy, &tips, last_landing(state, repo)?))

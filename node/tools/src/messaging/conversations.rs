@@ -160,7 +160,7 @@ fn add_unreported(context: &Context, all: &mut Vec<(Option<String>, CallerRow)>)
             registered_at: now,
             last_active_at: now,
             last_active_tick: 0,
-            listens: None,
+            listens: false,
             first_home: None,
             alias_of: None,
         };
@@ -220,7 +220,7 @@ impl OwnConversation {
     fn profile(&self, machines: &Machines) -> Option<Profile> {
         let mut profile = profile(&self.row, machines)?;
         profile.unread = Some(self.unread);
-        profile.listening = Some(self.row.listens == Some(true));
+        profile.listening = Some(self.row.listens);
         Some(profile)
     }
 }
@@ -386,7 +386,7 @@ mod tests {
             registered_at: 0,
             last_active_at: 1_000,
             last_active_tick: 0,
-            listens: Some(true),
+            listens: true,
             first_home: None,
             alias_of: None,
         }

@@ -284,7 +284,7 @@ impl Delivery {
         }
 
         let row = self.cluster.read_local(|view| caller_row(view, id)).ok().flatten();
-        if row.is_some_and(|row| row.listens == Some(true)) {
+        if row.is_some_and(|row| row.listens) {
             return ended(Status::Listening, Some(WaitKind::Listen));
         }
         ended(self.idle_status(id), must_spawn_waiter(event).then_some(WaitKind::Idle))

@@ -13,7 +13,7 @@ use nexus_domain::command::retention::Periods;
 use nexus_domain::command::{ChatCommand, RetentionCommand};
 use nexus_domain::{Clock, Command, Fault, Read, Reply, chat, clock, meetings, people, retention};
 use nexus_node_core::caller::{CallerState, person_caller};
-use nexus_node_core::machines::{Machines, require_permanent};
+use nexus_node_core::machines::Machines;
 use nexus_node_core::{Call, Context, ToolResult, errors, write_marks};
 use nexus_node_format::to_u64;
 use nexus_rt::boxed;
@@ -93,10 +93,6 @@ fn markdown(state: &dyn Read, id: &str) -> Result<Option<Result<String, ApiError
 /// Starts the daily cleanup now, unless it would delete nothing. The state machine refuses that to
 /// agents, because a person has a day to undo a wrong period.
 async fn clean_up(context: &Context, call: &Call<'_>, dry_run: bool) -> ToolResult {
-    if !dry_run {
-        require_permanent(&context.cluster, "run a cleanup")?;
-    }
-
     let tick = context.cluster.tick();
     let fresh = context.read(|state| preview(state, tick, retention::periods(state)?)).await?;
     let mut marks = context.marks(call, &fresh);
@@ -163,7 +159,6 @@ pub async fn set_retention(
     let shown = RetentionView { stale: fresh.stale.is_some(), ..fresh.value };
 
     if !request.dry_run {
-        require_permanent(&context.cluster, "change retention")?;
         let periods =
             Periods { days: shown.retention_days, meeting_days: shown.meeting_retention_days };
         let call = Call::new("retention", CallerState::Known(person_caller(&request.by)));

@@ -17,8 +17,9 @@ pub(super) fn section(cluster: &ClusterView) -> Markup {
         div.stack #health {
             (ui::callout(tone, &html! {
                 p role="status" { b { (headline) } }
-                @if tone == Tone::Danger || !cluster.outdated.is_empty() { p { (reasons::render(&summary(cluster).1)) } }
-                @else if !is_unsettled(cluster) { (offline::summary(cluster)) }
+                @if tone == Tone::Danger || !cluster.outdated.is_empty() {
+                    p { (reasons::render(&summary(cluster).1)) }
+                } @else if !is_unsettled(cluster) { (offline::summary(cluster)) }
                 @else if cluster.stale.is_none() { p { (strings::writes_continue()) } }
             }))
             @for warning in other_warnings(cluster) {

@@ -17,8 +17,8 @@ catalogue! {
     outage_waits = "Waits", "等待恢复";
     outage_other_tasks = "All other work on tasks, such as starting or merging one",
         "其他所有任务工作，例如启动或合并任务";
-    outage_other_messages = "Messages to rooms and to other machines, for up to 24 hours",
-        "发往房间和其他机器的消息，最多保留 24 小时";
+    outage_other_messages = "Messages to rooms and to other machines",
+        "发往房间和其他机器的消息";
     outage_actions = "New tasks, comments, replies and approvals, for any time",
         "新任务、评论、回复和批准，不限时长";
     outage_advice = "What to do", "如何处理";

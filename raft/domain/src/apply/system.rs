@@ -13,7 +13,6 @@ use crate::kernel::due::Due;
 use crate::kernel::store::{Fault, Read};
 pub use crate::kernel::version::state_version;
 use crate::kernel::{alarms, requests};
-use crate::protocol::STATE_VERSION;
 use crate::protocol::command::{Command, SystemCommand};
 use crate::protocol::entry::Entry;
 use crate::protocol::event::Event;
@@ -24,28 +23,6 @@ use crate::work::agents;
 
 /// The end of the year 9999, in milliseconds since 1970: the latest time in RFC 3339 format.
 pub(crate) const TIME_MAX: u64 = 253_402_300_799_999;
-
-/// Returns the version of a stored state, unless that is newer than this binary's.
-///
-/// # Errors
-/// A fault that names the required binary version ([`Fault::is_too_old`]), or a fault if the state
-/// cannot be read.
-pub fn known_version(state: &dyn Read) -> Result<u32, Fault> {
-    let version = state_version(state)?;
-    if version <= STATE_VERSION {
-        return Ok(version);
-    }
-
-    // A newer version may have changed the rows of members too.
-    let members = cluster::members(state).unwrap_or_default();
-    let newest = members.iter().filter(|member| member.supports >= version);
-    let program = newest.map(|member| member.software.as_str()).max().unwrap_or_default();
-    let to = if program.is_empty() { "a newer program" } else { program };
-    Err(Fault::too_old(format!(
-        "this node is too old for the cluster: upgrade to {to}, the data stay; state version \
-         {version} is in use and {STATE_VERSION} is what this program knows"
-    )))
-}
 
 pub(crate) fn run(
     context: &mut Context<'_>,

@@ -73,8 +73,8 @@ pub struct Invite {
     #[n(9)]
     pub reusable: Option<Reusable>,
     /// True if its machine gets the owner of the inviting one.
-    #[n(10)]
-    pub shares_owner: Option<bool>,
+    #[cbor(n(10), with = "crate::kernel::omitted", has_nil)]
+    pub shares_owner: bool,
 }
 
 /// The limits of a reusable invite, and its use so far.
@@ -199,7 +199,7 @@ pub(crate) fn open(
         state: InviteState::Open,
         used_by: None,
         reusable: reuse.map(|limits| Reusable { limits, uses: 0 }),
-        shares_owner: None,
+        shares_owner: false,
     };
     tables::INVITES.put(context.state, id, &invite)?;
     context.arm(&invite.expiry_timer())?;
@@ -263,7 +263,7 @@ pub(crate) fn share_owner(context: &mut Context<'_>, id: &str) -> Result<Reply, 
     if invite.by != context.node {
         return Err(Rejection::forbidden("invite: was created on another machine").into());
     }
-    tables::INVITES.put(context.state, id, &Invite { shares_owner: Some(true), ..invite })?;
+    tables::INVITES.put(context.state, id, &Invite { shares_owner: true, ..invite })?;
     Ok(Reply::Done)
 }
 

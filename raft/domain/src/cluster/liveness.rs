@@ -34,8 +34,8 @@ pub(crate) struct NodeRow {
     #[n(3)]
     pub(crate) due: Option<u64>,
     /// Set if its own limit of automatic turns replaces loop protection.
-    #[n(4)]
-    pub(crate) has_turn_limit: Option<bool>,
+    #[cbor(n(4), with = "crate::kernel::omitted", has_nil)]
+    pub(crate) has_turn_limit: bool,
 }
 
 impl NodeRow {
@@ -99,10 +99,8 @@ pub(crate) fn row(state: &dyn Read, node: NodeId) -> Result<NodeRow, Fault> {
 
 /// Writes a node's row, or deletes it if it only has default values.
 pub(crate) fn put(state: &mut dyn Store, node: NodeId, row: &NodeRow) -> Result<(), Fault> {
-    let nothing = row.state == NodeState::Up
-        && row.away == 0
-        && row.due.is_none()
-        && row.has_turn_limit.is_none();
+    let nothing =
+        row.state == NodeState::Up && row.away == 0 && row.due.is_none() && !row.has_turn_limit;
     if nothing { tables::NODES.delete(state, node) } else { tables::NODES.put(state, node, row) }
 }
 
@@ -111,5 +109,5 @@ pub(crate) fn put(state: &mut dyn Store, node: NodeId, row: &NodeRow) -> Result<
 /// # Errors
 /// A fault if the state cannot be read.
 pub fn has_turn_limit(state: &dyn Read, node: NodeId) -> Result<bool, Fault> {
-    Ok(row(state, node)?.has_turn_limit.is_some())
+    Ok(row(state, node)?.has_turn_limit)
 }

@@ -88,7 +88,7 @@ pub(crate) fn remember(state: &mut dyn Store, voters: &[NodeId]) -> Result<(), F
     }
     for node in voters {
         if let Some(member) = super::member(state, *node)? {
-            tables::MEMBERS.put(state, *node, &Member { has_voted: Some(true), ..member })?;
+            tables::MEMBERS.put(state, *node, &Member { has_voted: true, ..member })?;
         }
     }
     Ok(())

@@ -244,8 +244,8 @@ pub struct Draft {
     #[n(8)]
     pub delivered_missing: bool,
     /// True if the user's seat was told that the required approvers agree; `None` means false.
-    #[n(9)]
-    pub is_agreed: Option<bool>,
+    #[cbor(n(9), with = "crate::kernel::omitted", has_nil)]
+    pub is_agreed: bool,
 }
 
 /// A member of a meeting: joined, and has not left.

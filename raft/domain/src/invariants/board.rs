@@ -167,7 +167,7 @@ fn assignments(state: &dyn Read, found: &mut Vec<String>) -> Result<(), Fault> {
         }
     }
     for (node, config) in tasks::worker_configs(state)? {
-        let is_empty = config.offers.is_empty() && config.added_labels.is_none();
+        let is_empty = config.offers.is_empty() && config.added_labels.is_empty();
         let has_cause = config.tokens_a_day.is_some() || !(config.is_over_budget || is_empty);
         let is_bounded = config.offers.len() <= team::OFFERS_MAX;
         if !has_cause || !is_bounded || !MEMBERS.has(state, node)? {

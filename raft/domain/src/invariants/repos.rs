@@ -33,7 +33,7 @@ pub(super) fn check(state: &dyn Read, found: &mut Vec<String>) -> Result<(), Fau
     }
     for (node, config) in tasks::worker_configs(state)? {
         for offer in &config.offers {
-            let Some(id) = &offer.repo else { continue };
+            let id = &offer.repo;
             let repo = all.get(id).filter(|repo| repo.name == offer.project);
             if !repo.and_then(|repo| repo.holder(node)).is_some_and(|holder| holder.is_added) {
                 found.push(format!("node {node}: works in {id}, and has not added it"));
@@ -61,8 +61,8 @@ pub(super) fn check(state: &dyn Read, found: &mut Vec<String>) -> Result<(), Fau
 
 fn holders(state: &dyn Read, repo: &Repository, found: &mut Vec<String>) -> Result<(), Fault> {
     let is_added = repo.holders.iter().any(|holder| holder.is_added);
-    let has_copy = repo.holders.iter().any(|holder| holder.is_copy.is_some());
-    let needs_target = is_added || has_copy || repo.branches.is_some() || repo.holders.is_empty();
+    let has_copy = repo.holders.iter().any(|holder| holder.is_copy);
+    let needs_target = is_added || has_copy || !repo.branches.is_empty() || repo.holders.is_empty();
     let is_ordered = repo.holders.is_sorted_by(|one, other| one.node < other.node);
     if !is_ordered || (needs_target && repo.target.is_none()) {
         found.push(format!("repository {}: should not have {:?}", repo.id, repo.holders));
@@ -98,7 +98,7 @@ fn queue(state: &dyn Read, repo: &Repository, found: &mut Vec<String>) -> Result
                 .push(format!("repository {}: queues {queued:?}, and merges {merging:?}", repo.id));
         }
         let pushes_max = if own.settings.land == LandMode::Push { PUSHES_MAX } else { 0 };
-        if target.pushes.as_ref().is_some_and(|it| !(1..=pushes_max).contains(&it.len())) {
+        if target.pushes.len() > pushes_max {
             found.push(format!("repository {}: should not have {:?}", repo.id, target.pushes));
         }
     }

@@ -51,8 +51,8 @@ pub struct CallerRow {
     #[n(12)]
     pub last_active_tick: u64,
     /// True if the conversation waits for messages at the end of its turns; `None` means false.
-    #[n(13)]
-    pub listens: Option<bool>,
+    #[cbor(n(13), with = "crate::kernel::omitted", has_nil)]
+    pub listens: bool,
     /// For a person who has moved: the first permanent member that was their home.
     #[n(14)]
     pub first_home: Option<NodeId>,

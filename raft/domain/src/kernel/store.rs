@@ -27,23 +27,7 @@ pub struct Fault {
     pub key: String,
 }
 
-/// Stands for the key in faults about the state version.
-const VERSION_KEY: &str = "state version";
-
 impl Fault {
-    /// Returns the fault of a binary that is too old for the state. The data is intact, and a newer
-    /// binary can continue.
-    #[must_use]
-    pub(crate) fn too_old(what: impl Into<String>) -> Self {
-        Self { what: what.into(), key: VERSION_KEY.to_owned() }
-    }
-
-    /// Returns whether the binary is too old, as opposed to the data being damaged.
-    #[must_use]
-    pub fn is_too_old(&self) -> bool {
-        self.key == VERSION_KEY
-    }
-
     /// Returns a fault about a key.
     #[must_use]
     pub fn at(key: &[u8], what: impl Into<String>) -> Self {

@@ -6,7 +6,7 @@ use alloc::vec::Vec;
 use nexus_ids::{NodeId, TaskId};
 
 use super::rows::UNKNOWN_INDEX;
-use super::{PENDING, as_node, require_pending, second_names};
+use super::{PENDING, as_node, offers, require_pending, second_names};
 use crate::cluster::tables::CLUSTER;
 use crate::cluster::{self, events};
 use crate::kernel::context::{CommandError, Context};
@@ -37,6 +37,7 @@ pub fn finish(store: &mut dyn Store, index: u64) -> Result<(), Fault> {
 
     // The result must not depend on the node that converts, so the oldest member acts.
     let node = members.first().map_or(cluster::FIRST_NODE, |member| member.id);
+    offers::finish(store, node, index)?;
     for task in merged_during_a_fix(store)? {
         attempt(store, node, index, |context| finish_merged(context, task))?;
     }

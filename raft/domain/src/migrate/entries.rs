@@ -7,7 +7,7 @@ use minicbor::decode::Decoder;
 use minicbor::{Decode, decode};
 
 use super::completion::attempt;
-use super::retired::{Cluster, Retired, System};
+use super::retired::{Board, Cluster, Observation, Retired, System};
 use super::{PENDING, Pending, causes, refusals, require_pending, second_names};
 use crate::apply::apply;
 use crate::cluster;
@@ -16,7 +16,7 @@ use crate::kernel::{clock, codec, requests};
 use crate::protocol::STATE_VERSION;
 use crate::protocol::command::landing::{PullRequestNews, Verdict};
 use crate::protocol::command::repos::Report;
-use crate::protocol::command::{ClusterCommand, Command, RepoCommand};
+use crate::protocol::command::{BoardCommand, ClusterCommand, Command, RepoCommand};
 use crate::protocol::entry::{Actor, Answered, Entry, Proposal, RequestId, Stamp};
 use crate::protocol::problem::Problem;
 
@@ -25,6 +25,9 @@ const LAST_GATED_VERSION: u32 = 28;
 
 /// The first version in which a removal needed the trust of the machine.
 const FIRST_VERSION_WITH_OWNERS: u32 = 20;
+
+/// The position of the command in a proposal.
+const COMMAND_FIELD: u8 = 5;
 
 /// A proposal whose command today's version lacks.
 #[derive(Decode)]
@@ -92,6 +95,15 @@ fn apply_to_pending(store: &mut dyn Store, index: u64, bytes: &[u8]) -> Result<(
     };
 
     let RetiredProposal { version, request, actor, answered, not_after, command } = old;
+    let save = |store: &mut dyn Store, kind| {
+        let refusal = "`task offer` no longer exists: use `nexus repo add --land branch`";
+        refusals::save_retired(store, (index, stamp.node, &actor), kind, bytes, refusal)
+    };
+    let translated = |command| {
+        let actor = actor.clone();
+        let proposal = Proposal { version, request, actor, answered, not_after, command };
+        Entry { index, stamp, proposal }
+    };
     match command {
         Retired::System(System::Upgrade { to }) => {
             if pending.reached.checked_add(1) == Some(to) {
@@ -102,15 +114,30 @@ fn apply_to_pending(store: &mut dyn Store, index: u64, bytes: &[u8]) -> Result<(
         Retired::Cluster(Cluster::MergePerson { person }) => {
             attempt(store, stamp.node, index, |context| second_names::merge(context, &person))?;
         }
+        Retired::Board(Board::Offer(offer)) if offer.max_agents == 0 => {
+            let entry = translated(Command::Board(BoardCommand::Withdraw(offer.project)));
+            run(store, &mut pending, &entry, bytes)?;
+        }
+        Retired::Board(Board::Offer(_)) => save(store, "board_offer")?,
+        Retired::Board(Board::Observe { what: Observation::Ended {} }) => save(store, "board_saw")?,
+        Retired::Board(Board::Observe { what: Observation::Prepared {} }) => {}
         Retired::Repo(report) => {
-            let command = report.translate(store)?;
-            let proposal = Proposal { version, request, actor, answered, not_after, command };
-            if run(store, &mut pending, &Entry { index, stamp, proposal }, bytes)? {
+            if let Some(command) = report.translate(store)?
+                && run(store, &mut pending, &translated(command), bytes)?
+            {
                 report.complete(store, stamp.node, index)?;
             }
         }
     }
     Ok(())
+}
+
+/// Returns the encoded command of an entry.
+pub(super) fn command_bytes(bytes: &[u8]) -> Result<&[u8], decode::Error> {
+    let (_, mut proposal) = split(bytes)?;
+    proposal.array()?;
+    (0..COMMAND_FIELD).try_for_each(|_| proposal.skip())?;
+    proposal.input().get(proposal.position()..).ok_or_else(decode::Error::end_of_input)
 }
 
 /// Applies an entry or saves it. Returns whether it has taken effect now.

@@ -1,19 +1,20 @@
 //! Saves the old entries that today's rules refuse, since the old rules may have accepted them.
 
-use alloc::string::{String, ToString};
+use alloc::string::ToString;
 use alloc::vec::Vec;
 
 use minicbor::data::Type;
 use minicbor::decode::{self, Decoder};
 use minicbor::{Decode, Encode};
+use nexus_ids::NodeId;
 
-use super::{PENDING, Pending};
-use crate::kernel::store::{Fault, Store};
+use super::{PENDING, Pending, entries};
+use crate::kernel::store::{Fault, Read, Store};
 use crate::kernel::{clock, codec};
 use crate::protocol::command::board::Observation;
 use crate::protocol::command::repos::Report;
 use crate::protocol::command::{BoardCommand, Command, NotificationCommand, RepoCommand};
-use crate::protocol::entry::{Actor, Entry, RequestId};
+use crate::protocol::entry::{Actor, Entry, Proposal, RequestId};
 use crate::protocol::rejection::Rejection;
 use crate::protocol::reply::Reply;
 use crate::work::saved_entries::{SAVED_ENTRIES, SavedEntry};
@@ -29,9 +30,12 @@ const HOUSEKEEPING: &str = "started clock_step fire describe burn voters appoint
     bus_arrive bus_depart bus_acknowledge notification_seen notification_claim \
     notification_record notification_visit board_describe_worker mention_admit \
     mention_claim mention_await_permission consent_set_confined consent_ask_head token_listen \
-    token_bind_process approval_close run_began run_ended upload_abandon repo_attach \
+    token_bind_process approval_close run_began run_ended upload_abandon \
     repo_set_agents repo_set_origin repo_pause repo_unpause repo_set_problem repo_set_stuck \
     repo_keep_copy repo_report_origin repo_report_project";
+
+/// The log index, the machine and the actor of an entry.
+type Sender<'a> = (u64, NodeId, &'a Actor);
 
 /// A saved entry's request.
 #[derive(Clone, Debug, Encode, Decode)]
@@ -78,7 +82,7 @@ pub(super) fn note(
     }
 
     if let Some(refusal) = refusal {
-        save(store, entry, bytes, refusal)?;
+        save(store, entry, bytes, &refusal)?;
         if pending.retriable.len() >= RETRIABLE_MAX {
             pending.retriable.remove(0);
         }
@@ -103,33 +107,52 @@ fn is_housekeeping(command: &Command) -> bool {
     HOUSEKEEPING.split_ascii_whitespace().any(|listed| listed == kind)
 }
 
-fn save(store: &mut dyn Store, entry: &Entry, bytes: &[u8], refusal: String) -> Result<(), Fault> {
-    let command = &entry.proposal.command;
-    let caller = match &entry.proposal.actor {
+fn save(store: &mut dyn Store, entry: &Entry, bytes: &[u8], refusal: &str) -> Result<(), Fault> {
+    let Proposal { actor, command, .. } = &entry.proposal;
+    let sender = (entry.index, entry.stamp.node, actor);
+    let mut saved = saved_entry(store, sender, command.kind(), bytes, refusal)?;
+    if matches!(command, Command::Notification(NotificationCommand::Add(_))) {
+        // A webhook's URL is a secret.
+        saved.text.clear();
+    }
+    SAVED_ENTRIES.put(store, saved.index, &saved)
+}
+
+/// Saves an entry whose command has no equivalent today.
+pub(super) fn save_retired(
+    store: &mut dyn Store,
+    sender: Sender<'_>,
+    kind: &str,
+    bytes: &[u8],
+    refusal: &str,
+) -> Result<(), Fault> {
+    let saved = saved_entry(store, sender, kind, bytes, refusal)?;
+    SAVED_ENTRIES.put(store, saved.index, &saved)
+}
+
+/// Describes an entry by all texts in its command, each on a line of its own.
+fn saved_entry(
+    state: &dyn Read,
+    (index, node, actor): Sender<'_>,
+    kind: &str,
+    bytes: &[u8],
+    refusal: &str,
+) -> Result<SavedEntry, Fault> {
+    let caller = match actor {
         Actor::Caller(id) => Some(id.clone()),
         Actor::Node => None,
     };
-    let saved = SavedEntry {
-        index: entry.index,
-        at: clock::clock(store)?.at,
-        node: entry.stamp.node,
+    let texts = entries::command_bytes(bytes).and_then(texts_in).unwrap_or_default();
+    Ok(SavedEntry {
+        index,
+        at: clock::clock(state)?.at,
+        node,
         caller,
-        kind: command.kind().into(),
-        text: readable_text(command),
-        refusal,
+        kind: kind.into(),
+        text: texts.join("\n"),
+        refusal: refusal.into(),
         bytes: bytes.into(),
-    };
-    SAVED_ENTRIES.put(store, entry.index, &saved)
-}
-
-/// Returns all texts in a command, each on a line of its own.
-fn readable_text(command: &Command) -> String {
-    if matches!(command, Command::Notification(NotificationCommand::Add(_))) {
-        // A webhook's URL is a secret.
-        return String::new();
-    }
-    let bytes = minicbor::to_vec(command).unwrap_or_default();
-    texts_in(&bytes).unwrap_or_default().join("\n")
+    })
 }
 
 fn texts_in(bytes: &[u8]) -> Result<Vec<&str>, decode::Error> {

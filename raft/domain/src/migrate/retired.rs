@@ -11,6 +11,7 @@ use minicbor::Decode;
 use nexus_ids::{CommitId, Epoch, NodeId, TaskId};
 
 use super::completion::attempt;
+use super::offers::OldOffer;
 use crate::kernel::context::{CommandError, Context};
 use crate::kernel::store::{Fault, Read, Store};
 use crate::protocol::command::landing::{Batch, Candidate, Follow, Verdict};
@@ -27,6 +28,8 @@ pub(super) enum Retired {
     System(#[n(0)] System),
     #[n(1)]
     Cluster(#[n(0)] Cluster),
+    #[n(12)]
+    Board(#[n(0)] Board),
     #[n(17)]
     Repo(#[n(0)] Box<Repo>),
 }
@@ -52,7 +55,34 @@ pub(super) enum Cluster {
 }
 
 #[derive(Debug, Decode)]
+pub(super) enum Board {
+    #[n(2)]
+    Observe {
+        #[n(3)]
+        what: Observation,
+    },
+    /// Started agents in a folder, or withdrew any offer.
+    #[n(3)]
+    Offer(#[n(0)] OldOffer),
+}
+
+/// The observations that only `task offer` made.
+#[derive(Debug, Decode)]
+pub(super) enum Observation {
+    /// Submitted an agent's answer and diff.
+    #[n(3)]
+    Ended {},
+    /// Recorded the base of a worktree.
+    #[n(5)]
+    Prepared {},
+}
+
+#[derive(Debug, Decode)]
+#[expect(clippy::large_enum_variant, reason = "only one is decoded at a time")]
 pub(super) enum Repo {
+    /// Linked the folder of an offer to its history.
+    #[n(2)]
+    Attach {},
     /// Reported the merge of a queue's first task, before version 15 added batches.
     #[n(7)]
     Report {
@@ -111,9 +141,10 @@ pub(super) enum Landing {
 }
 
 impl Repo {
-    /// Returns today's report of the same outcome. If the task has no result, that is refused.
-    pub(super) fn translate(&self, state: &dyn Read) -> Result<Command, Fault> {
-        let Self::Report { task, epoch, tokens, report } = self;
+    /// Returns today's report of the same outcome, if any. If the task has no result, that is
+    /// refused.
+    pub(super) fn translate(&self, state: &dyn Read) -> Result<Option<Command>, Fault> {
+        let Self::Report { task, epoch, tokens, report } = self else { return Ok(None) };
         let task = *task;
         let code = code_of(state, task)?.unwrap_or_default();
         let tip = code.result.unwrap_or_default();
@@ -151,7 +182,8 @@ impl Repo {
                 decided(&result, verdict)
             }
         };
-        Ok(Command::Repo(RepoCommand::Report { task, epoch: *epoch, tokens: *tokens, report }))
+        let command = RepoCommand::Report { task, epoch: *epoch, tokens: *tokens, report };
+        Ok(Some(Command::Repo(command)))
     }
 
     /// Adds the effects that the old report had beyond its translation, once that has succeeded.
@@ -186,8 +218,7 @@ fn accept_push(
 ) -> Result<(), CommandError> {
     let Some(code) = code_of(context.state, task)? else { return Ok(()) };
     let repo = repos::existing(context.state, &code.repo)?;
-    let has_push = |pushes: &Vec<Batch>| pushes.iter().any(|push| push.tip == *to);
-    let target = repo.stored_targets().find(|it| it.pushes.as_ref().is_some_and(has_push));
+    let target = repo.stored_targets().find(|it| it.pushes.iter().any(|push| push.tip == *to));
     let Some(target) = target else { return Ok(()) };
 
     let follow = Follow {

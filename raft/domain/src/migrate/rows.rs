@@ -112,7 +112,7 @@ fn mark_inbox_of_person(store: &mut dyn Store, key: &[u8], value: &[u8]) -> Resu
     if !people::is_person(&reader) {
         return Ok(());
     }
-    inbox.has_person = Some(true);
+    inbox.has_person = true;
     INBOXES.put(store, &reader, &inbox)
 }
 
@@ -134,9 +134,9 @@ fn add_causes(store: &mut dyn Store, key: &[u8], value: &[u8]) -> Result<(), Fau
     let members = cluster::members(store)?;
 
     let mut problems = Vec::from_iter(&mut repo.forge_problem);
-    for target in repo.target.iter_mut().chain(repo.branches.iter_mut().flatten()) {
+    for target in repo.target.iter_mut().chain(repo.branches.iter_mut()) {
         problems.extend(&mut target.problem);
-        problems.extend(target.rescued.iter_mut().flatten().map(|head| &mut head.why));
+        problems.extend(target.rescued.iter_mut().map(|head| &mut head.why));
     }
     for problem in problems {
         causes::add(problem, &members);

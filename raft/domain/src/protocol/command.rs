@@ -3,7 +3,8 @@
 //! Commands decode strictly: a new field or variant needs a new state version (decision 14). No
 //! number is ever changed or used again, because the records of requests hash the encoded command.
 //!
-//! There is no `Option` of an enum here, because minicbor reads an unknown variant in one as `None`.
+//! There is no `Option` of an enum here, because minicbor reads an unknown variant in one as
+//! `None`.
 
 pub mod agents;
 pub mod board;

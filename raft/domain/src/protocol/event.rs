@@ -31,8 +31,6 @@ pub enum Event {
     Due,
     /// The timing profile changed.
     Timing,
-    /// The state version changed.
-    Version,
     /// A project was created, changed, renamed or deleted, or its assets were.
     Project {
         /// Its id; a renamed project gives two events, one for each id.

@@ -17,20 +17,6 @@ use crate::protocol::command::tasks::TaskStatus;
 /// nodes with different versions of the binary still agree.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error, Encode, Decode)]
 pub enum Rejection {
-    /// The command needs a newer state version than the cluster has.
-    #[n(0)]
-    #[error(
-        "command: needs state version {needs}, but the cluster is at {has}; upgrade nexus on every \
-         machine first (`nexus status` shows which are older)"
-    )]
-    VersionTooNew {
-        /// The required state version.
-        #[n(0)]
-        needs: u32,
-        /// The cluster's state version.
-        #[n(1)]
-        has: u32,
-    },
     /// The request id was answered and forgotten; it is never run again.
     #[n(1)]
     #[error(
@@ -320,8 +306,7 @@ impl Rejection {
                 Self::TextChanged { updated_at, by: truncate(by, 200) }
             }
             Self::Full { what } => Self::Full { what: truncate(what, 200) },
-            Self::VersionTooNew { .. }
-            | Self::RequestExpired
+            Self::RequestExpired
             | Self::RequestReused
             | Self::TooManyRequests { .. }
             | Self::NotHere { .. }
@@ -333,7 +318,6 @@ impl Rejection {
     #[must_use]
     pub fn code(&self) -> &'static str {
         match self {
-            Self::VersionTooNew { .. } => "version_too_new",
             Self::RequestExpired => "request_expired",
             Self::RequestReused
             | Self::Conflict { .. }

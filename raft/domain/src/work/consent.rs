@@ -173,7 +173,7 @@ fn set_confined(
     let mut repo = repos::existing(context.state, id)?;
     repos::check_holder(&repo, context.node)?;
     if let Some(holder) = repo.holders.iter_mut().find(|it| it.node == context.node) {
-        holder.is_confined = Some(is_confined);
+        holder.is_confined = is_confined;
     }
     Ok(repos::save(context, &repo)?)
 }

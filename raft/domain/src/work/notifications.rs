@@ -264,7 +264,7 @@ fn check_machine(context: &Context<'_>, person: &str) -> Result<(), CommandError
         let sender = cluster::display_name(context.state, context.node)?;
         let what = format!(
             "webhook: {name} works on {own}, which does not trust {sender}; run this command on \
-             {own}, or run `nexus consent always {sender}` there if both machines are yours"
+             {own}, or run `nexus access trust {sender}` there if both machines are yours"
         );
         return Err(Rejection::forbidden(what).into());
     }

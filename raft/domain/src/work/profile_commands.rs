@@ -121,7 +121,7 @@ fn set(
     profile.authors.retain(|earlier| !is_trusted && earlier.node != author.node);
     if profile.authors.len() >= limits::AUTHORS_MAX {
         let what = "authors: 8 machines have changed the profile, which is the limit; run `nexus \
-            profile trust` for it first";
+            access trust-profile` for it first";
         return Err(Rejection::full(what).into());
     }
     profile.authors.push(author);

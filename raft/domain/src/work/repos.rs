@@ -1,7 +1,7 @@
 //! Replicated git repositories. The log holds their refs, and their holders keep the objects.
 //!
-//! A repository that a person has added has a target branch and a merge queue. One that is known
-//! only from `task offer` has neither, and merely lets its tasks' results travel as commits.
+//! A repository that a person has added has a target branch and a merge queue. One that remains
+//! from `task offer` of release 0.28 has neither, and merely keeps its tasks' results.
 //!
 //! `holders` adds and removes repositories, `containers` sets their containers, `refs` moves the
 //! head and checks commits and branch names, and `truncation` makes every command fit an entry. The
@@ -45,9 +45,7 @@ use crate::work::tasks::{self, Task};
 pub use crate::protocol::command::repos::{Container, NetworkAccess};
 pub use crate::work::repos::alerts::{Alert, alerts, permanent_merger_advice};
 pub use crate::work::repos::containers::is_image_name;
-pub(crate) use crate::work::repos::holders::{
-    detach_offer, follow_settings, forget_member, release_unused,
-};
+pub(crate) use crate::work::repos::holders::{follow_settings, forget_member, release_unused};
 pub use crate::work::repos::origin::other_origin;
 pub(crate) use crate::work::repos::refs::{
     check_branch, check_commit, check_holder, check_stored, move_head,
@@ -79,8 +77,8 @@ pub struct Repository {
     #[n(4)]
     pub container: Option<Container>,
     /// The other target branches, without settings or a reviewer.
-    #[n(5)]
-    pub branches: Option<Vec<Target>>,
+    #[cbor(n(5), with = "crate::kernel::omitted", has_nil)]
+    pub branches: Vec<Target>,
     /// The reason why pull requests cannot be followed.
     #[n(6)]
     pub forge_problem: Option<Problem>,
@@ -116,7 +114,7 @@ impl Repository {
 
     /// Returns whether a machine has reported that it confines this repository's commands.
     pub(crate) fn is_confined_on(&self, node: NodeId) -> bool {
-        self.holder(node).is_some_and(|holder| holder.is_confined == Some(true))
+        self.holder(node).is_some_and(|holder| holder.is_confined)
     }
 
     /// Returns the reason why a machine can neither prepare workspaces nor run checks.
@@ -151,11 +149,11 @@ pub struct Target {
     #[n(6)]
     pub reviewer: Option<String>,
     /// The batches whose push has begun, and has no known outcome.
-    #[n(7)]
-    pub pushes: Option<Vec<Batch>>,
+    #[cbor(n(7), with = "crate::kernel::omitted", has_nil)]
+    pub pushes: Vec<Batch>,
     /// The earlier heads with work that this branch lacks.
-    #[n(8)]
-    pub rescued: Option<Vec<RescuedHead>>,
+    #[cbor(n(8), with = "crate::kernel::omitted", has_nil)]
+    pub rescued: Vec<RescuedHead>,
     /// The log index at which its latest problem began.
     #[n(9)]
     pub problem_index: Option<u64>,
@@ -187,32 +185,29 @@ pub struct Holder {
     /// The owner's clone on that machine.
     #[n(1)]
     pub folder: String,
-    /// True if a person added the repository there. Otherwise only offers use the replica.
+    /// True if a person added the repository there. Otherwise it only keeps commits.
     #[n(2)]
     pub is_added: bool,
-    /// The projects under which the machine offers folders with this history.
-    #[n(3)]
-    pub offers: Vec<String>,
     /// The reason why the machine cannot start tasks, as it last reported.
     #[n(4)]
     pub problem: Option<WorkerProblem>,
     /// True if the machine's owner has agreed only to containers; `None` means false. No other
     /// machine can change this.
-    #[n(5)]
-    pub needs_container: Option<bool>,
+    #[cbor(n(5), with = "crate::kernel::omitted", has_nil)]
+    pub needs_container: bool,
     /// True if the machine only keeps a copy, without a clone.
-    #[n(6)]
-    pub is_copy: Option<bool>,
+    #[cbor(n(6), with = "crate::kernel::omitted", has_nil)]
+    pub is_copy: bool,
     /// True if all commands run in a sandbox or container without credentials, as the machine last
     /// reported.
-    #[n(7)]
-    pub is_confined: Option<bool>,
+    #[cbor(n(7), with = "crate::kernel::omitted", has_nil)]
+    pub is_confined: bool,
     /// The changes of settings that are in force without the machine's consent.
     #[n(8)]
     pub unaccepted_settings: Option<Box<Backlog<SharedSettings>>>,
     /// The moves of each target branch that lack the machine's consent.
-    #[n(9)]
-    pub unaccepted_heads: Option<BTreeMap<String, Backlog<CommitId>>>,
+    #[cbor(n(9), with = "crate::kernel::omitted", has_nil)]
+    pub unaccepted_heads: BTreeMap<String, Backlog<CommitId>>,
     /// The address of its clone's origin, as the machine last reported; empty if the clone has
     /// none.
     #[n(10)]
@@ -343,9 +338,6 @@ pub(crate) fn run(context: &mut Context<'_>, command: &RepoCommand) -> Result<Re
     match command.clone().truncated() {
         RepoCommand::Add(add) => holders::add(context, &add),
         RepoCommand::Remove { repo } => holders::remove(context, &repo),
-        RepoCommand::Attach { repo, name, folder } => {
-            holders::attach(context, &repo, &name, &folder)
-        }
         RepoCommand::SetAgents { repo, other_agents } => {
             tasks::set_other_agents(context, &repo, other_agents)
         }

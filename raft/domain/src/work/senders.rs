@@ -54,9 +54,9 @@ const FOR_TEMPORARY: &[&str] = &[
     "consent_trust", "consent_answer", "consent_set_confined", "consent_ask_head",
     "consent_accept_head",
     // Work on tasks.
-    "board_saw", "board_offer", "board_limit", "board_rest", "board_edit", "board_comment",
+    "board_saw", "board_withdraw", "board_limit", "board_rest", "board_edit", "board_comment",
     "board_start", "board_labels", "board_describe_worker", "repo_report_project",
-    "repo_add", "repo_remove", "repo_attach", "repo_keep_copy", "repo_set_agents",
+    "repo_add", "repo_remove", "repo_keep_copy", "repo_set_agents",
     "repo_push_result", "repo_report", "repo_rescued", "repo_pause", "repo_unpause",
     "repo_set_problem", "repo_set_stuck", "repo_report_origin", "profile_reviewed",
     "principle_learn",

@@ -59,8 +59,8 @@ pub(crate) use landing::pull_requests::observe_pull_request;
 #[cfg(test)]
 pub(crate) use model::TaskTotals;
 pub use model::{
-    Action, Approved, Breakdown, CodeChange, Commits, FeedbackRound, Hold, LandingNotes, Outcome,
-    PauseCause, PauseChange, PeerWaits, Phase, Promise, PromiseStatus, PullRequest,
+    Action, Approved, Breakdown, CodeChange, Commits, FeedbackRound, Hold, LandingNotes, Offer,
+    Outcome, PauseCause, PauseChange, PeerWaits, Phase, Promise, PromiseStatus, PullRequest,
     PullRequestState, PullStatus, PullStep, Remarks, Schedule, Shortfall, Stage, Started, Step,
     StepDetail, StepKind, TRANSITIONS, Task, Transition, Unposted, WorkerConfig, Workflow,
 };

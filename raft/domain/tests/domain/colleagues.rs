@@ -14,6 +14,7 @@ use crate::logs::owners::{
     ALPHA, ANNA, BEN, BETA, GUEST, Owners, Sender, TEMPORARY, add, commit, configure, holding,
     plan, push, repo, step,
 };
+use crate::logs::ownership::claim;
 
 pub(crate) fn deny((node, _): Sender) -> Command {
     Command::Agents(AgentCommand::Deny { who: Grantee::Member(node) })
@@ -21,6 +22,10 @@ pub(crate) fn deny((node, _): Sender) -> Command {
 
 pub(crate) fn remove((node, _): Sender) -> Command {
     Command::Cluster(ClusterCommand::Remove { node })
+}
+
+fn remove_lost((node, _): Sender) -> Command {
+    Command::Cluster(ClusterCommand::RemoveLost { node })
 }
 
 fn setup(command: &str) -> Command {
@@ -49,10 +54,11 @@ fn refused_details(owners: &Owners) -> Vec<String> {
 #[test]
 fn denied_machine_cannot_revoke_a_token_and_its_removals_are_reported() {
     let mut owners = Owners::start();
+    owners.run(ALPHA, claim(ANNA.1));
     owners.run(ANNA, deny(BETA));
     owners.refuse(BETA, Command::Token(TokenCommand::Revoke { name: "box".into() }), "has denied");
     assert_eq!(refused_details(&owners), ["revoke"]);
-    owners.run(BETA, remove(TEMPORARY));
+    owners.run(BETA, remove_lost(TEMPORARY));
     let last = audit::entries(&owners.store).unwrap().pop().unwrap();
     assert_eq!([last.machine, last.action, last.subject], ["beta", "remove", "runner"]);
     assert!(was_told(&owners, ANNA, "beta removed runner"));
@@ -71,13 +77,17 @@ fn each_distinct_refused_change_is_audited() {
 #[test]
 fn proposer_is_told_of_dropped_settings() {
     let mut owners = Owners::start();
-    owners.run(ANNA, add(holding()));
+    owners.run(ANNA, add(AddRepo { max_agents: 1, ..holding() }));
     owners.run(BEN, setup("a"));
     answer(&mut owners, Answer::Decline);
     assert!(was_told(&owners, BEN, "declined it"));
     owners.run(BEN, setup("b"));
     owners.run(ANNA, setup("c"));
     assert!(was_told(&owners, BEN, "replaced it"));
+
+    // Only beta works now, so a change waits for its consent.
+    owners.run(BEN, add(AddRepo { max_agents: 1, ..holding() }));
+    owners.run(ANNA, setup("d"));
     owners.run(BEN, deny(ALPHA));
     assert!(was_told(&owners, ANNA, "beta denied your machine"));
 }
@@ -88,7 +98,7 @@ fn request_names_a_removed_machine() {
     owners.run(ANNA, add(AddRepo { max_agents: 1, ..holding() }));
     owners.run(BEN, plan(None));
     owners.run(BEN, deny(ALPHA));
-    owners.run(ALPHA, remove(BETA));
+    owners.run(ALPHA, remove_lost(BETA));
     let request = consent::requests(&owners.store, ALPHA.0).unwrap().remove(0);
     assert_eq!(request.from_names, ["beta (removed)"]);
 }
@@ -136,7 +146,7 @@ fn replacing_removed_approvers_waits_for_offline_holders() {
     let task = owners.submit(ANNA, None);
     let changes = vec![NodeChange { node: BETA.0, state: NodeState::Down }];
     owners.run(ALPHA, Command::Conversation(ConversationCommand::Nodes { changes }));
-    owners.run(ALPHA, remove(gamma));
+    owners.run(ALPHA, remove_lost(gamma));
     owners.run(ANNA, approved_by(ANNA));
     let pending = consent::pending_settings(&owners.store, &repo()).unwrap().unwrap();
     assert_eq!(pending.waiting_for, [BETA.0]);

@@ -1,8 +1,8 @@
 //! The encodings of commands, rows and answers.
 //!
 //! `tests/golden/` has an example of every command, table and answer, and a hash of each log that
-//! they come from. `UPDATE_GOLDENFILES=1` writes the files. A changed line needs a new state version,
-//! and `migrate` must still read the old bytes.
+//! they come from. `UPDATE_GOLDENFILES=1` writes the files. A changed line needs a new state
+//! version, and `migrate` must still read the old bytes.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::fmt::Write as _;
@@ -16,10 +16,7 @@ use nexus_domain::command::{
 };
 use nexus_domain::rejection::EntityKind;
 use nexus_domain::reply::IdRange;
-use nexus_domain::{
-    MemoryStore, NodeId, Rejection, Reply, TaskId, codec,
-    invariants, testing,
-};
+use nexus_domain::{MemoryStore, NodeId, Rejection, Reply, TaskId, codec, invariants, testing};
 use sha2::{Digest as _, Sha256};
 
 use crate::logs;
@@ -124,8 +121,8 @@ const COMMANDS: usize = 47 + logs::meetings::COMMANDS + logs::agents::COMMANDS;
 const BEFORE_REPOS: usize = COMMANDS + logs::team::COMMANDS + logs::bus::COMMANDS;
 /// The number of commands in the families that are numbered before notifications.
 const BEFORE_NOTIFICATIONS: usize = BEFORE_REPOS + logs::repos::COMMANDS;
-/// The numbers below those of teams that no command has.
-const UNUSED_NUMBERS: usize = 1;
+/// The count of numbers that belonged to retired commands.
+const UNUSED_NUMBERS: usize = 8;
 /// The number of the first token command, far above those of other families.
 const FIRST_TOKEN_NUMBER: usize = 1_900;
 
@@ -153,7 +150,7 @@ pub(crate) fn golden(file: &str, lines: &[String]) {
 
 /// Returns the start of a hash, in hexadecimal digits.
 pub(crate) fn short(hash: Sha256) -> String {
-    hex(&hash.finalize()[..8])
+    hex(hash.finalize().split_at(8).0)
 }
 
 #[test]
@@ -321,7 +318,6 @@ fn second_refusals() -> [Rejection; 2] {
 fn refusals() -> Vec<Rejection> {
     let text = || String::from("x");
     let mut all = vec![
-        Rejection::VersionTooNew { needs: 2, has: 1 },
         Rejection::RequestExpired,
         Rejection::RequestReused,
         Rejection::TooManyRequests { limit: 1_000 },

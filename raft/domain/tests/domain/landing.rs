@@ -5,7 +5,7 @@ use nexus_domain::command::landing::{PullRequestNews, Verdict};
 use nexus_domain::command::repos::{LandMode, RepoSettings, Report};
 use nexus_domain::command::{Command, RepoCommand};
 use nexus_domain::reply::IdRange;
-use nexus_domain::{TaskId, mail, repos, tasks};
+use nexus_domain::{Cause, Problem, TaskId, mail, repos, tasks};
 
 use crate::logs::owners::{
     ALPHA, ANNA, BEN, BETA, Owners, Sender, commit, configure, step, stored,
@@ -45,14 +45,14 @@ fn warnings(owners: &Owners, (_, person): Sender) -> usize {
 fn cancel_or_purge_after_the_push_began_names_the_branch() {
     let (start, task) = start_push();
     let purge = || Command::Repo(RepoCommand::Purge { task });
-    for end in [step(task, Move::Cancel), purge()] {
+    for (sender, end, told) in [(BEN, step(task, Move::Cancel), [1, 1]), (ANNA, purge(), [1, 0])] {
         let mut owners = start.clone();
         // The announcement outlasts its merger.
         owners.run(ALPHA, owners.report(task, Report::Interrupted { why: "it crashed".into() }));
-        owners.run(BEN, end);
-        assert_eq!([ANNA, BEN].map(|person| warnings(&owners, person)), [1, 1]);
+        owners.run(sender, end);
+        assert_eq!([ANNA, BEN].map(|person| warnings(&owners, person)), told);
         owners.send(ALPHA, owners.publishing(task, Some(BRANCH))).unwrap_err();
-        owners.run(BEN, purge());
+        owners.run(ANNA, purge());
         assert!(tasks::steps(&owners.store, task).any(|it| it.unwrap().text.contains(BRANCH)));
     }
 }
@@ -89,7 +89,7 @@ fn only_refusals_with_the_same_cause_share_an_alert() {
     for why in ["over quota by 12 kB", "no secrets", "over quota by 340 kB"] {
         let task = queue(&mut owners);
         let words = format!("origin refused the push to nexus/task-{task}: {why}");
-        decide(&mut owners, task, Verdict::Refused(words.into()));
+        decide(&mut owners, task, Verdict::Refused(Problem::new(Cause::PushRefused, words)));
     }
     let alerts = repos::alerts(&owners.store).unwrap();
     let [alert] = alerts.as_slice() else { panic!("{alerts:?}") };

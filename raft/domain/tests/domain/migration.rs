@@ -13,8 +13,9 @@ use nexus_domain::migrate::{self, Migration};
 use nexus_domain::tasks::{self, Stage, StepDetail, StepKind, Workflow};
 use nexus_domain::testing::{self, Sequence};
 use nexus_domain::{
-    Cause, MemoryStore, NodeId, Overlay, RequestId, STATE_VERSION, Store, TaskId, cluster, codec,
-    conversations, digest, due, events, invariants, mail, meetings, repos, requests, saved_entries,
+    Actor, Cause, MemoryStore, NodeId, Overlay, RequestId, STATE_VERSION, Stamp, Store, TaskId,
+    cluster, conversations, digest, due, events, invariants, mail, meetings, repos, requests,
+    saved_entries,
 };
 
 use crate::logs::owners::{ALPHA, Owners};
@@ -96,9 +97,19 @@ impl Fixture {
 
 /// Returns whether an entry that was just applied has succeeded or is saved.
 fn is_kept(state: &MemoryStore, index: u64, bytes: &[u8]) -> bool {
-    let entry = codec::decode_entry(index, bytes).unwrap();
-    let proposal = &entry.proposal;
-    let reply = requests::reply(state, &proposal.actor, entry.stamp.node, &proposal.request);
+    /// The start of a proposal, whose command may be a retired one.
+    #[derive(minicbor::Decode)]
+    struct Header {
+        #[n(1)]
+        request: RequestId,
+        #[n(2)]
+        actor: Actor,
+    }
+
+    let mut decoder = minicbor::Decoder::new(bytes.split_at(1).1);
+    let stamp: Stamp = decoder.decode().unwrap();
+    let Header { request, actor } = decoder.decode().unwrap();
+    let reply = requests::reply(state, &actor, stamp.node, &request);
     reply.unwrap().is_some() || saved_entries::entry(state, index).unwrap().is_some()
 }
 
@@ -161,9 +172,9 @@ fn pending_state_keeps_its_old_version_and_its_messages() {
 
 #[test]
 fn current_and_damaged_states_are_refused() {
-    let current = Owners::start().store;
+    let mut current = Owners::start().store;
     assert!(Migration::new(&current).unwrap_err().what.contains("cannot be migrated"));
-    assert!(migrate::finish(&mut current.clone(), 99).is_err());
+    assert!(migrate::finish(&mut current, 99).is_err());
 
     let mut damaged = case("queued").state();
     let (task, _) = damaged.rows().find(|(key, _)| key[0] == 0x50).unwrap();
@@ -182,7 +193,8 @@ fn current_and_damaged_states_are_refused() {
 fn large_table_takes_several_steps_and_loses_no_row() {
     let mut state = case("meeting").state();
     let (key, value) = state.rows().find(|(key, _)| key[0] == 0x45).unwrap();
-    let (key, value) = (key.clone(), value.clone());
+    let key = key.clone();
+    let value = value.clone();
     let meeting = &key[..key.len() - "claude:ada\0\x01".len()];
     let members: Vec<_> = (0..5_000).map(|number| format!("codex:{number}")).collect();
     for member in &members {
@@ -198,7 +210,7 @@ fn large_table_takes_several_steps_and_loses_no_row() {
 #[test]
 fn retired_merge_reports_finish_the_same_tasks() {
     // In the others, today's rules want consent or refuse a step on the way.
-    let names = ["conflict", "from_task_to_head", "pull_request", "pushed_by_hand", "reopened"];
+    let names = ["conflict", "from_task_to_head", "pushed_by_hand", "reopened"];
     let whole = |it: &&Fixture| names.iter().any(|name| it.name == format!("whole/repos/{name}"));
     let mut fixtures: Vec<_> = FIXTURES.iter().filter(whole).collect();
     assert_eq!(fixtures.len(), names.len());
@@ -214,7 +226,7 @@ fn retired_merge_reports_finish_the_same_tasks() {
 #[test]
 fn old_push_moves_the_head_and_old_pull_request_is_not_followed() {
     let target = target(&case("pushed").converted());
-    assert_eq!((target.head.commit.0, target.pushes), ("5".repeat(40), None));
+    assert_eq!((target.head.commit.0, target.pushes), ("5".repeat(40), vec![]));
 
     let code = work(&case("pull_request").converted(), 1).code.unwrap();
     assert_eq!(code.pull_request.as_deref(), Some("https://example.org/pull/1"));
@@ -237,7 +249,7 @@ fn refused_entry_is_saved_until_a_retry_succeeds_and_leaves_the_inbox_once_seen(
     let [saved] = saved_entries::list(&state, 0, 10).unwrap().try_into().unwrap();
     assert_eq!((saved.kind.as_str(), saved.caller.as_deref()), ("board_offer", Some("person:pia")));
     assert!(saved.text.contains("\n/other\n"), "{}", saved.text);
-    assert!(saved.refusal.contains("another folder is offered"), "{}", saved.refusal);
+    assert!(saved.refusal.contains("`task offer` no longer"), "{}", saved.refusal);
     assert_eq!((saved.index, &saved.bytes), (fixture.tail[0].0, &*fixture.tail[0].1));
     assert_eq!(saved_entries::list(&state, saved.index, 10), Ok(vec![]));
 
@@ -313,4 +325,32 @@ fn first_name_of_an_own_machine_is_hidden_and_its_messages_reach_the_owner() {
 
     let mut all = mail::all(&state).map(Result::unwrap);
     assert!(all.any(|(to, _, text)| to == "person:anna" && text.as_deref() == Some("Lunch?")));
+}
+
+#[test]
+fn workers_of_offers_end_and_their_open_tasks_name_their_worktrees() {
+    for fixture in FIXTURES.iter() {
+        let state = fixture.converted();
+        for (node, config) in tasks::worker_configs(&state).unwrap() {
+            for offer in config.offers {
+                assert!(repos::workers(&state, &offer.repo).unwrap().contains(&node));
+            }
+        }
+
+        let in_stage = |stage| tasks::in_stage(&state, stage).map(Result::unwrap);
+        for task in in_stage(Stage::InProgress).chain(in_stage(Stage::Ready)) {
+            let work = task.settings().unwrap();
+            assert!(work.started.is_none() || work.repo().is_some(), "{}", fixture.name);
+        }
+    }
+
+    // Task 1 has commits, task 2 has none, and task 3 is in review.
+    let state = case("offers").converted();
+    for task in [1, 2] {
+        let why = work(&state, task).attention_reason.unwrap();
+        assert!(why.contains(&format!("on alpha, on the branch nexus/task-{task}-")), "{why}");
+    }
+    let submitted = work(&state, 3);
+    assert_eq!(submitted.stage, Stage::Review);
+    assert!(submitted.code.unwrap().result.is_some());
 }

@@ -110,7 +110,7 @@ fn removal_needs_trust_or_the_approve_permission_or_a_lost_machine() {
         owners.register(person);
         owners.run(machine, claim(person.1));
     }
-    owners.refuse(BETA, remove(gamma), "`nexus node remove gamma --lost`");
+    owners.refuse(BETA, remove(gamma), "`nexus machine remove gamma --lost`");
     owners.refuse(BETA, remove(TEMPORARY), "runner does not trust this machine");
     owners.run(ALPHA, remove(TEMPORARY));
 

@@ -85,7 +85,7 @@ fn task_resumes_on_its_machine_without_a_used_try() {
     resume(&mut owners, ANNA);
     let after = work(&owners, task);
     assert_eq!((after.stage, &after.started), (Stage::InProgress, &before.started));
-    assert_eq!((after.former.len(), after.refusals, after.check_failures), (0, 0, None));
+    assert_eq!((after.former.len(), after.refusals, after.check_failures), (0, 0, 0));
 }
 
 #[test]

@@ -119,6 +119,7 @@ fn only_a_question_mark_or_the_senders_word_opens_a_question() {
     owners.run(WORKER, message(PEER.1, "Name the fee.", Some(true)));
     send(&mut owners, CLEARED, PEER, "Which fee?");
     assert_eq!([awaited_by(&owners, WORKER), awaited_by(&owners, CLEARED)], [[PEER.1], [PEER.1]]);
+}
 
 #[test]
 fn loop_stops_waking_and_tells_a_person_once() {

@@ -18,7 +18,7 @@ const CASES: u32 = 24;
 const SEEDS: std::ops::Range<u64> = 7..28;
 
 /// The commands that must be done in them.
-const DONE: [&str; 138] = [
+const DONE: [&str; 136] = [
     "pause_work",
     "resume_work",
     "consent_trust",
@@ -109,7 +109,6 @@ const DONE: [&str; 138] = [
     "board_create",
     "board_move",
     "board_saw",
-    "board_offer",
     "board_limit",
     "board_rest",
     "board_edit",
@@ -118,7 +117,6 @@ const DONE: [&str; 138] = [
     "board_comment",
     "repo_add",
     "repo_remove",
-    "repo_attach",
     "repo_set_agents",
     "repo_move_head",
     "repo_push_result",

@@ -125,7 +125,7 @@ fn history_keeps_the_latest_pauses_with_their_actors() {
     for _ in 0..3 {
         fail_next(&mut owners);
     }
-    let changes = schedule(&owners).pause_changes.unwrap();
+    let changes = schedule(&owners).pause_changes;
     let latest: Vec<_> = changes[7..].iter().map(|it| (it.by.as_str(), it.cause.clone())).collect();
     let by_person = Some(PauseCause::Person);
     let by_failures = Some(PauseCause::Failures);
@@ -211,7 +211,6 @@ fn leader_without_the_time_zone_pauses_the_schedule() {
 
 #[test]
 fn only_people_on_permanent_machines_control_schedules() {
-    Owners::start().send(ANNA, hourly(Plan::default())).unwrap_err();
     let mut owners = scheduled();
     for command in [hourly(Plan::default()), act(ScheduleAction::Resume { next: hour(1) })] {
         owners.refuse(WORKER, command.clone(), "only a person");

@@ -94,7 +94,7 @@ fn temporary_machine_is_refused_exactly_these_commands() {
         profile_add profile_set profile_remove profile_set_reviewer
         repo_move_head repo_follow repo_set_origin repo_drop_rescued repo_pull_request
         repo_revert repo_purge repo_choose_origin repo_rename_target remove_lost set_owner
-        set_away board_edit_comment begin_trip set_always_on share_owner merge_person
+        set_away board_edit_comment begin_trip set_always_on share_owner
         pause_work resume_work";
     assert_eq!(refused, names(expected));
 }
@@ -279,7 +279,7 @@ fn only_a_listed_machine_changes_the_approvers_unless_all_have_left() {
     owners.refuse(ANNA, approved_by(ANNA), "change its approvers");
     owners.refuse(ANNA, configure(RepoSettings::default()), "change its approvers");
     let task = owners.submit(ANNA, None);
-    owners.run(ALPHA, Command::Cluster(ClusterCommand::Remove { node: BETA.0 }));
+    owners.run(ALPHA, Command::Cluster(ClusterCommand::RemoveLost { node: BETA.0 }));
     owners.refuse(ANNA, step(task, Move::Accept), "their machines have left");
     owners.run(ANNA, approved_by(ANNA));
     owners.run(ANNA, step(task, Move::Accept));

@@ -1,12 +1,15 @@
 //! To-dos, priorities and keys.
 
-use nexus_domain::command::board::{Comment, Edit, Move, Offer, Plan, Priority};
+use nexus_domain::command::board::{Comment, Edit, Move, Plan, Priority};
+use nexus_domain::command::repos::AddRepo;
 use nexus_domain::command::tasks::{Expected, TaskChange, TaskStatus};
 use nexus_domain::command::{BoardCommand, Command, SystemCommand, TaskCommand};
 use nexus_domain::tasks::{self, Stage, Task};
 use nexus_domain::{Reply, TaskId, due, invariants};
 
-use crate::logs::owners::{ALPHA, ANNA, BEN, BETA, GUEST, Owners, TEMPORARY, TOKEN, WORKER, step};
+use crate::logs::owners::{
+    ALPHA, ANNA, BEN, BETA, GUEST, Owners, TEMPORARY, TOKEN, WORKER, add, holding, step,
+};
 
 fn to_do() -> Command {
     let title = Some("Buy a domain".into());
@@ -117,11 +120,7 @@ fn scheduler_takes_higher_priority_first_and_then_older() {
     let edit = Box::new(Edit { priority: Some(Urgent), ..Edit::default() });
     // Another machine's change of the priority needs no consent.
     owners.run(BEN, Command::Board(BoardCommand::Edit { task: TaskId(5), epoch: None, edit }));
-    let project = "shop".into();
-    let folder = "/shop".into();
-    let agent = "codex".into();
-    let offer = Offer { project, folder, agent, max_agents: 1, ..Offer::default() };
-    owners.run(ANNA, Command::Board(BoardCommand::Offer(offer)));
+    owners.run(ANNA, add(AddRepo { max_agents: 1, ..holding() }));
     for id in [5, 3, 4, 2, 1] {
         run_scheduler(&mut owners);
         assert_eq!(task(&owners, id).stage(), Stage::InProgress, "task {id}");

@@ -1,9 +1,9 @@
 //! Trips with a duration, the machine that stays on, and one person for a
 //! person's own machines.
 
+use nexus_domain::cluster;
 use nexus_domain::command::presence::{NodeChange, NodeState};
 use nexus_domain::command::{ClusterCommand, Command, ConversationCommand};
-use nexus_domain::cluster;
 
 use crate::logs::owners::{ALPHA, ANNA, BETA, Owners, TEMPORARY};
 use crate::logs::ownership::{claim, start};
@@ -33,7 +33,7 @@ fn machine_may_give_the_vote_away_but_needs_trust_to_take_it() {
     let mut owners = start();
     let chosen = |owners: &Owners| {
         let members = cluster::members(&owners.store).unwrap().into_iter();
-        members.filter(|it| it.is_always_on.is_some()).map(|it| it.id).collect::<Vec<_>>()
+        members.filter(|it| it.is_always_on).map(|it| it.id).collect::<Vec<_>>()
     };
     owners.refuse(ALPHA, always_on(TEMPORARY), "--learner");
     owners.refuse(BETA, always_on(BETA), "does not trust it");

@@ -5,14 +5,17 @@
 
 use std::path::Path;
 
-use data_encoding::HEXLOWER;
 use nexus_domain::{MemoryStore, codec, testing};
 use nexus_raft::fuzzing::{check_message, sample_messages};
 use nexus_transport::fuzzing::{check_handshake, read_frames, sample_greeting, write_frames};
 
 use super::backups::golden_manifest;
-use crate::input::{join, text};
-use crate::sandbox::read_files;
+use crate::input::join;
+
+/// The number of generated logs among the seeds.
+const SEED_LOGS: u64 = 16;
+/// The length of each of those logs.
+const SEED_ENTRIES: usize = 100;
 
 const FRAME_BYTES_MAX: usize = 1 << 20;
 
@@ -60,13 +63,13 @@ fn check_log(entries: &[&[u8]]) -> bool {
     })
 }
 
-pub(crate) fn seeds(root: &Path) -> Vec<Vec<u8>> {
-    let goldens = read_files(&root.join("raft/domain/tests/golden"));
-    let logs = goldens.iter().filter(|(path, _)| path.to_string_lossy().ends_with("log.hex"));
-    let entry = |line: &str| HEXLOWER.decode(line.rsplit(' ').next()?.as_bytes()).ok();
-    let logs: Vec<Vec<_>> =
-        logs.map(|(_, log)| text(log).lines().filter_map(entry).collect()).collect();
-    let first = logs.iter().flatten().next().expect("the golden logs have entries");
+pub(crate) fn seeds(_root: &Path) -> Vec<Vec<u8>> {
+    let log = |seed| {
+        let entries = testing::Sequence::new(seed).take(SEED_ENTRIES);
+        entries.map(|entry| codec::encode_entry(&entry.stamp, &entry.proposal)).collect()
+    };
+    let logs: Vec<Vec<_>> = (1..=SEED_LOGS).map(log).collect();
+    let first = logs.iter().flatten().next().expect("the logs have entries");
     let messages = sample_messages(first, &golden_manifest());
     let mut seeds = vec![
         join(&[b"handshake", &sample_greeting()]),

@@ -30,7 +30,7 @@ pub(super) async fn sync(machine: &Machine) -> Result<(), String> {
     machine.world().commits.store(machine.id(), &tip);
     let mut accepted = Vec::new();
     let mut lost = Vec::new();
-    for batch in target.pushes.unwrap_or_default() {
+    for batch in target.pushes {
         if machine.is_ancestor(&batch.tip.commit, &tip) {
             accepted.push(batch.tip.commit);
         } else if batch.onto != tip {

@@ -2,7 +2,7 @@
 
 use nexus_contract::approvals::PATH_APPROVALS;
 use nexus_tests::approval::Dialog;
-use nexus_tests::process::{Node, wait_upgraded};
+use nexus_tests::process::Node;
 use serde_json::{Value, json};
 
 use crate::agents::remote::pair;
@@ -25,7 +25,6 @@ async fn answer(node: &Node, request: Value) -> bool {
 async fn only_the_first_of_two_answers_counts_with_its_rule_or_reason() {
     let (desk, sofa) = pair().await;
     let desk = &desk.node;
-    wait_upgraded(desk).await;
     for round in 0..ROUNDS {
         let id = format!("a{round:02}");
         let session = format!("session-{round}");

@@ -3,7 +3,7 @@
 use nexus_tests::agent::SESSION;
 use nexus_tests::browser::Browser;
 use nexus_tests::call::Caller;
-use nexus_tests::process::{Node, TIMEOUT, text, wait_upgraded};
+use nexus_tests::process::{Node, TIMEOUT, text};
 use nexus_tests::terminal::Terminal;
 use nexus_tests::{skip, wait};
 use serde_json::{Value, json};
@@ -21,12 +21,11 @@ async fn unattended_machine_uses_its_settings_and_remote_approvers() {
     assert!(desk.node.nexus(&["agents"]).await.stderr.contains("an unknown machine: sofa"));
     let sofa = sofa(&desk.node).await;
     let lap = guest("lap", &desk.node).await;
-    wait_upgraded(&desk.node).await;
     let listed = desk.node.nexus(&["agents"]).await.success().stdout;
     assert!(listed.contains("Granted to sofa here: approve, from agentRights"), "{listed}");
     assert!(desk.node.nexus(&["access", "deny", "sofa"]).await.stderr.contains("agentRights"));
     let answer = async |node: &Node, words: &[&str]| {
-        node.nexus(&[&["agents"], words, &["--on", "desk"]].concat()).await
+        node.nexus(&[&["access"], words, &["--on", "desk"]].concat()).await
     };
     let unasked = answer(&sofa, &["allow", "lap", "read"]).await;
     assert!(unasked.stderr.contains("no pending access request from lap"), "{unasked}");
@@ -67,7 +66,6 @@ async fn approver_grants_others_in_the_web_ui_but_not_themselves() {
     let desk = Desk::start().await;
     let sofa = sofa(&desk.node).await;
     let lap = guest("lap", &desk.node).await;
-    wait_upgraded(&desk.node).await;
     let _ended = desk.node.nexus(&["access", "allow", "person:anna", "read"]).await.success();
     let prompt = |by: &str| json!({"agent": "claude", "text": "x", "device": "desk", "by": by});
     assert_eq!(outcome(&lap, "send", prompt("person:anna")).await, "not_allowed");
@@ -115,7 +113,6 @@ async fn request_for_steer_needs_a_confirmation_in_the_web_ui() {
 #[tokio::test(flavor = "multi_thread")]
 async fn confirm_orders_requires_approval_to_send_and_stop() {
     let desk = Desk::with(json!({"confirmOrders": true})).await;
-    wait_upgraded(&desk.node).await;
     let caller = Caller::Codex("other".to_owned());
     let call = async |input: &Value, request| {
         desk.node.http().call_as(&caller, "coding_agents", input.clone(), Some(request)).await
@@ -169,7 +166,6 @@ async fn owner_grants_or_denies_access_in_the_web_ui() {
     };
     let desk = Desk::start().await;
     let sofa = sofa(&desk.node).await;
-    wait_upgraded(&desk.node).await;
     browser.open(&text(&desk.node.nexus(&["open", "--as", "ben", "--json"]).await.json()["url"]));
     let mut press = |button: &str| {
         browser.click(&format!("#inbox > [id^=access-] button[value={button}]"));
@@ -206,7 +202,7 @@ async fn a_prompt_in_a_terminal_waits_for_the_answer_to_its_request() {
         let terminal = Terminal::start(&node.command_of("/bin/sh".as_ref(), &arguments));
         terminal.shows("Waiting for the answer").await;
         assert_eq!(get(&desk.node, "/api/coding").await["runs"], json!([]));
-        drop(desk.node.nexus(&[&["agents"], answer].concat()).await.success());
+        drop(desk.node.nexus(&[&["access"], answer].concat()).await.success());
         terminal.shows(outcome).await;
     }
 }

@@ -1,7 +1,7 @@
 //! `nexus inbox` lists the same items as the web UI, until they are settled.
 
 use nexus_tests::call::Caller;
-use nexus_tests::process::{TIMEOUT, text, wait_upgraded};
+use nexus_tests::process::{TIMEOUT, text};
 use nexus_tests::wait;
 use nexus_tests::web::Session;
 use serde_json::json;
@@ -11,7 +11,6 @@ use crate::agents::Desk;
 #[tokio::test(flavor = "multi_thread")]
 async fn the_inbox_lists_approvals_and_reviews() {
     let desk = Desk::start().await;
-    wait_upgraded(&desk.node).await;
     let anna = async |words: &[&str]| {
         desk.node.nexus(&[words, &["--as", "anna"]].concat()).await.success()
     };

@@ -1,6 +1,5 @@
 //! Notifications about approvals and access requests, which the agents' own machine sends.
 
-use nexus_tests::process::wait_upgraded;
 use nexus_tests::webhook::Webhook;
 
 use crate::agents::{Desk, sofa};
@@ -9,8 +8,6 @@ use crate::agents::{Desk, sofa};
 async fn approval_is_sent_without_its_command_to_those_who_may_answer() {
     let desk = Desk::start().await;
     let sofa = sofa(&desk.node).await;
-    wait_upgraded(&desk.node).await;
-    wait_upgraded(&sofa).await;
     let anna = Webhook::start(&[]).await;
     let ben = Webhook::start(&[]).await;
     let _added = desk.node.nexus(&["notify", "add", &anna.url, "--as", "anna"]).await.success();

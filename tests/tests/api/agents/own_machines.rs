@@ -1,17 +1,11 @@
 //! `nexus invite --mine` grants `steer` between one person's machines, and to no other machine.
 
-use nexus_tests::process::{Node, TIMEOUT, text, wait_upgraded};
+use nexus_tests::process::{Node, TIMEOUT, text};
 use nexus_tests::terminal::Terminal;
 use nexus_tests::{skip, wait};
 use serde_json::Value;
 
 use crate::agents::get;
-
-async fn first(name: &str) -> Node {
-    let node = Node::bootstrap(name).await;
-    wait_upgraded(&node).await;
-    node
-}
 
 /// Joins a machine that does not vote, so that it can go offline.
 async fn own(name: &str, inviter: &Node) -> Node {
@@ -49,7 +43,7 @@ async fn wait_for_grants(node: &Node, expected: &[&str]) {
 
 #[tokio::test(flavor = "multi_thread")]
 async fn three_own_machines_need_no_manual_grant() {
-    let desk = first("desk").await;
+    let desk = Node::bootstrap("desk").await;
     let lap = own("lap", &desk).await;
     assert!(lap.log().contains("Granted steer to desk."), "{}", lap.log());
     let pi = own("pi", &lap).await;
@@ -72,7 +66,7 @@ async fn three_own_machines_need_no_manual_grant() {
 
 #[tokio::test(flavor = "multi_thread")]
 async fn nothing_is_granted_unless_both_machines_say_mine() {
-    let desk = first("desk").await;
+    let desk = Node::bootstrap("desk").await;
     // An open invite with `--mine` must not apply to a machine that used another code.
     let unused = desk.invite(&["--learner", "--mine"]).await;
     assert!(text(&unused["command"]).ends_with(" --mine"), "{unused}");
@@ -98,7 +92,7 @@ async fn nothing_is_granted_unless_both_machines_say_mine() {
 
 #[tokio::test(flavor = "multi_thread")]
 async fn a_denied_own_machine_is_never_granted_again() {
-    let mut desk = first("desk").await;
+    let mut desk = Node::bootstrap("desk").await;
     let lap = own("lap", &desk).await;
     let pi = own("pi", &desk).await;
     wait_for_grants(&lap, &["desk steer", "pi steer"]).await;
@@ -117,7 +111,7 @@ async fn a_denied_own_machine_is_never_granted_again() {
 
 #[tokio::test(flavor = "multi_thread")]
 async fn a_removed_own_machine_passes_nothing_on_to_its_name() {
-    let desk = first("desk").await;
+    let desk = Node::bootstrap("desk").await;
     let mut lap = own("lap", &desk).await;
     wait_for_grants(&desk, &["lap steer"]).await;
     lap.terminate().await;
@@ -130,7 +124,7 @@ async fn a_removed_own_machine_passes_nothing_on_to_its_name() {
 
 #[tokio::test(flavor = "multi_thread")]
 async fn own_machines_that_were_offline_catch_up() {
-    let mut desk = first("desk").await;
+    let mut desk = Node::bootstrap("desk").await;
     let mut lap = own("lap", &desk).await;
     wait_for_grants(&lap, &["desk steer"]).await;
     let invite = lap.invite(&["--learner", "--mine"]).await;
@@ -150,7 +144,7 @@ async fn own_machines_that_were_offline_catch_up() {
 
 #[tokio::test(flavor = "multi_thread")]
 async fn mine_implies_voter_unless_a_role_is_given() {
-    let desk = first("desk").await;
+    let desk = Node::bootstrap("desk").await;
     assert_eq!(desk.invite(&["--mine"]).await["role"], "voter");
     assert_eq!(desk.invite(&["--mine", "--learner"]).await["role"], "learner");
 }
@@ -160,7 +154,7 @@ async fn an_invite_on_a_terminal_asks_whose_machine_it_is() {
     if let Some(why) = Terminal::missing() {
         return skip("the question of nexus invite", why);
     }
-    let desk = first("desk").await;
+    let desk = Node::bootstrap("desk").await;
     let binary = nexus_tests::command::binary();
     let script = "\"$0\" invite; echo ended $?; read -r line";
     for (keys, is_mine) in [(&["Enter"][..], false), (&["y", "Enter"][..], true)] {

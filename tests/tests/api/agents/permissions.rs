@@ -5,7 +5,7 @@ use std::path::PathBuf;
 use nexus_tests::agent::{SESSION, repository};
 use nexus_tests::browser::Browser;
 use nexus_tests::call::Caller;
-use nexus_tests::process::{Node, TIMEOUT, text, wait_upgraded};
+use nexus_tests::process::{Node, TIMEOUT, text};
 use nexus_tests::{skip, wait};
 use serde_json::{Value, json};
 
@@ -15,7 +15,6 @@ use crate::agents::{Desk, get, outcome, sofa, wait_for_run};
 async fn pair() -> (Desk, Node) {
     let desk = Desk::start().await;
     let sofa = sofa(&desk.node).await;
-    wait_upgraded(&desk.node).await;
     (desk, sofa)
 }
 
@@ -306,7 +305,7 @@ async fn both_machines_audit_requests_but_not_answers() {
     }
     let noted = async |node: &Node| {
         wait::until("the end of the run", TIMEOUT, async || {
-            let notes = node.nexus(&["agents", "audit", "--json"]).await.json()["entries"].take();
+            let notes = node.nexus(&["access", "audit", "--json"]).await.json()["entries"].take();
             if notes.to_string().contains(r#""end""#) { Ok(notes) } else { Err(notes) }
         })
         .await
@@ -344,7 +343,7 @@ async fn both_machines_audit_requests_but_not_answers() {
         let file = std::fs::read_to_string(node.data().join("coding/audit.jsonl")).unwrap();
         assert!(sent["at"].is_string() && !file.contains("Looking") && !file.contains("secret"));
     }
-    assert!(desk.node.nexus(&["agents", "audit"]).await.success().stdout.contains("person:anna"));
+    assert!(desk.node.nexus(&["access", "audit"]).await.success().stdout.contains("person:anna"));
 }
 
 #[tokio::test(flavor = "multi_thread")]

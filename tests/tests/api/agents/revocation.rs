@@ -1,7 +1,7 @@
 //! Grants end when they should, and damaged local files neither extend them nor get lost.
 
 use nexus_tests::agent::{Home, SESSION};
-use nexus_tests::process::{Node, TIMEOUT, text, wait_upgraded};
+use nexus_tests::process::{Node, TIMEOUT, text};
 use nexus_tests::wait;
 use serde_json::{Value, json};
 
@@ -32,7 +32,6 @@ async fn is_deleted(desk: &Desk, file: &str) {
 #[tokio::test(flavor = "multi_thread")]
 async fn expiries_in_the_local_file_move_into_the_log() {
     let mut desk = Desk::start().await;
-    wait_upgraded(&desk.node).await;
     allow(&desk.node, &["person:ben", "steer"]).await;
     allow(&desk.node, &["person:eve", "steer"]).await;
     let expiry = |until: u64| json!({"until": until, "before": "read", "by": "person:anna"});
@@ -66,7 +65,6 @@ async fn damaged_files_are_kept_and_reported() {
 async fn a_person_can_be_bound_to_a_machine_and_removal_stops_its_runs() {
     let desk = Desk::start().await;
     let sofa = sofa(&desk.node).await;
-    wait_upgraded(&desk.node).await;
     let prompt = |by: &str| json!({"agent": "claude", "text": "x", "device": "desk", "by": by});
     assert!(!allow(&desk.node, &["person:ben@Sofa", "steer"]).await.contains("any machine"));
     assert_eq!(grants(&desk.node).await[0]["who"], "person:ben@sofa");
@@ -124,7 +122,6 @@ async fn a_temporary_grant_expires_without_a_quorum() {
     let mut desk = Node::with("desk", home.setup());
     desk.join_via(&voter, &["--learner"]).await;
     let sofa = sofa(&voter).await;
-    wait_upgraded(&desk).await;
     allow(&desk, &["sofa", "steer", "--for", "1h"]).await;
     let (_, path) = start_run(&sofa).await;
     allow(&desk, &["sofa", "steer", "--for", "3s"]).await;

@@ -1,7 +1,7 @@
 //! With `localTrust: open`, a caller without the token is an agent and nothing more.
 
 use nexus_tests::call::Caller;
-use nexus_tests::process::{Node, wait_upgraded};
+use nexus_tests::process::Node;
 use serde_json::{Value, json};
 
 use crate::agents::{Desk, get};
@@ -16,7 +16,6 @@ async fn post(node: &Node, path: &str, body: &Value) -> u16 {
 async fn without_the_token_nobody_is_a_person_or_starts_an_agent() {
     let desk = Desk::with(json!({"localTrust": "open"})).await;
     let node = &desk.node;
-    wait_upgraded(node).await;
     let call = async |by: &Caller, tool: &str, args: Value| {
         post(node, "/api/tools/call", &by.body(tool, &args, None)).await
     };

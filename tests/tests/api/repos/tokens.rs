@@ -7,7 +7,7 @@ use nexus_contract::client_url::ClientUrl;
 use nexus_tests::api::tokens::{TokenClient, url_of};
 use nexus_tests::api::{call, codex};
 use nexus_tests::command::{self, Output};
-use nexus_tests::process::{Node, TIMEOUT, wait_upgraded};
+use nexus_tests::process::{Node, TIMEOUT};
 use nexus_tests::wait;
 use serde_json::{Value, json};
 
@@ -45,7 +45,6 @@ async fn token_clones_and_pushes_over_the_socket_and_the_lan_and_its_result_land
     let mut lap = machine("lap");
     init(&desk.shop).await;
     desk.node.start(&[]).await;
-    wait_upgraded(&desk.node).await;
     lap.node.join_as_colleague(&desk.node, &["--learner"]).await;
     assert_succeeded(&desk.add(&["--max-agents", "0", "--check", "true"]).await);
     let add = ["task", "add", "Add a cart", "-c", "it works", "--project", "shop", "--as", "anna"];

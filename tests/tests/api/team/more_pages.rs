@@ -36,11 +36,10 @@ async fn activity_of_a_new_cluster_has_no_upgrades_or_internals() {
     let session = sign_in(&node).await;
     let page = session.get("/activity").await.1;
     assert_has(&page, "The cluster was created");
-    for hidden in ["from version", "voters", "async"] {
+    for hidden in ["voters", "async"] {
         assert!(!page.contains(hidden), "{hidden}: {page}");
     }
     assert_has(&session.get("/activity?show=all").await.1, "A member joined “dev”");
-    assert_has(&session.get("/activity?action=cluster.upgrade").await.1, "from version 1 to 2");
 }
 
 #[tokio::test(flavor = "multi_thread")]

@@ -1,7 +1,7 @@
 //! Gates, mentions, focus, closing and votes.
 
 use futures::future::join_all;
-use nexus_tests::process::{three_voters, wait_upgraded};
+use nexus_tests::process::three_voters;
 use serde_json::json;
 
 use crate::team::{Agent, anna, assert_has, desk};
@@ -9,7 +9,6 @@ use crate::team::{Agent, anna, assert_has, desk};
 #[tokio::test(flavor = "multi_thread")]
 async fn fifty_agents_on_three_nodes_get_six_turns_after_a_person() {
     let nodes = three_voters(["desk", "lap", "box"]).await;
-    wait_upgraded(&nodes[0]).await;
     let names: Vec<String> = (0..50).map(|number| format!("agent{number}")).collect();
     let all: Vec<_> =
         names.iter().zip(nodes.iter().cycle()).map(|(name, at)| Agent(at, name)).collect();

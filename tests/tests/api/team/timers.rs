@@ -1,6 +1,6 @@
 //! Timers fire exactly once across a leader change.
 
-use nexus_tests::process::{TIMEOUT, three_voters, wait_upgraded};
+use nexus_tests::process::{TIMEOUT, three_voters};
 use nexus_tests::wait;
 use serde_json::json;
 
@@ -9,7 +9,6 @@ use crate::team::{Agent, anna, assert_has};
 #[tokio::test(flavor = "multi_thread")]
 async fn reminders_promises_and_decisions_outlive_the_leader() {
     let [mut leader, lap, _box] = three_voters(["desk", "lap", "box"]).await;
-    wait_upgraded(&lap).await;
     let one = Agent::start(&lap, "one").await;
     anna(&lap, &["task", "add", "Mend it", "-c", "it shuts", "--assignee", "one"]).await;
     anna(&lap, &["task", "promise", "1", "3s", "--ask", "one"]).await;

@@ -1,12 +1,21 @@
 //! Workers, which start agents for tasks. The agent is a script; `clients/agents/board.rs` uses the
 //! real ones.
 
-use nexus_tests::agent::{Home, git, repository};
-use nexus_tests::process::{Node, TIMEOUT, text, wait_upgraded};
+use std::path::{Path, PathBuf};
+
+use nexus_tests::agent::{Home, repository};
+use nexus_tests::process::{Node, TIMEOUT, text};
 use nexus_tests::wait;
 use serde_json::json;
 
 use crate::team::{Agent, anna, assert_has, wait_for_stage};
+
+/// Makes the node a worker whose results stay on their branches.
+async fn add(node: &Node, shop: &Path) {
+    // The agent waits for a file outside its workspace.
+    let options = ["--land", "branch", "--check", "", "--sandbox=false"];
+    anna(node, &[&["repo", "add", shop.to_str().unwrap()][..], &options].concat()).await;
+}
 
 /// Waits until an agent is at work on a task, and returns its run.
 async fn wait_for_run(node: &Node, task: &str) -> String {
@@ -14,8 +23,7 @@ async fn wait_for_run(node: &Node, task: &str) -> String {
         let run = node.http().get("/api/coding").await.unwrap()["runs"][0].clone();
         let is_it =
             run["status"] == "running" && text(&run["text"]).starts_with(&format!("Task {task}:"));
-        let has_begun =
-            is_it && std::path::Path::new(&text(&run["workspace"])).join("done.txt").exists();
+        let has_begun = is_it && Path::new(&text(&run["workspace"])).join("done.txt").exists();
         if has_begun { Ok(text(&run["id"])) } else { Err(run) }
     })
     .await
@@ -27,14 +35,8 @@ async fn worker_respects_its_agent_limit_and_resumes_after_restart() {
     let shop = home.path().join("shop");
     let mut node = Node::with("desk", home.setup());
     node.start(&[]).await;
-    wait_upgraded(&node).await;
-    let offer = ["task", "offer", shop.to_str().unwrap()];
-    assert_has(&node.nexus(&offer).await.stderr, "is not in a git repository");
     repository(&shop).await;
-    let cursor = node.nexus(&[&offer[..], &["--agent", "cursor"]].concat()).await;
-    assert_has(&cursor.stderr, "cannot be restricted to a task's worktree");
-    let offered = node.nexus(&[&offer[..], &["--as", "anna"]].concat()).await.success();
-    assert_has(&offered.stderr, "run commands on this machine");
+    add(&node, &shop).await;
     let unasked = json!({"title": "Of an agent", "criteria": ["x"]});
     Agent(&node, "one").call("create_task", unasked).await;
     for title in ["Stopped", "Cancelled", "Finished"] {
@@ -54,12 +56,7 @@ async fn worker_respects_its_agent_limit_and_resumes_after_restart() {
     assert_eq!(shown["task"]["board"]["epoch"], 1);
     assert_has(&text(&shown["evidence"]["diff"]), "+Task 4\n");
     anna(&node, &["task", "accept", "4"]).await;
-    wait::until("only the worktree of the open task", TIMEOUT, async || {
-        let left = git(&shop, &["worktree", "list"]).await;
-        (left.lines().count() == 2).then_some(()).ok_or(left)
-    })
-    .await;
-    assert_eq!(git(&shop, &["branch", "--list", "nexus/*"]).await.lines().count(), 3);
+    wait_for_stage(&node, "4", "done").await;
     assert!(!shop.join("done.txt").exists());
     // A task that an agent created starts only after a person confirms it.
     wait_for_stage(&node, "1", "ready").await;
@@ -77,8 +74,7 @@ async fn token_limits_apply_per_task_and_per_day() {
     repository(&shop).await;
     let mut node = Node::with("desk", home.setup());
     node.start(&[]).await;
-    wait_upgraded(&node).await;
-    anna(&node, &["task", "offer", shop.to_str().unwrap()]).await;
+    add(&node, &shop).await;
     anna(&node, &["task", "add", "Costly", "-c", "it shuts", "--max-tokens", "50"]).await;
     assert_has(&wait_for_stage(&node, "1", "escalated").await.to_string(), "tokens");
     wait::until("its agent stopped", TIMEOUT, async || {
@@ -98,16 +94,14 @@ async fn token_limits_apply_per_task_and_per_day() {
     wait_for_run(&node, "2").await;
 }
 
-/// Starts a node that offers the repository `shop`, with an agent that does not wait.
-async fn worker(home: &Home) -> (Node, String) {
+/// Starts a node that has added the repository `shop`, with an agent that does not wait.
+async fn worker(home: &Home) -> (Node, PathBuf) {
     let shop = home.path().join("shop");
     repository(&shop).await;
     std::fs::write(home.resume_file(), "").unwrap();
     let mut node = Node::with("desk", home.setup());
     node.start(&[]).await;
-    wait_upgraded(&node).await;
-    let shop = shop.to_str().unwrap().to_owned();
-    anna(&node, &["task", "offer", &shop]).await;
+    add(&node, &shop).await;
     (node, shop)
 }
 
@@ -124,9 +118,10 @@ async fn usage_limit_pauses_the_worker_and_counts_as_no_failure() {
     .await;
     wait_for_stage(&node, "1", "ready").await;
 
-    // A new offer ends the first pause. The second ends by itself, and two failures would escalate.
+    // Adding the repository again ends the first pause. The second ends by itself, and two failures
+    // would escalate.
     home.reach_limit(6);
-    anna(&node, &["task", "offer", &shop]).await;
+    add(&node, &shop).await;
     let shown = wait_for_stage(&node, "1", "review").await;
     assert_eq!(shown["task"]["board"]["epoch"], 3);
     assert_has(&text(&shown["evidence"]["diff"]), "+Task 1\n+Task 1\n+Task 1\n");
@@ -135,33 +130,29 @@ async fn usage_limit_pauses_the_worker_and_counts_as_no_failure() {
 #[tokio::test(flavor = "multi_thread")]
 async fn task_without_a_project_starts_from_the_commit_of_its_dependency() {
     let home = Home::new();
-    let (node, shop) = worker(&home).await;
+    let (node, _) = worker(&home).await;
     anna(&node, &["task", "add", "First", "-c", "it shuts", "--project", "shop"]).await;
     anna(&node, &["task", "add", "Second", "-c", "it shuts", "--after", "1"]).await;
     let shown = wait_for_stage(&node, "1", "review").await;
-    let list = ["branch", "--list", "--format=%(objectname)", "nexus/task-1-*"];
-    let commit = git(std::path::Path::new(&shop), &list).await;
-    assert_has(&shown.to_string(), &format!("on desk: commit {commit:.12}"));
+    let commit = text(&shown["task"]["board"]["code"]["commit"]);
     anna(&node, &["task", "approve", "1"]).await;
     let shown = wait_for_stage(&node, "2", "review").await;
     assert_has(&text(&shown["evidence"]["diff"]), " Task 1\n+Task 2\n");
-    assert_has(&shown.to_string(), &format!("based on {commit:.12}"));
+    assert_eq!(shown["task"]["board"]["code"]["base"], commit);
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn offer_replaces_neither_another_folder_nor_an_added_repository() {
+async fn task_offer_is_refused_and_names_its_replacement() {
     let home = Home::new();
-    let (node, _) = worker(&home).await;
-    let twin = home.path().join("south/shop");
-    let till = home.path().join("till");
-    for folder in [&twin, &till] {
-        repository(folder).await;
-    }
-    let refused = node.nexus(&["task", "offer", twin.to_str().unwrap()]).await;
-    assert_has(&refused.stderr, "this machine already offers");
-    // Two empty first commits of the same second would be one history.
-    git(&till, &["commit", "--amend", "--allow-empty", "-m", "till"]).await;
-    let _added = node.nexus(&["repo", "add", till.to_str().unwrap()]).await.success();
-    let refused = node.nexus(&["task", "offer", till.to_str().unwrap()]).await;
-    assert_has(&refused.stderr, "was added with `nexus repo add` as till");
+    let (node, shop) = worker(&home).await;
+    let refused = node.nexus(&["task", "offer"]).await;
+    assert_eq!(refused.code(), 2, "{refused}");
+    assert_has(&refused.stderr, "`nexus repo add --land branch`");
+
+    let offer = json!({"folder": shop, "agent": "codex", "most": 1});
+    let request = json!({"by": "person:anna", "offer": offer});
+    assert_has(
+        &node.http().post("/api/workshops", &request).await.unwrap_err().to_string(),
+        "offer",
+    );
 }

@@ -5,7 +5,7 @@
 use std::path::Path;
 
 use nexus_tests::command;
-use nexus_tests::process::{Node, TIMEOUT, start_voters, text, three_voters, wait_upgraded};
+use nexus_tests::process::{Node, TIMEOUT, start_voters, text, three_voters};
 use nexus_tests::scripted::{Home, Model};
 use nexus_tests::wait;
 use serde_json::{Value, json};
@@ -147,7 +147,6 @@ async fn check_session_rule_and_reason(program: Program) {
     let nodes = start_voters([Node::new("leader"), desk, Node::new("sofa")]).await;
     let desk = &nodes[1];
     let sofa = &nodes[2];
-    wait_upgraded(desk).await;
     let _granted = desk.nexus(&["access", "allow", "sofa", "steer"]).await.success();
     let client = TerminalClient::launch_in(&clients, program, "desk", (&home, model), desk).await;
     let tool = if program == Program::Claude { "Bash" } else { "shell" };

@@ -1,21 +1,17 @@
 //! A person creates three tasks in the web UI. A worker's agent and a conversation on another
-//! machine do them in order, while the leader is killed. A worker's agent keeps its task when it
-//! moves.
+//! machine do them in order, while the leader is killed.
 
 use std::path::Path;
 
 use nexus_tests::agent::{git, repository};
 use nexus_tests::command;
-use nexus_tests::process::{Node, start_voters, text};
+use nexus_tests::process::{Node, start_voters};
 use nexus_tests::scripted::{Home, Model};
-use nexus_tests::wait;
 use serde_json::{Value, json};
 
 use crate::agents::phone::Phone;
 use crate::agents::remote_control::machine;
-use crate::agents::terminal_client::{
-    CLIENT_TIMEOUT, Program, TerminalClient, step, wait_for_marker,
-};
+use crate::agents::terminal_client::{Program, TerminalClient, step, wait_for_marker};
 use crate::agents::{clients, wait_for_status};
 
 /// Returns the script of the worker's agents: the first task, its rework, and the third task.
@@ -30,7 +26,7 @@ fn started(of: Program, folder: &Path) -> Value {
         step(of.shell("echo wheels >> cart.txt"), json!({"after": "Attempt 2.*has no wheels"})),
         {"text": "it has wheels", "wait_file": folder.join("returned")},
         step(
-            of.shell("touch shop.txt && git add shop.txt && cat cart.txt till.txt >> shop.txt"),
+            of.shell("touch shop.txt && git add shop.txt && cat cart.txt >> shop.txt"),
             json!({"after": "Task 3: .*Attempt 1"})
         ),
         {"text": "the shop is open"},
@@ -56,12 +52,23 @@ fn reviewer_script(of: Program, folder: &Path) -> Value {
         judge("return", "it has no wheels", "has a cart.*[+]cart"),
         {"text": "returned", "touch": folder.join("returned")},
         woken("Task 1 .*review"),
-        judge("accept", "it rolls", "[+]wheels"),
+        step(judge("accept", "it rolls", "[+]wheels"), json!({"touch": folder.join("accepted")})),
         next,
         of.shell(work),
         step(hand_in, json!({"take": {"diff": "(?s)diff --git.*[+]till"}})),
         {"text": "handed in", "expect": "waits for anna", "touch": folder.join("second")},
     ])
+}
+
+/// Fills in the form for a new task, and sends it.
+fn create_task(phone: &mut Phone, project: &str, values: [&str; 5]) {
+    let fields = ["title", "criteria", "assignee", "approver", "depends_on"];
+    for (name, words) in fields.into_iter().zip(values) {
+        phone.fill(&format!("#new-task [name={name}]"), words);
+    }
+    phone.choose("#new-task [name=project]", project);
+    phone.tap("#new-task [value=create]");
+    phone.shows(values[0]);
 }
 
 async fn work(new: Program, there: Program) {
@@ -86,28 +93,20 @@ async fn work(new: Program, there: Program) {
     new.connect(&desk, &home).await;
     let client = TerminalClient::launch_in(&clients, there, "lap", (&other, judge), &lap).await;
     wait_for_status(&lap, "judge", "listening").await;
-    let offer = ["task", "offer", shop.to_str().unwrap(), "--agent", new.name(), "--full"];
-    let _ended = desk.nexus(&offer).await.success();
+    let add = ["repo", "add", shop.to_str().unwrap(), "--land=branch", "--agent", new.name()];
+    let _ended = desk.nexus(&[&add[..], &["--full", "--sandbox=false"]].concat()).await.success();
 
     phone.open("/tasks");
-    // The form preselects the only project.
-    let fields = ["title", "criteria", "assignee", "approver", "depends_on"];
-    for task in [
-        ["A cart", "it has a cart", "", "judge", ""],
-        ["A till", "it has a till", "judge", "", "1"],
-        ["A shop", "it has both", "", "", "2"],
-    ] {
-        for (name, words) in fields.into_iter().zip(task) {
-            phone.fill(&format!("#new-task [name={name}]"), words);
-        }
-        phone.tap("#new-task [value=create]");
-        phone.shows(task[0]);
-    }
+    create_task(&mut phone, "shop", ["A cart", "it has a cart", "", "judge", ""]);
     wait_for_marker(folder, "begun", &[&client]).await;
     phone.shows("In progress\n1\n");
     phone.shows("#1 A cart");
     leader.kill();
     std::fs::write(folder.join("killed"), "").unwrap();
+    wait_for_marker(folder, "accepted", &[&client]).await;
+    // With a dependency, the second task would belong to the repository too.
+    create_task(&mut phone, "", ["A till", "it has a till", "judge", "", ""]);
+    create_task(&mut phone, "shop", ["A shop", "it has a cart too", "", "", "1 2"]);
     wait_for_marker(folder, "second", &[&client]).await;
     phone.shows("Waits for #2");
     for id in [2, 3] {
@@ -115,9 +114,8 @@ async fn work(new: Program, there: Program) {
     }
     phone.shows("Done\n3");
 
-    let branch = git(&shop, &["branch", "--list", "nexus/task-3-*", "--format=%(refname)"]).await;
-    let result = git(&shop, &["show", &format!("{}:shop.txt", branch.trim())]).await;
-    assert_eq!(result, "cart\nwheels\ntill\n");
+    git(&shop, &["fetch", "-q", "nexus"]).await;
+    assert_eq!(git(&shop, &["show", "nexus/task/3:shop.txt"]).await, "cart\nwheels\n");
     assert_eq!(desk.http().get("/api/coding").await.unwrap()["runs"].as_array().unwrap().len(), 3);
     phone.open("/tasks/1");
     phone.shows("Approved by judge: it rolls. Earlier submissions: 1.");
@@ -133,81 +131,6 @@ fn assert_only_core_tools(of: Program, model: &Model) {
     assert!(!tools.contains("host_maintenance"), "{tools}");
     // Codex may leave the tools of MCP servers to its tool search.
     assert!(of != Program::Claude || tools.contains("__peers"), "{tools}");
-}
-
-/// Waits until the first task is handed in with a line, and returns what the board shows of it.
-async fn handed_in(node: &Node, line: &str) -> Value {
-    wait::until(line, CLIENT_TIMEOUT, async || {
-        let shown = node.nexus(&["task", "show", "1", "--json"]).await.json();
-        if shown["evidence"]["diff"].to_string().contains(line) { Ok(shown) } else { Err(shown) }
-    })
-    .await
-}
-
-/// A started agent moves in the middle of its work, and back while that is in review.
-async fn moves(of: Program) {
-    let Some(clients) = clients() else { return };
-    let folder = tempfile::tempdir_in(command::scratch()).unwrap();
-    let folder = folder.path();
-    let adds = |word: &str| of.shell(&format!("echo {word} >> cart.txt"));
-    let here = json!([
-        adds("cart"),
-        of.shell(&format!("touch '{}/begun'; tail -f /dev/null", folder.display())),
-        step(adds("brakes"), json!({"after": "Attempt 3"})),
-        {"text": "it has brakes"},
-    ]);
-    let there = json!([step(adds("wheels"), json!({"after": "Attempt 2"})), {"text": "it rolls"}]);
-    let made = async |name: &'static str, steps: Value| {
-        let home = Home::new(folder, name);
-        let model = Model::start(folder, name, &steps).await;
-        repository(&folder.join(name).join("shop")).await;
-        drop(of.command(&clients, &home, &model));
-        (machine(name, &clients, &home, &model), model)
-    };
-    let (desk, _one) = made("desk", here).await;
-    let (lap, _other) = made("lap", there).await;
-    let [desk, lap, _third] = start_voters([desk, lap, Node::new("third")]).await;
-    tokio::join!(desk.trust_all(), lap.trust_all());
-    let types = async |node: &Node, words: &[&str]| drop(node.nexus(words).await.success());
-    let offers = async |node: &Node| {
-        let shop = folder.join(node.name()).join("shop");
-        types(node, &["task", "offer", shop.to_str().unwrap(), "--agent", of.name(), "--full"])
-            .await;
-    };
-    for node in [&desk, &lap] {
-        types(node, &["access", "allow", "all", "steer"]).await;
-    }
-    offers(&desk).await;
-    types(&desk, &["task", "add", "A cart", "-c", "it rolls"]).await;
-    wait_for_marker(folder, "begun", &[]).await;
-    let id = wait::until("its owner", CLIENT_TIMEOUT, async || {
-        let shown = desk.nexus(&["task", "show", "1", "--json"]).await.json();
-        let owner = shown["task"]["board"]["owner"]["id"].as_str().unwrap_or_default();
-        owner.split_once(':').map(|(_, id)| id.to_owned()).ok_or(shown)
-    })
-    .await;
-    let away = ["move", &id, "--to", "lap", "--folder", "cart"];
-    let refused = desk.nexus(&away).await;
-    assert!(refused.stderr.contains("nexus task offer"), "{refused}");
-    offers(&lap).await;
-    types(&desk, &away).await;
-    handed_in(&desk, "+wheels").await;
-    assert_eq!(lap.http().get("/api/coding").await.unwrap()["runs"].as_array().unwrap().len(), 1);
-
-    types(&desk, &["move", &id, "--to", "desk", "--folder", "again"]).await;
-    types(&desk, &["task", "request-changes", "1", "it does not stop"]).await;
-    let shown = handed_in(&desk, "+brakes").await;
-    assert!(text(&shown["evidence"]["diff"]).ends_with("@@\n+cart\n+wheels\n+brakes\n"), "{shown}");
-}
-
-#[tokio::test(flavor = "multi_thread")]
-async fn claude_code_keeps_its_task_when_moved() {
-    moves(Program::Claude).await;
-}
-
-#[tokio::test(flavor = "multi_thread")]
-async fn codex_keeps_its_task_when_moved() {
-    moves(Program::CodexWithServer).await;
 }
 
 #[tokio::test(flavor = "multi_thread")]

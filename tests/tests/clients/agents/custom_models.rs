@@ -103,7 +103,7 @@ async fn custom_model_uses_codex_tools_through_either_api() {
 async fn is_removed_with_its_offer(desk: &Node) {
     let shop = tempfile::tempdir_in(command::scratch()).unwrap();
     nexus_tests::agent::repository(shop.path()).await;
-    let offer = ["task", "offer", shop.path().to_str().unwrap(), "--agent", "Kiln"];
+    let offer = ["repo", "add", shop.path().to_str().unwrap(), "--name=shop", "--agent", "Kiln"];
     let _ended = desk.nexus(&offer).await.success();
     let _ended = desk.nexus(&["agents", "remove", "kiln"]).await.success();
     assert_eq!(desk.nexus(&["machine", "workers", "--json"]).await.json()["machines"], json!([]));

@@ -1,7 +1,7 @@
 //! A guest machine with limited permissions runs the real agents, and cannot escalate through them.
 
 use nexus_tests::command;
-use nexus_tests::process::{Node, text, wait_upgraded};
+use nexus_tests::process::{Node, text};
 use nexus_tests::scripted::{Home, Model};
 use nexus_tests::wait;
 use serde_json::{Value, json};
@@ -42,7 +42,6 @@ async fn works_for_a_guest(program: Program) {
     let mut desk = machine("desk", &clients, &home, &model);
     desk.start(&[]).await;
     let sofa = Node::join("sofa", &desk, &["--learner"]).await;
-    wait_upgraded(&desk).await;
     // This writes the settings into the home by which Codex asks the scripted model.
     drop(program.command(&clients, &home, &model));
     program.connect(&desk, &home).await;

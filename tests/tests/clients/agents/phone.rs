@@ -64,6 +64,15 @@ impl Phone {
         self.browser.run(&format!("{field}.value = {}", json!(words)));
     }
 
+    /// Chooses an option of a list.
+    pub(crate) fn choose(&mut self, selector: &str, value: &str) {
+        self.browser.run(&format!(
+            "document.querySelector({}).value = {}",
+            json!(selector),
+            json!(value)
+        ));
+    }
+
     /// Writes the next message of a session, and sends it with one of the buttons.
     pub(crate) fn send(&mut self, words: &str, button: &str) {
         let button = format!("#composer button[value={button}]");

@@ -4,7 +4,7 @@ use std::fs;
 use std::path::Path;
 
 use nexus_tests::command;
-use nexus_tests::process::{Node, text, wait_upgraded};
+use nexus_tests::process::{Node, text};
 use nexus_tests::scripted::{Home, Model};
 use nexus_tests::wait;
 use serde_json::{Value, json};
@@ -87,7 +87,6 @@ async fn keeps_to_its_permissions(program: Program) {
     let mut desk = machine("desk", &clients, &home, &model);
     desk.start(&[]).await;
     let sofa = Node::join("sofa", &desk, &["--learner"]).await;
-    wait_upgraded(&desk).await;
     drop(program.command(&clients, &home, &model));
     allow_everything(&home, &shop);
     std::os::unix::fs::symlink(desk.data().join("token"), shop.join("link")).unwrap();

@@ -2,7 +2,7 @@
 
 use nexus_contract::client_url::ClientUrl;
 use nexus_tests::containers::BASE_IMAGE;
-use nexus_tests::process::{Node, Setup, text, wait_upgraded};
+use nexus_tests::process::{Node, Setup, text};
 
 use super::{LAN_ADDRESS, assert_has, docker, has_engine, stripped, volume};
 
@@ -23,7 +23,6 @@ async fn container_reaches_its_host_after_a_move_to_another_network() {
     let setup = Setup { cluster: Some("0.0.0.0:5689".to_owned()), ..Setup::default() };
     let mut node = Node::with("desk", setup);
     node.start(&[]).await;
-    wait_upgraded(&node).await;
     let created = node.nexus(&["token", "create", "box", "--lan", "--json"]).await.success().json();
     let url: ClientUrl = text(&created["url"]).parse().unwrap();
     assert_eq!(url.addresses, [format!("{LAN_ADDRESS}:5691")]);

@@ -7,7 +7,7 @@ use std::process::{Command, Stdio};
 use nexus_contract::client_url::ClientUrl;
 use nexus_tests::api;
 use nexus_tests::command::{self, Output, Running};
-use nexus_tests::process::{Node, Setup, TIMEOUT, start_voters, text, wait_upgraded};
+use nexus_tests::process::{Node, Setup, TIMEOUT, start_voters, text};
 use nexus_tests::wait;
 use serde_json::{Value, json};
 use tempfile::TempDir;
@@ -30,16 +30,14 @@ pub(crate) fn setup() -> Setup {
 pub(crate) async fn single_node() -> Node {
     let mut node = Node::with("desk", setup());
     node.start(&[]).await;
-    wait_upgraded(&node).await;
     node
 }
 
 /// Starts three voters. The first leads, and is set up as given.
 pub(crate) async fn cluster(first: Setup) -> [Node; 3] {
     let others = |name| Node::with(name, setup());
-    let nodes = start_voters([Node::with("desk", first), others("near"), others("far")]).await;
-    wait_upgraded(&nodes[1]).await;
-    nodes
+
+    start_voters([Node::with("desk", first), others("near"), others("far")]).await
 }
 
 /// Creates a token for the LAN. Its URL has the socket's path on this machine, however long.

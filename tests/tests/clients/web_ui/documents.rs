@@ -2,7 +2,7 @@
 
 use nexus_tests::api::{call, codex};
 use nexus_tests::browser::Browser;
-use nexus_tests::process::{Node, text, wait_upgraded};
+use nexus_tests::process::{Node, text};
 use nexus_tests::skip;
 use serde_json::json;
 
@@ -38,7 +38,6 @@ async fn conflict_stays_in_view_until_it_is_overwritten() {
         Err(why) => return skip("conflicting edits", why),
     };
     let node = Node::bootstrap("desk").await;
-    wait_upgraded(&node).await;
     let ending = |last: &str| format!("{}{last}", "A rule.\n".repeat(80));
     browser.set_viewport((1280, 800), false);
     browser.open(&link(&node, "anna").await);
@@ -94,7 +93,6 @@ async fn restore_conflicts_with_a_revision_that_was_saved_meanwhile() {
         Err(why) => return skip("restoring a revision", why),
     };
     let node = Node::bootstrap("desk").await;
-    wait_upgraded(&node).await;
     save_as_agent(&node, "First.").await;
     save_as_agent(&node, "Second.").await;
     browser.open(&link(&node, "anna").await);

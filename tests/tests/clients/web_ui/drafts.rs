@@ -2,7 +2,7 @@
 
 use nexus_tests::api::{call, codex};
 use nexus_tests::browser::Browser;
-use nexus_tests::process::{Node, wait_upgraded};
+use nexus_tests::process::Node;
 use nexus_tests::skip;
 use serde_json::json;
 
@@ -15,7 +15,6 @@ async fn unsent_text_is_restored_with_its_version_and_without_secrets() {
         Err(why) => return skip("unsent text", why),
     };
     let node = Node::bootstrap("desk").await;
-    wait_upgraded(&node).await;
     let url = |path: &str| format!("{}{path}", node.http().url());
     let document = |text: &str| json!({"docId": "plan", "title": "Plan", "content": text});
     call(&node, &codex("other"), "sync_global_doc", document("First.")).await;

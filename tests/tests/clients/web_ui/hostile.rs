@@ -3,7 +3,7 @@
 use nexus_tests::agent::{self, SESSION};
 use nexus_tests::api::{call, codex};
 use nexus_tests::call::Caller;
-use nexus_tests::process::{Node, text, wait_upgraded};
+use nexus_tests::process::{Node, text};
 use nexus_tests::skip;
 use nexus_tests::web::Session;
 use serde_json::{Value, json};
@@ -88,7 +88,6 @@ async fn start(home: &agent::Home) -> (Node, String) {
     home.write_session(&shop, MARKUP, MARKUP);
     let mut node = Node::with("desk", home.setup());
     node.start(&[]).await;
-    wait_upgraded(&node).await;
     let meeting = fill(&node).await;
     fill_team(&node).await;
     let run = ["runs", "start", "claude", "hello", "--folder", shop.to_str().unwrap()];

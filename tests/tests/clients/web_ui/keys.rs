@@ -3,7 +3,7 @@
 use nexus_tests::api::{call, codex};
 use nexus_tests::approval::Dialog;
 use nexus_tests::browser::Browser;
-use nexus_tests::process::{Node, TIMEOUT, text, wait_upgraded};
+use nexus_tests::process::{Node, TIMEOUT, text};
 use nexus_tests::{skip, wait};
 use serde_json::json;
 
@@ -16,7 +16,6 @@ const SETTLE: &str = "new Promise((done) => setTimeout(done, 600))";
 async fn open_inbox() -> Option<(Browser, Node)> {
     let mut browser = Browser::start().await.map_err(|why| skip("the keyboard", why)).ok()?;
     let node = Node::bootstrap("desk").await;
-    wait_upgraded(&node).await;
     browser.set_viewport((1280, 800), false);
     browser.open(&link(&node, "anna").await);
     Some((browser, node))

@@ -3,7 +3,7 @@
 use nexus_tests::api::bus::person_call;
 use nexus_tests::api::{call, codex};
 use nexus_tests::browser::Browser;
-use nexus_tests::process::{Node, wait_upgraded};
+use nexus_tests::process::Node;
 use nexus_tests::skip;
 use serde_json::json;
 
@@ -17,7 +17,6 @@ const COMMENT: &str = "half a thought";
 async fn review_with_unsent_comment() -> Option<(Browser, Node)> {
     let mut browser = Browser::start().await.map_err(|why| skip("line comments", why)).ok()?;
     let node = Node::bootstrap("desk").await;
-    wait_upgraded(&node).await;
     let task = json!({"title": "Add a cart", "criteria": ["it sums"]});
     person_call(&node, "create_task", task).await;
     call(&node, &codex("owner"), "board", json!({"action": "claim", "taskId": "1"})).await;

@@ -3,7 +3,7 @@
 use nexus_tests::api::bus::person_call;
 use nexus_tests::api::{call, codex};
 use nexus_tests::browser::Browser;
-use nexus_tests::process::{Node, wait_upgraded};
+use nexus_tests::process::Node;
 use nexus_tests::skip;
 use serde_json::json;
 
@@ -34,7 +34,6 @@ async fn image_is_uploaded_only_with_its_message_and_survives_a_failure() {
         Err(why) => return skip("the message box", why),
     };
     let node = Node::bootstrap("desk").await;
-    wait_upgraded(&node).await;
     person_call(&node, "create_task", json!({"title": "Add a cart", "criteria": ["sums"]})).await;
     browser.open(&link(&node, "anna").await);
     browser.open(&format!("{}/tasks/1", node.http().url()));
@@ -73,7 +72,6 @@ async fn unsent_message_keeps_its_pasted_image_and_follows_the_stage() {
         Err(why) => return skip("the message box", why),
     };
     let node = Node::bootstrap("desk").await;
-    wait_upgraded(&node).await;
     person_call(&node, "create_task", json!({"title": "Add a cart", "criteria": ["sums"]})).await;
     call(&node, &codex("owner"), "board", json!({"action": "claim", "taskId": "1"})).await;
     browser.set_viewport((390, 800), false);

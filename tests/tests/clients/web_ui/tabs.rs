@@ -3,7 +3,7 @@
 use nexus_tests::api::{call, codex};
 use nexus_tests::browser::{Browser, Tab};
 use nexus_tests::call::Caller;
-use nexus_tests::process::{Node, TIMEOUT, text, wait_upgraded};
+use nexus_tests::process::{Node, TIMEOUT, text};
 use nexus_tests::{skip, wait};
 use serde_json::json;
 
@@ -47,7 +47,6 @@ async fn eight_tabs_share_one_connection_through_a_closed_tab_and_a_restart() {
         Err(why) => return skip("several tabs", why),
     };
     let mut node = Node::bootstrap("desk").await;
-    wait_upgraded(&node).await;
     let url = node.http().url().to_owned();
     browser.record_streams();
     browser.open(&link(&node, "anna").await);
@@ -102,7 +101,6 @@ async fn busy_browser_shows_only_the_newest_version_of_a_page() {
         Err(why) => return skip("several tabs", why),
     };
     let node = Node::bootstrap("desk").await;
-    wait_upgraded(&node).await;
     read_inbox(&mut browser, &node).await;
     browser.run(BURST);
     browser.wait_for_text("main", "word 20");
@@ -125,7 +123,6 @@ async fn only_items_that_the_person_has_not_seen_are_notified() {
         (Err(why), _) | (_, Err(why)) => return skip("notifications of a browser", why),
     };
     let node = Node::bootstrap("desk").await;
-    wait_upgraded(&node).await;
     let anna = Caller::Other("person:anna".to_owned());
     call(&node, &anna, "set_profile", json!({"note": "here"})).await;
     let send = async |words: &str| {

@@ -1,6 +1,6 @@
 //! A tour of every page, with a day's data and with none. `inspector` has the checks and options.
 
-use nexus_tests::process::{Node, wait_upgraded};
+use nexus_tests::process::Node;
 use nexus_tests::skip;
 use nexus_tests::web::Session;
 
@@ -202,7 +202,6 @@ async fn empty_cluster_offers_the_next_step_on_every_page() {
         Err(why) => return skip("the first visit", why),
     };
     let node = Node::bootstrap("desk").await;
-    wait_upgraded(&node).await;
     inspector.visit_signed_out(node.http().url(), &Stop::page("signed-out", "/"));
     inspector.sign_in(&link(&node, "anna").await);
     inspector.visit(&Stop::page("empty-inbox", "/").shows("#content a[href='/agents#start']"));

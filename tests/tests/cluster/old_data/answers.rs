@@ -13,8 +13,11 @@ use super::fixture::Fixture;
 const NOT_COMPARED: &[&str] = &[
     // Sentences that each release words anew.
     "*.result.message",
+    "*.board.waiting",
     "list_events.events.detail",
     "list_meetings.proposal.undecided",
+    // Later releases offer further actions.
+    "*.actions",
     // A lease starts again after a time in which the cluster did not run.
     "*.board.until",
     // The owner's clone is not in the fixture.
@@ -32,18 +35,33 @@ pub(super) async fn check(fixture: &Fixture, node: &Node) {
     let mut all = Vec::new();
     for read in reads {
         let path = text(&read["path"]);
-        let answer = match &read["body"] {
-            Value::Null => node.http().get(&path).await,
-            body => node.http().post(&path, body).await,
-        };
+        let http = node.http();
+        let body = &read["body"];
+        let answer =
+            if body.is_null() { http.get(&path).await } else { http.post(&path, body).await };
         let answer = answer.unwrap_or_else(|error| panic!("{fixture}: {}: {error}", read["body"]));
 
         let comparison = Comparison { read: &text(&read["name"]), grows: read["grows"] == true };
-        for difference in comparison.differences("", &read["answer"], &answer) {
+        let mut old = read["answer"].clone();
+        move_stages(&mut old);
+        for difference in comparison.differences("", &old, &answer) {
             all.push(format!("{}{difference} ({})", comparison.read, read["body"]["args"]));
         }
     }
     assert!(all.is_empty(), "{fixture} has changed:\n{}", all.join("\n"));
+}
+
+/// Moves each task's `board.stage` to `stage`, which is its only place since 0.29.
+fn move_stages(answer: &mut Value) {
+    let board = answer.get_mut("board").and_then(Value::as_object_mut);
+    if let Some(stage) = board.and_then(|board| board.remove("stage")) {
+        answer["stage"] = stage;
+    }
+    if let Value::Array(items) = answer {
+        items.iter_mut().for_each(move_stages);
+    } else if let Value::Object(fields) = answer {
+        fields.values_mut().for_each(move_stages);
+    }
 }
 
 /// The comparison of the answers to one read.

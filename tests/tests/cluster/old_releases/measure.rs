@@ -58,7 +58,6 @@ fn peak_megabytes(node: &Node) -> u64 {
 
 #[tokio::test(flavor = "multi_thread")]
 #[ignore = "a measurement, which needs the binary of the last release, and Linux"]
-#[expect(clippy::print_stderr, reason = "the figures are the result")]
 async fn pause_and_memory_of_an_upgrade() {
     let installations = NAMES.map(|_| Installation::new(&last_release()));
     let nodes =

@@ -2,6 +2,8 @@
 //!
 //! `NEXUS_TEST_UPGRADES` sets the number of rounds, and `NEXUS_TEST_SEED` repeats a failed one.
 
+use std::time::{Duration, Instant};
+
 use futures::future::join_all;
 use nexus_tests::process::Node;
 use nexus_tests::random::{Rng, env_number};
@@ -10,6 +12,9 @@ use nexus_tests::repos::{Link, NAMES, Team, TeamSetup};
 use super::writers::{Write, Writers};
 use super::{Installation, chat, last_release, post, upgrade, wait_for_advice, wait_until_settled};
 use crate::repos::assert_no_failure;
+
+/// More than the time after which a node takes the quorum for lost.
+const FAILED_READS_DURATION: Duration = Duration::from_secs(6);
 
 /// The positions of the first machine to upgrade, the second, and the sleeper. Position 0 leads.
 const ORDERS: [[usize; 3]; 6] = [[0, 1, 2], [1, 0, 2], [1, 2, 0], [0, 2, 1], [2, 0, 1], [2, 1, 0]];
@@ -148,6 +153,11 @@ async fn upgrade_three(order: [usize; 3]) {
         for at in [first, second] {
             wait_for_advice(&team.machines[at].node, NAMES[sleeper]).await;
         }
+        // Reads that fail for this long make an old node give up on its leader.
+        let reading = Instant::now();
+        while reading.elapsed() < FAILED_READS_DURATION {
+            drop(team.machines[sleeper].node.nexus(&["chat"]).await.success());
+        }
         upgrade(&mut team.machines[sleeper].node).await;
         writers.wait_for_progress("writes after the upgrade").await;
         writers.stop();
@@ -167,7 +177,6 @@ async fn upgrade_three(order: [usize; 3]) {
 
 #[tokio::test(flavor = "multi_thread")]
 #[ignore = "needs the binary of the last release"]
-#[expect(clippy::print_stderr, reason = "the seed repeats a failed round")]
 async fn last_release_upgrades_three_machines_with_tasks_in_every_stage() {
     let (_, first_seed) = Rng::seeded();
     for round in 0..env_number("NEXUS_TEST_UPGRADES").unwrap_or(1) {

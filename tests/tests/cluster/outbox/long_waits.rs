@@ -73,7 +73,7 @@ async fn let_days_pass(desk: &Node, lap: &Node, days: u64) {
 }
 
 fn shiftable_clock() -> Result<Setup, String> {
-    let binary = command::conformance_binary().map_err(|why| why.to_string())?;
+    let binary = command::conformance_binary()?;
     Ok(Setup { binary: Some(binary), ..Setup::default() })
 }
 

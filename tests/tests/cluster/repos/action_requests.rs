@@ -134,7 +134,7 @@ async fn one_page_and_one_listing_show_and_withdraw_all_that_a_colleague_may_do(
     answer(lap, "yes").await;
     team.agent.wait_for_signal("started").await;
     lap.nexus(&["access", "allow", "person:ben@desk", "read"]).await;
-    lap.nexus(&["consent", "always", "desk"]).await;
+    lap.nexus(&["access", "trust", "desk"]).await;
     let listed = permissions(lap).await;
     let link = text(&lap.node.nexus(&["open", "--json"]).await.json()["url"]);
     let browser = Session::sign_in(&link).await;

@@ -23,7 +23,7 @@ async fn add_task(team: &Team, at: usize, title: &str) -> String {
 
 /// Returns the lines of a machine's audit log that name another machine.
 async fn audit(machine: &Machine, from: &str) -> Vec<String> {
-    let log = machine.node.nexus(&["agents", "audit"]).await.success().stdout;
+    let log = machine.node.nexus(&["access", "audit"]).await.success().stdout;
     log.lines().filter(|line| line.contains(from)).map(str::to_owned).collect()
 }
 
@@ -38,7 +38,7 @@ async fn answer(machine: &Machine, kind: &str, words: &str, answer: &[&str]) {
     assert_eq!(machine.node.consent_requests().await.len(), 1);
     let inbox = machine.nexus(&["inbox"]).await;
     assert!(inbox.contains(&id), "{inbox}");
-    machine.nexus(&[&["consent"], answer, &[id.as_str()]].concat()).await;
+    machine.nexus(&[&["access"], answer, &[id.as_str()]].concat()).await;
 }
 
 #[tokio::test(flavor = "multi_thread")]
@@ -55,7 +55,7 @@ async fn temporary_machine_is_refused_or_asks_and_is_audited() {
     let task = add_task(&team, MINI, "Add a cart").await;
     team.wait_for(&task, "the wait for consent", |it| it.waiting().contains("consent")).await;
     assert!(team.agent.turns(&task).is_empty());
-    answer(lap, "task", "it works", &["give"]).await;
+    answer(lap, "task", "it works", &["consent"]).await;
     team.wait_for_stage(&task, "review").await;
 
     let mut refusals = Vec::new();
@@ -93,7 +93,7 @@ async fn colleagues_task_and_push_ask_until_trusted_and_again_after_deny() {
     let lap = &team.machines[LAP];
     let before = origin_tip(&team).await;
     let task = add_task(&team, DESK, "First").await;
-    answer(lap, "task", "it works", &["give"]).await;
+    answer(lap, "task", "it works", &["consent"]).await;
     team.approve(&task).await;
     lap.node.wait_for_consent_request("push").await;
     assert_eq!(origin_tip(&team).await, before);
@@ -104,7 +104,7 @@ async fn colleagues_task_and_push_ask_until_trusted_and_again_after_deny() {
     lap.nexus(&["task", "approve", &own]).await;
     team.wait_for_stage(&own, "done").await;
 
-    answer(lap, "push", "desk", &["give", "--always"]).await;
+    answer(lap, "push", "desk", &["consent", "--always"]).await;
     assert_no_failure(&team.wait_for_stage(&task, "done").await);
     let shown = lap.nexus(&["task", "show", &task]).await;
     assert!(shown.contains("anna@desk"), "{shown}");
@@ -142,7 +142,7 @@ async fn colleagues_settings_and_project_file_run_only_after_consent() {
     let task = add_task(&team, LAP, "On the new head").await;
     lap.node.wait_for_consent_request("head").await;
     assert!(!marker.exists() && team.agent.turns(&task).is_empty());
-    answer(lap, "head", &setup, &["give"]).await;
+    answer(lap, "head", &setup, &["consent"]).await;
     assert_no_failure(&team.wait_for_stage(&task, "review").await);
     assert!(marker.exists());
 }

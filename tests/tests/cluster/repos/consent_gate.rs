@@ -27,18 +27,18 @@ async fn head_from_own_origin_needs_no_answer_and_deny_stops_a_running_agent() {
 
     let task = team.add_task("Slow", "await go; touch cart.txt", &[]).await;
     let (request, _) = lap.node.wait_for_consent_request("task").await;
-    lap.nexus(&["consent", "give", &request]).await;
+    lap.nexus(&["access", "consent", &request]).await;
     team.agent.wait_for_turn(&task, 1).await;
     assert!(lap.node.consent_requests().await.is_empty());
 
     lap.nexus(&["access", "deny", "desk"]).await;
     team.wait_for_stage(&task, "ready").await;
     let (request, _) = lap.node.wait_for_consent_request("task").await;
-    lap.nexus(&["consent", "give", "--always", &request]).await;
+    lap.nexus(&["access", "consent", "--always", &request]).await;
     team.agent.wait_for_turn(&task, 2).await;
     team.agent.signal("go");
     assert_no_failure(&team.wait_for_stage(&task, "review").await);
-    let audit = lap.node.nexus(&["agents", "audit"]).await.success().stdout;
+    let audit = lap.node.nexus(&["access", "audit"]).await.success().stdout;
     assert!(audit.lines().any(|it| it.contains("send") && it.contains("desk")), "{audit}");
 }
 
@@ -56,7 +56,7 @@ async fn colleagues_head_leaves_the_sandbox_or_reaches_origin_only_with_consent(
     let (request, change) = lap.node.wait_for_consent_request("head").await;
     assert_has(&change, "cat ~/.ssh/id");
     assert!(!marker.exists());
-    lap.nexus(&["consent", "give", &request]).await;
+    lap.nexus(&["access", "consent", &request]).await;
     wait::file(&marker, TIMEOUT).await;
 
     let unchecked = desk.commit("Unchecked", &[("unchecked.txt", "")]).await;
@@ -64,7 +64,7 @@ async fn colleagues_head_leaves_the_sandbox_or_reaches_origin_only_with_consent(
     lap.add_repository(&["--sandbox", "--land", "push"]).await;
     let (request, change) = lap.node.wait_for_consent_request("head").await;
     assert_has(&change, "unchecked.txt");
-    lap.nexus(&["consent", "decline", &request]).await;
+    lap.nexus(&["access", "decline", &request]).await;
     wait::until("the head of origin", TIMEOUT, async || {
         let now = head(&team).await;
         if now == published { Ok(()) } else { Err(now) }

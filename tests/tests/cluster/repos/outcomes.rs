@@ -483,7 +483,7 @@ async fn only_the_author_stops_a_task_on_a_colleagues_worker_without_permission(
     let lap = &team.machines[Team::position("lap")];
     team.create_project(&[]).await;
     lap.add_repository(&[]).await;
-    lap.nexus(&["consent", "always", "desk"]).await;
+    lap.nexus(&["access", "trust", "desk"]).await;
     let id =
         team.add_task("Stop me", "echo first > late.txt; signal written; await never", &[]).await;
     team.agent.wait_for_signal("written").await;

@@ -31,7 +31,7 @@ async fn stationary_machine_comes_first_unless_it_lacks_a_label() {
     let id = team.add_task("Train", "echo 1 > model", &["--needs", "GPU"]).await;
     assert_has(team.task(&id).await.waiting(), "labels that it needs: gpu");
     assert_has(&portable.nexus(&["inbox"]).await, "Train");
-    assert_has(&portable.nexus(&["task", "labels", "gpu"]).await, "gpu");
+    assert_has(&portable.nexus(&["machine", "labels", "gpu"]).await, "gpu");
     assert_eq!(machine_of(&id).await, portable.name());
     team.land(&id).await;
 

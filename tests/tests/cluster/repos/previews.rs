@@ -160,7 +160,7 @@ async fn sandbox_with_credentials_serves_only_trusted_machines() {
     desk.add_repository(&["--sandbox", "--pass-env=SHOP_KEY"]).await;
     wait_for_page(&address, "only trusted machines").await;
     assert_has(&try_preview(lap, &id).await.stderr, "nexus access trust lap");
-    drop(desk.node.nexus(&["consent", "always", "lap"]).await.success());
+    drop(desk.node.nexus(&["access", "trust", "lap"]).await.success());
     assert_has(&get(&preview(lap, &id).await, "/page.txt").await, "turn 1");
 }
 

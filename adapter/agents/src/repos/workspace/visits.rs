@@ -10,8 +10,6 @@ use std::time::SystemTime;
 /// The prompts and the shells in one workspace.
 #[derive(Debug)]
 pub struct Visits {
-    /// The folder of the records of a worktree, which has no other state. The first one creates it.
-    own_folder: Option<PathBuf>,
     /// The latest prompt whose result is not submitted.
     prompt: PathBuf,
     /// The file on which each open shell has a shared lock. It names the latest shell's person.
@@ -23,16 +21,10 @@ pub struct Visits {
 }
 
 impl Visits {
-    /// The name of the folder with a worktree's records, beside the worktree.
-    pub const WORKTREE_RECORDS: &str = super::STATE_SUFFIX;
-
-    /// Returns the records of the workspace or worktree in a folder.
+    /// Returns the records of the workspace in a folder.
     pub fn of(folder: &Path) -> Self {
-        let own_folder =
-            super::is_worktree(folder).then(|| folder.with_file_name(Self::WORKTREE_RECORDS));
-        let state = own_folder.clone().unwrap_or_else(|| super::state_folder(folder));
+        let state = super::state_folder(folder);
         Self {
-            own_folder,
             prompt: state.join("follow-up"),
             shell: state.join("shell.lock"),
             closed: state.join("opened"),
@@ -55,7 +47,7 @@ impl Visits {
 
     /// Records a prompt. Does nothing if the folder is no workspace.
     pub fn record_prompt(&self, text: &str) {
-        match self.create_folder().and_then(|()| fs::write(&self.prompt, text)) {
+        match fs::write(&self.prompt, text) {
             Err(error) if error.kind() != io::ErrorKind::NotFound => {
                 tracing::warn!(%error, "cannot write {}", self.prompt.display());
             }
@@ -73,7 +65,6 @@ impl Visits {
     /// # Errors
     /// If the folder is no workspace.
     pub fn open_shell(&self, person: &str) -> io::Result<File> {
-        self.create_folder()?;
         let mut file = File::create(&self.shell)?;
         file.write_all(person.as_bytes())?;
         file.lock_shared().map(|()| file)
@@ -116,17 +107,5 @@ impl Visits {
     /// Deletes the record of the prompt, and returns whether there was one.
     pub fn forget_prompt(&self) -> bool {
         fs::remove_file(&self.prompt).is_ok()
-    }
-
-    /// Deletes the records of a worktree. Those of a workspace go with the rest of its state.
-    pub(crate) fn remove(&self) {
-        if let Some(folder) = &self.own_folder {
-            // There may be none.
-            fs::remove_dir_all(folder).ok();
-        }
-    }
-
-    fn create_folder(&self) -> io::Result<()> {
-        self.own_folder.as_ref().map_or(Ok(()), fs::create_dir_all)
     }
 }

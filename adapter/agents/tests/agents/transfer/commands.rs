@@ -6,7 +6,6 @@ use std::path::Path;
 use nexus_agents::changes::{ChangesError, changes, changes_within};
 
 use super::support::{Machines, commit, git, write};
-use super::worktrees::worktree;
 
 /// Defines commands in an included file. Each creates `ran`.
 fn configure_commands(folder: &Path, ran: &Path) {
@@ -27,8 +26,6 @@ fn commands_of_a_repository_and_its_submodules_never_run() {
     let inner = machines.repository("pot/sub");
     commit(&folder, "submodule");
     let ran = machines.here.user.join("ran");
-    let tree = worktree(&machines, "one");
-    tree.prepare(&folder, &[]).unwrap();
     for folder in [&folder, &inner] {
         configure_commands(folder, &ran);
         write(&folder.join("old"), "key\n");
@@ -39,13 +36,6 @@ fn commands_of_a_repository_and_its_submodules_never_run() {
     assert!(!diff.contains("+key"), "{diff}");
     let left = machines.pack(&folder, &[]).left_out.join("\n");
     assert!(left.contains("a=b") && left.contains("inside submodules: sub"), "{left}");
-
-    // Without its filter, a file is neither committed nor checked out.
-    write(&tree.folder.join("old"), "key\n");
-    let other = worktree(&machines, "two").prepare(&folder, &[]).unwrap_err();
-    for error in [tree.collect("work", 999).unwrap_err(), other] {
-        assert!(error.to_string().contains("needs the git filter \"a=b\""), "{error}");
-    }
     assert!(!ran.exists());
 }
 

@@ -258,7 +258,7 @@ fn tasks_below(
             continue;
         }
         let branch = dependency.workflow.branch().unwrap_or(own_branch);
-        if let Some(note) = dependency.exclusion(Some(repo), project) {
+        if let Some(note) = dependency.exclusion(repo, project) {
             notes.push(note);
         } else if branch != work.branch().unwrap_or(own_branch) {
             notes.push(format!("The changes of {name} were not applied: it is for {branch}."));

@@ -56,8 +56,7 @@ fn rejected(rejection: &Rejection) -> ApiError {
         | Rejection::TaskChanged { .. }
         | Rejection::TextChanged { .. }
         | Rejection::Full { .. } => ApiError::new(ErrorCode::Conflict, rejection),
-        Rejection::VersionTooNew { .. }
-        | Rejection::RequestExpired
+        Rejection::RequestExpired
         | Rejection::TooManyRequests { .. }
         | Rejection::NotHere { .. }
         | Rejection::TooLate

@@ -272,7 +272,6 @@ impl Delivery {
                 Event::Inbox { conversation } => self.wake(conversation),
                 // Each waiter checks for itself whether its session has moved, or may be woken.
                 Event::Agents { .. } | Event::Pause => return self.wake_all(),
-                Event::Version => self.report_turn_limit(),
                 Event::Meeting { id } | Event::Posted { room: Room::Meeting(id), .. } => {
                     rooms.insert(id);
                 }

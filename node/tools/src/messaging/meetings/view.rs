@@ -259,7 +259,7 @@ mod tests {
                 reminded_at: None,
                 delivered_stances: 0,
                 delivered_missing: false,
-                is_agreed: None,
+                is_agreed: false,
             }),
             kept_until: 0,
             ended_tick: None,

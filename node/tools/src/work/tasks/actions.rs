@@ -89,7 +89,7 @@ pub(super) fn with_retry_hint(context: &Context, request: &Request, error: ApiEr
     if request.what == Move::Accept {
         // The task was in review a moment ago, so its stage alone would explain nothing.
         let code = task.workflow.filter(|it| it.stage == Stage::InProgress).and_then(|it| it.code);
-        let resumed = code.filter(|code| code.is_follow_up == Some(true));
+        let resumed = code.filter(|code| code.is_follow_up);
         let Some(why) = resumed.and_then(|code| code.blocked) else { return error };
         error.wrap(format!("task {id} is in progress again, because {why}"))
     } else if request.what == Move::Cancel {

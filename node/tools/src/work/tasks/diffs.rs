@@ -101,7 +101,7 @@ pub(super) fn mark_incomplete(details: &mut BoardOutput, bytes_max: Option<usize
     else {
         return;
     };
-    let mut is_incomplete = misses_changes(work, details.evidence.as_ref());
+    let mut is_incomplete = misses_changes(task.stage, work, details.evidence.as_ref());
     let is_fix = is_fix(work, &details.steps);
     let note = diff_advice(&task.id, work, is_fix);
     if is_fix {
@@ -145,8 +145,8 @@ fn diff_advice(id: &str, work: &Work, is_fix: bool) -> String {
 
 /// Returns whether a task's commit has changes that its evidence may not show. Only a worker takes
 /// the evidence from the commit, and a task that is back at work may have a newer commit.
-fn misses_changes(work: &Work, evidence: Option<&Evidence>) -> bool {
-    let is_submitted = matches!(work.stage, Stage::Review | Stage::Merging | Stage::Done);
+fn misses_changes(stage: Stage, work: &Work, evidence: Option<&Evidence>) -> bool {
+    let is_submitted = matches!(stage, Stage::Review | Stage::Merging | Stage::Done);
     let has_diff = evidence.is_some_and(|evidence| !evidence.diff.is_empty());
     let is_complete = work.started_on.is_some() && is_submitted && has_diff;
     !is_complete && work.code.as_ref().is_some_and(Code::has_changes)

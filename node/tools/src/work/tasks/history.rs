@@ -45,7 +45,6 @@ pub fn history(state: &dyn Read, task: TaskId) -> Result<(Vec<Step>, Option<Evid
     }
     steps.reverse();
     if let Some(row) = tasks::task(state, task)? {
-        crate::compat::mark_plan_steps(&row, &mut steps);
         mark_forge_merges(&row, &mut steps);
         add_pauses(state, row, &mut steps)?;
     }
@@ -91,7 +90,7 @@ fn mark_forge_merges(task: &tasks::Task, steps: &mut [Step]) {
 
 /// Adds the starts and ends of a schedule's pauses to its steps, in the order of their times.
 fn add_pauses(state: &dyn Read, task: tasks::Task, steps: &mut Vec<Step>) -> Result<(), Fault> {
-    let changes = task.schedule.and_then(|schedule| schedule.pause_changes);
+    let changes = task.schedule.map(|schedule| schedule.pause_changes);
     for PauseChange { at, by, cause, machine } in changes.unwrap_or_default() {
         let did = if cause.is_some() { StepKind::Paused } else { StepKind::Resumed };
         let text = match cause {

@@ -217,7 +217,7 @@ fn review(state: &BoardView<'_>, id: TaskId, number: Option<u32>) -> Result<Opti
     } = reviewed.cloned().unwrap_or_default();
     let found = submissions.into_iter().find(|submission| submission.number == number);
     let mut shown = found.unwrap_or_else(|| Submission { number, ..Submission::default() });
-    // Before state version 10, only the task has the commits.
+    // A step that release 0.5 has stored lacks the commits, which the task has.
     if result.is_some() && (number == 0 || (number == work.submissions && is_submitted(&work))) {
         shown.changes = result;
     }

@@ -48,7 +48,7 @@ fn task_converts_all_fields() {
         "updated_at": "1970-01-01T00:00:02.000Z", "updated_by": "codex:a",
         "updated_by_name": "codex@app", "ttl": 60_000,
         "stage": "ready", "situation": "to_do",
-        "actions": ["claim", "hand_in", "assign", "cancel"],
+        "actions": ["claim", "hand_in", "assign", "depend", "cancel", "start"],
     });
     assert_eq!(shown, expected);
     let broken = tasks::Task { metadata: Some("[]".into()), ..known() };

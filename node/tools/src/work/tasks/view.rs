@@ -396,12 +396,14 @@ mod tests {
 
     fn described(stage: &str, actions: &[&str], mut code: Value) -> String {
         code["repository"] = json!("shop");
+        let is_open = stage == "done" && code["pull_request_state"] == "open";
         let board = json!({
             "criteria": [], "risk": "low", "epoch": 3, "seconds": 0, "code": code,
         });
         let task = json!({
             "id": "7", "status": "running", "progress": 0, "created_at": "", "created_by": "",
             "updated_at": "", "updated_by": "", "board": board, "actions": actions, "stage": stage,
+            "situation": is_open.then_some("pull_request_open"),
         });
         describe(&serde_json::from_value(task).unwrap())
     }
@@ -419,7 +421,7 @@ mod tests {
     fn cancelled_parent_mentions_its_subtasks() {
         let task = json!({
             "id": "7", "status": "cancelled", "progress": 0, "created_at": "", "created_by": "",
-            "updated_at": "", "updated_by": "", "actions": [],
+            "updated_at": "", "updated_by": "", "actions": [], "stage": "cancelled",
             "plan": {"phase": "running", "revision": 1, "done": 1, "cancelled": 2, "total": 3},
         });
         let text = describe(&serde_json::from_value(task).unwrap());

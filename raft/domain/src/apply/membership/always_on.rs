@@ -27,7 +27,7 @@ pub(super) fn choose(context: &mut Context<'_>, node: NodeId) -> Result<Reply, C
         && let Some(other) = super::trips::untrusting_voter(context.state, node)?
     {
         return Err(Rejection::forbidden(format!(
-            "{other} would depend on this machine, and does not trust it: run `nexus node \
+            "{other} would depend on this machine, and does not trust it: run `nexus machine \
              always-on {}` on {other}",
             chosen.name
         ))
@@ -35,7 +35,7 @@ pub(super) fn choose(context: &mut Context<'_>, node: NodeId) -> Result<Reply, C
     }
 
     for member in members(context.state)? {
-        let is_always_on = (member.id == node).then_some(true);
+        let is_always_on = member.id == node;
         if member.is_always_on != is_always_on {
             context.events.push(Event::Members { node: member.id });
             MEMBERS.put(context.state, member.id, &Member { is_always_on, ..member })?;

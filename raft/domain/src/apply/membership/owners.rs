@@ -31,7 +31,7 @@ pub(super) fn claim(context: &mut Context<'_>, person: &str) -> Result<Reply, Co
     }
     let state: &dyn Read = &*context.state;
     let mut name = String::from(wanted);
-    if member.needs_new_owner.is_some() && is_taken(state, wanted, member.id)? {
+    if member.needs_new_owner && is_taken(state, wanted, member.id)? {
         let longer = format!("{wanted}-{}", member.name.to_ascii_lowercase());
         let is_taken = |name: &str| is_taken(state, name, member.id);
         name = names::free(&longer, &longer, '-', NAME_CHARS_MAX, is_taken)?
@@ -74,7 +74,7 @@ fn is_taken(state: &dyn Read, name: &str, own: NodeId) -> Result<bool, Fault> {
 
 fn save(context: &mut Context<'_>, member: Member, owner: String) -> Result<Reply, CommandError> {
     restore_second_name(context, &owner)?;
-    let member = Member { owner: Some(owner), needs_new_owner: None, ..member };
+    let member = Member { owner: Some(owner), needs_new_owner: false, ..member };
     MEMBERS.put(context.state, member.id, &member)?;
     context.events.push(Event::Members { node: member.id });
     Ok(Reply::Done)

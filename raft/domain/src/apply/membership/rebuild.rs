@@ -61,7 +61,6 @@ pub fn rebuild(
     // No other member remains whose clock could be compared.
     now.at = now.at.max(new.at.min(system::TIME_MAX));
     CLOCK.put(store, (), &now)?;
-    system::known_version(store)?;
     let context = &mut Context {
         state: store,
         // There are no waiters yet.

@@ -75,7 +75,7 @@ fn announce(context: &mut Context<'_>, removed: &Member) -> Result<(), Fault> {
     let name = &removed.name;
     let text = format!(
         "{remover} removed {name} from the cluster. If you did not expect this, check `nexus \
-         agents audit`. To add {name} again, run `nexus invite`."
+         access audit`. To add {name} again, run `nexus invite`."
     );
     tell_owners(context, &machines, &text)
 }

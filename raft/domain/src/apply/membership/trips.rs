@@ -66,7 +66,7 @@ fn check_may_vote(own: &Member) -> Result<(), Rejection> {
 fn distrust(other: &str, own: &str) -> Rejection {
     Rejection::forbidden(format!(
         "{other} could not write while this machine is away, and does not trust it: run `nexus \
-         consent always {own}` on {other}"
+         access trust {own}` on {other}"
     ))
 }
 

@@ -177,7 +177,7 @@ fn new_row(
         registered_at: context.now.at,
         last_active_at: context.now.at,
         last_active_tick: context.now.tick,
-        listens: None,
+        listens: false,
         first_home: None,
         alias_of: None,
     })

@@ -7,7 +7,7 @@ use alloc::format;
 use alloc::string::String;
 
 use super::presence::{free_name, save, touch};
-use super::{CallerRow, activity, task_number};
+use super::{CallerRow, task_number};
 use crate::conversation::{chat, people, profiles, tokens};
 use crate::kernel::context::{CommandError, Context};
 use crate::kernel::names;
@@ -39,10 +39,6 @@ pub(super) fn appear(context: &mut Context<'_>, wanted: &str) -> Result<Reply, C
     let mut after = CallerRow { name, status: Status::Idle, ..before.clone() };
     touch(&mut after, context.now);
     save(context.state, Some(before), &after)?;
-
-    // Peers have an index of their own, even if the time of the last activity has not changed.
-    activity::remove(context.state, &after)?;
-    activity::add(context.state, &after)?;
 
     context.events.push(Event::Conversation { id: after.id });
     Ok(Reply::Named { name: after.name })

@@ -57,11 +57,7 @@ pub(super) fn set_turn_limit(
     is_set: bool,
 ) -> Result<Reply, CommandError> {
     let before = row(context.state, context.node)?;
-    put(
-        context.state,
-        context.node,
-        &NodeRow { has_turn_limit: is_set.then_some(true), ..before },
-    )?;
+    put(context.state, context.node, &NodeRow { has_turn_limit: is_set, ..before })?;
     Ok(Reply::Done)
 }
 

@@ -38,7 +38,9 @@ pub(crate) fn save(
         }
     }
 
-    if before.is_none_or(|before| before.last_active_tick != after.last_active_tick) {
+    // Peers have an index of their own.
+    let position = |row: &CallerRow| (row.last_active_tick, row.is_peer());
+    if before.map(position) != Some(position(after)) {
         if let Some(before) = before {
             activity::remove(state, before)?;
         }

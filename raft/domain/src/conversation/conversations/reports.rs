@@ -71,7 +71,7 @@ fn set_status(
         touch(conversation, context.now);
     } else if report.ended {
         conversation.status = Status::Offline;
-        conversation.listens = None;
+        conversation.listens = false;
     } else if conversation.last_active_tick <= report.silent_since {
         conversation.status = Status::Offline;
     }
@@ -84,7 +84,7 @@ pub(super) fn listen(context: &mut Context<'_>, on: bool) -> Result<Reply, Comma
         return Err(Rejection::forbidden(what).into());
     }
     let before = mark_active(context)?;
-    let listens = on.then_some(true);
+    let listens = on;
     if before.listens != listens {
         let after = CallerRow { listens, ..before.clone().into_owned() };
         save(context.state, Some(&before), &after)?;

@@ -441,7 +441,7 @@ fn deliver(
     inbox.last = number;
     inbox.bytes = inbox.bytes.saturating_add(outgoing.bytes());
     if people::is_person(from) || people::is_person(&recipient.id) {
-        inbox.has_person = Some(true);
+        inbox.has_person = true;
     }
     // An inbox with many messages keeps its texts for a shorter time, so the sweep may move up.
     inbox.sweep_at = inbox.sweep_at.min(tick.saturating_add(inbox.text_ticks()));

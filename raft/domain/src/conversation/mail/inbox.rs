@@ -73,8 +73,8 @@ pub(crate) struct Inbox {
     #[n(14)]
     pub(crate) streak: Option<Streak>,
     /// Set once it has had a message from or to a person.
-    #[n(15)]
-    pub(crate) has_person: Option<bool>,
+    #[cbor(n(15), with = "crate::kernel::omitted", has_nil)]
+    pub(crate) has_person: bool,
 }
 
 /// An entry in the index of unread mail.
@@ -141,11 +141,7 @@ impl Inbox {
     /// but a busy inbox must not fill the cluster's store.
     pub(super) fn text_ticks(&self) -> u64 {
         let is_small = self.last.saturating_sub(self.swept) <= limits::RECEIPTS_MAX;
-        if self.has_person.is_some() && is_small {
-            limits::MAIL_KEPT_TICKS
-        } else {
-            limits::READ_TEXT_TICKS
-        }
+        if self.has_person && is_small { limits::MAIL_KEPT_TICKS } else { limits::READ_TEXT_TICKS }
     }
 
     /// Marks the messages up to a number as deleted.

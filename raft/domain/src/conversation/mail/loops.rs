@@ -86,7 +86,7 @@ pub(super) fn judge(context: &Context<'_>, wake: &Wake<'_>) -> Result<Verdict, F
     // own limit of automatic turns.
     let is_limited = count > team::ROUND_MAX
         && !is_program(recipient)
-        && liveness::row(context.state, recipient.home)?.has_turn_limit.is_none();
+        && !liveness::row(context.state, recipient.home)?.has_turn_limit;
     let wakes = !is_limited || answers;
     let was_stopped = cause.is_stopped || current(context.state, &recipient.id, tick)?.is_stopped;
     let is_stopped = is_limited && (was_stopped || !wakes);

@@ -167,7 +167,7 @@ fn speaker(context: &Context<'_>, id: &str) -> Result<CallerRow, CommandError> {
         registered_at: context.now.at,
         last_active_at: context.now.at,
         last_active_tick: context.now.tick,
-        listens: None,
+        listens: false,
         first_home: None,
         alias_of: None,
     })

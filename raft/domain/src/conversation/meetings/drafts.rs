@@ -104,7 +104,7 @@ pub(super) fn publish(
         reminded_at: None,
         delivered_stances: 0,
         delivered_missing: false,
-        is_agreed: None,
+        is_agreed: false,
     });
     if let Some(old) = before.draft.filter(|old| old.author != caller.id) {
         members::release_non_member(context.state, &id, &old.author)?;
@@ -362,7 +362,6 @@ pub(super) fn approvers_changed(
     let Some(draft) = &mut meeting.draft else { return Ok(0) };
     draft.approvers_version = draft.approvers_version.saturating_add(1);
     let number = draft.number;
-    let version = draft.approvers_version;
 
     let now = approvals::of_draft(context.state, meeting)?.unwrap_or_default();
     let text = RoomText::ApproversChanged {

@@ -119,9 +119,9 @@ pub(super) fn settle(
     }
     let is_agreed = found.is_consensus();
     if let Some(current) = &mut meeting.draft
-        && current.is_agreed.unwrap_or_default() != is_agreed
+        && current.is_agreed != is_agreed
     {
-        current.is_agreed = is_agreed.then_some(true);
+        current.is_agreed = is_agreed;
         post(context, meeting, SeatNews::Consensus { draft, is_agreed }, by)?;
     }
     Ok(None)

@@ -5,7 +5,7 @@ use alloc::string::String;
 use alloc::vec::Vec;
 
 use minicbor::{Decode, Encode};
-use nexus_ids::{CommitId, Epoch, RepoId, TaskId};
+use nexus_ids::{Epoch, TaskId};
 
 use super::Origin;
 use super::landing::ChangePlan;
@@ -268,16 +268,6 @@ pub enum Observation {
     /// The agent that was started for the task has this conversation id.
     #[n(2)]
     Began(#[n(0)] String),
-    /// The started agent has ended its turn.
-    #[n(3)]
-    Ended {
-        /// The agent's last message.
-        #[n(0)]
-        text: String,
-        /// The evidence of its work.
-        #[n(1)]
-        evidence: Evidence,
-    },
     /// The started agent did not finish.
     #[n(4)]
     Failed {
@@ -288,9 +278,6 @@ pub enum Observation {
         #[n(1)]
         was_stopped: bool,
     },
-    /// The task's worktree is based on this commit.
-    #[n(5)]
-    Prepared(#[n(0)] CommitId),
     /// The agent of a parent task has ended its turn with a plan.
     #[n(6)]
     Proposed {
@@ -301,39 +288,6 @@ pub enum Observation {
         #[n(1)]
         subtasks: Vec<Subtask>,
     },
-}
-
-/// A folder in which a machine starts agents for tasks.
-#[derive(Clone, Debug, Default, PartialEq, Eq, Encode, Decode)]
-pub struct Offer {
-    /// The project name by which tasks refer to the folder.
-    #[n(0)]
-    pub project: String,
-    /// The repository.
-    #[n(1)]
-    pub folder: String,
-    /// The coding agent to start.
-    #[n(2)]
-    pub agent: String,
-    /// The maximum number of agents that work on the machine at once; 0 withdraws the offer.
-    #[n(3)]
-    pub max_agents: u32,
-    /// True if the agents run commands without asking for approval.
-    #[n(4)]
-    pub skips_approvals: bool,
-    /// The id of the repository, if `repo add` made the offer.
-    #[n(5)]
-    pub repo: Option<RepoId>,
-    /// The other coding agents that a task may name.
-    #[n(6)]
-    pub other_agents: Option<Vec<String>>,
-}
-
-impl Offer {
-    /// Returns all agents that the machine can start, the default one first.
-    pub fn agents(&self) -> impl Iterator<Item = &str> {
-        [&self.agent].into_iter().chain(self.other_agents.iter().flatten()).map(String::as_str)
-    }
 }
 
 /// Commands of the board.
@@ -374,10 +328,7 @@ pub enum BoardCommand {
         #[n(3)]
         what: Observation,
     },
-    /// Lets the calling person's node start agents in a folder.
-    #[n(3)]
-    Offer(#[n(0)] Offer),
-    /// Sets that node's daily token budget.
+    /// Sets the proposing node's daily token budget.
     #[n(4)]
     SetTokenLimit(#[n(0)] Option<u64>),
     /// Reports whether the daily budget is used up; from the node itself.
@@ -467,6 +418,9 @@ pub enum BoardCommand {
         #[n(2)]
         text: Option<String>,
     },
+    /// Makes the calling person's node stop starting agents in the repository with this name.
+    #[n(14)]
+    Withdraw(#[n(0)] String),
 }
 
 impl BoardCommand {
@@ -475,7 +429,7 @@ impl BoardCommand {
         match self {
             Self::Create(_)
             | Self::Move { .. }
-            | Self::Offer(_)
+            | Self::Withdraw(_)
             | Self::ConfirmPlan { .. }
             | Self::SetTokenLimit(_)
             | Self::SetLabels(_)
@@ -496,7 +450,7 @@ impl BoardCommand {
             Self::Create(_) => "board_create",
             Self::Move { .. } => "board_move",
             Self::Observe { .. } => "board_saw",
-            Self::Offer(_) => "board_offer",
+            Self::Withdraw(_) => "board_withdraw",
             Self::SetTokenLimit(_) => "board_limit",
             Self::SetOverBudget(_) => "board_rest",
             Self::Edit { .. } => "board_edit",

@@ -293,19 +293,6 @@ pub enum RepoCommand {
         #[n(0)]
         repo: RepoId,
     },
-    /// Makes this machine a holder of a repository in which it has an offer.
-    #[n(2)]
-    Attach {
-        /// The repository's id.
-        #[n(0)]
-        repo: RepoId,
-        /// The offer's project.
-        #[n(1)]
-        name: String,
-        /// The offer's folder.
-        #[n(2)]
-        folder: String,
-    },
     /// Replaces the other coding agents that this machine can start in a repository.
     #[n(3)]
     SetAgents {

@@ -55,7 +55,9 @@ impl Sequence {
                 let problem = self.random.chance(50).then(|| "origin is down".into());
                 RepoCommand::SetStuck { repo, branch: Some(target.branch), problem }
             }
-            (2, _) => RepoCommand::DropRescued { repo, branch: target.rescued?.pop()?.branch },
+            (2, _) => {
+                RepoCommand::DropRescued { repo, branch: target.rescued.last()?.branch.clone() }
+            }
             (3, _) => {
                 let task = *self.random.one(&all)?;
                 return self.as_person(Command::Repo(RepoCommand::Purge { task }));
@@ -77,7 +79,7 @@ impl Sequence {
                 RepoCommand::PullRequest { task: task.id, number: 1, news: self.forge_news() }
             }
             _ => {
-                let tips = target.pushes.into_iter().flatten().map(|push| push.tip.commit);
+                let tips = target.pushes.into_iter().map(|push| push.tip.commit);
                 let (accepted, lost) = tips.partition(|_| self.random.chance(80));
                 let branch = target.branch;
                 let from = Some(target.head.commit);

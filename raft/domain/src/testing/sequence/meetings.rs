@@ -138,8 +138,8 @@ impl Sequence {
             self.random.below(last.saturating_add(2))
         };
         let opinion = match self.random.below(10) {
-            0 => Opinion::Object,
-            1 => Opinion::Withdraw,
+            0 | 1 => Opinion::Object,
+            2 => Opinion::Withdraw,
             _ => Opinion::Endorse,
         };
         let note = "because ".repeat(self.length(3));

@@ -6,10 +6,10 @@ use alloc::{format, vec};
 use nexus_ids::{NodeId, TaskId};
 
 use super::Sequence;
-use crate::protocol::command::board::{Evidence, Move, Observation, Subtask};
+use crate::protocol::command::board::{Move, Observation, Subtask};
 use crate::protocol::command::{BoardCommand, Command};
 use crate::protocol::entry::Proposal;
-use crate::work::tasks::{Phase, Stage, Workflow};
+use crate::work::tasks::{Stage, Workflow};
 
 impl Sequence {
     /// Makes the next step of a parent task.
@@ -21,11 +21,7 @@ impl Sequence {
         let plan = work.breakdown.as_ref()?;
         if work.stage == Stage::InProgress {
             let text = "Here is the result.".into();
-            let what = if plan.phase == Phase::Planning {
-                Observation::Proposed { text, subtasks: self.some_subtasks() }
-            } else {
-                Observation::Ended { text, evidence: Evidence::default() }
-            };
+            let what = Observation::Proposed { text, subtasks: self.some_subtasks() };
             let observe = BoardCommand::Observe { task, epoch: work.epoch, tokens: Some(10), what };
             return self.as_node(work.started.as_ref()?.node, Command::Board(observe));
         }

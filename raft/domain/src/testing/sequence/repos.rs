@@ -19,8 +19,8 @@ use crate::protocol::entry::{Actor, Proposal};
 use crate::work::repos::{self, Repository};
 use crate::work::tasks::{self, Remarks, Shortfall, Stage, Workflow};
 
-/// The name of the added repository. Team commands offer a folder under another name.
-const NAME: &str = "bank";
+/// The name of the added repository.
+pub(super) const NAME: &str = "bank";
 
 fn commit(number: u64) -> CommitId {
     CommitId(format!("{number:040x}"))
@@ -66,7 +66,10 @@ impl Sequence {
     }
 
     fn add_or_remove(&mut self) -> RepoCommand {
-        if self.random.chance(20) {
+        // The last holder of a repository with tasks cannot remove it.
+        let is_shared =
+            repos::all(&self.state).into_iter().flatten().any(|it| it.holders.len() > 1);
+        if self.random.chance(if is_shared { 60 } else { 10 }) {
             return RepoCommand::Remove { repo: RepoId(commit(self.random.below(2)).0) };
         }
         let modes = [LandMode::Merge, LandMode::Push, LandMode::PullRequest, LandMode::Branch];
@@ -94,15 +97,7 @@ impl Sequence {
         let repo = repository.id.clone();
         let agent = String::from("codex");
         match self.random.below(8) {
-            0 => {
-                let repo = commit(self.random.below(2));
-                RepoCommand::Attach {
-                    repo: RepoId(repo.0),
-                    name: "shop".into(),
-                    folder: "/shop".into(),
-                }
-            }
-            1 => RepoCommand::SetAgents { repo, other_agents: vec![agent] },
+            0 | 1 => RepoCommand::SetAgents { repo, other_agents: vec![agent] },
             2 => {
                 RepoCommand::MoveHead { repo, from: head(repository), to: self.stored(repository) }
             }
@@ -145,7 +140,9 @@ impl Sequence {
         holder: NodeId,
     ) -> Option<(NodeId, Proposal)> {
         let work = tasks::task(&self.state, task).ok()??.workflow?;
-        if work.breakdown.is_some() && self.random.chance(75) {
+        let is_combining =
+            work.stage == Stage::InProgress && work.phase() != Some(tasks::Phase::Planning);
+        if work.breakdown.is_some() && !is_combining && self.random.chance(75) {
             return self.advance_plan(task, &work);
         }
         let merger = work.code.as_ref()?.merger;

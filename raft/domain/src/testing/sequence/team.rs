@@ -13,7 +13,7 @@ use crate::cluster::tables::MEMBERS;
 use crate::conversation::{conversations, decisions};
 use crate::kernel::tally::TALLY;
 use crate::protocol::command::board::{
-    Comment, Edit, Evidence, Move, Observation, Offer, Plan, Priority, TimeSpec,
+    Comment, Edit, Evidence, Move, Observation, Plan, Priority, TimeSpec,
 };
 use crate::protocol::command::bus::{BusAction, ReadPositions};
 use crate::protocol::command::decisions::Motion;
@@ -202,16 +202,10 @@ impl Sequence {
         if self.random.chance(40) {
             return BoardCommand::SetLabels(self.labels());
         }
-        match self.random.below(6) {
+        match self.random.below(3) {
             0 => BoardCommand::SetTokenLimit(self.random.chance(30).then_some(1_000)),
             1 => BoardCommand::SetOverBudget(self.random.chance(30)),
-            number => BoardCommand::Offer(Offer {
-                project: "shop".into(),
-                folder: "/shop".into(),
-                agent: "codex".into(),
-                max_agents: u32::try_from(number.saturating_sub(2)).unwrap_or_default(),
-                ..Offer::default()
-            }),
+            _ => BoardCommand::Withdraw(super::repos::NAME.into()),
         }
     }
 
@@ -269,14 +263,13 @@ impl Sequence {
     }
 
     fn observation(&mut self, task: TaskId, epoch: Epoch) -> BoardCommand {
-        let what = match self.random.below(8) {
+        let what = match self.random.below(4) {
             0 => Observation::Progress,
             1 => Observation::Cost,
             2 => Observation::Began(format!("claude:{}", self.random.below(6))),
-            3 => {
+            _ => {
                 Observation::Failed { why: "it broke".into(), was_stopped: self.random.chance(30) }
             }
-            _ => Observation::Ended { text: "Here.".into(), evidence: self.evidence() },
         };
         BoardCommand::Observe { task, epoch, tokens: Some(self.random.below(150)), what }
     }

@@ -75,13 +75,9 @@ pub(super) fn follow_inviters(trust: &Trust, repo: &mut Repository) {
         if inviter.unaccepted_settings.as_ref().is_none_or(|it| it.block(trust, id).is_none()) {
             holder.unaccepted_settings.take_if(|open| !open.is_opposed(trust, node));
         }
-        if let Some(heads) = &mut holder.unaccepted_heads {
-            heads.retain(|branch, open| {
-                let theirs = inviter.unaccepted_heads.as_ref().and_then(|all| all.get(branch));
-                open.is_opposed(trust, node)
-                    || theirs.is_some_and(|it| it.block(trust, id).is_some())
-            });
-        }
-        holder.unaccepted_heads.take_if(|heads| heads.is_empty());
+        holder.unaccepted_heads.retain(|branch, open| {
+            let theirs = inviter.unaccepted_heads.get(branch);
+            open.is_opposed(trust, node) || theirs.is_some_and(|it| it.block(trust, id).is_some())
+        });
     }
 }

@@ -3,7 +3,6 @@
 //! A holder accepts a move by a machine that it trusts at once. Other moves go to its backlog. The
 //! log has no commits, so the holder's node reads them, and then accepts them or asks its owner.
 
-use alloc::collections::BTreeMap;
 use alloc::vec::Vec;
 
 use nexus_ids::{CommitId, NodeId, RepoId, TaskId};
@@ -36,15 +35,13 @@ pub(super) fn backlog<'a>(
     branch: Option<&str>,
     machine: NodeId,
 ) -> Option<&'a Backlog<CommitId>> {
-    repo.holder(machine)?.unaccepted_heads.as_ref()?.get(&target(repo, branch)?.branch)
+    repo.holder(machine)?.unaccepted_heads.get(&target(repo, branch)?.branch)
 }
 
 /// Replaces or deletes a holder's backlog for a branch.
 fn store(holder: &mut Holder, branch: &str, backlog: Option<Backlog<CommitId>>) {
-    let mut all: BTreeMap<_, _> = holder.unaccepted_heads.take().unwrap_or_default();
-    all.remove(branch);
-    all.extend(backlog.map(|backlog| (branch.into(), backlog)));
-    holder.unaccepted_heads = (!all.is_empty()).then_some(all);
+    holder.unaccepted_heads.remove(branch);
+    holder.unaccepted_heads.extend(backlog.map(|backlog| (branch.into(), backlog)));
 }
 
 /// Returns the head that a machine last accepted; `None` if the branch is no target. A new branch

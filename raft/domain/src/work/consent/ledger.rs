@@ -99,20 +99,20 @@ pub struct Ledger {
     #[n(8)]
     pub(crate) created_on: Option<NodeId>,
     /// True if the task is older than consent and has not changed since, so that it needs none.
-    #[n(9)]
-    is_exempt: Option<bool>,
+    #[cbor(n(9), with = "crate::kernel::omitted", has_nil)]
+    is_exempt: bool,
 }
 
 impl Workflow {
     /// Returns the task's ledger, unless the task is exempt from consent.
     pub(crate) fn ledger(&self) -> Option<&Ledger> {
-        self.consent.as_deref().filter(|ledger| ledger.is_exempt.is_none())
+        self.consent.as_deref().filter(|ledger| !ledger.is_exempt)
     }
 
     /// Returns the task's ledger for a change, which ends its exemption.
     pub(crate) fn ledger_mut(&mut self) -> &mut Ledger {
         let ledger = self.consent.get_or_insert_default();
-        ledger.is_exempt = None;
+        ledger.is_exempt = false;
         ledger
     }
 }
@@ -120,7 +120,7 @@ impl Workflow {
 impl Ledger {
     /// Returns the ledger of a task that needs no consent until it changes.
     pub(crate) fn exempt() -> Self {
-        Self { is_exempt: Some(true), ..Self::default() }
+        Self { is_exempt: true, ..Self::default() }
     }
 
     /// Returns the machines that have changed the task.
@@ -179,8 +179,8 @@ impl Ledger {
     }
 }
 
-/// Returns the editors of a profile that a machine has not accepted with `nexus profile trust` and
-/// does not trust, each with the log index of its last change.
+/// Returns the editors of a profile that a machine has not accepted with `nexus access
+/// trust-profile` and does not trust, each with the log index of its last change.
 pub(super) fn untrusted_editors(
     trust: &Trust,
     profile: &Profile,

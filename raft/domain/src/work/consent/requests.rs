@@ -192,7 +192,7 @@ impl Asked<'_> {
             self.add_backlog(&mut request, *machine, open, &change)?;
         }
         found.push(request);
-        let others = repo.branches.iter().flatten().map(|it| Some(it.branch.as_str()));
+        let others = repo.branches.iter().map(|it| Some(it.branch.as_str()));
         for branch in [None].into_iter().chain(others) {
             let mut request = new(Subject::Head(repo.id.clone(), branch.map(String::from)), (0, 0));
             for machine in self.machines {
@@ -303,7 +303,8 @@ pub(super) fn answer(
     let is_current = |it: &Request| it.subject == *subject && it.revision == revision;
     let Some(Request { mut from, from_names, title, .. }) = open.into_iter().find(is_current)
     else {
-        let what = "request: has changed or was answered; run `nexus consent` to see the open ones";
+        let what =
+            "request: has changed or was answered; run `nexus access consent` to see the open ones";
         return Err(Rejection::conflict(what).into());
     };
     if answer == Answer::Always {

@@ -189,8 +189,8 @@ pub(crate) fn on_add(
         if let Some(open) = holder.unaccepted_settings.as_mut().filter(|it| it.is_declined) {
             open.revise(context);
         }
-        let heads = holder.unaccepted_heads.iter_mut().flatten();
-        for (_, open) in heads.filter(|(_, open)| open.is_declined) {
+        let heads = holder.unaccepted_heads.values_mut();
+        for open in heads.filter(|open| open.is_declined) {
             open.revise(context);
         }
     }
@@ -351,10 +351,7 @@ pub(super) fn accept_trusted(context: &mut Context<'_>) -> Result<(), Fault> {
         for holder in &mut repo.holders {
             let node = holder.node;
             holder.unaccepted_settings.take_if(|open| open.block(&trust, node).is_none());
-            if let Some(heads) = &mut holder.unaccepted_heads {
-                heads.retain(|_, open| open.block(&trust, node).is_some());
-            }
-            holder.unaccepted_heads.take_if(|heads| heads.is_empty());
+            holder.unaccepted_heads.retain(|_, open| open.block(&trust, node).is_some());
         }
         follow_inviters(&trust, &mut repo);
         repos::save(context, &repo)?;

@@ -64,7 +64,7 @@ pub fn alerts(state: &dyn Read) -> Result<Vec<Alert>, Fault> {
             let problem = target.problem.as_ref().filter(|it| !is_repeated(it));
             found.extend(problem.map(|problem| Alert::stuck(repo, &key, problem.text.clone())));
             found.extend(no_merger(state, repo, target)?);
-            found.extend(target.rescued.iter().flatten().map(|it| rescued(repo, target, it)));
+            found.extend(target.rescued.iter().map(|it| rescued(repo, target, it)));
         }
         let disagreement = origin::disagreement(state, repo)?;
         found.extend(disagreement.map(|text| Alert::warning(repo, "origins", text)));
@@ -165,7 +165,7 @@ fn missing_labels(state: &dyn Read, repo: &Repository) -> Result<Vec<Alert>, Fau
             let labels = needs.join(", ");
             let text = format!(
                 "no worker has the labels to check or merge task {id}: {labels}. Add them with \
-                 `nexus task labels` on a worker"
+                 `nexus machine labels` on a worker"
             );
             let alert = Alert::stuck(repo, &format!("labels:{id}"), text);
             found.push(Alert { task: Some(id), ..alert });
@@ -195,8 +195,8 @@ fn declined_changes(state: &dyn Read, repo: &Repository) -> Result<Vec<Alert>, F
             let machine = cluster::display_name(state, node)?;
             let text = format!(
                 "tasks cannot continue, because {machine} declined the new {change}. To be asked \
-                 again, run `nexus repo add` in the clone on {machine}, then `nexus consent`; or \
-                 add a worker on another machine"
+                 again, run `nexus repo add` in the clone on {machine}, then `nexus access \
+                 consent`; or add a worker on another machine"
             );
             let alert = Alert::stuck(repo, &format!("declined:{node}:{revision}"), text);
             if found.iter().all(|known| known.key != alert.key) {

@@ -67,6 +67,6 @@ pub(super) fn apply(repo: &mut Repository, node: NodeId, choice: &ContainerChoic
         ContainerChoice::Remove => repo.container = None,
     }
     if let Some(holder) = repo.holders.iter_mut().find(|holder| holder.node == node) {
-        holder.needs_container = (*choice != ContainerChoice::Remove).then_some(true);
+        holder.needs_container = *choice != ContainerChoice::Remove;
     }
 }

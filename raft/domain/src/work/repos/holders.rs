@@ -1,7 +1,6 @@
 //! The machines that hold a repository, and its name.
 //!
-//! An added repository has one name on all machines, and no other repository or offer of another
-//! history has that name. Offers on different machines may share a name, whatever their history.
+//! An added repository has one name on all machines, and no other repository has that name.
 
 use alloc::format;
 use alloc::vec::Vec;
@@ -12,11 +11,10 @@ use super::{
     Holder, Repository, Target, active_tasks, all, check_commit, check_holder, check_target_branch,
     containers, existing, repository, save, tasks_of,
 };
-use crate::cluster::{self, events};
+use crate::cluster::events;
 use crate::conversation::people;
 use crate::kernel::context::{CommandError, Context};
 use crate::kernel::store::{Fault, Read};
-use crate::protocol::command::board::Offer;
 use crate::protocol::command::repos::{AddRepo, LandMode, RepoSettings, Stored, WorkerProblem};
 use crate::protocol::command::workers::ProjectFacts;
 use crate::protocol::limits::repos::{
@@ -27,7 +25,7 @@ use crate::protocol::rejection::Rejection;
 use crate::protocol::reply::Reply;
 use crate::protocol::{labels, texts};
 use crate::work::repos::tables;
-use crate::work::tasks::tables::WORKER_CONFIGS;
+use crate::work::tasks::Offer;
 use crate::work::{consent, tasks};
 
 pub(super) fn add(context: &mut Context<'_>, add: &AddRepo) -> Result<Reply, CommandError> {
@@ -45,7 +43,6 @@ pub(super) fn add(context: &mut Context<'_>, add: &AddRepo) -> Result<Reply, Com
     add.container.as_ref().map_or(Ok(()), containers::check)?;
     let mut repo = load_or_create(context.state, &add.repo, &name)?;
     check_name_is_free(context.state, &add.repo, &name)?;
-    check_no_other_offer(context.state, &add.repo, &name)?;
     let before = repo.clone();
     set_target(&mut repo, &name, add, context.node)?;
     repo.name.clone_from(&name);
@@ -54,7 +51,7 @@ pub(super) fn add(context: &mut Context<'_>, add: &AddRepo) -> Result<Reply, Com
         // The machine reports a problem again if the new clone or agent has it too.
         holder.is_added = true;
         holder.problem = None;
-        holder.is_copy = None;
+        holder.is_copy = false;
     });
     if let Some(choice) = &add.container {
         containers::apply(&mut repo, context.node, choice);
@@ -70,8 +67,8 @@ pub(super) fn add(context: &mut Context<'_>, add: &AddRepo) -> Result<Reply, Com
         agent: add.agent.clone(),
         max_agents: add.max_agents,
         skips_approvals: add.skips_approvals,
-        repo: Some(repo.id),
-        other_agents: Some(add.other_agents.clone()),
+        repo: repo.id,
+        other_agents: add.other_agents.clone(),
     };
     let reply = tasks::replace_offer(context, by, offer)?;
     // A machine that has just become a worker can put its own settings in force.
@@ -89,7 +86,7 @@ pub(crate) fn follow_settings(repo: &mut Repository, before: &Repository, index:
         repo.forge_problem = None;
         for target in repo.targets_mut() {
             target.problem = None;
-            target.pushes = None;
+            target.pushes.clear();
         }
     }
 }
@@ -184,42 +181,14 @@ pub(super) fn remove(context: &mut Context<'_>, id: &RepoId) -> Result<Reply, Co
         repo.target = None;
         repo.container = None;
         repo.origin = None;
-        repo.branches = None;
+        repo.branches.clear();
         repo.forge_problem = None;
         repo.proposed = None;
-        repo.holders.retain_mut(|it| it.is_copy.take().is_none() || !it.offers.is_empty());
+        repo.holders.retain(|it| !it.is_copy);
     }
     save(context, &repo)?;
     events::record(context, "repo.remove", Some(repo.name), None)?;
     tasks::withdraw_offer_in(context, by, id)
-}
-
-pub(super) fn attach(
-    context: &mut Context<'_>,
-    id: &RepoId,
-    name: &str,
-    folder: &str,
-) -> Result<Reply, CommandError> {
-    let name = tasks::project_name("name", name)?;
-    texts::check_line("folder", folder, CWD_BYTES_MAX)?;
-    let mut repo = load_or_create(context.state, id, &name)?;
-    check_name_is_free(context.state, id, &name)?;
-    // An offer that was withdrawn meanwhile may still have a task to submit.
-    let config = WORKER_CONFIGS.get(context.state, context.node)?.unwrap_or_default();
-    let is_offered = config.offer_for(&name).is_some_and(|offer| offer.repo.is_none());
-    let is_attached = repo.holder(context.node).is_some_and(|it| it.offers.contains(&name));
-    if !is_attached {
-        // The folder may have had another history before.
-        detach_offer(context, &name)?;
-    }
-    update_holder(&mut repo, context.node, |holder| {
-        if !holder.is_added {
-            holder.folder = folder.into();
-        }
-        holder.offers.extend((is_offered && !is_attached).then_some(name));
-    });
-    save(context, &repo)?;
-    Ok(Reply::Done)
 }
 
 /// Makes this machine a holder without a clone, unless it has added the repository.
@@ -228,7 +197,7 @@ pub(super) fn keep_copy(context: &mut Context<'_>, id: &RepoId) -> Result<Reply,
     if repo.target.is_none() {
         return Err(repo.no_target(None).into());
     }
-    update_holder(&mut repo, context.node, |it| it.is_copy = (!it.is_added).then_some(true));
+    update_holder(&mut repo, context.node, |it| it.is_copy = !it.is_added);
     save(context, &repo)?;
     Ok(Reply::Done)
 }
@@ -292,20 +261,6 @@ fn check_name_is_free(state: &dyn Read, id: &RepoId, name: &str) -> Result<(), C
     Err(Rejection::conflict(what).into())
 }
 
-/// Checks that no machine offers another history under a name.
-fn check_no_other_offer(state: &dyn Read, id: &RepoId, name: &str) -> Result<(), CommandError> {
-    let others = all(state)?.into_iter().filter(|repo| repo.id != *id);
-    let mut holders = others.flat_map(|repo| repo.holders);
-    let Some(holder) = holders.find(|holder| holder.offers.iter().any(|it| it == name)) else {
-        return Ok(());
-    };
-    Err(Rejection::conflict(format!(
-        "name: {} offers another repository as {name}; choose another name, or withdraw that offer",
-        cluster::display_name(state, holder.node)?
-    ))
-    .into())
-}
-
 /// Changes a machine's entry among the holders, which is added if it is missing.
 fn update_holder(repo: &mut Repository, node: NodeId, update: impl FnOnce(&mut Holder)) {
     let mut holder = repo.holder(node).cloned().unwrap_or_default();
@@ -316,21 +271,7 @@ fn update_holder(repo: &mut Repository, node: NodeId, update: impl FnOnce(&mut H
     repo.holders.sort_by_key(|holder| holder.node);
 }
 
-/// Forgets the history of this machine's offer of a project.
-pub(crate) fn detach_offer(context: &mut Context<'_>, project: &str) -> Result<(), Fault> {
-    let node = context.node;
-    let is_attached = |holder: &Holder| holder.offers.iter().any(|it| it == project);
-    for mut repo in all(context.state)? {
-        if repo.holder(node).is_some_and(is_attached) {
-            update_holder(&mut repo, node, |holder| holder.offers.retain(|it| it != project));
-            save(context, &repo)?;
-            release_unused(context, &repo.id)?;
-        }
-    }
-    Ok(())
-}
-
-/// Removes the holders whose offers were withdrawn, once no kept task needs their commits.
+/// Removes the holders that only `task offer` has made, once no kept task needs their commits.
 pub(crate) fn release_unused(context: &mut Context<'_>, id: &RepoId) -> Result<(), Fault> {
     let has_tasks = tasks_of(context.state, id).next().transpose()?.is_some();
     let Some(mut repo) = repository(context.state, id)? else {
@@ -339,7 +280,7 @@ pub(crate) fn release_unused(context: &mut Context<'_>, id: &RepoId) -> Result<(
     if has_tasks {
         return Ok(());
     }
-    repo.holders.retain(|it| it.is_added || it.is_copy.is_some() || !it.offers.is_empty());
+    repo.holders.retain(|it| it.is_added || it.is_copy);
     save(context, &repo)
 }
 

@@ -162,7 +162,7 @@ pub(super) fn check_trusted(context: &Context<'_>, repo: &Repository) -> Result<
     let here = cluster::display_name(context.state, context.node)?;
     Err(Rejection::forbidden(format!(
         "{there} has the recorded origin and does not trust this machine; ask its owner to change \
-         the origin there, or to run `nexus consent always {here}`"
+         the origin there, or to run `nexus access trust {here}`"
     ))
     .into())
 }

@@ -58,18 +58,16 @@ pub(super) fn rename_target(
         }
     }
     let Some(new) = branch else { return Ok(Reply::Done) };
-    repo.branches.iter_mut().for_each(|others| others.retain(|it| it.branch != new));
-    repo.branches.take_if(|others| others.is_empty());
+    repo.branches.retain(|it| it.branch != new);
     let target = repo.target_mut(None)?;
     target.branch = new.clone();
     target.problem = None;
     for holder in &mut repo.holders {
-        let Some(heads) = &mut holder.unaccepted_heads else { continue };
+        let heads = &mut holder.unaccepted_heads;
         heads.remove(&new);
         if let Some(backlog) = heads.remove(&old) {
             heads.insert(new.clone(), backlog);
         }
-        holder.unaccepted_heads.take_if(|heads| heads.is_empty());
     }
     let machine = cluster::display_name(context.state, context.node)?;
     let text = format!("{by} on {machine} made {new} the target branch of {}.", repo.name);
@@ -83,10 +81,10 @@ pub(super) fn rename_target(
 /// Checks that no other target is in the way of a name. An idle copy of origin's branch is not.
 fn check_is_free(repo: &super::Repository, new: &str) -> Result<(), Rejection> {
     let is_below = |one: &str, other: &str| one.starts_with(&format!("{other}/"));
-    for other in repo.branches.iter().flatten() {
+    for other in repo.branches.iter() {
         let is_idle = other.queue.is_empty()
-            && other.pushes.is_none()
-            && other.rescued.is_none()
+            && other.pushes.is_empty()
+            && other.rescued.is_empty()
             && other.origin_tip.as_ref() == Some(&other.head.commit);
         if (other.branch == new && !is_idle)
             || is_below(&other.branch, new)

@@ -39,11 +39,11 @@ impl Repository {
 
     /// Returns all targets as they are stored: only the first has settings.
     pub(crate) fn stored_targets(&self) -> impl Iterator<Item = &Target> {
-        self.target.iter().chain(self.branches.iter().flatten())
+        self.target.iter().chain(self.branches.iter())
     }
 
     pub(super) fn targets_mut(&mut self) -> impl Iterator<Item = &mut Target> {
-        self.target.iter_mut().chain(self.branches.iter_mut().flatten())
+        self.target.iter_mut().chain(self.branches.iter_mut())
     }
 
     /// Returns a stored target, or the refusal if the branch is none.
@@ -113,11 +113,11 @@ pub(super) fn follow(context: &mut Context<'_>, follow: &Follow) -> Result<Reply
         target.dropped_at = Some(context.now.at);
     }
     target.origin_tip = origin_tip.clone().or(target.origin_tip.take());
-    let pushes = target.pushes.take().into_iter().flatten();
+    let pushes = core::mem::take(&mut target.pushes).into_iter();
     let (accepted, mut pending): (Vec<Batch>, Vec<Batch>) =
         pushes.partition(|push| follow.accepted.contains(&push.tip.commit));
     pending.retain(|push| !follow.lost.contains(&push.tip.commit));
-    target.pushes = (!pending.is_empty()).then_some(pending);
+    target.pushes = pending;
     let landed = accepted.iter().flat_map(|batch| &batch.candidates);
     let mut movers: Vec<Mover> = landed.map(|candidate| Mover::Task(candidate.task)).collect();
     let is_batch = |it: &Batch| it.tip.commit == to.commit && from.as_ref() == Some(&it.onto);
@@ -146,7 +146,7 @@ fn add_branch(repo: &mut Repository, follow: &Follow) -> Result<(), Rejection> {
         let rule = format!("cannot exist in git beside {}; choose another branch", other.branch);
         return Err(Rejection::invalid("branch", rule));
     }
-    let branches = repo.branches.get_or_insert_default();
+    let branches = &mut repo.branches;
     if branches.len() >= BRANCHES_MAX {
         return Err(Rejection::full(
             "branch: the repository has 100 other target branches, which is the limit; use one of \
@@ -160,7 +160,7 @@ fn add_branch(repo: &mut Repository, follow: &Follow) -> Result<(), Rejection> {
 /// Keeps the head under a branch, and returns that branch.
 fn rescue_head(target: &mut Target, why: &Problem) -> Result<String, Rejection> {
     let head = target.head.clone();
-    let rescued = target.rescued.get_or_insert_default();
+    let rescued = &mut target.rescued;
     if let Some(known) = rescued.iter().find(|known| known.head.commit == head.commit) {
         return Ok(known.branch.clone());
     }
@@ -188,8 +188,7 @@ pub(super) fn drop_rescued(
     check_holder(&before, context.node)?;
     let mut repo = before.clone();
     for target in repo.targets_mut() {
-        target.rescued.iter_mut().for_each(|heads| heads.retain(|head| head.branch != branch));
-        target.rescued.take_if(|heads| heads.is_empty());
+        target.rescued.retain(|head| head.branch != branch);
     }
     if repo != before {
         save(context, &repo)?;

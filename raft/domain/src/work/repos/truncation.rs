@@ -43,7 +43,6 @@ impl RepoCommand {
                 cut(why, NOTE_CHARS_MAX);
             }
             Self::Remove { .. }
-            | Self::Attach { .. }
             | Self::MoveHead { .. }
             | Self::PushResult { .. }
             | Self::SetProblem { problem: None, .. }

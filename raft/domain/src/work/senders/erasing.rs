@@ -99,7 +99,7 @@ fn refuse_removal(context: &Context<'_>, node: NodeId) -> Result<Option<String>,
     Ok((!is_allowed).then(|| {
         format!(
             "{name} does not trust this machine; ask its owner to remove it, or if it is gone for \
-             good, run `nexus node remove {name} --lost`"
+             good, run `nexus machine remove {name} --lost`"
         )
     }))
 }

@@ -22,7 +22,7 @@ pub use schedule::{PauseCause, PauseChange, Schedule};
 pub use task::Task;
 pub(crate) use task::{TaskTotals, next_updated_at, number};
 pub use transitions::{TRANSITIONS, Transition};
-pub use worker_config::WorkerConfig;
+pub use worker_config::{Offer, WorkerConfig};
 pub use workflow::{PeerWaits, Promise, PromiseStatus, Started, Workflow};
 pub(crate) use workflow::{machine, over_limit};
 

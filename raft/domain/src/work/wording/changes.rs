@@ -16,14 +16,13 @@ pub(crate) enum ChangeText<'a> {
     BehindConflict(TaskId),
     DependencyCancelled(TaskId),
     StillApproved { branch: &'a str, by: &'a str },
-    LandedInPart { branch: &'a str, commit: &'a str },
     LandedDespiteCancel { branch: &'a str, commit: &'a str },
     Updated { branch: &'a str, commit: &'a str, is_rebase: bool },
     ResolutionDropped,
     MovedToFollowUp(TaskId),
     CancelledWorkKept(&'a str),
     FollowUpTitle { task: TaskId, title: &'a str },
-    FollowUpText { task: TaskId, url: &'a str },
+    FollowUpText { task: TaskId, url: Option<&'a str> },
     FollowUpCriterion(TaskId),
     TooMuchFeedback(TaskId),
     RevertCriterion(TaskId),
@@ -55,9 +54,6 @@ impl Text for ChangeText<'_> {
             Self::StillApproved { branch, by } => {
                 format!("for {branch}, unchanged since {by} approved it")
             }
-            Self::LandedInPart { branch, commit } => {
-                format!("on {branch} as {commit:.7}, without the work since its approval")
-            }
             Self::LandedDespiteCancel { branch, commit } => {
                 format!("on {branch} as {commit:.7}; it was cancelled too late to stop that")
             }
@@ -78,7 +74,10 @@ impl Text for ChangeText<'_> {
                 format!("the cancelled work that the merge lacks, as {branch}")
             }
             Self::FollowUpTitle { task, title } => format!("Follow up on task {task}: {title}"),
-            Self::FollowUpText { task, url } => {
+            Self::FollowUpText { task, url: None } => {
+                format!("This continues task {task}, whose approved change was pushed without it.")
+            }
+            Self::FollowUpText { task, url: Some(url) } => {
                 format!("This continues task {task}. Its pull request was merged without it: {url}")
             }
             Self::FollowUpCriterion(task) => {
@@ -86,7 +85,7 @@ impl Text for ChangeText<'_> {
             }
             Self::TooMuchFeedback(task) => format!(
                 "it has new feedback after three rounds of fixes; fix it by hand, or continue with \
-                 `nexus task reopen {task}`"
+                 `nexus task reopen {task} TEXT`"
             ),
             Self::RevertCriterion(task) => {
                 format!("The changes of task {task} are undone, and later work is kept")

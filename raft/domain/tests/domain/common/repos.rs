@@ -4,8 +4,8 @@ use nexus_domain::command::RepoCommand;
 use nexus_domain::command::board::Evidence;
 use nexus_domain::command::landing::{Batch, Candidate, Change, Follow, PullRequestNews, Verdict};
 use nexus_domain::command::repos::{
-    AddRepo, Check, Checkpoint, Container, ContainerChoice, LandMode, Pause, RepoSettings,
-    Report, Stored, Submission, WorkerProblem,
+    AddRepo, Check, Checkpoint, Container, ContainerChoice, LandMode, Pause, RepoSettings, Report,
+    Stored, Submission, WorkerProblem,
 };
 use nexus_domain::tasks::{Outcome, Remarks};
 use nexus_domain::{Cause, CommitId, Epoch, NodeId, Problem, RepoId, TaskId};
@@ -18,11 +18,6 @@ pub(super) fn command() -> BoxedStrategy<RepoCommand> {
     let of_machine = prop_oneof![
         add().prop_map(|add| RepoCommand::Add(Box::new(add))),
         commit().prop_map(|repo| RepoCommand::Remove { repo: RepoId(repo.0) }),
-        (commit(), text(), text()).prop_map(|(repo, name, folder)| RepoCommand::Attach {
-            repo: RepoId(repo.0),
-            name,
-            folder
-        }),
         (commit(), texts()).prop_map(|(repo, other_agents)| RepoCommand::SetAgents {
             repo: RepoId(repo.0),
             other_agents

@@ -2,14 +2,14 @@
 //! include those about repositories, which act on the same tasks.
 
 use nexus_domain::command::board::{
-    Comment, Edit, Evidence, Move, Observation, Offer, Placement, Plan, TimeSpec,
+    Comment, Edit, Evidence, Move, Observation, Placement, Plan, TimeSpec,
 };
 use nexus_domain::command::decisions::Motion;
 use nexus_domain::command::meetings::Mode;
 use nexus_domain::command::{
     BoardCommand, Command, DecisionCommand, PrincipleCommand, ReminderCommand, Room, RoomCommand,
 };
-use nexus_domain::{CommitId, Epoch, RepoId, TaskId};
+use nexus_domain::{Epoch, TaskId};
 use proptest::collection::vec;
 use proptest::prelude::*;
 
@@ -182,8 +182,6 @@ fn board() -> BoxedStrategy<BoardCommand> {
         Just(Observation::Progress),
         Just(Observation::Cost),
         text().prop_map(Observation::Began),
-        text().prop_map(CommitId).prop_map(Observation::Prepared),
-        (text(), evidence()).prop_map(|(text, evidence)| Observation::Ended { text, evidence }),
         (text(), any::<bool>())
             .prop_map(|(why, was_stopped)| Observation::Failed { why, was_stopped }),
     ];
@@ -199,25 +197,13 @@ fn board() -> BoxedStrategy<BoardCommand> {
             what,
         },
     );
-    let newer = (maybe(text()), maybe(vec(text(), 0..3).boxed()));
-    let offer = (text(), text(), text(), small(), any::<bool>(), newer).prop_map(
-        |(project, folder, agent, max_agents, skips_approvals, (repo, other_agents))| Offer {
-            project,
-            folder,
-            agent,
-            max_agents,
-            skips_approvals,
-            repo: repo.map(RepoId),
-            other_agents,
-        },
-    );
     prop_oneof![
         3 => plan().prop_map(|plan| BoardCommand::Create(Box::new(plan))),
         8 => moves,
         1 => edit(),
         1 => comment(),
         2 => observe,
-        1 => offer.prop_map(BoardCommand::Offer),
+        1 => text().prop_map(BoardCommand::Withdraw),
         1 => maybe(number()).prop_map(BoardCommand::SetTokenLimit),
         1 => any::<bool>().prop_map(BoardCommand::SetOverBudget),
         1 => vec(text(), 0..20).prop_map(BoardCommand::SetLabels),

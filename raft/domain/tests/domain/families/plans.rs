@@ -6,9 +6,7 @@ use nexus_domain::command::board::{
 use nexus_domain::command::landing::ChangePlan;
 use nexus_domain::command::presence::{NodeChange, NodeState};
 use nexus_domain::command::repos::{AddRepo, Report, Stored, Submission};
-use nexus_domain::command::{
-    BoardCommand, Client, Command, ConversationCommand, RepoCommand,
-};
+use nexus_domain::command::{BoardCommand, Client, Command, ConversationCommand, RepoCommand};
 use nexus_domain::tasks::{self, Outcome, Phase, Remarks, Stage, Workflow};
 use nexus_domain::testing::Random;
 use nexus_domain::{CommitId, NodeId, RepoId, TaskId, due, invariants, limits};
@@ -397,7 +395,7 @@ fn comments_and_notes_on_the_parent_reach_each_subtask_once() {
             assert_eq!(brief.matches(text).count(), 1, "{brief}");
         }
     }
-    assert_eq!(work(&cluster, 2).has_new_comment, Some(true));
+    assert!(work(&cluster, 2).has_new_comment);
 }
 
 #[test]

@@ -1,9 +1,7 @@
 //! A log with coding agents, and the timer that closes what they wait for.
 
 use nexus_domain::command::agents::{AgentCommand, End, Grantee, Level, Outcome, Verdict};
-use nexus_domain::command::{
-    Command, DueKind, SystemCommand,
-};
+use nexus_domain::command::{Command, DueKind, SystemCommand};
 use nexus_domain::{Entry, NodeId};
 
 use super::{Call, base};

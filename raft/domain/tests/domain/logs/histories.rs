@@ -75,7 +75,7 @@ fn dependent_plan(owners: &mut Owners, needed: TaskId) {
 /// the newer one to its agent, and both ids.
 fn overlapping_occurrences(owners: &mut Owners) -> [TaskId; 2] {
     let schedule = add_schedule(owners, in_shop("Tidy"));
-    let [older, newer] = [Outcome::GaveUp, Outcome::Answer].map(|outcome| {
+    let [older, newer] = [Outcome::GaveUp, Outcome::Question].map(|outcome| {
         start_as_it_is(owners, schedule);
         let task = load(owners, schedule).schedule.unwrap().last.unwrap();
         end_turn(owners, task, outcome);

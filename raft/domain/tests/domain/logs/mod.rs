@@ -19,7 +19,6 @@ mod merges;
 pub(crate) mod moderation;
 pub(crate) mod nodes;
 pub(crate) mod notifications;
-mod offers;
 pub(crate) mod outcomes;
 pub(crate) mod own_meetings;
 pub(crate) mod owners;
@@ -78,7 +77,6 @@ pub(crate) fn all() -> Vec<(&'static str, Vec<Entry>)> {
         ("approvers", approvers::log()),
         ("plans", plans::log()),
         ("histories", histories::log()),
-        ("offers", offers::log()),
         ("ownership", ownership::log()),
         ("answers", answers::log()),
         ("reviews", reviews::log()),

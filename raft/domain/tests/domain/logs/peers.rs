@@ -5,8 +5,8 @@ use nexus_domain::command::mail::MailCommand;
 use nexus_domain::command::{Client, Command, ConversationCommand};
 use nexus_domain::{Entry, Reply};
 
-use super::ownership;
 use super::owners::{ALPHA, ANNA, BETA, Owners, Sender, WORKER};
+use super::ownership;
 
 /// The number of commands that only this log has.
 pub(crate) const COMMANDS: usize = 5;

@@ -1,7 +1,7 @@
 //! A log with fine-grained permissions for coding agents.
 
-use nexus_domain::command::agents::{AgentCommand, Grantee, Level, Right, Terms};
 use nexus_domain::command::Command;
+use nexus_domain::command::agents::{AgentCommand, Grantee, Level, Right, Terms};
 use nexus_domain::{Entry, NodeId};
 
 use super::base;

@@ -81,7 +81,7 @@ fn comments_during_turns(owners: &mut Owners) {
     answer(owners, task);
     fire_timers(owners);
     owners.run(ANNA, comment(task));
-    assert_eq!(load(owners, task).workflow.unwrap().has_new_comment, Some(true));
+    assert!(load(owners, task).workflow.unwrap().has_new_comment);
 }
 
 /// Leaves one plan proposed, and another in the middle of its cancellation.

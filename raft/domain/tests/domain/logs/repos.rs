@@ -1,7 +1,7 @@
 //! A log with a repository, and two tasks on their way through its merge queue. A
 //! second log has the commands that came with version 10.
 
-use nexus_domain::command::board::{Evidence, Move, Offer, Placement, Plan};
+use nexus_domain::command::board::{Evidence, Move, Placement, Plan};
 use nexus_domain::command::landing::{Batch, Candidate, Verdict};
 use nexus_domain::command::presence::{NodeChange, NodeState};
 use nexus_domain::command::repos::{
@@ -18,7 +18,7 @@ use nexus_domain::{CommitId, Entry, Epoch, NodeId, Rejection, Reply, RepoId, Tas
 use super::{Call, base};
 
 /// The number of repository commands, counting each `Report` and `Landing`.
-pub(crate) const COMMANDS: usize = 30;
+pub(crate) const COMMANDS: usize = 34;
 
 const ANNA: &str = "person:anna";
 
@@ -27,7 +27,6 @@ pub(crate) fn number(command: &RepoCommand) -> usize {
     match command {
         RepoCommand::Add(_) => 0,
         RepoCommand::Remove { .. } => 1,
-        RepoCommand::Attach { .. } => 2,
         RepoCommand::SetAgents { .. } => 3,
         RepoCommand::MoveHead { .. } => 4,
         RepoCommand::PushResult { .. } => 5,
@@ -115,7 +114,7 @@ fn commit(digit: &str) -> CommitId {
     CommitId(digit.repeat(40))
 }
 
-fn stored(digit: &str) -> Stored {
+pub(super) fn stored(digit: &str) -> Stored {
     Stored { commit: commit(digit), copies: vec![NodeId(1)] }
 }
 
@@ -126,7 +125,7 @@ fn check(digit: &str, exit_code: i32) -> Check {
     Check { command, commit: commit(digit), exit_code, output, millis: 70_000, ..Check::default() }
 }
 
-fn add(land: LandMode) -> Call {
+pub(super) fn add(land: LandMode) -> Call {
     let setup = Some("make".into());
     let check = Some("make test".into());
     let add = AddRepo {
@@ -155,7 +154,7 @@ fn node(command: RepoCommand) -> Call {
     ("", Command::Repo(command))
 }
 
-fn report(task: TaskId, epoch: Epoch, report: Report) -> Call {
+pub(super) fn report(task: TaskId, epoch: Epoch, report: Report) -> Call {
     node(RepoCommand::Report { task, epoch, tokens: Some(70), report })
 }
 
@@ -179,22 +178,6 @@ fn node_state(state: NodeState) -> Call {
 
 fn holders() -> Vec<Call> {
     let repo = || commit("a");
-    let other = || commit("b");
-    let offer = Offer {
-        project: "bank".into(),
-        folder: "/bank".into(),
-        agent: "codex".into(),
-        max_agents: 1,
-        other_agents: Some(vec!["claude".into()]),
-        ..Offer::default()
-    };
-    let attach = || {
-        node(RepoCommand::Attach {
-            repo: RepoId(other().0),
-            name: "bank".into(),
-            folder: "/bank".into(),
-        })
-    };
     let pause = |agent: &str| {
         node(RepoCommand::Pause(Pause { agent: agent.into(), until: 70_000, why: "limit".into() }))
     };
@@ -203,10 +186,8 @@ fn holders() -> Vec<Call> {
         add(LandMode::Branch),
         add(LandMode::Push),
         add(LandMode::Merge),
-        (ANNA, Command::Board(BoardCommand::Offer(offer))),
-        attach(),
-        (ANNA, Command::Repo(RepoCommand::Remove { repo: RepoId(other().0) })),
-        attach(),
+        (ANNA, Command::Repo(RepoCommand::Remove { repo: RepoId(repo().0) })),
+        add(LandMode::Merge),
         node(RepoCommand::SetAgents {
             repo: RepoId(repo().0),
             other_agents: vec!["claude".into()],

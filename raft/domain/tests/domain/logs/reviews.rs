@@ -33,12 +33,8 @@ pub(crate) fn log() -> Vec<Entry> {
     begin_round(&mut owners, task, "thread");
     submit(&mut owners, task, ["2", "3"], Some(true));
     publish(&mut owners, task, ["2", "3"]);
-    let pull = load(&owners, task).workflow.unwrap().code.unwrap().pull.unwrap();
-    observe(
-        &mut owners,
-        task,
-        PullRequestNews::Posted { step: pull.unposted.unwrap().pop().unwrap().step },
-    );
+    let mut pull = load(&owners, task).workflow.unwrap().code.unwrap().pull.unwrap();
+    observe(&mut owners, task, PullRequestNews::Posted { step: pull.unposted.pop().unwrap().step });
 
     let repo = repo.repo;
     let branch = Some("trunk".into());

@@ -1,9 +1,11 @@
 //! A log with rooms, the board, decisions, reminders and principles. The cluster's
 //! notifications are among its rows, so their texts are pinned too.
 
-use nexus_domain::command::board::{Evidence, Move, Observation, Offer, Plan, TimeSpec};
+use super::repos;
+use nexus_domain::command::board::{Evidence, Move, Observation, Plan, TimeSpec};
 use nexus_domain::command::decisions::Motion;
 use nexus_domain::command::meetings::Mode;
+use nexus_domain::command::repos::{LandMode, Report, Submission};
 use nexus_domain::command::tasks::Metadata;
 use nexus_domain::command::{
     BoardCommand, Category, ChatCommand, Client, Command, ConversationCommand, DecisionCommand,
@@ -13,7 +15,7 @@ use nexus_domain::rejection::EntityKind;
 use nexus_domain::reply::IdRange;
 use nexus_domain::rooms::gates::Gate;
 use nexus_domain::tasks::Stage;
-use nexus_domain::{CommitId, Entry, Epoch, MemoryStore, Rejection, Reply, TaskId, due, testing};
+use nexus_domain::{Entry, Epoch, MemoryStore, Rejection, Reply, TaskId, due, testing};
 
 use super::{Call, base};
 
@@ -59,7 +61,7 @@ pub(crate) fn principle(command: &PrincipleCommand) -> usize {
 pub(crate) fn board(command: &BoardCommand) -> usize {
     match command {
         BoardCommand::Create(_) => 11,
-        BoardCommand::Offer(_) => 12,
+        BoardCommand::Withdraw(_) => 12,
         BoardCommand::SetTokenLimit(_) => 13,
         BoardCommand::SetOverBudget(_) => 14,
         BoardCommand::SetLabels(_) => 60_000,
@@ -74,9 +76,7 @@ pub(crate) fn board(command: &BoardCommand) -> usize {
             Observation::Progress => 15,
             Observation::Cost => 16,
             Observation::Began(_) => 17,
-            Observation::Ended { .. } => 18,
             Observation::Failed { .. } => 19,
-            Observation::Prepared(_) => 33,
             Observation::Proposed { .. } => 38,
         },
         BoardCommand::Move { what, .. } => match what {
@@ -237,11 +237,9 @@ fn by_hand() -> Vec<Call> {
 }
 
 fn by_machine() -> Vec<Call> {
-    let project = "shop".into();
-    let folder = "/shop".into();
-    let agent = "codex".into();
-    let offer =
-        Offer { project, folder, agent, max_agents: 2, skips_approvals: true, ..Offer::default() };
+    let result = repos::stored("1");
+    let base = result.commit.clone();
+    let submission = Submission { base, result, evidence: evidence(), ..Submission::default() };
     let fire = SystemCommand::Fire {
         due: 0,
         kind: DueKind::AssignTasks,
@@ -261,16 +259,16 @@ fn by_machine() -> Vec<Call> {
     };
     vec![
         plan(Plan { needs: vec![TaskId(1)], approver: Some(ADA.into()), ..Plan::default() }),
-        (ANNA, Command::Board(BoardCommand::Offer(offer))),
+        repos::add(LandMode::Branch),
         ("", Command::System(fire)),
-        observe(Epoch(1), Observation::Prepared(CommitId("5a".repeat(20)))),
         observe(Epoch(1), Observation::Began("codex:new".into())),
         observe(Epoch(1), Observation::Progress),
         observe(Epoch(1), Observation::Cost),
-        observe(Epoch(1), Observation::Ended { text: "Here.".into(), evidence: evidence() }),
+        repos::report(TaskId(2), Epoch(1), Report::Submitted(Box::new(submission))),
         step(ADA, TaskId(2), Move::Accept),
         step(ANNA, TaskId(2), Move::Reopen),
         observe(Epoch(2), Observation::Failed { why: "stopped".into(), was_stopped: true }),
+        (ANNA, Command::Board(BoardCommand::Withdraw("shop".into()))),
     ]
 }
 

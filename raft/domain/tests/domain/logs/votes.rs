@@ -1,6 +1,5 @@
 //! A log with the machine that stays on, a trip, and an invite for an own machine.
 
-use nexus_domain::command::mail::MailCommand;
 use nexus_domain::command::{ClusterCommand, Command, ConsentCommand, Role};
 use nexus_domain::{Entry, NodeId};
 
@@ -52,15 +51,4 @@ pub(crate) fn always_on((node, _): Sender) -> Command {
 
 pub(crate) fn trip(millis: u64) -> Command {
     Command::Cluster(ClusterCommand::BeginTrip { millis })
-}
-
-pub(crate) fn send(to: &str, text: &str) -> Command {
-    Command::Mail(MailCommand::Send {
-        to: to.into(),
-        text: text.into(),
-        expects_reply: false,
-        wake: false,
-        notify_when_idle: false,
-        is_question: None,
-    })
 }

@@ -3,7 +3,7 @@
 use std::time::Duration;
 
 use nexus_tests::command::Running;
-use nexus_tests::process::{text, wait_upgraded};
+use nexus_tests::process::text;
 use nexus_tests::repos::{Machine, write_file};
 use nexus_tests::scripted::{Clients, Home, Model};
 use nexus_tests::wait;
@@ -94,7 +94,6 @@ async fn decide_through_faults(sleep: Duration) {
     write_file(&killed, "");
     wait_for_output(&meeting, "claude@project: REST.", both).await;
     real.team.machines[DESK].node.start(&[]).await;
-    wait_upgraded(&real.team.machines[DESK].node).await;
     real.bus.suspend().await;
     real.team.machines[DESK].freeze();
     write_file(&real.team.folder().join("asleep"), "");

@@ -13,8 +13,7 @@ impl RepoCommand {
             | Self::Purge { .. }
             | Self::RenameTarget { .. }
             | Self::ChooseOrigin { .. } => Origin::Caller,
-            Self::Attach { .. }
-            | Self::SetAgents { .. }
+            Self::SetAgents { .. }
             | Self::MoveHead { .. }
             | Self::PushResult { .. }
             | Self::SetOrigin { .. }
@@ -38,7 +37,6 @@ impl RepoCommand {
         match self {
             Self::Add(_) => "repo_add",
             Self::Remove { .. } => "repo_remove",
-            Self::Attach { .. } => "repo_attach",
             Self::SetAgents { .. } => "repo_set_agents",
             Self::MoveHead { .. } => "repo_move_head",
             Self::PushResult { .. } => "repo_push_result",

@@ -35,7 +35,7 @@ pub(crate) fn run_board(
             parents::confirm_plan(context, *task, *revision, subtasks.as_deref(), note.as_deref())
         }
         BoardCommand::Schedule { task, what } => schedules::run(context, *task, what),
-        BoardCommand::Offer(offer) => workers::offer(context, offer),
+        BoardCommand::Withdraw(project) => workers::withdraw(context, project),
         BoardCommand::SetTokenLimit(tokens) => workers::set_token_limit(context, *tokens),
         BoardCommand::SetLabels(labels) => workers::set_labels(context, labels),
         BoardCommand::DescribeWorker(hardware) => workers::describe(context, hardware),

@@ -154,18 +154,10 @@ fn set_placement(
     };
     update.workflow.placement = settings::placement(state, Some(&wanted))?;
     let new = update.workflow.placement.clone().unwrap_or_default();
-    if new != old && update.workflow.started.is_some() {
-        if update.workflow.stage == Stage::InProgress {
-            let why = "its agent, model and machine cannot change while an agent runs";
-            return Err(update.conflict(why).into());
-        }
-        // An escalated task is reassigned next, which chooses a machine again.
-        let is_pinned =
-            update.workflow.repo().is_none() && update.workflow.stage != Stage::Escalated;
-        if is_pinned && (new.agent != old.agent || new.machine != old.machine) {
-            let why = "a task of `nexus task offer` stays with its agent and machine";
-            return Err(update.conflict(why).into());
-        }
+    if new != old && update.workflow.started.is_some() && update.workflow.stage == Stage::InProgress
+    {
+        let why = "its agent, model and machine cannot change while an agent runs";
+        return Err(update.conflict(why).into());
     }
     let changes = [
         ("agent", new.agent != old.agent),
@@ -245,7 +237,7 @@ pub(super) fn comment(
             Stage::Waiting | Stage::Ready | Stage::InProgress | Stage::Escalated
         )
     {
-        update.workflow.has_new_comment = Some(true);
+        update.workflow.has_new_comment = true;
         if update.workflow.hold() == Some(&Hold::Answer) {
             timers::schedule_release(context)?;
         }

@@ -188,6 +188,10 @@ fn permit_approval(
         let why = "all its work is in a closed pull request, so reopen that or cancel the task";
         return Err(update.conflict(why).into());
     }
+    if code.is_some_and(CodeChange::has_closed_pull_request) && !update.is_by_person() {
+        let why = "its pull request is closed, and only a person's approval reopens that";
+        return Err(update.conflict(why).into());
+    }
     commits::check_submission_is_pushed(context, update)?;
     if let Some(target) = queue::target_to_land_on(context.state, update)? {
         queue::check_room(&target)?;

@@ -173,7 +173,7 @@ fn assign(
         return holds::resume(context, update);
     }
     if let Some(code) = &mut update.workflow.code {
-        code.is_recheck = None;
+        code.is_recheck = false;
     }
     update.workflow.owner = owner;
     update.workflow.started = None;

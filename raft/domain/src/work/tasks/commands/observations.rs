@@ -7,13 +7,11 @@ use crate::kernel::context::{CommandError, Context};
 use crate::kernel::store::Fault;
 use crate::protocol::command::board::Observation;
 use crate::protocol::limits::team;
-use crate::protocol::rejection::Rejection;
 use crate::protocol::reply::Reply;
 use crate::protocol::texts;
 use crate::work::tasks::landing::result_checks;
 use crate::work::tasks::model::{self, Action, Stage, Task};
 use crate::work::tasks::plans::parents;
-use crate::work::tasks::review::submissions;
 use crate::work::tasks::scheduling::releases;
 use crate::work::tasks::updates::task_update::{self, TaskUpdate};
 use crate::work::tasks::updates::{lifecycle, notifications, rows, saving};
@@ -48,26 +46,10 @@ pub(super) fn observe(
             }
             None => lifecycle::renew(&mut update, context.now.tick),
         },
-        Observation::Prepared(commit) => {
-            let is_hex = commit.bytes().all(|byte| byte.is_ascii_hexdigit());
-            if !is_hex || !matches!(commit.len(), 40 | 64) {
-                return Err(Rejection::invalid("base", "must be the id of a commit").into());
-            }
-            update.workflow.base = Some(commit.clone());
-        }
         Observation::Began(conversation) => {
             conversations::check_id(conversation)?;
             settings::check_owner(&update.workflow, Some(conversation))?;
             update.workflow.owner = Some(conversation.clone());
-        }
-        Observation::Ended { text, evidence } => {
-            update.by = update.workflow.owner.clone().unwrap_or(update.by);
-            let text = texts::truncate(text, team::NOTE_CHARS_MAX);
-            if let Some(code) = &mut update.workflow.code {
-                // This submission has no commit, so an earlier one must not pass for it.
-                code.result = None;
-            }
-            submissions::submit(context, &mut update, &text, evidence, None)?;
         }
         Observation::Proposed { text, subtasks } => {
             if !result_checks::deliver_comments(context, &mut update)? {

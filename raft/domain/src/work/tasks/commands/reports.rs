@@ -10,8 +10,7 @@ use crate::protocol::problem::Cause;
 use crate::protocol::reply::Reply;
 use crate::work::pauses::Work;
 use crate::work::tasks::landing::{batches, commits, holds, queue, result_checks};
-use crate::work::tasks::model::{Action, CodeChange, Hold, Outcome, Stage, StepDetail, StepKind};
-use crate::work::tasks::queries::whereabouts;
+use crate::work::tasks::model::{Action, Hold, Outcome, Stage, StepDetail, StepKind};
 use crate::work::tasks::review::submissions;
 use crate::work::tasks::scheduling::{failover, peer_waits};
 use crate::work::tasks::updates::task_update::{self, TaskUpdate, code_of};
@@ -132,19 +131,16 @@ fn follow_up(
         return Err(update.conflict("its agent only plans, so reply to the task instead").into());
     }
     let is_here = update.workflow.started.as_ref().is_some_and(|it| it.node == context.node);
-    // The agent of an offer takes its folder along when it moves.
-    let has_worktree = update.workflow.code.as_ref().is_some_and(|code| code.is_offered)
-        && whereabouts::moved_to(context.state, &update.workflow)?.is_none();
-    if !is_here || (update.workflow.repo().is_none() && !has_worktree) {
+    if !is_here || update.workflow.repo().is_none() {
         return Err(update.conflict("its workspace is not on this machine").into());
     }
     notifications::send_pending_comments(context, update)?;
     update.add_detailed_step(context, StepKind::Returned, Some(StepDetail::FollowUp), text)?;
-    update.workflow.check_failures = None;
+    update.workflow.check_failures = 0;
     update.workflow.withdraw_approval();
     consent::record_instructions(context, &mut update.workflow)?;
     update.begin(context)?;
-    code_of(update)?.is_follow_up = Some(true);
+    code_of(update)?.is_follow_up = true;
     // The machine may have stopped being a worker during the review.
     Ok(timers::schedule_failover(context)?)
 }
@@ -159,10 +155,7 @@ fn prepare(
     if update.workflow.repo().is_some_and(|own| own != repo) {
         return Err(update.conflict("it belongs to another repository").into());
     }
-    // The history of an offer's folder is not known until now.
-    update.workflow.code.take_if(|code| code.repo != *repo);
-    let offered = || CodeChange { repo: repo.clone(), is_offered: true, ..CodeChange::default() };
-    let code = update.workflow.code.get_or_insert_with(offered);
+    let code = code_of(update)?;
     commits::check_stored(context.state, code, base)?;
     let is_new = code.base.as_ref().is_none_or(|known| known.commit != base.commit);
     if is_new {
@@ -171,7 +164,6 @@ fn prepare(
         code.result = None;
     }
     code.blocked = None;
-    update.workflow.base = Some(base.commit.clone());
     Ok(is_new)
 }
 
@@ -210,11 +202,10 @@ fn submit(
     if change.is_some() || (is_result && code.has_changes()) {
         code.change.clone_from(change);
     }
-    update.workflow.base = Some(base.clone());
     if let Some(check) = check.as_ref().filter(|check| !check.passed()) {
         return result_checks::fail(context, update, check);
     }
-    update.workflow.check_failures = None;
+    update.workflow.check_failures = 0;
     if let Some(owner) = &update.workflow.owner {
         update.by.clone_from(owner);
     }

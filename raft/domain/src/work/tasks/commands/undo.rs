@@ -64,7 +64,6 @@ pub(crate) fn revert(
         is_confirmed: true,
         lease_ticks: team::LEASE_TICKS,
         submissions: 1,
-        base: Some(base.clone()),
         code: Some(code),
         change: Some(ChangePlan { branch, reverts: Some(task), ..ChangePlan::default() }),
         ..Workflow::default()
@@ -129,7 +128,7 @@ pub(crate) fn mark_dropped(
     let Some(commit) = code.and_then(|code| code.landed) else { return Ok(()) };
     let mut update = TaskUpdate::load(context, task)?;
     let tracking = code_of(&mut update)?.landing_notes.get_or_insert_default();
-    tracking.is_dropped = Some(true);
+    tracking.is_dropped = true;
     let revert = tracking.reverted_by;
     let text = ChangeText::Dropped { branch, commit: &commit }.render();
     update.add_step(context, StepKind::Commented, &text, None)?;
@@ -162,7 +161,6 @@ pub(crate) fn purge(context: &mut Context<'_>, task: TaskId) -> Result<Reply, Co
     update.enter(Stage::Cancelled, context.now.tick);
     update.add_step(context, StepKind::Cancelled, &why, None)?;
     update.workflow.reason = Some(why);
-    update.workflow.base = None;
     let CodeChange { repo, is_offered, pull_request, unrecorded_branch, .. } = old;
     context.events.push(Event::Repo { id: repo.clone() });
     let purged_at = Some(context.now.at);
@@ -230,7 +228,7 @@ fn check_purgeable(
 ) -> Result<(), CommandError> {
     let id = update.task.id;
     let repo = repos::repository(state, &code.repo)?.unwrap_or_default();
-    let mut pushes = repo.stored_targets().flat_map(|target| target.pushes.iter().flatten());
+    let mut pushes = repo.stored_targets().flat_map(|target| target.pushes.iter());
     let above = tasks_above(state, update, code)?;
     let why = if code.landed.is_some() && !code.is_dropped() {
         format!("it has landed, so undo it with `nexus task revert {id}`")

@@ -14,15 +14,16 @@ use crate::kernel::context::{CommandError, Context};
 use crate::kernel::tally;
 use crate::kernel::wording::Text as _;
 use crate::protocol::command::landing::{Batch, Candidate, Verdict};
-use crate::protocol::command::repos::{Check, LandMode};
+use crate::protocol::command::repos::{Check, LandMode, Stored};
 use crate::protocol::limits::repos::{BATCH_MAX, PUSHED_TASKS_MAX, PUSHES_MAX};
 use crate::protocol::rejection::Rejection;
 use crate::protocol::reply::Reply;
 use crate::work::consent::{self, Mover, Trust};
 use crate::work::pauses::Work;
 use crate::work::repos::{self, Target};
+use crate::work::tasks::landing::leftovers::Leftover;
 use crate::work::tasks::landing::pull_requests::{self, Pushed};
-use crate::work::tasks::landing::{holds, queue, result_checks};
+use crate::work::tasks::landing::{holds, merges, queue, result_checks};
 use crate::work::tasks::model::{Stage, StepKind};
 use crate::work::tasks::queries::routing;
 use crate::work::tasks::tables;
@@ -103,7 +104,7 @@ fn log_push(target: &mut Target, batch: &Batch) {
         let candidates = pushes.iter().flat_map(|push| &push.candidates);
         candidates.map(|candidate| candidate.task).collect::<BTreeSet<_>>().len()
     };
-    let pushes = target.pushes.get_or_insert_default();
+    let pushes = &mut target.pushes;
     pushes.retain(|push| push.tip.commit != batch.tip.commit);
     pushes.push(batch.clone());
     while pushes.len() > PUSHES_MAX || task_count(pushes) > PUSHED_TASKS_MAX {
@@ -151,39 +152,49 @@ pub(crate) fn finish_batch(
             continue;
         }
         let mut update = TaskUpdate::load(context, *task)?;
-        if update.workflow.stage != Stage::Done {
-            tally::count(context.state, "tasks_landed")?;
-            let is_complete = update.workflow.has_only(result);
-            record(context, &mut update, branch, commit, is_complete, batch.check.as_ref())?;
-            update.save_in_batch(context)?;
+        let stage = update.workflow.stage;
+        if stage == Stage::Done {
+            continue;
+        }
+
+        // Work may have resumed during the push.
+        let pushed = Stored { commit: result.clone(), copies: batch.tip.copies.clone() };
+        let leftover = if update.workflow.has_only(result) {
+            None
+        } else {
+            Some(Leftover::take_after_push(context, &mut update, &pushed)?)
+        };
+        tally::count(context.state, "tasks_landed")?;
+        record(context, &mut update, branch, commit, batch.check.as_ref())?;
+        let offer = leftover.map(|it| it.settle(context, &mut update)).transpose()?.flatten();
+        update.save_in_batch(context)?;
+
+        if let Some(offer) = offer {
+            offer.make(context)?;
+        }
+        if stage == Stage::Cancelled {
+            merges::resume_dependents(context, *task)?;
         }
     }
     Ok(())
 }
 
-/// Records that a task's change is on its branch, and finishes the task if that was all its work.
+/// Records that a task's change is on its branch, and finishes the task.
 pub(super) fn record(
     context: &mut Context<'_>,
     update: &mut TaskUpdate,
     branch: &str,
     commit: &CommitId,
-    is_complete: bool,
     check: Option<&Check>,
 ) -> Result<(), CommandError> {
     let is_by_forge = code_of(update)?.has_merged_pull_request();
-    let text = if !is_complete {
-        ChangeText::LandedInPart { branch, commit }.render()
-    } else if update.workflow.stage == Stage::Cancelled && !is_by_forge {
+    let text = if update.workflow.stage == Stage::Cancelled && !is_by_forge {
         ChangeText::LandedDespiteCancel { branch, commit }.render()
     } else {
         RepoText::Landed { branch, commit }.render()
     };
     update.add_check_step(context, StepKind::Landed, &text, check)?;
     let code = code_of(update)?;
-    if !is_complete {
-        code.landing_notes.get_or_insert_default().landed_part = Some(commit.clone());
-        return Ok(());
-    }
     let reason = code.approval_reason().unwrap_or_else(|| format!("Landed {text}."));
     code.landed = Some(commit.clone());
     code.must_merge_head = false;

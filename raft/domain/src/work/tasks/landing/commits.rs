@@ -26,7 +26,6 @@ pub(crate) fn reopen(context: &Context<'_>, work: &mut Workflow) -> Result<(), F
     let Some(code) = work.code.as_mut().filter(|code| !code.is_offered) else { return Ok(()) };
     if repos::repository(context.state, &code.repo)?.is_none_or(|repo| repo.target.is_none()) {
         work.code = None;
-        work.base = None;
         return Ok(());
     }
     if code.is_dropped() {

@@ -106,8 +106,8 @@ pub(crate) fn end_idle_turn(
     update: &mut TaskUpdate,
 ) -> Result<(), CommandError> {
     let pull = pull(update)?;
-    let idle_turns = pull.idle_turns.unwrap_or_default().saturating_add(1);
-    pull.idle_turns = Some(idle_turns);
+    let idle_turns = pull.idle_turns.saturating_add(1);
+    pull.idle_turns = idle_turns;
     if idle_turns <= IDLE_TURNS_MAX && pull.round.as_ref().is_some_and(|it| it.is_counted) {
         pull.rounds = pull.rounds.saturating_sub(1);
     }
@@ -169,7 +169,7 @@ fn has_replies(code: &CodeChange) -> bool {
 }
 
 fn add_unposted(pull: &mut PullRequest, answer: Unposted) {
-    let all = pull.unposted.get_or_insert_default();
+    let all = &mut pull.unposted;
     all.push(answer);
     all.drain(..all.len().saturating_sub(UNPOSTED_MAX));
 }
@@ -210,6 +210,5 @@ pub(super) fn restore_published(update: &mut TaskUpdate) -> Result<Option<Approv
     let code = code_of(update)?;
     code.set_result(&base, &Stored { commit: result, copies });
     code.change.clone_from(&published.change);
-    update.workflow.base = Some(base);
     Ok(Some(*published))
 }

@@ -23,6 +23,7 @@ use crate::work::tasks::model::{Hold, Stage, StepKind, Workflow};
 use crate::work::tasks::queries::indexes::Group;
 use crate::work::tasks::queries::{lookup, routing, stacks};
 use crate::work::tasks::scheduling::{peer_waits, scheduler};
+use crate::work::tasks::updates::lifecycle::cancelled_dependency;
 use crate::work::tasks::updates::task_update::{TaskUpdate, code_of};
 use crate::work::tasks::updates::{notifications, queue_order, saving};
 use crate::work::timers::Timer;
@@ -76,11 +77,13 @@ pub(crate) fn release_some(
         match release_of(context.state, &update.workflow)? {
             None => continue,
             Some(Release::Resume) => resume(context, &mut update)?,
-            Some(Release::Escalate(needed)) => escalate_orphan(context, &mut update, needed)?,
+            Some(Release::Escalate(needed)) => {
+                update.escalate_for(context, &cancelled_dependency(needed))?;
+            }
             Some(Release::Resolve(below)) => {
                 let code = code_of(&mut update)?;
                 code.stacked_on = below;
-                code.is_recheck = Some(true);
+                code.is_recheck = true;
                 queue::send_back(context, &mut update)?;
             }
         }
@@ -141,7 +144,7 @@ pub(crate) fn resume(
     }
     let code = code_of(update)?;
     code.must_merge_head = true;
-    code.is_recheck = Some(true);
+    code.is_recheck = true;
     Ok(scheduler::give_back(context, update)?)
 }
 
@@ -152,19 +155,12 @@ pub(super) fn hold_for_dependency(
     update: &mut TaskUpdate,
 ) -> Result<(), CommandError> {
     match stacks::blocker(context.state, &update.workflow)? {
-        Some((needed, Stage::Cancelled)) => escalate_orphan(context, update, needed)?,
+        Some((needed, Stage::Cancelled)) => {
+            update.escalate_for(context, &cancelled_dependency(needed))?;
+        }
         blocker => code_of(update)?.hold = blocker.map(|(needed, _)| Hold::Dependency(needed)),
     }
     queue_order::hold_if_needed(context.state, update)
-}
-
-fn escalate_orphan(
-    context: &mut Context<'_>,
-    update: &mut TaskUpdate,
-    task: TaskId,
-) -> Result<(), Fault> {
-    let why = ChangeText::DependencyCancelled(task).render();
-    update.escalate(context, &why)
 }
 
 /// Holds a task whose check also fails on the commit `base`.

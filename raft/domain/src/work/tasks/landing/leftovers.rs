@@ -1,4 +1,4 @@
-//! The unpublished work of a task whose pull request was merged.
+//! The unpublished work of a task whose pull request was merged, or whose push was accepted.
 //!
 //! The resolution of a conflict is dropped, and cancelled work stays under a branch. Any other
 //! work moves to a follow-up task, for which no agent starts without a person's approval.
@@ -7,7 +7,7 @@ use alloc::format;
 use alloc::string::String;
 use alloc::vec::Vec;
 
-use nexus_ids::TaskId;
+use nexus_ids::{CommitId, TaskId};
 
 use crate::conversation::{chat, people};
 use crate::kernel::context::{CommandError, Context};
@@ -20,7 +20,9 @@ use crate::protocol::limits::repos::RESCUED_MAX;
 use crate::protocol::texts;
 use crate::work::tasks::landing::pull_requests::pull;
 use crate::work::tasks::landing::{feedback, queue};
-use crate::work::tasks::model::{CodeChange, Outcome, Remarks, Stage, Step, StepKind, Workflow};
+use crate::work::tasks::model::{
+    CodeChange, Commits, Outcome, Remarks, Stage, Step, StepKind, Workflow,
+};
 use crate::work::tasks::tables;
 use crate::work::tasks::updates::new_tasks::{self, NewTask};
 use crate::work::tasks::updates::review_requests;
@@ -49,12 +51,7 @@ impl Leftover {
         context: &mut Context<'_>,
         update: &mut TaskUpdate,
     ) -> Result<Self, CommandError> {
-        let work = update.workflow.clone();
-        let code = code_of(update)?.clone();
-        let steps = take_steps(context, update)?;
-        let taken = steps.iter().filter(|step| step.commits.is_some()).count();
-        let taken = u32::try_from(taken).unwrap_or(u32::MAX);
-        update.workflow.submissions = work.submissions.saturating_sub(taken);
+        let (leftover, _) = Self::take_since(context, update, None)?;
 
         let pull = pull(update)?;
         pull.round = None;
@@ -63,14 +60,52 @@ impl Leftover {
         let branch = pull.branch.clone();
         let own = code_of(update)?;
         own.unrecorded_branch.take_if(|name| *name == branch);
-        own.checkpoint = None;
-        own.checkpoint_at = None;
-        own.approval_reason = None;
         // A push from before nexus 0.22 has not recorded its base.
         own.set_result(&tip.commit, &tip);
         let published = feedback::restore_published(update)?;
         code_of(update)?.approved = published;
-        Ok(Self { work, code, steps })
+        Ok(leftover)
+    }
+
+    /// Like [`Self::take`], for a task whose result `pushed` is on its target branch.
+    pub(super) fn take_after_push(
+        context: &mut Context<'_>,
+        update: &mut TaskUpdate,
+        pushed: &Stored,
+    ) -> Result<Self, CommandError> {
+        let (mut leftover, commits) = Self::take_since(context, update, Some(&pushed.commit))?;
+        let own = code_of(update)?;
+        if own.has_result(&pushed.commit) {
+            own.is_checkpoint_newer = false;
+            leftover.code.result = None;
+            leftover.code.change = None;
+        } else {
+            own.set_result(commits.as_ref().map_or(&pushed.commit, |it| &it.base), pushed);
+            own.change = None;
+            own.approved = None;
+        }
+        Ok(leftover)
+    }
+
+    /// Takes the checkpoint, and the submissions since the task was last done or submitted
+    /// `pushed`. Also returns the commits of that submission.
+    fn take_since(
+        context: &mut Context<'_>,
+        update: &mut TaskUpdate,
+        pushed: Option<&CommitId>,
+    ) -> Result<(Self, Option<Commits>), CommandError> {
+        let work = update.workflow.clone();
+        let code = code_of(update)?.clone();
+        let (steps, commits) = take_steps(context, update, pushed)?;
+        let taken = steps.iter().filter(|step| step.commits.is_some()).count();
+        let taken = u32::try_from(taken).unwrap_or(u32::MAX);
+        update.workflow.submissions = work.submissions.saturating_sub(taken);
+
+        let own = code_of(update)?;
+        own.checkpoint = None;
+        own.checkpoint_at = None;
+        own.approval_reason = None;
+        Ok((Self { work, code, steps }, commits))
     }
 
     /// Decides what becomes of the work, and says so in the history of its task.
@@ -166,7 +201,8 @@ impl Leftover {
         let title = merged.task.title.as_deref().unwrap_or_default();
         let title = ChangeText::FollowUpTitle { task, title }.render();
         let title = texts::truncate(&title, TASK_TITLE_CHARS_MAX.saturating_sub(1));
-        let url = self.code.pull_request.as_deref().unwrap_or_default();
+        let is_by_forge = self.code.has_merged_pull_request();
+        let url = if is_by_forge { self.code.pull_request.as_deref() } else { None };
         let text = ChangeText::FollowUpText { task, url }.render();
         let wanted = NewTask {
             source_meeting: None,
@@ -206,7 +242,6 @@ impl Leftover {
             // The session of a started agent stays with the merged task.
             owner: if work.started.is_none() { work.owner.clone() } else { None },
             tokens_max: work.tokens_max,
-            base: code.base.as_ref().map(|base| base.commit.clone()),
             code: Some(code),
             change: branch.is_some().then(|| ChangePlan { branch, ..ChangePlan::default() }),
             // The commits are the same, and so are their sources and their approval.
@@ -282,12 +317,23 @@ fn is_instruction(step: &Step) -> bool {
 
 /// Returns the steps since a task was last done, oldest first, and deletes the submitted changes
 /// among them. The task would otherwise show the last one as the change that was merged.
-fn take_steps(context: &mut Context<'_>, update: &TaskUpdate) -> Result<Vec<Step>, Fault> {
+///
+/// It stops before the submission of `pushed`, and also returns the commits of that.
+fn take_steps(
+    context: &mut Context<'_>,
+    update: &TaskUpdate,
+    pushed: Option<&CommitId>,
+) -> Result<(Vec<Step>, Option<Commits>), Fault> {
     let task = update.task.id;
     let range = tables::STEPS.prefix_range::<TaskId>(task);
     let mut rows = Vec::new();
+    let mut commits = None;
     for row in tables::STEPS.rows(&*context.state, range, Direction::Reverse) {
         let ((_, number), step) = row?;
+        if step.commits.as_ref().is_some_and(|it| Some(&it.result) == pushed) {
+            commits = step.commits;
+            break;
+        }
         let is_first = matches!(step.kind, StepKind::Landed | StepKind::Reopened);
         rows.push((number, step));
         if is_first {
@@ -303,5 +349,5 @@ fn take_steps(context: &mut Context<'_>, update: &TaskUpdate) -> Result<Vec<Step
         }
         steps.push(step);
     }
-    Ok(steps)
+    Ok((steps, commits))
 }

@@ -6,7 +6,7 @@ use alloc::vec::Vec;
 use nexus_ids::{CommitId, TaskId};
 
 use crate::kernel::context::{CommandError, Context};
-use crate::kernel::wording::Text as _;
+use crate::protocol::problem::Cause;
 use crate::protocol::reply::Reply;
 use crate::work::repos::{self, Target};
 use crate::work::tasks::landing::leftovers::Leftover;
@@ -15,7 +15,6 @@ use crate::work::tasks::landing::{batches, queue};
 use crate::work::tasks::model::{PullRequestState, Stage};
 use crate::work::tasks::queries::lookup;
 use crate::work::tasks::updates::task_update::TaskUpdate;
-use crate::work::wording::ChangeText;
 
 /// Records that a pull request was merged, as `commit` if the forge names one. `own` is the
 /// repository's own target.
@@ -31,7 +30,7 @@ pub(crate) fn record(
     pull.state = PullRequestState::Merged;
     pull.seen = Vec::new();
     pull.status = None;
-    pull.unposted = None;
+    pull.unposted.clear();
     if pull.problem.take().is_some() {
         pull.problem_index = Some(context.index);
     }
@@ -42,7 +41,7 @@ pub(crate) fn record(
     let is_published = stage == Stage::Done || is_all_proposed(&update.workflow);
 
     let leftover = if is_published { None } else { Some(Leftover::take(context, &mut update)?) };
-    batches::record(context, &mut update, &branch, &commit, true, None)?;
+    batches::record(context, &mut update, &branch, &commit, None)?;
     let offer = leftover.map(|it| it.settle(context, &mut update)).transpose()?.flatten();
     let reply = update.save(context)?;
     if let Some(offer) = offer {
@@ -55,11 +54,14 @@ pub(crate) fn record(
 }
 
 /// Resumes the tasks that need a person only because a task was cancelled, which has now landed.
-fn resume_dependents(context: &mut Context<'_>, task: TaskId) -> Result<(), CommandError> {
-    let why = ChangeText::DependencyCancelled(task).render();
+pub(super) fn resume_dependents(
+    context: &mut Context<'_>,
+    task: TaskId,
+) -> Result<(), CommandError> {
     for id in lookup::dependents(context.state, task)? {
         let work = lookup::work_of(context.state, id)?.unwrap_or_default();
-        if work.stage != Stage::Escalated || work.attention_reason.is_none_or(|it| it.text != why) {
+        let cause = work.attention_reason.and_then(|it| it.cause());
+        if work.stage != Stage::Escalated || cause != Some(Cause::DependencyCancelled { task }) {
             continue;
         }
 

@@ -4,7 +4,9 @@
 
 use nexus_ids::{CommitId, TaskId};
 
+use crate::conversation::people;
 use crate::kernel::context::{CommandError, Context};
+use crate::kernel::store::Fault;
 use crate::kernel::tally;
 use crate::kernel::wording::Text as _;
 use crate::protocol::command::landing::PullRequestNews;
@@ -17,7 +19,9 @@ use crate::protocol::reply::Reply;
 use crate::protocol::texts;
 use crate::work::repos;
 use crate::work::tasks::landing::{batches, feedback, merges, queue};
-use crate::work::tasks::model::{PullRequest, PullRequestState, Stage, StepKind, Workflow};
+use crate::work::tasks::model::{
+    Outcome, PullRequest, PullRequestState, Stage, StepKind, Workflow,
+};
 use crate::work::tasks::scheduling::scheduler;
 use crate::work::tasks::updates::task_update::{TaskUpdate, code_of};
 use crate::work::tasks::updates::{lifecycle, notifications};
@@ -109,9 +113,7 @@ pub(crate) fn observe_pull_request(
             update.add_step(context, StepKind::Commented, &text, None)?;
         }
         PullRequestNews::Posted { step } => {
-            let unposted = &mut pull(&mut update)?.unposted;
-            unposted.iter_mut().for_each(|all| all.retain(|it| it.step != *step));
-            unposted.take_if(|all| all.is_empty());
+            pull(&mut update)?.unposted.retain(|it| it.step != *step);
         }
     }
     if pull(&mut update)?.problem != before.problem {
@@ -147,13 +149,33 @@ fn close(
     pull.problem = None;
     pull.rounds = 0;
     pull.status = None;
-    pull.outlives_task = Some(true);
-    if was_open && update.workflow.stage != Stage::Cancelled && code_of(update)?.landed.is_none() {
-        code_of(update)?.must_merge_head = true;
-        notifications::notify_unassigned(context, update, why)?;
-        update.escalate(context, why)?;
+    pull.outlives_task = true;
+    if !was_open || update.workflow.stage == Stage::Cancelled || code_of(update)?.landed.is_some() {
+        return Ok(());
     }
-    Ok(())
+
+    code_of(update)?.must_merge_head = true;
+    let is_result = update.workflow.outcome() == Outcome::Result;
+    if update.workflow.stage == Stage::Review && is_result && code_of(update)?.has_changes() {
+        return Ok(keep_in_review(context, update, why)?);
+    }
+    notifications::notify_unassigned(context, update, why)?;
+    Ok(update.escalate(context, why)?)
+}
+
+/// Leaves a fix in review. Its approval would reopen the pull request, so a person has to give it.
+fn keep_in_review(
+    context: &mut Context<'_>,
+    update: &mut TaskUpdate,
+    why: &str,
+) -> Result<(), Fault> {
+    let work = &mut update.workflow;
+    work.first_reviewer = None;
+    if work.reviewer.take_if(|id| !people::is_person(id)).is_some() {
+        work.until_tick = None;
+    }
+    update.add_step(context, StepKind::Commented, why, None)?;
+    notifications::notify_escalated(context, update, why)
 }
 
 /// Records the problem of an open pull request.

@@ -1,5 +1,6 @@
-//! The check of a task's result. A worker checks its agent's result before it submits it. A result that a person or open agent has pushed is checked during its
-//! review. Either failure goes back to the task's owner.
+//! The check of a task's result. A worker checks its agent's result before it submits it. A result
+//! that a person or open agent has pushed is checked during its review. Either failure goes back to
+//! the task's owner.
 
 use nexus_ids::{CommitId, TaskId};
 
@@ -24,7 +25,7 @@ pub(crate) fn request(work: &mut Workflow) {
     if work.started.is_none()
         && let Some(code) = work.code.as_mut().filter(|it| !it.is_offered && it.has_changes())
     {
-        code.is_check_pending = Some(true);
+        code.is_check_pending = true;
     }
 }
 
@@ -45,7 +46,7 @@ pub(crate) fn report(
         return Err(update.conflict("nobody is working on it").into());
     };
     let code = code_of(update)?;
-    code.is_check_pending = None;
+    code.is_check_pending = false;
     code.blocked = None;
     let Some(check) = check else { return Ok(()) };
     if code.result.as_ref().is_none_or(|result| result.commit != check.commit) {
@@ -54,7 +55,7 @@ pub(crate) fn report(
     if !check.passed() {
         return fail(context, update, check);
     }
-    update.workflow.check_failures = None;
+    update.workflow.check_failures = 0;
     Ok(add_to_submission(context.state, update.task.id, check)?)
 }
 
@@ -122,10 +123,10 @@ pub(crate) fn try_again(
     context: &mut Context<'_>,
     update: &mut TaskUpdate,
 ) -> Result<(), CommandError> {
-    let failures = update.workflow.check_failures.unwrap_or_default().saturating_add(1);
-    update.workflow.check_failures = Some(failures);
+    let failures = update.workflow.check_failures.saturating_add(1);
+    update.workflow.check_failures = failures;
     if failures > CHECK_FAILURES_MAX {
-        update.workflow.check_failures = None;
+        update.workflow.check_failures = 0;
         update.record_outcome(context.state, false)?;
         let why = RepoText::CheckFailedTooOften.render();
         return Ok(update.escalate(context, &why)?);
@@ -139,7 +140,7 @@ pub(crate) fn deliver_comments(
     context: &mut Context<'_>,
     update: &mut TaskUpdate,
 ) -> Result<bool, CommandError> {
-    if update.workflow.has_new_comment.take().is_none() || update.workflow.started.is_none() {
+    if !core::mem::take(&mut update.workflow.has_new_comment) || update.workflow.started.is_none() {
         return Ok(false);
     }
     if let Some(code) = &mut update.workflow.code {
@@ -151,7 +152,7 @@ pub(crate) fn deliver_comments(
 
 fn next_turn(context: &mut Context<'_>, update: &mut TaskUpdate) -> Result<(), CommandError> {
     if let Some(code) = &mut update.workflow.code {
-        code.is_recheck = None;
+        code.is_recheck = false;
     }
     match model::over_limit(&update.workflow) {
         Some(why) => update.escalate(context, &why)?,

@@ -19,7 +19,7 @@ pub struct CodeChange {
     /// The repository's id.
     #[n(0)]
     pub repo: RepoId,
-    /// True if the task runs under `task offer`, and so neither fails over nor lands.
+    /// True if the task ran under `task offer` of release 0.28 or earlier. Its commits never land.
     #[n(1)]
     pub is_offered: bool,
     /// The commit from which the work started, or which was last merged into it.
@@ -71,8 +71,8 @@ pub struct CodeChange {
     #[n(17)]
     pub is_checkpoint_newer: bool,
     /// In review: true until a pushed result has been checked.
-    #[n(18)]
-    pub is_check_pending: Option<bool>,
+    #[cbor(n(18), with = "crate::kernel::omitted", has_nil)]
+    pub is_check_pending: bool,
     /// The machine from which the result was pushed.
     #[n(19)]
     pub pushed_from: Option<NodeId>,
@@ -81,8 +81,8 @@ pub struct CodeChange {
     pub remarks: Option<Remarks>,
     /// In progress: true if a person directs the work, so that the worker only waits for its end
     /// and submits it.
-    #[n(21)]
-    pub is_follow_up: Option<bool>,
+    #[cbor(n(21), with = "crate::kernel::omitted", has_nil)]
+    pub is_follow_up: bool,
     /// The change that a worker submitted last.
     #[n(22)]
     pub change: Option<Change>,
@@ -96,8 +96,8 @@ pub struct CodeChange {
     #[n(25)]
     pub stacked_on: Option<TaskId>,
     /// In progress: true if the agent is needed only for conflicts.
-    #[n(26)]
-    pub is_recheck: Option<bool>,
+    #[cbor(n(26), with = "crate::kernel::omitted", has_nil)]
+    pub is_recheck: bool,
     /// The state of the pull request.
     #[n(27)]
     pub pull: Option<PullRequest>,
@@ -137,7 +137,7 @@ impl CodeChange {
         self.interruption = None;
         self.pushed_from = None;
         self.remarks = None;
-        self.is_recheck = None;
+        self.is_recheck = false;
     }
 
     /// Ends the checkpoint, from which a worker would otherwise resume instead of the result. The
@@ -177,7 +177,6 @@ impl Workflow {
         if self.repo().is_none() {
             self.code = Some(CodeChange { repo: repo.clone(), ..CodeChange::default() });
             self.project = name.into();
-            self.base = None;
         }
     }
 }

@@ -76,12 +76,12 @@ pub struct LandingNotes {
     /// The latest task that reverts this one.
     #[n(5)]
     pub(crate) reverted_by: Option<TaskId>,
-    /// The commit as which an earlier result landed while the task had further work.
+    /// The commit as which a release up to 0.28 has pushed an earlier result, during further work.
     #[n(6)]
     pub(crate) landed_part: Option<CommitId>,
     /// True if the target branch has dropped the task's commit.
-    #[n(7)]
-    pub(crate) is_dropped: Option<bool>,
+    #[cbor(n(7), with = "crate::kernel::omitted", has_nil)]
+    pub(crate) is_dropped: bool,
 }
 
 impl CodeChange {
@@ -89,8 +89,7 @@ impl CodeChange {
     /// again. `landed` stays set, so that no dependent task brings the change back.
     #[must_use]
     pub fn is_dropped(&self) -> bool {
-        self.landing_notes.as_ref().is_some_and(|it| it.is_dropped == Some(true))
-            && !self.has_open_pull_request()
+        self.landing_notes.as_ref().is_some_and(|it| it.is_dropped) && !self.has_open_pull_request()
     }
 
     /// Returns whether the task has a pull request that is known to be open.
@@ -171,7 +170,7 @@ impl Workflow {
     /// Returns whether this is the task's result, and it has no newer work.
     pub(crate) fn has_only(&self, result: &CommitId) -> bool {
         self.code.as_ref().is_some_and(|code| {
-            let has_newer = code.is_checkpoint_newer || code.is_follow_up == Some(true);
+            let has_newer = code.is_checkpoint_newer || code.is_follow_up;
             code.has_result(result) && (self.stage == Stage::Merging || !has_newer)
         })
     }
@@ -180,7 +179,7 @@ impl Workflow {
     pub(crate) fn withdraw_approval(&mut self) {
         if let Some(code) = &mut self.code {
             code.approved = None;
-            code.is_recheck = None;
+            code.is_recheck = false;
         }
     }
 }

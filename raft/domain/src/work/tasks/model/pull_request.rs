@@ -67,14 +67,14 @@ pub struct PullRequest {
     #[n(11)]
     pub approved_step: Option<u64>,
     /// The approved answers that the forge may lack, oldest first.
-    #[n(12)]
-    pub unposted: Option<Vec<Unposted>>,
+    #[cbor(n(12), with = "crate::kernel::omitted", has_nil)]
+    pub unposted: Vec<Unposted>,
     /// The number of turns that have published nothing.
-    #[n(13)]
-    pub idle_turns: Option<u32>,
+    #[cbor(n(13), with = "crate::kernel::omitted", has_nil)]
+    pub idle_turns: u32,
     /// True if it is followed while it is closed, even if its task is cancelled.
-    #[n(14)]
-    pub outlives_task: Option<bool>,
+    #[cbor(n(14), with = "crate::kernel::omitted", has_nil)]
+    pub outlives_task: bool,
 }
 
 impl PullRequest {

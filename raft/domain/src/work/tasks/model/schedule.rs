@@ -41,8 +41,8 @@ pub struct Schedule {
     pub(crate) latest_clock: Option<u64>,
     /// The latest pauses and their ends, oldest first. They are no steps, which would displace the
     /// comments that each occurrence gets.
-    #[n(7)]
-    pub pause_changes: Option<Vec<PauseChange>>,
+    #[cbor(n(7), with = "crate::kernel::omitted", has_nil)]
+    pub pause_changes: Vec<PauseChange>,
 }
 
 impl Schedule {

@@ -6,10 +6,10 @@ use alloc::string::String;
 use alloc::vec::Vec;
 
 use minicbor::{Decode, Encode};
-use nexus_ids::{CommitId, Epoch, NodeId, TaskId};
+use nexus_ids::{Epoch, NodeId, TaskId};
 
-use super::{Breakdown, CodeChange, Outcome, Stage};
-use crate::protocol::command::board::{Offer, Placement, Priority};
+use super::{Breakdown, CodeChange, Offer, Outcome, Stage};
+use crate::protocol::command::board::{Placement, Priority};
 use crate::protocol::command::landing::ChangePlan;
 use crate::protocol::limits::repos::MERGE_LEASE_TICKS;
 use crate::protocol::problem::Problem;
@@ -102,9 +102,6 @@ pub struct Workflow {
     /// The number of its newest step.
     #[n(27)]
     pub steps: u64,
-    /// The commit from which its started agent began; another machine needs it after a move.
-    #[n(28)]
-    pub base: Option<CommitId>,
     /// The repository and commits, once the task is assigned in a repository.
     #[n(29)]
     pub code: Option<CodeChange>,
@@ -112,14 +109,14 @@ pub struct Workflow {
     #[n(30)]
     pub placement: Option<Placement>,
     /// The number of consecutive checks or commits that have failed.
-    #[n(31)]
-    pub check_failures: Option<u32>,
+    #[cbor(n(31), with = "crate::kernel::omitted", has_nil)]
+    pub check_failures: u32,
     /// In review: the profile whose first review is pending.
     #[n(32)]
     pub first_reviewer: Option<String>,
     /// The number of change requests by first reviewers.
-    #[n(33)]
-    pub first_review_returns: Option<u32>,
+    #[cbor(n(33), with = "crate::kernel::omitted", has_nil)]
+    pub first_review_returns: u32,
     /// The choices about the task's change.
     #[n(34)]
     pub change: Option<ChangePlan>,
@@ -136,8 +133,8 @@ pub struct Workflow {
     #[n(38)]
     pub parent: Option<TaskId>,
     /// True if a person has commented since the agent's latest turn was assigned.
-    #[n(39)]
-    pub has_new_comment: Option<bool>,
+    #[cbor(n(39), with = "crate::kernel::omitted", has_nil)]
+    pub has_new_comment: bool,
     /// The waits of its started agent for answers, since the last submission.
     #[n(40)]
     pub waits: Option<Box<PeerWaits>>,
@@ -233,7 +230,7 @@ impl Workflow {
 
     /// Returns whether the task is in review, and its result has yet to be checked.
     pub(crate) fn awaits_check(&self) -> bool {
-        let is_pending = self.code.as_ref().is_some_and(|code| code.is_check_pending == Some(true));
+        let is_pending = self.code.as_ref().is_some_and(|code| code.is_check_pending);
         is_pending && self.stage == Stage::Review
     }
 

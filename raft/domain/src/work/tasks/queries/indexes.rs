@@ -41,7 +41,7 @@ impl Group {
 
     /// Returns the groups of a task.
     pub(crate) fn of(stage: Stage, code: &CodeChange) -> Vec<Self> {
-        let outlives_task = code.pull.as_ref().is_some_and(|it| it.outlives_task == Some(true));
+        let outlives_task = code.pull.as_ref().is_some_and(|it| it.outlives_task);
         let may_reopen = code.has_closed_pull_request()
             && (!stage.status().is_finished() || (stage == Stage::Cancelled && outlives_task));
         let groups = [

@@ -11,11 +11,11 @@ use crate::cluster;
 use crate::conversation::conversations::{self, node_state};
 use crate::conversation::{assignments, people};
 use crate::kernel::store::{Direction, Fault, Read};
-use crate::protocol::command::board::Offer;
 use crate::protocol::command::presence::NodeState;
 use crate::protocol::command::repos::WorkerProblem;
 use crate::work::consent::Trust;
 use crate::work::repos::{self, Repository};
+use crate::work::tasks::model::Offer;
 use crate::work::tasks::model::{self, WorkerConfig, Workflow};
 use crate::work::tasks::queries::plan_steps;
 use crate::work::tasks::queries::routing::Gate;
@@ -96,7 +96,7 @@ impl Machine {
 
     /// Returns the problem that keeps the machine from starting a task under an offer.
     pub(crate) fn problem(&self, work: &Workflow, offer: &Offer) -> Option<&str> {
-        let WorkerProblem { why, agent } = self.problems.get(offer.repo.as_ref()?)?;
+        let WorkerProblem { why, agent } = self.problems.get(&offer.repo)?;
         let applies =
             agent.as_ref().is_none_or(|agent| agent.eq_ignore_ascii_case(work.agent_under(offer)));
         applies.then_some(why.as_str())
@@ -185,7 +185,7 @@ impl Machines {
         work: &Workflow,
     ) -> Result<Vec<(&Machine, &Offer)>, Fault> {
         let repo = self.repo_of(work);
-        // An offer with the name of a removed repository would not keep a planning agent read-only.
+        // A plan needs a repository by name, not a machine's only one.
         if (work.breakdown.is_some() && repo.is_none())
             || plan_steps::stopped_by(state, work)?.is_some()
         {
@@ -194,7 +194,7 @@ impl Machines {
         let gate = Gate::new(state, &self.trust, work)?;
         let fitting = self.all.iter().filter_map(|it| Some((it, it.check(work, repo).ok()?)));
         let consenting = fitting.filter(|(it, offer)| {
-            gate.worker(it.node, self.repository(offer.repo.as_ref())).consents()
+            gate.worker(it.node, self.repository(Some(&offer.repo))).consents()
         });
         Ok(consenting.collect())
     }

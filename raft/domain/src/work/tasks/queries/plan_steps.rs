@@ -75,5 +75,5 @@ pub(crate) fn next_plan_step(
 fn is_unattended(work: &Workflow) -> bool {
     work.stage == Stage::InProgress
         && work.started.is_some()
-        && work.code.as_ref().is_none_or(|code| code.is_follow_up.is_none())
+        && work.code.as_ref().is_none_or(|code| !code.is_follow_up)
 }

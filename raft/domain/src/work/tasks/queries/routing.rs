@@ -18,7 +18,7 @@ use crate::work::repos::{self, Repository};
 use crate::work::tasks::model::{Hold, Stage, Task, Workflow};
 use crate::work::tasks::queries::machines::{Machines, Obstacle};
 use crate::work::tasks::queries::waiting::Waiting;
-use crate::work::tasks::queries::{fitness, mergers, open_agents, reviewers, whereabouts};
+use crate::work::tasks::queries::{fitness, mergers, open_agents, reviewers};
 use crate::work::tasks::tables::{TASK_SOURCES, TASKS};
 
 /// A machine that could take a task's next step, and the consent that it lacks.
@@ -257,12 +257,6 @@ impl Routing {
     ) -> Result<Vec<Candidate>, Fault> {
         let machines = &self.machines;
         let work = gate.work;
-        if let Some(started) = work.started.as_ref()
-            && work.repo().is_none()
-        {
-            let node = whereabouts::moved_to(state, work)?.unwrap_or(started.node);
-            return Ok(Vec::from([gate.worker(node, None)]));
-        }
         if let Some(owner) = work.owner.as_ref()
             && work.started.is_none()
         {
@@ -275,7 +269,7 @@ impl Routing {
                 if machine.check(work, repo).err().is_none_or(Obstacle::is_temporary)
                     && let Some(offer) = machine.offer(work, repo)
                 {
-                    found.push(gate.worker(machine.node, machines.repository(offer.repo.as_ref())));
+                    found.push(gate.worker(machine.node, machines.repository(Some(&offer.repo))));
                 }
             }
         }

@@ -10,15 +10,15 @@ use nexus_ids::{NodeId, TaskId};
 use crate::cluster;
 use crate::conversation::{conversations, questions};
 use crate::kernel::store::{Fault, Read};
-use crate::protocol::command::board::Offer;
 use crate::protocol::command::repos::Pause;
 use crate::work::pauses::Work;
 use crate::work::repos;
+use crate::work::tasks::model::Offer;
 use crate::work::tasks::model::{Hold, Stage, Task, Workflow};
 use crate::work::tasks::queries::machines::{Machine, Machines, Obstacle};
 use crate::work::tasks::queries::routing::{self, Gate};
 use crate::work::tasks::queries::{
-    fitness, lookup, mergers, occurrences, plan_steps, reviewers, stacks, whereabouts,
+    fitness, lookup, mergers, occurrences, plan_steps, reviewers, stacks,
 };
 
 /// The reason why a task makes no progress.
@@ -194,25 +194,13 @@ type Refusing<'a> = (&'a Machine, &'a Offer, Obstacle);
 
 fn assignment(state: &dyn Read, work: &Workflow) -> Result<Option<Waiting>, Fault> {
     let machines = Machines::load(state)?;
-    let mut verdicts = Vec::new();
-    if let Some(started) = work.started.as_ref()
-        && work.repo().is_none()
-    {
-        // The task of an offer stays on its machine.
-        if let Some(machine) =
-            machines.get(whereabouts::moved_to(state, work)?.unwrap_or(started.node))
-            && let Some(offer) = machine.config.offer_for(&started.project)
-        {
-            verdicts.push((machine, offer, machine.check_capacity(work, offer).err()));
-        }
-    } else if work.owner.is_some() && work.started.is_none() {
+    if work.owner.is_some() && work.started.is_none() {
         return Ok(Some(Waiting::Owner));
-    } else {
-        let repo = machines.repo_of(work);
-        verdicts.extend(machines.all.iter().filter_map(|machine| {
-            Some((machine, machine.offer(work, repo)?, machine.check(work, repo).err()))
-        }));
     }
+    let repo = machines.repo_of(work);
+    let mut verdicts = Vec::from_iter(machines.all.iter().filter_map(|machine| {
+        Some((machine, machine.offer(work, repo)?, machine.check(work, repo).err()))
+    }));
     if verdicts.is_empty() {
         return without_worker(state, &machines, work).map(Some);
     }
@@ -222,7 +210,7 @@ fn assignment(state: &dyn Read, work: &Workflow) -> Result<Option<Waiting>, Faul
     let gate = Gate::new(state, &machines.trust, work)?;
     verdicts.retain(|(machine, offer, why)| {
         why.is_some()
-            || gate.worker(machine.node, machines.repository(offer.repo.as_ref())).consents()
+            || gate.worker(machine.node, machines.repository(Some(&offer.repo))).consents()
     });
     let refusing: Option<Vec<Refusing<'_>>> =
         verdicts.into_iter().map(|(machine, offer, why)| Some((machine, offer, why?))).collect();
@@ -243,10 +231,7 @@ fn without_worker(
     if is_known {
         return Ok(if needs_worker { Waiting::NoWorker } else { Waiting::FreeAgent });
     }
-    let offers = machines.all.iter().flat_map(|machine| &machine.config.offers);
-    let known: BTreeSet<&String> =
-        offers.map(|offer| &offer.project).chain(machines.repos.keys()).collect();
-    Ok(Waiting::UnknownProject { known: known.into_iter().cloned().collect() })
+    Ok(Waiting::UnknownProject { known: machines.repos.keys().cloned().collect() })
 }
 
 /// Explains a task by the machines that are closest to taking it.

@@ -44,8 +44,8 @@ pub(super) fn request(context: &mut Context<'_>, update: &mut TaskUpdate) -> Res
         let without_reviewer = Workflow { first_reviewer: None, ..update.workflow.clone() };
         if reviewers::choose_machine(context.state, &update.workflow, &without_reviewer)?.is_some()
         {
-            "an untrusted machine changed the profile; accept it with `nexus profile trust` on a \
-             worker"
+            "an untrusted machine changed the profile; accept it with `nexus access \
+             trust-profile` on a worker"
         } else {
             "no worker that has its agent is available"
         }
@@ -91,11 +91,11 @@ pub(crate) fn report_first_review(
     if has_comments || result.verdict == Verdict::ChangesRequested {
         consent::record_work(context, &mut update.workflow, context.node);
     }
-    let returns = update.workflow.first_review_returns.unwrap_or_default();
+    let returns = update.workflow.first_review_returns;
     let may_return =
         returns < limits::REVIEW_RETURNS_MAX && model::over_limit(&update.workflow).is_none();
     if result.verdict == Verdict::ChangesRequested && may_return {
-        update.workflow.first_review_returns = Some(returns.saturating_add(1));
+        update.workflow.first_review_returns = returns.saturating_add(1);
         tally::count(context.state, "tasks_returned")?;
         let text = if text.is_empty() { "see the comments" } else { text.as_str() };
         update.add_step(context, StepKind::Returned, text, None)?;

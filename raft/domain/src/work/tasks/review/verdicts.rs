@@ -65,9 +65,7 @@ fn reason(context: &Context<'_>, update: &TaskUpdate, why: &str) -> Result<Strin
         (given, _) => given.trim_end_matches('.'),
     };
     let by = people::name_of(context.state, &update.by)?;
-    let task = &update.task;
-    let work = &update.workflow;
-    Ok(Approval { workflow: work, by: &by, why, evidence: &kinds }.render())
+    Ok(Approval { workflow: &update.workflow, by: &by, why, evidence: &kinds }.render())
 }
 
 pub(crate) fn request_changes(

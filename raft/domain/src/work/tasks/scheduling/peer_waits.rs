@@ -76,7 +76,7 @@ pub(crate) fn begin(
     update.workflow.waits = Some(Box::new(PeerWaits { agent, count, after: upto, upto }));
     update.enter(Stage::Waiting, context.now.tick);
     let code = code_of(update)?;
-    code.is_recheck = None;
+    code.is_recheck = false;
     code.hold = Some(Hold::Answer);
     Ok(())
 }
@@ -84,7 +84,7 @@ pub(crate) fn begin(
 /// Returns whether a task still waits: no message or comment has come, and a question is open.
 pub(crate) fn lasts(state: &dyn Read, work: &Workflow) -> Result<bool, Fault> {
     let Some(PeerWaits { agent, upto, .. }) = work.waits.as_deref() else { return Ok(false) };
-    Ok(work.has_new_comment.is_none()
+    Ok(!work.has_new_comment
         && !questions::asked_by(state, agent)?.is_empty()
         && mail::unheard(state, agent, *upto)?.is_none())
 }

@@ -19,11 +19,11 @@ use crate::protocol::command::presence::NodeState;
 use crate::protocol::limits::team;
 use crate::protocol::reply::Reply;
 use crate::work::pauses::Work;
-use crate::work::tasks::model::{self, Stage, Started, StepKind, Workflow};
+use crate::work::tasks::model::{self, Stage, Started, StepKind};
 use crate::work::tasks::queries::machines::{self, Machines};
+use crate::work::tasks::queries::open_agents;
 use crate::work::tasks::queries::priorities::{List, Position};
-use crate::work::tasks::queries::routing::{self, Gate};
-use crate::work::tasks::queries::{open_agents, whereabouts};
+use crate::work::tasks::queries::routing::Gate;
 use crate::work::tasks::scheduling::failover;
 use crate::work::tasks::updates::task_update::TaskUpdate;
 use crate::work::tasks::updates::timers;
@@ -39,16 +39,13 @@ fn resume(
     if must_wait(context.state, update)? {
         return Ok(false);
     }
-    if update.workflow.started.is_some() && update.workflow.repo().is_some() {
+    if update.workflow.started.is_none() {
+        update.begin(context)?;
+    } else if update.workflow.repo().is_some() {
         return failover::resume(context, update, machines);
-    }
-    match find_capacity(context.state, machines, &mut update.workflow)? {
-        None => {
-            let why = Reason::NoWorker.render();
-            update.escalate(context, &why)?;
-        }
-        Some(true) => update.begin(context)?,
-        Some(false) => return Ok(false),
+    } else {
+        // Its repository was removed, or it ran under `task offer`.
+        update.escalate(context, &Reason::NoWorker.render())?;
     }
     Ok(true)
 }
@@ -56,23 +53,6 @@ fn resume(
 /// Returns whether a task is paused, or another task of its schedule is in progress.
 fn must_wait(state: &dyn Read, update: &TaskUpdate) -> Result<bool, Fault> {
     Ok(Work::Task(&update.workflow).is_paused(state)? || update.overlapping_task(state)?.is_some())
-}
-
-/// Moves a task to the machine where its started agent is, and returns whether that machine has
-/// capacity; `None` if the machine does not offer the project. A task without a started agent needs
-/// no capacity.
-pub(super) fn find_capacity(
-    state: &dyn Read,
-    machines: &Machines,
-    work: &mut Workflow,
-) -> Result<Option<bool>, Fault> {
-    let moved = whereabouts::moved_to(state, work)?;
-    let Some(started) = &mut work.started else { return Ok(Some(true)) };
-    started.node = moved.unwrap_or(started.node);
-    let Some(machine) = machines.get(started.node) else { return Ok(None) };
-    let offer = machine.config.offer_for(&started.project);
-    let consents = routing::may_run(state, &machines.trust, work, machine.node)?;
-    Ok(offer.map(|offer| consents && machine.check_capacity(work, offer).is_ok()))
 }
 
 /// Starts a new agent for a task. Returns `false` if no machine can do that now.
@@ -87,13 +67,11 @@ fn start(
     let Some((node, offer)) = machines.choose(context.state, &update.workflow, None)? else {
         return Ok(false);
     };
-    if let Some(repo) = &offer.repo {
-        update.workflow.bind(repo, &offer.project);
-    }
+    update.workflow.bind(&offer.repo, &offer.project);
     let started = Started { node, project: offer.project.clone() };
     update.workflow.started = Some(started);
     update.workflow.refusals = 0;
-    update.workflow.check_failures = None;
+    update.workflow.check_failures = 0;
     let text = format!("to a new agent on {}", cluster::display_name(context.state, node)?);
     update.add_step(context, StepKind::Assigned, &text, None)?;
     update.begin(context)?;

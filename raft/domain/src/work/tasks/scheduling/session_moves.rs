@@ -9,12 +9,12 @@ use crate::kernel::context::{CommandError, Context};
 use crate::work::tasks::model::{Stage, StepKind};
 use crate::work::tasks::queries::machines::Machines;
 use crate::work::tasks::queries::{routing, whereabouts};
-use crate::work::tasks::scheduling::{failover, scheduler};
+use crate::work::tasks::scheduling::failover;
 use crate::work::tasks::updates::task_update::TaskUpdate;
 use crate::work::tasks::updates::{lifecycle, timers};
 
 /// Continues a session's task on the machine to which the session has just moved, or queues it
-/// until that machine has capacity. The task of a repository may then go to any of its workers.
+/// until that machine has capacity. The task may then go to any of its workers.
 pub(crate) fn follow_session(
     context: &mut Context<'_>,
     agent: &str,
@@ -33,12 +33,8 @@ pub(crate) fn follow_session(
         None,
     )?;
     let machines = Machines::load(context.state)?;
-    let has_capacity = if update.workflow.repo().is_some() {
-        failover::follow(&machines, &mut update.workflow, to)
-            && routing::may_run(context.state, &machines.trust, &update.workflow, to)?
-    } else {
-        scheduler::find_capacity(context.state, &machines, &mut update.workflow)? == Some(true)
-    };
+    let has_capacity = failover::follow(&machines, &mut update.workflow, to)
+        && routing::may_run(context.state, &machines.trust, &update.workflow, to)?;
     if has_capacity {
         // Late reports from the old machine must not count, but tokens and time keep accumulating.
         update.workflow.epoch = update.workflow.epoch.next();

@@ -11,7 +11,6 @@ use crate::cluster::events;
 use crate::conversation::people;
 use crate::kernel::context::{CommandError, Context};
 use crate::kernel::store::Fault;
-use crate::protocol::command::board::Offer;
 use crate::protocol::command::repos::Pause;
 use crate::protocol::command::workers::Hardware;
 use crate::protocol::event::Event;
@@ -20,52 +19,29 @@ use crate::protocol::limits::{self, team};
 use crate::protocol::rejection::Rejection;
 use crate::protocol::reply::Reply;
 use crate::protocol::{labels, texts};
-use crate::work::repos;
-use crate::work::tasks::model::WorkerConfig;
+use crate::work::tasks::model::{Offer, WorkerConfig};
 use crate::work::tasks::tables::WORKER_CONFIGS;
 use crate::work::tasks::updates::timers;
 use crate::work::tasks::validation::settings;
 
-pub(crate) fn offer(context: &mut Context<'_>, offer: &Offer) -> Result<Reply, CommandError> {
+/// Makes this machine stop starting agents in a repository, which it keeps holding.
+pub(crate) fn withdraw(context: &mut Context<'_>, project: &str) -> Result<Reply, CommandError> {
     let by = people::check_person(context)?;
-    let project = settings::project_name("project", &offer.project)?;
-    if offer.max_agents > 0 && offer.repo.is_some() {
-        return Err(Rejection::invalid("repo", "is set only by `nexus repo add`").into());
-    }
-    if offer.max_agents > 0 && repos::by_name(context.state, &project)?.is_some() {
-        return Err(Rejection::conflict(format!(
-            "project: {project} is an added repository; run `nexus repo add` in a clone of it"
-        ))
-        .into());
-    }
-    let detail = format!("at most {} at a time", offer.max_agents);
+    let project = settings::project_name("project", project)?;
+    let detail = "at most 0 at a time".into();
     events::record(context, "board.offer", Some(project.clone()), Some(detail))?;
-    replace_offer(context, by, Offer { project, repo: None, ..offer.clone() })
+    replace_offer(context, by, Offer { project, ..Offer::default() })
 }
 
-/// Replaces this machine's offer of a project; one for no agents withdraws it.
+/// Replaces this machine's offer for a repository; one for no agents withdraws it.
 pub(crate) fn replace_offer(
     context: &mut Context<'_>,
     by: &str,
     offer: Offer,
 ) -> Result<Reply, CommandError> {
     let mut config = own_config(context)?;
-    let is_withdrawal = offer.max_agents == 0 && offer.repo.is_none();
-    let known = config.offers.iter().find(|known| known.project == offer.project);
-    if let Some(known) = known.filter(|known| known.repo.is_none() && known.folder != offer.folder)
-        && !is_withdrawal
-    {
-        return Err(Rejection::conflict(format!(
-            "project: another folder is offered under this name, so withdraw that offer first: {}",
-            known.folder
-        ))
-        .into());
-    }
     config.offers.retain(|known| known.project != offer.project);
-    if is_withdrawal || offer.repo.is_some() {
-        repos::detach_offer(context, &offer.project)?;
-        timers::schedule_failover(context)?;
-    }
+    timers::schedule_failover(context)?;
     if offer.max_agents > 0 {
         check_offer(&offer)?;
         if config.offers.len() >= team::OFFERS_MAX {
@@ -85,7 +61,7 @@ fn check_offer(offer: &Offer) -> Result<(), Rejection> {
     for agent in offer.agents() {
         texts::check_line("agent", agent, limits::AGENT_NAME_CHARS_MAX)?;
     }
-    if offer.other_agents.as_ref().is_some_and(|agents| agents.len() > AGENTS_MAX) {
+    if offer.other_agents.len() > AGENTS_MAX {
         return Err(Rejection::invalid("other_agents", "must be at most 32"));
     }
     if !usize::try_from(offer.max_agents).is_ok_and(|most| most <= team::IN_PROGRESS_MAX) {
@@ -101,7 +77,7 @@ pub(crate) fn withdraw_offer_in(
     repo: &RepoId,
 ) -> Result<Reply, CommandError> {
     let mut config = own_config(context)?;
-    config.offers.retain(|offer| offer.repo.as_deref() != Some(repo));
+    config.offers.retain(|offer| offer.repo != *repo);
     config.by = by.into();
     timers::schedule_failover(context)?;
     save(context, &config)
@@ -114,11 +90,10 @@ pub(crate) fn set_other_agents(
     agents: Vec<String>,
 ) -> Result<Reply, CommandError> {
     let mut config = own_config(context)?;
-    let Some(offer) = config.offers.iter_mut().find(|offer| offer.repo.as_deref() == Some(repo))
-    else {
+    let Some(offer) = config.offers.iter_mut().find(|offer| offer.repo == *repo) else {
         return Ok(Reply::Done);
     };
-    offer.other_agents = Some(agents);
+    offer.other_agents = agents;
     check_offer(offer)?;
     save(context, &config)
 }
@@ -133,14 +108,14 @@ pub(crate) fn pause(context: &mut Context<'_>, pause: Pause) -> Result<Reply, Co
         return Err(Rejection::full(what).into());
     }
     pauses.push(pause);
-    config.pauses = Some(pauses);
+    config.pauses = pauses;
     save(context, &config)
 }
 
 pub(crate) fn unpause(context: &mut Context<'_>, agent: &str) -> Result<Reply, CommandError> {
     let mut config = own_config(context)?;
     let pauses = config.take_other_pauses(agent);
-    config.pauses = (!pauses.is_empty()).then_some(pauses);
+    config.pauses = pauses;
     save(context, &config)
 }
 
@@ -177,7 +152,7 @@ pub(crate) fn set_labels(
     given: &[String],
 ) -> Result<Reply, CommandError> {
     people::check_person(context)?;
-    let added_labels = Some(labels::normalized("labels", given)?).filter(|it| !it.is_empty());
+    let added_labels = labels::normalized("labels", given)?;
     timers::schedule_failover(context)?;
     save(context, &WorkerConfig { added_labels, ..own_config(context)? })
 }
@@ -188,8 +163,7 @@ pub(crate) fn describe(context: &mut Context<'_>, given: &Hardware) -> Result<Re
     save(context, &WorkerConfig { hardware: Some(hardware), ..own_config(context)? })
 }
 
-/// Deletes a removed member's configuration. Its tasks of repositories fail over, and the leases of
-/// the others expire by themselves.
+/// Deletes a removed member's configuration. Its tasks fail over.
 pub(crate) fn forget_member(context: &mut Context<'_>, node: NodeId) -> Result<(), Fault> {
     WORKER_CONFIGS.delete_if_present(context.state, node)?;
     timers::schedule_failover(context)?;
@@ -201,7 +175,7 @@ fn own_config(context: &Context<'_>) -> Result<WorkerConfig, Fault> {
 }
 
 fn save(context: &mut Context<'_>, config: &WorkerConfig) -> Result<Reply, CommandError> {
-    if config.offers.is_empty() && config.tokens_a_day.is_none() && config.added_labels.is_none() {
+    if config.is_empty() {
         WORKER_CONFIGS.delete_if_present(context.state, context.node)?;
     } else {
         WORKER_CONFIGS.put(context.state, context.node, config)?;

@@ -4,19 +4,23 @@ use alloc::format;
 use alloc::string::String;
 use alloc::vec::Vec;
 
+use nexus_ids::TaskId;
+
 use crate::conversation::people;
 use crate::kernel::context::Context;
 use crate::kernel::store::{Fault, Read};
 use crate::kernel::tally;
+use crate::kernel::wording::Text as _;
 use crate::protocol::command::board::Evidence;
 use crate::protocol::limits::team;
-use crate::protocol::problem::Problem;
+use crate::protocol::problem::{Cause, Problem};
 use crate::protocol::texts;
 use crate::work::pauses::Work;
 use crate::work::tasks::model::{Outcome, Phase, Stage, Step, StepDetail, StepKind, Workflow};
 use crate::work::tasks::queries::{lookup, machines, routing, stacks};
 use crate::work::tasks::updates::task_update::TaskUpdate;
 use crate::work::tasks::updates::{notifications, timers};
+use crate::work::wording::ChangeText;
 use crate::work::{repos, wording};
 
 impl TaskUpdate {
@@ -42,13 +46,13 @@ impl TaskUpdate {
             code.approval_reason = None;
             code.blocked = None;
             code.is_handed_over = false;
-            code.is_follow_up = None;
+            code.is_follow_up = false;
             if stage != Stage::Review {
-                code.is_check_pending = None;
+                code.is_check_pending = false;
             }
             code.hold = None;
             if !matches!(stage, Stage::Ready | Stage::InProgress) {
-                code.is_recheck = None;
+                code.is_recheck = false;
             }
             if let Some(tracking) = &mut code.landing_notes
                 && (stage == Stage::Escalated || stage.status().is_finished())
@@ -75,8 +79,8 @@ impl TaskUpdate {
         work.latest_tokens = None;
         work.epoch = work.epoch.next();
         // The prompt has all comments so far, but a recheck may need no prompt.
-        if work.code.as_ref().is_none_or(|code| code.is_recheck != Some(true)) {
-            work.has_new_comment = None;
+        if work.code.as_ref().is_none_or(|code| !code.is_recheck) {
+            work.has_new_comment = false;
         }
         work.began_tick = context.now.tick;
         work.began_at = context.now.at;
@@ -92,7 +96,7 @@ impl TaskUpdate {
         self.workflow.owner = Some(to.into());
         self.workflow.started = None;
         self.workflow.refusals = 0;
-        self.workflow.check_failures = None;
+        self.workflow.check_failures = 0;
         bind_by_project(context.state, &mut self.workflow)?;
         if let Some(remarks) = self.workflow.code.as_mut().and_then(|code| code.remarks.as_mut()) {
             // The next submission is not the question of the previous owner.
@@ -117,9 +121,9 @@ impl TaskUpdate {
             if stage == Stage::Cancelled {
                 let other = lookup::task(context.state, needed)?;
                 let why = if other.is_some_and(|it| it.stage() == Stage::Failed) {
-                    format!("it depends on task {needed}, which has failed")
+                    format!("it depends on task {needed}, which has failed").into()
                 } else {
-                    format!("it depends on task {needed}, which is cancelled")
+                    cancelled_dependency(needed)
                 };
                 return self.escalate_silently(context, &why);
             }
@@ -159,6 +163,15 @@ impl TaskUpdate {
     /// Escalates the task to a person, and notifies its author. A parent whose subtasks are
     /// finished needs no person, and is done instead.
     pub(crate) fn escalate(&mut self, context: &mut Context<'_>, why: &str) -> Result<(), Fault> {
+        self.escalate_for(context, &why.into())
+    }
+
+    /// Like [`Self::escalate`], and keeps the problem's cause.
+    pub(crate) fn escalate_for(
+        &mut self,
+        context: &mut Context<'_>,
+        why: &Problem,
+    ) -> Result<(), Fault> {
         if self.workflow.phase() == Some(Phase::Combining) {
             return finish_with_list(context, self, why);
         }
@@ -166,24 +179,21 @@ impl TaskUpdate {
         notifications::notify_escalated(context, self, why)
     }
 
-    /// Like [`Self::escalate`], and keeps the problem's cause.
-    pub(crate) fn escalate_for(
-        &mut self,
-        context: &mut Context<'_>,
-        problem: &Problem,
-    ) -> Result<(), Fault> {
-        self.escalate(context, problem)?;
-        self.workflow.attention_reason.iter_mut().for_each(|reason| reason.clone_from(problem));
-        Ok(())
-    }
-
     /// Escalates the task without a notification.
-    fn escalate_silently(&mut self, context: &mut Context<'_>, why: &str) -> Result<(), Fault> {
+    fn escalate_silently(&mut self, context: &mut Context<'_>, why: &Problem) -> Result<(), Fault> {
         self.enter(Stage::Escalated, context.now.tick);
-        self.workflow.attention_reason = Some(why.into());
+        self.workflow.attention_reason = Some(why.clone());
         tally::count(context.state, "tasks_escalated")?;
         self.add_step(context, StepKind::Escalated, why, None)
     }
+}
+
+/// Returns the reason of a task whose dependency is cancelled. A merge of that task ends it.
+pub(crate) fn cancelled_dependency(task: TaskId) -> Problem {
+    Problem::new(
+        Cause::DependencyCancelled { task },
+        ChangeText::DependencyCancelled(task).render(),
+    )
 }
 
 /// Returns whether a task's owner may begin. A pause stops agents, but not people.

@@ -83,7 +83,7 @@ fn record_pause_change(
     });
     let by = person.map_or(chat::CLUSTER, |caller| &caller.id).into();
     let machine = person.map(|_| cluster::display_name(context.state, context.node)).transpose()?;
-    let changes = new.pause_changes.get_or_insert_default();
+    let changes = &mut new.pause_changes;
     changes.push(PauseChange { at: context.now.at, by, cause, machine });
     changes.drain(..changes.len().saturating_sub(team::PAUSE_CHANGES_MAX));
     Ok(())

@@ -1,8 +1,5 @@
-//! `nexus task offer`, and the other worker settings of machines.
+//! The worker settings of machines: their repositories, labels and daily budgets.
 
-use std::path::PathBuf;
-
-use anyhow::Context as _;
 use nexus_contract::workers::{Offer, PATH_WORKERS, Pause, WorkerList, WorkerRequest};
 use nexus_node_format::time;
 
@@ -10,50 +7,12 @@ use crate::out::Out;
 use crate::person::CallerArgs;
 use crate::{Exit, Failure};
 
-/// The consequence of making a machine a worker.
-const WARNING: &str = "any person in the cluster can add a task to make an agent run commands on \
-                       this machine";
-
-const AFTER_HELP: &str = "\
-A worker starts agents for tasks that people add on any machine. They have no
-sandbox, so a task from another machine needs your consent: see `nexus access consent`.
-A task that an agent created waits for `nexus task approve-start`.";
-
-#[derive(Debug, clap::Args)]
-#[command(after_help = AFTER_HELP)]
-pub(super) struct OfferArgs {
-    /// The git repository. Each task gets its own worktree and branch
-    #[arg(default_value = ".")]
-    folder: PathBuf,
-    /// Start this agent: an id such as claude, or a name from `nexus agents add`
-    #[arg(long, default_value = nexus_vendors::default_agent().id())]
-    agent: String,
-    /// Run at most this many agents at a time, up to 4; 0 stops starting agents here
-    #[arg(long, value_name = "N", default_value_t = 1)]
-    max_agents: u32,
-    /// Let the agents run any command without asking
-    #[arg(long)]
-    full: bool,
-}
-
-/// `nexus task offer`.
-pub(super) async fn run(
-    caller: &CallerArgs,
-    OfferArgs { folder, agent, max_agents: most, full }: OfferArgs,
-    out: &mut Out,
-) -> Result<Exit, Failure> {
-    let folder = std::path::absolute(folder).context("cannot find the folder")?;
-    let offer = Some(Offer { folder: folder.display().to_string(), agent, most, free: full });
-    change(caller, WorkerRequest { offer, ..WorkerRequest::default() }, out).await
-}
-
 /// Applies the given settings, and shows those of all machines.
 pub(crate) async fn change(
     caller: &CallerArgs,
     request: WorkerRequest,
     out: &mut Out,
 ) -> Result<Exit, Failure> {
-    let is_enabling = request.offer.as_ref().is_some_and(|offer| offer.most > 0);
     let request = WorkerRequest { by: caller.by(), ..request };
     let list: WorkerList = caller.local.node()?.post(PATH_WORKERS, &request).await?;
     if out.is_json() {
@@ -88,9 +47,6 @@ pub(crate) async fn change(
             let state = if worker.is_over_budget { " It is used up." } else { "" };
             out.line(&format!("{machine} has a budget of {most} tokens a day.{state}"));
         }
-    }
-    if is_enabling {
-        out.warning(WARNING);
     }
     if let Some(setting) = unused {
         out.warning(&format!("this machine is not a worker, so it starts no agents {setting}"));

@@ -1,7 +1,7 @@
-//! Tells a leader of nexus 0.28 or older that this machine has a newer binary.
+//! Lets `nexus upgrade` of release 0.28 or older find the machines with a newer binary.
 //!
-//! `nexus upgrade` of those releases looks for the newer binary in the replicated list of members.
-//! Later leaders take the members' versions from their hellos.
+//! That command looks into the leader's list of members. Later releases take the members' versions
+//! from their hellos.
 
 use std::time::Duration;
 
@@ -18,6 +18,13 @@ const START_VERSION: u32 = 1;
 const ANSWER_TIMEOUT: Duration = Duration::from_secs(5);
 /// The pause between two attempts.
 const RETRY_DELAY: Duration = Duration::from_millis(250);
+
+/// Returns whether a call is a read of such a release, which needs an answer although the member
+/// never reaches the index. After failed reads it would stop asking the leader for the members, and
+/// report that no machine has a newer version.
+pub(crate) fn is_old_read(call: &Call, version: u32) -> bool {
+    matches!(call, Call::ReadIndex(_)) && version <= LAST_VERSION
+}
 
 /// Proposes this node's start, until an old leader has answered.
 pub(super) async fn announce(core: &Core) {
