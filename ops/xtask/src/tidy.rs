@@ -5,13 +5,13 @@ mod data;
 mod docs;
 mod layers;
 mod manifests;
+mod migrations;
 mod modules;
 mod platform;
 mod security;
 mod stages;
 mod statements;
 mod text;
-mod versions;
 
 use crate::{Finding, Tree};
 
@@ -37,7 +37,7 @@ pub fn check(tree: &Tree) -> Vec<Finding> {
         docs::pages_and_limits,
         security::check,
         stages::check,
-        versions::check,
+        migrations::check,
         callers::check,
     ];
     let mut findings: Vec<Finding> = rules.iter().flat_map(|rule| rule(tree)).collect();
