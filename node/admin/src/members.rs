@@ -155,7 +155,7 @@ pub async fn remove(handle: &Cluster, name: &str, options: Removal) -> Result<Do
         {
             return vote_cannot_move(&member.name);
         }
-        let error = errors::admin_write_failed("node remove", error, how_to_check);
+        let error = errors::admin_write_failed("machine remove", error, how_to_check);
         // An earlier removal is about to finish.
         if error.code == ErrorCode::Busy { error.with_retry_after(1) } else { error }
     })?;
