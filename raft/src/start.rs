@@ -37,7 +37,7 @@ use crate::peers::second_copy::SecondCopy;
 use crate::progress::Progress;
 use crate::snapshot::Snapshots;
 use crate::start::former::former_identity;
-use crate::start::old_state::migrate_if_older;
+use crate::start::old_state::{check_earlier_folder, migrate_if_older};
 use crate::start::open::{Config, MemberFile, OpenError};
 use crate::store::StoreError;
 use crate::store::folder::write_format;
@@ -90,6 +90,7 @@ pub(crate) async fn open_folder(
     version: u32,
 ) -> Result<Opened, OpenError> {
     let io = |source| OpenError::from(StoreError::io(&config.data)(source));
+    check_earlier_folder(&config.data)?;
     let cache = rocks::cache();
     let log = LogStore::open(&config.data, &cache)?;
     let state = Arc::new(StateStore::open(&config.data, &cache)?.with_version(version));

@@ -5,7 +5,7 @@ use std::io;
 
 use nexus_domain::migrate::{self, Migration};
 use nexus_domain::{Fault, Overlay, Read, digest};
-use rocksdb::ReadOptions;
+use rocksdb::{DB, ReadOptions};
 
 use crate::store::failpoint::failpoint;
 use crate::store::rocks::io_error;
@@ -96,10 +96,13 @@ fn damaged(fault: Fault) -> io::Error {
 
 /// Reads every row, which verifies the checksums of all tables. Any member may become the source,
 /// and its damage would then be copied over the intact states of the others.
-fn check_tables(generation: &Generation) -> io::Result<()> {
+///
+/// # Errors
+/// Fails if a table is damaged or cannot be read.
+pub(crate) fn check_tables(database: &DB) -> io::Result<()> {
     let mut options = ReadOptions::default();
     options.fill_cache(false);
-    let mut rows = generation.raw_iterator_opt(options);
+    let mut rows = database.raw_iterator_opt(options);
     rows.seek_to_first();
     while rows.valid() {
         rows.next();

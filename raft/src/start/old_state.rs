@@ -4,12 +4,31 @@ use std::fs;
 use std::io;
 use std::path::Path;
 
-use crate::conversion::migration::{Age, rewrite};
+use rocksdb::{DB, Options};
+
+use crate::conversion::migration::{Age, check_tables, rewrite};
 use crate::snapshot::build::copy_state;
 use crate::store::StoreError;
 use crate::store::failpoint::failpoint;
-use crate::store::folder::{sync_files, sync_folder};
-use crate::store::state::{Generation, StateStore};
+use crate::store::folder::{has_earlier_format, sync_files, sync_folder};
+use crate::store::rocks::io_error;
+use crate::store::state::{Generation, StateStore, current_folder};
+
+/// Checks the state in a folder of an earlier release without changing a file, which even opening
+/// its databases for writing would do. Blocks on the disk.
+///
+/// # Errors
+/// Fails if the state is damaged or cannot be read.
+pub(crate) fn check_earlier_folder(data: &Path) -> Result<(), StoreError> {
+    if !has_earlier_format(data) {
+        return Ok(());
+    }
+    let Some(path) = current_folder(data)? else { return Ok(()) };
+
+    let opened = DB::open_for_read_only(&Options::default(), &path, false).map_err(io_error);
+    let checked = opened.and_then(|database| check_tables(&database));
+    checked.map_err(|source| StoreError::migration(&path, &source))
+}
 
 /// Makes a migrated copy the current generation, if the state is older than the store's version.
 /// `last_version` is that of the folder's previous start. Blocks on the disk.

@@ -63,6 +63,12 @@ pub(crate) fn check_format(data: &Path) -> Result<bool, StoreError> {
     Err(StoreError::Format { path, found, known: FORMAT })
 }
 
+/// Returns whether this program has yet to start in a folder of an earlier release.
+pub(crate) fn has_earlier_format(data: &Path) -> bool {
+    let text = fs::read_to_string(data.join("format")).unwrap_or_default();
+    text.trim().parse().is_ok_and(|format: u32| format < FORMAT)
+}
+
 /// Writes the format file, unless it names this program's format already.
 ///
 /// # Errors

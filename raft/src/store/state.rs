@@ -403,6 +403,18 @@ impl StateStore {
     }
 }
 
+/// Returns the folder of the current generation, without opening it.
+///
+/// # Errors
+/// Fails if the file that names it is damaged or cannot be read.
+pub(crate) fn current_folder(data: &Path) -> Result<Option<PathBuf>, StoreError> {
+    let root = data.join("state");
+    if !root.exists() {
+        return Ok(None);
+    }
+    Ok(named_generation(&root, &root.join(CURRENT))?.map(|number| root.join(name(number))))
+}
+
 /// Returns the generation that `CURRENT` names; `None` in a folder that was never used.
 ///
 /// A folder that already had a state never gets a new one: an empty state on a purged log would

@@ -82,7 +82,8 @@ async fn folder_of_a_newer_release_is_refused() {
 #[tokio::test(flavor = "multi_thread")]
 async fn damaged_state_is_refused() {
     let (fixture, mut desk) = last_release(&command::scratch());
-    let state = desk.data().join("state");
+    // The snapshot beside it has the same tables, but a start does not read those.
+    let state = desk.data().join("state/g-000001");
     let tables = files(&state).into_iter().filter(|path| path.extension() == Some("sst".as_ref()));
     let table = tables.max_by_key(|path| path.metadata().unwrap().len()).unwrap();
     let intact = std::fs::read(&table).unwrap();
