@@ -46,6 +46,7 @@ pub struct WorkerRequest {
 
 impl Body for WorkerRequest {
     const EXAMPLE: &'static str = "{\"by\": \"person:anna\", \"tokens_a_day\": 2000000}";
+    const IS_STRICT: bool = true;
 
     fn schema() -> &'static Map<String, Value> {
         static SCHEMA: LazyLock<Map<String, Value>> = LazyLock::new(schema::input::<WorkerRequest>);
