@@ -8,15 +8,18 @@ use minicbor::{Decode, decode};
 
 use super::completion::attempt;
 use super::retired::{Board, Cluster, Observation, Retired, System};
-use super::{PENDING, Pending, causes, refusals, require_pending, second_names};
+use super::{FIRST_VERSION, PENDING, Pending, causes, refusals, require_pending, second_names};
 use crate::apply::apply;
 use crate::cluster;
+use crate::conversation::meetings;
 use crate::kernel::store::{Fault, Read, Store};
 use crate::kernel::{clock, codec, requests};
 use crate::protocol::STATE_VERSION;
 use crate::protocol::command::landing::{PullRequestNews, Verdict};
 use crate::protocol::command::repos::Report;
-use crate::protocol::command::{BoardCommand, ClusterCommand, Command, RepoCommand};
+use crate::protocol::command::{
+    BoardCommand, ChatCommand, ClusterCommand, Command, MeetingCommand, RepoCommand, Room,
+};
 use crate::protocol::entry::{Actor, Answered, Entry, Proposal, RequestId, Stamp};
 use crate::protocol::problem::Problem;
 
@@ -91,6 +94,7 @@ fn apply_to_pending(store: &mut dyn Store, index: u64, bytes: &[u8]) -> Result<(
         let mut entry = codec::decode_entry(index, bytes).map_err(|error| damaged(&error))?;
         add_cause(store, &mut entry.proposal.command)?;
         keep_removal(&pending, &mut entry.proposal.command);
+        keep_room(store, &pending, &mut entry.proposal.command)?;
         return run(store, &mut pending, &entry, bytes).map(drop);
     };
 
@@ -170,6 +174,18 @@ fn keep_removal(pending: &Pending, command: &mut Command) {
     {
         *command = Command::Cluster(ClusterCommand::RemoveLost { node });
     }
+}
+
+/// Sends a post of the first version to the newest meeting, even if its sender has not joined that.
+fn keep_room(state: &dyn Read, pending: &Pending, command: &mut Command) -> Result<(), Fault> {
+    if pending.reached == FIRST_VERSION
+        && let Command::Meeting(MeetingCommand::Post { text, category }) = command
+    {
+        let room = meetings::default_meeting(state)?.map_or(Room::Global, Room::Meeting);
+        let send = ChatCommand::Send { room, text: text.clone(), category: *category };
+        *command = Command::Chat(send);
+    }
+    Ok(())
 }
 
 /// Gives the problem in a command the cause that commands have had since version 18.
