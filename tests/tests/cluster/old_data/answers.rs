@@ -44,6 +44,9 @@ pub(super) async fn check(fixture: &Fixture, node: &Node) {
         let comparison = Comparison { read: &text(&read["name"]), grows: read["grows"] == true };
         let mut old = read["answer"].clone();
         move_stages(&mut old);
+        if fixture.path().join("backup.tar").exists() {
+            forget_times_of_the_restore(&mut old);
+        }
         for difference in comparison.differences("", &old, &answer) {
             all.push(format!("{}{difference} ({})", comparison.read, read["body"]["args"]));
         }
@@ -61,6 +64,16 @@ fn move_stages(answer: &mut Value) {
         items.iter_mut().for_each(move_stages);
     } else if let Value::Object(fields) = answer {
         fields.values_mut().for_each(move_stages);
+    }
+}
+
+/// Removes the times of the notices that a restore writes, because it ends all sessions.
+fn forget_times_of_the_restore(answer: &mut Value) {
+    let messages = answer.pointer_mut("/result/messages").and_then(Value::as_array_mut);
+    for message in messages.into_iter().flatten() {
+        if text(&message["text"]).contains("has stopped without answering") {
+            message.as_object_mut().unwrap().remove("createdAt");
+        }
     }
 }
 
