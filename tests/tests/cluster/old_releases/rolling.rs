@@ -2,12 +2,13 @@
 //!
 //! `NEXUS_TEST_UPGRADES` sets the number of rounds, and `NEXUS_TEST_SEED` repeats a failed one.
 
-use std::time::{Duration, Instant};
+use std::time::Duration;
 
 use futures::future::join_all;
 use nexus_tests::process::Node;
 use nexus_tests::random::{Rng, env_number};
 use nexus_tests::repos::{Link, NAMES, Team, TeamSetup};
+use tokio::time::Instant;
 
 use super::writers::{Write, Writers};
 use super::{Installation, chat, last_release, post, upgrade, wait_for_advice, wait_until_settled};
