@@ -46,10 +46,8 @@ use state::State;
 
 use crate::sessions::Sessions;
 
-/// The newest archive format that can be read. It adds sessions that span several files.
-pub const FORMAT: u32 = 2;
-/// The format of all other archives, which every version can read.
-const FIRST_FORMAT: u32 = 1;
+/// The format of archives. Machines with one state version must agree on it.
+const FORMAT: u32 = 2;
 /// Prefix of temporary folders.
 const SCRATCH_PREFIX: &str = ".nexus-parcel-";
 
@@ -239,13 +237,12 @@ pub fn pack(
     to: &Path,
 ) -> Result<Manifest, MoveError> {
     let homes = sessions.homes();
-    let (transfer, _) = rules(homes, agent)?;
     let (origin, parts) = session::find(sessions, agent, id)?;
     let beside = to.parent().filter(|folder| !folder.as_os_str().is_empty());
     let scratch = scratch(beside.unwrap_or(Path::new(".")))?;
     let folder = origin.folder.unwrap_or_else(|| homes.user.clone());
     let mut manifest = Manifest {
-        format: session::format(transfer, &parts),
+        format: FORMAT,
         agent,
         session: id.to_owned(),
         title: origin.session.title,
@@ -270,12 +267,6 @@ impl Manifest {
     /// If the archive is damaged, or has a newer format.
     pub fn read(archive: &Path) -> Result<Self, MoveError> {
         archive::manifest(archive)
-    }
-
-    /// Returns the archive format, if some versions of nexus cannot read it.
-    #[must_use]
-    pub fn newer_format(&self) -> Option<u32> {
-        Some(self.format).filter(|format| *format > FIRST_FORMAT)
     }
 
     /// Returns the sessions that the session was forked from, whose files travel with it.

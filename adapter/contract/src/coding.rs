@@ -197,8 +197,8 @@ pub struct SendRequest {
     /// The container image of a profile. Like the model, it is never sent.
     #[serde(skip)]
     pub image: Option<String>,
-    /// True to continue in a copy of the session. Older nodes would ignore a field and resume the
-    /// session, so this is never sent: the node sets it for a separate kind of request.
+    /// True to continue in a copy of the session. It is never sent: the node sets it for a separate
+    /// kind of request.
     #[serde(skip)]
     pub is_fork: bool,
     /// The prompt.

@@ -23,11 +23,6 @@ pub trait Transfer: Sync {
         main: &Path,
     ) -> Result<Vec<(String, PathBuf)>, TransferError>;
 
-    /// Returns true if the history spans several of these files, which old nodes cannot place.
-    fn has_lineage(&self, _names: &[&str]) -> bool {
-        false
-    }
-
     /// Returns the other sessions that these files belong to: the parents of a fork.
     fn parents(&self, _session: &str, _names: &[&str]) -> BTreeSet<String> {
         BTreeSet::new()

@@ -264,12 +264,6 @@ pub enum TransferStep {
         /// The target folder; by default the same as on the source.
         folder: Option<String>,
     },
-    /// Fails unless archives of this format can be read. Returns nothing.
-    #[serde(rename = "supports")]
-    CheckFormat {
-        /// The format.
-        format: u32,
-    },
     /// Fetches and stores a copy. Returns nothing.
     #[serde(rename = "keep")]
     StoreCopy {

@@ -7,9 +7,8 @@ use std::time::UNIX_EPOCH;
 
 use nexus_contract::agents::AgentKind;
 use nexus_vendors::sessions::files::{is_compressed, is_id};
-use nexus_vendors::transfer::Transfer;
 
-use super::{FIRST_FORMAT, FORMAT, MoveError, at, rules};
+use super::{MoveError, at, rules};
 use crate::sessions::{Origin, Sessions};
 
 /// Prefix of the session's files in an archive.
@@ -61,12 +60,6 @@ pub(super) fn find(
     let files = transfer.files(home, id, &origin.file)?.into_iter();
     let parts = files.map(|(name, path)| part(&path, format!("{FOLDER}{name}")));
     Ok((origin, parts.collect::<Result<_, _>>()?))
-}
-
-/// Returns the oldest archive format that can hold these files.
-pub(super) fn format(transfer: &dyn Transfer, parts: &[Part]) -> u32 {
-    let names: Vec<_> = parts.iter().filter_map(|part| part.name.strip_prefix(FOLDER)).collect();
-    if transfer.has_lineage(&names) { FORMAT } else { FIRST_FORMAT }
 }
 
 /// Describes a file for the archive, without an unfinished last line.

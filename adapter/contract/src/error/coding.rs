@@ -10,7 +10,7 @@ use serde_json::{Value, json};
 
 use super::{ApiError, ErrorCode, Reason};
 
-/// An error code of `/api/coding`. Older nodes cannot read an answer with any other code.
+/// An error code of `/api/coding`.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "snake_case")]
 pub enum CodingCode {
@@ -116,7 +116,7 @@ pub fn body(error: &ApiError) -> Value {
 #[derive(Debug, Serialize, Deserialize)]
 pub struct PeerError {
     code: CodingCode,
-    /// The complete sentence. Older nodes ignore the details, and send none.
+    /// The complete sentence.
     message: String,
     #[serde(default, skip_serializing_if = "Option::is_none")]
     details: Option<Value>,

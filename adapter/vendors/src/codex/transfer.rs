@@ -42,11 +42,6 @@ impl Transfer for CodexTransfer {
         Ok(own.into_iter().map(with_name).collect())
     }
 
-    fn has_lineage(&self, names: &[&str]) -> bool {
-        let mut segments = names.iter().filter_map(|name| ids(name));
-        names.len() > 1 || segments.any(|(_, segment)| !segment.is_empty())
-    }
-
     fn parents(&self, session: &str, names: &[&str]) -> BTreeSet<String> {
         let threads = names.iter().filter_map(|name| ids(name)).map(|(thread, _)| thread);
         threads.filter(|thread| *thread != session).map(str::to_owned).collect()

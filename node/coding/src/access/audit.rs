@@ -269,10 +269,9 @@ fn step_action(step: &TransferStep) -> (&'static str, Option<(AgentKind, &str)>)
         | TransferStep::Reopen { agent, id }
         | TransferStep::Expect { agent, id, .. }
         | TransferStep::ExpectedFrom { agent, id } => ("move", Some((*agent, id))),
-        TransferStep::ListCopies
-        | TransferStep::KnownCommits(_)
-        | TransferStep::Resume { .. }
-        | TransferStep::CheckFormat { .. } => ("move", None),
+        TransferStep::ListCopies | TransferStep::KnownCommits(_) | TransferStep::Resume { .. } => {
+            ("move", None)
+        }
     }
 }
 

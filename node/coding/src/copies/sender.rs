@@ -271,10 +271,6 @@ impl CopySender {
         let fetcher = Requester::new(node, by);
         let archive =
             Box::new(self.archives.pack(fetcher, agent, id.to_owned(), known_commits).await?);
-        // Otherwise, the keeper might keep a copy that it cannot open when it is needed.
-        if let Some(format) = archive.manifest.newer_format() {
-            self.send_step(keeper, by, TransferStep::CheckFormat { format }, true).await?;
-        }
         let store = TransferStep::StoreCopy { from: self.peers.own_name(), archive, session };
         self.send_step(keeper, by, store, true).await.map(drop)
     }

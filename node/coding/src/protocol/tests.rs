@@ -37,7 +37,6 @@ fn transfer_steps_keep_their_wire_names() {
         json!({"await": {"agent": "codex", "id": "a", "from": 2}}),
         json!({"awaited": {"agent": "codex", "id": "a"}}),
         json!({"takeCopy": {"agent": "codex", "id": "a", "folder": "/srv"}}),
-        json!({"supports": {"format": 2}}),
         json!({"drop": {"agent": "codex", "id": "a"}}),
     ] {
         assert_round_trip::<TransferStep>(&step);

@@ -26,7 +26,7 @@ use crate::runs::control::RunControl;
 use crate::runs::interrupts::Interrupts;
 use crate::runs::shared_home::Claims;
 use crate::transfer::source::MoveSource;
-use crate::transfer::target::{MoveTarget, check_format};
+use crate::transfer::target::MoveTarget;
 use crate::usage::Usage;
 
 /// The requests that are written to the audit log.
@@ -201,7 +201,6 @@ impl Dispatcher {
                 TransferStep::ExpectedFrom { agent, id } => {
                     encode(&self.target.expected_from(agent, &id))
                 }
-                TransferStep::CheckFormat { format } => check_format(format).map(|()| Value::Null),
                 TransferStep::Install { from, archive, folder } => {
                     encode(&self.target.install(&from, &archive, folder).await?)
                 }

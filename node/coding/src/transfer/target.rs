@@ -2,7 +2,7 @@
 
 use std::sync::Arc;
 
-use nexus_agents::transfer::{self, Placed};
+use nexus_agents::transfer::Placed;
 use nexus_contract::ApiError;
 use nexus_contract::agents::AgentKind;
 use nexus_domain::NodeId;
@@ -14,7 +14,7 @@ use crate::archives::{SessionArchives, same_machine_error};
 use crate::components::Components;
 use crate::copies::store::CopyStore;
 use crate::peers::Peers;
-use crate::protocol::{SessionArchive, internal_error};
+use crate::protocol::SessionArchive;
 use crate::sessions::arrivals::Arrivals;
 use crate::sessions::ids::no_session_error;
 use crate::sessions::owners::SessionOwners;
@@ -103,12 +103,4 @@ impl MoveTarget {
         self.copies.delete(agent, id);
         Ok(placed)
     }
-}
-
-/// Checks that this version can read archives of a format.
-pub(crate) fn check_format(format: u32) -> Result<(), ApiError> {
-    if format > transfer::FORMAT {
-        return Err(internal_error(transfer::MoveError::Newer(format)));
-    }
-    Ok(())
 }

@@ -47,7 +47,7 @@ fn a_fork_never_changes_the_history_of_its_parent_on_the_target() {
         write(&path(&machines.here, PARENT), &sent);
         write(&path(&machines.here, ID), rollout(Some((PARENT, &needed)), &[4]));
         there.iter().for_each(|text| write(&path(&machines.there, PARENT), text));
-        assert_eq!(packed(&machines).unwrap().newer_format(), Some(2));
+        packed(&machines).unwrap();
         assert_eq!(machines.place(None).is_ok(), expected.is_some());
         assert_eq!(path(&machines.there, ID).exists(), expected.is_some());
         assert_eq!(fs::read_to_string(path(&machines.there, PARENT)).ok(), expected.or(there));
@@ -72,7 +72,7 @@ fn a_rewind_that_only_the_target_has_is_set_aside() {
     write(&path(&machines.here, ID), &first);
     write(&path(&machines.there, ID), &first);
     write(&path(&machines.there, &rewound), &text);
-    assert_eq!(packed(&machines).unwrap().newer_format(), None);
+    packed(&machines).unwrap();
     let aside = machines.place(None).unwrap().set_aside.unwrap();
     let kept = fs::read_dir(aside).unwrap().next().unwrap().unwrap().path();
     assert_eq!(fs::read_to_string(kept).unwrap(), text);
