@@ -114,10 +114,10 @@ pub(crate) struct Details {
     pub(crate) created_at: u64,
     /// The time of the last write to the manifest or notes.
     #[n(12)]
-    pub(crate) written_at: Option<u64>,
+    pub(crate) written_at: u64,
     /// The author of that write.
     #[n(13)]
-    pub(crate) written_by: Option<String>,
+    pub(crate) written_by: String,
 }
 
 /// The counters of projects and relations.

@@ -200,7 +200,7 @@ pub(crate) fn sha256(bytes: &[u8]) -> [u8; 32] {
     hash.as_ref().try_into().unwrap_or_default()
 }
 
-fn append<T: Encode<()>>(value: &T, out: &mut Vec<u8>) {
+pub(crate) fn append<T: Encode<()>>(value: &T, out: &mut Vec<u8>) {
     // Our types have no encoding errors of their own, and writing into memory never fails.
     let _encoded = minicbor::encode(value, out);
 }

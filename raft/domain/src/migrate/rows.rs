@@ -19,7 +19,7 @@ use crate::conversation::meetings::tables::{
 };
 use crate::conversation::people;
 use crate::kernel::clock;
-use crate::kernel::codec::decode_value;
+use crate::kernel::codec::{append, decode_value};
 use crate::kernel::store::{Fault, KeyRange, Store};
 use crate::kernel::tables::DIGEST_MARKS;
 use crate::work::repos::Repository;
@@ -27,6 +27,10 @@ use crate::work::repos::tables::REPOS;
 
 /// Stands for the index of the conversion, until `finish` knows it.
 pub(super) const UNKNOWN_INDEX: NodeId = NodeId(u64::MAX);
+
+/// The CBOR headers of a project's details: an array of 12 fields, or of 14.
+const FIELDS_WITHOUT_LAST_WRITE: u8 = 0x8c;
+const FIELDS_WITH_LAST_WRITE: u8 = 0x8e;
 
 pub(super) fn passes() -> Vec<Pass> {
     let first_mark = KeyRange::prefix(&[DIGEST_MARKS, 0, 0, 0, 0, 0, 0, 0, 0]);
@@ -119,13 +123,14 @@ fn mark_inbox_of_person(store: &mut dyn Store, key: &[u8], value: &[u8]) -> Resu
 /// Takes a project's last change for the last write of its manifest, which version 2 added.
 fn add_last_write(store: &mut dyn Store, key: &[u8], value: &[u8]) -> Result<(), Fault> {
     let head: Head = decode_value(key, value)?;
-    let mut details = MANIFESTS.require(store, head.number)?;
-    if details.written_at.is_some() {
-        return Ok(());
-    }
-    details.written_at = Some(head.updated_at);
-    details.written_by = Some(head.updated_by);
-    MANIFESTS.put(store, head.number, &details)
+    let key = MANIFESTS.key(head.number);
+    let row = store.get(&key)?.ok_or_else(|| Fault::at(&key, "the project has no manifest"))?;
+    let [format, FIELDS_WITHOUT_LAST_WRITE, fields @ ..] = row.as_slice() else { return Ok(()) };
+
+    let mut row = [&[*format, FIELDS_WITH_LAST_WRITE], fields].concat();
+    append(&head.updated_at, &mut row);
+    append(&head.updated_by, &mut row);
+    store.put(&key, row)
 }
 
 /// Gives a repository's problems the causes of version 18.

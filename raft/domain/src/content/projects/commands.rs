@@ -144,10 +144,9 @@ fn write(
     head.updated_at = context.now.at;
     head.updated_by = by.into();
     let created_at = before.map_or(context.now.at, |before| before.details.created_at);
-    let mut details = manifest::details(manifest, docs, created_at);
-    let before = before.map(|before| before.written().at);
-    details.written_at = Some(revisions::time(context, before));
-    details.written_by = Some(by.into());
+    let at = revisions::time(context, before.map(|before| before.details.written_at));
+    let written = Written { at, by: by.into(), sha256: None };
+    let details = manifest::details(manifest, docs, created_at, written);
     tables::PROJECTS.put(context.state, &manifest.id, &head)?;
     tables::MANIFESTS.put(context.state, head.number, &details)?;
     references::save(context.state, &mut totals, head.label, manifest)?;

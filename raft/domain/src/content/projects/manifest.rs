@@ -58,17 +58,17 @@ impl Stored {
 impl Stored {
     /// Returns the last write of the manifest or notes.
     pub(super) fn written(&self) -> Written {
-        let Self { head, details } = self;
-        Written {
-            at: details.written_at.unwrap_or(head.updated_at),
-            by: details.written_by.as_ref().unwrap_or(&head.updated_by).clone(),
-            sha256: None,
-        }
+        Written { at: self.details.written_at, by: self.details.written_by.clone(), sha256: None }
     }
 }
 
 /// Returns the part of a manifest that is stored apart from head and references.
-pub(super) fn details(manifest: &Manifest, docs: Body, created_at: u64) -> Details {
+pub(super) fn details(
+    manifest: &Manifest,
+    docs: Body,
+    created_at: u64,
+    written: Written,
+) -> Details {
     Details {
         tech_stack: manifest.tech_stack.clone(),
         repository_url: manifest.repository_url.clone(),
@@ -82,8 +82,8 @@ pub(super) fn details(manifest: &Manifest, docs: Body, created_at: u64) -> Detai
         feature_tier: manifest.feature_tier,
         docs,
         created_at,
-        written_at: None,
-        written_by: None,
+        written_at: written.at,
+        written_by: written.by,
     }
 }
 
