@@ -39,22 +39,36 @@ async fn assert_has_new_write(node: &Node) {
     assert_eq!(read["content"], "written today", "on {}", node.name());
 }
 
-/// Opens a single node or a restored backup, and checks it after a write and a crash.
-async fn check_one_node(fixture: &Fixture, mut desk: Node) {
-    start(&mut desk).await;
-    wait_until_writable(&desk).await;
-    assert_writable(&desk, &[&desk]).await;
+/// Starts the only node of a cluster, and starts it again after a write and a crash.
+async fn write_and_crash(desk: &mut Node) {
+    start(desk).await;
+    wait_until_writable(desk).await;
+    assert_writable(desk, &[desk]).await;
 
     desk.kill();
-    start(&mut desk).await;
-    wait_until_writable(&desk).await;
-    assert_has_new_write(&desk).await;
+    start(desk).await;
+    wait_until_writable(desk).await;
+    assert_has_new_write(desk).await;
+}
+
+async fn check_one_node(fixture: &Fixture, mut desk: Node) {
+    write_and_crash(&mut desk).await;
     answers::check(fixture, &desk).await;
 }
 
 async fn check_single(fixture: Fixture) {
     let [desk] = fixture.nodes(["desk"]);
     check_one_node(&fixture, desk).await;
+}
+
+async fn check_backup(fixture: Fixture) {
+    let [mut desk] = fixture.nodes(["desk"]);
+    let mut restore = desk.command(&["restore", "--name", "desk"]);
+    restore.arg(fixture.path().join("backup.tar")).env("USER", OWNER);
+    drop(command::run(restore).await.success());
+
+    write_and_crash(&mut desk).await;
+    answers::check_restored(&fixture, &desk).await;
 }
 
 /// Starts two nodes of the killed cluster, and the third once they can write.
@@ -145,12 +159,31 @@ async fn outbox_of_each_release_is_delivered_once() {
 #[tokio::test(flavor = "multi_thread")]
 async fn backup_of_each_release_restores() {
     for fixture in Fixture::all(Kind::Backup) {
-        let [desk] = fixture.nodes(["desk"]);
-        let mut restore = desk.command(&["restore", "--name", "desk"]);
-        restore.arg(fixture.path().join("backup.tar")).env("USER", OWNER);
-        drop(command::run(restore).await.success());
+        check_backup(fixture).await;
+    }
+}
 
-        check_one_node(&fixture, desk).await;
+/// The other voters are lost for good. The survivor has waited for them with today's binary, or has
+/// not started since its upgrade.
+#[tokio::test(flavor = "multi_thread")]
+async fn survivor_of_each_release_recovers() {
+    for has_waited in [false, true] {
+        for fixture in Fixture::all(Kind::Cluster) {
+            let [mut desk] = fixture.nodes(["desk"]);
+            if has_waited {
+                start(&mut desk).await;
+                desk.kill();
+            }
+
+            let mut recover = desk.command(&["recover", "--yes", "--drop-unconfirmed"]);
+            recover.env("USER", OWNER);
+            drop(command::run(recover).await.success());
+
+            start(&mut desk).await;
+            wait_until_writable(&desk).await;
+            answers::check_recovered(&fixture, &desk).await;
+            assert_writable(&desk, &[&desk]).await;
+        }
     }
 }
 
@@ -165,5 +198,8 @@ async fn folders_of_each_release_open_ten_years_later() {
     }
     for fixture in Fixture::all(Kind::Outbox) {
         check_outbox(fixture.opened_after(DECADE)).await;
+    }
+    for fixture in Fixture::all(Kind::Backup) {
+        check_backup(fixture.opened_after(DECADE)).await;
     }
 }

@@ -3,6 +3,7 @@
 //! Today's answer may have more fields. Every old field must have its old value, and every list its
 //! old items in their order, except for [`NOT_COMPARED`].
 
+use nexus_tests::api::{call, codex};
 use nexus_tests::process::{Node, text};
 use serde_json::{Value, json};
 
@@ -29,9 +30,48 @@ const NOT_COMPARED: &[&str] = &[
 
 /// Asserts that a node gives all the answers of a fixture.
 pub(super) async fn check(fixture: &Fixture, node: &Node) {
+    compare(fixture, node, reads(fixture)).await;
+}
+
+/// Like [`check`], for a restored backup. Its answers are those after the release's own restore.
+pub(super) async fn check_restored(fixture: &Fixture, node: &Node) {
+    check_new_cluster(fixture, node, reads(fixture)).await;
+}
+
+/// Like [`check`], after `nexus recover`. The answers about machines and what they were permitted
+/// cannot hold, because the machine has a new identity.
+pub(super) async fn check_recovered(fixture: &Fixture, node: &Node) {
+    let about_machines = ["members", "grants", "tokens", "profiles", "repositories"];
+    let mut reads = reads(fixture);
+    reads.retain(|read| !about_machines.contains(&text(&read["name"]).as_str()));
+    check_new_cluster(fixture, node, reads).await;
+}
+
+/// Checks a cluster that was founded anew from old data, which has ended all sessions.
+async fn check_new_cluster(fixture: &Fixture, node: &Node, mut reads: Vec<Value>) {
+    let peers = reads.iter().position(|read| read["name"] == "peers").unwrap();
+    let peers = reads.remove(peers)["answer"].take();
+    for read in &mut reads {
+        forget_times_of_the_restore(&mut read["answer"]);
+    }
+    compare(fixture, node, reads).await;
+
+    // An offline agent is listed only for a day, so each returns and reads its own profile.
+    for old in peers["peers"].as_array().unwrap() {
+        let id = text(&old["id"]);
+        let Some(session) = id.strip_prefix("codex:") else { continue };
+        let own = &call(node, &codex(session), "peers", json!({})).await["self"];
+        assert_eq!((&own["name"], &own["note"]), (&old["name"], &old["note"]), "{fixture}");
+    }
+}
+
+fn reads(fixture: &Fixture) -> Vec<Value> {
     let reads = fixture.expected["reads"].as_array().unwrap();
     assert!(!reads.is_empty(), "{fixture} has no answers");
+    reads.clone()
+}
 
+async fn compare(fixture: &Fixture, node: &Node, reads: Vec<Value>) {
     let mut all = Vec::new();
     for read in reads {
         let path = text(&read["path"]);
@@ -44,9 +84,6 @@ pub(super) async fn check(fixture: &Fixture, node: &Node) {
         let comparison = Comparison { read: &text(&read["name"]), grows: read["grows"] == true };
         let mut old = read["answer"].clone();
         move_stages(&mut old);
-        if fixture.path().join("backup.tar").exists() {
-            forget_times_of_the_restore(&mut old);
-        }
         for difference in comparison.differences("", &old, &answer) {
             all.push(format!("{}{difference} ({})", comparison.read, read["body"]["args"]));
         }

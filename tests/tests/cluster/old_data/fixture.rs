@@ -131,6 +131,8 @@ impl Fixture {
                 setup.arguments.extend(["--seed".to_owned(), seed.to_string()]);
             }
             if let Some(time) = self.clock_ahead {
+                // The folder for a backup does not exist yet.
+                std::fs::create_dir_all(&data).unwrap();
                 std::fs::write(data.join("clock-ahead"), time.as_millis().to_string()).unwrap();
                 setup.binary = Some(command::conformance_binary().unwrap());
             }
