@@ -4,7 +4,7 @@
 
 use std::time::Duration;
 
-use nexus_domain::cluster::{self, Trip};
+use nexus_domain::cluster;
 use nexus_domain::command::ConsentCommand;
 use nexus_domain::{Actor, Command};
 use nexus_raft::Request;
@@ -70,7 +70,7 @@ async fn with_vote(director: &Director, traveller: usize) -> Result<(), Violatio
         must_write(director, traveller, "a traveller with the vote writes alone").await?;
     }
     network::restore(director, &links);
-    let has_ended = || trip(director, traveller).is_none();
+    let has_ended = || trip_end(director, traveller).is_none();
     require(director.until(TRIP_MILLIS_MAX, has_ended).await, "a trip ends on return")?;
     let lasted = Duration::from_millis(director.now() - begun + sleep::DELAY_MILLIS_MAX + 2_000);
     require(lasted >= TRIP, "a trip lasts for its duration")?;
@@ -163,10 +163,10 @@ async fn must_write(
     require(director.within(WRITE_MILLIS_MAX, written).await.is_some(), invariant)
 }
 
-fn trip(director: &Director, machine: usize) -> Option<Trip> {
+fn trip_end(director: &Director, machine: usize) -> Option<u64> {
     let world = director.world();
     let node = world.machines[machine].running()?;
-    node.cluster.read_local(|view| cluster::traveller(view)).unwrap()?.trip
+    node.cluster.read_local(|view| cluster::traveller(view)).unwrap()?.trip_until
 }
 
 fn require(holds: bool, invariant: &'static str) -> Result<(), Violation> {

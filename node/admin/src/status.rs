@@ -47,7 +47,7 @@ pub async fn view(context: &Context) -> ClusterView {
         status.members.iter().any(is_up) || rows.iter().any(|row| row.is_always_on)
     };
     view.always_on = status.always_on.filter(is_certain).map(|id| status.name_of(id));
-    let traveller = rows.iter().find(|row| row.trip.is_some());
+    let traveller = rows.iter().find(|row| row.trip_until.is_some());
     view.away = traveller.map(|row| row.name.clone());
     view.away_until = traveller.and_then(|row| row.trip_until).map(time::text);
     view.pauses = handle.pauses().iter().map(|pause| pause_view(pause, &status)).collect();

@@ -62,7 +62,7 @@ fn describe_trip(state: &dyn Read, own: NodeId) -> Result<String, Fault> {
             "The trip ends when the machines meet after {}, or with `nexus machine away --cancel`.",
             time::local_time(until)
         ),
-        None => "The trip ends when the machines meet after any absence, even a sleep.".to_owned(),
+        None => return Ok("The trip has already ended.".to_owned()),
     };
     let mut report = format!(
         "This machine has the vote, and works alone, also after a sleep or a restart. No other \
@@ -126,7 +126,7 @@ pub async fn set_always_on(handle: &Cluster, name: &str) -> Result<Done, ApiErro
             "Any two of three machines can write, so none has to stay on now. With only two \
              machines, it would be {name}."
         )
-    } else if let Some(traveller) = all.iter().find(|member| member.trip.is_some()) {
+    } else if let Some(traveller) = all.iter().find(|member| member.trip_until.is_some()) {
         format!("Keep {name} on. It gets the vote once the trip of {} has ended.", traveller.name)
     } else {
         format!("Keep {name} on. The vote moves there whenever it is online.")

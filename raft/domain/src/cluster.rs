@@ -31,8 +31,7 @@ pub(crate) use crate::cluster::invites::timers;
 pub use crate::cluster::invites::{Invite, InviteState, Reusable, invite, invites};
 pub use crate::cluster::signers::{FormerAuthority, Signers, signers};
 pub use crate::cluster::temporary::{Temporary, expired_members};
-pub(crate) use crate::cluster::trips::on_absence;
-pub use crate::cluster::trips::{Trip, traveller};
+pub use crate::cluster::trips::traveller;
 pub(crate) use crate::cluster::voters::Voters;
 pub use crate::cluster::voters::{Availability, voters};
 use crate::kernel::context::{CommandError, Context};
@@ -84,7 +83,7 @@ pub struct ClusterInfo {
     pub founded_at: u64,
 }
 
-/// A member of the cluster.
+/// A member of the cluster. The number 16 is retired.
 #[derive(Clone, Debug, PartialEq, Eq, Encode, Decode)]
 pub struct Member {
     /// Its id.
@@ -136,10 +135,7 @@ pub struct Member {
     /// may, because its login name was its person.
     #[cbor(n(15), with = "crate::kernel::omitted", has_nil)]
     pub needs_new_owner: bool,
-    /// Set while it keeps the only vote for a trip.
-    #[n(16)]
-    pub trip: Option<Trip>,
-    /// The time before which only a person can end that trip.
+    /// Set while it keeps the only vote for a trip: the time before which only a person can end it.
     #[n(17)]
     pub trip_until: Option<u64>,
     /// True if it has been one of several voters.
@@ -248,7 +244,6 @@ impl Machine<'_> {
             temporary: None,
             owner: None,
             needs_new_owner: false,
-            trip: None,
             trip_until: None,
             has_voted: false,
             is_always_on: false,

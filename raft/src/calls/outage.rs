@@ -58,7 +58,7 @@ impl Core {
             return "the cluster has not reached this node since it joined: check the network"
                 .to_owned();
         }
-        if let Some(away) = members.iter().find(|it| it.trip.is_some() && voters == [it.id]) {
+        if let Some(away) = members.iter().find(|it| it.trip_until.is_some() && voters == [it.id]) {
             return format!(
                 "{} has taken the vote along with `nexus machine away`: wait for its return, or \
                  connect the machines with a VPN",

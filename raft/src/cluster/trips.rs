@@ -60,7 +60,7 @@ impl Cluster {
     /// If no quorum answers.
     #[boxed]
     pub async fn end_trip(&self) -> Result<(), ProposeError> {
-        self.act(ClusterCommand::SetAway { is_away: false }).await
+        self.act(ClusterCommand::EndTrip).await
     }
 
     /// Chooses the machine that has the only vote whenever it is online.

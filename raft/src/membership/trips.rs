@@ -1,6 +1,6 @@
 //! The leader's part in a trip, on which a machine keeps the only vote.
 
-use nexus_domain::cluster::{self, Trip};
+use nexus_domain::cluster;
 use nexus_domain::command::{ClusterCommand, Role};
 use nexus_domain::{Actor, Command};
 use nexus_rt::Timings;
@@ -17,9 +17,7 @@ impl Core {
     pub(super) async fn end_trip_on_return(&self) {
         let own = self.state.view(|view| cluster::member(view, self.node)).ok().flatten();
         let (_tick, now) = self.stamp();
-        let is_due = own.is_some_and(|own| {
-            own.trip == Some(Trip::Begun) && own.trip_until.is_none_or(|until| until <= now)
-        });
+        let is_due = own.and_then(|own| own.trip_until).is_some_and(|until| until <= now);
         if !is_due || self.condition.is_leaving() {
             return;
         }
@@ -32,7 +30,7 @@ impl Core {
                 && self.copies.keeping_up().contains(&member.id)
         };
         if members.iter().any(|it| it.id != self.node && it.role != Role::Learner && is_back(it)) {
-            let command = Command::Cluster(ClusterCommand::SetAway { is_away: false });
+            let command = Command::Cluster(ClusterCommand::EndTrip);
             let ended = self.propose(Request { actor: Actor::Node, id: None, command }).await;
             tracing::info!(has_ended = ended.is_ok(), "membership: back from a trip");
         }

@@ -30,7 +30,7 @@ impl Core {
         let membership = metrics.borrow_watched().membership_config.clone();
         let liveness = self.liveness.all();
 
-        let traveller = rows.iter().find(|row| row.trip.is_some()).map(|row| row.id);
+        let traveller = rows.iter().find(|row| row.trip_until.is_some()).map(|row| row.id);
         let chosen = rows.iter().find(|row| row.is_always_on).map(|row| row.id);
         let members = rows
             .into_iter()

@@ -180,7 +180,10 @@ fn cluster_command(name: &str, args: &mut ArgumentConsumer<'_>) -> Result<Option
             node: position(args, "node")?,
             person: position(args, "person")?,
         },
-        "away" => ClusterCommand::SetAway { is_away: args.next_pos() != Some("off") },
+        "away" => match args.next_pos() {
+            Some("off") => ClusterCommand::EndTrip,
+            _ => ClusterCommand::BeginTrip { millis: 60_000 },
+        },
         "appoint" => ClusterCommand::Appoint { node: position(args, "node")? },
         "hold-key" => ClusterCommand::HoldKey { generation: position(args, "generation")? },
         "replace-authority" => ClusterCommand::ReplaceAuthority {

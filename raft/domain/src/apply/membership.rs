@@ -56,7 +56,7 @@ pub(super) fn run(
         }
         ClusterCommand::ClaimOwner { person } => owners::claim(context, person),
         ClusterCommand::SetOwner { node, person } => owners::set(context, *node, person),
-        ClusterCommand::SetAway { is_away } => trips::set_away(context, *is_away),
+        ClusterCommand::EndTrip => trips::end(context),
         ClusterCommand::BeginTrip { millis } => trips::begin(context, *millis),
         ClusterCommand::SetAlwaysOn { node } => always_on::choose(context, *node),
         ClusterCommand::ShareOwner { invite } => invites::share_owner(context, invite),

@@ -71,9 +71,6 @@ pub(crate) fn record(context: &mut Context<'_>, wanted: &[NodeId]) -> Result<Rep
         context.events.push(Event::Members { node: *node });
     }
 
-    if wanted.len() > 1 {
-        super::trips::end_all(context)?;
-    }
     remember(context.state, &known)?;
     remember(context.state, wanted)?;
     tables::VOTERS.put(context.state, (), &Voters { voters: wanted.into() })?;

@@ -32,6 +32,10 @@ const FIRST_VERSION_WITH_OWNERS: u32 = 20;
 /// The position of the command in a proposal.
 const COMMAND_FIELD: u8 = 5;
 
+/// The refusals of commands that have no equivalent.
+const NO_OFFERS: &str = "`task offer` no longer exists: use `nexus repo add --land branch`";
+const NO_OPEN_TRIPS: &str = "a trip needs a duration: run `nexus machine away` again";
+
 /// A proposal whose command today's version lacks.
 #[derive(Decode)]
 struct RetiredProposal {
@@ -99,8 +103,7 @@ fn apply_to_pending(store: &mut dyn Store, index: u64, bytes: &[u8]) -> Result<(
     };
 
     let RetiredProposal { version, request, actor, answered, not_after, command } = old;
-    let save = |store: &mut dyn Store, kind| {
-        let refusal = "`task offer` no longer exists: use `nexus repo add --land branch`";
+    let save = |store: &mut dyn Store, kind, refusal| {
         refusals::save_retired(store, (index, stamp.node, &actor), kind, bytes, refusal)
     };
     let translated = |command| {
@@ -115,6 +118,13 @@ fn apply_to_pending(store: &mut dyn Store, index: u64, bytes: &[u8]) -> Result<(
                 PENDING.put(store, (), &pending)?;
             }
         }
+        Retired::Cluster(Cluster::SetAway { is_away: true }) => {
+            save(store, "set_away", NO_OPEN_TRIPS)?;
+        }
+        Retired::Cluster(Cluster::SetAway { is_away: false }) => {
+            let entry = translated(Command::Cluster(ClusterCommand::EndTrip));
+            run(store, &mut pending, &entry, bytes)?;
+        }
         Retired::Cluster(Cluster::MergePerson { person }) => {
             attempt(store, stamp.node, index, |context| second_names::merge(context, &person))?;
         }
@@ -122,8 +132,10 @@ fn apply_to_pending(store: &mut dyn Store, index: u64, bytes: &[u8]) -> Result<(
             let entry = translated(Command::Board(BoardCommand::Withdraw(offer.project)));
             run(store, &mut pending, &entry, bytes)?;
         }
-        Retired::Board(Board::Offer(_)) => save(store, "board_offer")?,
-        Retired::Board(Board::Observe { what: Observation::Ended {} }) => save(store, "board_saw")?,
+        Retired::Board(Board::Offer(_)) => save(store, "board_offer", NO_OFFERS)?,
+        Retired::Board(Board::Observe { what: Observation::Ended {} }) => {
+            save(store, "board_saw", NO_OFFERS)?;
+        }
         Retired::Board(Board::Observe { what: Observation::Prepared {} }) => {}
         Retired::Repo(report) => {
             if let Some(command) = report.translate(store)?

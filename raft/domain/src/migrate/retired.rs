@@ -46,6 +46,12 @@ pub(super) enum System {
 
 #[derive(Debug, Decode)]
 pub(super) enum Cluster {
+    /// Ended a trip of the proposing machine, or began one without a duration.
+    #[n(17)]
+    SetAway {
+        #[n(0)]
+        is_away: bool,
+    },
     /// Made a person a second name of the proposing machine's owner.
     #[n(21)]
     MergePerson {

@@ -488,7 +488,8 @@ impl Sequence {
                     };
                 }
                 if self.random.chance(40) {
-                    return ClusterCommand::SetAway { is_away: self.random.chance(70) };
+                    let trip = ClusterCommand::BeginTrip { millis: 1_000 };
+                    return if self.random.chance(70) { trip } else { ClusterCommand::EndTrip };
                 }
                 let person = "person:owner".into();
                 match self.random.below(8) {

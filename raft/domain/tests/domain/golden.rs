@@ -108,7 +108,7 @@ fn cluster_number(command: &ClusterCommand) -> usize {
         ClusterCommand::ClaimOwner { .. } => 5_000,
         ClusterCommand::SetOwner { .. } => 5_001,
         ClusterCommand::RemoveLost { .. } => 5_002,
-        ClusterCommand::SetAway { .. } => 5_003,
+        ClusterCommand::EndTrip => 5_003,
         ClusterCommand::BeginTrip { .. } => 5_004,
         ClusterCommand::SetAlwaysOn { .. } => 5_005,
         ClusterCommand::ShareOwner { .. } => 5_006,

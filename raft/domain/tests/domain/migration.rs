@@ -13,9 +13,9 @@ use nexus_domain::migrate::{self, Migration};
 use nexus_domain::tasks::{self, Stage, StepDetail, StepKind, Workflow};
 use nexus_domain::testing::{self, Sequence};
 use nexus_domain::{
-    Actor, Cause, MemoryStore, NodeId, Overlay, RequestId, STATE_VERSION, Stamp, Store, TaskId,
-    cluster, conversations, digest, due, events, invariants, mail, meetings, repos, requests,
-    saved_entries,
+    Actor, Answered, Cause, MemoryStore, NodeId, Overlay, RequestId, STATE_VERSION, Stamp, Store,
+    TaskId, cluster, conversations, digest, due, events, invariants, mail, meetings, repos,
+    requests, saved_entries,
 };
 
 use crate::logs::owners::{ALPHA, Owners};
@@ -239,6 +239,29 @@ fn removal_that_needed_no_trust_stays_in_force() {
     assert_eq!(cluster::member(&state, NodeId(50)), Ok(None));
     assert_eq!(cluster::may_have_left(&state, NodeId(50)), Ok(true));
     assert_eq!(cluster::may_have_left(&state, NodeId(9_000)), Ok(false));
+}
+
+#[test]
+fn old_trip_is_saved_because_it_has_no_duration_and_its_end_applies() {
+    let fixture = case("refused");
+    let (index, entry, _) = &fixture.tail[0];
+    let stamp: Stamp = minicbor::decode(&entry[1..]).unwrap();
+    let request = RequestId::Client("trip".into());
+    let header = (1, request, Actor::Node, Answered { boot: 0, below: 0 }, u64::MAX);
+    let header = minicbor::to_vec(header).unwrap();
+    // The format, the stamp, and a proposal of six fields without its command.
+    let start = [&entry[..1], &minicbor::to_vec(stamp).unwrap(), &[0x86], &header[1..]].concat();
+
+    for (is_away, expected) in [(0xf5, &["set_away"][..]), (0xf4, &[])] {
+        let entry = [&start[..], &[0x82, 1, 0x81, 0x82, 17, 0x81, is_away]].concat();
+        let mut state = fixture.pending();
+        sealed(&mut state, |store| migrate::apply_old(store, *index, &entry).unwrap());
+
+        let saved = saved_entries::list(&state, 0, 10).unwrap();
+        assert_eq!(saved.iter().map(|it| it.kind.as_str()).collect::<Vec<_>>(), expected);
+        assert!(is_kept(&state, *index, &entry));
+        assert_eq!(cluster::traveller(&state), Ok(None));
+    }
 }
 
 #[test]

@@ -94,7 +94,7 @@ fn temporary_machine_is_refused_exactly_these_commands() {
         profile_add profile_set profile_remove profile_set_reviewer
         repo_move_head repo_follow repo_set_origin repo_drop_rescued repo_pull_request
         repo_revert repo_purge repo_choose_origin repo_rename_target remove_lost set_owner
-        set_away board_edit_comment begin_trip set_always_on share_owner
+        end_trip board_edit_comment begin_trip set_always_on share_owner
         pause_work resume_work";
     assert_eq!(refused, names(expected));
 }

@@ -24,7 +24,7 @@ fn no_absence_and_no_change_of_voters_ends_a_trip() {
     owners.run(ALPHA, Command::Cluster(ClusterCommand::Voters { voters: vec![ALPHA.0, BETA.0] }));
     assert!(cluster::traveller(&owners.store).unwrap().unwrap().trip_until.is_some());
 
-    owners.run(ALPHA, Command::Cluster(ClusterCommand::SetAway { is_away: false }));
+    owners.run(ALPHA, Command::Cluster(ClusterCommand::EndTrip));
     assert_eq!(cluster::member(&owners.store, ALPHA.0).unwrap().unwrap().trip_until, None);
 }
 

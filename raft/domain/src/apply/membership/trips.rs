@@ -6,14 +6,11 @@ use alloc::string::String;
 
 use nexus_ids::NodeId;
 
-use crate::cluster::liveness::node_state;
-use crate::cluster::tables::MEMBERS;
-use crate::cluster::trips::{Trip, save, traveller};
+use crate::cluster::trips::{save, traveller};
 use crate::cluster::{Member, existing, members};
 use crate::kernel::context::{CommandError, Context};
 use crate::kernel::store::{Fault, Read};
 use crate::protocol::command::Role;
-use crate::protocol::command::presence::NodeState;
 use crate::protocol::limits;
 use crate::protocol::rejection::Rejection;
 use crate::protocol::reply::Reply;
@@ -37,10 +34,8 @@ pub(super) fn begin(context: &mut Context<'_>, millis: u64) -> Result<Reply, Com
     if let Some(other) = traveller(context.state)?.filter(|other| other.id != own.id) {
         save(context, other, None)?;
     }
-    save(context, own, Some(Trip::Begun))?;
-    let trip_until = Some(context.now.at.saturating_add(millis));
-    let own = Member { trip_until, ..existing(context.state, context.node)? };
-    MEMBERS.put(context.state, own.id, &own)?;
+    let until = context.now.at.saturating_add(millis);
+    save(context, own, Some(until))?;
     Ok(Reply::Done)
 }
 
@@ -70,24 +65,9 @@ fn distrust(other: &str, own: &str) -> Rejection {
     ))
 }
 
-/// Ends the trip of the proposing machine, or begins one without a duration.
-pub(super) fn set_away(context: &mut Context<'_>, is_away: bool) -> Result<Reply, CommandError> {
+/// Ends the trip of the proposing machine, if it has one.
+pub(super) fn end(context: &mut Context<'_>) -> Result<Reply, CommandError> {
     let own = existing(context.state, context.node)?;
-    if !is_away {
-        return Ok(save(context, own, None).map(|()| Reply::Done)?);
-    }
-    check_may_vote(&own)?;
-    let mut others = members(context.state)?;
-    others.retain(|member| member.id != own.id && member.role != Role::Learner);
-    let Ok([other]) = <[Member; 1]>::try_from(others) else {
-        let why = "the vote can be taken along only in a cluster of two machines";
-        return Err(Rejection::conflict(why).into());
-    };
-    if !consent::trusts(context.state, other.id, own.id)? {
-        return Err(distrust(&other.name, &own.name).into());
-    }
-    let is_apart = node_state(context.state, other.id)? != NodeState::Up;
-    save(context, other, None)?;
-    save(context, own, Some(if is_apart { Trip::Begun } else { Trip::Planned }))?;
+    save(context, own, None)?;
     Ok(Reply::Done)
 }

@@ -115,9 +115,6 @@ pub(crate) fn set(context: &mut Context<'_>, change: NodeChange) -> Result<(), F
         NodeState::Down => turns::begin_node_down(context, node)?,
         NodeState::Asleep => {}
     }
-    if now != NodeState::Up {
-        cluster::on_absence(context, node)?;
-    }
 
     context.events.push(Event::Members { node });
     context.trigger(Trigger::NodeStateChanged)

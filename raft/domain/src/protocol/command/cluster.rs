@@ -49,7 +49,7 @@ pub struct Reuse {
     pub uses_max: Option<u32>,
 }
 
-/// Commands about nodes and invites. The number 21 is retired.
+/// Commands about nodes and invites. The numbers 17 and 21 are retired.
 #[derive(Clone, Debug, PartialEq, Eq, Encode, Decode)]
 pub enum ClusterCommand {
     /// Founds the cluster; the first entry of node 1. Refused if there already is one.
@@ -228,13 +228,6 @@ pub enum ClusterCommand {
         #[n(0)]
         node: NodeId,
     },
-    /// Ends a trip of the proposing machine, or begins one without a duration.
-    #[n(17)]
-    SetAway {
-        /// True if the trip begins.
-        #[n(0)]
-        is_away: bool,
-    },
     /// Begins a trip of the proposing machine, on which it keeps the only vote.
     #[n(18)]
     BeginTrip {
@@ -256,6 +249,9 @@ pub enum ClusterCommand {
         #[n(0)]
         invite: String,
     },
+    /// Ends the trip of the proposing machine.
+    #[n(22)]
+    EndTrip,
 }
 
 impl ClusterCommand {
@@ -270,7 +266,7 @@ impl ClusterCommand {
             | Self::RemoveLost { .. }
             | Self::ClaimOwner { .. }
             | Self::SetOwner { .. }
-            | Self::SetAway { .. }
+            | Self::EndTrip
             | Self::BeginTrip { .. }
             | Self::SetAlwaysOn { .. }
             | Self::ShareOwner { .. }
@@ -306,7 +302,7 @@ impl ClusterCommand {
             Self::ClaimOwner { .. } => "claim_owner",
             Self::SetOwner { .. } => "set_owner",
             Self::RemoveLost { .. } => "remove_lost",
-            Self::SetAway { .. } => "set_away",
+            Self::EndTrip => "end_trip",
             Self::BeginTrip { .. } => "begin_trip",
             Self::SetAlwaysOn { .. } => "set_always_on",
             Self::ShareOwner { .. } => "share_owner",

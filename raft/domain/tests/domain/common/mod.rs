@@ -119,7 +119,7 @@ fn cluster() -> BoxedStrategy<ClusterCommand> {
         }),
         number().prop_map(|node| ClusterCommand::Remove { node: NodeId(node) }),
         number().prop_map(|node| ClusterCommand::RemoveLost { node: NodeId(node) }),
-        any::<bool>().prop_map(|is_away| ClusterCommand::SetAway { is_away }),
+        Just(ClusterCommand::EndTrip),
         number().prop_map(|millis| ClusterCommand::BeginTrip { millis }),
         number().prop_map(|node| ClusterCommand::SetAlwaysOn { node: NodeId(node) }),
         text().prop_map(|invite| ClusterCommand::ShareOwner { invite }),

@@ -33,10 +33,11 @@ pub(crate) fn log() -> Vec<Entry> {
     fire_timers(&mut owners);
     assert_eq!(load(&owners, task).stage(), Stage::InProgress);
 
-    let leave = Command::Cluster(ClusterCommand::SetAway { is_away: true });
+    let leave = Command::Cluster(ClusterCommand::BeginTrip { millis: 60_000 });
     owners.refuse(ALPHA, leave.clone(), "does not trust it");
     let trust = ConsentCommand::Trust { machine: Some(ALPHA.0), by: BEN.1.into() };
     owners.run(BETA, Command::Consent(trust));
     owners.run(ALPHA, leave);
+    owners.run(ALPHA, Command::Cluster(ClusterCommand::EndTrip));
     owners.entries
 }
