@@ -44,7 +44,7 @@ const LABEL: &str = "nexus node proof 1";
 pub struct Answer {
     /// The node's address, as in its `endpoint.json`.
     pub address: String,
-    /// The result of [`proof`].
+    /// The result of `proof`.
     pub proof: String,
     /// The node's version. Releases up to 0.28 send none.
     pub version: Option<String>,

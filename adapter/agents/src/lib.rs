@@ -15,8 +15,8 @@
 //! # Git
 //!
 //! - [`repos`]: the replicas of repositories, and the workspaces of their tasks.
-//! - [`changes`]: uncommitted changes in a folder; [`worktrees`]: a folder for each task. Files in
-//!   a user's folder are deleted only through [`nexus_git::preserve`].
+//! - [`changes`]: uncommitted changes in a folder. Files in a user's folder are deleted only
+//!   through [`nexus_git::preserve`].
 //!
 //! # Isolation
 //!

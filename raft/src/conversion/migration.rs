@@ -68,7 +68,7 @@ pub(crate) fn migrate(generation: &Generation, own: u32) -> io::Result<()> {
     }
 }
 
-/// Like [`migrate`], for a generation that is known to be older, or is empty.
+/// Like [`migrate()`], for a generation that is known to be older, or is empty.
 ///
 /// # Errors
 /// Fails if the state is damaged, or disk I/O fails.
