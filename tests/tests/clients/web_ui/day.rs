@@ -100,7 +100,7 @@ async fn start_team(clients: &Clients) -> (Team, Vec<Model>) {
         }
         models.push(model);
     }
-    let team = Box::pin(setup.start()).await;
+    let team = Box::pin(setup.start_without_grants()).await;
     for (at, machine) in team.machines.iter().enumerate() {
         PROGRAMS[at].connect(&machine.node, &homes[at]).await;
     }
