@@ -37,6 +37,7 @@ const KEPT_SEEDS: &[(&str, &[u64])] = &[
     ("each late heartbeat on a slow link causes an election", &[1185, 1899]),
     ("a leader that knows of a fork gives the vote to a member that does not", &[1571]),
     ("a correction of the cluster's time shortens a trip", &[615]),
+    ("the only voter copies a converted state, and applies an entry that only it has", &[7113]),
 ];
 
 /// The number of seeds within which each known bug must be caught. Most need fewer than five.

@@ -23,8 +23,6 @@ impl Machine {
         let id = entry.log_id;
         let is_convert = EntryKind::of(&entry, self.state.version()) == EntryKind::Convert;
         if is_convert && id.leader_id.node_id == self.node {
-            // As for any entry, the second copy comes before the effect is visible.
-            self.copies.wait(id.index).await;
             self.catch_up(id.index, Rules::Tail).await?;
             tracing::info!(index = id.index, "state: converted");
         } else {
@@ -76,7 +74,10 @@ impl Machine {
 
     /// Applies the log up to an index, and ends the wait.
     async fn catch_up(&mut self, last: u64, rules: Rules) -> io::Result<()> {
+        // As for any entry, the second copy comes before the effect is visible.
+        self.copies.wait(last).await;
         self.log.flusher().entry_on_disk(last).await?;
+
         let generation = self.state.current();
         let version = self.state.version();
         let replayed = replay(&mut self.log, &generation, last, rules, version, |_| {}).await;
