@@ -204,12 +204,14 @@ impl Routine<'_> {
     /// Waits until the log says who is away, and the cluster has reacted.
     async fn settle(&self) -> Result<(), Violation> {
         let id = |machine: &usize| self.director.world().machines[*machine].id.unwrap();
-        let is_recorded = || {
-            let cluster = self.node(self.online[0]).cluster;
+        let is_recorded_on = |machine: &usize| {
+            let cluster = self.node(*machine).cluster;
             let is_up =
                 |it| cluster.read_local(|view| node_state(view, it)).unwrap() == NodeState::Up;
             self.online.iter().map(id).all(is_up) && !self.away.keys().map(id).any(is_up)
         };
+        // Any of them may be asked for the next forecast, which it makes from its own state.
+        let is_recorded = || self.online.iter().all(is_recorded_on);
         if !self.director.until(RECORD_MILLIS_MAX, is_recorded).await {
             return Err(Violation::new("the log records who is away", "not in time"));
         }
