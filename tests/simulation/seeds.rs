@@ -38,6 +38,7 @@ const KEPT_SEEDS: &[(&str, &[u64])] = &[
     ("a leader that knows of a fork gives the vote to a member that does not", &[1571]),
     ("a correction of the cluster's time shortens a trip", &[615]),
     ("the only voter copies a converted state, and applies an entry that only it has", &[7113]),
+    ("the source of a conversion loses its vote before anybody has its state", &[14985]),
 ];
 
 /// The number of seeds within which each known bug must be caught. Most need fewer than five.

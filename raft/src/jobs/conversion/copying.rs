@@ -66,8 +66,10 @@ pub(super) async fn run(core: &Arc<Core>) {
 impl Core {
     /// Returns the members to ask for the converted state: the leader, then the other voters.
     fn holders_of_the_state(&self) -> Vec<NodeId> {
-        let mut members = self.voters();
-        members.sort_by_key(|member| Some(*member) != self.leader());
+        // The source may have given up its vote, and still leads because nobody else can write.
+        let leader = self.leader();
+        let voters = self.voters().into_iter().filter(|voter| Some(*voter) != leader);
+        let mut members: Vec<NodeId> = leader.into_iter().chain(voters).collect();
         members.retain(|member| *member != self.node && !self.peers.versions().differs(*member));
         members
     }
