@@ -65,7 +65,7 @@ pub(crate) struct ClusterRow {
     pub(crate) founded_at: u64,
     /// Every removed machine with a higher id is in `FORMER_NAMES`.
     #[n(4)]
-    pub(crate) remembered_above: Option<NodeId>,
+    pub(crate) remembered_above: NodeId,
 }
 
 /// Information about the cluster as a whole.
@@ -281,7 +281,7 @@ pub(crate) fn found(
         authority: authority.into(),
         timing: Timing::Wired,
         founded_at: context.now.at,
-        remembered_above: Some(NodeId(0)),
+        remembered_above: NodeId(0),
     };
     tables::CLUSTER.put(context.state, (), &row)?;
     let member = machine.member(context, FIRST_NODE, machine.name.into(), Role::Voter);

@@ -13,7 +13,7 @@ use crate::protocol::limits::consent::FORMER_NAMES_MAX;
 /// # Errors
 /// A fault if the state cannot be read.
 pub fn may_have_left(state: &dyn Read, node: NodeId) -> Result<bool, Fault> {
-    let above = tables::CLUSTER.get(state, ())?.and_then(|row| row.remembered_above);
+    let above = tables::CLUSTER.get(state, ())?.map(|row| row.remembered_above);
     let names = tables::FORMER_NAMES.get(state, ())?.unwrap_or_default();
     Ok(above.is_none_or(|above| node <= above) || names.iter().any(|(id, _)| *id == node))
 }
@@ -24,7 +24,7 @@ pub(crate) fn remember_removals_above(
     node: NodeId,
 ) -> Result<(), Fault> {
     let Some(mut row) = tables::CLUSTER.get(context.state, ())? else { return Ok(()) };
-    row.remembered_above = row.remembered_above.max(Some(node));
+    row.remembered_above = row.remembered_above.max(node);
     tables::CLUSTER.put(context.state, (), &row)
 }
 

@@ -25,8 +25,8 @@ pub fn finish(store: &mut dyn Store, index: u64) -> Result<(), Fault> {
     PENDING.delete(store, ())?;
     let Some(mut row) = CLUSTER.get(store, ())? else { return Ok(()) };
 
-    if row.remembered_above == Some(UNKNOWN_INDEX) {
-        row.remembered_above = Some(NodeId(index));
+    if row.remembered_above == UNKNOWN_INDEX {
+        row.remembered_above = NodeId(index);
         CLUSTER.put(store, (), &row)?;
     }
 

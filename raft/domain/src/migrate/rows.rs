@@ -7,7 +7,7 @@ use nexus_ids::NodeId;
 
 use super::{Pass, causes};
 use crate::cluster::tables::{CLUSTER, SIGNERS, VOTERS};
-use crate::cluster::{self, ClusterRow, Signers, Voters};
+use crate::cluster::{self, Signers, Voters};
 use crate::content::projects::Head;
 use crate::content::projects::tables::{MANIFESTS, PROJECTS};
 use crate::conversation::conversations::tables::{ACTIVITY, CALLERS, INSTANCE_ACTIVITY};
@@ -28,9 +28,8 @@ use crate::work::repos::tables::REPOS;
 /// Stands for the index of the conversion, until `finish` knows it.
 pub(super) const UNKNOWN_INDEX: NodeId = NodeId(u64::MAX);
 
-/// The CBOR headers of a project's details: an array of 12 fields, or of 14.
-const FIELDS_WITHOUT_LAST_WRITE: u8 = 0x8c;
-const FIELDS_WITH_LAST_WRITE: u8 = 0x8e;
+/// The CBOR header of an array, without its length of at most 23.
+const ARRAY: u8 = 0x80;
 
 pub(super) fn passes() -> Vec<Pass> {
     let first_mark = KeyRange::prefix(&[DIGEST_MARKS, 0, 0, 0, 0, 0, 0, 0, 0]);
@@ -48,6 +47,12 @@ pub(super) fn passes() -> Vec<Pass> {
     ]
 }
 
+/// If a row has `old` fields, returns the start of one with `new` fields, for the rest to follow.
+fn widened(row: &[u8], old: u8, new: u8) -> Option<Vec<u8>> {
+    let [format, header, fields @ ..] = row else { return None };
+    (*header == ARRAY | old).then(|| [&[*format, ARRAY | new], fields].concat())
+}
+
 /// Deletes the digests at index 0, which the first releases kept although they mean nothing.
 fn delete(store: &mut dyn Store, key: &[u8], _value: &[u8]) -> Result<(), Fault> {
     store.delete(key)
@@ -55,9 +60,10 @@ fn delete(store: &mut dyn Store, key: &[u8], _value: &[u8]) -> Result<(), Fault>
 
 /// Adds the signers of version 3, and the start of the record of removals of version 20.
 fn complete_cluster(store: &mut dyn Store, key: &[u8], value: &[u8]) -> Result<(), Fault> {
-    let mut row: ClusterRow = decode_value(key, value)?;
-    row.remembered_above.get_or_insert(UNKNOWN_INDEX);
-    CLUSTER.put(store, (), &row)?;
+    if let Some(mut row) = widened(value, 4, 5) {
+        append(&UNKNOWN_INDEX, &mut row);
+        store.put(key, row)?;
+    }
 
     if SIGNERS.has(store, ())? {
         return Ok(());
@@ -125,9 +131,8 @@ fn add_last_write(store: &mut dyn Store, key: &[u8], value: &[u8]) -> Result<(),
     let head: Head = decode_value(key, value)?;
     let key = MANIFESTS.key(head.number);
     let row = store.get(&key)?.ok_or_else(|| Fault::at(&key, "the project has no manifest"))?;
-    let [format, FIELDS_WITHOUT_LAST_WRITE, fields @ ..] = row.as_slice() else { return Ok(()) };
+    let Some(mut row) = widened(&row, 12, 14) else { return Ok(()) };
 
-    let mut row = [&[*format, FIELDS_WITH_LAST_WRITE], fields].concat();
     append(&head.updated_at, &mut row);
     append(&head.updated_by, &mut row);
     store.put(&key, row)
