@@ -175,7 +175,8 @@ async fn survivor_of_each_release_recovers() {
                 desk.kill();
             }
 
-            let mut recover = desk.command(&["recover", "--yes", "--drop-unconfirmed"]);
+            let mut recover = desk.command(&["recover", "--yes"]);
+            recover.args(has_waited.then_some("--drop-unconfirmed"));
             recover.env("USER", OWNER);
             drop(command::run(recover).await.success());
 

@@ -38,31 +38,52 @@ pub(super) async fn check_restored(fixture: &Fixture, node: &Node) {
     check_new_cluster(fixture, node, reads(fixture)).await;
 }
 
-/// Like [`check`], after `nexus recover`. The answers about machines and what they were permitted
-/// cannot hold, because the machine has a new identity.
+/// Like [`check`], after `nexus recover`. The machine has a new identity, so it is the only member,
+/// and nothing that the old ones were permitted still holds.
 pub(super) async fn check_recovered(fixture: &Fixture, node: &Node) {
-    let about_machines = ["members", "grants", "tokens", "profiles", "repositories"];
     let mut reads = reads(fixture);
-    reads.retain(|read| !about_machines.contains(&text(&read["name"]).as_str()));
+    for read in &mut reads {
+        let name = text(&read["name"]);
+        let Some(items) = read["answer"].get_mut(&name).and_then(Value::as_array_mut) else {
+            continue;
+        };
+        match name.as_str() {
+            "members" => items.retain(|member| member["name"] == node.name()),
+            "grants" => items.clear(),
+            "tokens" => set(items, &json!({"state": "revoked", "machine": "node 1"})),
+            "profiles" => set(items, &json!({"trusted": false, "authors": ["person:anna@node 1"]})),
+            _ => {}
+        }
+    }
     check_new_cluster(fixture, node, reads).await;
+}
+
+/// Gives each item the values of these fields.
+fn set(items: &mut [Value], fields: &Value) {
+    for item in items {
+        item.as_object_mut().unwrap().extend(fields.as_object().unwrap().clone());
+    }
 }
 
 /// Checks a cluster that was founded anew from old data, which has ended all sessions.
 async fn check_new_cluster(fixture: &Fixture, node: &Node, mut reads: Vec<Value>) {
     let peers = reads.iter().position(|read| read["name"] == "peers").unwrap();
-    let peers = reads.remove(peers)["answer"].take();
+    let mut peers = reads.remove(peers);
     for read in &mut reads {
         forget_times_of_the_restore(&mut read["answer"]);
     }
     compare(fixture, node, reads).await;
 
-    // An offline agent is listed only for a day, so each returns and reads its own profile.
-    for old in peers["peers"].as_array().unwrap() {
-        let id = text(&old["id"]);
-        let Some(session) = id.strip_prefix("codex:") else { continue };
-        let own = &call(node, &codex(session), "peers", json!({})).await["self"];
-        assert_eq!((&own["name"], &own["note"]), (&old["name"], &old["note"]), "{fixture}");
+    // Someone who is offline is listed only for a day, so all return first. The person has.
+    for old in peers["answer"]["peers"].as_array_mut().unwrap() {
+        if let Some(session) = text(&old["id"]).strip_prefix("codex:") {
+            call(node, &codex(session), "peers", json!({})).await;
+        }
+        old["node"] = node.name().into();
+        old["status"] = "idle".into();
+        old.as_object_mut().unwrap().remove("lastActiveAt");
     }
+    compare(fixture, node, vec![peers]).await;
 }
 
 fn reads(fixture: &Fixture) -> Vec<Value> {
