@@ -31,6 +31,7 @@ mod meetings;
 mod newer_n2n;
 mod node;
 mod notifications;
+mod outbox;
 mod problems;
 mod profiles;
 mod projects;

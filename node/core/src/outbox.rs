@@ -24,14 +24,14 @@ pub(crate) use actions::StoredAction;
 pub use actions::{Actions, count_actions};
 pub use local::{LocalDelivery, LocalRead};
 pub use message::{Address, Baseline, End, GeneratedId, Post, QueuedMessage, Sender};
+use nexus_contract::{ApiError, ErrorCode};
 use nexus_node_config::folder::{FolderError, file_error, replace_file};
 use nexus_rt::{Jobs, JsonFile, boxed, lock};
 use tokio::sync::watch;
 
 /// The folder's name, in `local/`.
 const FOLDER: &str = "outbox";
-/// The maximum number of queued messages. Beyond it, the sender gets the error that it would get
-/// without an outbox.
+/// The maximum number of queued messages. Beyond it, the sender gets the error `full`.
 const QUEUED_MAX: usize = 1_000;
 /// The maximum total size of the queued texts.
 const QUEUED_BYTES_MAX: usize = 16 << 20;
@@ -57,6 +57,25 @@ pub enum OutboxError {
     /// The node is stopping.
     #[error(transparent)]
     Stopping(#[from] nexus_rt::JobError),
+}
+
+impl OutboxError {
+    /// Returns the error for a caller whose message or change was neither sent nor queued.
+    pub(crate) fn to_api_error(&self) -> ApiError {
+        let code = match self {
+            Self::Full => {
+                let text = "this machine's outbox is full (1,000 items or 16 MiB), so nothing was \
+                            sent: try again once a majority of the machines is reachable, or make \
+                            room with `nexus inbox --discard NUMBER`";
+                return ApiError::new(ErrorCode::Full, text);
+            }
+            Self::Unwritable(_) => ErrorCode::NoQuorum,
+            Self::Stopping(_) => ErrorCode::Stopping,
+        };
+        let why = nexus_rt::error_chain(self);
+        let text = format!("nothing was sent, because this machine cannot write its outbox: {why}");
+        ApiError::new(code, text).with_retry_after(1)
+    }
 }
 
 /// The queued messages of this machine. Clones share the same state.

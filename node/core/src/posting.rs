@@ -110,6 +110,8 @@ pub async fn post(context: &Context, call: &Call<'_>, post: Post) -> Result<Post
         if let Some(queued) = queued {
             return Ok(Posted::Queued(Box::new(queued)));
         }
+        // Only the log can find this recipient.
+        check_nothing_queued(context, &caller.id)?;
     }
 
     let (failed, attempt) = match send_now(context, call, &post).await {
@@ -128,6 +130,27 @@ pub async fn post(context: &Context, call: &Call<'_>, post: Post) -> Result<Post
         (None, Some(error)) => Err(error),
         (None, None) => context.propose(call, command(&post, &post.to)).await.map(Posted::Sent),
     }
+}
+
+/// Waits until a sender's queued messages are sent, before a message that is never queued.
+///
+/// # Errors
+/// If some are still queued, so that the message would overtake them.
+#[boxed]
+pub async fn wait_for_outbox(context: &Context, sender: &str) -> Result<(), ApiError> {
+    wait_for_earlier(context, sender).await;
+    check_nothing_queued(context, sender)
+}
+
+fn check_nothing_queued(context: &Context, sender: &str) -> Result<(), ApiError> {
+    if !context.outbox.has_waiting(sender) {
+        return Ok(());
+    }
+    let text = "nothing was sent: your earlier messages are still queued on this machine, and only \
+                a message to a recipient that it knows can queue behind them. Send it again once \
+                they are sent";
+    let code = if context.outbox.is_cut_off() { ErrorCode::NoQuorum } else { ErrorCode::Busy };
+    Err(ApiError::new(code, text).with_retry_after(1))
 }
 
 /// Queues the reply to a message that is still queued itself, and so has no id in the log yet.
@@ -237,8 +260,10 @@ async fn wait_for_tick(context: &Context) -> bool {
     tokio::time::timeout(PROPOSE_TIMEOUT, started).await.is_ok()
 }
 
-/// Queues a message, unless the recipient is unknown on this node or the outbox refuses it.
-/// `began_at` is the boot time before the first attempt.
+/// Queues a message. `began_at` is the boot time before the first attempt.
+///
+/// Returns `None` if the recipient is unknown on this node, or if the outbox refuses a message that
+/// may be in the log: the outbox's error would say that nothing was sent.
 async fn queue(
     context: &Context,
     call: &Call<'_>,
@@ -299,7 +324,7 @@ async fn queue(
         Ok(queued) => Ok(Some(queued)),
         Err(error) => {
             tracing::warn!("{}: not queued: {}", call.tool, nexus_rt::error_chain(&error));
-            Ok(None)
+            if was_tried { Ok(None) } else { Err(error.to_api_error()) }
         }
     }
 }

@@ -81,11 +81,12 @@ impl Context {
             last_tick,
         };
         let Err(error) = self.actions.add(action).await else { return Err(queued().into()) };
-        let code =
-            if last_tick.is_some() { ErrorCode::UnknownOutcome } else { ErrorCode::NoQuorum };
+        if last_tick.is_none() {
+            return Err(error.to_api_error().into());
+        }
         let why = nexus_rt::error_chain(&error);
         let text = format!("no majority is reachable, and the change cannot be queued: {why}");
-        Err(ApiError::new(code, text).into())
+        Err(ApiError::new(ErrorCode::UnknownOutcome, text).into())
     }
 
     pub(crate) fn work_of(&self, task: TaskId) -> Option<Workflow> {

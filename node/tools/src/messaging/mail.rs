@@ -108,7 +108,7 @@ pub(crate) async fn broadcast(
     call: &Call<'_>,
     input: BroadcastInput,
 ) -> ToolResult {
-    require_peer(call)?;
+    posting::wait_for_outbox(context, &require_peer(call)?.id).await?;
     let BroadcastInput { text, project, expects_reply } = input;
     let folder = project.unwrap_or_default();
     let command = Command::Mail(MailCommand::Broadcast { text, folder, expects_reply });
