@@ -12,6 +12,7 @@
 //! recipient is resolved when the message is queued, because a name can pass to another agent.
 
 mod actions;
+mod index;
 mod local;
 mod message;
 
@@ -22,6 +23,7 @@ use std::sync::{Arc, Mutex, MutexGuard};
 
 pub(crate) use actions::StoredAction;
 pub use actions::{Actions, count_actions};
+use index::{Key, Messages};
 pub use local::{LocalDelivery, LocalRead};
 pub use message::{Address, Baseline, End, GeneratedId, Post, QueuedMessage, Sender};
 use nexus_contract::{ApiError, ErrorCode};
@@ -35,13 +37,6 @@ const FOLDER: &str = "outbox";
 const QUEUED_MAX: usize = 1_000;
 /// The maximum total size of the queued texts.
 const QUEUED_BYTES_MAX: usize = 16 << 20;
-/// The retention of a sent message: as long as its request id may be retried.
-const SENT_RETENTION_MILLIS: u64 = nexus_domain::limits::CLIENT_ID_TICKS;
-/// The retention of a discarded message's receipt: its sender may be away over a weekend.
-const DISCARDED_RETENTION_MILLIS: u64 = 7 * SENT_RETENTION_MILLIS;
-/// The retention of a message that was read on this machine: as long as the log keeps its copy.
-const READ_RETENTION_MILLIS: u64 = nexus_domain::limits::MAIL_KEPT_TICKS;
-
 /// The maximum number of finished messages to keep, enough for several long outages.
 const ENDED_MAX: usize = if cfg!(test) { 4 } else { 10_000 };
 
@@ -92,8 +87,7 @@ struct Shared {
     is_on: bool,
     /// Set while messages are queued and there is no quorum.
     is_cut_off: AtomicBool,
-    /// The messages by number, which is the order in which they were queued.
-    messages: Mutex<BTreeMap<u64, QueuedMessage>>,
+    messages: Mutex<Messages>,
     /// Serializes file writes.
     writing: Mutex<()>,
     changed: watch::Sender<()>,
@@ -103,7 +97,10 @@ impl Outbox {
     /// Opens the outbox of a data folder. An unreadable file is reported and kept.
     pub fn open(data: &Path, jobs: Jobs, is_on: bool) -> Self {
         let folder = folder(data);
-        let messages = read_all(&folder);
+        let mut messages = Messages::default();
+        for message in read_all(&folder).into_values() {
+            messages.insert(message);
+        }
         let shared = Shared {
             folder,
             is_on,
@@ -196,7 +193,7 @@ impl Outbox {
 
     /// Returns the message with a number.
     pub fn get(&self, number: u64) -> Option<QueuedMessage> {
-        self.lock().get(&number).cloned()
+        self.lock().get(number).cloned()
     }
 
     /// Records the request id that this node generated for a message.
@@ -229,69 +226,80 @@ impl Outbox {
 
     /// Returns the queued messages, oldest first.
     pub fn waiting(&self) -> Vec<QueuedMessage> {
-        self.lock().values().filter(|message| message.is_queued()).cloned().collect()
+        self.lock().find(Key::Queued).cloned().collect()
     }
 
     /// Returns the messages that wait or were refused, oldest first.
     pub fn unsent(&self) -> Vec<QueuedMessage> {
-        self.lock().values().filter(|it| it.is_queued() || it.is_refused()).cloned().collect()
+        let messages = self.lock();
+        let unsent = messages.find(Key::Queued).chain(messages.find(Key::Refused));
+        let mut unsent: Vec<_> = unsent.cloned().collect();
+        unsent.sort_by_key(|message| message.number);
+        unsent
     }
 
     /// Returns the number of refused messages that nobody has discarded.
     pub fn refused_count(&self) -> usize {
-        self.lock().values().filter(|message| message.is_refused()).count()
+        self.lock().find(Key::Refused).count()
     }
 
     /// Returns the number of queued messages, and the time the oldest was queued.
     pub fn waiting_since(&self) -> Option<(usize, u64)> {
         let messages = self.lock();
-        let mut waiting = messages.values().filter(|message| message.is_queued());
+        let mut waiting = messages.find(Key::Queued);
         let first = waiting.next()?.queued_at;
         Some((waiting.count().saturating_add(1), first))
     }
 
     /// Returns whether a sender has queued messages.
     pub fn has_waiting(&self, sender: &str) -> bool {
-        self.lock().values().any(|message| message.is_queued() && message.from.id == sender)
+        self.lock().find(Key::QueuedBy(sender.to_owned())).next().is_some()
     }
 
     /// Returns the messages of a sender, newest first.
     pub fn of(&self, sender: &str) -> Vec<QueuedMessage> {
-        let messages = self.lock();
-        messages.values().rev().filter(|message| message.from.id == sender).cloned().collect()
+        self.lock().find(Key::From(sender.to_owned())).rev().cloned().collect()
     }
 
     /// Returns the message that a sender queued under a request id.
     pub fn find_by_request_id(&self, sender: &str, request_id: &str) -> Option<QueuedMessage> {
-        let is_match = |message: &&QueuedMessage| {
-            message.from.id == sender && message.request_id == request_id
-        };
-        self.lock().values().find(is_match).cloned()
+        self.lock().find(Key::Request(sender.to_owned(), request_id.to_owned())).next().cloned()
     }
 
     /// Returns a sender's failed messages that it has not been notified of, and marks them as
     /// notified.
     pub fn take_unnotified(&self, sender: &str) -> Vec<QueuedMessage> {
-        let mut unnotified = Vec::new();
-        for message in self.lock().values_mut() {
-            if message.from.id == sender && message.needs_notification() {
-                message.was_notified = true;
-                unnotified.push(message.clone());
-            }
-        }
-
-        for message in &unnotified {
-            let shared = Arc::clone(&self.shared);
-            let number = message.number;
-            // The write is not awaited. If it fails, the sender is notified again after a restart.
-            drop(self.jobs.blocking("told of queued message", move || {
-                shared.change(number, |message| message.was_notified = true)
-            }));
-        }
-        unnotified
+        let key = Key::Unnotified(sender.to_owned());
+        self.change_in_background(key, |_| true, |message| message.was_notified = true)
     }
 
-    fn lock(&self) -> MutexGuard<'_, BTreeMap<u64, QueuedMessage>> {
+    /// Changes messages in memory and writes them in the background, because hooks must not wait
+    /// for the disk. Returns the messages as they were. If the write fails, a restart undoes the
+    /// change, and a message may be announced again.
+    fn change_in_background(
+        &self,
+        key: Key,
+        is_match: impl Fn(&QueuedMessage) -> bool,
+        change: fn(&mut QueuedMessage),
+    ) -> Vec<QueuedMessage> {
+        let mut messages = self.lock();
+        let found: Vec<_> = messages.find(key).filter(|it| is_match(it)).cloned().collect();
+        let numbers: Vec<u64> = found.iter().map(|message| message.number).collect();
+        for number in &numbers {
+            messages.update(*number, change);
+        }
+        drop(messages);
+
+        if !numbers.is_empty() {
+            let shared = Arc::clone(&self.shared);
+            drop(self.jobs.blocking("change queued messages", move || {
+                numbers.into_iter().try_for_each(|number| shared.change(number, change))
+            }));
+        }
+        found
+    }
+
+    fn lock(&self) -> MutexGuard<'_, Messages> {
         lock(&self.shared.messages)
     }
 }
@@ -302,19 +310,18 @@ impl Shared {
         self.prune(message.queued_at);
         message.number = {
             let messages = lock(&self.messages);
-            let waiting = || messages.values().filter(|message| message.is_queued());
+            let waiting = || messages.find(Key::Queued);
             let bytes: usize = waiting().map(|message| message.post.text.len()).sum();
             if waiting().count() >= QUEUED_MAX || bytes >= QUEUED_BYTES_MAX {
                 return Err(OutboxError::Full);
             }
             // Based on the time, so that a number is not reused after its message is removed.
-            let last = messages.last_key_value().map_or(0, |(number, _)| *number);
-            message.queued_at.max(last.saturating_add(1))
+            message.queued_at.max(messages.last_number().saturating_add(1))
         };
 
         // Write the file first, so that nothing sends or reads a message that a crash would lose.
         self.write(&message)?;
-        lock(&self.messages).insert(message.number, message.clone());
+        lock(&self.messages).insert(message.clone());
         self.changed.send_replace(());
         Ok(message)
     }
@@ -325,10 +332,10 @@ impl Shared {
         change: impl FnOnce(&mut QueuedMessage),
     ) -> Result<(), OutboxError> {
         let _guard = lock(&self.writing);
-        let Some(mut message) = lock(&self.messages).get(&number).cloned() else { return Ok(()) };
+        let Some(mut message) = lock(&self.messages).get(number).cloned() else { return Ok(()) };
         change(&mut message);
         self.write(&message)?;
-        lock(&self.messages).insert(number, message);
+        lock(&self.messages).insert(message);
         self.changed.send_replace(());
         Ok(())
     }
@@ -342,27 +349,7 @@ impl Shared {
 
     /// Removes finished messages that are past their retention or over the limit.
     fn prune(&self, now: u64) {
-        let mut removed = Vec::new();
-        let mut messages = lock(&self.messages);
-        let mut ended = messages.values().filter(|message| !message.is_queued()).count();
-        messages.retain(|number, message| {
-            let kept = match message.end {
-                None => return true,
-                Some(_) if message.was_read() => READ_RETENTION_MILLIS,
-                Some(End::Sent { .. }) => SENT_RETENTION_MILLIS,
-                Some(End::Discarded) => DISCARDED_RETENTION_MILLIS,
-                // The Inbox shows its text until a person discards it.
-                Some(End::Refused { .. }) => u64::MAX,
-            };
-            let stays = ended <= ENDED_MAX && now < message.ended_at.saturating_add(kept);
-            if !stays {
-                removed.push(*number);
-                ended = ended.saturating_sub(1);
-            }
-            stays
-        });
-        drop(messages);
-
+        let removed = lock(&self.messages).prune(now, ENDED_MAX);
         for number in removed {
             let path = self.path(number);
             if let Err(error) = std::fs::remove_file(&path) {

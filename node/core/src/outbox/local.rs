@@ -5,13 +5,11 @@
 //! because only the log can apply a room's rate limit and loop protection.
 //! `posting/local_reads.rs` reports each read to the log, for the other machines.
 
-use std::sync::Arc;
-
 use nexus_domain::{Actor, Fault, NodeId, Read, Reply, requests};
 use nexus_rt::boxed;
 use serde::{Deserialize, Serialize};
 
-use super::{End, Outbox, OutboxError, QueuedMessage};
+use super::{End, Key, Outbox, OutboxError, QueuedMessage};
 
 /// The delivery of a queued direct message on this machine.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
@@ -65,19 +63,15 @@ impl QueuedMessage {
 impl Outbox {
     /// Returns the direct messages to a reader, oldest first.
     pub fn addressed_to(&self, reader: &str) -> Vec<QueuedMessage> {
-        let is_match = |message: &&QueuedMessage| {
-            message.local.as_ref().is_some_and(|local| local.reader == reader)
-        };
-        self.lock().values().filter(is_match).cloned().collect()
+        self.lock().find(Key::To(reader.to_owned())).cloned().collect()
     }
 
     /// Returns the numbers of sent messages that were read here, and whether that is confirmed.
     pub(crate) fn sent_and_read(&self) -> Vec<(u64, bool)> {
         let read = |message: &QueuedMessage| {
-            let is_confirmed = message.local.as_ref()?.read.as_ref()?.is_confirmed;
-            matches!(message.end, Some(End::Sent { .. })).then_some((message.number, is_confirmed))
+            Some((message.number, message.local.as_ref()?.read.as_ref()?.is_confirmed))
         };
-        self.lock().values().filter_map(read).collect()
+        self.lock().find(Key::SentAndRead).filter_map(read).collect()
     }
 
     /// Records that a message is about to be returned to its reader.
@@ -96,48 +90,23 @@ impl Outbox {
 
     /// Records that a reader's messages up to a number were announced.
     pub fn set_announced(&self, reader: &str, upto: u64) {
-        self.change_in_background(
-            |number, local| number <= upto && local.reader == reader && !local.was_announced,
-            |local| local.was_announced = true,
-        );
+        let is_due = |message: &QueuedMessage| {
+            message.number <= upto && message.local.iter().any(|local| !local.was_announced)
+        };
+        self.change_in_background(Key::To(reader.to_owned()), is_due, |message| {
+            message.local.iter_mut().for_each(|local| local.was_announced = true);
+        });
     }
 
     /// Confirms delivery of the messages that a reader's active process has read.
     pub fn confirm_reads(&self, reader: &str, is_active: impl Fn(&LocalRead) -> bool) {
-        let is_due = |read: &LocalRead| !read.is_confirmed && is_active(read);
-        self.change_in_background(
-            |_, local| local.reader == reader && local.read.as_ref().is_some_and(is_due),
-            |local| local.read.iter_mut().for_each(|read| read.is_confirmed = true),
-        );
-    }
-
-    /// Changes deliveries in memory and writes them in the background, because hooks must not wait
-    /// for the disk. If the write fails, a message may be announced again.
-    fn change_in_background(
-        &self,
-        is_match: impl Fn(u64, &LocalDelivery) -> bool,
-        change: fn(&mut LocalDelivery),
-    ) {
-        let mut numbers = Vec::new();
-        let mut messages = self.lock();
-        for (number, message) in &mut *messages {
-            if let Some(local) = &mut message.local
-                && is_match(*number, local)
-            {
-                change(local);
-                numbers.push(*number);
+        let is_due = |message: &QueuedMessage| {
+            message.local.iter().filter_map(|local| local.read.as_ref()).any(&is_active)
+        };
+        self.change_in_background(Key::Unconfirmed(reader.to_owned()), is_due, |message| {
+            if let Some(LocalDelivery { read: Some(read), .. }) = &mut message.local {
+                read.is_confirmed = true;
             }
-        }
-        drop(messages);
-
-        if numbers.is_empty() {
-            return;
-        }
-        let shared = Arc::clone(&self.shared);
-        drop(self.jobs.blocking("record local delivery", move || {
-            numbers.into_iter().try_for_each(|number| {
-                shared.change(number, |message| message.local.iter_mut().for_each(change))
-            })
-        }));
+        });
     }
 }

@@ -77,6 +77,32 @@ async fn outcome_is_reported_once_and_retained() {
 }
 
 #[tokio::test]
+async fn lookups_follow_a_message_from_queued_to_read() {
+    let data = tempfile::tempdir().unwrap();
+    let outbox = open(data.path());
+    let local = Some(LocalDelivery { reader: "codex:b".to_owned(), ..LocalDelivery::default() });
+    let queued = QueuedMessage { local, ..message("codex:a", "r-1", 100) };
+    let number = outbox.add(queued).await.unwrap().number;
+    let read = LocalRead { request_id: None, incarnation: 1, is_confirmed: false };
+    outbox.set_read(number, read).await.unwrap();
+    assert_eq!(outbox.sent_and_read(), []);
+
+    outbox.end(number, End::Sent { message: 7 }, 200).await;
+    assert!(!outbox.has_waiting("codex:a"));
+    assert_eq!(outbox.find_by_request_id("codex:a", "r-1"), outbox.get(number));
+    outbox.confirm_reads("codex:a", |_| true);
+    outbox.confirm_reads("codex:b", |read| read.incarnation == 2);
+    assert_eq!(outbox.sent_and_read(), [(number, false)]);
+    outbox.confirm_reads("codex:b", |read| read.incarnation == 1);
+    assert_eq!(outbox.sent_and_read(), [(number, true)]);
+    outbox.confirm_reads("codex:b", |_| panic!("a confirmed read was examined"));
+
+    outbox.add(message("codex:c", "r-2", 400 * PAST_A_DAY_MILLIS)).await.unwrap();
+    assert_eq!(outbox.addressed_to("codex:b"), []);
+    assert_eq!(outbox.find_by_request_id("codex:a", "r-1"), None);
+}
+
+#[tokio::test]
 async fn attempt_keeps_the_baseline_and_deadline_of_an_earlier_one() {
     let data = tempfile::tempdir().unwrap();
     let outbox = open(data.path());
