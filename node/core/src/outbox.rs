@@ -90,6 +90,9 @@ struct Shared {
     messages: Mutex<Messages>,
     /// Serializes file writes.
     writing: Mutex<()>,
+    /// Lets one new message at a time compete for `writing`. Sending a message takes two writes,
+    /// which would otherwise wait behind all senders, so that a busy outbox could never drain.
+    adding: Arc<tokio::sync::Mutex<()>>,
     changed: watch::Sender<()>,
 }
 
@@ -107,6 +110,7 @@ impl Outbox {
             is_cut_off: AtomicBool::new(false),
             messages: Mutex::new(messages),
             writing: Mutex::default(),
+            adding: Arc::default(),
             changed: watch::Sender::new(()),
         };
         Self { jobs, shared: Arc::new(shared) }
@@ -142,8 +146,13 @@ impl Outbox {
     #[boxed]
     pub async fn add(&self, message: QueuedMessage) -> Result<QueuedMessage, OutboxError> {
         let shared = Arc::clone(&self.shared);
+        let turn = Arc::clone(&shared.adding).lock_owned().await;
+        let add = move || {
+            let _turn = turn;
+            shared.add(message)
+        };
         // Runs as a job, so that cancelling the call cannot leave a message only on disk.
-        self.jobs.blocking("queue message", move || shared.add(message)).await?
+        self.jobs.blocking("queue message", add).await?
     }
 
     /// Records that a message is about to be proposed. Returns the message, unless it has been

@@ -162,6 +162,28 @@ async fn outbox_is_bounded_and_keeps_damaged_files() {
 }
 
 #[tokio::test]
+async fn outcome_is_saved_ahead_of_the_senders_that_wait() {
+    let data = tempfile::tempdir().unwrap();
+    let outbox = open(data.path());
+    let first = outbox.add(message("codex:a", "first", 100)).await.unwrap().number;
+    let ids = Vec::from_iter((0..32).map(|id| id.to_string()));
+    let add = |id: &String| Box::pin(outbox.add(message("codex:a", id, 100)));
+    let mut adds = Vec::from_iter(ids.iter().map(add));
+    {
+        let _slow_disk = lock(&outbox.shared.writing);
+        let mut context = std::task::Context::from_waker(std::task::Waker::noop());
+        assert!(adds.iter_mut().all(|add| add.as_mut().poll(&mut context).is_pending()));
+    }
+
+    outbox.end(first, End::Sent { message: 7 }, 200).await;
+    assert!(outbox.waiting().len() <= 1, "{} senders came first", outbox.waiting().len());
+    for add in adds {
+        add.await.unwrap();
+    }
+    assert_eq!(Vec::from_iter(outbox.waiting().into_iter().map(|it| it.request_id)), ids);
+}
+
+#[tokio::test]
 async fn outbox_is_copied_to_a_recovered_folder() {
     let old = tempfile::tempdir().unwrap();
     let new = tempfile::tempdir().unwrap();
