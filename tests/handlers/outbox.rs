@@ -1,8 +1,9 @@
 //! Messages on a machine that is cut off from the majority.
 
-use nexus_tests::api::{call, codex, texts};
+use nexus_tests::api::tokens::{self, TokenClient};
+use nexus_tests::api::{call, codex, instance, texts};
 use nexus_tests::call::CallError;
-use nexus_tests::process::TIMEOUT;
+use nexus_tests::process::{TIMEOUT, text};
 use nexus_tests::wait;
 use serde_json::{Value, json};
 
@@ -62,4 +63,31 @@ async fn full_outbox_refuses_and_nothing_overtakes_it() {
         arrived.extend(read.iter().map(|text| text.split(' ').next().unwrap().to_owned()));
     }
     assert_eq!(arrived, expected);
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn clients_that_need_a_majority_are_promised_nothing_and_continue_with_it() {
+    let [_desk, lap, _pi] = three_voters(["desk", "lap", "pi"]).await;
+    let client = TokenClient::connect(lap.data(), &tokens::create(&lap, "ci").await).await;
+    let session = codex("s");
+    call(&client, &session, "set_profile", json!({"note": "builds"})).await;
+    call(&lap, &codex("local"), "set_profile", json!({"name": "local"})).await;
+    call(&lap, &codex("writer"), "set_profile", json!({"name": "writer"})).await;
+    cut_off(&lap).await;
+
+    let delivery = async |to| text(&send(&lap, to, "Green?").await.unwrap()["delivery"]);
+    assert!(delivery("local").await.starts_with("without waiting for the other machines"));
+    assert!(delivery("ci").await.starts_with("as soon as a majority"));
+
+    let new_bot = instance("bot");
+    let read_with_token = async || client.http().call_as(&session, "read", json!({}), None).await;
+    let read_as_new_bot = async || lap.http().call_as(&new_bot, "read", json!({}), None).await;
+    for outcome in <[_; 2]>::from(tokio::join!(read_with_token(), read_as_new_bot())) {
+        assert_eq!(outcome.unwrap_err().code(), "no_quorum");
+    }
+
+    lap.reconnect_all();
+    wait::until("the new bot's first read", TIMEOUT, read_as_new_bot).await;
+    let read = call(&client, &session, "read", json!({"waitSeconds": 30})).await;
+    assert_eq!(texts(&read), ["Green?"]);
 }

@@ -14,7 +14,7 @@ use nexus_domain::command::mail::MailCommand;
 use nexus_domain::conversations::{self, CallerRow, caller_row};
 use nexus_domain::pauses::Work;
 use nexus_domain::rejection::EntityKind;
-use nexus_domain::{Command, Fault, Reply, command, mail};
+use nexus_domain::{Command, Fault, Reply, command, mail, tokens};
 use nexus_node_core::machines;
 use nexus_node_core::outbox::{Address, Post, QueuedMessage};
 use nexus_node_core::posting::{self, Posted, named_or_id, when_sent};
@@ -168,7 +168,9 @@ fn queued_output(context: &Context, queued: &QueuedMessage) -> ToolResult {
         to.status = Status::Idle;
     }
 
-    let delivery = if queued.local.is_some() && (is_home || is_active) {
+    // Without a majority, this node refuses every call of an agent token.
+    let can_read = queued.local.is_some() && tokens::token_of(&to.id).is_none();
+    let delivery = if can_read && (is_home || is_active) {
         "without waiting for the other machines, because the recipient is on this one".to_owned()
     } else {
         when_sent(queued)
