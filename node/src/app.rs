@@ -267,6 +267,7 @@ impl App {
         jobs.spawn("mentions", mentions.run(node.stopping.clone()));
         let turns = Arc::clone(&node.agents.meeting_turns);
         jobs.spawn("meeting turns", turns.run(node.stopping.clone()));
+        jobs.spawn("run pauses", Arc::clone(&node.agents.run_pauses).run(node.stopping.clone()));
         jobs.spawn("repos", Arc::clone(&node.agents.repos).run(node.stopping.clone()));
         let schedules = nexus_node_tools::work::schedules::run;
         jobs.spawn("schedules", schedules(node.context.clone(), node.stopping.clone()));

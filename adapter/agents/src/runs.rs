@@ -5,7 +5,8 @@
 //! next node can find and kill its processes if this one dies.
 //!
 //! 1. `table`: the active, queued and ended runs; `record`: the public view of one run.
-//! 2. `attempt`: starts the agent, and determines the outcome; `preparation`: its command.
+//! 2. `attempt`: starts the agent, and determines the outcome; `preparation`: its command; `pause`:
+//!    interrupts it, and starts it again.
 //! 3. `exchange`: the vendor's protocol, further messages and approval requests.
 //! 4. The three ways to reach an agent: `process` starts one, `shared` uses a shared server, and
 //!    `background` types into a background session through `terminal`.
@@ -31,6 +32,7 @@ mod gate;
 mod lines;
 mod listening;
 mod outcome;
+mod pause;
 mod preparation;
 mod probe;
 mod process;
@@ -233,13 +235,15 @@ impl Runs {
             stopped_work: Vec::new(),
             has_unknown_api_error: false,
             cannot_resume: false,
+            paused: false,
             purpose: Some(request.purpose.clone()),
         };
         tracing::info!(run = id, agent = request.agent.id(), by = request.by, "run requested");
         let stop = shared.jobs.token().child_token();
         let inputs = mpsc::channel(INPUTS_MAX);
         let fence = Fence::of_run(&shared.clock, &inputs.0);
-        let task = Task { run: id, request, folder, stop, inputs, fence };
+        let paused = watch::Sender::new(false);
+        let task = Task { run: id, request, folder, stop, inputs, fence, paused };
         // The run may continue in a shared server, which reports approval requests separately.
         self.watch_approvals(run.agent);
         let mut begun = run.clone();
@@ -441,6 +445,7 @@ impl Runs {
             "during this run"
         };
         run.status = RunStatus::Stopped;
+        run.paused = false;
         run.error = format!("the node stopped {moment}");
         // The real end time is unknown.
         run.ended_at.get_or_insert(run.started_at);
@@ -471,7 +476,7 @@ async fn work(shared: Arc<Shared>, first: Task) {
         shared.save().await;
         let run = task.run.clone();
         let span = tracing::error_span!("run", run);
-        let outcome = attempt::run(&shared, task).instrument(span.clone()).await;
+        let outcome = pause::run(&shared, task).instrument(span.clone()).await;
         span.in_scope(|| tracing::info!("run ended"));
         next = shared.finish(&run, Some(outcome));
     }

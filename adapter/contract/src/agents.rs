@@ -339,6 +339,9 @@ pub struct Run {
     /// True if the agent has said that it can resume no session.
     #[serde(default, skip_serializing_if = "crate::marks::is_false")]
     pub cannot_resume: bool,
+    /// True while its agent is stopped, because its sender has paused their work.
+    #[serde(default, skip_serializing_if = "crate::marks::is_false")]
+    pub paused: bool,
 }
 
 impl Run {

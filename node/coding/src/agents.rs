@@ -35,6 +35,7 @@ use crate::router::Router;
 use crate::router::dispatch::Dispatcher;
 use crate::runs::control::RunControl;
 use crate::runs::launcher::RunLauncher;
+use crate::runs::pauses::RunPauses;
 use crate::runs::recorder::RunRecorder;
 use crate::runs::remote::RemoteRuns;
 use crate::runs::shared_home::Claims;
@@ -99,6 +100,8 @@ pub struct Agents {
     pub models: Arc<Models>,
     /// The runs that were started from here on other machines.
     pub remote_runs: Arc<RemoteRuns>,
+    /// The job that pauses runs.
+    pub run_pauses: Arc<RunPauses>,
     /// The tokens and time that were used on this machine.
     pub usage: Arc<Usage>,
     /// Usage reports across machines.
@@ -140,6 +143,7 @@ impl Agents {
             watcher: Watcher::new(&components, &router),
             hooks: HookObserver::new(&components, &copy_sender),
             grant_enforcer: GrantEnforcer::new(&components, &grants, &writer, &copy_sender),
+            run_pauses: RunPauses::new(&components, &run_control),
             approver: Approver::new(&components, &router),
             mover: Mover::new(&components, &router),
             worker: Worker::new(&components, &router),

@@ -64,6 +64,7 @@ pub use profiles::Profiles;
 pub use protocol::{AgentRequest, LISTED_RUNS_MAX, PeerRequest, SessionFilter, TransferStep};
 pub use replies::Replies;
 pub use router::Router;
+pub use runs::pauses::RunPauses;
 pub use search::{ClusterSearch, SearchRequest};
 pub use tool::CodingTool;
 pub use watch::WatchTarget;

@@ -44,12 +44,14 @@ const NO_SANDBOX: &str = "no sandbox is available for this agent here: its comma
 const NO_SCHEMA: &str = "the first request failed, so it is repeated without structured output";
 
 /// Runs a task. Falls back to a new session if the agent does not have the requested one.
-pub(super) async fn run(shared: &Shared, mut task: Task) -> Outcome {
+pub(super) async fn run(shared: &Shared, task: &mut Task) -> Outcome {
     let (_, unused) = mpsc::channel(1);
+    let inputs = mem::replace(&mut task.inputs.1, unused);
+    let task = &*task;
     let mut work = Runner {
         shared,
-        inputs: mem::replace(&mut task.inputs.1, unused),
-        task: &task,
+        inputs,
+        task,
         until: Instant::now() + shared.limits.total,
         // The relay of an added model has no structured output.
         schema: if task.request.endpoint.is_none() { task.request.schema.as_ref() } else { None },
@@ -77,7 +79,7 @@ pub(super) async fn run(shared: &Shared, mut task: Task) -> Outcome {
         }
         // Further messages wait for the end of the turn.
         drop(work.inputs);
-        return background.run(&task, work.until).await;
+        return background.run(task, work.until).await;
     }
     let is_known = work.driver().rejects_unknown_sessions();
     if !request.prior.as_ref().map_or(is_known, |prior| prior.resumable) {

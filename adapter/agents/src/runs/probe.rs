@@ -68,8 +68,9 @@ impl Runs {
         let run = format!("probe_{:08x}", u32::from_ne_bytes(nexus_rt::unique_bytes()));
         let inputs = mpsc::channel(1);
         let fence = Fence::of_run(&shared.clock, &inputs.0);
-        let task =
-            Task { run, request, folder, stop: shared.jobs.token().child_token(), inputs, fence };
+        let stop = shared.jobs.token().child_token();
+        let paused = tokio::sync::watch::Sender::new(false);
+        let task = Task { run, request, folder, stop, inputs, fence, paused };
         match attempt::probe(shared, task).await {
             Outcome::Failed(error) => Err(nexus_rt::secrets::redact(&error)),
             Outcome::Done | Outcome::Stopped => Ok(()),

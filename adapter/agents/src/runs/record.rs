@@ -40,7 +40,7 @@ pub(super) struct Record {
     /// The last complete message, or the agent's own report of its final one.
     last_message: String,
     /// True once the agent has reported the successful end of its turn.
-    is_finished: bool,
+    pub(super) is_finished: bool,
 }
 
 impl Record {

@@ -5,7 +5,7 @@ use std::sync::Arc;
 
 use nexus_contract::agents::{AgentKind, Run, RunStatus};
 use nexus_rt::CancellationToken;
-use tokio::sync::mpsc;
+use tokio::sync::{mpsc, watch};
 
 use super::exchange::Input;
 use super::fence::Fence;
@@ -27,6 +27,8 @@ pub(super) struct Task {
     /// The queue of inputs for the agent.
     pub(super) inputs: (mpsc::Sender<Input>, mpsc::Receiver<Input>),
     pub(super) fence: Arc<Fence>,
+    /// True while the run has to pause.
+    pub(super) paused: watch::Sender<bool>,
 }
 
 /// All runs, oldest first.
@@ -59,13 +61,14 @@ struct Active {
     inputs: Option<mpsc::Sender<Input>>,
     /// `None` for such a run, too.
     fence: Option<Arc<Fence>>,
+    paused: watch::Sender<bool>,
 }
 
 impl Active {
     fn of(task: &Task) -> Self {
         let inputs = Some(task.inputs.0.clone());
         let fence = Some(Arc::clone(&task.fence));
-        Self { stop: task.stop.clone(), inputs, fence }
+        Self { stop: task.stop.clone(), inputs, fence, paused: task.paused.clone() }
     }
 }
 
@@ -75,6 +78,8 @@ impl RunTable {
         if self.is_closed {
             return Err(RunError::Stopping);
         }
+        // A paused run has no process, and must not keep other people's work from starting.
+        let working_count = self.active().filter(|entry| !entry.record.run.paused).count();
         let (state, task) = match self.first_in_session(&run) {
             Some(first) => {
                 let waits =
@@ -85,7 +90,7 @@ impl RunTable {
                 run.status = RunStatus::Queued;
                 (State::Queued(first, Box::new(task)), None)
             }
-            None if self.active().count() >= ACTIVE_MAX => return Err(RunError::TooManyLive),
+            None if working_count >= ACTIVE_MAX => return Err(RunError::TooManyLive),
             None => (State::Active(Active::of(&task)), Some(task)),
         };
         self.entries.push(Entry { record: Record::new(run), state });
@@ -96,7 +101,8 @@ impl RunTable {
     /// Adds a run of an earlier node process. If its processes may still exist, it counts as active
     /// until it is finished.
     pub(super) fn add_earlier(&mut self, run: Run, left: Option<CancellationToken>) {
-        let active = |stop| State::Active(Active { stop, inputs: None, fence: None });
+        let paused = watch::Sender::new(false);
+        let active = |stop| State::Active(Active { stop, inputs: None, fence: None, paused });
         let state = left.map_or(State::Ended, active);
         self.entries.push(Entry { record: Record::new(run), state });
         self.forget_oldest();
@@ -149,6 +155,23 @@ impl RunTable {
             State::Queued(_, task) => Some(Arc::clone(&task.fence)),
             State::Active(active) => active.fence.clone(),
             State::Ended => None,
+        }
+    }
+
+    /// Returns the switch that pauses an active or queued run.
+    pub(super) fn pause_switch(&self, run: &str) -> Option<&watch::Sender<bool>> {
+        match &self.entries.iter().find(|entry| entry.record.run.id == run)?.state {
+            State::Queued(_, task) => Some(&task.paused),
+            State::Active(active) => Some(&active.paused),
+            State::Ended => None,
+        }
+    }
+
+    /// Replaces the input queue of an active run.
+    pub(super) fn set_inputs(&mut self, run: &str, inputs: mpsc::Sender<Input>) {
+        let entry = self.entries.iter_mut().find(|entry| entry.record.run.id == run);
+        if let Some(Entry { state: State::Active(active), .. }) = entry {
+            active.inputs = Some(inputs);
         }
     }
 

@@ -10,6 +10,7 @@ mod fencing;
 mod installed;
 mod lines;
 mod outcomes;
+mod pausing;
 mod persistence;
 mod processes;
 mod queue;

@@ -5,12 +5,14 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use nexus_agents::runs::Runs;
-use nexus_contract::agents::Run;
+use nexus_contract::agents::{Purpose, Run};
 use nexus_contract::coding::{RunUpdate, SendRequest, Stopped};
 use nexus_contract::rights::{Access, Terms};
-use nexus_contract::{ApiError, Reason};
-use nexus_domain::NodeId;
-use nexus_node_core::Context;
+use nexus_contract::{ApiError, ErrorCode, Reason};
+use nexus_domain::pauses::Work;
+use nexus_domain::{Fault, NodeId, Read};
+use nexus_node_core::{Context, errors};
+use nexus_raft::View;
 use nexus_vendors::hooks::IdentitySource;
 use tokio::sync::Mutex;
 
@@ -81,6 +83,7 @@ impl RunControl {
             return Ok(run);
         }
         self.check_limits(requester, &permissions)?;
+        Box::pin(self.check_not_paused(requester)).await?;
         let run = self.launcher.launch(requester, &permissions, prompt).await?;
         submissions.retain(|known| self.runs.get(&known.run).is_some());
         push_recent(
@@ -178,6 +181,21 @@ impl RunControl {
         live.filter_map(|run| run.from_node.map(|node| (run, NodeId(node))))
     }
 
+    /// Refuses a prompt while its sender's work is paused.
+    async fn check_not_paused(&self, requester: Requester<'_>) -> Result<(), ApiError> {
+        let is_paused =
+            |view: &View<'_>| work_of(view, requester.by, requester.node)?.is_paused(view);
+        // This machine may not have applied a recent `nexus resume` yet, so it asks the leader.
+        if *requester.purpose == Purpose::Prompt
+            && self.context.cluster.read_local(is_paused).map_err(errors::read_failed)?
+            && self.context.read(is_paused).await?.value
+        {
+            let text = "all your work is paused, so no agent was started: run `nexus resume`";
+            return Err(ApiError::new(ErrorCode::Conflict, text));
+        }
+        Ok(())
+    }
+
     /// Checks the limits for restricted callers: agents, and machines without `steer`. Such a
     /// machine counts as one caller, regardless of the caller names that it sends.
     fn check_limits(
@@ -211,6 +229,12 @@ impl RunControl {
         };
         Err(ApiError::busy(text))
     }
+}
+
+/// Returns the work that a prompt belongs to. An unknown sender works for its machine's owner.
+pub(super) fn work_of<'a>(state: &dyn Read, by: &'a str, from: NodeId) -> Result<Work<'a>, Fault> {
+    let is_known = Work::Caller(by).person(state)?.is_some();
+    Ok(if is_known { Work::Caller(by) } else { Work::Machine(from) })
 }
 
 fn no_run_error(id: &str) -> ApiError {

@@ -73,6 +73,11 @@ impl MoveSource {
         // By now, each listed run has recorded its container.
         self.store.check_movable(agent, id)?;
         queued.retain(|run| run.agent == agent && run.session_id == id);
+        // The target would refuse to continue the turn.
+        if queued.iter().any(|run| run.paused) {
+            let text = "this session has a paused run: run `nexus resume`, or stop that run";
+            return Err(ApiError::busy(text));
+        }
         let running = queued.iter().find(|run| run.status == RunStatus::Running);
         let permission_mode = running.map_or(PermissionMode::Edit, |run| run.permission_mode);
         let interrupted_run = running.cloned().map(with_short_output);

@@ -83,6 +83,9 @@ fn render(visit: &Visit<'_>, run: &Run, written: Option<&[Entry]>, path: &str) -
             @if !text.is_empty() { div.turn-text { (markdown::render(text)) } }
             @match run.status {
                 RunStatus::Queued | RunStatus::Done => {}
+                RunStatus::Running if run.paused => {
+                    p.turn-status { (ui::badge(Tone::Neutral, strings::run_paused())) }
+                }
                 RunStatus::Running => {
                     p.turn-status.turn-running { span.dot.active {} (strings::run_in_progress()) }
                 }

@@ -83,6 +83,7 @@ catalogue! {
     notice_several(count) = "{count} new messages", "{count} 条新消息";
     queued = "Queued", "排队中";
     stopped = "Stopped", "已停止";
+    run_paused = "Paused", "已暂停";
     run_in_progress = "Run in progress", "正在运行";
     run_failed = "The run failed", "运行失败";
     run_log = "Run log", "运行日志";

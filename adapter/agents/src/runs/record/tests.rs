@@ -32,6 +32,7 @@ fn record() -> Record {
         stopped_work: Vec::new(),
         has_unknown_api_error: false,
         cannot_resume: false,
+        paused: false,
         purpose: None,
         endpoint: None,
     })
