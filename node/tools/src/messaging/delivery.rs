@@ -8,6 +8,7 @@
 mod clients;
 mod introduction;
 mod news;
+mod pauses;
 mod posts;
 mod quoted;
 mod reads;
@@ -223,6 +224,7 @@ impl Delivery {
         let (is_from_user, woke, is_new) = self.with_state(id, |state| {
             let woke = automatic.unwrap_or(false).then(|| state.confirm(None)).flatten();
             let is_new = std::mem::take(&mut state.needs_introduction);
+            state.is_held_by_pause = false;
             (state.note_prompt(automatic, now), woke, is_new)
         });
 
@@ -354,6 +356,9 @@ impl Delivery {
 
     /// Returns the announcement to attach to an event that reaches the model anyway.
     fn announce(&self, id: &str, options: FormatOptions) -> Option<String> {
+        if self.is_held_by_pause(id) {
+            return None;
+        }
         let unsent = text::unsent(&self.outbox.take_unnotified(id));
         joined(unsent, self.announce_news(id, options))
     }

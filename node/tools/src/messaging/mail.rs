@@ -202,7 +202,9 @@ async fn sent_output(
         let is_in_loop = wakes && mail::envelope(view, *message)?.is_some_and(|(_, it)| !it.wake);
         let receipt = mail::receipt(view, &sender.id, *message)?;
         let is_paused = shown.status == Status::Listening
-            && clients::has_hooks(&reader.id)
+            && !reader.id.caller_kind().is_person()
+            && !reader.id.caller_kind().is_bus()
+            && conversations::workspace_task(&reader).is_none()
             && Work::Machine(reader.home).is_paused(view)?;
         Ok(Some((reader, shown, delay, receipt, is_in_loop, is_paused)))
     };
@@ -228,6 +230,8 @@ async fn sent_output(
         "when its machine is back online"
     } else if is_in_loop {
         "at its next prompt: agents have woken each other 12 times, so loop protection lets it rest"
+    } else if is_paused && !clients::has_hooks(&reader.id) {
+        "when its owner runs `nexus resume`: their work is paused"
     } else if is_paused && wakes {
         "at its next prompt, or when its owner runs `nexus resume`: their work is paused"
     } else {

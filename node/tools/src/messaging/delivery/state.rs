@@ -69,6 +69,8 @@ pub(super) struct DeliveryState {
     working: bool,
     /// Set if the model has not been given its introduction.
     pub(super) needs_introduction: bool,
+    /// Set once a pause has held a waiting read, until the next prompt.
+    pub(super) is_held_by_pause: bool,
     /// Turns that nexus began since the user's last input.
     turns: u32,
     auto_turn_at: Option<u64>,

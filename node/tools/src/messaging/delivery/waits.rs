@@ -187,7 +187,7 @@ impl Delivery {
 
     /// Lets a machine that was offline apply the rest of the log before news wakes an agent,
     /// because a later entry may have paused the owner's work.
-    async fn catch_up_before_waking(&self, id: &str) {
+    pub(super) async fn catch_up_before_waking(&self, id: &str) {
         if !self.cluster.is_current_within(LAG_MAX) && self.load_waking_news(id).is_some() {
             // A linearizable read waits for the log. Without a quorum, the local state is used.
             Box::pin(self.cluster.read(|_| Ok(()))).await.ok();
