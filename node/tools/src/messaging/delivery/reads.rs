@@ -139,7 +139,7 @@ impl Delivery {
     }
 
     /// Shows a conversation as listening, unless something else reports its status.
-    fn begin_listening(&self, id: &str) -> Option<WaitGuard<'_>> {
+    pub(super) fn begin_listening(&self, id: &str) -> Option<WaitGuard<'_>> {
         if clients::has_hooks(id) || people::is_person(id) || id.caller_kind().is_bus() {
             return None;
         }

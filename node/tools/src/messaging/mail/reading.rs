@@ -41,7 +41,11 @@ pub(crate) async fn read(
         return read_unread(context, call, caller, &input).await;
     }
 
+    let until = tokio::time::Instant::now() + input.wait();
     Box::pin(delivery.wait_for_read(context, call, caller, &input)).await?;
+    if let Some(empty) = Box::pin(delivery.hold_during_pause(context, call, until)).await? {
+        return Ok(empty);
+    }
     let output = Box::pin(read_unread(context, call, caller, &input)).await?;
     delivery.complete_read(&caller.id, output)
 }
