@@ -71,7 +71,7 @@ enum Verb {
     /// List, rename and remove machines, and change their settings
     #[command(aliases = ["node", "machines", "nodes"])]
     Machine(machines::MachinesArgs),
-    /// Pause all your tasks, meetings, schedules and wake-ups
+    /// Pause all your tasks, runs, meetings, schedules and wake-ups
     Pause(work_pause::PauseArgs),
     /// Resume your work after a pause
     Resume(CallerArgs),

@@ -50,6 +50,14 @@ pub struct PersonWork {
     pub agents: Vec<String>,
     /// Those of the agents that are in a turn, which a pause does not interrupt.
     pub working_agents: Vec<String>,
+    /// Those of the agents that have no hooks and do not wait for messages, so that nexus cannot
+    /// stop them.
+    pub unpaused_agents: Vec<String>,
+    /// The unfinished runs of the person's prompts, on the machines that answer. They are listed
+    /// only during a pause.
+    pub runs: Vec<PromptRun>,
+    /// The person's machines that went offline without notice, and may not know of a pause.
+    pub offline_machines: Vec<String>,
     /// The tasks of other people that are in progress on the person's machines.
     pub other_tasks: Vec<RunningTask>,
 }
@@ -64,4 +72,18 @@ pub struct RunningTask {
     pub machine: String,
     /// False if the worker is recorded as asleep or offline.
     pub is_online: bool,
+}
+
+/// The unfinished run of a prompt.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(rename_all = "camelCase")]
+pub struct PromptRun {
+    /// The run's id.
+    pub id: String,
+    /// The name of its machine.
+    pub machine: String,
+    /// The id of its agent, such as `claude:SESSION`.
+    pub agent: String,
+    /// True until its agent has stopped.
+    pub is_working: bool,
 }

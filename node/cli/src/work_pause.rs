@@ -2,7 +2,7 @@
 
 use std::time::Duration;
 
-use nexus_contract::pause::{PATH_PAUSE, PauseRequest, PersonWork, RunningTask};
+use nexus_contract::pause::{PATH_PAUSE, PauseRequest, PersonWork, PromptRun, RunningTask};
 use nexus_contract::{ErrorCode, Hint};
 use nexus_node_format::join_names;
 use nexus_node_format::time::local_text;
@@ -18,9 +18,10 @@ const STOP_TIMEOUT: Duration = Duration::from_secs(10);
 const POLL_INTERVAL: Duration = Duration::from_millis(100);
 
 const PAUSE_HELP: &str = "\
-On all machines, this stops the agents, checks and merges of your tasks, and your meetings and
-schedules. Messages no longer wake the agents on your machines, but an open agent finishes its
-turn. Nothing is lost, and no time limit runs out. An offline machine obeys when it returns.
+On all machines, this stops the agents, checks and merges of your tasks, and your runs, meetings
+and schedules. Messages no longer wake the agents and bots on your machines, but an open agent
+finishes its turn. Nothing is lost, and no time limit runs out. An offline machine obeys when it
+returns.
 
 The work of other people continues, also on your machines. To pause one schedule, use
 `nexus task pause`.";
@@ -42,7 +43,7 @@ pub struct PauseArgs {
 pub async fn pause(caller: &CallerArgs, out: &mut Out) -> Result<Exit, Failure> {
     let mut work = send(caller, true).await.map_err(suggest_stopping_the_node)?;
     let deadline = Instant::now() + STOP_TIMEOUT;
-    while work.running.iter().any(|task| task.is_online) && Instant::now() < deadline {
+    while is_stopping(&work) && Instant::now() < deadline {
         sleep(POLL_INTERVAL).await;
         work = fetch(caller).await?;
     }
@@ -62,8 +63,15 @@ pub async fn pause(caller: &CallerArgs, out: &mut Out) -> Result<Exit, Failure> 
              others reach it"
         ));
     }
-    out.hint("new work also waits until you run `nexus resume`");
+    for PromptRun { id, machine, .. } in work.runs.iter().filter(|run| run.is_working) {
+        out.warning(&format!("{machine} has not confirmed that {id} has stopped"));
+    }
+    out.hint("no new work starts until you run `nexus resume`");
     Ok(Exit::Done)
+}
+
+fn is_stopping(work: &PersonWork) -> bool {
+    work.running.iter().any(|task| task.is_online) || work.runs.iter().any(|run| run.is_working)
 }
 
 /// Resumes the work.
@@ -72,8 +80,9 @@ pub async fn pause(caller: &CallerArgs, out: &mut Out) -> Result<Exit, Failure> 
 /// If the node is unreachable, or no quorum answers.
 #[boxed]
 pub async fn resume(caller: &CallerArgs, out: &mut Out) -> Result<Exit, Failure> {
-    let was_paused = fetch(caller).await?.paused_since.is_some();
-    let work = send(caller, false).await?;
+    let before = fetch(caller).await?;
+    let was_paused = before.paused_since.is_some();
+    let work = PersonWork { runs: before.runs, ..send(caller, false).await? };
     let person = caller.person.name(&caller.local);
     if out.is_json() {
         out.value(&work);
@@ -122,16 +131,17 @@ fn suggest_stopping_the_node(failure: Failure) -> Failure {
 
 /// Counts the work, as the end of a sentence. It is empty if there is none.
 fn summary(work: &PersonWork) -> String {
-    let counted = |items: &[String], noun: &str| match items.len() {
+    let counted = |count: usize, noun: &str| match count {
         0 => None,
         1 => Some(format!("1 {noun}")),
         count => Some(format!("{count} {noun}s")),
     };
     let parts = [
-        counted(&work.tasks, "task"),
-        counted(&work.meetings, "meeting"),
-        counted(&work.schedules, "schedule"),
-        counted(&work.agents, "agent").map(|agents| format!("the wake-ups of {agents}")),
+        counted(work.tasks.len(), "task"),
+        counted(work.runs.len(), "run"),
+        counted(work.meetings.len(), "meeting"),
+        counted(work.schedules.len(), "schedule"),
+        counted(work.agents.len(), "agent").map(|agents| format!("the wake-ups of {agents}")),
     ];
 
     let parts: Vec<&str> = parts.iter().flatten().map(String::as_str).collect();
@@ -140,12 +150,19 @@ fn summary(work: &PersonWork) -> String {
 
 /// Returns a sentence for each piece of work that continues on the person's machines.
 fn exceptions(work: &PersonWork) -> Vec<String> {
-    let agents = work.working_agents.iter();
-    let turns = agents.map(|agent| format!("{agent} is open, and finishes its current turn."));
+    let turns = work.working_agents.iter().map(|agent| {
+        format!("{agent} is open, and works until its turn ends or it waits for a message.")
+    });
+    let clients = work.unpaused_agents.iter().map(|agent| {
+        format!("nexus cannot stop {agent}, which has no hooks and does not wait in `read`.")
+    });
+    let machines = work.offline_machines.iter().map(|machine| {
+        format!("{machine} is offline. Any agents that run there continue until it reconnects.")
+    });
     let tasks = work.other_tasks.iter().map(|RunningTask { id, machine, .. }| {
         format!("Task {id} continues on {machine}, because it belongs to another person.")
     });
-    turns.chain(tasks).collect()
+    turns.chain(clients).chain(machines).chain(tasks).collect()
 }
 
 #[cfg(test)]

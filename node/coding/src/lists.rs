@@ -7,13 +7,14 @@ use std::sync::{Arc, Mutex};
 use std::time::Duration;
 
 use futures::future::join_all;
-use nexus_contract::agents::{AgentKind, Hit, Session, SessionStatus};
+use nexus_contract::agents::{AgentKind, Hit, RunStatus, Session, SessionStatus};
 use nexus_contract::coding::{AgentMachine, AgentsView, SearchResult, SessionList};
+use nexus_contract::pause::PromptRun;
 use nexus_contract::{ApiError, CallerId as _, Reason};
 use nexus_domain::{NodeId, agents};
 use nexus_node_core::Context;
 use nexus_node_format::time;
-use nexus_raft::MemberStatus;
+use nexus_raft::{MemberState, MemberStatus};
 use nexus_rt::boxed;
 use paging::Pager;
 
@@ -22,8 +23,9 @@ use crate::copies::store::CopyStore;
 use crate::peers::{Peers, REQUEST_TIMEOUT, find_member};
 use crate::protocol::{AgentRequest, SessionFilter};
 use crate::router::Router;
+use crate::runs::pauses::pausable_work;
 use crate::runs::shared_home;
-use crate::sessions::ids::without_prefix;
+use crate::sessions::ids::{session_key, without_prefix};
 use crate::sessions::owners::SessionOwners;
 
 /// The timeout for each machine in a cluster-wide list.
@@ -162,6 +164,38 @@ impl ClusterLists {
         filter: &SessionFilter,
     ) -> Result<SessionList, ApiError> {
         self.pager.sessions_of((by, machine, true), filter).await
+    }
+
+    /// Lists the runs that a person's pause covers, on the machines that answer.
+    #[boxed]
+    pub async fn prompt_runs(&self, person: &str) -> Vec<PromptRun> {
+        let mut machines = self.peers.machines();
+        machines.retain(|it| !matches!(it.state, MemberState::Asleep | MemberState::Down));
+        let ask = |member: MemberStatus| async move {
+            let overview = AgentRequest::Overview { fresh: false };
+            let view = self.router.send_request(person, Some(&member.name), overview, false);
+            let view: Option<AgentsView> =
+                tokio::time::timeout(LIST_TIMEOUT, view).await.ok().and_then(Result::ok);
+            (member, view.unwrap_or_default().runs)
+        };
+
+        let mut found = Vec::new();
+        for (member, runs) in join_all(machines.into_iter().map(ask)).await {
+            for run in runs {
+                let sender = self.context.cluster.read_local(|view| {
+                    pausable_work(view, &run, member.id)?.map_or(Ok(None), |work| work.person(view))
+                });
+                if sender.ok().flatten().as_deref() == Some(person) {
+                    found.push(PromptRun {
+                        machine: member.name.clone(),
+                        agent: session_key(run.agent, &run.session_id),
+                        is_working: run.status != RunStatus::Queued && !run.paused,
+                        id: run.id,
+                    });
+                }
+            }
+        }
+        found
     }
 
     /// Searches the sessions of all machines.

@@ -38,7 +38,7 @@ pub(super) async fn view(
     Query(PauseQuery { by }): Query<PauseQuery>,
 ) -> Result<Json<PersonWork>, ErrorResponse> {
     let person = by.ok_or_else(|| bad_query("by is missing: give by=person:NAME"))?;
-    Ok(Json(pause::view(&shared.node.context, &person).await?))
+    Ok(Json(pause::view(&shared.node.context, &shared.node.agents, &person).await?))
 }
 
 /// `POST /api/pause`.
@@ -47,5 +47,7 @@ pub(super) async fn set(
     body: Result<Bytes, BytesRejection>,
 ) -> Result<Json<PersonWork>, ErrorResponse> {
     let request: PauseRequest = parse_body(body)?;
-    Ok(Json(pause::set(&shared.node.context, &request).await?))
+    let node = &shared.node;
+    pause::set(&node.context, &request).await?;
+    Ok(Json(pause::view(&node.context, &node.agents, &request.by).await?))
 }

@@ -4,6 +4,7 @@ use maud::{Markup, html};
 use nexus_contract::ApiError;
 use nexus_contract::pause::PauseRequest;
 use nexus_domain::pauses;
+use nexus_node_tools::work::pause;
 
 use crate::address::Form;
 use crate::pages::Outcome;
@@ -35,9 +36,19 @@ pub(crate) fn notice(visit: &Visit<'_>) -> Markup {
     if !is_paused(visit) {
         return html! {};
     }
+    let found = visit.node().cluster.read_local(|state| pause::not_stopped(state, visit.person));
+    let (agents, machines) = found.unwrap_or_default();
     let form = html! {
         form #resume-work method="post" action="/" {
-            p role="status" { b { (strings::work_is_paused()) } " " (strings::about_paused_work()) }
+            p role="status" {
+                b { (strings::work_is_paused()) } " " (strings::about_paused_work())
+                @if !agents.is_empty() {
+                    " " (strings::agents_not_stopped(ui::isolated(&agents.join(", "))))
+                }
+                @if !machines.is_empty() {
+                    " " (strings::machines_not_paused(ui::isolated(&machines.join(", "))))
+                }
+            }
             (fields(visit, false))
             button { (ui::icon(lucide::LuPlay)) (strings::resume_work()) }
         }
@@ -49,7 +60,7 @@ pub(crate) fn notice(visit: &Visit<'_>) -> Markup {
 pub(crate) async fn submit(visit: &Visit<'_>, form: &Form) -> Result<Outcome, ApiError> {
     let request =
         PauseRequest { by: visit.person.to_owned(), paused: form.get("paused") == "true" };
-    nexus_node_tools::work::pause::set(&visit.node().context, &request).await?;
+    pause::set(&visit.node().context, &request).await?;
     Ok(Outcome::Redirect("/".to_owned()))
 }
 

@@ -63,10 +63,11 @@ async fn pause_of_another_person_holds_nothing_back() {
 async fn bot_that_waits_gets_its_messages_and_turns_only_after_the_pause() {
     let node = Node::bootstrap("desk").await;
     let bot = instance("bot");
-    let wait = async |seconds: u32| call(&node, &bot, "read", json!({"waitSeconds": seconds})).await;
+    let wait =
+        async |seconds: u32| call(&node, &bot, "read", json!({"waitSeconds": seconds})).await;
     let asker = Conversation::start(&node, "asker").await;
     let session = sign_in(&node, &owner_of(&node).await).await;
-    let id = text(&call(&node, &bot, "set_profile", json!({"name": "bot"})).await["id"]);
+    let id = text(&call(&node, &bot, "set_profile", json!({"name": "bot"})).await["profile"]["id"]);
 
     // The pause begins during the wait.
     let mut waiting = Box::pin(wait(50));
@@ -124,4 +125,22 @@ async fn person_who_waits_is_not_held_by_their_pause() {
     let person = Caller::Other(format!("person:{owner}"));
     let read = call(&node, &person, "read", json!({"waitSeconds": 10})).await;
     assert_eq!(texts(&read), ["May I go ahead?"]);
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn notice_names_the_agents_that_the_pause_cannot_stop() {
+    let node = Node::bootstrap("desk").await;
+    Conversation::start(&node, "resting").await;
+    Conversation::start(&node, "busy").await.prompt().await;
+    wait_for_status(&node, "codex:busy", "working").await;
+    call(&node, &instance("poller"), "read", json!({})).await;
+    let owner = owner_of(&node).await;
+    let session = sign_in(&node, &owner).await;
+    session.post("/", PAUSE).await;
+
+    let work = node.http().get(&format!("/api/pause?by=person:{owner}")).await.unwrap();
+    assert_eq!(work["workingAgents"], json!(["busy"]), "{work}");
+    assert_eq!(work["unpausedAgents"], json!(["poller"]), "{work}");
+    let page = session.get("/machines").await.1;
+    assert!(page.contains("cannot stop these agents") && page.contains("busy, poller"), "{page}");
 }

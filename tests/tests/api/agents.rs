@@ -11,6 +11,7 @@ mod moves;
 mod notifications;
 mod own_machines;
 mod pages;
+mod pauses;
 mod permissions;
 mod remote;
 mod revocation;

@@ -1,16 +1,17 @@
 //! Pauses and resumes all of a person's work, and lists what that covers.
 
 use nexus_contract::pause::{PauseRequest, PersonWork, RunningTask};
-use nexus_contract::{ApiError, ErrorCode};
+use nexus_contract::{ApiError, CallerId as _, ErrorCode};
 use nexus_domain::command::presence::NodeState;
 use nexus_domain::command::{PauseCommand, Status};
 use nexus_domain::conversations::{self, node_state};
 use nexus_domain::pauses::{self, Work};
 use nexus_domain::tasks::{self, Stage};
-use nexus_domain::{Command, Fault, Read, meetings, people};
+use nexus_domain::{Command, Fault, Read, cluster, meetings, people};
+use nexus_node_coding::Agents;
 use nexus_node_core::caller::{CallerState, person_caller};
 use nexus_node_core::machines::Machines;
-use nexus_node_core::{Call, Context};
+use nexus_node_core::{Call, Context, clients, errors};
 use nexus_node_format::time;
 use nexus_rt::boxed;
 
@@ -19,17 +20,39 @@ use nexus_rt::boxed;
 /// # Errors
 /// If `person` is not the id of a person, or the local state cannot be read.
 #[boxed]
-pub async fn view(context: &Context, person: &str) -> Result<PersonWork, ApiError> {
+pub async fn view(
+    context: &Context,
+    agents: &Agents,
+    person: &str,
+) -> Result<PersonWork, ApiError> {
     check_person(person)?;
-    Ok(context.read(|state| load(state, person)).await?.value)
+    let mut found = context.read(|state| load(state, person)).await?.value;
+    // Many commands ask only whether the work is paused, and must not wait for every machine.
+    if found.paused_since.is_some() {
+        found.runs = agents.lists.prompt_runs(person).await;
+    }
+    let added = context.cluster.read_local(|state| add_agents(state, person, &mut found));
+    added.map_err(errors::read_failed)?;
+    Ok(found)
 }
 
-/// Pauses or resumes a person's work, and returns it.
+/// Returns the names of the agents, and then of the machines, that may work despite a person's
+/// pause.
+///
+/// # Errors
+/// If the local state cannot be read.
+pub fn not_stopped(state: &dyn Read, person: &str) -> Result<(Vec<String>, Vec<String>), Fault> {
+    let mut found = PersonWork::default();
+    add_agents(state, person, &mut found)?;
+    Ok(([found.working_agents, found.unpaused_agents].concat(), found.offline_machines))
+}
+
+/// Pauses or resumes a person's work.
 ///
 /// # Errors
 /// If the request names no person, the log refuses it, or no quorum answers.
 #[boxed]
-pub async fn set(context: &Context, request: &PauseRequest) -> Result<PersonWork, ApiError> {
+pub async fn set(context: &Context, request: &PauseRequest) -> Result<(), ApiError> {
     check_person(&request.by)?;
     let (name, command) = if request.paused {
         ("pause", PauseCommand::Pause)
@@ -39,7 +62,7 @@ pub async fn set(context: &Context, request: &PauseRequest) -> Result<PersonWork
 
     let call = Call::new(name, CallerState::Known(person_caller(&request.by)));
     context.propose(&call, Command::Pause(command)).await?;
-    view(context, &request.by).await
+    Ok(())
 }
 
 fn check_person(id: &str) -> Result<(), ApiError> {
@@ -68,20 +91,39 @@ fn load(state: &dyn Read, person: &str) -> Result<PersonWork, Fault> {
             found.meetings.push(meeting.id);
         }
     }
+    Ok(found)
+}
 
+/// Adds the agents on a person's machines, except those of `found.runs`, and the machines whose
+/// agents are out of reach.
+fn add_agents(state: &dyn Read, person: &str, found: &mut PersonWork) -> Result<(), Fault> {
     for agent in conversations::peers(state, None, usize::MAX)? {
         let is_open = !people::is_person(&agent.id)
             && conversations::workspace_task(&agent).is_none()
+            && found.runs.iter().all(|run| run.agent != agent.id)
             && node_state(state, agent.home)? == NodeState::Up;
-        if is_open && belongs_to(state, Work::Machine(agent.home), person)? {
-            let name = people::address_of(state, &agent.id)?;
+        if !is_open || !belongs_to(state, Work::Machine(agent.home), person)? {
+            continue;
+        }
+
+        let name = people::address_of(state, &agent.id)?;
+        if clients::has_hooks(&agent.id) {
             if agent.status == Status::Working {
                 found.working_agents.push(name.clone());
             }
-            found.agents.push(name);
+        } else if agent.status != Status::Listening || agent.id.caller_kind().is_bus() {
+            found.unpaused_agents.push(name.clone());
+        }
+        found.agents.push(name);
+    }
+
+    for member in cluster::members(state)? {
+        let is_own = member.owner.as_deref() == Some(person);
+        if is_own && node_state(state, member.id)? == NodeState::Down {
+            found.offline_machines.push(member.name);
         }
     }
-    Ok(found)
+    Ok(())
 }
 
 fn add_tasks(state: &dyn Read, person: &str, found: &mut PersonWork) -> Result<(), Fault> {

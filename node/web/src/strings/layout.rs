@@ -21,9 +21,15 @@ catalogue! {
     on_machine(machine) = "on {machine}", "位于 {machine}";
     pause_work = "Pause all my work", "暂停我的全部工作";
     work_is_paused = "All your work is paused.", "你的全部工作已暂停。";
-    about_paused_work = "Your tasks, meetings and schedules wait, and messages wake none of your \
-        agents.",
-        "你的任务、会议和定时任务都在等待，消息也不会唤醒你的智能体。";
+    about_paused_work = "Your tasks, runs, meetings and schedules wait, and messages wake none of \
+        your agents.",
+        "你的任务、运行、会议和定时任务都在等待，消息也不会唤醒你的智能体。";
+    agents_not_stopped(names) = "nexus cannot stop these agents, which may still be working: \
+        {names}.",
+        "nexus 无法停止以下智能体，它们可能仍在工作：{names}。";
+    machines_not_paused(names) = "These machines are offline, and pause only when they reconnect: \
+        {names}.",
+        "以下机器已离线，重新连接后才会暂停：{names}。";
     resume_work = "Resume", "继续";
     read_only = "Changes cannot reach the cluster right now.", "更改目前无法提交到集群。";
     outage_details = "Details", "详情";
