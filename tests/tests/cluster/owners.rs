@@ -1,6 +1,7 @@
 //! People own machines: an invite decides who a machine belongs to, and who may remove it.
 
-use nexus_tests::process::{Node, Setup, text};
+use nexus_tests::process::{Node, Setup, TIMEOUT, text};
+use nexus_tests::wait;
 
 /// A machine whose commands and node run under one login name.
 struct Account {
@@ -139,4 +140,29 @@ async fn machine_that_joins_through_an_invite_file_has_the_same_owner() {
     assert_eq!(second.owners().await, ["ann", "ann"]);
     let peers = second.nexus(&["peers", "--all"]).await.success();
     assert!(!peers.stdout.contains("nexus"), "{peers}");
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn colleagues_can_be_messaged_before_their_first_command() {
+    let mut desk = Account::start("desk", "ann", None).await;
+    let lap = Account::start("lap", "ben", Some((&desk, &["--learner"]))).await;
+    let mini = Account::start("mini", "eve", Some((&desk, &["--learner"]))).await;
+    assert_eq!(lap.owners().await, ["ann", "ben", "eve"]);
+
+    drop(desk.nexus(&["send", "Ben", "Welcome, Ben."]).await.success());
+    let refused = desk.nexus(&["send", "bert", "Welcome."]).await;
+    assert!(refused.code() == 1 && refused.stderr.contains("named bert"), "{refused}");
+    assert!(lap.inbox(&[]).await.contains("Welcome, Ben."));
+
+    // Without a majority, such a message waits like any other.
+    desk.node.kill();
+    let queued = lap.nexus(&["send", "eve", "Welcome, Eve.", "--json"]).await.success().json();
+    assert_eq!(queued["state"], "queued-local");
+    desk.node.start(&[]).await;
+    wait::until("the queued message", TIMEOUT, async || {
+        let unsent = lap.node.http().get("/api/outbox").await.unwrap().to_string();
+        if unsent.contains("Welcome") { Err(unsent) } else { Ok(()) }
+    })
+    .await;
+    assert!(mini.inbox(&[]).await.contains("Welcome, Eve."));
 }

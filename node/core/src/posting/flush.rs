@@ -4,7 +4,7 @@ use std::collections::BTreeSet;
 
 use nexus_contract::{ApiError, ErrorCode};
 use nexus_domain::conversations::caller_row;
-use nexus_domain::{Rejection, Reply};
+use nexus_domain::{Rejection, Reply, people};
 use nexus_raft::{Committed, ProposeError, View};
 use nexus_rt::boxed;
 use tokio_util::sync::CancellationToken;
@@ -85,7 +85,12 @@ async fn prepare(context: &Context, message: &QueuedMessage) -> Option<QueuedMes
         context.outbox.set_address(message.number, Address::Answer(id)).await.ok()?;
     }
 
-    if context.cluster.read_local(|view| caller_row(view, &local.reader)).ok()?.is_none() {
+    // The log itself adds the owner of a machine, with that machine as their home.
+    let is_unknown = |view: &View<'_>| {
+        Ok(caller_row(view, &local.reader)?.is_none()
+            && people::unregistered_owner(view, &local.reader)?.is_none())
+    };
+    if context.cluster.read_local(is_unknown).ok()? {
         let id = local.reader.clone();
         let client = clients::client_of(&local.reader);
         let reader = Caller { id, client, incarnation: None, cwd: String::new() };

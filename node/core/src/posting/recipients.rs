@@ -2,7 +2,7 @@
 
 use nexus_contract::CallerId as _;
 use nexus_domain::conversations::{self, CallerRow, caller_row};
-use nexus_domain::{Fault, cluster, mail, meetings};
+use nexus_domain::{Fault, cluster, mail, meetings, people};
 use nexus_raft::View;
 
 use crate::context::Context;
@@ -54,6 +54,9 @@ pub(super) fn recipient(
     to: &Address,
 ) -> Result<Option<Address>, Fault> {
     Ok(match to {
+        Address::Conversation(id) if people::unregistered_owner(view, id)?.is_some() => {
+            Some(to.clone())
+        }
         Address::Conversation(name) => {
             named_or_id(view, name)?.map(|row| Address::Conversation(row.id))
         }

@@ -14,7 +14,7 @@ use nexus_domain::command::mail::MailCommand;
 use nexus_domain::conversations::{self, CallerRow, caller_row};
 use nexus_domain::pauses::Work;
 use nexus_domain::rejection::EntityKind;
-use nexus_domain::{Command, Fault, Reply, command, mail, tokens};
+use nexus_domain::{Command, Fault, Reply, command, mail, people, tokens};
 use nexus_node_core::machines;
 use nexus_node_core::outbox::{Address, Post, QueuedMessage};
 use nexus_node_core::posting::{self, Posted, named_or_id, when_sent};
@@ -289,7 +289,8 @@ fn resolve_ignoring_case(view: &View<'_>, to: &str) -> Result<Option<String>, Fa
     let given = to.to_lowercase();
     // A person can always be reached by name.
     let person = format!("{PERSON}{given}");
-    if caller_row(view, &person)?.is_some() {
+    if caller_row(view, &person)?.is_some() || people::unregistered_owner(view, &person)?.is_some()
+    {
         return Ok(Some(person));
     }
 

@@ -30,7 +30,7 @@ pub use crate::conversation::conversations::addresses::{
     shown_address, task_number, workspace_task,
 };
 pub(crate) use crate::conversation::conversations::closed::{check_tomorrow, remove_inactive};
-pub(crate) use crate::conversation::conversations::commands::run;
+pub(crate) use crate::conversation::conversations::commands::{add_owner, new_owner, run};
 pub(crate) use crate::conversation::conversations::presence::{
     mark_active, relabel, save, set_offline, take_offline,
 };

@@ -6,6 +6,7 @@ use alloc::string::String;
 
 use nexus_ids::{CallerId as _, NodeId};
 
+use crate::cluster;
 use crate::cluster::tables::MEMBERS;
 use crate::conversation::conversations::{CallerRow, by_address, caller_row, shown_address};
 use crate::conversation::profiles::tables::PROFILES;
@@ -44,6 +45,22 @@ pub(crate) fn own_machine(state: &dyn Read, person: &str) -> Result<Option<NodeI
         }
     }
     Ok(None)
+}
+
+/// Returns the machine of an owner who has not acted yet, and so has no row; `None` for any other
+/// id.
+///
+/// A new machine does not register its owner, because `--mine` replaces that owner a moment later.
+///
+/// # Errors
+/// A fault if the state cannot be read.
+pub fn unregistered_owner(state: &dyn Read, id: &str) -> Result<Option<NodeId>, Fault> {
+    if !is_person(id) || caller_row(state, id)?.is_some() {
+        return Ok(None);
+    }
+    let members = cluster::members(state)?.into_iter();
+    let owned = members.filter(|member| member.owner.as_deref() == Some(id));
+    Ok(owned.min_by_key(|member| member.temporary.is_some()).map(|member| member.id))
 }
 
 /// Finds a conversation or person by id or address. A person's name also resolves while they are

@@ -8,14 +8,14 @@ use alloc::vec::Vec;
 use nexus_ids::CallerId as _;
 
 use super::presence::{bring_online, default_name, free_name, save, touch};
-use super::{CallerRow, caller_row, instances, nodes, reports, successors, turns};
+use super::{CallerRow, Totals, caller_row, instances, nodes, reports, successors, turns};
 use crate::cluster::{self, events};
 use crate::conversation::conversations::tables;
 use crate::conversation::{chat, mail, people, tokens};
 use crate::kernel::clock::Clock;
 use crate::kernel::context::{CommandError, Context, Trigger};
 use crate::kernel::names;
-use crate::kernel::store::Read;
+use crate::kernel::store::{Fault, Read};
 use crate::protocol::command::{Change, Client, ConversationCommand, Status};
 use crate::protocol::entry::Actor;
 use crate::protocol::event::Event;
@@ -147,14 +147,7 @@ fn new_row(
     id: &str,
     registration: &Registration<'_>,
 ) -> Result<CallerRow, CommandError> {
-    let mut totals = tables::TOTALS.get(context.state, ())?.unwrap_or_default();
-    if totals.count >= limits::CONVERSATIONS_MAX {
-        let what = "conversations: the cluster has 100,000 agents, which is the limit; agents that \
-            are inactive for 30 days are removed automatically";
-        return Err(Rejection::full(what).into());
-    }
-    totals.count = totals.count.saturating_add(1);
-
+    let totals = totals_with_one_more(context.state)?;
     let token = tokens::token_of(id);
     let name = match default_name(registration.client, id, registration.cwd) {
         name if name.is_empty() => name,
@@ -163,10 +156,42 @@ fn new_row(
     token.map_or(Ok(()), |token| tokens::count_caller(context.state, token))?;
     tables::TOTALS.put(context.state, (), &totals)?;
 
-    Ok(CallerRow {
+    Ok(CallerRow { name, ..unnamed_row(context, id, registration) })
+}
+
+fn totals_with_one_more(state: &dyn Read) -> Result<Totals, CommandError> {
+    let totals = tables::TOTALS.get(state, ())?.unwrap_or_default();
+    if totals.count >= limits::CONVERSATIONS_MAX {
+        let what = "conversations: the cluster has 100,000 agents, which is the limit; agents that \
+            are inactive for 30 days are removed automatically";
+        return Err(Rejection::full(what).into());
+    }
+    Ok(Totals { count: totals.count.saturating_add(1) })
+}
+
+/// Returns a row for the owner of a machine who has not acted yet. [`add_owner`] stores it.
+pub(crate) fn new_owner(context: &Context<'_>, id: &str) -> Result<Option<CallerRow>, Fault> {
+    let Some(home) = people::unregistered_owner(context.state, id)? else { return Ok(None) };
+    let name = id.caller_kind().person().unwrap_or_default().to_owned();
+    let registration = Registration { client: Client::Other, cwd: "", incarnation: 0 };
+    let row = unnamed_row(context, id, &registration);
+    Ok(Some(CallerRow { name, home, status: Status::Offline, ..row }))
+}
+
+/// Stores the row of [`new_owner`], or refuses before it writes.
+pub(crate) fn add_owner(context: &mut Context<'_>, row: &CallerRow) -> Result<(), CommandError> {
+    let totals = totals_with_one_more(context.state)?;
+    tables::TOTALS.put(context.state, (), &totals)?;
+    save(context.state, None, row)?;
+    context.events.push(Event::Conversation { id: row.id.clone() });
+    Ok(())
+}
+
+fn unnamed_row(context: &Context<'_>, id: &str, registration: &Registration<'_>) -> CallerRow {
+    CallerRow {
         id: id.to_owned(),
         client: registration.client,
-        name,
+        name: String::new(),
         title: String::new(),
         own_title: None,
         note: String::new(),
@@ -180,7 +205,7 @@ fn new_row(
         listens: false,
         first_home: None,
         alias_of: None,
-    })
+    }
 }
 
 /// Updates the row of a known caller: home, process and directory; brings it back if it was

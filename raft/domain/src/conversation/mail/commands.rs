@@ -98,7 +98,8 @@ fn send(
         return Err(Rejection::invalid("to", rule).into());
     }
     texts::check_message(outgoing.text)?;
-    let recipient = find_recipient(context.state, to)?;
+    let new_owner = conversations::new_owner(context, to)?;
+    let recipient = new_owner.clone().map_or_else(|| find_recipient(context.state, to), Ok)?;
     let sender = &context.caller()?.id;
     if recipient.id == *sender {
         return Err(
@@ -113,6 +114,9 @@ fn send(
     let capacity = capacity(context.state, &recipient, outgoing)?;
 
     // All checks have passed, so the writes begin.
+    if let Some(owner) = &new_owner {
+        conversations::add_owner(context, owner)?;
+    }
     let caller = conversations::mark_active(context)?;
     let id = converse(context, &caller, &recipient, outgoing, capacity)?;
     if notify_when_idle {
