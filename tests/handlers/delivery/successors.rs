@@ -62,6 +62,33 @@ async fn cleared_session_answers_the_open_question_and_takes_the_turn() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
+async fn posts_of_cleared_sessions_keep_the_name_until_another_agent_takes_it() {
+    let node = Node::bootstrap("desk").await;
+    start_billing(&node).await;
+    let reader = Conversation::start(&node, "shop").await;
+    let start = json!({"topic": "Pages", "question": "Cursors?", "with": ["billing"]});
+    let meeting = reader.call("start_meeting", start).await["meetingId"].clone();
+    let authors = async || {
+        let read = reader.call("read_messages", json!({"meetingId": meeting, "afterId": 0})).await;
+        let posts = read["messages"].as_array().unwrap().iter().filter(|it| it["text"] == "Yes.");
+        Vec::from_iter(posts.map(|post| text(&post["senderName"])))
+    };
+
+    for (previous, next) in [("old", "new"), ("new", "newest")] {
+        let post = json!({"meetingId": meeting, "message": "Yes."});
+        call_in(&node, previous, "send_message", post).await;
+        end(&node, previous, 1, "clear").await;
+        begin(&node, next, 1, "clear").await;
+        wait_for_field(&[&node], next, "name", "billing").await;
+    }
+    assert_eq!(authors().await, ["billing", "billing"]);
+
+    call_in(&node, "newest", "set_profile", json!({"name": "refunds"})).await;
+    Conversation::start(&node, "billing").await;
+    assert_eq!(authors().await, ["claude:old", "claude:new"]);
+}
+
+#[tokio::test(flavor = "multi_thread")]
 async fn resumed_session_gets_its_name_back() {
     let node = Node::bootstrap("desk").await;
     start_billing(&node).await;

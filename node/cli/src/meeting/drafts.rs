@@ -1,6 +1,8 @@
 //! Numbers a meeting's drafts from 1, as the web UI does. JSON keeps the ids of the drafts'
 //! messages, and arguments take either.
 
+use std::collections::BTreeMap;
+
 use nexus_contract::chat::{Category, Message, ReadMessages};
 use nexus_contract::limits;
 use nexus_contract::mail::DirectMessage;
@@ -21,6 +23,8 @@ pub(crate) struct Drafts {
     /// The ids of their messages, oldest first.
     ids: Vec<u64>,
     messages_seen: usize,
+    /// The names of the messages' authors, by id.
+    authors: BTreeMap<String, String>,
 }
 
 impl Drafts {
@@ -46,10 +50,18 @@ impl Drafts {
     /// Records the meeting's next message.
     pub(super) fn record(&mut self, message: &Message) {
         self.messages_seen += 1;
+        if let Some(name) = &message.sender_name {
+            self.authors.insert(message.from.clone(), name.clone());
+        }
         let is_draft = message.category == Some(Category::Proposal);
         if is_draft && self.messages_seen <= NUMBERED_MESSAGES_MAX {
             self.ids.push(message.id);
         }
+    }
+
+    /// Returns the name under which an author has posted; empty if there is none.
+    pub(super) fn author_name(&self, id: &str) -> &str {
+        self.authors.get(id).map_or("", String::as_str)
     }
 
     /// Returns the number of the draft with this id, or `#ID` if it has none.
@@ -111,7 +123,7 @@ mod tests {
 
     #[test]
     fn draft_is_found_by_its_id_or_else_by_its_number() {
-        let drafts = Drafts { ids: vec![2, 7, 9], messages_seen: 9 };
+        let drafts = Drafts { ids: vec![2, 7, 9], messages_seen: 9, ..Drafts::default() };
         assert_eq!([1, 2, 3, 4, 7].map(|given| drafts.resolve(given)), [2, 2, 9, 4, 7]);
     }
 

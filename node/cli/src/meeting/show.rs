@@ -65,14 +65,14 @@ pub(super) async fn meeting(
     let drafts = Drafts::load(&caller.person, &caller.local, &meeting.id).await;
     out.line(&format!("{} ({})", meeting.topic, status(&meeting)));
     out.line(&format!("Id: {}", meeting.id));
-    let initiator = name_in(&meeting, &meeting.initiator);
+    let initiator = name_in(&meeting, &drafts, &meeting.initiator);
     out.line(&format!("Started: {} by {initiator}", local_text(&meeting.start_time)));
     if !meeting.members.is_empty() {
         let members: Vec<_> = meeting.members.iter().map(member_with_role).collect();
         out.line(&format!("Members: {}", members.join(", ")));
     }
     if let Some(holder) = &meeting.seat {
-        out.line(&format!("User's seat: {}", name_in(&meeting, holder)));
+        out.line(&format!("User's seat: {}", name_in(&meeting, &drafts, holder)));
     }
     if let Some(agenda) = meeting.agenda.as_ref()
         && meeting.end_time.is_none()
@@ -135,7 +135,7 @@ pub(super) async fn show_draft(
     out: &mut Out,
 ) -> Result<(), Failure> {
     let id = draft.message_id;
-    let author = name_in(meeting, &draft.author);
+    let author = name_in(meeting, drafts, &draft.author);
     out.line(&if is_decided(meeting) {
         format!("\nDecision, drafted by {author}:")
     } else {
@@ -151,14 +151,18 @@ pub(super) async fn show_draft(
     let waiting = if meeting.waiting_for.is_empty() { approvals.waiting.as_slice() } else { &[] };
     let lists = [("Endorsed by", approvals.endorsed.as_slice()), ("Waiting for", waiting)];
     for (label, ids) in lists.into_iter().filter(|(_, ids)| !ids.is_empty()) {
-        let names: Vec<_> = ids.iter().map(|id| name_in(meeting, id)).collect();
+        let names: Vec<_> = ids.iter().map(|id| name_in(meeting, drafts, id)).collect();
         out.line(&format!("{label} {}.", join_names(&names, "and")));
     }
     for (label, remarks) in
         [("Objection", &approvals.objections), ("Note", &approvals.reservations)]
     {
         for remark in remarks {
-            out.line(&format!("{label} from {}: {}", name_in(meeting, &remark.id), remark.note));
+            out.line(&format!(
+                "{label} from {}: {}",
+                name_in(meeting, drafts, &remark.id),
+                remark.note
+            ));
         }
     }
     if is_decided(meeting) {
@@ -296,8 +300,8 @@ fn member_with_role(member: &MeetingMember) -> String {
     format!("{}{role}", member_name(member))
 }
 
-/// Returns the name for an id, which the meeting knows only for its members.
-fn name_in<'a>(meeting: &'a Meeting, id: &'a str) -> &'a str {
+/// Returns the name for the id of a member, or of an author who has left, as after `/clear`.
+fn name_in<'a>(meeting: &'a Meeting, drafts: &'a Drafts, id: &'a str) -> &'a str {
     let member = meeting.members.iter().find(|member| member.id == id);
-    member.map_or_else(|| shown_name(id, ""), member_name)
+    member.map_or_else(|| shown_name(id, drafts.author_name(id)), member_name)
 }

@@ -306,6 +306,7 @@ mod tests {
             listens: false,
             first_home: None,
             alias_of: None,
+            first_session: None,
         }
     }
 

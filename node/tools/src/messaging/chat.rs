@@ -535,15 +535,22 @@ pub(crate) fn to_messages(
 }
 
 /// Returns an address of a message's author that `send` accepts: the current name, or the id if the
-/// name has been reassigned.
+/// name has gone to another agent. A later session in the author's terminal is the same agent.
 fn author_address(view: &View<'_>, author: &str, old_name: String) -> Result<String, Fault> {
-    let name = match caller_row(view, author)? {
-        Some(row) => conversations::shown_address(view, &row)?,
+    let row = caller_row(view, author)?;
+    let name = match &row {
+        Some(row) => conversations::shown_address(view, row)?,
         None => old_name,
     };
-    let holder = conversations::by_address(view, &name)?;
-    let is_taken = holder.is_some_and(|holder| holder.id != author);
-    Ok(if is_taken { author.to_owned() } else { name })
+    let terminal = row.as_ref().map_or(author, |row| row.terminal());
+    match conversations::by_address(view, &name)? {
+        Some(holder) if holder.id == author => Ok(name),
+        Some(holder) if holder.terminal() == terminal => {
+            conversations::shown_address(view, &holder)
+        }
+        Some(_) => Ok(author.to_owned()),
+        None => Ok(name),
+    }
 }
 
 /// Converts a message's category.

@@ -163,6 +163,7 @@ fn add_unreported(context: &Context, all: &mut Vec<(Option<String>, CallerRow)>)
             listens: false,
             first_home: None,
             alias_of: None,
+            first_session: None,
         };
         all.push((None, row));
     }
@@ -389,6 +390,7 @@ mod tests {
             listens: true,
             first_home: None,
             alias_of: None,
+            first_session: None,
         }
     }
 

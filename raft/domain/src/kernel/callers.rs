@@ -59,6 +59,9 @@ pub struct CallerRow {
     /// The person of whom this is only a second name.
     #[n(15)]
     pub alias_of: Option<String>,
+    /// For a session that has replaced another one: the first session of their terminal.
+    #[n(16)]
+    pub first_session: Option<String>,
 }
 
 impl CallerRow {
@@ -66,6 +69,12 @@ impl CallerRow {
     #[must_use]
     pub fn shown_title(&self) -> &str {
         self.own_title.as_deref().unwrap_or(&self.title)
+    }
+
+    /// Returns an id that all sessions share which have replaced each other in one terminal.
+    #[must_use]
+    pub fn terminal(&self) -> &str {
+        self.first_session.as_deref().unwrap_or(&self.id)
     }
 
     /// Returns whether it has a name and an inbox, and can take a stance in meetings.

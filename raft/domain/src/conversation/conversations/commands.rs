@@ -205,6 +205,7 @@ fn unnamed_row(context: &Context<'_>, id: &str, registration: &Registration<'_>)
         listens: false,
         first_home: None,
         alias_of: None,
+        first_session: None,
     }
 }
 

@@ -39,7 +39,9 @@ pub(super) fn replace(
         let ended = CallerRow { status: Status::Offline, ..previous.clone() };
         context.trigger(Trigger::CallerSaved { before: &previous, after: &ended })?;
     }
-    let successor = take_name(context, &previous, successor)?;
+    let named = take_name(context, &previous, successor)?;
+    let successor = CallerRow { first_session: Some(previous.terminal().into()), ..named.clone() };
+    save(context.state, Some(&named), &successor)?;
 
     // The seats move first, so that a question in a meeting finds its new member.
     meetings::replace_member(context, &previous.id, &successor.id)?;

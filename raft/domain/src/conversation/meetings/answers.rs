@@ -170,5 +170,6 @@ fn speaker(context: &Context<'_>, id: &str) -> Result<CallerRow, CommandError> {
         listens: false,
         first_home: None,
         alias_of: None,
+        first_session: None,
     })
 }
