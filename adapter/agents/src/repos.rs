@@ -15,7 +15,7 @@ mod workspace;
 
 pub use crate::runs::command::{CommandOutput, run_command, run_server};
 pub use clone_facts::CloneFacts;
-pub use owner_clone::{Divergence, OwnerClone, PushOutcome};
+pub use owner_clone::{Divergence, OwnerClone, PushOutcome, is_protected_by_macos};
 pub use project_file::{Access, PreviewSettings, ProjectFile, PullRequestRules};
 pub use replica::{
     Changes, Garbage, Incoming, LargeFile, LoggedCommit, LoggedRefs, Replica, TaskRefs, TestMerge,

@@ -30,6 +30,7 @@ impl GitError {
             Self::Missing
             | Self::TooOld(_)
             | Self::Refused { .. }
+            | Self::Protected(_)
             | Self::Filter(_)
             | Self::Rejected(_) => false,
         }
@@ -43,6 +44,7 @@ impl GitError {
             Self::Missing
             | Self::TooOld(_)
             | Self::Refused { .. }
+            | Self::Protected(_)
             | Self::Filter(_)
             | Self::Rejected(_)
             | Self::Interrupted(_)

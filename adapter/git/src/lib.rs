@@ -140,6 +140,13 @@ pub enum GitError {
         /// The reason, and how to fix it.
         why: String,
     },
+    /// macOS denies this process access to a folder.
+    #[error(
+        "macOS denies nexus access to {}: allow it in System Settings > Privacy & Security > Files \
+         and Folders, or move the clone to a folder such as ~/src and run `nexus repo add` there",
+        .0.display()
+    )]
+    Protected(PathBuf),
     /// A file needs a filter that only the repository's own config defines.
     #[error(
         "a file needs the git filter {0:?}, and nexus runs no command from a repository's own \

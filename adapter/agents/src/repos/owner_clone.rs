@@ -6,6 +6,7 @@
 
 mod divergence;
 mod origin;
+mod protected;
 mod published;
 mod remotes;
 mod settings;
@@ -21,6 +22,7 @@ use nexus_git::{Checkout, Git, GitError};
 use nexus_ids::{CommitId, RepoId};
 pub(super) use origin::FETCHED_TAGS;
 pub use origin::PushOutcome;
+pub use protected::is_protected_by_macos;
 use settings::Settings;
 use stamp::Stamp;
 
@@ -45,10 +47,11 @@ impl OwnerClone {
     /// Opens the clone that contains a folder.
     ///
     /// # Errors
-    /// If the folder is gone, or is not in a repository with a work tree.
+    /// If the folder is gone or protected, or is not in a repository with a work tree.
     pub fn open(folder: &Path) -> Result<Self, GitError> {
         let refused =
             |why: &str| GitError::Refused { folder: folder.to_owned(), why: why.to_owned() };
+        protected::check(folder, |folder| folder.read_dir().map(drop))?;
         if !folder.is_dir() {
             return Err(refused(
                 "the folder was deleted or moved: run `nexus repo add` in another clone",

@@ -5,7 +5,7 @@ use std::path::{Path, PathBuf};
 use anyhow::Context as _;
 use clap::builder::{PossibleValuesParser, TypedValueParser};
 use nexus_adapter::LocalNode;
-use nexus_agents::repos::OwnerClone;
+use nexus_agents::repos::{OwnerClone, is_protected_by_macos};
 use nexus_contract::http::{ClusterView, MemberView, PATH_CLUSTER};
 use nexus_contract::repos::{
     AddRequest, Added, Baseline, EnvironmentRequest, FileKey, LandMode, OriginChoice, PATH_REPOS,
@@ -26,6 +26,9 @@ use crate::{Failure, prompt};
 
 const ACCESS_WARNING: &str = "every machine in the cluster can read this repository";
 const WORKER_WARNING: &str = "Tasks from any machine can make an agent run commands here";
+const PROTECTED_NOTE: &str = "macOS protects this folder. If it asks whether nexus may access it, \
+                              click Allow. It may ask again after each upgrade, unless you move \
+                              the clone to a folder such as ~/src.";
 const CONSENT_NOTE: &str = "Outside a sandbox, or with your credentials, the code of other \
                             machines runs only with your consent";
 const COPY_WARNING: &str =
@@ -179,6 +182,10 @@ pub(super) async fn run(args: AddArgs, caller: &CallerArgs, out: &mut Out) -> Re
         publish: args.publish,
         origin: args.origin,
     };
+    // The node's first look at the folder can block until the user has answered a dialog.
+    if is_protected_by_macos(Path::new(&request.folder)) {
+        out.note(PROTECTED_NOTE);
+    }
     let node = caller.local.node()?;
     let mut added = Box::pin(send_confirmed(&node, request.clone(), out)).await?;
     if prompt::is_interactive(out)

@@ -197,6 +197,10 @@ impl Registry {
                 format!("the disk is full: {}", RepoError::Git(error)),
                 "free space on this machine's disk".to_owned(),
             ),
+            // The error has its own fix.
+            Err(error @ RepoError::Git(nexus_git::GitError::Protected(_))) => {
+                return Some(Problem { text: error.to_string(), fix: None });
+            }
             Err(error) => (
                 error.to_string(),
                 format!("run `nexus repo add` in a clone, or `nexus repo clone {}`", entry.name),
