@@ -1,4 +1,8 @@
-//! The commands that open ports in the usual firewalls of Linux.
+//! The commands that open ports in the usual firewalls of Linux, and the settings of macOS.
+
+/// The two settings that can keep a Mac from answering. Its firewall knows programs, not ports.
+pub const MACOS_SETTINGS: &str =
+    "System Settings > Privacy & Security > Local Network, and in Network > Firewall > Options";
 
 /// A port's number, and `tcp` or `udp`.
 pub type Port = (u16, &'static str);

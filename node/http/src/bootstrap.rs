@@ -116,10 +116,15 @@ impl BootstrapServer {
         let ports = [(preferred.port(), "udp"), (open.port, "tcp")];
         let sources =
             Vec::from_iter(addresses.iter().map(|it| SocketAddr::new(it.ip(), open.port)));
-        let line = Some(pasted::command(node, &sources, (&name, &hash), &ports, &arguments));
+        let firewall = if nexus_rt::platform::HAS_NETWORK_PERMISSIONS {
+            pasted::Firewall::Permissions
+        } else {
+            pasted::Firewall::Ports(&ports)
+        };
+        let line = Some(pasted::command(node, &sources, (&name, &hash), firewall, &arguments));
         let platforms = catalog.binaries.keys().cloned().collect();
         let mut warnings = Vec::from_iter(catalog.damaged.values().cloned());
-        warnings.extend(pasted::firewall_warning("/".as_ref(), &ports));
+        warnings.extend(pasted::firewall_warning("/".as_ref(), firewall));
         Some(NewInvite { line, platforms, warnings, ..invite.clone() })
     }
 

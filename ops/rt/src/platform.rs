@@ -39,6 +39,9 @@ pub const PREVENT_IDLE_SLEEP: (&str, &[&str]) = system::PREVENT_IDLE_SLEEP;
 pub const NEEDS_DISPLAY_VARIABLE: bool = system::NEEDS_DISPLAY_VARIABLE;
 /// True if desktop notifications go to the Notification Center, and not to a D-Bus service.
 pub const HAS_NOTIFICATION_CENTER: bool = system::HAS_NOTIFICATION_CENTER;
+/// True if a program needs a permission for the local network, and the firewall knows programs
+/// instead of ports.
+pub const HAS_NETWORK_PERMISSIONS: bool = system::HAS_NETWORK_PERMISSIONS;
 /// The folder that exposes the files and environments of other processes, if there is one.
 pub const PROCESS_FOLDER: Option<&str> = system::PROCESS_FOLDER;
 /// The factor by which the system overstates the size of a socket buffer.

@@ -32,6 +32,7 @@ async fn running_node_joins_and_a_failed_try_changes_nothing() {
     let failed = lap.nexus(&["join", &code, "--mine", "--seed", &seed.to_string()]).await;
     let rule = format!("sudo ufw allow {}/udp", seed.port());
     assert!(failed.code() == 1 && failed.stderr.contains(&rule), "{failed}");
+    assert!(failed.stderr.contains("Local Network") && failed.stderr.contains("Firewall"));
     assert_eq!(status(&lap).await["cluster"], before["cluster"]);
     let history = lap.nexus(&["call", "read_messages", r#"{"afterId": 0}"#]).await.success();
     assert!(history.stdout.contains("before the join"), "{history}");

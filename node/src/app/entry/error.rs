@@ -167,7 +167,8 @@ fn no_answer_hint(seeds: &[String]) -> String {
     let seed = if seeds.is_empty() { " Then run the whole command of `nexus invite`." } else { "" };
     format!(
         "the invite is not used up. Check that nexus runs on the inviting machine, and allow the \
-         port in its firewall: {rules}.{seed}"
+         port in its firewall: {rules}. If either machine is a Mac, allow nexus there in {}.{seed}",
+        firewall::MACOS_SETTINGS
     )
 }
 

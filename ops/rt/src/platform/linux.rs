@@ -14,6 +14,7 @@ pub(super) const PREVENT_IDLE_SLEEP: (&str, &[&str]) =
     ("systemd-inhibit", &["--what=idle", "--who=nexus", "--why=A task is in progress", "cat"]);
 pub(super) const NEEDS_DISPLAY_VARIABLE: bool = true;
 pub(super) const HAS_NOTIFICATION_CENTER: bool = false;
+pub(super) const HAS_NETWORK_PERMISSIONS: bool = false;
 pub(super) const PROCESS_FOLDER: Option<&str> = Some("/proc");
 /// Linux doubles the requested size, to make room for its bookkeeping.
 pub(super) const SOCKET_BUFFER_FACTOR: usize = 2;

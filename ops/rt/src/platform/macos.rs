@@ -21,6 +21,7 @@ pub(super) const RECEIVE_FILES: rustix::net::RecvFlags = rustix::net::RecvFlags:
 pub(super) const PREVENT_IDLE_SLEEP: (&str, &[&str]) = ("/usr/bin/caffeinate", &["-i", "cat"]);
 pub(super) const NEEDS_DISPLAY_VARIABLE: bool = false;
 pub(super) const HAS_NOTIFICATION_CENTER: bool = true;
+pub(super) const HAS_NETWORK_PERMISSIONS: bool = true;
 pub(super) const PROCESS_FOLDER: Option<&str> = None;
 pub(super) const SOCKET_BUFFER_FACTOR: usize = 1;
 pub(super) const PROCESS_START_IS_UNIX_TIME: bool = true;
