@@ -376,7 +376,9 @@ async fn follow_wakes(node: Arc<Node>, clock: Arc<dyn Clock>, token: Cancellatio
         tracing::info!(seconds = slept.as_secs(), "this machine has slept: reconnecting");
         node.cluster.reconnect();
         node.lan.wake_up();
-        node.agents.worker.wake_up();
+        if !node.cluster.is_asleep() {
+            node.agents.worker.wake_up();
+        }
     };
     sleep::detect_wakes(clock, woke, token).await;
 }

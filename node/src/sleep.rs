@@ -3,6 +3,9 @@
 //!
 //! Without an announcement, the other machines notice the silence. A past sleep is detected on
 //! waking, by comparing a clock that runs during sleep with one that stops.
+//!
+//! Only the system's wake notice ends an announced sleep, because a sleeping Mac runs its processes
+//! periodically, in a *dark wake*.
 
 #[cfg(target_os = "linux")]
 mod logind;
@@ -15,10 +18,11 @@ use std::task::Poll;
 use std::time::Duration;
 
 use futures::FutureExt as _;
+use futures::future::join;
 #[cfg(target_os = "linux")]
 pub(crate) use logind::can_delay_sleep;
 use nexus_node_http::node::Node;
-use nexus_rt::{Clock, next_aligned_tick};
+use nexus_rt::{Clock, next_aligned_tick, platform};
 #[cfg(not(target_os = "linux"))]
 pub(crate) use notices::can_delay_sleep;
 use tokio::time::Instant;
@@ -31,6 +35,11 @@ const CLOCK_CHECK_INTERVAL: Duration = Duration::from_secs(1);
 /// The shortest sleep that counts. On a busy machine, some time may pass between reading one clock
 /// and the other.
 const SLEEP_MIN: Duration = Duration::from_secs(2);
+/// The interval between checks whether a machine that counts as asleep is awake.
+const WAKE_CHECK_INTERVAL: Duration = Duration::from_secs(10);
+/// The number of successive such checks that replace a lost wake notice. Together they outlast the
+/// 30 seconds for which other programs can delay a sleep on macOS.
+const WAKE_CHECKS: u32 = 6;
 
 /// Calls `woke` after each sleep of this machine, with its length, until the node stops.
 pub(crate) async fn detect_wakes(
@@ -63,16 +72,46 @@ fn slept(before: (Instant, u64), now: (Instant, u64)) -> Option<Duration> {
 /// Hands over before each sleep, until the node stops.
 pub(crate) async fn follow(node: Arc<Node>, token: CancellationToken) {
     #[cfg(target_os = "linux")]
-    token.run_until_cancelled(logind::follow(&node)).await;
+    let notices = logind::follow(&node);
     #[cfg(not(target_os = "linux"))]
-    token.run_until_cancelled(notices::follow(&node)).await;
+    let notices = notices::follow(&node);
+    token.run_until_cancelled(join(notices, replace_missed_notices(&node))).await;
+}
+
+/// Makes up for the sleep notice that a node misses if it starts in a dark wake, and for a wake
+/// notice that is lost, as when logind restarts.
+async fn replace_missed_notices(node: &Node) {
+    if is_in_dark_wake(node).await {
+        tracing::info!("this machine is in a dark wake, and counts as asleep");
+        node.cluster.stay_asleep();
+    }
+
+    let is_mistaken = || async move { node.cluster.is_asleep() && !is_in_dark_wake(node).await };
+    loop {
+        wait_for_missed_wake(is_mistaken).await;
+        wake_up(node);
+    }
+}
+
+async fn is_in_dark_wake(node: &Node) -> bool {
+    node.context.jobs.blocking("dark wake", platform::is_in_dark_wake).await.unwrap_or(false)
+}
+
+/// Waits until [`WAKE_CHECKS`] successive checks find that a machine wrongly counts as asleep.
+async fn wait_for_missed_wake<F: Future<Output = bool>>(is_mistaken: impl Fn() -> F) {
+    let mut count = 0;
+    while count < WAKE_CHECKS {
+        tokio::time::sleep_until(next_aligned_tick(WAKE_CHECK_INTERVAL)).await;
+        count = if is_mistaken().await { count + 1 } else { 0 };
+    }
 }
 
 /// Prepares for a sleep. Drop the future if the sleep is cancelled, or it would still be announced.
 async fn prepare(node: &Node) {
     if !run_until_wake(node.context.clock.as_ref(), Box::pin(hand_over(node))).await {
-        wake_up(node);
+        tracing::info!("the sleep has interrupted the handover");
     }
+    node.cluster.stay_asleep();
 }
 
 /// Runs `steps` unless the machine sleeps meanwhile, and returns whether they finished.
@@ -125,6 +164,18 @@ mod tests {
             });
             assert_eq!(run_until_wake(&clock, steps).await, finishes);
         }
+    }
+
+    #[tokio::test(start_paused = true)]
+    async fn lost_wake_notice_is_replaced_only_after_a_minute_awake() {
+        let begun = Instant::now();
+        // The machine seems awake while other programs delay its sleep, and after an hour.
+        let is_mistaken = || async move { !(30..3_600).contains(&begun.elapsed().as_secs()) };
+
+        wait_for_missed_wake(is_mistaken).await;
+
+        let seconds = begun.elapsed().as_secs();
+        assert!((3_645..3_670).contains(&seconds), "{seconds}");
     }
 
     #[test]

@@ -523,6 +523,8 @@ pub(crate) fn spawn_jobs(
     jobs.spawn_core("compare", until_stopped(core, compare::run(core.clone())));
     jobs.spawn_core("upkeep", until_stopped(core, upkeep::run(core.clone())));
     jobs.spawn_core("disk", until_stopped(core, disk::watch_disk(core.clone())));
+    let handover = Cluster { core: core.clone(), quic: None }.hand_over_in_dark_wakes();
+    jobs.spawn_core("dark wakes", until_stopped(core, handover));
     jobs.spawn("watch raft", until_stopped(core, raft_status::run(core.clone())));
     let announce = duties::announce(core.clone(), founding, describe);
     jobs.spawn("announce", until_stopped(core, announce));

@@ -107,8 +107,8 @@ impl Machine {
         let before = *self.progress.applied.borrow();
         // Blank entries carry no time: the tick counts on from the last entry that did.
         let same = before.id.is_some() && before.clock == clock;
-        let boot_millis = if same { before.boot_millis } else { self.clock.boot_millis() };
-        self.progress.applied.send_replace(Applied { id, boot_millis, clock });
+        let steady_millis = if same { before.steady_millis } else { self.clock.steady_millis() };
+        self.progress.applied.send_replace(Applied { id, steady_millis, clock });
         Ok(())
     }
 
@@ -129,7 +129,7 @@ impl Machine {
         // openraft passes on committed entries that may not be on this disk yet. If the state got
         // ahead of the log, a crash would leave a node that cannot start.
         self.log.flusher().entry_on_disk(last.index).await?;
-        #[cfg(test)]
+        #[cfg(any(test, feature = "testing"))]
         drop(self.progress.stalled.subscribe().wait_for(|stalled| !stalled).await);
 
         // Wait for the second copy before any of the batch becomes visible. Holding back only the

@@ -33,8 +33,8 @@ pub enum Hint {
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub(crate) struct Applied {
     pub(crate) id: Option<LogId>,
-    /// Suspend-aware milliseconds at which the last entry was applied here.
-    pub(crate) boot_millis: u64,
+    /// The steady time at which the last entry was applied here.
+    pub(crate) steady_millis: u64,
     /// The cluster's clock after that entry.
     pub(crate) clock: nexus_domain::clock::Clock,
 }
@@ -45,10 +45,10 @@ impl Applied {
         self.id.map_or(0, |id| id.index)
     }
 
-    /// Returns the cluster's tick, counted on from the last entry; `boot_millis` is the present
-    /// time on this node's suspend-aware clock.
-    pub(crate) fn tick_now(&self, boot_millis: u64) -> u64 {
-        self.clock.tick.saturating_add(boot_millis.saturating_sub(self.boot_millis))
+    /// Returns the cluster's tick, counted on from the last entry; `steady_millis` is the present
+    /// time on this node's steady clock.
+    pub(crate) fn tick_now(&self, steady_millis: u64) -> u64 {
+        self.clock.tick.saturating_add(steady_millis.saturating_sub(self.steady_millis))
     }
 }
 
@@ -89,7 +89,7 @@ pub(crate) struct Progress {
     /// The reason why the node must stop, once there is one.
     pub(crate) fatal: watch::Sender<Option<String>>,
     /// True while a test stalls the state machine.
-    #[cfg(test)]
+    #[cfg(any(test, feature = "testing"))]
     pub(crate) stalled: watch::Sender<bool>,
     /// The number of postponed snapshots.
     #[cfg(test)]
@@ -108,7 +108,7 @@ impl Progress {
             members: watch::Sender::new(()),
             duties: watch::Sender::new(()),
             fatal: watch::Sender::new(None),
-            #[cfg(test)]
+            #[cfg(any(test, feature = "testing"))]
             stalled: watch::Sender::new(false),
             #[cfg(test)]
             postponed: watch::Sender::new(0),

@@ -14,7 +14,7 @@ use crate::director::Director;
 /// A kind of fault.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum Fault {
-    /// A machine announces a sleep, hands over, and sleeps.
+    /// A machine announces a sleep, hands over, and sleeps. In some runs, it has dark wakes.
     Sleep,
     /// All machines go to sleep one after the other, and wake in another order.
     Evening,

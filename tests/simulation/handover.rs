@@ -61,8 +61,7 @@ pub(crate) async fn check(director: &Director) -> Result<(), Violation> {
         director.count("writes beside sleepers");
     }
     for machine in asleep {
-        director.world().resume(machine);
-        director.call(machine, async |cluster| cluster.reconnect()).await;
+        sleep::wake(director, machine).await;
     }
     Ok(())
 }
@@ -103,8 +102,7 @@ pub(crate) async fn check_cut(director: &Director) -> Result<(), Violation> {
         director.count("votes stranded by a cut");
     }
 
-    director.world().resume(sleeper);
-    director.call(sleeper, async |cluster| cluster.reconnect()).await;
+    sleep::wake(director, sleeper).await;
     director.wait(director.draw(0..=15_000)).await;
     network::restore(director, &links);
     let back = async { while write(director, sleeper).await.is_err() {} };

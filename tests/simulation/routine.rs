@@ -3,6 +3,7 @@
 //! Before each absence, the cluster's forecast must say exactly what then happens. After each step,
 //! the machines that are online must be able to write exactly if the manual says so.
 
+mod dark_wakes;
 mod promise;
 mod short_outages;
 mod work;
@@ -86,6 +87,7 @@ pub(crate) async fn check(director: &Director) -> Result<(), Violation> {
         } else {
             routine.bring_one_back().await?;
         }
+        routine.check_dark_wake().await?;
     }
     while !routine.away.is_empty() {
         routine.bring_one_back().await?;
@@ -161,10 +163,7 @@ impl Routine<'_> {
 
         director.world().trace.event(format_args!("routine: m{machine} returns"));
         match departure {
-            Departure::Sleep => {
-                director.world().resume(machine);
-                director.call(machine, async |cluster| cluster.reconnect()).await;
-            }
+            Departure::Sleep => sleep::wake(director, machine).await,
             Departure::Shutdown | Departure::PowerLoss => {
                 director.world().start(machine);
                 let is_up = || director.world().machines[machine].running().is_some();
@@ -178,6 +177,24 @@ impl Routine<'_> {
             promise.record_return(&self.online);
         }
         self.observe().await
+    }
+
+    /// Gives a sleeping machine a dark wake, after which the others must write as before.
+    async fn check_dark_wake(&mut self) -> Result<(), Violation> {
+        let director = self.director;
+        if !director.world().scenario.has_dark_wakes || !self.can_write {
+            return Ok(());
+        }
+        let asleep = self.away.iter().filter(|(_, it)| it.departure == Departure::Sleep);
+        let asleep: Vec<usize> = asleep.map(|(machine, _)| *machine).collect();
+        let Some(sleeper) = director.choose(&asleep) else { return Ok(()) };
+
+        dark_wakes::check(director, sleeper, &self.online).await?;
+        self.observe().await?;
+        if !self.can_write {
+            return Err(Violation::new("a dark wake blocks no write", format!("m{sleeper}")));
+        }
+        Ok(())
     }
 
     /// Finds out whether the online machines can write, and compares that with the promise.

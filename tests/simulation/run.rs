@@ -30,6 +30,7 @@ pub(crate) fn world_of(seed: u64, bug: Option<KnownBug>, trace: Trace, folder: P
         scenario.has_plans = seed % 8 < 2 && !scenario.has_tasks;
         scenario.has_routine = seed.is_multiple_of(3);
         scenario.has_upgrade = seed % 16 == 9;
+        scenario.has_dark_wakes = seed % 5 > 2;
         if seed % 8 == 7 {
             scenario.add_journeys();
         }

@@ -47,6 +47,8 @@ pub(crate) struct Scenario {
     pub(crate) has_routine: bool,
     /// True if the machines get a release with a new state version during the faults.
     pub(crate) has_upgrade: bool,
+    /// True if sleeping machines run now and then, without a wake notice.
+    pub(crate) has_dark_wakes: bool,
 }
 
 impl Scenario {
@@ -79,6 +81,7 @@ impl Scenario {
             has_journeys: false,
             has_routine: false,
             has_upgrade: false,
+            has_dark_wakes: false,
         }
     }
 
@@ -118,12 +121,15 @@ impl Scenario {
             KnownBug::SnapshotWithoutRequests => &[Fault::Snapshot],
             KnownBug::ReusedNodeId => &[Fault::Remove, Fault::Join],
             KnownBug::RefBeforeObjects => &[Fault::Kill, Fault::Remove],
-            KnownBug::UncomparedHistories | KnownBug::EarlyReduction => &[Fault::Transfer],
+            KnownBug::UncomparedHistories
+            | KnownBug::EarlyReduction
+            | KnownBug::AwakeInDarkWake => &[Fault::Transfer],
         };
         self.faults = faults.iter().map(|fault| (*fault, 1)).collect();
         self.machines = if bug == KnownBug::UncomparedHistories { 2 } else { 3 };
         self.client_pause_millis_max = 300;
-        self.has_routine = bug == KnownBug::EarlyReduction;
+        self.has_dark_wakes = bug == KnownBug::AwakeInDarkWake;
+        self.has_routine = bug == KnownBug::EarlyReduction || self.has_dark_wakes;
         self.has_tasks = bug == KnownBug::RefBeforeObjects;
         self.has_receipts = false;
         self.has_outbox = false;

@@ -50,7 +50,7 @@ const PROGRESS_SEEDS: u64 = 250;
 /// The number of seeds from which a search must have raised every required counter.
 const COVERAGE_SEEDS_MIN: u64 = 200;
 /// The events without which a search proves little.
-const REQUIRED_COUNTERS: [&str; 32] = [
+const REQUIRED_COUNTERS: [&str; 34] = [
     "writes",
     "reads",
     "stale reads",
@@ -65,6 +65,8 @@ const REQUIRED_COUNTERS: [&str; 32] = [
     "writes beside sleepers",
     "writes after a cut handover",
     "short outages",
+    "dark wakes of a voter",
+    "dark wakes without a vote",
     "steps of two",
     "steps of three",
     "forecasts of an outage",
@@ -240,6 +242,11 @@ fn a_ref_that_moves_before_its_objects_is_caught() {
 #[test]
 fn reducing_the_voters_at_the_first_sleep_is_caught() {
     assert_caught(KnownBug::EarlyReduction, "any two of three machines write");
+}
+
+#[test]
+fn counting_a_dark_wake_as_a_wake_is_caught() {
+    assert_caught(KnownBug::AwakeInDarkWake, "a dark wake gives no vote and no task");
 }
 
 #[test]

@@ -12,7 +12,7 @@ use tokio::sync::mpsc;
 use super::{prepare, wake_up};
 
 /// The maximum number of queued notices. They come one at a time, so a backlog means that the node
-/// hangs. The clock comparison makes up for lost ones.
+/// hangs. The periodic checks make up for lost ones.
 const NOTICES_MAX: usize = 8;
 /// The longest time that a hung node delays the system. Windows stops waiting earlier.
 const WAIT_MAX: Duration = Duration::from_secs(5);

@@ -25,11 +25,13 @@ pub enum KnownBug {
     UncomparedHistories,
     /// Three voters become one as soon as one of them sleeps, and never for a shutdown.
     EarlyReduction,
+    /// A machine counts as awake whenever its node runs.
+    AwakeInDarkWake,
 }
 
 impl KnownBug {
     /// All known bugs.
-    pub const ALL: [Self; 8] = [
+    pub const ALL: [Self; 9] = [
         Self::AnswerBeforeSync,
         Self::ReadWithoutQuorum,
         Self::RetryWithNewId,
@@ -38,6 +40,7 @@ impl KnownBug {
         Self::RefBeforeObjects,
         Self::UncomparedHistories,
         Self::EarlyReduction,
+        Self::AwakeInDarkWake,
     ];
 
     /// Returns whether a test has put this bug back.

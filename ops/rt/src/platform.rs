@@ -96,6 +96,17 @@ pub fn is_on_battery() -> bool {
     system::is_on_battery()
 }
 
+/// Returns whether the machine runs only for maintenance, as a sleeping Mac does periodically.
+#[must_use]
+pub fn is_in_dark_wake() -> bool {
+    system::is_in_dark_wake()
+}
+
+/// Returns whether the boot clock stops while the machine sleeps, as it does in WSL 2.
+pub(crate) fn boot_clock_misses_sleep() -> bool {
+    system::boot_clock_misses_sleep()
+}
+
 /// Returns whether this process ignores `SIGHUP`, as under `nohup`; `None` if that is unknown.
 #[must_use]
 pub fn ignores_hangup() -> Option<bool> {

@@ -448,7 +448,7 @@ impl Core {
 
     /// Returns the tick and the time that the leader gives an entry now (decision 104).
     pub(crate) fn stamp(&self) -> (u64, u64) {
-        let now = self.clock.boot_millis();
+        let now = self.clock.steady_millis();
         let applied = *self.progress.applied.borrow();
         let term = self.raft().server_metrics().borrow_watched().vote.leader_id.term;
 

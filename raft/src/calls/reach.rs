@@ -68,7 +68,7 @@ pub(crate) enum AskLeaderError {
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum Intent {
     Stays,
-    /// The member is about to stop or sleep.
+    /// The member is about to stop or sleep, or is in a dark wake.
     Leaves,
     /// The member did not answer in time.
     Unknown,
@@ -251,12 +251,17 @@ impl Core {
         }
     }
 
+    /// Asks a member whether it stays online, with the short timeout that a handover needs.
+    pub(crate) async fn ask_intent(&self, node: NodeId) -> Intent {
+        self.ask_intent_within(node, LEAVING_CHECK_TIMEOUT).await
+    }
+
     /// Asks a member whether it stays online.
     ///
     /// A leader's heartbeat lane is already connected, which saves the two round trips of a dial.
-    pub(crate) async fn ask_intent(&self, node: NodeId) -> Intent {
+    pub(crate) async fn ask_intent_within(&self, node: NodeId, timeout: Duration) -> Intent {
         for lane in [Lane::Heartbeat, Lane::Rpc] {
-            let call = self.transport.call(node, lane, encode(&Call::Ping), LEAVING_CHECK_TIMEOUT);
+            let call = self.transport.call(node, lane, encode(&Call::Ping), timeout);
             match call.await.ok().and_then(|bytes| decode::<Answer>(&bytes).ok()) {
                 Some(Answer::Pong { .. }) => return Intent::Stays,
                 Some(Answer::Failed { retryable: true, .. }) => return Intent::Leaves,

@@ -3,10 +3,16 @@
 //! The network may disappear at any step. Each is an ordinary Raft operation, so an interruption
 //! loses nothing. Between the two entries that move a sole vote, neither machine can write alone;
 //! the planner finishes that change when they meet again.
+//!
+//! A sleeping Mac runs its processes periodically, with the network, and announces neither this
+//! *dark wake* nor its end. So only the system's wake notice ends a sleep. Until then the node
+//! replicates, but takes no vote, and the log has it as asleep, so that it gets no task.
 
 use std::time::Duration;
 
-use nexus_rt::boxed;
+use nexus_domain::command::presence::NodeState;
+use nexus_domain::conversations::node_state;
+use nexus_rt::{KnownBug, boxed};
 use tokio::time::Instant;
 
 use crate::calls::reach::AskLeaderError;
@@ -19,6 +25,10 @@ use crate::messages::Call;
 const POLL_INTERVAL: Duration = Duration::from_millis(10);
 /// The interval between checks whether a new signer has fetched the key.
 const KEY_POLL_INTERVAL: Duration = Duration::from_millis(250);
+/// The interval at which a node in a dark wake checks that the others do not count on it.
+const DARK_WAKE_INTERVAL: Duration = Duration::from_secs(1);
+/// The timeout of each step of a handover in a dark wake.
+const DARK_WAKE_TIMEOUT: Duration = Duration::from_millis(1_600);
 
 impl Cluster {
     /// Hands over leadership, and the vote if the others need it, as the first step before a sleep.
@@ -67,13 +77,64 @@ impl Cluster {
         }
     }
 
+    /// Makes this machine count as asleep until [`Self::wake_up`], however long its node runs.
+    pub fn stay_asleep(&self) {
+        self.core.condition.set_asleep(!KnownBug::AwakeInDarkWake.is_on());
+    }
+
+    /// Returns whether this machine counts as asleep, although its node runs.
+    #[must_use]
+    pub fn is_asleep(&self) -> bool {
+        self.core.condition.is_asleep()
+    }
+
     /// Records that this machine is awake again, so that it accepts writes and can be given a vote.
     pub fn wake_up(&self) {
+        self.core.condition.set_asleep(false);
         self.core.condition.end_leaving();
     }
 
+    /// Makes up for a missed handover whenever the node runs while its machine counts as asleep.
+    /// No other machine may have been reachable before the sleep, or the node has started since.
+    pub(super) async fn hand_over_in_dark_wakes(self) {
+        let mut asleep = self.core.condition.watch_asleep();
+        while asleep.wait_for(|is_asleep| *is_asleep).await.is_ok() {
+            let repeating = async {
+                loop {
+                    tokio::time::sleep(DARK_WAKE_INTERVAL).await;
+                    Box::pin(self.repeat_handover()).await;
+                }
+            };
+            tokio::select! {
+                biased;
+                _ = asleep.wait_for(|is_asleep| !is_asleep) => {}
+                () = repeating => {}
+            }
+        }
+    }
+
+    /// Gives up the leadership, and has the log record the sleep, as far as that is still needed.
+    async fn repeat_handover(&self) {
+        let core = &self.core;
+        // A successor may never hear of a conflict, and would accept the writes that it blocks.
+        if core.progress.is_waiting() || core.conflicts().blocks_writes() {
+            return;
+        }
+        self.stop_leading(DARK_WAKE_TIMEOUT).await;
+
+        let recorded = core.state.view(|view| node_state(view, core.node));
+        if matches!(recorded, Ok(NodeState::Asleep)) {
+            return;
+        }
+        if core.leads() {
+            core.record_leave(core.node, NodeState::Asleep).await;
+        } else if let Err(error) = self.announce_leaving(&Call::Sleep, DARK_WAKE_TIMEOUT).await {
+            tracing::debug!("the sleep is not announced: {error}");
+        }
+    }
+
     /// Redials the other members. After a sleep, connections look alive here but were closed by the
-    /// peers long ago.
+    /// peers long ago. This does not end [`Self::stay_asleep`], because the wake may be a dark one.
     pub fn reconnect(&self) {
         let core = &self.core;
         core.condition.end_leaving();

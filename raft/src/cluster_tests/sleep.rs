@@ -3,6 +3,8 @@
 use std::sync::Arc;
 use std::time::Duration;
 
+use nexus_domain::command::presence::NodeState;
+use nexus_domain::conversations::node_state;
 use nexus_rt::SystemClock;
 
 use super::world::{self, World};
@@ -117,4 +119,27 @@ async fn third_voter_continues_after_two_go_to_sleep_together() {
     tokio::join!(sleep(cluster(&two)), sleep(cluster(&world.one)));
     three.register("mcp-three").await.unwrap();
     assert_eq!(three.core.voters(), [three.id()]);
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn dark_wake_makes_up_for_a_missed_handover() {
+    let (world, two) = pair().await;
+    let one = cluster(&world.one);
+    let sleeper = world.one.id();
+    let seen = || {
+        let state = two.core.state.view(|view| node_state(view, sleeper)).unwrap();
+        (two.core.voters(), state)
+    };
+    world.cut(&world.one, &two);
+    one.hand_over_before_sleep(Duration::from_millis(500)).await;
+    one.announce_sleep(Duration::from_millis(500)).await;
+    one.stay_asleep();
+    assert_eq!(two.core.voters(), [sleeper]);
+
+    world.net.heal();
+    one.reconnect();
+    wait_for("the handover", seen, |it| *it == (vec![two.id()], NodeState::Asleep)).await;
+
+    one.wake_up();
+    wait_for("the vote's return", seen, |it| *it == (vec![sleeper], NodeState::Up)).await;
 }

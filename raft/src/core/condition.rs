@@ -1,4 +1,5 @@
-//! The reasons for which a running node cannot serve: it is leaving or stopping, or its disk hangs.
+//! The reasons for which a running node cannot serve: it is leaving, asleep or stopping, or its
+//! disk hangs.
 
 use std::sync::Mutex;
 use std::time::Duration;
@@ -20,6 +21,8 @@ pub(crate) struct Condition {
     stopping: watch::Sender<bool>,
     /// This node's latest shutdown or sleep announcement.
     leaving: Mutex<Option<Leave>>,
+    /// True from the end of the handover before a sleep until the system reports a wake.
+    asleep: watch::Sender<bool>,
 }
 
 /// An announcement that this node is about to go offline.
@@ -49,14 +52,34 @@ impl Condition {
         *lock(&self.leaving) = None;
     }
 
-    /// Returns whether this node is about to stop or to sleep.
+    /// Returns whether this node may go offline at any moment, to stop or to sleep.
     pub(crate) fn is_leaving(&self) -> bool {
-        lock(&self.leaving).is_some_and(|leave| leave.since.elapsed() < LEAVING_TTL)
+        self.leave_stage().is_some() || self.is_asleep()
     }
 
-    /// Returns whether this machine is about to sleep.
+    /// Returns whether this machine has just announced a sleep.
     pub(crate) fn is_about_to_sleep(&self) -> bool {
-        self.is_leaving() && lock(&self.leaving).is_some_and(|it| it.stage == LeaveStage::Sleeping)
+        self.leave_stage() == Some(LeaveStage::Sleeping)
+    }
+
+    fn leave_stage(&self) -> Option<LeaveStage> {
+        let leave = (*lock(&self.leaving))?;
+        (leave.since.elapsed() < LEAVING_TTL).then_some(leave.stage)
+    }
+
+    /// Records whether this machine counts as asleep, even while its node runs.
+    pub(crate) fn set_asleep(&self, is_asleep: bool) {
+        self.asleep.send_replace(is_asleep);
+    }
+
+    /// Returns whether this machine counts as asleep.
+    pub(crate) fn is_asleep(&self) -> bool {
+        *self.asleep.borrow()
+    }
+
+    /// Returns a channel that holds [`Self::is_asleep`].
+    pub(crate) fn watch_asleep(&self) -> watch::Receiver<bool> {
+        self.asleep.subscribe()
     }
 
     /// Refuses all further writes, and ends the background jobs. This cannot be undone.

@@ -154,7 +154,7 @@ impl Core {
     /// The cluster's clock runs even when nothing is written, so the log of an idle cluster ages
     /// too.
     pub(crate) async fn aged_log(&self, after: u64, upto: u64) -> io::Result<u64> {
-        let now = self.progress.applied.borrow().tick_now(self.clock.boot_millis());
+        let now = self.progress.applied.borrow().tick_now(self.clock.steady_millis());
         let Some(limit) = now.checked_sub(KEEP_TICKS) else { return Ok(after) };
         let log = self.log.clone();
         let probe = move || retention::last_older(after, upto, limit, |index| tick_at(&log, index));

@@ -2,10 +2,10 @@
 //! liveness, mail expiry counts only the hours in which the recipient's machine was awake, and a
 //! wait for all members skips one that has been offline for 30 days, across changes of leader.
 //!
-//! A member is recorded as up at once. It is recorded as down after ten seconds without an
-//! acknowledgement, but not within ten seconds of having been recorded as up: an unstable link
-//! costs two entries each time, and a stable cluster costs none. A member that announces a sleep is
-//! recorded as asleep until it responds again. One that announces a shutdown is recorded as down.
+//! A member is recorded as up as soon as it confirms that it is awake. It is recorded as down after
+//! ten seconds without an acknowledgement, but not within ten seconds of having been recorded as
+//! up: an unstable link costs two entries each time, and a stable cluster costs none. A member that
+//! announces a sleep is recorded as asleep, and one that announces a shutdown as down.
 //!
 //! A temporary member is removed once its recorded absence is too long, if this leader has itself
 //! found it silent.
@@ -13,6 +13,7 @@
 use std::collections::BTreeMap;
 use std::time::Duration;
 
+use futures::future::join_all;
 use nexus_domain::command::presence::{NodeChange, NodeState};
 use nexus_domain::command::{ClusterCommand, ConversationCommand};
 use nexus_domain::conversations::NodeRecord;
@@ -20,6 +21,7 @@ use nexus_domain::{Actor, Command, NodeId};
 use nexus_rt::Timings;
 
 use crate::calls::propose::Request;
+use crate::calls::reach::Intent;
 use crate::core::Core;
 use crate::core::liveness::Liveness;
 use crate::messages::Answer;
@@ -138,11 +140,37 @@ impl Core {
 
         // A member that has never started is joining, and neither up nor down.
         let started = members.into_iter().filter(|member| member.boot > 0).map(|member| member.id);
-        let mut changes = changes(started, &seen, &recorded, tick);
-        changes.retain(|change| !has_just_resumed || change.state != NodeState::Down);
+        let (heard, silent): (Vec<NodeChange>, Vec<NodeChange>) =
+            changes(started, &seen, &recorded, tick)
+                .into_iter()
+                .partition(|change| change.state == NodeState::Up);
+
+        let asking = heard.into_iter().map(async |it| self.is_awake(it.node).await.then_some(it));
+        let answers = join_all(asking.collect::<Vec<_>>()).await;
+        let mut changes: Vec<NodeChange> = answers.into_iter().flatten().collect();
+        if !has_just_resumed {
+            // A member may have returned while the others were asked.
+            let is_still_silent = |change: &NodeChange| {
+                let silence = self.silence_of(change.node);
+                silence.is_none_or(|it| it >= self.profile().silence_timeout)
+            };
+            changes.extend(silent.into_iter().filter(is_still_silent));
+        }
         if !changes.is_empty() {
             self.propose_states(changes).await;
         }
+    }
+
+    /// Asks a member that acknowledges whether it is awake. One in a dark wake acknowledges too.
+    async fn is_awake(&self, node: NodeId) -> bool {
+        if node == self.node {
+            return !self.condition.is_leaving();
+        }
+
+        // After the end of a dark wake, each question would delay the planner until its timeout.
+        let timeout = self.profile().round_timeout();
+        let is_heard = self.silence_of(node).is_some_and(|silence| silence < timeout);
+        is_heard && self.ask_intent_within(node, timeout).await == Intent::Stays
     }
 
     /// Removes the temporary members that have been away for too long.

@@ -1,7 +1,7 @@
 //! The members' wall clocks, by which a leader decides whether to set the cluster's time forward
 //! (decision 104).
 //!
-//! For each member, the difference between its wall clock and this machine's suspend-aware clock is
+//! For each member, the difference between its wall clock and this machine's steady clock is
 //! kept. It changes neither as time passes nor when somebody sets the clock here, so this machine's
 //! wall clock can be compared at any time with what members showed before.
 
@@ -15,7 +15,7 @@ use nexus_rt::{Clock, lock};
 #[derive(Debug)]
 pub(crate) struct Clocks {
     own: Arc<dyn Clock>,
-    /// Members' wall clocks minus our suspend-aware clock, in milliseconds.
+    /// Members' wall clocks minus our steady clock, in milliseconds.
     offsets: Mutex<BTreeMap<NodeId, i128>>,
 }
 
@@ -32,14 +32,14 @@ impl Clocks {
 
     /// Records the present time on a member's wall clock.
     pub(crate) fn record(&self, node: NodeId, wall_millis: u64) {
-        let ahead = i128::from(wall_millis) - i128::from(self.own.boot_millis());
+        let ahead = i128::from(wall_millis) - i128::from(self.own.steady_millis());
         lock(&self.offsets).insert(node, ahead);
     }
 
     /// Returns by how many milliseconds a member's wall clock is ahead of this machine's; `None` if
     /// it is not known.
     pub(crate) fn ahead(&self, node: NodeId) -> Option<i64> {
-        let ours = i128::from(self.own.wall_millis()) - i128::from(self.own.boot_millis());
+        let ours = i128::from(self.own.wall_millis()) - i128::from(self.own.steady_millis());
         let ahead = lock(&self.offsets).get(&node)?.saturating_sub(ours);
         Some(i64::try_from(ahead).unwrap_or(if ahead < 0 { i64::MIN } else { i64::MAX }))
     }
@@ -47,7 +47,7 @@ impl Clocks {
     /// Returns the time on the wall clock that is furthest ahead, which may be this machine's.
     pub(crate) fn latest_wall_millis(&self) -> u64 {
         let offset = lock(&self.offsets).values().max().copied();
-        let theirs = offset.map(|offset| offset + i128::from(self.own.boot_millis()));
+        let theirs = offset.map(|offset| offset + i128::from(self.own.steady_millis()));
         theirs.and_then(|it| u64::try_from(it).ok()).unwrap_or(0).max(self.own.wall_millis())
     }
 

@@ -37,10 +37,35 @@ pub(crate) fn signal(
             cluster.hand_over_before_sleep(STEP_TIMEOUT).await;
             tokio::time::sleep(checkpoints).await;
             cluster.announce_sleep(STEP_TIMEOUT).await;
+            cluster.stay_asleep();
         };
         Abortable::new(steps, registration)
     });
     (ready.map(drop), handle)
+}
+
+/// Resumes a machine that has announced its sleep, with the system's wake notice.
+pub(crate) async fn wake(director: &Director, machine: usize) {
+    director.world().resume(machine);
+    let notice = async |cluster: nexus_raft::Cluster| {
+        cluster.reconnect();
+        cluster.wake_up();
+    };
+    director.call(machine, notice).await;
+}
+
+/// Lets a sleeping machine run during `script`, without a notice before or after, as a Mac does.
+pub(crate) async fn dark_wake<T>(
+    director: &Director,
+    machine: usize,
+    script: impl Future<Output = T>,
+) -> T {
+    director.count("dark wakes");
+    director.world().resume(machine);
+    detect_wake(director, machine);
+    let result = script.await;
+    director.world().freeze(machine, Freeze::Suspended);
+    result
 }
 
 /// Draws the time from the sleep signal to the loss of the network.
@@ -65,6 +90,12 @@ pub(super) async fn announced(director: &Director, machine: usize) {
     if director.chance(0.1) {
         director.count("cancelled sleeps");
     } else {
+        let has_dark_wakes = director.world().scenario.has_dark_wakes;
+        while has_dark_wakes && director.chance(0.5) {
+            director.world().freeze(machine, Freeze::Suspended);
+            director.last(duration(director).max(DETECTED_MILLIS_MIN)).await;
+            dark_wake(director, machine, director.last(duration(director))).await;
+        }
         suspend(director, machine).await;
     }
     steps.abort();

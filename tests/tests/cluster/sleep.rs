@@ -12,6 +12,7 @@ use nexus_tests::network::Network;
 use nexus_tests::process::{Node, Setup, TIMEOUT, text};
 use nexus_tests::{SystemBus, command, skip, wait};
 use serde_json::{Value, json};
+use tokio::time::Instant;
 
 /// A node on a machine of its own, which has a bus.
 async fn node(name: &str, folder: &Path, inviter: Option<&Node>) -> Option<(Node, SystemBus)> {
@@ -83,6 +84,42 @@ async fn either_of_two_machines_can_sleep() {
         std::mem::swap(&mut goes, &mut stays);
     }
     assert_eq!(one.0.http().history().await.unwrap().len(), 5);
+}
+
+/// A Mac runs its processes during a sleep, and announces neither that nor the next sleep.
+#[tokio::test(flavor = "multi_thread")]
+async fn dark_wake_does_not_take_the_vote_back() {
+    let folder = tempfile::tempdir_in(command::scratch()).unwrap();
+    let Some((mac, bus)) = node("mac", &folder.path().join("mac"), None).await else {
+        return skip("machines that sleep", "dbus-daemon is missing");
+    };
+    let (lap, _bus) = node("lap", &folder.path().join("lap"), Some(&mac)).await.unwrap();
+    say(&lap, "both are awake").await;
+    bus.suspend().await;
+    mac.freeze();
+    shows(&lap, "mac", "asleep").await;
+
+    // The dark wake outlasts the ten seconds after which an announcement expires.
+    mac.thaw();
+    let begun = Instant::now();
+    while begun.elapsed() < Duration::from_secs(13) {
+        let status = mac.status().await;
+        let members = status["members"].as_array().unwrap();
+        let is_back = status["leader"] == "mac" || members[0]["state"] == "up";
+        assert!(status["stale"] == true || !is_back, "{status:#}");
+        tokio::time::sleep(Duration::from_millis(250)).await;
+    }
+    mac.freeze();
+    let answer = write_one(&lap, "after the dark wake").await.unwrap();
+    assert!(answer["messageId"].is_u64(), "{answer}");
+
+    mac.thaw();
+    bus.wake_up().await;
+    wait::until("the vote's return", TIMEOUT, async || {
+        let status = lap.status().await;
+        if status["leader"] == "mac" { Ok(()) } else { Err(status) }
+    })
+    .await;
 }
 
 /// The messages that were acknowledged or queued.

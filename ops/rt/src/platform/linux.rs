@@ -54,6 +54,19 @@ pub(super) fn is_on_battery() -> bool {
     })
 }
 
+pub(super) fn is_in_dark_wake() -> bool {
+    false
+}
+
+/// Windows pauses the virtual machine of WSL 2 without telling its kernel, which containers share.
+pub(super) fn boot_clock_misses_sleep() -> bool {
+    fs::read_to_string("/proc/sys/kernel/osrelease").is_ok_and(|release| is_wsl_kernel(&release))
+}
+
+fn is_wsl_kernel(release: &str) -> bool {
+    release.contains("microsoft") || release.contains("WSL2")
+}
+
 /// The batteries of mice and headsets are listed too, with the scope `Device`.
 fn is_internal_battery(supply: &Path) -> bool {
     let has =
@@ -137,6 +150,13 @@ mod tests {
         ] {
             assert_eq!(runs_only(arguments, "/bin/nexus-hook"), expected, "{arguments:?}");
         }
+    }
+
+    #[test]
+    fn wsl_is_recognised_by_its_kernel() {
+        assert!(is_wsl_kernel("6.6.87.2-microsoft-standard-WSL2\n"));
+        assert!(is_wsl_kernel("4.19.128-microsoft-standard\n"));
+        assert!(!is_wsl_kernel("6.8.0-1021-azure\n"));
     }
 
     #[test]

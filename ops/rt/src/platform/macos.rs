@@ -60,6 +60,21 @@ fn lists_internal_battery(pmset_output: &str) -> bool {
     pmset_output.lines().any(|line| line.trim_start().starts_with("-InternalBattery"))
 }
 
+pub(super) fn is_in_dark_wake() -> bool {
+    let output = Command::new("/usr/bin/pmset").args(["-g", "systemstate"]).output();
+    output.is_ok_and(|output| lists_dark_wake(&String::from_utf8_lossy(&output.stdout)))
+}
+
+/// A Mac that is awake has the capability `Graphics`, even while its display is off.
+fn lists_dark_wake(pmset_output: &str) -> bool {
+    let capabilities = pmset_output.lines().find(|line| line.contains("System Capabilities"));
+    capabilities.is_some_and(|line| line.contains("CPU") && !line.contains("Graphics"))
+}
+
+pub(super) fn boot_clock_misses_sleep() -> bool {
+    false
+}
+
 /// A child inherits ignored signals, so a shell survives its own `SIGHUP` only if we ignore it.
 /// `sigaction` would answer directly, but needs unsafe code.
 pub(super) fn ignores_hangup() -> Option<bool> {
@@ -126,6 +141,16 @@ mod tests {
     use std::process::Stdio;
 
     use super::*;
+
+    #[test]
+    fn dark_wake_is_recognised_by_missing_graphics() {
+        let state = |capabilities: &str| {
+            format!("Current System Capabilities are: {capabilities} \nCurrent Power State: 4\n")
+        };
+        assert!(lists_dark_wake(&state("CPU Network")));
+        assert!(!lists_dark_wake(&state("CPU Graphics Audio Network")));
+        assert!(!lists_dark_wake("Error: unhandled argument systemstate\n"));
+    }
 
     /// The outputs are those that users posted in the named pull requests on GitHub.
     #[test]

@@ -42,6 +42,11 @@ pub(crate) fn boot_time() -> Duration {
     Duration::from_millis(winsafe::GetTickCount64())
 }
 
+/// Returns whether the boot clock stops while the machine sleeps.
+pub(crate) fn boot_clock_misses_sleep() -> bool {
+    false
+}
+
 /// Returns the name of the only space of PIDs, which differs from those in WSL and containers.
 #[must_use]
 pub fn pid_namespace() -> Option<String> {
