@@ -1,9 +1,11 @@
 //! Several signers can admit machines, and a removed signer cannot.
 
-use nexus_domain::NodeId;
+use nexus_domain::command::{ClusterCommand, Reuse};
+use nexus_domain::{Actor, Command, NodeId};
 use rustls::pki_types::CertificateDer;
 
 use super::*;
+use crate::Request;
 use crate::identity::{Authority, NodeIdentity, NodeKey};
 use crate::messages::{Call, KnownMember};
 use crate::start::open::{MemberFile, save_member};
@@ -107,6 +109,58 @@ async fn removing_the_first_machine_invalidates_its_authority_key() {
     assert!(refused.contains("removed"), "{refused}");
     let unadmitted_node = unadmitted_node(&folders[5], &stolen, &two).await;
     let asked = unadmitted_node.cluster.core.ask(two.cluster.node(), &Call::Ping, TIMEOUT).await;
+    let refused = asked.unwrap_err().to_string();
+    assert!(refused.contains("is not signed by an authority"), "{refused}");
+}
+
+/// Replaces a node's authority several times, as the removals of as many key holders would.
+async fn replace_authority(node: &Node, times: usize) {
+    let data = &node.config.data;
+    let mut current = Authority::load(data).unwrap();
+    for left in (0..times).rev() {
+        let now = SystemClock.wall_millis();
+        let next = Authority::generate(&node.cluster.cluster_id(), now).unwrap();
+        if left == 0 {
+            next.save_in_new(&data.join("authority.next")).unwrap();
+        }
+
+        let command = Command::Cluster(ClusterCommand::ReplaceAuthority {
+            generation: holders(node).1,
+            authority: next.certificate().to_vec(),
+            link: current.certify_successor(&next, now).unwrap().to_vec(),
+        });
+        node.cluster.propose(Request { actor: Actor::Node, id: None, command }).await.unwrap();
+        current = next;
+    }
+    wait_for("a new certificate", || certified_by(node), |it| it == current.certificate()).await;
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn reusable_invite_outlasts_a_hundred_authorities_whose_keys_stay_invalid() {
+    let folders = [(); 5].map(|()| tempfile::tempdir().unwrap());
+    let desk = Node::found(&folders[0], Arc::new(SystemClock)).await;
+    let reuse = Reuse { absence_ticks_max: 3_600_000, uses_max: None };
+    let invite = async || desk.cluster.invite_reusable(reuse, TIMEOUT * 20).await.unwrap().code;
+    let join = async |folder: &TempDir, name, code, through: &Node| {
+        let seeds = vec![through.cluster.address()];
+        let config = config(folder.path(), name, Arc::new(SystemClock));
+        Node::open(config, Start::Join { code, seeds }).await.unwrap()
+    };
+
+    let first_code = invite().await;
+    let first_key = Authority::load(folders[0].path()).unwrap();
+    replace_authority(&desk, 50).await;
+    let later_code = invite().await;
+    replace_authority(&desk, 50).await;
+
+    let worker = join(&folders[1], "worker", first_code.clone(), &desk).await;
+    assert!(worker.cluster.ready(TIMEOUT).await);
+    let _later = join(&folders[2], "later", later_code, &desk).await;
+    // This member has started with an empty state, and so without the earlier authorities.
+    let _indirect = join(&folders[3], "indirect", first_code, &worker).await;
+
+    let unadmitted = unadmitted_node(&folders[4], &first_key, &desk).await;
+    let asked = unadmitted.cluster.core.ask(desk.cluster.node(), &Call::Ping, TIMEOUT).await;
     let refused = asked.unwrap_err().to_string();
     assert!(refused.contains("is not signed by an authority"), "{refused}");
 }

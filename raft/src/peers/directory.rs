@@ -14,6 +14,7 @@ use std::sync::atomic::{AtomicU64, Ordering};
 use std::sync::{Arc, Mutex};
 
 use nexus_domain::NodeId;
+use nexus_domain::limits::RECENT_AUTHORITIES_MAX;
 use nexus_rt::lock;
 use rustls::pki_types::CertificateDer;
 
@@ -90,8 +91,10 @@ struct Authorities {
     /// The number of authorities before the current one.
     generation: u32,
     current: CertificateDer<'static>,
-    /// The former authorities, and their cross-signatures of their successors.
+    /// The recent former authorities, and their cross-signatures of their successors.
     former: Vec<CertificateDer<'static>>,
+    /// The cross-signatures of the earlier ones, and the oldest authority itself.
+    earlier: Vec<CertificateDer<'static>>,
 }
 
 #[derive(Clone, Debug)]
@@ -153,11 +156,17 @@ impl PeerDirectory {
             Ok((view.applied()?, nexus_domain::cluster::members(view)?, info, signers))
         })?;
 
-        let former = signers.former.into_iter().flat_map(|it| [it.link, it.authority]);
+        let mut recent = signers.former;
+        let earlier = recent.split_off(recent.len().min(RECENT_AUTHORITIES_MAX));
+        let former = recent.into_iter().flat_map(|it| [it.link, it.authority]);
+        // A cross-signature has the successor's key, so it can stand in for its certificate.
+        let oldest = earlier.last().map(|it| it.authority.clone());
+        let earlier = earlier.into_iter().map(|it| it.link).chain(oldest);
         lock(&self.tables).authorities = info.map(|info| Authorities {
             generation: signers.generation,
             current: CertificateDer::from(info.authority),
             former: former.map(CertificateDer::from).collect(),
+            earlier: earlier.map(CertificateDer::from).collect(),
         });
 
         let entries = members.into_iter().map(|member| {
@@ -503,6 +512,10 @@ impl Directory for PeerDirectory {
 
     fn former_roots(&self) -> Vec<CertificateDer<'static>> {
         lock(&self.tables).authorities.as_ref().map(|it| it.former.clone()).unwrap_or_default()
+    }
+
+    fn roots_for_invites(&self) -> Vec<CertificateDer<'static>> {
+        lock(&self.tables).authorities.as_ref().map(|it| it.earlier.clone()).unwrap_or_default()
     }
 
     fn has_key(&self, node: NodeId, spki: &[u8]) -> bool {

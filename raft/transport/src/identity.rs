@@ -24,7 +24,7 @@ pub use pin::{Fingerprint, Subject, SubjectError};
 pub use succession::has_signed;
 
 pub(crate) use pin::lenient_time;
-pub(crate) use succession::with_successors;
+pub(crate) use succession::{CERTIFICATES_MAX, JOIN_CERTIFICATES_MAX, with_successors};
 
 #[cfg(test)]
 mod tests;

@@ -399,6 +399,12 @@ pub trait Directory: Send + Sync + 'static {
         Vec::new()
     }
 
+    /// Returns the certificates that lead from the authorities of old invites to the former ones.
+    /// They are only presented to joining machines. This node does not trust them.
+    fn roots_for_invites(&self) -> Vec<CertificateDer<'static>> {
+        Vec::new()
+    }
+
     /// Returns whether the membership records this key for a node. Then it does not matter which
     /// authority has certified it, or when.
     fn has_key(&self, _node: NodeId, _spki: &[u8]) -> bool {

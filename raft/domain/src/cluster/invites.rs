@@ -9,7 +9,7 @@ use alloc::vec::Vec;
 use minicbor::{Decode, Encode};
 use nexus_ids::NodeId;
 
-use super::temporary;
+use super::{signers, temporary};
 use crate::cluster::{events, tables};
 use crate::kernel::clock::Clock;
 use crate::kernel::context::{CommandError, Context};
@@ -75,6 +75,10 @@ pub struct Invite {
     /// True if its machine gets the owner of the inviting one.
     #[cbor(n(10), with = "crate::kernel::omitted", has_nil)]
     pub shares_owner: bool,
+    /// The generation of the cluster's authority at its creation. Releases up to 0.28 recorded
+    /// none, so their invites count as being from the first.
+    #[cbor(n(11), with = "crate::kernel::omitted", has_nil)]
+    pub generation: u32,
 }
 
 /// The limits of a reusable invite, and its use so far.
@@ -142,6 +146,15 @@ pub fn invite(state: &dyn Read, id: &str) -> Result<Option<Invite>, Fault> {
     tables::INVITES.get(state, id)
 }
 
+/// Returns the lowest generation of an authority under which an unexpired invite was created.
+///
+/// Closed invites count too, so that the holder of such a code is told the reason.
+pub(super) fn oldest_generation(context: &Context<'_>) -> Result<Option<u32>, Fault> {
+    let all = invites(context.state)?;
+    let unexpired = all.iter().filter(|invite| !invite.is_expired(context.now));
+    Ok(unexpired.map(|invite| invite.generation).min())
+}
+
 /// The fields of a new invite.
 pub(crate) struct NewInvite<'a> {
     pub(crate) id: &'a str,
@@ -200,6 +213,7 @@ pub(crate) fn open(
         used_by: None,
         reusable: reuse.map(|limits| Reusable { limits, uses: 0 }),
         shares_owner: false,
+        generation: signers(context.state)?.generation,
     };
     tables::INVITES.put(context.state, id, &invite)?;
     context.arm(&invite.expiry_timer())?;

@@ -11,7 +11,7 @@ use alloc::vec::Vec;
 use minicbor::{Decode, Encode};
 use nexus_ids::NodeId;
 
-use super::{display_name, existing, temporary};
+use super::{display_name, existing, invites, temporary};
 use crate::cluster::{events, tables};
 use crate::kernel::context::{CommandError, Context};
 use crate::kernel::store::{Fault, Read};
@@ -35,7 +35,7 @@ pub struct Signers {
     /// True if a former member may know the key.
     #[n(3)]
     pub exposed: bool,
-    /// The former authorities, newest first.
+    /// The former authorities, newest first: the recent ones, and those that an invite may name.
     #[n(4)]
     pub former: Vec<FormerAuthority>,
 }
@@ -120,8 +120,8 @@ pub(crate) fn replace(
     };
     let before = core::mem::replace(&mut cluster.authority, authority.into());
     signers.former.insert(0, FormerAuthority { authority: before, link: link.into() });
-    signers.former.truncate(limits::FORMER_AUTHORITIES_MAX);
     signers.generation = signers.generation.saturating_add(1);
+    signers.former.truncate(former_to_keep(context, signers.generation)?);
     signers.holders = Vec::from([context.node]);
     signers.exposed = false;
     tables::CLUSTER.put(context.state, (), &cluster)?;
@@ -130,6 +130,16 @@ pub(crate) fn replace(
     events::record(context, "cluster.authority", None, Some(detail))?;
     context.events.push(Event::Members { node: context.node });
     Ok(Reply::Done)
+}
+
+/// Returns the number of former authorities to remember once this generation is the current one.
+///
+/// An invite's code names the authority that certified its creator, which may be any of those that
+/// were recent then. A joining machine needs all cross-signatures from that one to the current one.
+fn former_to_keep(context: &Context<'_>, generation: u32) -> Result<usize, Fault> {
+    let oldest = invites::oldest_generation(context)?.unwrap_or(generation);
+    let replaced = usize::try_from(generation.saturating_sub(oldest)).unwrap_or(usize::MAX);
+    Ok(replaced.saturating_add(limits::RECENT_AUTHORITIES_MAX).min(limits::FORMER_AUTHORITIES_MAX))
 }
 
 /// Removes a former member from the signers, and marks the key as exposed.

@@ -98,9 +98,11 @@ pub const AUTHORITY_BYTES_MAX: usize = 8 * 1024;
 /// Members that hold the authority's key: three are appointed, others get copies by hand.
 pub const SIGNERS_MAX: usize = 8;
 
-/// Authorities that are remembered after they were replaced: a machine that was away for more of
+/// Replaced authorities that members present to each other: a machine that was away for more of
 /// them still finds the members that it knows. Each one makes every connection handshake longer.
-pub const FORMER_AUTHORITIES_MAX: usize = 4;
+pub const RECENT_AUTHORITIES_MAX: usize = 4;
+/// Replaced authorities that are remembered for invites. A join's handshake has room for 64 KiB.
+pub const FORMER_AUTHORITIES_MAX: usize = 100;
 /// The longest trip: a year. A longer one is a typing error, and blocks the other machines.
 pub const TRIP_MILLIS_MAX: u64 = 365 * 24 * 60 * 60 * 1000;
 /// The unread messages that one entry passes on from a second name to its person.

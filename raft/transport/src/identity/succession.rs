@@ -8,18 +8,20 @@ use rustls::pki_types::CertificateDer;
 use super::node::verifies;
 use super::pin::parse;
 
-/// The number of presented certificates that are examined. A node presents at most twelve.
-const CERTIFICATES_MAX: usize = 16;
+/// The number of a member's certificates that are examined. A node presents at most twelve.
+pub(crate) const CERTIFICATES_MAX: usize = 16;
+/// The same for a joining machine, which also gets up to a hundred for old invites.
+pub(crate) const JOIN_CERTIFICATES_MAX: usize = 128;
 
-/// Returns the known authorities, and those among `presented` that they have certified, directly
-/// or through each other.
+/// Returns the known authorities, and those among the first `limit` of `presented` that they have
+/// certified, directly or through each other.
 pub(crate) fn with_successors<'a>(
     known: &[CertificateDer<'a>],
     presented: &[CertificateDer<'a>],
+    limit: usize,
 ) -> Vec<CertificateDer<'a>> {
     let mut trusted = known.to_vec();
-    let mut rest: Vec<CertificateDer<'a>> =
-        presented.iter().take(CERTIFICATES_MAX).cloned().collect();
+    let mut rest: Vec<CertificateDer<'a>> = presented.iter().take(limit).cloned().collect();
     let mut examined = 0;
     while let Some(issuer) = trusted.get(examined).cloned() {
         trusted.extend(rest.extract_if(.., |link| certifies_authority(&issuer, link)));
@@ -30,7 +32,10 @@ pub(crate) fn with_successors<'a>(
 
 /// Returns whether `link` is the certificate of an authority, signed with the key of `issuer`.
 fn certifies_authority(issuer: &CertificateDer<'_>, link: &CertificateDer<'_>) -> bool {
-    parse(link).is_ok_and(|link| link.is_ca()) && has_signed(issuer, link)
+    let (Ok(known), Ok(signed)) = (parse(issuer), parse(link)) else { return false };
+    // Comparing the names saves a signature check for each pair of a long chain.
+    let names_issuer = signed.issuer().as_raw() == known.subject().as_raw();
+    signed.is_ca() && names_issuer && has_signed(issuer, link)
 }
 
 /// Returns whether a certificate is signed with the key of `issuer`.
@@ -64,7 +69,7 @@ mod tests {
         let mut links: Vec<_> = all.windows(2).map(link).collect();
         links.reverse();
 
-        let trusted = with_successors(&[all[2].certificate().clone()], &links);
+        let trusted = with_successors(&[all[2].certificate().clone()], &links, CERTIFICATES_MAX);
 
         let expected: Vec<_> = all[2..].iter().map(Authority::fingerprint).collect();
         assert_eq!(keys(&trusted), expected);
@@ -79,7 +84,7 @@ mod tests {
         let backwards = stranger.certify_successor(&known, NOW).unwrap();
         let presented = [node, stranger.certificate().clone(), backwards, vec![1, 2].into()];
 
-        let trusted = with_successors(&[known.certificate().clone()], &presented);
+        let trusted = with_successors(&[known.certificate().clone()], &presented, CERTIFICATES_MAX);
 
         assert_eq!(keys(&trusted), [known.fingerprint()]);
     }

@@ -14,13 +14,15 @@ use tokio::time::{Instant, timeout, timeout_at};
 use super::dial::{DialError, race, refusal_of};
 use super::stream::{QuicReceiver, QuicSender};
 use super::tls::{Foreign, SERVER_NAME, joining_client};
-use super::{CLOSE_TIMEOUT, StartError, close, describe, member_transport, socket};
+use super::{CLOSE_TIMEOUT, StartError, close, describe, socket, transport};
 use crate::frame::{check_length, pieces};
 use crate::identity::{Fingerprint, InviteCode};
 use crate::{ChannelBinding, JOIN_BYTES_MAX, Refusal, StreamError, code};
 
 /// The label with which both ends derive the channel binding.
 pub(super) const BINDING_LABEL: &[u8] = b"EXPORTER-nexus-join-1";
+/// The handshake data that may arrive ahead of a lost packet. An old invite needs a long chain.
+const HANDSHAKE_BYTES_MAX: usize = 64 * 1024;
 
 /// A join that got no answer.
 #[derive(Debug, thiserror::Error)]
@@ -154,7 +156,9 @@ async fn dial(
     let unreachable = |cause: String| JoinError::Unreachable { cause };
     let crypto: Arc<QuicClientConfig> = Arc::clone(crypto);
     let mut config = ClientConfig::new(crypto);
-    config.transport_config(member_transport());
+    let mut settings = transport();
+    settings.crypto_buffer_size(HANDSHAKE_BYTES_MAX);
+    config.transport_config(Arc::new(settings));
     let connecting = endpoint
         .connect_with(config, address, SERVER_NAME)
         .map_err(|error| unreachable(format!("{address}: {error}")))?;

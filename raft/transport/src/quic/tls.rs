@@ -23,7 +23,10 @@ use rustls::{
 };
 
 use super::StartError;
-use crate::identity::{Fingerprint, NodeIdentity, Subject, lenient_time, with_successors};
+use crate::identity::{
+    CERTIFICATES_MAX, Fingerprint, JOIN_CERTIFICATES_MAX, NodeIdentity, Subject, lenient_time,
+    with_successors,
+};
 use crate::{Directory, Lane, NodeId};
 
 /// The protocol of members.
@@ -66,6 +69,7 @@ impl Tls {
             credentials: Arc::new(Credentials {
                 current: RwLock::new(key),
                 former: OnceLock::new(),
+                directory: Arc::downgrade(directory),
             }),
             trust: Trust { directory: Arc::downgrade(directory), algorithms },
         })
@@ -208,13 +212,16 @@ fn certified(
         .key_provider
         .load_private_key(identity.key().private_der())
         .map_err(StartError::tls)?;
-    let mut chain = identity.chain().to_vec();
+    Ok(with_roots(CertifiedKey::new(identity.chain().to_vec(), key), roots))
+}
+
+fn with_roots(mut key: CertifiedKey, roots: &[CertificateDer<'static>]) -> Arc<CertifiedKey> {
     for root in roots {
-        if !chain.contains(root) {
-            chain.push(root.clone());
+        if !key.cert.contains(root) {
+            key.cert.push(root.clone());
         }
     }
-    Ok(Arc::new(CertifiedKey::new(chain, key)))
+    Arc::new(key)
 }
 
 /// The certificate that this node presents; it can be replaced while the node runs.
@@ -222,6 +229,8 @@ fn certified(
 struct Credentials {
     current: RwLock<Arc<CertifiedKey>>,
     former: OnceLock<Former>,
+    /// Weak, for the same reason as in [`Trust`].
+    directory: Weak<dyn Directory>,
 }
 
 /// This node's identity in the cluster from which the current one was recovered.
@@ -237,6 +246,13 @@ impl Credentials {
         Arc::clone(&self.current.read().unwrap_or_else(PoisonError::into_inner))
     }
 
+    /// Returns the chain for a joining machine, with every authority that its code may name.
+    fn for_join(&self) -> Option<Arc<CertifiedKey>> {
+        let directory = self.directory.upgrade()?;
+        let roots = [authorities(directory.as_ref()), directory.roots_for_invites()].concat();
+        Some(with_roots(Arc::unwrap_or_clone(self.now()), &roots))
+    }
+
     fn former_of(&self, cluster: &str) -> Option<&Former> {
         self.former.get().filter(|former| former.cluster == cluster)
     }
@@ -244,6 +260,9 @@ impl Credentials {
 
 impl ResolvesServerCert for Credentials {
     fn resolve(&self, hello: ClientHello<'_>) -> Option<Arc<CertifiedKey>> {
+        if hello.alpn().is_some_and(|mut protocols| protocols.any(|it| it == ALPN_JOIN)) {
+            return self.for_join();
+        }
         let former = hello.server_name().and_then(|cluster| self.former_of(cluster));
         Some(former.map_or_else(|| self.now(), |former| Arc::clone(&former.key)))
     }
@@ -340,7 +359,7 @@ fn check_chain(
     algorithms: &WebPkiSupportedAlgorithms,
 ) -> Result<(), Error> {
     let mut roots = RootCertStore::empty();
-    roots.add_parsable_certificates(with_successors(authorities, intermediates));
+    roots.add_parsable_certificates(with_successors(authorities, intermediates, CERTIFICATES_MAX));
 
     let Subject { node, cluster, .. } = subject;
     let unacceptable =
@@ -538,8 +557,9 @@ impl ServerCertVerifier for JoinVerifier {
             )));
         };
 
-        let roots = std::slice::from_ref(root);
-        check_chain(&subject, end_entity, intermediates, roots, now, &self.algorithms)?;
+        let roots =
+            with_successors(std::slice::from_ref(root), intermediates, JOIN_CERTIFICATES_MAX);
+        check_chain(&subject, end_entity, &[], &roots, now, &self.algorithms)?;
         Ok(ServerCertVerified::assertion())
     }
 
