@@ -13,6 +13,8 @@ use tempfile::TempDir;
 
 use super::{Node, TIMEOUT, config, wait_for};
 use crate::recovery::unpack::unpack;
+use crate::snapshot::build::copy_state;
+use crate::store::state::first_generation;
 use crate::{
     ATTACHMENTS_FOLDER, BackupError, Folder, OpenError, RebuildError, RebuildTarget, Rebuilt, Role,
     Start, attachment_names, inspect, recover, remove_attachments, restore, summarize_folder,
@@ -310,6 +312,28 @@ async fn recovery_keeps_all_acknowledged_writes() {
     let one = Node::start(config).await.unwrap();
     assert_eq!(messages(&one), 60);
     one.stop().await;
+}
+
+/// A power failure takes the state's unsynced tail, and the note of the last commit.
+#[tokio::test(flavor = "multi_thread")]
+async fn only_voter_drops_no_write_as_unconfirmed() {
+    let folders = [(); 3].map(|()| tempfile::tempdir().unwrap());
+    let data = folders[0].path();
+    let one = Node::found(&folders[0], Arc::new(SystemClock)).await;
+    one.register("mcp-a").await;
+    let synced = folders[1].path().join("synced");
+    copy_state(&one.cluster.core.state.current(), &synced).unwrap();
+    one.post("mcp-a", 1, 100).await;
+    one.stop().await;
+    assert!(wait_until_closed(data, TIMEOUT).await);
+
+    fs::remove_dir_all(data.join("state")).unwrap();
+    fs::create_dir(data.join("state")).unwrap();
+    fs::rename(synced, first_generation(data)).unwrap();
+
+    let saved = recover(&destination(folders[2].path()), data, true).await.unwrap();
+    assert!(saved.is_complete && saved.unconfirmed.is_empty(), "{saved:?}");
+    assert_resumes(&folders[2], &saved.cluster, 1).await;
 }
 
 /// The vote was being handed over when the machine that should get it was lost.

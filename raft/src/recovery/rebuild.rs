@@ -211,6 +211,29 @@ fn voters(log: &LogStore, state: &Generation) -> io::Result<BTreeSet<NodeId>> {
     Ok(voters)
 }
 
+/// Returns the last entry beyond the state that a member stored while it was the only voter. Its
+/// disk alone was the majority, so that entry is committed, even if a crash has lost the marker.
+fn last_as_sole_voter(
+    log: &LogStore,
+    state: &Generation,
+    node: NodeId,
+) -> io::Result<Option<LogId>> {
+    let (applied, membership) = state.position()?;
+    let mut is_sole_voter = membership.membership().voter_ids().eq([node]);
+    let mut last = None;
+    let first = applied.map_or(0, |id| id.index.saturating_add(1));
+    for index in first..=log.last().map_or(0, |id| id.index) {
+        let Some(entry) = log.entry(index)? else { continue };
+        if let EntryPayload::Membership(membership) = &entry.payload {
+            is_sole_voter = membership.voter_ids().eq([node]);
+        }
+        if is_sole_voter {
+            last = Some(entry.log_id);
+        }
+    }
+    Ok(last)
+}
+
 /// Returns the folder's member file.
 fn member_at(data: &Path) -> Result<MemberFile, RebuildError> {
     let nobody = || {
@@ -266,6 +289,7 @@ pub async fn restore(
 /// take effect, but no acknowledged write is dropped. The old folder is not changed.
 ///
 /// With `drop_unconfirmed`, entries that this member does not know to be committed are left out.
+/// Those that it stored as the only voter are always kept.
 ///
 /// # Errors
 /// See [`RebuildError`]. The new folder may be left partly written.
@@ -278,18 +302,19 @@ pub async fn recover(
     let unusable = |source| RebuildError::from(StoreError::io(old)(source));
     let member = member_at(old)?;
     let mut log = LogStore::open(old, &cache())?;
-    let (applied, voters) = {
+    let (certain, voters) = {
         let state = StateStore::open(old, &cache())?;
         let generation = state.current();
         copy_state(&generation, &first_generation(&destination.data)).map_err(unusable)?;
         let (applied, _membership) = generation.position().map_err(unusable)?;
-        (applied, voters(&log, &generation).map_err(unusable)?)
+        let alone = last_as_sole_voter(&log, &generation, member.node).map_err(unusable)?;
+        (applied.max(alone), voters(&log, &generation).map_err(unusable)?)
     };
 
     // The log is replayed on the copy. Its tail may hold the newest acknowledged writes, because a
     // follower learns of a commit only with the leader's next message.
     let state = open_migrated(&destination.data)?;
-    let committed = log.read_committed().await.map_err(unusable)?.max(applied);
+    let committed = log.read_committed().await.map_err(unusable)?.max(certain);
     let last = if drop_unconfirmed { committed } else { log.last().max(committed) };
     let unconfirmed = apply_log(&mut log, &state, committed, last).await.map_err(unusable)?;
     drop(log);
