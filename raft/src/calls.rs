@@ -4,9 +4,10 @@
 //! `suspend` (abandoning old writes), `removal` (a write that may have to wait), `handover` and
 //! `leadership` (moving the vote and the lead away from a machine that leaves), `read`,
 //! `read_index` (the leader's part of a read), `reach` (finding and calling the leader), `outage`
-//! (explaining a lost quorum), `status` and `link_status`. `questions` and `streams` carry the
-//! application's own calls between members.
+//! (explaining a lost quorum), `catching_up`, `status` and `link_status`. `questions` and `streams`
+//! carry the application's own calls between members.
 
+pub(crate) mod catching_up;
 pub(crate) mod forward;
 mod handover;
 mod leadership;

@@ -46,6 +46,7 @@ mod timing;
 mod types;
 mod wire;
 
+pub use calls::catching_up::CatchUp;
 pub use calls::outage::rejoin_instructions;
 pub use calls::propose::{Committed, ProposeError, Request};
 pub use calls::read::{Fresh, ReadError, Stale};

@@ -9,6 +9,7 @@ mod activity;
 mod addresses;
 mod bad_input;
 mod bus;
+mod catching_up;
 mod chinese_pages;
 mod consent;
 mod contract;

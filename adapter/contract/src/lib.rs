@@ -111,7 +111,7 @@ pub mod validate;
 pub mod workers;
 
 pub use error::{ApiError, ErrorCode, Hint, Listing, Reason};
-pub use marks::ReadMarks;
+pub use marks::{CatchingUp, ReadMarks};
 pub use nexus_ids::{CallerId, CallerKind};
 pub use tool::{Hints, Tool, ToolSpec};
 pub use validate::Violation;

@@ -12,13 +12,16 @@ use crate::error::ApiError;
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "camelCase")]
 pub struct ReadMarks {
-    /// True if there was no quorum, so that the result comes from the node's local state.
+    /// True if the result comes from the node's local state, which may lack recent writes.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub stale: Option<bool>,
     /// The time at which a stale result was last known to be current (RFC 3339, UTC), or a sentence
     /// that says why that is unknown.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub as_of: Option<String>,
+    /// Set if the result is stale or queued only because the node is catching up.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub catching_up: Option<CatchingUp>,
     /// False if the messages could not be marked as read, so that they will be returned again.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub cursor_moved: Option<bool>,
@@ -31,6 +34,23 @@ pub struct ReadMarks {
     /// False if the cluster has done the write, but this node's stale reads do not show it yet.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub applied_here: Option<bool>,
+}
+
+/// The progress of a machine that reaches its cluster, but has not applied all changes yet.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
+pub struct CatchingUp {
+    /// The number of log entries that it has applied.
+    pub applied: u64,
+    /// The number that the cluster has.
+    pub target: u64,
+}
+
+impl CatchingUp {
+    /// Returns the mark in a tool's result, if it has one.
+    #[must_use]
+    pub fn of(result: &Map<String, Value>) -> Option<Self> {
+        Self::deserialize(result.get("catchingUp")?).ok()
+    }
 }
 
 impl ReadMarks {

@@ -1,15 +1,17 @@
 //! The cluster as `nexus status` shows it.
 
+use std::time::Duration;
+
 use nexus_contract::http::{
     ClusterView, ConflictView, DifferenceView, DigestPoint, DigestView, LinkView, MemberState,
     MemberView, PauseView, Role, WorkView,
 };
-use nexus_contract::{ApiError, CallerId as _};
+use nexus_contract::{ApiError, CallerId as _, CatchingUp};
 use nexus_domain::{NodeId, cluster};
 use nexus_node_config::rejoins;
 use nexus_node_core::{Context, errors, problems};
 use nexus_node_format::{health, join_names, time, versions};
-use nexus_raft::{CertificateStatus, Cluster, DigestAt, MemberRole, MemberStatus, Status};
+use nexus_raft::{CatchUp, CertificateStatus, Cluster, DigestAt, MemberRole, MemberStatus, Status};
 use nexus_rt::boxed;
 
 use crate::{damaged_files, forecasts, local_network, machine_work, newest_writes};
@@ -25,6 +27,14 @@ pub async fn view(context: &Context) -> ClusterView {
     let outbox = &context.outbox;
     let status = handle.status().await;
     let mut view = cluster_view(&status, handle.node());
+    if !status.stale
+        && let Some(progress) = handle.catch_up_to(status.applied).await
+    {
+        show_catch_up(&mut view, status.node, progress);
+    }
+    // A forecast combines the leader's answer with this machine's tasks, which must be as recent.
+    let is_current =
+        view.catching_up.is_none() && handle.wait_applied(status.applied, Duration::ZERO).await;
     view.as_of = status.stale.then(|| nexus_node_core::as_of(handle, status.as_of));
     view.time_ahead_millis = handle.time_ahead_millis();
     let rows = handle.read_local(|view| cluster::members(view)).unwrap_or_default();
@@ -35,7 +45,7 @@ pub async fn view(context: &Context) -> ClusterView {
         member.owner = row.and_then(|row| Some(row.owner.as_ref()?.caller_kind().person()?.into()));
     }
     for (member, shown) in status.members.iter().zip(&mut view.members) {
-        if forecasts::counts_on_silent_member(&status, member) {
+        if !is_current || forecasts::counts_on_silent_member(&status, member) {
             continue;
         }
         let forecast = handle.read_local(|view| forecasts::of(view, &status, member));
@@ -95,6 +105,15 @@ pub async fn view(context: &Context) -> ClusterView {
     view.outage = health::outage(&view, outbox.is_on());
     view.warnings.extend(damaged_files::warnings(&context.data));
     view
+}
+
+/// Shows this machine's progress. The leader knows only how much it has stored.
+fn show_catch_up(view: &mut ClusterView, own: NodeId, CatchUp { applied, target }: CatchUp) {
+    view.catching_up = Some(CatchingUp { applied, target });
+    view.applied = applied;
+    if let Some(member) = view.members.iter_mut().find(|member| member.id == own.0) {
+        member.lag = Some(target.saturating_sub(applied));
+    }
 }
 
 /// Like [`view`], with the agents and tasks of each machine.
@@ -162,6 +181,7 @@ fn cluster_view(status: &Status, own: NodeId) -> ClusterView {
         seems_removed: problems::seems_removed(status),
         outdated: status.outdated.iter().map(|id| status.name_of(*id)).collect(),
         is_waiting: status.is_waiting,
+        catching_up: None,
         stale: status.stale.then_some(true),
         as_of: None,
         time_ahead_millis: 0,

@@ -153,8 +153,8 @@ pub async fn fetch(
     if written.stale == Some(true) {
         let as_of = local_times(written.as_of.as_deref().unwrap_or("an unknown time"));
         out.warning(&format!(
-            "no majority of the machines is reachable: the backup has this machine's data, \
-             complete up to {as_of}"
+            "this machine is not in sync with the others: the backup has its data, complete up to \
+             {as_of}"
         ));
     }
     for warning in &written.warnings {

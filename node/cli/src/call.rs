@@ -5,10 +5,12 @@ mod tools;
 use std::io::Read as _;
 
 use nexus_adapter::{ClientError, LocalNode};
+use nexus_contract::CatchingUp;
 use nexus_contract::browsers::PERSON;
 use nexus_contract::http::{ToolAnswer, ToolCall};
 use nexus_contract::{ApiError, catalog, json};
 use nexus_node_config::value;
+use nexus_node_format::health::stale_cause;
 use nexus_node_format::time::stale_notice;
 use nexus_rt::boxed;
 use serde_json::{Map, Value};
@@ -130,7 +132,7 @@ pub(crate) fn show_marks(result: &Map<String, Value>, out: &mut Out) {
     let is = |key: &str, value: bool| result.get(key).and_then(Value::as_bool) == Some(value);
     if is("stale", true) {
         let stale_notice = stale_notice(result.get("asOf").and_then(Value::as_str));
-        out.warning(&format!("no majority of the machines is reachable: {stale_notice}"));
+        out.warning(&format!("{}: {stale_notice}", stale_cause(CatchingUp::of(result))));
     }
     if is("missingYourWrite", true) {
         out.warning("this result does not include one of your recent changes yet");

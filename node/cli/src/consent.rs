@@ -5,6 +5,7 @@ use nexus_contract::consent::{
     Answer, ConsentAnswer, ConsentKind, ConsentList, ConsentRequest, PATH_CONSENT,
     PATH_CONSENT_ANSWER, PATH_CONSENT_TRUST, TrustRequest,
 };
+use nexus_node_format::health::stale_cause;
 use nexus_node_format::time::stale_notice;
 use nexus_rt::terminal::revealed;
 
@@ -83,7 +84,7 @@ pub(crate) async fn send(
     }
     if list.marks.stale == Some(true) {
         let notice = stale_notice(list.marks.as_of.as_deref());
-        out.warning(&format!("no majority of the machines is reachable: {notice}"));
+        out.warning(&format!("{}: {notice}", stale_cause(list.marks.catching_up)));
     }
     Ok(Exit::Done)
 }

@@ -8,6 +8,7 @@ use nexus_contract::http::Done;
 use nexus_contract::profiles::{
     PATH_PROFILES, ProfileList, ProfileRequest, ProfileView, TrustRequest,
 };
+use nexus_node_format::health::stale_cause;
 use nexus_node_format::time::stale_notice;
 use nexus_rt::boxed;
 use nexus_rt::terminal::revealed;
@@ -242,7 +243,7 @@ fn list(list: &ProfileList, out: &mut Out) {
     }
     if list.marks.stale == Some(true) {
         let notice = stale_notice(list.marks.as_of.as_deref());
-        out.warning(&format!("no majority of the machines is reachable: {notice}"));
+        out.warning(&format!("{}: {notice}", stale_cause(list.marks.catching_up)));
     }
 }
 

@@ -11,6 +11,7 @@ mod sandbox;
 mod transfer;
 
 use nexus_contract::repos::{PATH_REPOS, PendingSettings, Problem, Removed, RepoList, RepoView};
+use nexus_node_format::health::stale_cause;
 use nexus_node_format::join_names;
 use nexus_node_format::tasks::short_commit;
 use nexus_node_format::time::stale_notice;
@@ -151,7 +152,7 @@ async fn list(caller: &CallerArgs, out: &mut Out) -> Result<(), Failure> {
     }
     if list.marks.stale == Some(true) {
         let notice = stale_notice(list.marks.as_of.as_deref());
-        out.warning(&format!("no majority of the machines is reachable: {notice}"));
+        out.warning(&format!("{}: {notice}", stale_cause(list.marks.catching_up)));
     }
     Ok(())
 }

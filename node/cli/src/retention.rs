@@ -138,7 +138,7 @@ fn show(view: &RetentionView, out: &mut Out) {
         out.line(&format!("  {}  {}", meeting.id, meeting.topic));
     }
     if view.stale {
-        out.warning("no majority is reachable, so this may be out of date");
+        out.warning("this machine is not in sync with the others, so this may be out of date");
     }
 }
 

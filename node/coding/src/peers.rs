@@ -92,7 +92,11 @@ impl Peers {
         if self.context.cluster.ready(CATCH_UP_TIMEOUT).await {
             return Ok(());
         }
-        let text = format!("no majority of the machines is reachable from {}", self.own_name());
+        let name = self.own_name();
+        let text = match self.context.cluster.catching_up() {
+            Some(_) => format!("{name} is still catching up with the cluster"),
+            None => format!("no majority of the machines is reachable from {name}"),
+        };
         Err(ApiError::busy(text).with_hint(Listing::Machines))
     }
 

@@ -27,6 +27,7 @@ use crate::caller::{Caller, CallerState};
 use crate::errors::{self, WriteError};
 use crate::outbox::{Actions, Outbox};
 use crate::presence::Presence;
+use crate::problems;
 use crate::recent_callers::RecentCallers;
 
 /// The node's handles that every handler needs, with reads and writes on behalf of a caller.
@@ -458,6 +459,7 @@ impl Context {
         ReadMarks {
             stale: Some(true),
             as_of: Some(as_of),
+            catching_up: problems::catching_up(&self.cluster),
             missing_your_write: missing.then_some(true),
             ..ReadMarks::default()
         }

@@ -7,6 +7,7 @@ use std::time::Duration;
 use nexus_contract::{ApiError, ErrorCode, Hint, Listing, ReadMarks};
 use nexus_domain::rejection::EntityKind;
 use nexus_domain::{Rejection, RequestId, rooms};
+use nexus_node_format::health::stale_cause;
 use nexus_node_format::time::local_times;
 use nexus_raft::{ProposeError, ReadError};
 
@@ -250,9 +251,10 @@ pub fn not_found_as_of(
         return not_found(field, what, hint);
     }
     let as_of = local_times(marks.as_of.as_deref().unwrap_or("an unknown time"));
+    let cause = stale_cause(marks.catching_up);
     let text = format!(
-        "{what} is not known on this machine (as of {as_of}), but it may be new, because no \
-         majority of the machines is reachable: try again later"
+        "{what} is not known on this machine (as of {as_of}), but it may be new, because {cause}: \
+         try again later"
     );
     ApiError::new(ErrorCode::NoQuorum, text).with_field(field).with_hint(hint).with_retry_after(1)
 }

@@ -17,7 +17,7 @@ pub use actions::send_actions;
 pub use flush::send_queued;
 use nexus_contract::chat::Category;
 use nexus_contract::outbox::QueuedAction;
-use nexus_contract::{ApiError, ErrorCode};
+use nexus_contract::{ApiError, CatchingUp, ErrorCode};
 use nexus_domain::cluster::member;
 use nexus_domain::command::mail::MailCommand;
 use nexus_domain::command::{self, ChatCommand};
@@ -382,10 +382,16 @@ fn into_command(category: Category) -> command::Category {
 }
 
 /// Describes when a queued message will be sent.
-pub fn when_sent(queued: &QueuedMessage) -> String {
+pub fn when_sent(queued: &QueuedMessage, catching_up: Option<CatchingUp>) -> String {
+    let condition = match catching_up {
+        Some(CatchingUp { applied, target }) => {
+            format!("this machine has caught up (it has applied {applied} of {target} changes)")
+        }
+        None => "a majority of the machines is reachable".to_owned(),
+    };
     format!(
-        "as soon as a majority of the machines is reachable. Until then it waits on this machine, \
-         and `nexus inbox --discard {}` withdraws it",
+        "as soon as {condition}. Until then it waits on this machine, and `nexus inbox --discard \
+         {}` withdraws it",
         queued.number
     )
 }

@@ -1,13 +1,24 @@
-//! The members that are refused, stuck, in disagreement or forked. `status`, `doctor` and the Inbox
-//! share these texts, and a cluster that has one is not called healthy.
+//! The members that are refused, stuck, behind, in disagreement or forked. `status`, `doctor` and
+//! the Inbox share these texts, and a cluster that has one is not called healthy.
 
-use nexus_node_format::join_names;
-use nexus_raft::{Difference, Status};
+use nexus_contract::CatchingUp;
+use nexus_node_format::{health, join_names};
+use nexus_raft::{Cluster, Difference, Status};
 
 const REMOVAL_WARNING: &str = "this machine seems to have been removed from the cluster. To \
                                continue alone, run `nexus leave`. To rejoin, run `nexus invite` on \
                                another machine, and then the printed command here, with --discard \
                                added";
+
+/// Returns this machine's progress if it is catching up.
+pub fn catching_up(cluster: &Cluster) -> Option<CatchingUp> {
+    cluster.catching_up().map(|it| CatchingUp { applied: it.applied, target: it.target })
+}
+
+/// Returns why a read was stale.
+pub fn stale_cause(cluster: &Cluster) -> String {
+    health::stale_cause(catching_up(cluster))
+}
 
 /// Returns whether only a refusal shows this machine's removal, because it was offline then. A
 /// member that has missed its join would refuse it in the same way.

@@ -2,6 +2,7 @@
 
 mod upgrades;
 
+use nexus_contract::CatchingUp;
 use nexus_contract::http::{ClusterView, MemberState, MemberView, OutageView, Role};
 
 use crate::join_names;
@@ -59,6 +60,13 @@ pub fn summary(view: &ClusterView) -> (HealthLevel, String) {
     if !view.problems.is_empty() {
         let text = "Writes work, but not all machines have the same data.";
         return (HealthLevel::Fair, text.to_owned());
+    }
+    if let Some(CatchingUp { applied, target }) = view.catching_up {
+        let text = format!(
+            "Catching up: this machine has applied {applied} of {target} changes. Until it has \
+             all, its reads are out of date, and its writes are slow or queued."
+        );
+        return (HealthLevel::Fair, text);
     }
     if let Some(text) = upgrades::summary(view) {
         return (HealthLevel::Fair, text);
@@ -167,7 +175,17 @@ pub fn is_blocked_by_problem(view: &ClusterView) -> bool {
     view.stale == Some(true) && !view.problems.is_empty()
 }
 
-/// Returns a warning if writes are blocked, or if one more failure would block them.
+/// Returns why a machine could not confirm that its data is current.
+pub fn stale_cause(catching_up: Option<CatchingUp>) -> String {
+    match catching_up {
+        Some(CatchingUp { applied, target }) => {
+            format!("this machine is catching up, and has applied {applied} of {target} changes")
+        }
+        None => "no majority of the machines is reachable".to_owned(),
+    }
+}
+
+/// Returns a warning if writes are blocked or slow, or if one more failure would block them.
 pub fn availability_warning(view: &ClusterView) -> Option<String> {
     let (up, offline) = voters(view);
     if is_blocked_by_problem(view) {
@@ -179,6 +197,9 @@ pub fn availability_warning(view: &ClusterView) -> Option<String> {
             blocked_cause(view, &offline),
             join_names(&offline, "and")
         ));
+    }
+    if view.catching_up.is_some() {
+        return Some(stale_cause(view.catching_up));
     }
 
     let critical = Some(Tolerance::of(view)?.critical()).filter(|names| !names.is_empty())?;
@@ -336,6 +357,7 @@ mod tests {
             seems_removed: false,
             outdated: Vec::new(),
             is_waiting: false,
+            catching_up: None,
             stale: None,
             as_of: None,
             time_ahead_millis: 0,
@@ -407,6 +429,18 @@ mod tests {
             assert_eq!(summary(&view), (level, text.to_owned()));
             assert_eq!(describe_tolerance(&view).unwrap_or_default(), can_go, "{text}");
         }
+    }
+
+    #[test]
+    fn machine_that_is_catching_up_is_not_healthy() {
+        let current = cluster(0, &[("desk", Role::Voter, MemberState::Up)]);
+        let catching_up = Some(CatchingUp { applied: 900, target: 202_000 });
+        let view = ClusterView { catching_up, ..current };
+
+        let (level, text) = summary(&view);
+
+        assert_eq!((level, outage(&view, true)), (HealthLevel::Fair, None));
+        assert!(text.starts_with("Catching up: this machine has applied 900 of 202000"), "{text}");
     }
 
     #[test]

@@ -13,6 +13,7 @@ use nexus_node_coding::Agents;
 use nexus_node_config::Config;
 use nexus_node_core::Context;
 use nexus_node_core::presence::Presence;
+use nexus_node_format::health::stale_cause;
 use nexus_node_format::to_u64;
 use nexus_node_notify::Notifier;
 use nexus_node_tools::dispatch::Tools;
@@ -117,6 +118,10 @@ impl Node {
 
     /// Returns the error for `/ready`, or `None` if this node can read and write.
     pub fn readiness_error(&self) -> Option<ApiError> {
+        if let Some(progress) = nexus_node_core::problems::catching_up(&self.cluster) {
+            let text = format!("{}; reads may be out of date", stale_cause(Some(progress)));
+            return Some(ApiError::new(ErrorCode::Starting, text).with_retry_after(1));
+        }
         if !self.ready.load(Ordering::Acquire) {
             let text = "the node has not reached a majority of the machines since it started; \
                         reads may be out of date";

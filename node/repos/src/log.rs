@@ -164,7 +164,7 @@ pub(crate) async fn read_confirmed<T: Send>(
 ) -> Result<T, RepoError> {
     let fresh = cluster.read(query).await?;
     if fresh.stale.is_some() {
-        return Err(RepoError::Unavailable("no majority of the machines is reachable".to_owned()));
+        return Err(RepoError::Unavailable(nexus_node_core::problems::stale_cause(cluster)));
     }
     Ok(fresh.value)
 }

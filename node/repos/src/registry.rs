@@ -237,6 +237,10 @@ impl Registry {
     /// Returns the added repositories, as confirmed by a quorum.
     async fn current_entries(&self) -> Result<Vec<Entry>, ApiError> {
         let fresh = self.context.read(|view| Entry::all(view)).await?;
+        if fresh.stale.is_some() && self.context.cluster.catching_up().is_some() {
+            let cause = nexus_node_core::problems::stale_cause(&self.context.cluster);
+            return Err(ApiError::new(ErrorCode::NoQuorum, cause).with_retry_after(1));
+        }
         if fresh.stale.is_some() {
             let text = "no majority of the machines is reachable, so this machine cannot confirm \
                         the current state of repositories";

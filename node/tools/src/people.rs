@@ -225,7 +225,7 @@ pub fn unsent_in(context: &Context, person: &str, meeting: Option<&str>) -> Vec<
 
 /// Converts a queued direct message; `None` if it is addressed to a room.
 fn queued_message(context: &Context, message: &QueuedMessage) -> Option<DirectMessageView> {
-    let receipt = queued_view(message);
+    let receipt = queued_view(message, nexus_node_core::problems::catching_up(&context.cluster));
     let to = recipient_of(message);
     let find = |view: &View<'_>| {
         Ok(caller_row(view, &to)?.or(by_name(view, &to)?).map(|row| (row.id, row.name)))

@@ -150,8 +150,12 @@ fn warnings(visit: &Visit<'_>) -> Markup {
     // The Machines page explains an outage itself.
     let is_machines_page = visit.address.parts() == ["machines"];
     let outage = if is_machines_page { None } else { visit.node().readiness_error() };
+    let catching_up = if outage.is_some() { visit.node().cluster.catching_up() } else { None };
     html! {
-        @if let Some(reason) = outage {
+        @if let Some(progress) = catching_up {
+            @let text = crate::strings::machines::catching_up(progress.applied, progress.target);
+            (ui::callout(Tone::Attention, &html! { (text) }))
+        } @else if let Some(reason) = outage {
             @let why = crate::reasons::plain(&reason.to_string());
             div role="alert" {
                 (ui::callout(Tone::Danger, &html! {

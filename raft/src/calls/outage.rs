@@ -5,6 +5,7 @@ use std::time::Duration;
 
 use nexus_domain::{NodeId, cluster};
 
+use crate::calls::catching_up::CatchUp;
 use crate::core::Core;
 use crate::messages::status::{Conflict, Status};
 
@@ -29,6 +30,11 @@ impl Core {
         }
         if let Some(refusal) = self.reach.refusal() {
             return format!("another member refuses this node: {}", refusal.text);
+        }
+        if let Some(CatchUp { applied, target }) = self.catching_up() {
+            return format!(
+                "this machine is catching up, and has applied {applied} of {target} changes"
+            );
         }
 
         let members = self.state.view(|view| cluster::members(view)).unwrap_or_default();

@@ -2,6 +2,9 @@
 
 use std::time::Duration;
 
+use nexus_rt::boxed;
+
+use crate::calls::catching_up::CatchUp;
 use crate::cluster::Cluster;
 use crate::peers::pauses::Pause;
 
@@ -19,6 +22,20 @@ impl Cluster {
             return None;
         }
         Some(core.outage_reason())
+    }
+
+    /// Returns this node's progress if it reaches its cluster, but lacks committed entries for
+    /// longer than a moment. It uses only local knowledge, and makes no calls.
+    #[must_use]
+    pub fn catching_up(&self) -> Option<CatchUp> {
+        self.core.catching_up()
+    }
+
+    /// Waits a moment until this node has applied the index in a leader's status, and returns its
+    /// progress if it has not.
+    #[boxed]
+    pub async fn catch_up_to(&self, index: u64) -> Option<CatchUp> {
+        self.core.catch_up_to(index).await
     }
 
     /// Returns whether this node applies no entries until its cluster is converted to its rules.

@@ -39,6 +39,8 @@ const ECHOES_MAX: usize = 16;
 /// The shortest sleep that is noticed. On a busy machine, some time may pass between reading one
 /// clock and the other.
 const SLEEP_MIN: Duration = Duration::from_millis(500);
+/// The time for which a node must lack committed entries before it counts as catching up.
+const BEHIND_MIN: Duration = Duration::from_secs(1);
 /// The file that holds the freshness at the last clean shutdown.
 const FRESHNESS_FILE: &str = "known";
 
@@ -123,6 +125,8 @@ struct Facts {
     known: Option<u64>,
     /// The remaining facts, ordered by both index and time.
     waiting: VecDeque<Fact>,
+    /// The time since which some fact has been waiting.
+    waiting_since: Option<Instant>,
 }
 
 impl Facts {
@@ -224,7 +228,24 @@ impl Freshness {
         let mut facts = lock(&self.facts);
         // Consume the applied facts first, to make room.
         facts.known(self.progress.applied.borrow().index());
+        if facts.waiting.is_empty() {
+            facts.waiting_since = Some(Instant::now());
+        }
         facts.learn(fact);
+    }
+
+    /// Returns the highest index that is known to be committed, if the state is not just a moment
+    /// short of it.
+    pub(crate) fn catch_up_target(&self) -> Option<u64> {
+        let mut facts = lock(&self.facts);
+        let known = facts.known(self.progress.applied.borrow().index());
+        let target = facts.waiting.back()?.index;
+
+        // Under load, some fact always waits, but the state is still recent.
+        let age = |millis| Duration::from_millis(self.clock.boot_millis().saturating_sub(millis));
+        let is_outdated = known.is_none_or(|millis| age(millis) >= BEHIND_MIN);
+        let has_waited = facts.waiting_since.is_some_and(|since| since.elapsed() >= BEHIND_MIN);
+        (is_outdated && has_waited).then_some(target)
     }
 
     /// Returns the wall-clock time up to which any view of the state that is taken from now on is

@@ -145,6 +145,11 @@ impl Cluster {
         Some((entry_id(entry.log_id), crc32c::crc32c(&encode(&WireEntry::from(&entry)))))
     }
 
+    /// Stops or resumes applying entries, which this node still stores.
+    pub fn stall(&self, is_stalled: bool) {
+        self.core.progress.stalled.send_replace(is_stalled);
+    }
+
     /// Purges the log up to the newest snapshot, as upkeep does with a log over its size limit.
     pub async fn purge_log(&self) {
         let upto = self.storage().snapshot;

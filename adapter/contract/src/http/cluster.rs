@@ -8,6 +8,7 @@ use serde_json::{Map, Value};
 
 use super::Body;
 use crate::board::Wait;
+use crate::marks::CatchingUp;
 use crate::schema;
 
 /// A member's role in Raft.
@@ -66,7 +67,8 @@ pub struct MemberView {
     /// The name of the person who owns it, if it has an owner.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub owner: Option<String>,
-    /// What follows if it goes offline now. Absent if it is offline, or no leader has confirmed it.
+    /// What follows if it goes offline now. Absent if it is offline, no leader has confirmed it, or
+    /// the answering machine is catching up.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub if_offline: Option<IfOffline>,
     /// Its link with the leader. Absent for the leader, and once it counts as offline.
@@ -169,6 +171,9 @@ pub struct ClusterView {
     /// True if the answering machine is upgraded, and waits for the conversion of the cluster.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub is_waiting: bool,
+    /// The progress of the answering machine, while it lacks changes that the cluster has.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub catching_up: Option<CatchingUp>,
     /// True if it is this node's own view.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub stale: Option<bool>,

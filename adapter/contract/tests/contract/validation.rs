@@ -317,6 +317,7 @@ fn results_fit_their_schemas_with_and_without_marks() {
     let marks = ReadMarks {
         stale: Some(true),
         as_of: Some("2026-12-01T03:05:00.000Z".into()),
+        catching_up: Some(nexus_contract::CatchingUp { applied: 5, target: 9 }),
         cursor_moved: Some(false),
         missing_your_write: Some(true),
         next: Some("Read again with offset 40000".into()),

@@ -136,6 +136,7 @@ mod tests {
             seems_removed: false,
             outdated: Vec::new(),
             is_waiting: false,
+            catching_up: None,
             away_until: None,
             always_on: None,
             newest_writes: Vec::new(),

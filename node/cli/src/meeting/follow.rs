@@ -27,7 +27,8 @@ const UNREACHABLE_MAX: Duration = Duration::from_secs(120);
 const PAGE: u32 = 100;
 
 const PAUSED: &str = "Paused until the person who started the meeting runs `nexus resume`.";
-const NO_MAJORITY: &str = "Waiting for a majority of the machines: see `nexus status`.";
+const NOT_IN_SYNC: &str =
+    "Waiting until this machine is in sync with the others: see `nexus status`.";
 const NO_NODE: &str = "Waiting for nexus on this machine, which does not answer.";
 
 /// The part of a meeting that was shown.
@@ -68,7 +69,7 @@ impl Progress {
         if meeting.agenda.as_ref().is_some_and(|agenda| agenda.paused) {
             members = vec![PAUSED.to_owned()];
         }
-        self.show_waits(if is_stale { vec![NO_MAJORITY.to_owned()] } else { members }, out);
+        self.show_waits(if is_stale { vec![NOT_IN_SYNC.to_owned()] } else { members }, out);
         Ok(meeting)
     }
 
@@ -95,7 +96,7 @@ pub(super) async fn follow(caller: &CallerArgs, id: &str, out: &mut Out) -> Resu
                     && answered.elapsed() < UNREACHABLE_MAX =>
             {
                 let is_down = Exit::of(error.code) == Exit::NotReachable;
-                progress.show_waits(vec![if is_down { NO_NODE } else { NO_MAJORITY }.into()], out);
+                progress.show_waits(vec![if is_down { NO_NODE } else { NOT_IN_SYNC }.into()], out);
             }
             Err(failure) => return Err(failure),
         }

@@ -4,7 +4,8 @@
 //! the cluster, and serves as the short id.
 
 use nexus_contract::meetings::{ListMeetings, ListMeetingsInput, Meeting};
-use nexus_contract::{ApiError, ErrorCode, Hint, Listing, limits, spelling};
+use nexus_contract::{ApiError, CatchingUp, ErrorCode, Hint, Listing, limits, spelling};
+use nexus_node_format::health::stale_cause;
 pub(crate) use nexus_node_format::meetings::short_id;
 use serde_json::Value;
 
@@ -53,24 +54,27 @@ pub(super) async fn find(
         }
         if input.before.is_none() {
             let is_stale = result.get("stale").and_then(Value::as_bool) == Some(true);
-            return Ok(by_topic(&others, given, is_stale)?.clone());
+            let stale = is_stale.then(|| stale_cause(CatchingUp::of(&result)));
+            return Ok(by_topic(&others, given, stale.as_deref())?.clone());
         }
     }
 }
 
-fn by_topic<'a>(all: &'a [Meeting], given: &str, is_stale: bool) -> Result<&'a Meeting, ApiError> {
+/// Finds a meeting by its topic. `stale` is the reason if the list may lack new meetings.
+fn by_topic<'a>(
+    all: &'a [Meeting],
+    given: &str,
+    stale: Option<&str>,
+) -> Result<&'a Meeting, ApiError> {
     let topic = given.to_lowercase();
     let matching: Vec<_> = all.iter().filter(|it| it.topic.to_lowercase() == topic).collect();
     match matching.as_slice() {
         [only] => Ok(*only),
-        [] if is_stale => {
-            let text = format!(
-                "meeting {given:?} is not known on this machine, and no majority of the machines \
-                 is reachable"
-            );
-            Err(ApiError::new(ErrorCode::NoQuorum, text))
-        }
         [] => {
+            if let Some(cause) = stale {
+                let text = format!("meeting {given:?} is not known on this machine, and {cause}");
+                return Err(ApiError::new(ErrorCode::NoQuorum, text));
+            }
             let hint = match spelling::nearest(given, all.iter().map(|it| it.topic.as_str())) {
                 Some(nearest) => Hint::text(format!("did you mean {nearest:?}?")),
                 None => Listing::Meetings.into(),

@@ -29,6 +29,7 @@ const STATUS_INTERVAL: Duration = Duration::from_secs(2);
 enum Delay {
     Queued,
     NoMajority,
+    CatchingUp,
     NodeUnreachable,
     Person,
     NeedsApproval,
@@ -40,6 +41,7 @@ impl Delay {
         match self {
             Self::Queued => "the message is queued until a majority of the machines is reachable",
             Self::NoMajority => "no majority of the machines is reachable",
+            Self::CatchingUp => "this machine is catching up: see `nexus status`",
             Self::NodeUnreachable => "the node does not answer",
             Self::Person => "the message is in their inbox",
             Self::NeedsApproval => "the agent needs an approval",
@@ -59,7 +61,7 @@ impl Delay {
     /// Returns the code of a timeout. `no_quorum` would claim that the message is never delivered.
     fn code(self) -> ErrorCode {
         match self {
-            Self::Queued | Self::NoMajority => ErrorCode::UnknownOutcome,
+            Self::Queued | Self::NoMajority | Self::CatchingUp => ErrorCode::UnknownOutcome,
             Self::NodeUnreachable => ErrorCode::NodeUnreachable,
             Self::Person | Self::NeedsApproval | Self::Agent { .. } => ErrorCode::Conflict,
         }
@@ -149,7 +151,9 @@ impl<'a> Wait<'a> {
             let text = format!("the queued message to {} failed: {why}", self.name);
             return Err(ApiError::new(ErrorCode::Conflict, text).into());
         }
-        if receipt.state == Receipt::Queued {
+        if result.contains_key("catchingUp") {
+            self.delay = Delay::CatchingUp;
+        } else if receipt.state == Receipt::Queued {
             self.delay = Delay::Queued;
         } else if result.get("stale") == Some(&Value::Bool(true)) {
             self.delay = Delay::NoMajority;

@@ -287,6 +287,7 @@ mod tests {
             seems_removed: false,
             outdated: Vec::new(),
             is_waiting: false,
+            catching_up: None,
             stale: (up < quorum).then_some(true),
             as_of: None,
             time_ahead_millis: 0,

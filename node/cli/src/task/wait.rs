@@ -214,7 +214,11 @@ impl Follower<'_> {
         let is_stale = json.get("stale").is_some_and(|stale| stale == true);
         self.timeout_code = if is_stale { ErrorCode::UnknownOutcome } else { ErrorCode::Conflict };
         if is_stale {
-            self.tell(id, "Waiting for a majority of the machines: see `nexus status`.", out);
+            let text = match json.get("catchingUp") {
+                Some(_) => "Waiting for this machine to catch up: see `nexus status`.",
+                None => "Waiting for a majority of the machines: see `nexus status`.",
+            };
+            self.tell(id, text, out);
             return Ok(None);
         }
         if task.schedule.is_some() || task.situation() == Situation::ToDo {

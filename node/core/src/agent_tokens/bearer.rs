@@ -16,7 +16,7 @@ use nexus_raft::View;
 use nexus_rt::{boxed, next_aligned_tick};
 
 use super::{hash, now};
-use crate::{Context, errors};
+use crate::{Context, errors, problems};
 
 /// The interval at which an open request checks for an expiry or the loss of the quorum.
 const POLL_INTERVAL: Duration = Duration::from_secs(1);
@@ -130,7 +130,7 @@ impl Bearer {
         let is_current =
             self.is_run || Box::pin(context.read(|_view| Ok(()))).await?.stale.is_none();
         self.check(context)?;
-        if is_current { Ok(()) } else { Err(no_quorum()) }
+        if is_current { Ok(()) } else { Err(no_quorum(context)) }
     }
 
     /// Like [`Self::confirm`], but trusts the local state while this node hears from a leader. This
@@ -184,7 +184,7 @@ async fn find(context: &Context, hash: &str) -> Result<Token, ApiError> {
     }
     let fresh = Box::pin(context.read(query)).await?;
     let is_stale = fresh.stale.is_some();
-    fresh.value.ok_or_else(|| if is_stale { no_quorum() } else { unknown() })
+    fresh.value.ok_or_else(|| if is_stale { no_quorum(context) } else { unknown() })
 }
 
 fn unauthorized(text: impl std::fmt::Display) -> ApiError {
@@ -198,8 +198,11 @@ fn unknown() -> ApiError {
     )
 }
 
-fn no_quorum() -> ApiError {
-    let text = "this node cannot check the agent token, because no majority of the machines is \
-                reachable: use another node, or retry later; nothing was done";
+fn no_quorum(context: &Context) -> ApiError {
+    let text = format!(
+        "this node cannot check the agent token, because {}: use another node, or retry later; \
+         nothing was done",
+        problems::stale_cause(&context.cluster)
+    );
     ApiError::new(ErrorCode::NoQuorum, text).with_retry_after(1)
 }

@@ -85,7 +85,8 @@ impl Context {
             return Err(error.to_api_error().into());
         }
         let why = nexus_rt::error_chain(&error);
-        let text = format!("no majority is reachable, and the change cannot be queued: {why}");
+        let cause = crate::problems::stale_cause(&self.cluster);
+        let text = format!("{cause}, and the change cannot be queued: {why}");
         Err(ApiError::new(ErrorCode::UnknownOutcome, text).into())
     }
 

@@ -210,8 +210,8 @@ impl AssetRequest {
 pub async fn check_project_exists(context: &Context, path: &AssetPath) -> Result<(), ApiError> {
     let fresh = context.read(|view| project_exists(view, &path.project)).await?;
     if fresh.stale.is_some() {
-        let text = "no majority of the machines is reachable, so uploads are refused; nothing was \
-                    stored";
+        let cause = nexus_node_core::problems::stale_cause(&context.cluster);
+        let text = format!("{cause}, so uploads are refused; nothing was stored");
         let error = ApiError::new(ErrorCode::NoQuorum, text).with_hint(Listing::Machines);
         return Err(error.with_retry_after(2));
     }

@@ -70,7 +70,7 @@ pub(crate) async fn send_message(
         posted.map_err(|error| explain_error(error, meeting_id.as_deref().unwrap_or_default()))?;
     let committed = match posted {
         Posted::Sent(committed) => committed,
-        Posted::Queued(queued) => return queued_output(&queued, identity),
+        Posted::Queued(queued) => return queued_output(context, &queued, identity),
     };
 
     gates::check_passed(context, &call.require_caller()?.id, &committed).await?;
@@ -146,13 +146,14 @@ fn room_not_found(marks: &ReadMarks, id: &str) -> ApiError {
 }
 
 /// Returns the output for a queued message.
-fn queued_output(queued: &QueuedMessage, identity: Identity) -> ToolResult {
+fn queued_output(context: &Context, queued: &QueuedMessage, identity: Identity) -> ToolResult {
     let meeting_id = match &queued.to {
         Address::Meeting(id) => Some(id.clone()),
         Address::Conversation(_) | Address::Answer(_) | Address::Global | Address::Default => None,
     };
     let room =
         meeting_id.as_ref().map_or("the global chat".to_owned(), |id| format!("meeting {id}"));
+    let when = when_sent(queued, nexus_node_core::problems::catching_up(&context.cluster));
     ReadMarks::default().stamp(&SendMessageOutput {
         ok: true,
         sent_to: if meeting_id.is_some() { Room::Meeting } else { Room::Global },
@@ -162,7 +163,7 @@ fn queued_output(queued: &QueuedMessage, identity: Identity) -> ToolResult {
         identity,
         current_proposal_id: None,
         undecided: None,
-        message: format!("The message to {room} will be posted {}.", when_sent(queued)),
+        message: format!("The message to {room} will be posted {when}."),
     })
 }
 
@@ -487,20 +488,22 @@ async fn peek(
     let is_stale = fresh.stale.is_some();
     let (source, found) = fresh.value;
     let messages = found.ok_or_else(|| source.not_found(&marks))?;
+    let cause = match marks.catching_up {
+        Some(_) => "This machine is catching up",
+        None => "No majority of the machines is reachable",
+    };
     let note = match &messages {
-        Some(_) => {
-            "No majority of the machines is reachable. These are the messages that this machine \
-             has, and they will be shown again."
-        }
-        None => {
-            "No majority of the machines is reachable, and you have not read here before. Use \
-             latest or afterId for older messages."
-        }
+        Some(_) => format!(
+            "{cause}. These are the messages that this machine has, and they will be shown again."
+        ),
+        None => format!(
+            "{cause}, and you have not read here before. Use latest or afterId for older messages."
+        ),
     };
     marks.cursor_moved = Some(false);
     let identity = Some(caller.identity());
     let messages = messages.unwrap_or_default();
-    let output = source.output(ReadMode::Unread, identity, messages, Some(note.to_owned()));
+    let output = source.output(ReadMode::Unread, identity, messages, Some(note));
     Ok((marks.stamp(&output)?, is_stale))
 }
 

@@ -173,7 +173,7 @@ fn queued_output(context: &Context, queued: &QueuedMessage) -> ToolResult {
     let delivery = if can_read && (is_home || is_active) {
         "without waiting for the other machines, because the recipient is on this one".to_owned()
     } else {
-        when_sent(queued)
+        when_sent(queued, nexus_node_core::problems::catching_up(&context.cluster))
     };
     ReadMarks::default().stamp(&SentOutput {
         message_id: queued.id(),

@@ -5,7 +5,7 @@ use std::cmp::Reverse;
 use nexus_contract::http::{ReceiptList, ReceiptView};
 use nexus_contract::mail::Receipt;
 use nexus_contract::receipts::ReceiptsInput;
-use nexus_contract::{ApiError, CallerId as _, ErrorCode, Listing, ReadMarks, ids};
+use nexus_contract::{ApiError, CallerId as _, CatchingUp, ErrorCode, Listing, ReadMarks, ids};
 use nexus_domain::mail::{self, ReceiptState};
 use nexus_domain::{Fault, conversations, limits};
 use nexus_node_core::caller::CallerState;
@@ -79,15 +79,18 @@ async fn find(context: &Context, call: &Call<'_>, query: &ReceiptQuery) -> ToolR
     }
     let queued: Vec<_> = senders.iter().flat_map(|id| context.outbox.of(id)).collect();
 
+    let catching_up = nexus_node_core::problems::catching_up(&context.cluster);
+
     // A queued message's id refers to the log's copy once the message was sent.
     let named = query.message.as_deref();
     let queued_one = named.and_then(|id| queued.iter().find(|message| message.id() == id));
     let sent_as = match queued_one.map(|message| (message, &message.end)) {
         Some((_, Some(End::Sent { message }))) => Some(*message),
         Some((message, _)) => {
-            let mut receipts = vec![queued_view(message)];
+            let mut receipts = vec![queued_view(message, catching_up)];
             local_mail::update_receipts(&context.outbox, &message.from.id, &mut receipts);
-            return ReadMarks::default().stamp(&ReceiptList { receipts });
+            let marks = ReadMarks { catching_up, ..ReadMarks::default() };
+            return marks.stamp(&ReceiptList { receipts });
         }
         None => None,
     };
@@ -124,7 +127,8 @@ async fn find(context: &Context, call: &Call<'_>, query: &ReceiptQuery) -> ToolR
     let unsent = queued
         .iter()
         .filter(|message| is_first_page && !matches!(message.end, Some(End::Sent { .. })));
-    let mut receipts: Vec<_> = unsent.map(queued_view).chain(fresh.value).take(limit).collect();
+    let mut receipts: Vec<_> =
+        unsent.map(|it| queued_view(it, catching_up)).chain(fresh.value).take(limit).collect();
     for sender in &senders {
         local_mail::update_receipts(&context.outbox, sender, &mut receipts);
     }
@@ -160,11 +164,11 @@ fn receipt_view(receipt: &mail::Receipt) -> ReceiptView {
 }
 
 /// Returns the receipt of a message that was queued on this machine, and not sent from there.
-pub(crate) fn queued_view(message: &QueuedMessage) -> ReceiptView {
+pub(crate) fn queued_view(message: &QueuedMessage, catching_up: Option<CatchingUp>) -> ReceiptView {
     let (state, note) = match &message.end {
         _ if message.was_read() => (Receipt::Taken, "it was read on this machine".to_owned()),
         None | Some(End::Sent { .. }) => {
-            (Receipt::Queued, format!("it will be sent {}", when_sent(message)))
+            (Receipt::Queued, format!("it will be sent {}", when_sent(message, catching_up)))
         }
         Some(End::Discarded) => (Receipt::Refused, "it was discarded on this machine".to_owned()),
         Some(End::Refused { why }) => (Receipt::Refused, format!("it was not sent: {why}")),

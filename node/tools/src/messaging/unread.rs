@@ -173,8 +173,8 @@ fn is_unknown(taken: &Taken) -> bool {
 /// Returns the error for the retry of a read that has moved the cursor. A preview would leave out
 /// its messages.
 fn cannot_repeat() -> ApiError {
-    let text = "this read has taken its messages, but no majority of the machines is reachable to \
-                return them: read again later, on this machine";
+    let text = "this read has taken its messages, but cannot return them until this machine is in \
+                sync with the others: read again later, on this machine";
     ApiError::new(ErrorCode::NoQuorum, text).with_retry_after(1)
 }
 

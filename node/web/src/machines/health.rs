@@ -36,6 +36,10 @@ pub(super) fn headline(cluster: &ClusterView) -> (Tone, String) {
         return (Tone::Danger, strings::writes_blocked().to_owned());
     }
 
+    if let Some(progress) = cluster.catching_up {
+        return (Tone::Attention, strings::catching_up(progress.applied, progress.target));
+    }
+
     let silent: Vec<_> = cluster.members.iter().filter(|member| member.is_silent()).collect();
     if !silent.is_empty() {
         let names = ui::listed(silent.iter().map(|member| member.name.as_str()));

@@ -4,6 +4,8 @@
 catalogue! {
     all_online(count) = "{count} machine online", "{count} machines online", "{count} 台机器在线";
     online_of(online, count) = "{online} of {count} machines online", "{count} 台机器中 {online} 台在线";
+    catching_up(applied, target) = "This machine is catching up: {applied} of {target} changes",
+        "本机正在同步：已应用 {applied} 项更改，共 {target} 项";
     writes_blocked = "Changes cannot be saved", "无法保存更改";
     outage_works = "Still works", "仍可使用";
     outage_reads = "Reading this machine's copy of the data", "读取本机的数据副本";

@@ -65,6 +65,7 @@ impl Coverage {
         let marks = ReadMarks {
             stale: Some(true),
             as_of: Some(TIME.into()),
+            catching_up: Some(nexus_contract::CatchingUp { applied: 5, target: 9 }),
             cursor_moved: Some(false),
             missing_your_write: Some(true),
             next: Some("Read again with offset 40000".into()),

@@ -103,7 +103,7 @@ fn requests(news: &News) -> impl Iterator<Item = String> {
 /// Formats a notice about the conversation's queued messages that could not be sent.
 pub(super) fn unsent(messages: &[QueuedMessage]) -> Option<String> {
     let line = |message: &QueuedMessage| {
-        let view = receipts::queued_view(message);
+        let view = receipts::queued_view(message, None);
         let why = view.note.unwrap_or_default();
         format!(
             "The message {} to {}, queued at {}, has failed: {}.",
