@@ -22,7 +22,7 @@ pub use wait::{LandingWait, Wait, WorkerError, WorkerWait};
 
 use crate::limits;
 use crate::marks::is_false;
-use crate::schema::{KnownId, brief, listed_as};
+use crate::schema::{KnownId, brief, listed_as, may_be_empty};
 use crate::tasks::Task;
 use crate::tool::{Hints, Tool, ToolSpec};
 use crate::validate::Violation;
@@ -295,12 +295,13 @@ pub struct BoardInput {
     pub max_tokens: Option<u64>,
     /// For edit: the title.
     #[serde(default, skip_serializing_if = "Option::is_none")]
-    #[schemars(length(max = limits::TASK_TITLE_CHARS_MAX))]
+    #[schemars(length(min = 1, max = limits::TASK_TITLE_CHARS_MAX))]
     #[schemars(transform = brief)]
     pub title: Option<String>,
     /// For edit: the description.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     #[schemars(length(max = limits::MESSAGE_CHARS_MAX), transform = brief)]
+    #[schemars(transform = may_be_empty)]
     pub details: Option<String>,
     /// For edit: all acceptance criteria.
     #[serde(default, skip_serializing_if = "Option::is_none")]
@@ -308,28 +309,32 @@ pub struct BoardInput {
     pub criteria: Option<Vec<String>>,
     /// For edit: the idle timeout, such as 30m.
     #[serde(default, skip_serializing_if = "Option::is_none")]
-    #[schemars(length(max = limits::ID_CHARS_MAX), transform = brief)]
+    #[schemars(length(min = 1, max = limits::ID_CHARS_MAX), transform = brief)]
     #[schemars(transform = listed_as("Idle timeout."))]
     pub lease: Option<String>,
     /// For edit: the repository or folder name, until work begins; "" clears it.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     #[schemars(length(max = limits::LINE_CHARS_MAX))]
     #[schemars(transform = brief)]
+    #[schemars(transform = may_be_empty)]
     pub project: Option<String>,
     /// For edit: the coding agent that a worker must start; "" clears it.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     #[schemars(length(max = limits::ID_CHARS_MAX))]
     #[schemars(transform = brief)]
+    #[schemars(transform = may_be_empty)]
     pub agent: Option<String>,
     /// For edit: the model that this agent must use; "" clears it.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     #[schemars(length(max = limits::ID_CHARS_MAX))]
     #[schemars(transform = brief)]
+    #[schemars(transform = may_be_empty)]
     pub model: Option<String>,
     /// For edit: the machine that must run it; "" clears it.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     #[schemars(length(max = limits::ID_CHARS_MAX))]
     #[schemars(transform = brief)]
+    #[schemars(transform = may_be_empty)]
     pub machine: Option<String>,
     /// For edit: the labels that its machines must have; [] clears them.
     #[serde(default, skip_serializing_if = "Option::is_none")]
@@ -340,6 +345,7 @@ pub struct BoardInput {
     #[serde(default, skip_serializing_if = "Option::is_none")]
     #[schemars(length(max = limits::ID_CHARS_MAX))]
     #[schemars(transform = brief)]
+    #[schemars(transform = may_be_empty)]
     pub profile: Option<String>,
     /// For edit: the priority.
     #[serde(default, skip_serializing_if = "Option::is_none")]

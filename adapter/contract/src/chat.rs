@@ -274,14 +274,14 @@ fn expand_global(arguments: &mut Map<String, Value>) -> Result<(), Violation> {
     let Some(mut given) = arguments.remove("global") else { return Ok(()) };
     let schema = Map::from_iter([("type".to_owned(), "boolean".into())]);
     conversion::convert(&Keywords::of(&schema), &mut given);
-    if given.is_null() || given == false {
+    if given.is_null() || given == false || given == "" {
         return Ok(());
     }
     if given != true {
         return Err(Violation::new("global", "is not a boolean; give true or false"));
     }
     let named = ["meetingId", "meeting_id"].map(|key| arguments.remove(key));
-    if named.iter().flatten().any(|id| !id.is_null() && id != GLOBAL) {
+    if named.iter().flatten().any(|id| !id.is_null() && id != "" && id != GLOBAL) {
         return Err(Violation::new("global, meetingId", "both are given; give one of them"));
     }
     arguments.insert("meetingId".to_owned(), GLOBAL.into());

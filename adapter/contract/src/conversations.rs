@@ -7,6 +7,7 @@ use serde::{Deserialize, Serialize};
 
 use crate::CallerId as _;
 use crate::marks::is_false;
+use crate::schema::may_be_empty;
 use crate::text;
 use crate::tool::{Hints, Tool, ToolSpec};
 use crate::validate::Violation;
@@ -170,10 +171,12 @@ pub struct SetProfileInput {
     /// What you work on.
     #[schemars(length(max = crate::limits::NOTE_CHARS_MAX))]
     #[serde(skip_serializing_if = "Option::is_none")]
+    #[schemars(transform = may_be_empty)]
     pub note: Option<String>,
     /// "" resets it.
     #[schemars(length(max = crate::limits::TITLE_CHARS_MAX))]
     #[serde(skip_serializing_if = "Option::is_none")]
+    #[schemars(transform = may_be_empty)]
     pub title: Option<String>,
 }
 

@@ -84,6 +84,7 @@ pub mod newer_agents;
 pub mod notifications;
 pub mod outbox;
 pub mod pause;
+pub mod placeholders;
 pub mod principles;
 pub mod profiles;
 pub mod projects;

@@ -41,6 +41,14 @@ pub(crate) fn base64(schema: &mut Schema) {
     schema.insert(BASE64.into(), true.into());
 }
 
+/// Marks an optional text in which `""` has a meaning. In others, it counts as omitted.
+pub(crate) const MAY_BE_EMPTY: &str = "x-may-be-empty";
+
+/// Marks a schema as [`MAY_BE_EMPTY`].
+pub(crate) fn may_be_empty(schema: &mut Schema) {
+    schema.insert(MAY_BE_EMPTY.into(), true.into());
+}
+
 /// The key of the text that replaces a field's description in the list of tools; empty for none.
 /// `nexus call TOOL --help` shows the full description.
 const LISTED_AS: &str = "x-listed";
@@ -229,7 +237,7 @@ fn shorten(fields: &mut Map<String, Value>) {
     // Clients need no warning against negative numbers, empty texts or lists of thousands, and they
     // expect optional flags to be false.
     fields.retain(|key, value| match key.as_str() {
-        "maxItems" => false,
+        "maxItems" | MAY_BE_EMPTY => false,
         "minLength" | "minimum" => value.as_u64().is_none_or(|min| min > 1),
         "default" => *value != Value::Bool(false),
         "additionalProperties" => *value != Value::Bool(true),
@@ -292,6 +300,7 @@ fn simplify(schema: &mut Value, side: Side) {
         }
         fields.remove("maxItems");
         fields.remove(BRIEF);
+        fields.remove(MAY_BE_EMPTY);
         fields.remove(LISTED_AS);
     }
     collapse_enum(fields);

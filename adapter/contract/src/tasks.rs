@@ -15,7 +15,7 @@ use serde_json::{Map, Value};
 use crate::board::{Action, Priority, Situation, Stage, Work};
 use crate::limits;
 use crate::marks::is_false;
-use crate::schema::{KnownId, brief, no_description};
+use crate::schema::{KnownId, brief, may_be_empty, no_description};
 use crate::text;
 use crate::tool::{Hints, Tool, ToolSpec};
 use crate::validate::Violation;
@@ -307,6 +307,7 @@ pub struct UpdateTaskInput {
     /// The new text; an empty one deletes it.
     #[schemars(length(max = limits::MESSAGE_CHARS_MAX), transform = brief)]
     #[serde(skip_serializing_if = "Option::is_none")]
+    #[schemars(transform = may_be_empty)]
     pub text: Option<String>,
     /// The new state.
     #[serde(skip_serializing_if = "Option::is_none")]
@@ -318,10 +319,12 @@ pub struct UpdateTaskInput {
     /// The address of the result.
     #[schemars(length(max = limits::TASK_URI_BYTES_MAX), transform = brief)]
     #[serde(skip_serializing_if = "Option::is_none")]
+    #[schemars(transform = may_be_empty)]
     pub result_uri: Option<String>,
     /// The error message.
     #[schemars(length(max = limits::TASK_ERROR_BYTES_MAX), transform = brief)]
     #[serde(skip_serializing_if = "Option::is_none")]
+    #[schemars(transform = may_be_empty)]
     pub error_message: Option<String>,
     /// Replaces all keys.
     #[serde(skip_serializing_if = "Option::is_none")]

@@ -111,6 +111,11 @@ impl Place {
             || self.schema.get("pattern").is_some_and(|is| is == limits::ID_PATTERN)
     }
 
+    /// Returns whether an invalid `""` counts as omitted here.
+    fn ignores_placeholder(&self) -> bool {
+        self.need == Requirement::Optional && !self.path().starts_with("patch.")
+    }
+
     fn is_project_id(&self) -> bool {
         self.schema.get("pattern").is_some_and(|is| is == limits::PROJECT_ID_PATTERN)
     }
@@ -223,7 +228,10 @@ fn bad_values(place: &Place) -> Vec<BadValue> {
         bad.push((Value::Null, "is null"));
     }
     if place.schema.get("enum").is_some() {
-        bad.extend(["no such word", "", "ä"].map(|word| (json!(word), "is the string")));
+        bad.extend(["no such word", "ä"].map(|word| (json!(word), "is the string")));
+        if !place.ignores_placeholder() {
+            bad.push((json!(""), "is the string"));
+        }
     } else if place.has_type("string") {
         bad.extend(bad_texts(place));
     } else if place.has_type("integer") || place.has_type("number") {
@@ -238,7 +246,7 @@ fn bad_values(place: &Place) -> Vec<BadValue> {
 
 fn bad_texts(place: &Place) -> Vec<BadValue> {
     let mut bad = Vec::new();
-    if place.bound("minLength").is_some_and(|min| min > 0) {
+    if place.bound("minLength").is_some_and(|min| min > 0) && !place.ignores_placeholder() {
         bad.push((json!(""), "is empty"));
     }
     // Every text must have a limit, too.

@@ -2,10 +2,10 @@
 //!
 //! The schema is generated from the type, so validation matches what clients were shown. Unknown
 //! keys are dropped, as clients of all versions expect, unless the object forbids them; the result
-//! names them. An optional argument that is `null` counts as omitted, and a value of another type
-//! is converted if that is unambiguous (`conversion.rs`). Texts must not be blank or contain
-//! control characters ([`text`]). The error names every invalid field, its problem and the expected
-//! value. Nothing is executed before all arguments are valid.
+//! names them. An optional argument that is `null` or a placeholder counts as omitted, and a value
+//! of another type is converted if that is unambiguous (`conversion.rs`). Texts must not be blank
+//! or contain control characters ([`text`]). The error names every invalid field, its problem and
+//! the expected value. Nothing is executed before all arguments are valid.
 
 use std::fmt;
 
@@ -18,7 +18,7 @@ use crate::limits::{ID_PATTERN, NAME_PATTERN, PROJECT_ID_PATTERN, VIOLATIONS_SHO
 use crate::remarks::Remarks;
 use crate::schema::TOO_LONG_HINT;
 use crate::tool::{Tool, ToolSpec};
-use crate::{conversion, spelling, text};
+use crate::{conversion, placeholders, spelling, text};
 
 /// An invalid field.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
@@ -297,6 +297,9 @@ impl Checker {
                     is_known
                 });
             }
+        }
+        if self.kind == ValueKind::Arguments {
+            placeholders::remove(schema, fields);
         }
         for (key, schema) in known {
             match fields.get_mut(key) {

@@ -4,11 +4,11 @@ use std::time::Duration;
 
 use nexus_adapter::client::needs_own_node;
 use nexus_adapter::environment::has_agent_token;
-use nexus_contract::Tool;
 use nexus_contract::browsers::PERSON;
 use nexus_contract::http::ToolCall;
 use nexus_contract::meetings::{Invite, StartMeeting};
 use nexus_contract::outbox::QUEUED_FIELD;
+use nexus_contract::{Tool, placeholders};
 use nexus_node_config::{owner, value};
 use serde_json::{Map, Value};
 
@@ -74,6 +74,7 @@ impl PersonArgs {
             queue: self.may_queue,
             ..ToolCall::default()
         };
+        placeholders::refuse::<T>(&call.args)?;
         let node = local.node()?;
         let mut retries = 0..RATE_LIMIT_RETRIES;
         let result = loop {

@@ -9,7 +9,7 @@ use nexus_contract::http::ToolCall;
 use nexus_contract::inbox::Item;
 use nexus_contract::outbox::QUEUED_FIELD;
 use nexus_contract::tasks::Task;
-use nexus_contract::{ApiError, CallerId as _, ErrorCode, Tool};
+use nexus_contract::{ApiError, CallerId as _, ErrorCode, Tool, placeholders};
 use nexus_domain::{Fault, NodeId, Read};
 use nexus_node_coding::WatchTarget;
 use nexus_node_core::caller::display_name;
@@ -247,9 +247,11 @@ impl<'a> Visit<'a> {
         request: Option<String>,
         input: &T::Input,
     ) -> Result<ToolCall, ApiError> {
+        let args = json(input)?;
+        placeholders::refuse::<T>(&args)?;
         Ok(ToolCall {
             tool: T::NAME.to_owned(),
-            args: json(input)?,
+            args,
             conversation: Some(self.person.to_owned()),
             request_id: request,
             request_id_is_optional: true,

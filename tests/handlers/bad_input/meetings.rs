@@ -146,7 +146,7 @@ fn stance(active: &Value, closed: &Value, archived: &Value) -> Table {
             "an objection with an empty reason",
             object(""),
             InvalidArguments,
-            &["note: is empty; give the reason when the stance is object"],
+            &["note: is missing; give the reason when the stance is object"],
         )
         .row(
             "an objection of white space",

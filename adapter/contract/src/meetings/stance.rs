@@ -84,10 +84,8 @@ impl Tool for Stance {
     type Output = StanceOutput;
 
     fn check(input: &StanceInput) -> Result<(), Violation> {
-        let note = input.note.as_deref().unwrap_or_default();
-        if input.stance == Opinion::Object && note.is_empty() {
-            let problem = if input.note.is_none() { "is missing" } else { "is empty" };
-            let message = format!("{problem}; give the reason when the stance is object");
+        if input.stance == Opinion::Object && input.note.is_none() {
+            let message = "is missing; give the reason when the stance is object";
             return Err(Violation::new("note", message));
         }
         Ok(())

@@ -8,7 +8,7 @@ use std::collections::BTreeMap;
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 
-use crate::schema::{ProjectId, ShortText, brief, no_description};
+use crate::schema::{ProjectId, ShortText, brief, may_be_empty, no_description};
 use crate::validate::Violation;
 use crate::{ids, limits, text};
 
@@ -146,6 +146,7 @@ pub struct Manifest {
     /// The time of its last change, according to its owner.
     #[schemars(transform = no_description, with = "Option<ManifestText>")]
     #[serde(skip_serializing_if = "Option::is_none")]
+    #[schemars(transform = may_be_empty)]
     pub last_updated: Option<String>,
     /// Project ids to versions.
     #[schemars(with = "Option<BTreeMap<String, Version>>")]
@@ -155,6 +156,7 @@ pub struct Manifest {
     /// The gateways that it works with.
     #[schemars(transform = no_description, with = "Option<ManifestText>")]
     #[serde(skip_serializing_if = "Option::is_none")]
+    #[schemars(transform = may_be_empty)]
     pub gateway_compatibility: Option<String>,
     /// Features to versions.
     #[serde(rename = "api_versions", skip_serializing_if = "Option::is_none")]

@@ -106,7 +106,6 @@ fn ambiguous_values_are_refused() {
         ("get_task", json!({"taskId": true})),
         ("read_messages", json!({"latest": 1})),
         ("read_messages", json!({"count": "ten"})),
-        ("read_messages", json!({"count": ""})),
         ("create_task", json!({"metadata": "[1]"})),
         ("create_task", json!({"metadata": "{\"a\": 1, \"a\": 2}"})),
     ] {

@@ -6,4 +6,5 @@ mod families;
 mod golden;
 mod lenient;
 mod limits;
+mod placeholders;
 mod validation;

@@ -102,8 +102,9 @@ fn numbers_flags_and_related_fields_are_checked() {
         ),
         (
             "set_profile",
-            json!({"name": "", "note": "x".repeat(201), "title": "x".repeat(81)}),
-            "name: is empty; give a string of 1 to 48 characters from A-Z a-z 0-9 . _ @ # -; \
+            json!({"name": "x".repeat(49), "note": "x".repeat(201), "title": "x".repeat(81)}),
+            "name: has 49 characters; \
+             give a string of 1 to 48 characters from A-Z a-z 0-9 . _ @ # -; \
              note: has 201 characters; give a string of at most 200 characters; \
              title: has 81 characters; give a string of at most 80 characters",
         ),

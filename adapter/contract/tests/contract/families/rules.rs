@@ -54,7 +54,7 @@ fn objections_need_a_reason_and_topics_are_one_line() {
         (
             "stance",
             stance("object", Some("")),
-            "note: is empty; give the reason when the stance is object",
+            "note: is missing; give the reason when the stance is object",
         ),
         (
             "start_meeting",
@@ -75,7 +75,7 @@ fn objections_need_a_reason_and_topics_are_one_line() {
     ]);
     accepted("stance", stance("object", Some("too soon")));
     accepted("stance", stance("endorse", None));
-    accepted("stance", stance("withdraw", Some("")));
+    accepted("stance", stance("withdraw", None));
     accepted("join_meeting", json!({"meetingId": "m", "since": "beginning"}));
 }
 

@@ -1,0 +1,63 @@
+//! Placeholders: the `""` or `{}` that some models and gateways put into every optional argument.
+//!
+//! A model cannot correct a value that its gateway adds, so a placeholder counts as omitted. The
+//! exceptions are the texts that are marked with `may_be_empty`, such as a note that `""` clears.
+//! Numbers are never placeholders, because 0 is often meant.
+
+use serde_json::{Map, Value, json};
+
+use crate::error::ApiError;
+use crate::schema::MAY_BE_EMPTY;
+use crate::tool::Tool;
+use crate::validate::{self, ValueKind};
+
+/// Returns whether a field of an object with this schema is optional, and has a placeholder.
+fn is_placeholder(object: &Map<String, Value>, key: &str, value: &Value) -> bool {
+    let is_empty_object = value.as_object().is_some_and(Map::is_empty);
+    if value != "" && !is_empty_object {
+        return false;
+    }
+
+    let Some(schema) = object.get("properties").and_then(|known| known.get(key)) else {
+        return false;
+    };
+    let required = object.get("required").and_then(Value::as_array);
+    if required.is_some_and(|names| names.iter().any(|name| name == key)) {
+        return false;
+    }
+    if is_empty_object {
+        schema.get("required").is_some()
+    } else {
+        schema.get(MAY_BE_EMPTY).is_none()
+    }
+}
+
+/// Removes the placeholders from the fields of an object. In a patch, an empty value is an attempt
+/// to clear a field, and ignoring it would look like success.
+pub(crate) fn remove(schema: &Map<String, Value>, fields: &mut Map<String, Value>) {
+    let is_patch = schema.get("additionalProperties") == Some(&Value::Bool(false));
+    if !is_patch {
+        fields.retain(|key, value| !is_placeholder(schema, key, value));
+    }
+}
+
+/// Checks the empty arguments of a command or a form. Those come from an unset variable or an
+/// emptied field, so a person would not want them to be ignored.
+///
+/// # Errors
+/// `invalid_arguments`, if an argument that would count as omitted is not a valid value.
+pub fn refuse<T: Tool>(arguments: &Value) -> Result<(), ApiError> {
+    let Some(spec) = crate::catalog::find(T::NAME) else { return Ok(()) };
+    for (key, value) in arguments.as_object().into_iter().flatten() {
+        if is_placeholder(&spec.input_schema, key, value) {
+            let field = spec.input_schema.get("properties").and_then(|known| known.get(key));
+            let schema = Map::from_iter([
+                ("properties".to_owned(), json!({key: field})),
+                ("required".to_owned(), json!([key])),
+            ]);
+            validate::check_and_clean(ValueKind::Arguments, &schema, &mut json!({key: value}), key)
+                .map_err(|error| error.with_tool(T::NAME))?;
+        }
+    }
+    Ok(())
+}
