@@ -1,6 +1,7 @@
 //! Notifications for conversations, through hook responses and waiting processes. The tests call
 //! nodes as hooks do; `tests/tests/clients/hook_command.rs` runs `nexus hook`.
 
+mod answers;
 mod events;
 mod loops;
 mod pauses;

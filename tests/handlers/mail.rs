@@ -49,25 +49,50 @@ async fn message_read_during_an_outage_is_read_on_every_machine() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn receipt_names_the_first_plain_message_back() {
+async fn receipts_list_each_message_of_a_client_without_hooks_once() {
     let node = Node::bootstrap("sole").await;
-    let a = codex("a");
-    let b = codex("b");
-    let c = codex("c");
-    register(&node, &a, "a").await;
-    let send = async |by: &Caller, to: &str| {
-        text(&call(&node, by, "send", json!({"to": to, "text": "hi"})).await["messageId"])
-    };
-    send(&b, "a").await;
-    let other = send(&a, "codex:b").await;
-    let question = send(&a, "codex:b").await;
-    send(&c, "a").await;
-    call(&node, &b, "reply", json!({"messageId": other, "text": "hi"})).await;
-    call(&node, &b, "broadcast", json!({"text": "hi"})).await;
-    let first = send(&b, "a").await;
-    send(&b, "a").await;
-    let found = call(&node, &a, "receipts", json!({"messageId": question})).await;
-    assert_eq!(found["receipts"][0]["followedBy"], json!(first), "{found}");
+    register(&node, &codex("a"), "a").await;
+    let bot = Caller::Instance("bot".to_owned());
+    let mut sent = Vec::new();
+    for words in ["one", "two"] {
+        let result = call(&node, &bot, "send", json!({"to": "a", "text": words})).await;
+        sent.insert(0, text(&result["messageId"]));
+    }
+    let own = call(&node, &bot, "receipts", json!({})).await;
+    for found in [own, receipts(node.http(), "of=bot").await] {
+        let listed = found["receipts"].as_array().unwrap().iter().map(|it| text(&it["messageId"]));
+        assert_eq!(Vec::from_iter(listed), sent);
+    }
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn everyday_calls_work_with_an_empty_text_in_every_optional_argument() {
+    let node = Node::bootstrap("sole").await;
+    register(&node, &codex("a"), "a").await;
+    register(&node, &codex("b"), "b").await;
+    for (tool, mut args) in [
+        ("send", json!({"to": "b", "text": "Hello."})),
+        ("read", json!({})),
+        ("receipts", json!({})),
+        ("send_message", json!({"message": "Hello."})),
+        ("read_messages", json!({})),
+        ("create_task", json!({"title": "Cart", "criteria": ["It adds up."]})),
+        ("board", json!({"action": "list"})),
+        ("board", json!({"action": "comment", "taskId": "1", "text": "Soon."})),
+        ("list_tasks", json!({})),
+        ("decide", json!({"action": "list"})),
+        ("remind", json!({})),
+        ("principles", json!({"action": "list"})),
+        ("room", json!({"action": "list"})),
+        ("start_meeting", json!({"topic": "Cart", "with": ["b"]})),
+    ] {
+        let spec = nexus_contract::catalog::find(tool).unwrap();
+        for key in spec.input_schema["properties"].as_object().unwrap().keys() {
+            args.as_object_mut().unwrap().entry(key).or_insert(json!(""));
+        }
+        let result = node.http().call_as(&codex("a"), tool, args.clone(), None).await;
+        assert!(result.is_ok(), "{tool} {args}: {result:?}");
+    }
 }
 
 /// Two conversations on two nodes write to each other; returns what was seen, without what differs

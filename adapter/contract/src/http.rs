@@ -24,7 +24,7 @@ pub use crate::http::cluster::{
 pub use crate::http::invites::{
     InviteList, InviteRequest, InviteState, InviteView, NewInvite, ReusableView,
 };
-use crate::mail::Receipt;
+use crate::mail::{Receipt, Unanswered};
 use crate::marks::is_false;
 use crate::validate::ValueKind;
 use crate::{catalog, limits, schema, spelling, validate};
@@ -308,10 +308,10 @@ pub struct ReceiptView {
     pub reply_to: Option<String>,
     /// The first message that answers it, if any.
     pub answered_by: Option<String>,
-    /// The first message that the recipient sent back with `send` instead of `reply`. Set only if a
-    /// single receipt was requested by its id.
+    /// The reason why a question has no answer, once nexus has told its sender. A late reply is
+    /// still possible.
     #[serde(default, skip_serializing_if = "Option::is_none")]
-    pub followed_by: Option<String>,
+    pub unanswered: Option<Unanswered>,
     /// The reason why the message was not sent, or is still queued.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub note: Option<String>,

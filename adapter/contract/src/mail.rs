@@ -68,6 +68,17 @@ pub struct ReplyInput {
     pub wake: bool,
 }
 
+impl ReplyInput {
+    /// Returns a person's reply, which wants no answer unless it asks back. The node decides
+    /// whether a question mark asks.
+    #[must_use]
+    pub fn of_person(message_id: String, text: String) -> Self {
+        let may_ask = text.contains(['?', '？', '؟']);
+        let expects_reply = if may_ask { None } else { Some(false) };
+        Self { message_id, text, expects_reply, wake: true }
+    }
+}
+
 fn default_true() -> bool {
     true
 }
@@ -91,6 +102,18 @@ pub enum Receipt {
     Seen,
     /// The reader has answered.
     Answered,
+}
+
+/// The reason why a question has no answer.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
+#[serde(rename_all = "snake_case")]
+pub enum Unanswered {
+    /// The recipient has seen it, and has ended its turn.
+    Ignored,
+    /// The recipient has stopped.
+    Stopped,
+    /// The time limit has passed.
+    TimedOut,
 }
 
 /// The conversation to which a message went.
@@ -220,6 +243,9 @@ pub struct DirectMessage {
     /// The id of the broadcast, if other agents got the same message.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub broadcast_id: Option<String>,
+    /// The reader's question, if this message from nexus says why it has no answer.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub unanswered_id: Option<String>,
 }
 
 /// A contribution that a meeting needs from a member.

@@ -70,7 +70,8 @@ pub async fn run(args: SendArgs, out: &mut Out) -> Result<Exit, Failure> {
     let mut words = args.words.into_iter();
     let (sent, mut result) = if let Some(message_id) = args.answer {
         let text = text(words.collect())?;
-        let input = ReplyInput { message_id, text, expects_reply: Some(args.wait), wake: true };
+        let mut input = ReplyInput::of_person(message_id, text);
+        input.expects_reply = expects_reply.or(input.expects_reply);
         args.person.call::<Reply>(&args.local, &input).await?
     } else {
         let to = words.next().unwrap_or_default();

@@ -62,8 +62,8 @@ pub struct Presence {
     inner: Mutex<Inner>,
     /// Signals that reports were added.
     reports_added: Notify,
-    /// Signals activity of a conversation that is not registered yet.
-    new_conversation: Notify,
+    /// Signals a report that is written without a pause, such as that of a new conversation.
+    write_now: Notify,
     /// Signals unsaved changes.
     unsaved: Notify,
     /// Signals a binding, a mapping, a preview or an open read, which is saved without a pause.
@@ -168,7 +168,7 @@ impl Presence {
             file,
             inner: Mutex::new(inner),
             reports_added: Notify::new(),
-            new_conversation: Notify::new(),
+            write_now: Notify::new(),
             unsaved: Notify::new(),
             save_now: Notify::new(),
         };
@@ -216,7 +216,7 @@ impl Presence {
         drop(inner);
 
         if !is_known {
-            self.new_conversation.notify_one();
+            self.write_now.notify_one();
         }
         self.reports_added.notify_one();
         self.unsaved.notify_one();

@@ -20,7 +20,7 @@ use nexus_node_format::time;
 use nexus_raft::MemberState;
 use nexus_vendors::sessions::text::one_line;
 
-use crate::messaging::conversations::{address, addressed_peers, needing_approval, profile};
+use crate::messaging::conversations::{AwaitedApprovals, address, addressed_peers, profile};
 
 /// The default number of sessions that are read for a list.
 pub const SESSIONS_DEFAULT: usize = 100;
@@ -113,8 +113,7 @@ pub struct Directory<'a> {
     machines: Machines,
     /// The names of the machines that are asleep or down.
     offline: Vec<String>,
-    /// The ids of the agents and sessions with a pending approval.
-    waiting: Vec<String>,
+    approvals: AwaitedApprovals,
     /// The tasks, by owner.
     tasks: BTreeMap<String, OwnTask>,
 }
@@ -150,7 +149,7 @@ impl<'a> Directory<'a> {
         machines.mark_down(&members);
         members.retain(|member| matches!(member.state, MemberState::Asleep | MemberState::Down));
         let offline = members.into_iter().map(|member| member.name).collect();
-        Ok(Self { context, machines, offline, waiting: needing_approval(context)?, tasks })
+        Ok(Self { context, machines, offline, approvals: AwaitedApprovals::load(context)?, tasks })
     }
 
     /// Returns every agent once, by state and then newest first. `here` is this machine's name.
@@ -288,8 +287,8 @@ impl<'a> Directory<'a> {
         if self.offline.contains(&agent.machine) {
             let is_asleep = profile.is_some_and(|it| it.status == Status::Asleep);
             agent.state = if is_asleep { State::Asleep } else { State::Ended };
-        } else if self.waiting.iter().any(|id| *id == agent.id || id == key) {
-            agent.state = State::Waiting;
+        } else {
+            agent.state = self.approvals.state(&[&agent.id, key], agent.state);
         }
         if let Some(task) = &agent.task {
             if !task.title.is_empty() {

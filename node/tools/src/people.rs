@@ -152,7 +152,7 @@ fn add_local_mail(
                 at: message.created_at,
                 text: Some(message.text),
                 is_answered: false,
-                is_open: message.expects_reply && entry.queued.is_queued(),
+                is_open: message.is_question && entry.queued.is_queued(),
                 direction,
                 room: None,
                 room_message: None,
@@ -251,14 +251,14 @@ fn load(view: &View<'_>, person: &str) -> Result<Vec<DirectMessageView>, Fault> 
     let mut messages = received(view, person)?;
     for receipt in mail::sent(view, person, None, MESSAGES_MAX)? {
         let kept = mail::message(view, &receipt.to, receipt.id)?;
-        let expects_reply = kept.as_ref().is_some_and(|kept| kept.envelope.expects_reply);
+        let is_question = kept.as_ref().is_some_and(|kept| kept.envelope.is_question);
         messages.push(DirectMessageView {
             id: message_id(receipt.id),
             name: address_of(view, &receipt.to)?,
             at: time::text(receipt.at),
             text: kept.map(|kept| kept.text),
             is_answered: receipt.answered_by.is_some(),
-            is_open: expects_reply && receipt.answered_by.is_none(),
+            is_open: is_question && receipt.answered_by.is_none(),
             direction: Direction::Sent { state: from_state(receipt.state), note: None },
             with: receipt.to,
             room: None,
@@ -307,7 +307,7 @@ fn received_view(
         at: time::text(envelope.at),
         text: Some(message.text),
         is_answered: envelope.answered_by.is_some() || is_card,
-        is_open: envelope.expects_reply && envelope.answered_by.is_none(),
+        is_open: envelope.is_question && envelope.answered_by.is_none(),
         direction: Direction::Received { is_unread },
         room: None,
         room_message: None,

@@ -212,7 +212,7 @@ async fn wait_for_an_answer_ends_when_the_recipient_does() {
 
     let (read, _) =
         tokio::join!(wait_for(&node, &asker, 50), recipient.event("SessionEnd", json!({})));
-    assert_eq!(texts(&read), ["billing has stopped without answering your question."]);
+    assert_eq!(texts(&read), ["billing has stopped without answering your question: Which fee?"]);
 }
 
 #[tokio::test(flavor = "multi_thread")]

@@ -1,5 +1,6 @@
 //! `nexus send --wait`.
 
+use nexus_tests::api::delivery::Conversation;
 use nexus_tests::api::mail::register;
 use nexus_tests::api::{call, codex, texts};
 use nexus_tests::command::Running;
@@ -44,12 +45,35 @@ async fn wait_prints_a_reply_or_a_plain_message_and_leaves_mail_unread() {
     assert_eq!(running.wait(TIMEOUT).await.success().stdout, "yes\nall\n");
 
     let running = ask(&node, &["--json"], "Waiting for shop").await;
+    call(&node, &codex("shop"), "send", to_anna("before reading")).await;
+    call(&node, &codex("shop"), "read", json!({})).await;
     call(&node, &codex("shop"), "send", to_anna("still")).await;
     let result = running.wait(TIMEOUT).await.success().json();
     assert_eq!(result["reply"]["text"], "still", "{result}");
 
     let inbox = node.nexus(&["inbox", "--as", "anna", "--json"]).await.json();
-    assert_eq!(texts(&inbox), ["unrelated", "yes\nall", "still"]);
+    assert_eq!(texts(&inbox), ["unrelated", "yes\nall", "before reading", "still"]);
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn two_waits_on_one_agent_get_their_own_answer_or_the_reason() {
+    let node = Node::bootstrap("desk").await;
+    let agent = Conversation::start(&node, "shop").await;
+    let first = ask(&node, &[], "Waiting for shop").await;
+    let second = ask(&node, &[], "Waiting for shop").await;
+    agent.prompt().await;
+    let read = agent.call("read", json!({})).await;
+
+    agent.send("anna", "Yes.", json!({})).await;
+    let id = &read["messages"][1]["messageId"];
+    agent.call("reply", json!({"messageId": id, "text": "No."})).await;
+    assert_eq!(second.wait(TIMEOUT).await.success().stdout, "No.\n");
+
+    assert!(agent.hook_text("Stop").await.contains("waits for an answer"));
+    agent.hook_text("Stop").await;
+    let output = first.wait(TIMEOUT).await;
+    assert!(output.code() == 1 && output.stdout.is_empty(), "{output}");
+    assert!(output.stderr.contains("no reply from shop: it has ended its turn"), "{output}");
 }
 
 #[tokio::test(flavor = "multi_thread")]

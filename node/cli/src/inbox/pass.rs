@@ -159,7 +159,7 @@ async fn reply_to(
             out.hint(&format!("reply with `nexus send --answer {message_id} TEXT`"));
             continue;
         };
-        let input = ReplyInput { message_id, text, expects_reply: Some(false), wake: true };
+        let input = ReplyInput::of_person(message_id, text);
         caller.call::<Reply>(&input, out, |sent, out| out.line(&send::describe(&sent))).await?;
     }
     Ok(())

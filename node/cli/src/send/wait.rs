@@ -8,7 +8,7 @@ use std::time::Duration;
 
 use nexus_contract::conversations::{Peers, PeersOutput, Status};
 use nexus_contract::http::ToolCall;
-use nexus_contract::mail::{DirectMessage, Read, ReadInput, Receipt, SentOutput};
+use nexus_contract::mail::{DirectMessage, Read, ReadInput, Receipt, SentOutput, Unanswered};
 use nexus_contract::receipts::{Receipts, ReceiptsInput};
 use nexus_contract::{ApiError, CallerId as _, ErrorCode, Hint, Reason, Tool as _};
 use nexus_node_format::names::shown_name;
@@ -141,10 +141,16 @@ impl<'a> Wait<'a> {
         let (mut list, result) = self.person.call::<Receipts>(self.local, &input).await?;
         let Some(receipt) = list.receipts.pop() else { return Ok(None) };
         self.message_id = receipt.message_id;
-        if let Some(id) = receipt.answered_by.or(receipt.followed_by) {
+        if let Some(id) = receipt.answered_by {
             let input = ReadInput { message_id: Some(id), ..ReadInput::default() };
             let (mut read, _) = self.person.call::<Read>(self.local, &input).await?;
             return Ok(read.messages.pop().map(|reply| DirectMessage { again: false, ..reply }));
+        }
+        // After the other reasons, the recipient may still return to the question by itself.
+        if receipt.unanswered == Some(Unanswered::Ignored) {
+            let text = format!("no reply from {}: it has ended its turn without one", self.name);
+            let hint = Hint::text("ask again, or see `nexus inbox` for a later reply");
+            return Err(ApiError::new(ErrorCode::Conflict, text).with_hint(hint).into());
         }
         if receipt.state == Receipt::Refused {
             let why = receipt.note.unwrap_or_default();

@@ -39,8 +39,8 @@ impl PeerQuestions {
             let message = mail::message(state, agent, question.message)?;
             owed.extend(message.map(|message| line(&message, REMINDER_CHARS_MAX)));
         }
-        let asked = questions::asked_by(state, agent)?;
-        let names = asked.iter().map(|question| people::address_of(state, &question.recipient));
+        let awaited = questions::awaited_by(state, agent)?;
+        let names = awaited.iter().map(|id| people::address_of(state, id));
         Ok(Self {
             is_awaiting: tasks::awaits_answer(state, work)?,
             can_await: tasks::can_await_answer(state, work)?,

@@ -254,6 +254,12 @@ impl Queue {
         self.reports.get(id).map_or("", |(_, pending)| pending.cwd.as_str())
     }
 
+    /// Returns the last announced message in the pending report of a conversation; 0 if there is
+    /// none.
+    pub(super) fn announced(&self, id: &str) -> u64 {
+        self.reports.get(id).map_or(0, |(_, pending)| pending.announced)
+    }
+
     /// Returns the pending reports with their revisions, the oldest first.
     pub(super) fn pending(&self) -> Vec<(String, u64, PendingReport)> {
         let all = self.reports.iter();

@@ -26,8 +26,10 @@ const RETRY_DELAY_MAX: Duration = Duration::from_secs(30);
 const REGISTERED_MAX: usize = 16;
 /// The timeout of one attempt at the first linearizable read.
 const READY_TIMEOUT: Duration = Duration::from_secs(5);
-/// The time for which a post or a stance waits for the meeting marks.
+/// The time for which a message or a stance waits for its sender's marks.
 const FLUSH_TIMEOUT: Duration = Duration::from_secs(1);
+/// The interval at which a message looks whether the log has those marks.
+const FLUSH_POLL_INTERVAL: Duration = Duration::from_millis(5);
 /// The number of conversations to read from the state at once.
 const PAGE_SIZE: usize = 1_000;
 
@@ -62,8 +64,8 @@ impl Presence {
                     pause.reset();
                     // A new conversation can be messaged as soon as its hook returns, so it is
                     // registered without the usual delay.
-                    let new_conversation = self.new_conversation.notified();
-                    let _notified = tokio::time::timeout(WRITE_INTERVAL, new_conversation).await;
+                    let write_now = self.write_now.notified();
+                    let _notified = tokio::time::timeout(WRITE_INTERVAL, write_now).await;
                     self.reports_added.notify_one();
                 }
                 // Usually there is no majority. If the proposal is committed after all, repeating
@@ -164,6 +166,30 @@ impl Presence {
         let command = Command::Meeting(MeetingCommand::MarkDelivered { told });
         let proposal = self.cluster.propose(Request { actor: Actor::Node, id: None, command });
         tokio::time::timeout(FLUSH_TIMEOUT, proposal).await.ok();
+    }
+
+    /// Waits until the log knows which direct messages were announced to a conversation. After a
+    /// timeout, its next message counts as written without having seen them.
+    #[boxed]
+    pub async fn flush_announced(&self, id: &str) {
+        let shown = self.lock().queue.announced(id);
+        let is_behind = || {
+            let fresh =
+                |view: &View<'_>, shown| mail::waiting(view, id, shown, 0).map(|it| it.fresh);
+            self.cluster.read_local(|view| Ok(fresh(view, 0)? > fresh(view, shown)?))
+        };
+        if shown == 0 || !matches!(is_behind(), Ok(true)) {
+            return;
+        }
+
+        // The write loop does it, so that the conversation's reports stay in order.
+        self.write_now.notify_one();
+        let written = async {
+            while matches!(is_behind(), Ok(true)) {
+                tokio::time::sleep(FLUSH_POLL_INTERVAL).await;
+            }
+        };
+        tokio::time::timeout(FLUSH_TIMEOUT, written).await.ok();
     }
 
     /// Writes as many meeting marks as fit into one entry.

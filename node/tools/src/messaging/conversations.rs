@@ -6,6 +6,7 @@ use nexus_contract::conversations::{
     ListenInput, ListenOutput, NEEDS_APPROVAL, Peers, PeersInput, PeersOutput, Profile, Program,
     SetProfileInput, SetProfileOutput, Status,
 };
+use nexus_contract::directory::State;
 use nexus_contract::tool::Tool as _;
 use nexus_contract::{ApiError, ErrorCode};
 use nexus_domain::command::{self, Client, ConversationCommand};
@@ -77,23 +78,30 @@ pub async fn list_for_people(context: &Context, include_offline: bool) -> ToolRe
     let input = &PeersInput { include_offline };
     let call = Call::new(Peers::NAME, CallerState::Anonymous);
     let mut result = list_peers(context, &call, None, input).await?;
-    let blocked = needing_approval(context)?;
+    let AwaitedApprovals(blocked) = AwaitedApprovals::load(context)?;
     if !blocked.is_empty() {
         result.insert(NEEDS_APPROVAL.to_owned(), blocked.into());
     }
     Ok(result)
 }
 
-/// Returns the ids of the agents that wait for an approval, as this node knows them.
-///
-/// # Errors
-/// If the local state cannot be read.
-pub fn needing_approval(context: &Context) -> Result<Vec<String>, ApiError> {
-    let ids = context.cluster.read_local(|view| {
-        let waiting = agents::waiting(view)?;
-        Ok(waiting.iter().map(|it| format!("{}:{}", it.agent, it.session)).collect())
-    });
-    ids.map_err(errors::read_failed)
+/// The ids of the agents and sessions that wait for a person's approval or answer, as this node
+/// knows them.
+#[derive(Debug)]
+pub(crate) struct AwaitedApprovals(Vec<String>);
+
+impl AwaitedApprovals {
+    pub(crate) fn load(context: &Context) -> Result<Self, ApiError> {
+        let waiting = context.cluster.read_local(|view| agents::waiting(view));
+        let waiting = waiting.map_err(errors::read_failed)?;
+        Ok(Self(waiting.iter().map(|it| format!("{}:{}", it.agent, it.session)).collect()))
+    }
+
+    /// Returns the state of the agent with these ids. `known` is its state apart from approvals.
+    pub(crate) fn state(&self, ids: &[&str], known: State) -> State {
+        let is_waiting = self.0.iter().any(|id| ids.contains(&id.as_str()));
+        if is_waiting && known != State::Asleep { State::Waiting } else { known }
+    }
 }
 
 async fn list_peers(

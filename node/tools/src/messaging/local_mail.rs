@@ -42,6 +42,12 @@ impl Entry {
         self.logged.is_none() && self.queued.is_queued()
     }
 
+    /// Returns whether the log will store the message as a question.
+    fn is_question(&self) -> bool {
+        let post = &self.queued.post;
+        post.expects_reply && (post.is_question || questions::has_question_mark(&post.text))
+    }
+
     /// Returns whether a call repeats the one that returned the message.
     fn is_retried_by(&self, call: &Call<'_>) -> bool {
         let first = self.local.read.as_ref().and_then(|read| read.request_id.as_deref());
@@ -87,11 +93,11 @@ impl Entry {
             text,
             created_at: time::text(queued.queued_at),
             expects_reply: queued.post.expects_reply,
-            is_question: queued.post.is_question
-                || (queued.post.expects_reply && questions::has_question_mark(&queued.post.text)),
+            is_question: self.is_question(),
             again: false,
             earlier: false,
             broadcast_id: None,
+            unanswered_id: None,
         }))
     }
 
@@ -133,6 +139,8 @@ impl Entry {
             forwarded_as: None,
             copy_of: None,
             answer_to: None,
+            is_question: self.is_question(),
+            silence: None,
         };
         Ok(Heading { number: 0, envelope, first_line: mail::heading_of(&post.text), text: None })
     }
@@ -413,7 +421,6 @@ pub(crate) fn answered_id(message: &QueuedMessage) -> Option<String> {
 pub(super) fn update_receipts(outbox: &Outbox, sender: &str, receipts: &mut [ReceiptView]) {
     let sent = outbox.of(sender);
     let received = outbox.addressed_to(sender);
-    let is_single = receipts.len() == 1;
     for receipt in receipts {
         let end = parse_message_id(&receipt.message_id).map(|message| End::Sent { message });
         if matches!(receipt.state, Receipt::Accepted | Receipt::Announced)
@@ -423,14 +430,9 @@ pub(super) fn update_receipts(outbox: &Outbox, sender: &str, receipts: &mut [Rec
             receipt.unread = false;
         }
         for back in received.iter().filter(|back| back.is_queued() && back.from.id == receipt.to) {
-            let answered = answered_id(back);
-            if answered.as_ref() == Some(&receipt.message_id) {
+            if answered_id(back).as_ref() == Some(&receipt.message_id) {
                 receipt.answered_by.get_or_insert_with(|| back.id());
-            } else if is_single
-                && answered.is_none()
-                && time::text(back.queued_at) > receipt.created_at
-            {
-                receipt.followed_by.get_or_insert_with(|| back.id());
+                receipt.unanswered = None;
             }
         }
     }

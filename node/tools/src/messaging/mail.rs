@@ -2,10 +2,12 @@
 //!
 //! A message id is a number from the log, formatted so that ids sort as strings.
 
+mod questions;
 pub(crate) mod reading;
 
 use nexus_contract::browsers::PERSON;
 use nexus_contract::conversations::Status;
+use nexus_contract::directory::State;
 use nexus_contract::mail::{
     BroadcastInput, BroadcastOutput, Receipt, Recipient, ReplyInput, SendInput, SentOutput,
 };
@@ -23,7 +25,7 @@ use nexus_node_format::names::MESSAGE_ID_PREFIX;
 pub(crate) use nexus_node_format::names::message_id;
 use nexus_raft::{Committed, View};
 
-use super::conversations::require_peer;
+use super::conversations::{AwaitedApprovals, require_peer};
 use super::local_mail::{self, LocalInbox};
 use super::receipts::{self, from_state};
 use super::{addresses, waiting};
@@ -31,7 +33,7 @@ use crate::suggestions::offline_with_name;
 
 /// `send`.
 pub(crate) async fn send(context: &Context, call: &Call<'_>, input: SendInput) -> ToolResult {
-    require_peer(call)?;
+    let caller = require_peer(call)?;
     local_mail::confirm_reads(context, call);
     let SendInput { to, text, notify_when_idle, expects_reply, wake } = input;
 
@@ -45,10 +47,11 @@ pub(crate) async fn send(context: &Context, call: &Call<'_>, input: SendInput) -
         .or_else(|| context.cluster.read_local(|view| offline_client(view, &to)).ok().flatten());
     let to = resolved.unwrap_or(to);
 
+    let was_asked = Box::pin(questions::report_shown(context, &caller.id)).await;
     let address = Address::Conversation(to.clone());
     let post = Post { wake, notify_when_idle, ..direct_post(address, text, expects_reply) };
     match posting::post(context, call, post).await {
-        Ok(posted) => posted_output(context, call, posted, wake).await,
+        Ok(posted) => posted_output(context, call, posted, wake, was_asked).await,
         Err(error) if error.code() == ErrorCode::NotFound => {
             Err(recipient_not_found(context, &to).await?)
         }
@@ -86,7 +89,7 @@ pub(crate) async fn reply(context: &Context, call: &Call<'_>, input: ReplyInput)
             errors::explain_not_found(error, "messageId", &message_to_caller(&message_id), LISTING)
         }
     })?;
-    posted_output(context, call, posted, wake).await
+    posted_output(context, call, posted, wake, false).await
 }
 
 /// Returns a direct message that wakes nobody.
@@ -130,15 +133,17 @@ fn message_to_caller(id: &str) -> String {
     format!("message {id} to you")
 }
 
-/// Returns the output of a `send` or `reply`, whether it was committed or queued.
+/// Returns the output of a `send` or `reply`, whether it was committed or queued. `may_remind` is
+/// true for a plain message whose sender has open questions to answer.
 async fn posted_output(
     context: &Context,
     call: &Call<'_>,
     posted: Posted,
     wakes: bool,
+    may_remind: bool,
 ) -> ToolResult {
     match posted {
-        Posted::Sent(committed) => sent_output(context, call, &committed, wakes).await,
+        Posted::Sent(committed) => sent_output(context, call, &committed, wakes, may_remind).await,
         Posted::Queued(queued) => queued_output(context, &queued),
     }
 }
@@ -183,12 +188,28 @@ fn queued_output(context: &Context, queued: &QueuedMessage) -> ToolResult {
     })
 }
 
+/// The facts about a committed message and its recipient.
+struct Delivered {
+    reader: CallerRow,
+    to: Recipient,
+    /// The time of delivery to an agent that is not running, in words.
+    delay: Option<String>,
+    receipt: Option<mail::Receipt>,
+    is_in_loop: bool,
+    is_paused: bool,
+    /// True if it is a question without an answer.
+    asks: bool,
+    /// The notes about open questions for its sender.
+    notes: Vec<String>,
+}
+
 /// Returns the output of a `send` or `reply` that was committed.
 async fn sent_output(
     context: &Context,
     call: &Call<'_>,
     committed: &Committed,
     wakes: bool,
+    may_remind: bool,
 ) -> ToolResult {
     let Reply::Sent { id: message, to } = &committed.reply else {
         return Err(errors::unexpected_reply(call.tool));
@@ -199,17 +220,35 @@ async fn sent_output(
         let Some(reader) = caller_row(view, to)? else { return Ok(None) };
         let shown = recipient(view, &reader)?;
         let delay = addresses::delayed_delivery(view, &reader)?;
-        let is_in_loop = wakes && mail::envelope(view, *message)?.is_some_and(|(_, it)| !it.wake);
+        let envelope = mail::envelope(view, *message)?.map(|(_, envelope)| envelope);
+        let is_in_loop = wakes && envelope.as_ref().is_some_and(|it| !it.wake);
         let receipt = mail::receipt(view, &sender.id, *message)?;
         let is_paused = shown.status == Status::Listening
             && !reader.id.caller_kind().is_person()
             && !reader.id.caller_kind().is_bus()
             && conversations::workspace_task(&reader).is_none()
             && Work::Machine(reader.home).is_paused(view)?;
-        Ok(Some((reader, shown, delay, receipt, is_in_loop, is_paused)))
+        let mut notes = Vec::new();
+        if may_remind {
+            notes.extend(questions::reminder(view, &sender.id, to)?);
+        }
+        let asks = envelope.is_some_and(|it| it.is_question && it.answered_by.is_none());
+        if asks {
+            notes.extend(questions::limit_warning(view, &sender.id, to, *message)?);
+        }
+        Ok(Some(Delivered {
+            reader,
+            to: shown,
+            delay,
+            receipt,
+            is_in_loop,
+            is_paused,
+            asks,
+            notes,
+        }))
     };
     let after = context.read_after_write(call, committed, query).await?;
-    let (reader, to, delay, receipt, is_in_loop, is_paused) = after.value.ok_or_else(|| {
+    let delivered = after.value.ok_or_else(|| {
         let text = format!(
             "message {} to {to} was sent, so do not send it again; this machine is too far behind \
              to show the recipient's status",
@@ -217,6 +256,7 @@ async fn sent_output(
         );
         errors::done_but_not_visible(&text, call.request_id)
     })?;
+    let Delivered { reader, to, delay, receipt, is_in_loop, is_paused, asks, notes } = delivered;
 
     let state = match receipt {
         Some(receipt) => from_state(receipt.state),
@@ -226,8 +266,13 @@ async fn sent_output(
     };
 
     let is_machine_down = to.status == Status::Offline && reader.status != command::Status::Offline;
+    // An agent asks its person only during a turn, so other messages save the scan.
+    let waits_for_person = to.status == Status::Working
+        && AwaitedApprovals::load(context)?.state(&[&to.id], State::Working) == State::Waiting;
     let delivery = if is_machine_down {
         "when its machine is back online"
+    } else if waits_for_person {
+        "after its person has responded: it waits for their approval or answer"
     } else if is_in_loop {
         "at its next prompt: agents have woken each other 12 times, so loop protection lets it rest"
     } else if is_paused && !clients::has_hooks(&reader.id) {
@@ -244,8 +289,9 @@ async fn sent_output(
     };
 
     let output = SentOutput { message_id: message_id(*message), to, state, delivery };
-    let advice = waiting::advice(context, &sender.id, *message);
-    Ok(with_note(after.marks.stamp(&output)?, advice))
+    let advice = if asks { waiting::advice(context, &sender.id, *message) } else { None };
+    let output = after.marks.stamp(&output)?;
+    Ok(notes.into_iter().chain(advice).fold(output, |output, note| with_note(output, Some(note))))
 }
 
 /// Describes when a recipient with this status will see a message. Prompt delivery is promised only

@@ -1,12 +1,14 @@
 //! Receipts: the delivery status of a conversation's sent direct messages.
 
 use std::cmp::Reverse;
+use std::collections::BTreeSet;
 
 use nexus_contract::http::{ReceiptList, ReceiptView};
-use nexus_contract::mail::Receipt;
+use nexus_contract::mail::{Receipt, Unanswered};
 use nexus_contract::receipts::ReceiptsInput;
 use nexus_contract::{ApiError, CallerId as _, CatchingUp, ErrorCode, Listing, ReadMarks, ids};
 use nexus_domain::mail::{self, ReceiptState};
+use nexus_domain::questions::Silence;
 use nexus_domain::{Fault, conversations, limits};
 use nexus_node_core::caller::CallerState;
 use nexus_node_core::outbox::{Address, End, QueuedMessage};
@@ -73,7 +75,8 @@ async fn find(context: &Context, call: &Call<'_>, query: &ReceiptQuery) -> ToolR
         return Err(bad_request(LIMIT_ERROR.to_owned()));
     }
 
-    let mut senders = vec![query.of.clone()];
+    // The id of a client without hooks may also be its name, and so is among the holders.
+    let mut senders = BTreeSet::from([query.of.clone()]);
     if !query.of.caller_kind().is_conversation() {
         senders.extend(context.read(|view| conversations::holders(view, &query.of)).await?.value);
     }
@@ -107,8 +110,7 @@ async fn find(context: &Context, call: &Call<'_>, query: &ReceiptQuery) -> ToolR
                 continue;
             };
             if let Some(receipt) = mail::receipt(view, sender, message)? {
-                let followed_by = mail::followed_by(view, sender, &receipt)?.map(message_id);
-                return Ok(vec![ReceiptView { followed_by, ..receipt_view(&receipt) }]);
+                return Ok(vec![receipt_view(&receipt)]);
             }
         }
         Ok(found.iter().map(receipt_view).collect())
@@ -158,7 +160,11 @@ fn receipt_view(receipt: &mail::Receipt) -> ReceiptView {
         unread: receipt.unread,
         reply_to: receipt.reply_to.map(message_id),
         answered_by: receipt.answered_by.map(message_id),
-        followed_by: None,
+        unanswered: receipt.silence.map(|why| match why {
+            Silence::Ignored => Unanswered::Ignored,
+            Silence::Ended => Unanswered::Stopped,
+            Silence::TimedOut => Unanswered::TimedOut,
+        }),
         note: None,
     }
 }
@@ -181,7 +187,7 @@ pub(crate) fn queued_view(message: &QueuedMessage, catching_up: Option<CatchingU
         unread: false,
         reply_to: local_mail::answered_id(message),
         answered_by: None,
-        followed_by: None,
+        unanswered: None,
         note: Some(note),
     }
 }

@@ -5,6 +5,7 @@ use nexus_contract::conversations::{Program, Status};
 use nexus_contract::mail::{self, Receipt, Reply, ReplyInput, SendInput};
 use nexus_contract::{ApiError, CallerId as _, ErrorCode, limits};
 use nexus_domain::chat::CLUSTER;
+use nexus_node_core::clients::has_hooks;
 use nexus_node_format::names::shown_name;
 use nexus_node_tools::people::{self, DirectMessageView, Direction};
 
@@ -275,14 +276,16 @@ pub(super) async fn submit(visit: &Visit<'_>, form: &Form, id: &str) -> Result<S
     match form.get("do") {
         "send" | "" => {
             let to = id.to_owned();
-            // The box is checked by default, so it does not make the message a question.
-            let expects_reply = (!form.is_checked("expects_reply")).then_some(false);
+            // The box is checked by default, and a hook already invites its agent to reply to a
+            // person. A question would remind it even of thanks. Others answer only questions.
+            let is_checked = form.is_checked("expects_reply");
+            let expects_reply = if is_checked && has_hooks(id) { None } else { Some(is_checked) };
             let input = SendInput { to, text, notify_when_idle: false, expects_reply, wake: true };
             visit.call::<mail::Send>(form.request_id("send"), &input).await?;
         }
         "reply" => {
             let message_id = form.get("message").to_owned();
-            let input = ReplyInput { message_id, text, expects_reply: Some(false), wake: true };
+            let input = ReplyInput::of_person(message_id, text);
             visit.call::<Reply>(form.request_id("reply"), &input).await?;
         }
         "seen" => {

@@ -19,6 +19,7 @@
 //! that died are offered again, so reading is a write. The price is that messages are read only in
 //! order, and a receipt has no time for each step.
 
+mod answers;
 mod broadcasts;
 mod commands;
 mod expiry;
@@ -39,6 +40,7 @@ use nexus_ids::{Epoch, NodeId, TaskId};
 
 use crate::conversation::chat::{self, Cursor};
 use crate::conversation::conversations;
+pub(crate) use crate::conversation::mail::answers::record_silence;
 pub(crate) use crate::conversation::mail::commands::{forward_unread, inform, notify, run, tell};
 pub(crate) use crate::conversation::mail::expiry::{report_unread, sweep_inbox};
 pub(crate) use crate::conversation::mail::forwarding::{forward_waiting, redirect_replies};
@@ -54,6 +56,7 @@ pub(crate) use crate::conversation::mail::inbox::{expected_timer, expected_unrea
 pub use crate::conversation::mail::local_reads::read_out_of_order;
 pub use crate::conversation::mail::loops::is_in_streak;
 pub(crate) use crate::conversation::mail::owners::tell_owners;
+use crate::conversation::questions::Silence;
 use crate::kernel::store::{Direction, Fault, KeyRange, Read};
 use crate::kernel::tables::Table;
 use crate::protocol::command::Room;
@@ -99,7 +102,7 @@ pub struct Envelope {
     /// The reader's process at that time. For any other process, the message is history.
     #[n(11)]
     pub incarnation: u64,
-    /// The id of the first reply to it.
+    /// The id of the first answer to it.
     #[n(12)]
     pub answered_by: Option<u64>,
     /// The subject, if the message is from the cluster itself.
@@ -120,6 +123,12 @@ pub struct Envelope {
     /// The sender's successor, which gets the replies.
     #[n(18)]
     pub answer_to: Option<String>,
+    /// True if it asks something, so that its sender waits for an answer.
+    #[cbor(n(19), with = "crate::kernel::omitted", has_nil)]
+    pub is_question: bool,
+    /// The reason that its sender was given for the lack of an answer.
+    #[n(20)]
+    pub silence: Option<Silence>,
 }
 
 impl Envelope {
@@ -169,6 +178,9 @@ pub enum Subject {
     /// The reader is invited to this meeting, or is told of its problem or its outcome.
     #[n(9)]
     Meeting(#[n(0)] String),
+    /// The reader's direct message with this id has got no answer.
+    #[n(10)]
+    Unanswered(#[n(0)] u64),
 }
 
 /// A message's text.
@@ -302,8 +314,10 @@ pub struct Receipt {
     pub unread: bool,
     /// The id of the message that it answers.
     pub reply_to: Option<u64>,
-    /// The id of the first reply to it.
+    /// The id of the first answer to it.
     pub answered_by: Option<u64>,
+    /// The reason why it has no answer, once its question is closed.
+    pub silence: Option<Silence>,
 }
 
 /// Returns how many messages a conversation has to read, including those that are offered again.
@@ -488,33 +502,9 @@ pub fn receipt(state: &dyn Read, sender: &str, id: u64) -> Result<Option<Receipt
             && envelope.local_read.is_none(),
         reply_to: envelope.reply_to,
         answered_by: envelope.answered_by,
+        silence: if envelope.answered_by.is_some() { None } else { envelope.silence },
         to: owner,
     }))
-}
-
-/// Returns the id of the first message that a receipt's recipient sent back afterwards, other than
-/// a reply or a broadcast. Only the sender's newest 4,096 received messages are searched.
-///
-/// # Errors
-/// A fault if the state cannot be read.
-pub fn followed_by(
-    state: &dyn Read,
-    sender: &str,
-    receipt: &Receipt,
-) -> Result<Option<u64>, Fault> {
-    let range = tables::ENVELOPES.prefix_range::<String>(sender);
-    let rows = tables::ENVELOPES.rows(state, range, Direction::Reverse);
-    let mut first = None;
-    for row in rows.take(limits::TAKE_SCAN_ROWS_MAX) {
-        let (_, Envelope { id, from, reply_to, broadcast, .. }) = row?;
-        if id <= receipt.id {
-            break;
-        }
-        if from == receipt.to && reply_to.is_none() && broadcast.is_none() {
-            first = Some(id);
-        }
-    }
-    Ok(first)
 }
 
 /// Returns the receipts of a conversation's own messages, newest first: at most `limit` and 200,

@@ -1,10 +1,14 @@
 //! Open questions: who waits for whose answer, in direct messages, meetings and tasks.
 //!
-//! A message that asks opens a question. Any message back closes it, and wakes the asker. If none
-//! comes, the asker gets a message from nexus instead: when the recipient has ignored a reminder,
-//! when it has ended, or at a time limit. So every wait ends with a message.
+//! A message that asks opens a question. Its answer closes it, and wakes the asker;
+//! `mail/answers.rs` decides which direct message is that answer. If none comes, the asker gets a
+//! message from nexus instead: when the recipient has ignored a reminder, when it has ended, or at
+//! a time limit. So every wait ends with a message.
 //!
-//! An asker has at most one open question to each recipient.
+//! Each direct message that asks is a question of its own. In a room, one post answers all earlier
+//! ones, so an asker has at most one open question to each member there.
+
+mod marks;
 
 use alloc::collections::BTreeMap;
 use alloc::format;
@@ -15,6 +19,7 @@ use minicbor::{Decode, Encode};
 
 use crate::conversation::bus::tables::BUS_AGENTS;
 use crate::conversation::conversations::{self, CallerRow};
+use crate::conversation::mail::Subject;
 use crate::conversation::pauses::LatestPause;
 use crate::conversation::{assignments, mail, meetings, people};
 use crate::kernel::context::{CommandError, Context, Trigger};
@@ -25,10 +30,11 @@ use crate::protocol::command::{DueKind, Room, Status};
 use crate::protocol::limits::questions as limits;
 use crate::protocol::reply::Reply;
 use crate::protocol::stages::Stage;
+pub use marks::has_question_mark;
 
 /// The open questions of each asker.
 pub(crate) const QUESTIONS: Table<String, Vec<Question>> = Table::new(TableId::Questions);
-/// The askers who wait for each recipient.
+/// The askers who wait for each recipient, each of them once.
 pub(crate) const ASKERS: Table<String, Vec<String>> = Table::new(TableId::Askers);
 
 /// The id of the timer that looks for ended recipients. Other timers have a `/` in theirs.
@@ -55,6 +61,7 @@ pub struct Question {
 }
 
 impl Question {
+    /// Returns its timer, which it shares with those that the same two have asked in the same tick.
     pub(crate) fn timer(&self) -> Due {
         let id = format!("{}/{}", self.asker, self.recipient);
         Due { due: self.until_tick, kind: DueKind::Question, id, generation: 1 }
@@ -68,20 +75,18 @@ impl Question {
 }
 
 /// The reason why a question ends without an answer.
-#[derive(Clone, Copy, Debug)]
-pub(crate) enum Silence {
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Encode, Decode)]
+#[cbor(index_only)]
+pub enum Silence {
+    /// The recipient has ended a turn in which it had the question.
+    #[n(0)]
     Ignored,
+    /// The recipient has stopped.
+    #[n(1)]
     Ended,
+    /// The time limit has passed.
+    #[n(2)]
     TimedOut,
-}
-
-/// Returns whether a text has a question mark, other than one inside a URL or an expression.
-#[must_use]
-pub fn has_question_mark(text: &str) -> bool {
-    let continues = |next: char| next.is_ascii_alphanumeric() || ".;=&".contains(next);
-    // A search for one character is a fast byte search, while one for several decodes the text.
-    let has_other_mark = text.contains('？') || text.contains('؟');
-    has_other_mark || text.split('?').skip(1).any(|rest| !rest.starts_with(continues))
 }
 
 /// Returns the open questions of an asker.
@@ -104,17 +109,42 @@ pub fn asked_of(state: &dyn Read, recipient: &str) -> Result<Vec<Question>, Faul
     Ok(found)
 }
 
-/// Returns an asker's open question to a recipient.
-pub(crate) fn between(
-    state: &dyn Read,
-    asker: &str,
-    recipient: &str,
-) -> Result<Option<Question>, Fault> {
-    Ok(asked_by(state, asker)?.into_iter().find(|question| question.recipient == recipient))
+/// Returns the recipients of an asker's open questions, each of them once.
+///
+/// # Errors
+/// A fault if the state cannot be read.
+pub fn awaited_by(state: &dyn Read, asker: &str) -> Result<Vec<String>, Fault> {
+    let mut recipients = Vec::new();
+    for question in asked_by(state, asker)? {
+        if !recipients.contains(&question.recipient) {
+            recipients.push(question.recipient);
+        }
+    }
+    Ok(recipients)
+}
+
+/// Returns an asker's open questions to a recipient, oldest first.
+///
+/// # Errors
+/// A fault if the state cannot be read.
+pub fn between(state: &dyn Read, asker: &str, recipient: &str) -> Result<Vec<Question>, Fault> {
+    let mut questions = asked_by(state, asker)?;
+    questions.retain(|question| question.recipient == recipient);
+    Ok(questions)
+}
+
+/// Returns whether a limit keeps an asker from opening another question to a recipient.
+///
+/// # Errors
+/// A fault if the state cannot be read.
+pub fn is_at_limit(state: &dyn Read, asker: &str, recipient: &str) -> Result<bool, Fault> {
+    let askers = ASKERS.get(state, recipient)?.unwrap_or_default();
+    let is_crowded = askers.len() >= limits::ASKERS_MAX && askers.iter().all(|it| it != asker);
+    Ok(is_crowded || asked_by(state, asker)?.len() >= limits::OPEN_MAX)
 }
 
 /// Opens a question, unless its recipient cannot answer or a limit is reached. An open one in the
-/// same place stays, so that repeating it does not extend the wait.
+/// same room stays, so that repeating it does not extend the wait.
 pub(crate) fn open(
     context: &mut Context<'_>,
     asker: &str,
@@ -122,15 +152,14 @@ pub(crate) fn open(
     room: Option<&Room>,
     message: u64,
 ) -> Result<(), Fault> {
-    match between(context.state, asker, recipient)? {
-        Some(earlier) if earlier.room.as_ref() == room => return Ok(()),
-        Some(earlier) => close(context, &earlier)?,
-        None => {}
-    }
-
     let mut questions = asked_by(context.state, asker)?;
-    let mut askers = ASKERS.get(context.state, recipient)?.unwrap_or_default();
-    if questions.len().max(askers.len()) >= limits::OPEN_MAX
+    let is_same = |open: &Question| {
+        open.recipient == recipient
+            && open.room.as_ref() == room
+            && (room.is_some() || open.message == message)
+    };
+    if questions.iter().any(is_same)
+        || is_at_limit(context.state, asker, recipient)?
         || !conversations::is_peer(context.state, asker)?
         || BUS_AGENTS.has(context.state, asker)?
         || !can_answer(context.state, recipient, room)?
@@ -147,9 +176,14 @@ pub(crate) fn open(
     };
     context.arm(&question.timer())?;
     questions.push(question);
-    askers.push(asker.into());
     QUESTIONS.put(context.state, asker, &questions)?;
-    ASKERS.put(context.state, recipient, &askers)
+
+    let mut askers = ASKERS.get(context.state, recipient)?.unwrap_or_default();
+    if askers.iter().all(|other| other != asker) {
+        askers.push(asker.into());
+        ASKERS.put(context.state, recipient, &askers)?;
+    }
+    Ok(())
 }
 
 /// Returns the ticks after which a question in a room, or a direct one, is given up.
@@ -160,22 +194,27 @@ fn time_limit(room: Option<&Room>) -> u64 {
 /// Closes a question, and lets a task or a meeting that waits for it continue.
 pub(crate) fn close(context: &mut Context<'_>, question: &Question) -> Result<(), Fault> {
     let Question { asker, recipient, room, .. } = question;
-    due::disarm(context.state, &question.timer())?;
-
     let mut questions = asked_by(context.state, asker)?;
-    questions.retain(|other| other.recipient != *recipient);
+    questions.retain(|other| other != question);
     if questions.is_empty() {
         QUESTIONS.delete(context.state, asker)?;
     } else {
         QUESTIONS.put(context.state, asker, &questions)?;
     }
 
-    let mut askers = ASKERS.get(context.state, recipient)?.unwrap_or_default();
-    askers.retain(|other| other != asker);
-    if askers.is_empty() {
-        ASKERS.delete(context.state, recipient)?;
-    } else {
-        ASKERS.put(context.state, recipient, &askers)?;
+    // The others to the same recipient may still need the timer, and the asker's index entry.
+    questions.retain(|other| other.recipient == *recipient);
+    if questions.iter().all(|other| other.until_tick != question.until_tick) {
+        due::disarm(context.state, &question.timer())?;
+    }
+    if questions.is_empty() {
+        let mut askers = ASKERS.get(context.state, recipient)?.unwrap_or_default();
+        askers.retain(|other| other != asker);
+        if askers.is_empty() {
+            ASKERS.delete(context.state, recipient)?;
+        } else {
+            ASKERS.put(context.state, recipient, &askers)?;
+        }
     }
 
     if let Some(Room::Meeting(meeting)) = room {
@@ -191,11 +230,12 @@ pub(crate) fn give_up(
     why: Silence,
 ) -> Result<(), Fault> {
     let name = people::address_of(context.state, &question.recipient)?;
-    let text = match why {
-        Silence::Ignored => format!("{name} has ended its turn without answering your question."),
-        Silence::Ended => format!("{name} has stopped without answering your question."),
-        Silence::TimedOut => format!("{name} has not answered your question yet."),
+    let asked = match question.room {
+        None => mail::message(context.state, &question.recipient, question.message)?,
+        Some(_) => None,
     };
+    let quote = asked.map(|message| mail::heading_of(&message.text));
+    let text = describe(why, &name, quote.as_deref());
 
     if let Some(Room::Meeting(meeting)) = &question.room {
         if !meetings::is_active(context.state, meeting)? {
@@ -206,7 +246,39 @@ pub(crate) fn give_up(
 
     close(context, question)?;
     // A person may take hours to answer, so their silence does not wake the asker.
-    mail::tell(context, &question.asker, &text, !people::is_person(&question.recipient))
+    let wake = !people::is_person(&question.recipient);
+    if question.room.is_some() {
+        return mail::tell(context, &question.asker, &text, wake);
+    }
+    let id = mail::record_silence(context, question.message, why)?;
+    mail::notify(context, &question.asker, &Subject::Unanswered(id), &text, wake)
+}
+
+/// Returns the message for an asker who gets no answer. The quote tells its questions apart.
+fn describe(why: Silence, name: &str, quote: Option<&str>) -> String {
+    match (why, quote) {
+        (Silence::Ignored, None) => {
+            format!("{name} has ended its turn without answering your question.")
+        }
+        (Silence::Ignored, Some(quote)) => {
+            format!("{name} has ended its turn without answering your question: {quote}")
+        }
+        (Silence::Ended, None) => format!("{name} has stopped without answering your question."),
+        (Silence::Ended, Some(quote)) => {
+            format!("{name} has stopped without answering your question: {quote}")
+        }
+        (Silence::TimedOut, None) => format!("{name} has not answered your question yet."),
+        (Silence::TimedOut, Some(quote)) => {
+            format!("{name} has not answered your question yet: {quote}")
+        }
+    }
+}
+
+/// Returns the questions to a session that its successor takes over.
+pub(crate) fn to_pass_on(state: &dyn Read, previous: &str) -> Result<Vec<Question>, Fault> {
+    let mut questions = asked_of(state, previous)?;
+    questions.truncate(limits::PASSED_MAX);
+    Ok(questions)
 }
 
 /// Moves the questions that a session has asked or was asked to its successor. `copies` maps the id
@@ -218,7 +290,7 @@ pub(crate) fn pass_on(
     successor: &str,
     copies: &BTreeMap<u64, u64>,
 ) -> Result<(), Fault> {
-    for question in asked_of(context.state, previous)? {
+    for question in to_pass_on(context.state, previous)? {
         let Question { asker, room, message, .. } = &question;
         let moved = if room.is_some() { Some(message) } else { copies.get(message) };
         if let Some(message) = moved
@@ -300,11 +372,11 @@ pub(crate) fn report_unanswered(
     conversations::check_id_in("recipient", recipient)?;
     conversations::check_id_in("asker", asker)?;
     let home = conversations::caller_row(context.state, recipient)?.map(|row| row.home);
-    let question = between(context.state, asker, recipient)?;
-    if let Some(question) =
-        question.filter(|it| it.message == message && home == Some(context.node))
+    let open = between(context.state, asker, recipient)?;
+    if let Some(question) = open.iter().find(|it| it.message == message)
+        && home == Some(context.node)
     {
-        give_up(context, &question, Silence::Ignored)?;
+        give_up(context, question, Silence::Ignored)?;
     }
     Ok(Reply::Done)
 }
@@ -322,10 +394,14 @@ pub(crate) fn fire(context: &mut Context<'_>, due: &Due) -> Result<Reply, Comman
         return Ok(Reply::fired(ended.len()));
     };
 
-    let question = between(context.state, asker, recipient)?;
-    let question = question.ok_or_else(|| due.misnamed("a question"))?;
-    if !extend_after_pause(context, &question)? {
-        give_up(context, &question, Silence::TimedOut)?;
+    let open = between(context.state, asker, recipient)?;
+    let mut expired = open.iter().filter(|question| question.timer() == *due);
+    let question = expired.next().ok_or_else(|| due.misnamed("a question"))?;
+    if !extend_after_pause(context, question)? {
+        give_up(context, question, Silence::TimedOut)?;
+    }
+    if expired.next().is_some() {
+        context.arm(due)?;
     }
     Ok(Reply::fired(1))
 }
@@ -346,7 +422,7 @@ fn extend_after_pause(context: &mut Context<'_>, question: &Question) -> Result<
     }
 
     let mut questions = asked_by(context.state, &question.asker)?;
-    for open in questions.iter_mut().filter(|open| open.recipient == question.recipient) {
+    for open in questions.iter_mut().filter(|open| *open == question) {
         open.until_tick = context.now.tick.saturating_add(ticks);
         context.arm(&open.timer())?;
     }
@@ -354,7 +430,7 @@ fn extend_after_pause(context: &mut Context<'_>, question: &Question) -> Result<
     Ok(true)
 }
 
-/// Returns the questions that the first ended recipient cannot answer.
+/// Returns some of the questions that the first ended recipient cannot answer.
 fn first_with_ended_recipient(state: &dyn Read) -> Result<Vec<Question>, Fault> {
     let mut found = Vec::new();
     for recipient in ASKERS.keys(state, ASKERS.all(), Direction::Forward).take(limits::SCANNED_MAX)
@@ -368,5 +444,6 @@ fn first_with_ended_recipient(state: &dyn Read) -> Result<Vec<Question>, Fault> 
             break;
         }
     }
+    found.truncate(limits::ENDED_MAX);
     Ok(found)
 }

@@ -1,5 +1,6 @@
 //! Invariants of open questions.
 
+use alloc::collections::BTreeSet;
 use alloc::format;
 use alloc::string::String;
 use alloc::vec::Vec;
@@ -7,7 +8,7 @@ use alloc::vec::Vec;
 use crate::conversation::questions::{self, ASKERS, QUESTIONS};
 use crate::kernel::due;
 use crate::kernel::store::{Direction, Fault, Read};
-use crate::protocol::limits::questions::OPEN_MAX;
+use crate::protocol::limits::questions::{ASKERS_MAX, OPEN_MAX};
 
 /// Checks that each question has its timer, and that both tables list the same ones.
 pub(super) fn check(state: &dyn Read, found: &mut Vec<String>) -> Result<(), Fault> {
@@ -25,7 +26,9 @@ pub(super) fn check(state: &dyn Read, found: &mut Vec<String>) -> Result<(), Fau
     }
     for row in ASKERS.rows(state, ASKERS.all(), Direction::Forward) {
         let (recipient, askers) = row?;
-        if askers.is_empty() || questions::asked_of(state, &recipient)?.len() != askers.len() {
+        let open = questions::asked_of(state, &recipient)?;
+        let waiting: BTreeSet<_> = open.iter().map(|question| &question.asker).collect();
+        if !(1..=ASKERS_MAX).contains(&askers.len()) || waiting.len() != askers.len() {
             found.push(format!("recipient {recipient}: {askers:?} have no such questions"));
         }
     }

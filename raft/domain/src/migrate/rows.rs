@@ -11,13 +11,14 @@ use crate::cluster::{self, Signers, Voters};
 use crate::content::projects::Head;
 use crate::content::projects::tables::{MANIFESTS, PROJECTS};
 use crate::conversation::conversations::tables::{ACTIVITY, CALLERS, INSTANCE_ACTIVITY};
-use crate::conversation::mail::Inbox;
-use crate::conversation::mail::tables::INBOXES;
+use crate::conversation::mail::tables::{ENVELOPES, INBOXES, MAIL_IDS, TEXTS};
+use crate::conversation::mail::{Envelope, Inbox, Location};
 use crate::conversation::meetings::Meeting;
 use crate::conversation::meetings::tables::{
     JOINED_MEETINGS, MEETING_MEMBERS, MEETING_TOTALS, MEETINGS,
 };
 use crate::conversation::people;
+use crate::conversation::questions::{QUESTIONS, Question, has_question_mark};
 use crate::kernel::clock;
 use crate::kernel::codec::{append, decode_value};
 use crate::kernel::store::{Fault, KeyRange, Store};
@@ -42,6 +43,8 @@ pub(super) fn passes() -> Vec<Pass> {
         Pass { range: MEETING_TOTALS.all(), migrate: drop_start_of_index },
         Pass { range: MEETINGS.all(), migrate: add_ended_tick },
         Pass { range: INBOXES.text_prefix_range(people::PERSON), migrate: mark_inbox_of_person },
+        Pass { range: ENVELOPES.all(), migrate: mark_question_by_text },
+        Pass { range: QUESTIONS.all(), migrate: mark_open_questions },
         Pass { range: PROJECTS.all(), migrate: add_last_write },
         Pass { range: REPOS.all(), migrate: add_causes },
     ]
@@ -124,6 +127,33 @@ fn mark_inbox_of_person(store: &mut dyn Store, key: &[u8], value: &[u8]) -> Resu
     }
     inbox.has_person = true;
     INBOXES.put(store, &reader, &inbox)
+}
+
+/// Stores that a message asks, which was derived from its text before version 29.
+fn mark_question_by_text(store: &mut dyn Store, key: &[u8], value: &[u8]) -> Result<(), Fault> {
+    let (owner, number) = ENVELOPES.parse(key)?;
+    let mut envelope: Envelope = decode_value(key, value)?;
+    if !envelope.expects_reply
+        || TEXTS.get(store, (&owner, number))?.is_none_or(|row| !has_question_mark(&row.text))
+    {
+        return Ok(());
+    }
+    envelope.is_question = true;
+    ENVELOPES.put(store, (&owner, number), &envelope)
+}
+
+/// Does the same for the messages of open questions, which need no question mark.
+fn mark_open_questions(store: &mut dyn Store, key: &[u8], value: &[u8]) -> Result<(), Fault> {
+    let open: Vec<Question> = decode_value(key, value)?;
+    for question in open.iter().filter(|question| question.room.is_none()) {
+        let Some(Location { owner, number }) = MAIL_IDS.get(store, question.message)? else {
+            continue;
+        };
+        let mut envelope = ENVELOPES.require(store, (&owner, number))?;
+        envelope.is_question = envelope.expects_reply;
+        ENVELOPES.put(store, (&owner, number), &envelope)?;
+    }
+    Ok(())
 }
 
 /// Takes a project's last change for the last write of its manifest, which version 2 added.

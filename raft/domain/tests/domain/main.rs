@@ -20,6 +20,7 @@ mod peers;
 mod pending_comments;
 mod plan_consent;
 mod properties;
+mod questions;
 mod requests;
 mod schedules;
 mod scripts;

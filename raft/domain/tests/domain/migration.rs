@@ -14,8 +14,8 @@ use nexus_domain::tasks::{self, Stage, StepDetail, StepKind, Workflow};
 use nexus_domain::testing::{self, Sequence};
 use nexus_domain::{
     Actor, Answered, Cause, MemoryStore, NodeId, Overlay, RequestId, STATE_VERSION, Stamp, Store,
-    TaskId, cluster, conversations, digest, due, events, invariants, mail, meetings, repos,
-    requests, saved_entries,
+    TaskId, cluster, conversations, digest, due, events, invariants, mail, meetings, questions,
+    repos, requests, saved_entries,
 };
 
 use crate::logs::owners::{ALPHA, Owners};
@@ -376,4 +376,25 @@ fn workers_of_offers_end_and_their_open_tasks_name_their_worktrees() {
     let submitted = work(&state, 3);
     assert_eq!(submitted.stage, Stage::Review);
     assert!(submitted.code.unwrap().result.is_some());
+}
+
+#[test]
+fn old_messages_record_whether_they_ask() {
+    let mut kinds = std::collections::BTreeSet::new();
+    for fixture in FIXTURES.iter() {
+        let state = fixture.pending();
+        for (to, envelope, text) in mail::all(&state).map(Result::unwrap) {
+            let has_mark = text.is_some_and(|text| questions::has_question_mark(&text));
+            let asked = questions::asked_of(&state, &to).unwrap();
+            let is_open = asked.iter().any(|it| it.room.is_none() && it.message == envelope.id);
+            let asks = envelope.expects_reply && (has_mark || is_open);
+            assert_eq!(envelope.is_question, asks, "{}: {envelope:?}", fixture.name);
+            kinds.insert((envelope.is_question, has_mark, is_open));
+        }
+    }
+    for kind in
+        [(false, false, false), (true, true, false), (true, true, true), (true, false, true)]
+    {
+        assert!(kinds.contains(&kind), "{kind:?} is not among {kinds:?}");
+    }
 }

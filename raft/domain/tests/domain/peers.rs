@@ -43,9 +43,10 @@ fn reply(owners: &mut Owners, from: Sender, message: u64, text: &str) -> u64 {
     id
 }
 
-/// Sends a message, and returns whether it wakes its recipient.
+/// Sends a message that its recipient reads, and returns whether it wakes that recipient.
 fn wakes(owners: &mut Owners, from: Sender, to: Sender, text: &str) -> bool {
     let id = send(owners, from, to, text);
+    owners.run((to.0, ""), mark_shown(to, &[id]));
     mail::envelope(&owners.store, id).unwrap().unwrap().1.wake
 }
 

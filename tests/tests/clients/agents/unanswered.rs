@@ -121,5 +121,6 @@ async fn asker_is_told_when_codex_reaches_its_usage_limit() {
         let read = asker.call("read", json!({"waitSeconds": 10})).await;
         api::texts(&read).pop().ok_or(&billing)
     });
-    assert_eq!(notice.await, "billing has ended its turn without answering your question.");
+    let expected = "billing has ended its turn without answering your question: Which fee?";
+    assert_eq!(notice.await, expected);
 }

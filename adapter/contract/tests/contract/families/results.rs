@@ -221,6 +221,7 @@ fn mail(coverage: &mut Coverage) {
         again: false,
         earlier: false,
         broadcast_id: Some("bc-7".into()),
+        unanswered_id: Some("5".into()),
     };
     let odd =
         DirectMessage { reply_to: Some("7".into()), again: true, earlier: true, ..direct.clone() };
@@ -232,7 +233,7 @@ fn mail(coverage: &mut Coverage) {
         unread: false,
         reply_to: None,
         answered_by: Some("13".into()),
-        followed_by: Some("14".into()),
+        unanswered: Some(nexus_contract::mail::Unanswered::TimedOut),
         note: None,
     };
     let unread = ReceiptView { unread: true, reply_to: Some("7".into()), ..receipt.clone() };

@@ -158,7 +158,11 @@ impl Reader<'_> {
                 }
             }
             Some(
-                Subject::Review(_) | Subject::Task(_) | Subject::Decided(_) | Subject::Meeting(_),
+                Subject::Review(_)
+                | Subject::Task(_)
+                | Subject::Decided(_)
+                | Subject::Meeting(_)
+                | Subject::Unanswered(_),
             ) => Some(wrap(json!({"kind": "notice", "text": text}))),
             None => {
                 if let Some(relayed) = names::agent(&head.from).and_then(|_| parsed(text)) {

@@ -148,7 +148,8 @@ impl Registry {
                 | Subject::Task(_)
                 | Subject::Decided(_)
                 | Subject::Envelope
-                | Subject::Meeting(_),
+                | Subject::Meeting(_)
+                | Subject::Unanswered(_),
             ) => {
                 return Err(unknown());
             }

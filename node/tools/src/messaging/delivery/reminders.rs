@@ -22,8 +22,13 @@ impl Delivery {
     pub(super) fn reminder(&self, id: &str, is_task: bool) -> Option<String> {
         let awaited = self.cluster.read_local(|view| questions::asked_by(view, id)).ok()?;
         let mut lines = self.forgotten_turns(id, &awaited)?;
-        // An agent that waits for an answer may need it before it can answer others.
-        if awaited.is_empty() && !is_task {
+        // An agent that waits for an answer may need it before it can answer others. But if two
+        // have asked each other, both would wait until the time limit.
+        let owed = self.cluster.read_local(|view| questions::asked_of(view, id)).ok()?;
+        let is_mutual = |own: &Question| {
+            owed.iter().any(|other| other.room.is_none() && other.asker == own.recipient)
+        };
+        if awaited.iter().all(is_mutual) && !is_task {
             lines.extend(self.forgotten_questions(id, !lines.is_empty())?);
         }
         (!lines.is_empty()).then(|| format!("{NOTICE} {}", lines.join("\n")))

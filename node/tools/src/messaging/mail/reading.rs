@@ -7,7 +7,7 @@ use nexus_contract::mail::{DirectMessage, ReadInput, ReadOutput, Sender};
 use nexus_contract::{ApiError, ErrorCode, Hint, ReadMarks};
 use nexus_domain::command::mail::MailCommand;
 use nexus_domain::conversations::caller_row;
-use nexus_domain::{Command, Fault, Reply, limits, mail, questions};
+use nexus_domain::{Command, Fault, Reply, limits, mail};
 use nexus_node_core::caller::Caller;
 use nexus_node_core::{Call, Context, ToolOutput, ToolResult, errors};
 use nexus_node_format::time;
@@ -250,25 +250,22 @@ fn load_messages(
                 .extend(found.into_iter().map(|message| to_direct_message(message, now, again)));
         }
     }
-
-    // A question may lack a question mark.
-    for open in questions::asked_of(view, reader)?.iter().filter(|open| open.room.is_none()) {
-        let id = message_id(open.message);
-        if let Some(message) = messages.iter_mut().find(|message| message.message_id == id) {
-            message.is_question = true;
-        }
-    }
     Ok(ReadOutput { messages, remaining: mail::unread(view, reader)?, turns: Vec::new() })
 }
 
 fn to_direct_message(message: mail::Message, now: u64, again: bool) -> DirectMessage {
     let mail::Message { envelope, text, .. } = message;
     let again = again || envelope.local_read.is_some();
+    let unanswered_id = if let Some(mail::Subject::Unanswered(id)) = envelope.subject {
+        Some(message_id(id))
+    } else {
+        None
+    };
     DirectMessage {
         message_id: message_id(envelope.id),
         from: Sender { id: envelope.from, name: envelope.from_name },
         reply_to: envelope.reply_to.map(message_id),
-        is_question: envelope.expects_reply && questions::has_question_mark(&text),
+        is_question: envelope.is_question,
         text,
         created_at: time::text(envelope.at),
         expects_reply: envelope.expects_reply,
@@ -276,6 +273,7 @@ fn to_direct_message(message: mail::Message, now: u64, again: bool) -> DirectMes
         // 0 means that the reader's process was unknown when the message was sent.
         earlier: envelope.incarnation != 0 && envelope.incarnation != now,
         broadcast_id: envelope.broadcast.map(broadcast_id),
+        unanswered_id,
     }
 }
 
@@ -295,6 +293,8 @@ mod tests {
                 forwarded_as: None,
                 copy_of: None,
                 answer_to: None,
+                is_question: false,
+                silence: None,
                 from: "codex:a".into(),
                 from_name: "codex@app".into(),
                 reply_to: Some(7),

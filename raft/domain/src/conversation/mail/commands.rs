@@ -5,6 +5,7 @@ use alloc::format;
 
 use nexus_ids::CallerId as _;
 
+use super::answers::Answer;
 use super::expiry::sweep;
 use super::inbox::save;
 use super::{
@@ -33,13 +34,11 @@ pub(crate) fn run(context: &mut Context<'_>, command: &MailCommand) -> Result<Re
     }
     match command {
         MailCommand::Send { to, text, expects_reply, wake, notify_when_idle, is_question } => {
-            let is_question = *is_question == Some(true);
-            let outgoing = Outgoing { is_question, ..Outgoing::new(text, *expects_reply, *wake) };
+            let outgoing = Outgoing::new(text, *expects_reply, *wake).asking(*is_question);
             send(context, to, *notify_when_idle, &outgoing)
         }
         MailCommand::Reply { message, text, expects_reply, wake, is_question } => {
-            let is_question = *is_question == Some(true);
-            let outgoing = Outgoing { is_question, ..Outgoing::new(text, *expects_reply, *wake) };
+            let outgoing = Outgoing::new(text, *expects_reply, *wake).asking(*is_question);
             reply(context, *message, &outgoing)
         }
         MailCommand::Take { limit } => take(context, *limit),
@@ -52,7 +51,9 @@ pub(crate) fn run(context: &mut Context<'_>, command: &MailCommand) -> Result<Re
         MailCommand::MarkShown { reader, messages } => shown::report(context, reader, messages),
         MailCommand::Prompted { agent } => loops::note_prompt(context, agent),
         MailCommand::Broadcast { text, folder, expects_reply } => {
-            broadcast(context, folder, &Outgoing::new(text, *expects_reply, false))
+            // A broadcast expects no reply unless its sender says so.
+            let outgoing = Outgoing::new(text, *expects_reply, false).asking(Some(true));
+            broadcast(context, folder, &outgoing)
         }
     }
 }
@@ -61,7 +62,8 @@ pub(crate) fn run(context: &mut Context<'_>, command: &MailCommand) -> Result<Re
 pub(super) struct Outgoing<'a> {
     pub(super) text: &'a str,
     pub(super) expects_reply: bool,
-    /// True if the sender says that it asks, whatever the text is.
+    /// True if it asks. `expects_reply` is true unless the sender says otherwise, so it is not
+    /// enough.
     pub(super) is_question: bool,
     pub(super) wake: bool,
     pub(super) reply_to: Option<u64>,
@@ -74,12 +76,18 @@ impl<'a> Outgoing<'a> {
         Self {
             text,
             expects_reply,
-            is_question: false,
+            is_question: expects_reply && questions::has_question_mark(text),
             wake,
             reply_to: None,
             subject: None,
             broadcast: None,
         }
+    }
+
+    /// Makes it a question, whatever its text is, if the sender says that it asks.
+    fn asking(mut self, is_question: Option<bool>) -> Self {
+        self.is_question |= self.expects_reply && is_question == Some(true);
+        self
     }
 
     fn bytes(&self) -> u64 {
@@ -118,7 +126,7 @@ fn send(
         conversations::add_owner(context, owner)?;
     }
     let caller = conversations::mark_active(context)?;
-    let id = converse(context, &caller, &recipient, outgoing, capacity)?;
+    let id = converse(context, &caller, &recipient, outgoing, None, capacity)?;
     if notify_when_idle {
         turns::watch(context, &recipient.id, &caller.id)?;
     }
@@ -126,27 +134,26 @@ fn send(
 }
 
 /// Delivers the message of one peer to another, and returns its id. It closes the question that it
-/// answers, and opens the one that it asks.
+/// answers, and opens the one that it asks. `named` is the message that a reply names.
 fn converse(
     context: &mut Context<'_>,
     sender: &CallerRow,
     recipient: &CallerRow,
     outgoing: &Outgoing<'_>,
+    named: Option<u64>,
     capacity: Capacity,
 ) -> Result<u64, Fault> {
-    let answered = questions::between(context.state, &recipient.id, &sender.id)?;
-    let answers = answered.is_some();
-    let asks = asks(outgoing);
-    let wake = loops::Wake { sender, recipient, asks, answers };
+    let answer = Answer::find(context, &sender.id, &recipient.id, named)?;
+    let asks = outgoing.is_question;
+    let wake = loops::Wake { sender, recipient, asks, answers: answer.ends_wait() };
     let verdict = outgoing.wake.then(|| loops::judge(context, &wake)).transpose()?;
 
     let name = conversations::signature(context, sender)?;
-    let outgoing = Outgoing { wake: verdict.is_some_and(|it| it.wakes), ..*outgoing };
+    let reply_to = answer.reply_to(context.state)?;
+    let outgoing = Outgoing { wake: verdict.is_some_and(|it| it.wakes), reply_to, ..*outgoing };
     let id = deliver(context, (&sender.id, &name), recipient, &outgoing, capacity)?;
 
-    if let Some(question) = &answered {
-        questions::close(context, question)?;
-    }
+    answer.record(context, id)?;
     if let Some(verdict) = verdict {
         if asks && verdict.may_ask {
             questions::open(context, &sender.id, &recipient.id, None, id)?;
@@ -154,12 +161,6 @@ fn converse(
         loops::record(context, &wake, verdict)?;
     }
     Ok(id)
-}
-
-/// Returns whether a message is a question. `expects_reply` is true unless the sender says
-/// otherwise, so it is not enough.
-fn asks(outgoing: &Outgoing<'_>) -> bool {
-    outgoing.expects_reply && (outgoing.is_question || questions::has_question_mark(outgoing.text))
 }
 
 /// Sends a notification from the cluster itself. A recipient that is gone, has no inbox or has a
@@ -311,7 +312,7 @@ fn reply(
     let Some(Location { owner, number }) = location else {
         return Err(Rejection::not_found(EntityKind::Message, message).into());
     };
-    let mut answered = tables::ENVELOPES.require(context.state, (&owner, number))?;
+    let answered = tables::ENVELOPES.require(context.state, (&owner, number))?;
     if answered.subject.is_some() || answered.from == chat::CLUSTER {
         let rule = "is a notice from nexus, which does not read replies; its text says what to do";
         return Err(Rejection::invalid("messageId", rule).into());
@@ -324,13 +325,8 @@ fn reply(
     let capacity = capacity(context.state, &recipient, outgoing)?;
 
     let caller = conversations::mark_active(context)?;
-    let outgoing = Outgoing { reply_to: answered.copy_of.or(Some(message)), ..*outgoing };
-    let id = converse(context, &caller, &recipient, &outgoing, capacity)?;
+    let id = converse(context, &caller, &recipient, outgoing, Some(message), capacity)?;
 
-    if answered.answered_by.is_none() {
-        answered.answered_by = Some(id);
-        tables::ENVELOPES.put(context.state, (&owner, number), &answered)?;
-    }
     // A reply shows that the message was read. A bus agent acknowledges its messages itself.
     if !caller.id.caller_kind().is_bus() {
         shown::mark(context, &caller, number)?;
@@ -429,6 +425,8 @@ fn deliver(
         forwarded_as: None,
         copy_of: None,
         answer_to: None,
+        is_question: outgoing.is_question,
+        silence: None,
     };
 
     tables::ENVELOPES.put(context.state, (&recipient.id, number), &envelope)?;

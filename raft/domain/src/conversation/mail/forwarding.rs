@@ -31,7 +31,7 @@ pub(crate) fn forward_waiting(
             ids.insert(envelope.id);
         }
     }
-    let open = questions::asked_of(context.state, &previous.id)?;
+    let open = questions::to_pass_on(context.state, &previous.id)?;
     ids.extend(open.iter().filter(|it| it.room.is_none()).map(|it| it.message));
 
     let mut copies = BTreeMap::new();
@@ -57,6 +57,7 @@ fn forward(
         reply_to: envelope.reply_to,
         subject: envelope.subject.as_ref(),
         broadcast: envelope.broadcast,
+        is_question: envelope.is_question,
         ..Outgoing::new(text, envelope.expects_reply, envelope.wake)
     };
     let from = (envelope.from.as_str(), envelope.from_name.as_str());
@@ -83,7 +84,7 @@ pub(crate) fn redirect_replies(
 }
 
 /// Changes the envelope of a message, unless the message is deleted.
-fn update(
+pub(super) fn update(
     context: &mut Context<'_>,
     id: u64,
     change: impl FnOnce(&mut super::Envelope),

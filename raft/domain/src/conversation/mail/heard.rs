@@ -26,8 +26,9 @@ fn envelopes(
     rows.map(|row| row.map(|((_, number), envelope)| (number, envelope))).collect()
 }
 
-/// Returns whether a message was announced to its reader, or returned to it. The reader's node may
-/// know that the messages up to the number `shown` were announced before the log does.
+/// Returns whether a message was shown to its reader: a hook has announced it, or a `read` has
+/// returned it, whether that is confirmed or not. The reader's node may know that the messages up
+/// to the number `shown` were announced before the log does.
 ///
 /// # Errors
 /// A fault if the state cannot be read.
@@ -36,7 +37,10 @@ pub fn has_reached(state: &dyn Read, id: u64, shown: u64) -> Result<bool, Fault>
         return Ok(false);
     };
     let inbox = tables::INBOXES.get(state, &owner)?.unwrap_or_default();
-    Ok(number <= inbox.announced.max(inbox.cursor.offered).max(shown))
+    if number <= inbox.announced.max(inbox.cursor.offered).max(shown) {
+        return Ok(true);
+    }
+    Ok(tables::ENVELOPES.require(state, (&owner, number))?.local_read.is_some())
 }
 
 /// Returns how many of the unread messages that were announced still have to be read. A notice

@@ -102,14 +102,17 @@ pub(crate) fn notify(
     let Mentioned { mut callers, members, profiles: to_start } =
         Mentioned::find(context, from, room, id, text)?;
 
-    // A post answers the questions that were asked in its room, and those of the callers it
-    // mentions.
+    // A post answers the questions that were asked in its room. If it mentions a caller, it also
+    // answers that caller's only question from another room. A direct question needs a direct
+    // answer, because its asker may read nothing else.
     let mut askers = BTreeSet::new();
     for question in questions::asked_of(context.state, from)? {
         let answers = if question.is_in(room) {
             !meetings::has_missed(context, room, from, question.message)?
         } else {
-            callers.contains(&question.asker)
+            question.room.is_some()
+                && callers.contains(&question.asker)
+                && questions::between(context.state, &question.asker, from)?.len() == 1
         };
         if answers {
             questions::close(context, &question)?;

@@ -89,7 +89,7 @@ pub enum MailCommand {
         /// The asker.
         #[n(1)]
         asker: String,
-        /// The question's message. A newer question stays open.
+        /// The question's message. Other questions stay open.
         #[n(2)]
         message: u64,
     },

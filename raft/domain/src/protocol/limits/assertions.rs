@@ -99,14 +99,17 @@ const _: () = {
     // A post opens a question for each mention, and answers those to its sender.
     let question = 4;
     let each = notification + question;
-    assert!((team::MENTIONS_MAX + questions::OPEN_MAX) * each + 60 <= COMMAND_ROWS_MAX);
-    assert!(questions::OPEN_MAX * each + 12 <= FIRE_ROWS_MAX);
-    // A session passes on its messages, the questions to it and its own, and its meetings.
-    let copies = PASSED_MESSAGES_MAX as usize + questions::OPEN_MAX;
+    assert!((team::MENTIONS_MAX + questions::ASKERS_MAX) * each + 60 <= COMMAND_ROWS_MAX);
+    // A question that is given up also changes its envelope.
+    assert!(questions::ENDED_MAX * (each + 1) + 12 <= FIRE_ROWS_MAX);
+    // A session passes on its messages, the questions to it and its own, and its meetings. Its own
+    // questions share their two rows, so each changes its timers, its index row and its envelope.
+    let copies = PASSED_MESSAGES_MAX as usize + questions::PASSED_MAX;
     let meeting = 32;
     assert!(
         copies * notification
-            + 4 * questions::OPEN_MAX * question
+            + 2 * questions::PASSED_MAX * question
+            + questions::OPEN_MAX * (question + 1)
             + PASSED_MEETINGS_MAX * meeting
             + 60
             <= COMMAND_ROWS_MAX

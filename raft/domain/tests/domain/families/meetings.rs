@@ -286,7 +286,10 @@ fn pending_meeting_news_is_bounded() {
 fn sequences_reach_every_end() {
     let mut reached = [("consensus", 0), ("reminder", 0), ("removal", 0), ("objection", 0)];
     let mut log = testing::Sequence::new(3);
-    for count in 1..=32_000 {
+    for count in 1..=128_000 {
+        if reached.iter().all(|(_, times)| *times > 0) {
+            break;
+        }
         // Some ends are rare, and each new command makes another log of a seed.
         if count % 8_000 == 0 {
             log = testing::Sequence::new(count);

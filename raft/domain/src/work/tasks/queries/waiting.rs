@@ -120,8 +120,7 @@ pub fn waiting_for(state: &dyn Read, task: &Task) -> Result<Option<Waiting>, Fau
             Hold::Conflict(id) | Hold::Dependency(id) => Waiting::Dependencies(Vec::from([*id])),
             Hold::Answer => {
                 let agent = work.waits.as_ref().map_or("", |waits| &waits.agent);
-                let open = questions::asked_by(state, agent)?;
-                Waiting::Answer(open.into_iter().map(|question| question.recipient).collect())
+                Waiting::Answer(questions::awaited_by(state, agent)?)
             }
             // The hold is about to end.
             Hold::Consent | Hold::Pause => return Ok(None),
