@@ -131,6 +131,9 @@ fn forget_times_of_the_restore(answer: &mut Value) {
     for message in messages.into_iter().flatten() {
         if text(&message["text"]).contains("has stopped without answering") {
             message.as_object_mut().unwrap().remove("createdAt");
+            // Today's notice also quotes the start of the question.
+            let old = text(&message["text"]);
+            message["text"] = old.replace("question.", "question: Unread, with 中文 and").into();
         }
     }
 }
