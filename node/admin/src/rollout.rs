@@ -32,6 +32,9 @@ const POLL_INTERVAL: Duration = Duration::from_secs(3);
 const REQUEST_TIMEOUT: Duration = Duration::from_secs(5);
 /// The time for which a machine that has not asked may still do so.
 const SILENCE_TIMEOUT: Duration = Duration::from_secs(20);
+/// The time after which a silent machine counts as offline. The command has usually just restarted
+/// this node, which then has to find the others again.
+const RECONNECT_TIMEOUT: Duration = Duration::from_secs(10);
 /// The longest turn: a download, the wait for other machines, and a restart.
 const TURN_TIMEOUT: Duration = Duration::from_secs(5 * 60);
 /// The delay before a failed upgrade is tried again, unless the command is repeated.
@@ -253,14 +256,16 @@ impl Followers {
         }
 
         let heard = self.last_asked.get(&member.id).copied().max(self.started);
+        let is_up = member.state == MemberState::Up;
+        let patience = if is_up { SILENCE_TIMEOUT } else { RECONNECT_TIMEOUT };
         if !is_own || !is_newer(&member.version, LAST_VERSION_WITHOUT_ROLLOUTS) {
             RolloutStep::Manual
-        } else if member.state != MemberState::Up {
-            RolloutStep::Offline
-        } else if heard.is_some_and(|at| is_within(at, SILENCE_TIMEOUT)) {
+        } else if heard.is_some_and(|at| is_within(at, patience)) {
             RolloutStep::Upgrading
-        } else {
+        } else if is_up {
             RolloutStep::Manual
+        } else {
+            RolloutStep::Offline
         }
     }
 }
