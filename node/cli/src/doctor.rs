@@ -186,7 +186,10 @@ fn availability(view: &ClusterView) -> Vec<Finding> {
     let voters = view.members.iter().filter(|member| member.role == Role::Voter);
     let up = voters.filter(|member| member.state == MemberState::Up).count();
     let is_blocked = view.stale == Some(true) || up < usize::try_from(view.quorum).unwrap_or(0);
-    if is_blocked {
+    if view.catching_up.is_some() {
+        let text = nexus_node_format::health::stale_cause(view.catching_up);
+        found.push(Finding::bad(text, "wait; `nexus status` shows the progress"));
+    } else if is_blocked {
         let text = "no majority of the machines is reachable: reads may be outdated, messages are \
                     queued, and other writes are blocked";
         found.push(Finding::bad(

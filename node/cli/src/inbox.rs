@@ -114,7 +114,7 @@ pub async fn run(args: InboxArgs, out: &mut Out) -> Result<Exit, Failure> {
         message.expects_reply &= !is_answered;
         show(message, out);
         if is_answered {
-            out.line("  Answered: your reply is queued until a majority is reachable.");
+            out.line("  Answered: your reply is queued on this machine.");
         }
     }
     if let Some(last) = read.messages.iter().rfind(|message| message.expects_reply && !asks) {

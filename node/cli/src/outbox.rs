@@ -41,7 +41,7 @@ pub(crate) async fn show_waiting(local: &LocalArgs, out: &mut Out) {
     if waiting.is_empty() || out.is_json() {
         return;
     }
-    out.line("Queued on this machine until a majority is reachable:");
+    out.line("Queued on this machine until it is in sync with a majority:");
     waiting.iter().for_each(|action| out.line(&format!("  {}. {}", action.id, summary(action))));
     out.hint("`nexus inbox --discard NUMBER` withdraws one");
 }

@@ -37,7 +37,7 @@ pub(super) fn titles(entries: &[(Item, Subject<'_>)], out: &mut Out) {
 /// Prints the tasks whose answer is queued on this machine. They have no items.
 pub(super) fn answered(pending: &Pending, out: &mut Out) {
     if !pending.queued_answers.is_empty() {
-        out.line("Answered, and waiting for a majority of the machines:");
+        out.line("Answered, and queued on this machine:");
     }
     for task in pending.tasks.iter().filter(|task| is_answered(pending, task)) {
         out.line(&format!("  {} (task {})", task.display_title(), task.id));
