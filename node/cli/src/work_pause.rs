@@ -153,8 +153,9 @@ fn exceptions(work: &PersonWork) -> Vec<String> {
     let turns = work.working_agents.iter().map(|agent| {
         format!("{agent} is open, and works until its turn ends or it waits for a message.")
     });
-    let clients = work.unpaused_agents.iter().map(|agent| {
-        format!("nexus cannot stop {agent}, which has no hooks and does not wait in `read`.")
+    let clients = (!work.unpaused_agents.is_empty()).then(|| {
+        let names = work.unpaused_agents.join(", ");
+        format!("nexus cannot stop clients without hooks that do not wait in `read`: {names}.")
     });
     let machines = work.offline_machines.iter().map(|machine| {
         format!("{machine} is offline. Any agents that run there continue until it reconnects.")
