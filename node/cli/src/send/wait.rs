@@ -39,7 +39,7 @@ enum Delay {
 impl Delay {
     fn describe(self) -> &'static str {
         match self {
-            Self::Queued => "the message is queued until a majority of the machines is reachable",
+            Self::Queued => "the message is queued on this machine: see `nexus status`",
             Self::NoMajority => "no majority of the machines is reachable",
             Self::CatchingUp => "this machine is catching up: see `nexus status`",
             Self::NodeUnreachable => "the node does not answer",
@@ -52,8 +52,8 @@ impl Delay {
                 Status::Idle | Status::Listening if has_read => {
                     "the agent has read the message, and is idle"
                 }
-                Status::Idle => "the agent is idle, and sees the message at its next prompt",
-                Status::Listening => "the agent has not read the message yet",
+                Status::Idle => "the agent is idle, and sees the message when it next acts",
+                Status::Listening => "the agent has not confirmed the message yet",
             },
         }
     }
@@ -190,7 +190,7 @@ impl<'a> Wait<'a> {
         if is_awake && !peers::needing_approval(&node, &[id]).await?.is_empty() {
             return Ok(Delay::NeedsApproval);
         }
-        Ok(Delay::Agent { status, has_read: matches!(state, Receipt::Taken | Receipt::Seen) })
+        Ok(Delay::Agent { status, has_read: state == Receipt::Seen })
     }
 }
 
