@@ -8,9 +8,8 @@
 //! A model must not choose its own identity. Codex names its conversation in each call; Claude Code
 //! names a tool use, which a hook has bound to a conversation. An agent whose calls name nothing is
 //! known by the process or the environment of the MCP server that it started. Any other caller is
-//! an instance, named after its host, folder and client so that it survives restarts. An instance
-//! id has no colon, so it cannot pass for a conversation. The node gives a second window of such a
-//! client in one folder an id of its own.
+//! an instance, named after its folder and client so that it survives restarts. All its processes
+//! share it. An instance id has no colon, so it cannot pass for a conversation.
 
 use std::net::IpAddr;
 use std::path::Path;
@@ -44,6 +43,8 @@ pub struct Claim {
     pub conversation: Option<String>,
     /// The call's id, if the client gives one. It stays the same when the client retries.
     pub call_id: Option<String>,
+    /// The subagent of the conversation, if the client names one.
+    pub subagent: Option<String>,
 }
 
 /// Reads the caller's identity from a request's `_meta`.
@@ -58,10 +59,11 @@ pub fn claim(meta: &Map<String, Value>) -> Claim {
 
     let identified = nexus_vendors::all_hooks()
         .find_map(|hooks| Some((hooks.info().agent, hooks.identify_call(&text)?)));
-    let Some((agent, CallIdentity { origin, call_id })) = identified else {
+    let Some((agent, CallIdentity { origin, call_id, subagent })) = identified else {
         return Claim {
             caller: None,
             call_id: None,
+            subagent: None,
             conversation: conversation_without_hooks(meta),
         };
     };
@@ -73,7 +75,7 @@ pub fn claim(meta: &Map<String, Value>) -> Claim {
         }
         CallOrigin::Session(session) => (None, Some(format!("{}:{session}", agent.id()))),
     };
-    Claim { caller, conversation, call_id }
+    Claim { caller, conversation, call_id, subagent }
 }
 
 /// Returns the conversation of a program without hooks.
@@ -154,10 +156,10 @@ impl Process {
 }
 
 /// Returns the instance id for a client over stdio. It stays the same after a restart, and differs
-/// between clients, folders and hosts.
-pub fn instance_id(hostname: &str, cwd: &Path, client: Option<&str>) -> String {
+/// between clients and folders. The node adds its own id: a host name may change at any time.
+pub fn instance_id(cwd: &Path, client: Option<&str>) -> String {
     let hash = short_hash(cwd.as_os_str().as_encoded_bytes(), 8);
-    format!("mcp-{}-{hash}-{}", sanitize(hostname), client_part(client))
+    format!("mcp-{hash}-{}", client_part(client))
 }
 
 /// Returns the instance id for a client over HTTP that did not choose one.
@@ -212,6 +214,8 @@ mod tests {
         let codex = claim_of(&json!({"sessionId": "s", "callId": "c", "threadId": "t"}));
         assert_eq!(codex.call_id.as_deref(), Some("s/c"));
         assert_eq!(codex.caller, Some(Caller::Session { session_id: "s".into() }));
+        assert_eq!(codex.subagent.as_deref(), Some("t"));
+        assert_eq!(claim_of(&json!({"sessionId": "s", "threadId": "s"})).subagent, None);
         let older = claim_of(&json!({"sessionId": "s"}));
         assert_eq!((older.call_id, older.caller.is_some()), (None, true));
         for nobody in [
@@ -221,7 +225,7 @@ mod tests {
             json!({"sessionId": ""}),
             json!({"claudecode/toolUseId": "x".repeat(201)}),
         ] {
-            let nothing = Claim { caller: None, call_id: None, conversation: None };
+            let nothing = Claim { caller: None, call_id: None, conversation: None, subagent: None };
             assert_eq!(claim_of(&nobody), nothing, "{nobody}");
         }
     }
@@ -256,20 +260,17 @@ mod tests {
 
     #[test]
     fn instance_ids_are_stable_and_distinct() {
-        let id = |host, cwd, client| instance_id(host, Path::new(cwd), client);
-        let one = id("desk", "/src/app", Some("claude-code"));
-        assert_eq!(one, id("desk", "/src/app", Some("claude-code")));
-        assert!(one.starts_with("mcp-desk-") && one.ends_with("-claude-code"), "{one}");
+        let id = |cwd, client| instance_id(Path::new(cwd), client);
+        // The migration of stored ids depends on this form.
+        assert_eq!(id("/", Some("Some IDE/ü\n")), "mcp-8a5edab2-Some-IDE--");
+        let one = id("/src/app", Some("claude-code"));
         for other in [
-            id("desk", "/src/app", Some("codex")),
-            id("desk", "/src/other", Some("claude-code")),
-            id("lap", "/src/app", Some("claude-code")),
-            id("desk", "/src/app", None),
+            id("/src/app", Some("codex")),
+            id("/src/other", Some("claude-code")),
+            id("/src/app", None),
         ] {
             assert_ne!(one, other);
         }
-        let odd = id("my desk", "/", Some("Some IDE/ü\n"));
-        assert!(odd.starts_with("mcp-my-desk-") && odd.ends_with("-Some-IDE--"), "{odd}");
     }
 
     #[test]

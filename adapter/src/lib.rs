@@ -39,6 +39,7 @@ pub mod proof;
 pub mod remote;
 mod resources;
 mod server;
+mod silent_timeouts;
 pub mod stdio;
 mod stdio_backend;
 pub mod streamable;

@@ -277,8 +277,7 @@ pub(crate) fn read_request(uri: &str) -> Result<ToolRequest, ErrorData> {
             count: limits::MESSAGES_MAX,
             meeting_id: Some(id.to_owned()),
             latest: Some(true),
-            after_id: None,
-            offset: None,
+            ..ReadMessagesInput::default()
         };
         return Ok(ToolRequest::new::<ReadMessages>(json!(input)));
     }

@@ -4,7 +4,7 @@
 //! Stdio and HTTP share this implementation. They differ only in how they reach the node, which is
 //! what a [`Backend`] does.
 
-use std::sync::Arc;
+use std::sync::{Arc, Mutex};
 use std::time::Duration;
 
 use nexus_contract::catalog::ToolSet;
@@ -15,13 +15,14 @@ use nexus_contract::mail::Read;
 use nexus_contract::tool::Tool as _;
 use nexus_contract::{ApiError, ErrorCode, Hint, Reason};
 use rmcp::model::{
-    CallToolRequestParams, CallToolResponse, CallToolResult, ContentBlock, DiscoverResult,
-    ErrorData, GetPromptRequestParams, GetPromptResponse, Implementation, InitializeRequestParams,
-    InitializeResult, ListPromptsResult, ListResourceTemplatesResult, ListResourcesResult,
-    ListToolsResult, MetaObject, PaginatedRequestParams, ReadResourceRequestParams,
-    ReadResourceResponse, ServerCapabilities, Tool, ToolAnnotations,
+    CallToolRequestParams, CallToolResponse, CallToolResult, CancelledNotificationParam,
+    ContentBlock, DiscoverResult, ErrorData, GetPromptRequestParams, GetPromptResponse,
+    Implementation, InitializeRequestParams, InitializeResult, ListPromptsResult,
+    ListResourceTemplatesResult, ListResourcesResult, ListToolsResult, MetaObject,
+    PaginatedRequestParams, ReadResourceRequestParams, ReadResourceResponse, RequestId,
+    ServerCapabilities, Tool, ToolAnnotations,
 };
-use rmcp::service::RequestContext;
+use rmcp::service::{NotificationContext, RequestContext};
 use rmcp::{RoleServer, ServerHandler};
 use serde_json::{Map, Value};
 use tokio::sync::watch;
@@ -48,6 +49,9 @@ const INSTRUCTIONS: &str = "Connects you with the team's other AI agents in any 
 pub(crate) enum Purpose {
     /// A call for a model. The result's size is limited, and the call waits for a restarting node.
     Model,
+    /// Like [`Self::Model`], for a resource. It makes nobody a peer: an agent's request for one
+    /// does not name its conversation.
+    Resource,
     /// A list that the client requests at its start. The client shows no tools until it has the
     /// list, so the call is not retried.
     List,
@@ -95,6 +99,9 @@ pub(crate) struct Server<B> {
     tools: Arc<[Tool]>,
     /// Closes when the client's input ends.
     input: Option<watch::Receiver<()>>,
+    /// The last read that was answered. A cancellation may cross its result, which the client then
+    /// ignores.
+    last_read: Arc<Mutex<Option<(RequestId, ToolCall)>>>,
 }
 
 // A derived implementation would require `B: Clone`.
@@ -105,6 +112,7 @@ impl<B> Clone for Server<B> {
             tool_set: self.tool_set,
             tools: Arc::clone(&self.tools),
             input: self.input.clone(),
+            last_read: Arc::clone(&self.last_read),
         }
     }
 }
@@ -113,12 +121,7 @@ impl<B: Backend> Server<B> {
     /// Creates a server that offers a set of tools.
     pub(crate) fn new(backend: B, tool_set: ToolSet) -> Self {
         let tools = tool_set.tools().map(to_mcp_tool).collect();
-        Self { backend: Arc::new(backend), tool_set, tools, input: None }
-    }
-
-    /// Returns the backend, which then outlives the server.
-    pub(crate) fn backend(&self) -> Arc<B> {
-        Arc::clone(&self.backend)
+        Self { backend: Arc::new(backend), tool_set, tools, input: None, last_read: Arc::default() }
     }
 
     /// Makes the server end its waiting reads when this channel closes.
@@ -127,8 +130,7 @@ impl<B: Backend> Server<B> {
     }
 
     /// Returns when the client no longer wants the result of a call. A waiting read also ends with
-    /// the client's input, because this process would otherwise outlive the client and keep its
-    /// name from the next one.
+    /// the client's input, because this process would otherwise outlive the client.
     async fn abandonment(&self, is_waiting: bool, context: &RequestContext<RoleServer>) {
         let mut input = match &self.input {
             Some(input) if is_waiting => input.clone(),
@@ -151,8 +153,7 @@ impl<B: Backend> Server<B> {
         purpose: Purpose,
         context: &RequestContext<RoleServer>,
     ) -> Result<Result<Map<String, Value>, ApiError>, ErrorData> {
-        let result_bytes_max =
-            (purpose == Purpose::Model).then_some(limits::MODEL_RESULT_BYTES_MAX);
+        let result_bytes_max = (purpose != Purpose::List).then_some(limits::MODEL_RESULT_BYTES_MAX);
         let call = match self.backend.build_call(tool, arguments, context) {
             Ok(call) => {
                 ToolCall { result_bytes_max, from_mcp_client: purpose == Purpose::Model, ..call }
@@ -172,7 +173,12 @@ impl<B: Backend> Server<B> {
                 }
                 Err(ErrorData::internal_error("cancelled by the client", None))
             }
-            outcome = self.backend.execute(call, purpose, context) => Ok(outcome),
+            outcome = self.backend.execute(call, purpose, context) => {
+                if let Some(call) = reading {
+                    *nexus_rt::lock(&self.last_read) = Some((context.id.clone(), call));
+                }
+                Ok(outcome)
+            }
         }
     }
 }
@@ -238,6 +244,19 @@ impl<B: Backend> ServerHandler for Server<B> {
         .into())
     }
 
+    async fn on_cancelled(
+        &self,
+        notification: CancelledNotificationParam,
+        _context: NotificationContext<RoleServer>,
+    ) {
+        let is_meant =
+            |(id, _): &mut (RequestId, ToolCall)| notification.request_id.as_ref() == Some(id);
+        let cancelled = nexus_rt::lock(&self.last_read).take_if(is_meant);
+        if let Some((_, call)) = cancelled {
+            self.backend.report_cancelled(call).await;
+        }
+    }
+
     async fn list_resources(
         &self,
         request: Option<PaginatedRequestParams>,
@@ -273,7 +292,7 @@ impl<B: Backend> ServerHandler for Server<B> {
     ) -> Result<ReadResourceResponse, ErrorData> {
         let uri = request.uri;
         let ToolRequest { tool, arguments } = resources::read_request(&uri)?;
-        let outcome = self.call(tool, arguments, Purpose::Model, &context).await?;
+        let outcome = self.call(tool, arguments, Purpose::Resource, &context).await?;
         let result = outcome.map_err(|error| resources::to_protocol_error(&error, Some(&uri)))?;
         Ok(resources::contents(&uri, result).into())
     }

@@ -28,8 +28,6 @@ pub struct Options {
     pub id: Option<String>,
     /// The working directory. Clients start the server in the project's directory.
     pub cwd: PathBuf,
-    /// The host's name.
-    pub hostname: String,
     /// The time for which a call is retried while the node is down: [`RETRY_FOR`], except in tests.
     pub retry_for: Duration,
     /// The tools that are listed and may be called.
@@ -39,7 +37,7 @@ pub struct Options {
 }
 
 impl Options {
-    /// Returns the options for this process, with its working directory and host name.
+    /// Returns the options for this process, with its working directory.
     ///
     /// # Errors
     /// Fails if the working directory does not exist.
@@ -56,7 +54,6 @@ impl Options {
             endpoint,
             id: id.map(|id| id.trim().to_owned()).filter(|id| !id.is_empty()),
             cwd: std::env::current_dir()?,
-            hostname: gethostname::gethostname().to_string_lossy().into_owned(),
             retry_for: RETRY_FOR,
             tool_set,
             environment,
@@ -98,7 +95,6 @@ where
     let (transport, writer) = wire::open(input, output, tool_set);
     let server =
         Server::new(StdioBackend::new(options), tool_set).with_input(transport.watch_end());
-    let backend = server.backend();
     let served = async {
         let running = match serve_server(server, transport).await {
             Ok(running) => running,
@@ -116,7 +112,5 @@ where
         // The client has closed its end of the pipe.
         tracing::debug!(%error, "standard output is closed");
     }
-
-    backend.report_exit().await;
     served
 }

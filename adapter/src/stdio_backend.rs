@@ -1,11 +1,10 @@
 //! The backend of `nexus mcp`: calls the local node over HTTP, and retries while it is down.
 
-use std::sync::Mutex;
 use std::time::Duration;
 
 use nexus_contract::ApiError;
-use nexus_contract::conversations::Peers;
 use nexus_contract::http::ToolCall;
+use nexus_contract::mail::Read;
 use nexus_contract::tool::Tool as _;
 use nexus_vendors::driver::ENV_CONVERSATION_FILE;
 use nexus_vendors::hooks::IdentitySource;
@@ -15,11 +14,12 @@ use serde_json::{Map, Value};
 
 use crate::caller::{self, Process};
 use crate::client::{ClientError, LocalNode};
-use crate::server::{Backend, Purpose};
+use crate::server::{Backend, Purpose, marks_as_read};
+use crate::silent_timeouts::SilentTimeouts;
 use crate::stdio::Options;
 
-/// The timeout for reporting the exit. Clients kill a server that needs two seconds to end.
-const EXIT_REPORT_TIMEOUT: Duration = Duration::from_secs(1);
+/// The timeout for reporting a lost result. Clients kill a server that needs two seconds to end.
+const REPORT_TIMEOUT: Duration = Duration::from_secs(1);
 
 /// The backend of one client. It lives as long as the client's pipe.
 #[derive(Debug)]
@@ -35,8 +35,7 @@ pub(crate) struct StdioBackend {
     parent_process: Option<String>,
     /// This process, as the operating system knows it.
     server_process: Option<String>,
-    /// The call that reports the exit, once the client has called a tool as an instance.
-    exit_report: Mutex<Option<ToolCall>>,
+    timeouts: SilentTimeouts,
 }
 
 impl StdioBackend {
@@ -55,34 +54,8 @@ impl StdioBackend {
             client_session: host.session,
             parent_process: parent.map(|parent| parent.to_string()),
             server_process: crate::process::find(std::process::id()).map(|own| own.to_string()),
-            exit_report: Mutex::default(),
+            timeouts: SilentTimeouts::default(),
         }
-    }
-
-    /// Tells the node that this process exits, if the node cannot see that by itself.
-    pub(crate) async fn report_exit(&self) {
-        let Some(call) = nexus_rt::lock(&self.exit_report).take() else { return };
-        let node = self.node.clone().with_timeout(EXIT_REPORT_TIMEOUT);
-        let reported = tokio::time::timeout(EXIT_REPORT_TIMEOUT, node.call(&call)).await;
-        if !reported.is_ok_and(|outcome| outcome.is_ok()) {
-            tracing::debug!("cannot tell the node that this process exits");
-        }
-    }
-
-    /// Keeps the identity of an instance that calls with an agent token, for [`Self::report_exit`].
-    fn prepare_exit_report(&self, call: &ToolCall) {
-        let is_session = call.caller.is_some() || call.conversation.is_some();
-        if is_session || self.options.endpoint.remote.is_none() {
-            return;
-        }
-        *nexus_rt::lock(&self.exit_report) = Some(ToolCall {
-            // The call needs a valid tool, although the node does not execute it.
-            tool: Peers::NAME.to_owned(),
-            instance_id: call.instance_id.clone(),
-            process: call.process.clone(),
-            exits: true,
-            ..ToolCall::default()
-        });
     }
 
     /// Adds the identity of an agent whose calls carry none. The MCP client's name decides, because
@@ -126,11 +99,12 @@ impl Backend for StdioBackend {
             tool: tool.to_owned(),
             args: Value::Object(arguments),
             instance_given: instance.is_some(),
-            instance_id: Some(instance.unwrap_or_else(|| {
-                caller::instance_id(&self.options.hostname, cwd, client.as_deref())
-            })),
+            instance_id: Some(
+                instance.unwrap_or_else(|| caller::instance_id(cwd, client.as_deref())),
+            ),
             caller: claim.caller,
             conversation: claim.conversation,
+            subagent: claim.subagent,
             request_id: Some(request_id.unwrap_or_else(|| self.process.next_request_id())),
             request_id_is_optional: !is_chosen,
             process: Some(self.process.id()),
@@ -150,10 +124,15 @@ impl Backend for StdioBackend {
         _context: &RequestContext<RoleServer>,
     ) -> Result<Map<String, Value>, ApiError> {
         let retry_for = match purpose {
-            Purpose::Model => self.options.retry_for,
+            Purpose::Model | Purpose::Resource => self.options.retry_for,
             Purpose::List => Duration::ZERO,
         };
-        self.prepare_exit_report(&call);
+        // Hooks tell the node what has become of an agent's reads.
+        let is_watched = call.tool == Read::NAME && call.caller.is_none();
+        let reader = call.conversation.clone().unwrap_or_default();
+        let read = is_watched.then(|| self.timeouts.begin(reader));
+        call.follows_lost_read = read.as_ref().is_some_and(|read| read.follows_lost_read);
+
         let mut outcome = self.node.call_with_retries(&call, retry_for).await;
         // No person chose the id, and the call matters more than its id. Without an id the call is
         // not repeated when it may have been executed, so it still has at most one effect.
@@ -162,6 +141,15 @@ impl Backend for StdioBackend {
             call.request_id = None;
             outcome = self.node.call_with_retries(&call, retry_for).await;
         }
+
+        if let (Some(read), Ok(result)) = (read, &outcome) {
+            read.end(result);
+        }
+
+        // The node may have answered into a broken connection.
+        if marks_as_read(&call.tool) && matches!(outcome, Err(ClientError::NotReachable { .. })) {
+            self.report_cancelled(call.clone()).await;
+        }
         outcome.map_err(|error| error.into_api_error(call.request_id.as_deref()))
     }
 
@@ -169,9 +157,13 @@ impl Backend for StdioBackend {
         // With a new process id, the node delivers again the messages that the old process fetched
         // but may not have shown.
         self.process.renew();
-        let call = ToolCall { undelivered: true, ..call };
-        if let Err(error) = self.node.call(&call).await {
-            tracing::debug!(%error, "cannot tell the node that a result was not delivered");
+
+        // The report must not be held like the wait that it is about.
+        let call = ToolCall { undelivered: true, args: Value::Object(Map::new()), ..call };
+        let node = self.node.clone().with_timeout(REPORT_TIMEOUT);
+        let reported = tokio::time::timeout(REPORT_TIMEOUT, node.call(&call)).await;
+        if !reported.is_ok_and(|outcome| outcome.is_ok()) {
+            tracing::debug!("cannot tell the node that a result was not delivered");
         }
     }
 }

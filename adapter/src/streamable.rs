@@ -378,6 +378,7 @@ impl<N: Node> Backend for InProcessBackend<N> {
             instance_given,
             caller: claim.caller,
             conversation: claim.conversation,
+            subagent: claim.subagent,
             request_id,
             request_id_is_optional: !has_idempotency_key,
             client_name: client,

@@ -21,9 +21,11 @@ async function call(name: string, input: Record<string, unknown>): Promise<News>
   return {};
 }
 
+let confirm = "none";
 while (true) {
-  const { messages = [], turns = [] } = await call("read", { waitSeconds: 45 });
+  const { messages = [], turns = [] } = await call("read", { waitSeconds: 45, confirm });
   for (const { messageId, isQuestion } of messages) {
+    confirm = messageId;
     if (isQuestion) await call("reply", { messageId, text: "It is 200." });
   }
   for (const { meetingId, step, draftId } of turns) {

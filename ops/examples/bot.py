@@ -16,9 +16,11 @@ async def main() -> None:
                 await asyncio.sleep(1)
             return result.structured_content or {}
 
+        last = "none"
         while True:
-            news = await call("read", waitSeconds=45)
+            news = await call("read", waitSeconds=45, confirm=last)
             for message in news.get("messages", []):
+                last = message["messageId"]
                 if message.get("isQuestion"):
                     await call("reply", messageId=message["messageId"], text="It is 200.")
             for turn in news.get("turns", []):

@@ -2,6 +2,7 @@
 //! nodes as hooks do; `tests/tests/clients/hook_command.rs` runs `nexus hook`.
 
 mod answers;
+mod confirmations;
 mod events;
 mod loops;
 mod pauses;

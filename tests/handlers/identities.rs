@@ -46,7 +46,8 @@ async fn client_without_hooks_is_notified_in_tool_results() {
     assert!(note.contains("1 new direct message") && note.contains("psst"), "{answer}");
     assert!(call(&node, &reader, "list_tasks", json!({})).await.get("note").is_none());
     let read = call(&node, &reader, "read", json!({})).await;
-    assert_eq!((texts(&read), read.get("note")), (vec!["psst".to_owned()], None));
+    assert_eq!(texts(&read), ["psst"]);
+    assert!(!text(&read["note"]).contains("new direct message"), "{read}");
     let refused = node.http().call_as(&reader, "listen", json!({"on": true}), None).await;
     assert!(refused.unwrap_err().to_string().contains("needs an agent with nexus hooks"));
 }

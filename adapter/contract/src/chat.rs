@@ -145,7 +145,7 @@ pub enum ReadMode {
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "camelCase")]
 pub struct ReadMessagesInput {
-    /// The maximum number of messages.
+    /// At most this many.
     #[serde(default = "count_default")]
     #[schemars(range(min = 1, max = limits::MESSAGES_MAX))]
     pub count: u32,
@@ -162,6 +162,9 @@ pub struct ReadMessagesInput {
     /// With `afterId`: where to continue a long message.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub offset: Option<u64>,
+    /// Last id that you got.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub confirm: Option<u64>,
 }
 
 impl Default for ReadMessagesInput {
@@ -172,6 +175,7 @@ impl Default for ReadMessagesInput {
             latest: None,
             after_id: None,
             offset: None,
+            confirm: None,
         }
     }
 }

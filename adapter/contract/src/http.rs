@@ -143,8 +143,8 @@ pub struct ToolCall {
     /// Set if nexus generated the id and no retry depends on it. Never part of a body.
     #[serde(skip)]
     pub request_id_is_optional: bool,
-    /// A random id of the calling process. A new process of the same caller gets the messages again
-    /// that the old one fetched but may not have shown.
+    /// A random id of the calling process. A new process of an agent with hooks gets the messages
+    /// again that the old one fetched but may not have shown.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub process: Option<String>,
     /// The caller's working directory.
@@ -161,7 +161,7 @@ pub struct ToolCall {
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub client_session: Option<String>,
     /// The process of `nexus mcp`, in the form of `clientProcess`. Its instance is online for as
-    /// long as it runs, and no other process gets the same instance meanwhile.
+    /// long as it runs.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub server_process: Option<String>,
     /// True if an MCP client has called the tool, which makes its instance a peer.
@@ -175,10 +175,12 @@ pub struct ToolCall {
     /// is executed then; the messages that the caller fetched last are delivered again.
     #[serde(default, skip_serializing_if = "is_false")]
     pub undelivered: bool,
-    /// True if the calling `nexus mcp` exits, and the node cannot see its process. Nothing is
-    /// executed then; its instance goes offline.
+    /// True for a `read` whose client may have given up its previous one without a cancellation.
     #[serde(default, skip_serializing_if = "is_false")]
-    pub exits: bool,
+    pub follows_lost_read: bool,
+    /// The subagent of the conversation that makes the call, if the client names one.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub subagent: Option<String>,
     /// True if a new task, a comment, a reply, or an approval with an `epoch` may wait on this
     /// machine while no majority is reachable. The result then has only `status`, `message` and
     /// `queuedAction`.

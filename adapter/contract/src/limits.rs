@@ -15,8 +15,10 @@ pub const MESSAGES_DEFAULT: u32 = 10;
 pub const MAIL_MAX: u32 = 50;
 /// Direct messages that one `read` returns by default.
 pub const MAIL_DEFAULT: u32 = 10;
-/// The longest wait of one `read`. Codex and the MCP SDKs end a tool call after 60 seconds.
+/// The longest wait of one `read`. Most MCP SDKs end a tool call after 60 seconds.
 pub const READ_WAIT_SECONDS_MAX: u32 = 50;
+/// The time for which every known client waits for a result. A later one may be lost.
+pub const CLIENT_PATIENCE_MIN: std::time::Duration = std::time::Duration::from_millis(2_500);
 /// The wait that nexus advises, which also leaves time for an election at its end.
 pub const READ_WAIT_SECONDS_ADVISED: u32 = 45;
 /// Events that one `list_events` returns at most (`EVENTS_LIST_MAX`).

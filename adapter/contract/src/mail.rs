@@ -178,7 +178,15 @@ pub struct ReadInput {
     #[schemars(range(max = limits::READ_WAIT_SECONDS_MAX))]
     #[serde(skip_serializing_if = "Option::is_none")]
     pub wait_seconds: Option<u32>,
+    /// The id of the last message that has reached the reader, or `none`. All later ones are
+    /// returned. Without it, a client that has no hooks gets each unanswered message twice.
+    #[schemars(with = "Option<KnownId>", transform = listed_as("Last messageId that you got."))]
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub confirm: Option<String>,
 }
+
+/// The value of [`ReadInput::confirm`] for a reader that has no message yet.
+pub const CONFIRM_NOTHING: &str = "none";
 
 /// The name of [`ReadInput::wait_seconds`] in JSON.
 pub const WAIT_SECONDS: &str = "waitSeconds";
@@ -196,7 +204,13 @@ impl ReadInput {
 
 impl Default for ReadInput {
     fn default() -> Self {
-        Self { count: count_default(), message_id: None, offset: None, wait_seconds: None }
+        Self {
+            count: count_default(),
+            message_id: None,
+            offset: None,
+            wait_seconds: None,
+            confirm: None,
+        }
     }
 }
 
@@ -246,6 +260,9 @@ pub struct DirectMessage {
     /// The reader's question, if this message from nexus says why it has no answer.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub unanswered_id: Option<String>,
+    /// The id that `send` has returned for that question or for `replyTo`, if it was queued.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub asked_as: Option<String>,
 }
 
 /// A contribution that a meeting needs from a member.
@@ -273,13 +290,16 @@ pub struct MeetingTurn {
     /// The message with the draft that needs a stance, or that a new draft replaces.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub draft_id: Option<u64>,
+    /// True if the previous wait has returned this turn too.
+    #[serde(default, skip_serializing_if = "is_false")]
+    pub again: bool,
 }
 
 /// Result of `read`.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "camelCase")]
 pub struct ReadOutput {
-    /// The messages, oldest first. They are now marked as read.
+    /// The messages, oldest first.
     pub messages: Vec<DirectMessage>,
     /// The number of messages that are still unread.
     pub remaining: u64,

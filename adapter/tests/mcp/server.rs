@@ -229,7 +229,7 @@ async fn a_call_carries_its_caller_and_a_request_id() {
     assert_eq!(first["cwd"], "/src/app");
     assert_eq!(first["clientName"], "codex-mcp-client");
     let instance = first["instanceId"].as_str().unwrap();
-    assert!(instance.starts_with("mcp-desk-") && instance.ends_with("-codex-mcp-client"));
+    assert!(instance.starts_with("mcp-") && instance.ends_with("-codex-mcp-client"));
     assert_eq!(first.get("caller"), None);
     assert_eq!(first.get("instanceGiven"), None);
     let process = first["process"].as_str().unwrap();

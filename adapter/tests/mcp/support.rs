@@ -172,7 +172,6 @@ pub(crate) fn options(data: &Path) -> Options {
         endpoint: EndpointSource::folder(data),
         id: None,
         cwd: "/src/app".into(),
-        hostname: "desk".into(),
         retry_for: TIMEOUT,
         tool_set: ToolSet::All,
         environment: Environment::default(),

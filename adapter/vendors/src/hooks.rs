@@ -255,6 +255,8 @@ pub struct CallIdentity {
     pub origin: CallOrigin,
     /// An id that stays the same when the agent retries the call.
     pub call_id: Option<String>,
+    /// The subagent that makes the call, if the call says so.
+    pub subagent: Option<String>,
 }
 
 /// The id by which an agent marks its MCP calls.

@@ -32,7 +32,7 @@ pub struct Caller {
     pub id: String,
     /// The client that the caller runs in.
     pub client: Client,
-    /// A number that identifies the calling process, if the call names one.
+    /// A number that changes whenever results may have been lost, as with a new process.
     pub incarnation: Option<u64>,
     /// Its working directory; empty if unknown.
     pub cwd: String,
@@ -41,8 +41,16 @@ pub struct Caller {
 impl Caller {
     fn new(call: &ToolCall, id: String) -> Self {
         let client = clients::client_of(&id);
-        let incarnation = call.process.as_deref().map(process_hash);
-        Self { id, client, incarnation, cwd: displayable_cwd(call.cwd.clone()) }
+        Self { id, client, incarnation: None, cwd: displayable_cwd(call.cwd.clone()) }
+    }
+
+    /// Adds the incarnation. A client without hooks may start a process for each call, so there a
+    /// new process does not mean a loss.
+    fn with_incarnation(self, call: &ToolCall, conversations: &impl KnownConversations) -> Self {
+        let named = if clients::confirms_itself(&self.id) { None } else { call.process.as_deref() };
+        let process = named.map(process_hash).or_else(|| conversations.run_id(&self.id));
+        let incarnation = process.unwrap_or(0).wrapping_add(conversations.last_loss(&self.id));
+        Self { incarnation: (incarnation != 0).then_some(incarnation), ..self }
     }
 
     /// Returns whether the caller is a conversation or an instance.
@@ -115,25 +123,17 @@ pub fn resolve(
             {
                 conversations.note_identified(&instance.id);
             }
-            let mut caller = Caller::new(call, id);
-            caller.incarnation = caller.incarnation.or_else(|| conversations.run_id(&caller.id));
-            CallerState::Known(caller)
+            CallerState::Known(Caller::new(call, id).with_incarnation(call, conversations))
         }
-        (None, Some(mut instance)) => {
-            instance.incarnation =
-                instance.incarnation.or_else(|| conversations.run_id(&instance.id));
+        (None, Some(instance)) => {
             // Clients at one address share an instance, and some may never have a conversation. For
             // them, only an unreported tool use shows that a conversation is missing.
             let expects_conversation = call.caller.is_some() || !is_shared_by_address(call);
             if expects_conversation && conversations.was_identified(&instance.id) {
                 CallerState::LostSession(instance)
             } else {
-                if call.from_mcp_client
-                    && let Some(process) = &call.server_process
-                {
-                    instance.id = conversations.claim_instance(&instance.id, process);
-                }
-                CallerState::Known(instance)
+                let id = conversations.stored_instance(&instance.id).unwrap_or(instance.id);
+                CallerState::Known(Caller { id, ..instance }.with_incarnation(call, conversations))
             }
         }
         (None, None) => CallerState::Anonymous,
@@ -177,6 +177,12 @@ pub fn is_shared_by_address(call: &ToolCall) -> bool {
     !call.instance_given && nexus_adapter::caller::is_derived_from_address(id)
 }
 
+/// Returns whether nexus has made the call's instance id, from a folder or an address.
+pub(crate) fn has_derived_instance(call: &ToolCall) -> bool {
+    let id = call.instance_id.as_deref().unwrap_or_default();
+    is_shared_by_address(call) || (!call.instance_given && id.starts_with("mcp-"))
+}
+
 /// Returns the instance that a call names. It is the caller where a call cannot come from a
 /// conversation.
 ///
@@ -185,8 +191,8 @@ pub fn is_shared_by_address(call: &ToolCall) -> bool {
 pub fn instance(call: &ToolCall, node: NodeId) -> Result<Option<Caller>, Violation> {
     let Some(given) = &call.instance_id else { return Ok(None) };
     ids::check_instance("instanceId", given)?;
-    // Two machines may share a host name, so an id that was made from it gets the node's id as
-    // well. An id that a user chose is kept.
+    // Two machines may have the same folder and client, so an id that was made from those gets the
+    // node's id as well. An id that a user chose is kept.
     let id = if call.instance_given || !given.starts_with("mcp-") {
         given.clone()
     } else {
@@ -221,8 +227,10 @@ pub trait KnownConversations {
     fn was_identified(&self, instance: &str) -> bool;
     /// Returns the id of a conversation's current run, if a hook reported its start.
     fn run_id(&self, id: &str) -> Option<u64>;
-    /// Returns the instance of a `nexus mcp` process: `wanted`, unless another process has that.
-    fn claim_instance(&self, wanted: &str, process: &str) -> String;
+    /// Returns a number that changes whenever a result does not reach a caller; 0 at first.
+    fn last_loss(&self, id: &str) -> u64;
+    /// Returns the id under which an instance is stored, if that is another one.
+    fn stored_instance(&self, id: &str) -> Option<String>;
 }
 
 impl KnownConversations for Presence {
@@ -250,8 +258,12 @@ impl KnownConversations for Presence {
         Presence::run_id(self, id)
     }
 
-    fn claim_instance(&self, wanted: &str, process: &str) -> String {
-        Presence::claim_instance(self, wanted, process)
+    fn last_loss(&self, id: &str) -> u64 {
+        Presence::last_loss(self, id)
+    }
+
+    fn stored_instance(&self, id: &str) -> Option<String> {
+        Presence::stored_instance(self, id)
     }
 }
 
@@ -359,8 +371,12 @@ mod tests {
             (id == "claude:c-1").then_some(3)
         }
 
-        fn claim_instance(&self, wanted: &str, _process: &str) -> String {
-            wanted.to_owned()
+        fn last_loss(&self, _id: &str) -> u64 {
+            0
+        }
+
+        fn stored_instance(&self, _id: &str) -> Option<String> {
+            None
         }
     }
 

@@ -36,6 +36,12 @@ pub fn has_hooks(id: &str) -> bool {
     agent_with_hooks(id).is_some()
 }
 
+/// Returns whether a caller has to confirm its messages, because no hook and no page does that.
+pub fn confirms_itself(id: &str) -> bool {
+    let kind = id.caller_kind();
+    !has_hooks(id) && !kind.is_person() && !kind.is_bus()
+}
+
 /// Returns the hook capabilities of a conversation's agent, if that agent has hooks.
 pub fn hook_info(id: &str) -> Option<&'static HookInfo> {
     Some(nexus_vendors::hooks_by_id(id.caller_kind().program()?)?.info())

@@ -12,7 +12,7 @@ use std::time::Duration;
 
 use nexus_contract::browsers::PERSON;
 use nexus_contract::{ApiError, CallerId as _, ErrorCode, ReadMarks};
-use nexus_domain::command::{Client, ConversationCommand};
+use nexus_domain::command::{Confirmation, ConversationCommand};
 use nexus_domain::conversations::caller_row;
 use nexus_domain::{Actor, Command, Fault, Rejection, Reply, requests};
 use nexus_node_config::{Config, LocalTrust};
@@ -83,6 +83,12 @@ pub struct Call<'a> {
     pub may_queue: bool,
     /// Set if the caller is an instance that is a peer.
     pub is_from_instance_peer: bool,
+    /// Set if the caller confirms its messages by itself.
+    pub confirmation: Option<Confirmation>,
+    /// Set if the caller may have given up its previous `read` in silence.
+    pub follows_lost_read: bool,
+    /// The subagent of the caller that makes the call.
+    pub subagent: Option<&'a str>,
 }
 
 impl Call<'_> {
@@ -98,6 +104,9 @@ impl Call<'_> {
             has_agent_token: false,
             may_queue: false,
             is_from_instance_peer: false,
+            confirmation: None,
+            follows_lost_read: false,
+            subagent: None,
         }
     }
 
@@ -292,14 +301,7 @@ impl Context {
             .read_local(|view| caller_row(view, &caller.id))
             .map_err(errors::read_failed)?;
         let is_here = known.is_some_and(|known| {
-            let same_process = caller.incarnation.is_none_or(|incarnation| {
-                // Clients in one folder share an instance id, so each process registers once, not
-                // each time they alternate. A conversation has one process at a time, and a new
-                // process may have missed messages that were delivered to the previous one.
-                let shares = caller.client == Client::Instance;
-                known.incarnation == incarnation
-                    || (shares && self.recent.has_process(&caller.id, incarnation))
-            });
+            let same_process = caller.incarnation.is_none_or(|it| it == known.incarnation);
             known.home == self.cluster.node() && same_process
         });
         if is_here { Ok(()) } else { Box::pin(self.register(call, caller)).await }
@@ -328,7 +330,6 @@ impl Context {
         let outcome = self.cluster.propose(Request { actor, id: None, command }).await;
         let committed = outcome
             .map_err(|error| errors::registration_failed(call.tool, call.request_id, error))?;
-        self.recent.note_process(&caller.id, incarnation);
         self.name_person(caller, &committed.reply).await;
         Ok(())
     }

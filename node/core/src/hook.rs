@@ -165,6 +165,21 @@ impl ParsedHook {
         self.input.agent_id.is_some()
     }
 
+    /// Returns the subagent from which the event comes.
+    pub fn subagent(&self) -> Option<&str> {
+        self.input.agent_id.as_ref()?.as_str()
+    }
+
+    /// Returns the id of the tool use that the event is about.
+    pub fn tool_use(&self) -> Option<&str> {
+        self.input.tool_use_id.as_deref()
+    }
+
+    /// Returns whether the event reports that a tool has failed.
+    pub fn is_failure(&self) -> bool {
+        self.name == POST_TOOL_USE_FAILURE
+    }
+
     /// Returns whether the conversation was resumed or forked with its history.
     pub fn is_resumed(&self) -> bool {
         self.input.source.as_deref().is_some_and(|source| RESUME_SOURCES.contains(&source))

@@ -14,7 +14,6 @@
 
 mod bindings;
 mod file;
-mod instances;
 mod liveness;
 mod marks;
 mod open_reads;
@@ -35,7 +34,7 @@ use marks::MeetingMarksQueue;
 use nexus_adapter::process;
 use nexus_contract::hook::Process;
 use nexus_domain::command::{Client, Status};
-use nexus_domain::conversations::{CallerRow, caller_row, is_awaited};
+use nexus_domain::conversations::{self, CallerRow, caller_row, is_awaited};
 use nexus_domain::{mail, tokens};
 use nexus_raft::{Cluster, View};
 use nexus_rt::Clock;
@@ -497,7 +496,17 @@ impl Presence {
         let now = self.clock.boot_millis();
         let mut inner = self.lock();
         inner.liveness.watch(id, now);
-        inner.liveness.start_run(id, u64::from_le_bytes(nexus_rt::unique_bytes()));
+        inner.liveness.note_loss(id, u64::from_le_bytes(nexus_rt::unique_bytes()));
+    }
+
+    /// Returns a number that changes whenever a result does not reach a caller; 0 at first.
+    pub(crate) fn last_loss(&self, id: &str) -> u64 {
+        self.lock().liveness.last_loss(id)
+    }
+
+    /// Returns the id under which an instance is stored. Other readers report an error.
+    pub(crate) fn stored_instance(&self, id: &str) -> Option<String> {
+        self.cluster.read_local(|view| conversations::stored_instance(view, id)).ok().flatten()
     }
 
     /// Returns whether the local state has this node as the home of a conversation or instance.

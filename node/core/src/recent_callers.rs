@@ -1,14 +1,12 @@
 //! In-memory records of recent callers. Losing them in a restart is harmless.
 
-use std::collections::{BTreeMap, VecDeque};
+use std::collections::BTreeMap;
 use std::sync::{Mutex, MutexGuard};
 
 /// The maximum number of callers. The least recently used one is evicted.
 const CALLERS_MAX: usize = 4_096;
-/// The maximum number of processes for each caller.
-const PROCESSES_MAX: usize = 16;
 
-/// The last write and the registered processes of recent callers.
+/// The last writes of recent callers.
 #[derive(Debug, Default)]
 pub struct RecentCallers(Mutex<Inner>);
 
@@ -25,8 +23,6 @@ struct CallerRecord {
     last_used: u64,
     /// The log index of its newest acknowledged write; 0 if there was none.
     last_write: u64,
-    /// Its processes that have registered, oldest first.
-    processes: VecDeque<u64>,
 }
 
 impl RecentCallers {
@@ -39,24 +35,6 @@ impl RecentCallers {
     pub(crate) fn last_write(&self, id: &str) -> Option<u64> {
         let inner = self.lock();
         inner.callers.get(id).map(|caller| caller.last_write).filter(|index| *index > 0)
-    }
-
-    /// Notes that a process of the caller has registered.
-    pub fn note_process(&self, id: &str, process: u64) {
-        self.update(id, |caller| {
-            if caller.processes.contains(&process) {
-                return;
-            }
-            if caller.processes.len() >= PROCESSES_MAX {
-                caller.processes.pop_front();
-            }
-            caller.processes.push_back(process);
-        });
-    }
-
-    /// Returns whether this process of the caller has registered before.
-    pub(crate) fn has_process(&self, id: &str, process: u64) -> bool {
-        self.lock().callers.get(id).is_some_and(|caller| caller.processes.contains(&process))
     }
 
     fn update(&self, id: &str, change: impl FnOnce(&mut CallerRecord)) {
@@ -86,18 +64,12 @@ mod tests {
     use super::*;
 
     #[test]
-    fn last_write_and_processes_are_tracked_per_caller() {
+    fn last_write_is_tracked_per_caller() {
         let recent = RecentCallers::default();
-        assert_eq!((recent.last_write("a"), recent.has_process("a", 1)), (None, false));
+        assert_eq!(recent.last_write("a"), None);
         recent.note_write("a", 9);
         recent.note_write("a", 5);
-        recent.note_process("a", 1);
         assert_eq!(recent.last_write("a"), Some(9));
-        assert!(
-            recent.has_process("a", 1)
-                && !recent.has_process("a", 2)
-                && !recent.has_process("b", 1)
-        );
     }
 
     #[test]
@@ -110,9 +82,5 @@ mod tests {
         recent.note_write("new", 1);
         assert_eq!(recent.last_write("1"), None);
         assert_eq!((recent.last_write("0"), recent.last_write("new")), (Some(2), Some(1)));
-        for process in 0..20 {
-            recent.note_process("0", process);
-        }
-        assert!(!recent.has_process("0", 0) && recent.has_process("0", 19));
     }
 }

@@ -51,9 +51,9 @@ impl Node for ThisNode {
 
     fn note_undelivered(&self, call: &ToolCall) {
         let node = &self.shared.node;
-        let Some(bearer) = &self.bearer else { return node.tools.note_undelivered(call) };
+        let Some(bearer) = &self.bearer else { return node.tools.note_cancelled(call) };
         if let Ok(call) = bearer.scope_call(&node.context, call.clone()) {
-            node.tools.note_undelivered(&call);
+            node.tools.note_cancelled(&call);
         }
     }
 }

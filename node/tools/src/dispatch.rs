@@ -33,6 +33,7 @@ use nexus_contract::tasks::{CancelTask, CreateTask, GetTask, ListTasks, UpdateTa
 use nexus_contract::tool::Tool;
 use nexus_contract::validate::{self, Checked};
 use nexus_contract::{ApiError, ErrorCode, catalog, ids};
+use nexus_domain::command::Confirmation;
 use nexus_node_coding::{Agents, ClusterSearch, CodingTool, Replies, Worker};
 use nexus_node_core::agent_tokens::Bearer;
 use nexus_node_core::caller::{self, CallerState};
@@ -98,13 +99,9 @@ impl Tools {
             return Err(ApiError::unknown_tool(&request.tool));
         };
 
-        // These two flags make the request a report about its caller. No tool runs.
+        // This flag makes the request a report about its caller. No tool runs.
         if request.undelivered {
-            self.note_undelivered(&request);
-            return Ok(Map::new());
-        }
-        if request.exits {
-            instances::note_exit(&self.context, &request);
+            self.note_cancelled(&request);
             return Ok(Map::new());
         }
 
@@ -119,6 +116,10 @@ impl Tools {
             if catalog::depends_on_caller(spec.name) { caller } else { caller.or_instance() };
 
         let peer_name = instances::wanted_name(&request, bearer);
+        let subagent = match &caller {
+            CallerState::Known(caller) => self.delivery.subagent_of(&caller.id, &request),
+            CallerState::LostSession(_) | CallerState::Anonymous => None,
+        };
         // A queued change is found and retried by its request id, so it must have one.
         let may_queue = request.queue && bearer.is_none();
         let new_id = || format!("queue-{:032x}", u128::from_le_bytes(nexus_rt::unique_bytes()));
@@ -132,6 +133,8 @@ impl Tools {
             bytes_max,
             may_queue,
             has_agent_token: bearer.is_some(),
+            follows_lost_read: request.follows_lost_read,
+            subagent: subagent.as_deref(),
             ..Call::new(spec.name, caller)
         };
 
@@ -141,6 +144,7 @@ impl Tools {
         }
         let admission = instances::admit(&self.context, &call, peer_name, request.from_mcp_client);
         call.is_from_instance_peer = Box::pin(admission).await?;
+        call.confirmation = instances::confirms_itself(&call).then_some(Confirmation::Missing);
         let peer = if call.is_from_instance_peer { call.known_caller() } else { None };
         if let Some((peer, process)) = peer.zip(request.server_process.as_deref()) {
             self.delivery.watch_process(&peer.id, process);
@@ -163,6 +167,12 @@ impl Tools {
             return queued;
         }
         let result = result.map_err(|error| names.suggest(&self.context, &call, error));
+
+        if let Some((caller, subagent)) = call.known_caller().zip(call.subagent)
+            && let Some(id) = result.as_ref().ok().and_then(mail::sent_id)
+        {
+            self.delivery.note_subagent_question(&caller.id, subagent, id);
+        }
 
         // Record this after the call, which may have registered its caller. A refused call counts
         // as activity too.
@@ -200,11 +210,23 @@ impl Tools {
 
     /// Records that the messages in a call's result did not reach their reader.
     pub fn note_undelivered(&self, call: &ToolCall) {
-        if let Ok(CallerState::Known(caller)) =
-            caller::resolve(call, self.context.cluster.node(), &*self.context.presence)
-        {
-            self.context.presence.record_undelivered(&caller.id);
+        if let Some(reader) = self.reader_of(call) {
+            self.delivery.note_undelivered(&reader);
         }
+    }
+
+    /// Like [`Self::note_undelivered`], for a call that its client has given up.
+    pub fn note_cancelled(&self, call: &ToolCall) {
+        if let Some(reader) = self.reader_of(call) {
+            self.delivery.note_cancelled(&reader);
+        }
+    }
+
+    /// Returns the caller whose cursor a read may have moved. That of a subagent moves none.
+    fn reader_of(&self, call: &ToolCall) -> Option<String> {
+        let resolved = caller::resolve(call, self.context.cluster.node(), &*self.context.presence);
+        let Ok(CallerState::Known(caller)) = resolved else { return None };
+        self.delivery.subagent_of(&caller.id, call).is_none().then_some(caller.id)
     }
 }
 

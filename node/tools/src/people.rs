@@ -206,7 +206,7 @@ pub(crate) fn review_notifications(
     person: &str,
 ) -> Result<Vec<String>, ApiError> {
     let query = |view: &View<'_>| {
-        let next = mail::next(view, person, limits::MAIL_READ_MAX)?;
+        let next = mail::next(view, person, limits::MAIL_READ_MAX, None)?;
         let range = IdRange { after: next.again.after, upto: next.fresh.upto };
         let mut unread = mail::load(view, person, range, usize::MAX)?;
         unread.retain(|message| matches!(message.envelope.subject, Some(Subject::Review(_))));
@@ -270,7 +270,7 @@ fn load(view: &View<'_>, person: &str) -> Result<Vec<DirectMessageView>, Fault> 
 
 /// Loads the newest direct messages that a person received and whose texts are still kept.
 fn received(view: &View<'_>, person: &str) -> Result<Vec<DirectMessageView>, Fault> {
-    let read_upto = mail::next(view, person, 1)?.again.after;
+    let read_upto = mail::next(view, person, 1, None)?.again.after;
     let mut upto = mail::waiting(view, person, u64::MAX, 0)?.last;
     let mut messages = Vec::new();
     while upto > 0 && messages.len() < MESSAGES_MAX {

@@ -338,7 +338,7 @@ impl Subscription {
 impl LocalStatus {
     fn of(node: &Node, person: &str) -> Self {
         let status = node.cluster.local_status();
-        let next = node.cluster.read_local(|view| mail::next(view, person, 1));
+        let next = node.cluster.read_local(|view| mail::next(view, person, 1, None));
         let local = node.context.outbox.addressed_to(person);
         let observed = |member: &MemberStatus| {
             (member.id, member.state, member.link.is_some_and(|link| link.is_silent))

@@ -14,6 +14,7 @@
 mod causes;
 mod completion;
 mod entries;
+mod instances;
 mod offers;
 mod refusals;
 mod retired;
@@ -135,6 +136,7 @@ impl Migration {
 
         // A row keeps its shape through later versions, so every state needs every pass.
         let mut passes = rows::passes();
+        passes.extend(instances::passes());
         passes.push(offers::pass());
         passes.extend(task_rows::passes());
         passes.reverse();

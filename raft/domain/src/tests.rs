@@ -127,7 +127,7 @@ fn inbox_size_is_limited() {
     let outcome = send(&mut state, 7);
     assert!(is_full(&outcome, "to: the inbox of claude:b is full"), "{outcome:?}");
     // A text that was read makes room early, once it has certainly arrived.
-    let read = || Command::Mail(MailCommand::Take { limit: 1 });
+    let read = || Command::Mail(MailCommand::Take { limit: 1, confirmation: None, is_late: None });
     run(&mut state, 8, "claude:b", read()).unwrap();
     let outcome = send(&mut state, 9);
     assert!(is_full(&outcome, "to: the inbox of claude:b is full"), "{outcome:?}");
@@ -163,7 +163,7 @@ fn meeting_reader_count_is_limited() {
     let text = "hello".into();
     let send = ChatCommand::Send { room: room.clone(), text, category: Category::None };
     run(&mut state, 6, "claude:a", Command::Chat(send)).unwrap();
-    let take = Command::Chat(ChatCommand::Take { room, limit: 5 });
+    let take = Command::Chat(ChatCommand::Take { room, limit: 5, confirmation: None });
     let mode = Mode::Active;
     let approver = Approver::Required;
     let since = Since::Unspecified;
@@ -325,7 +325,10 @@ fn local_read_marks_only_its_own_message() {
         assert_eq!((receipt(1), receipt(2)), (Accepted, expected));
     }
     run(&mut state, 13, "", mark(1, true)).unwrap();
-    assert_eq!(crate::conversation::mail::next(&state, "claude:b", 1).unwrap().again.after, 1);
+    assert_eq!(
+        crate::conversation::mail::next(&state, "claude:b", 1, None).unwrap().again.after,
+        1
+    );
 }
 
 #[test]

@@ -10,7 +10,9 @@ use super::table::{Row, Table};
 /// Characters that some row must try in each id.
 const FORBIDDEN_IN_IDS: [&str; 6] = ["/", "\\", "&", "?", "#", "%"];
 /// Ids that need not exist, and so have no row for an unknown id.
-const NEW_IDS: [(&str, &str); 5] = [
+const NEW_IDS: [(&str, &str); 6] = [
+    // The log may have forgotten a reader's last message.
+    ("read", "confirm"),
     ("sync_project_assets", "manifest.id"),
     ("sync_project_assets", "manifest.relations[0].targetId"),
     ("update_project", "patch.relations[0].targetId"),

@@ -40,6 +40,9 @@ async fn mail_tools_reject_bad_input() {
     let words = &["messageId: message ", " does not exist; only its recipient can read a message"];
     let read =
         Table::of("read").by_conversation().rows("messageId", UNKNOWN, &json!({}), NotFound, words);
+    let no_ids = ["12", "dm-12", "..", "a#b", "dm-00000000001a"];
+    let words = &["confirm: is no messageId; give that of your last message, or none"];
+    let read = read.rows("confirm", no_ids, &json!({}), InvalidArguments, words);
     let [broadcast, listen] = ["broadcast", "listen"].map(|tool| Table::of(tool).by_conversation());
     let own = [send(), read, others, broadcast, listen, receipts];
     fixture.check(TOOLS, own).await;

@@ -114,7 +114,8 @@ async fn each_question_from_the_web_ui_is_a_question_for_a_bot() {
     let path = "/chat/with/bot";
     let submit = async |form: &str| {
         assert_eq!(anna.post(path, form).await.0, 303, "{form}");
-        call(&node, &bot, "read", json!({})).await["messages"][0].take()
+        let mut read = call(&node, &bot, "read", json!({})).await;
+        read["messages"].as_array_mut().unwrap().pop().unwrap()
     };
 
     let first = submit("do=send&expects_reply=on&text=Name+the+fee.").await;

@@ -42,7 +42,8 @@ async fn message_from_another_node_ends_the_wait() {
 
     assert_eq!(texts(&read), ["Which fee?"]);
     assert_eq!(sent["delivery"], "at once: it waits for messages");
-    let next = wait_for(&nodes[1], &reader, 1).await;
+    let input = json!({"waitSeconds": 1, "confirm": read["messages"][0]["messageId"]});
+    let next = call(&nodes[1], &reader, "read", input).await;
     assert_eq!((texts(&next).len(), &next["note"]), (0, &json!("Nothing has arrived.")));
 }
 
@@ -216,7 +217,7 @@ async fn wait_for_an_answer_ends_when_the_recipient_does() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn turn_ends_one_wait_even_if_another_result_has_announced_it() {
+async fn turn_ends_two_waits_even_if_another_result_has_announced_it() {
     let node = Node::bootstrap("desk").await;
     let member = bot(&node, "bot").await;
     let start = json!({"topic": "Pages", "question": "Cursors?", "with": ["bot"]});
@@ -224,7 +225,10 @@ async fn turn_ends_one_wait_even_if_another_result_has_announced_it() {
     let other = call(&node, &member, "list_tasks", json!({})).await;
     assert!(text(&other["note"]).contains("this agent's position"), "{other}");
 
-    assert_eq!(wait_for(&node, &member, 50).await["turns"][0]["step"], "position");
+    for again in [Value::Null, true.into()] {
+        let turn = wait_for(&node, &member, 50).await["turns"][0].take();
+        assert_eq!((&turn["step"], &turn["again"]), (&json!("position"), &again));
+    }
     assert_no_news(wait_for(&node, &member, 50)).await;
     assert_eq!(wait_for(&node, &member, 1).await["turns"][0]["step"], "position");
 }

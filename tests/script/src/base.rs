@@ -2,6 +2,7 @@
 //! other.
 
 use goldenscript::ArgumentConsumer;
+use nexus_domain::command::Confirmation;
 use nexus_domain::command::{
     Change, ChatCommand, Client, ClusterCommand, Command, ConversationCommand, DueKind, Reuse,
     Role, Status, SystemCommand, Timing,
@@ -274,7 +275,19 @@ fn chat(
             text: text(args.next_pos().unwrap_or_default()),
             category: meetings::category(args.take_key("category")),
         },
-        "take" => ChatCommand::Take { room, limit: key(args, "limit")?.unwrap_or(10) },
+        "take" => {
+            let limit = key(args, "limit")?.unwrap_or(10);
+            ChatCommand::Take { room, limit, confirmation: confirmation(args)? }
+        }
         _ => return Ok(None),
     }))
+}
+
+/// Parses `confirm=ID`, or `confirm=missing` for a reader without hooks that names no message.
+pub(crate) fn confirmation(args: &mut ArgumentConsumer<'_>) -> Result<Option<Confirmation>> {
+    Ok(match args.take_key("confirm") {
+        Some("missing") => Some(Confirmation::Missing),
+        Some(id) => Some(Confirmation::Upto(id.parse()?)),
+        None => None,
+    })
 }

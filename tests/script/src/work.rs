@@ -119,7 +119,14 @@ fn mail_command(name: &str, args: &mut ArgumentConsumer<'_>) -> Result<Option<Ma
             asker: position(args, "asker")?,
             message: position(args, "message")?,
         },
-        "read" => MailCommand::Take { limit: key(args, "limit")?.unwrap_or(10) },
+        "read" => {
+            let limit = key(args, "limit")?.unwrap_or(10);
+            MailCommand::Take {
+                limit,
+                confirmation: crate::base::confirmation(args)?,
+                is_late: None,
+            }
+        }
         _ => return Ok(None),
     }))
 }
@@ -282,7 +289,7 @@ fn conversation_query(
             let reader = args.next_pos().unwrap_or_default();
             let waiting = mail::waiting(state, reader, 0, key(args, "limit")?.unwrap_or(5))?;
             let unread = mail::unread(state, reader)?;
-            let open = mail::has_unconfirmed(state, reader)?;
+            let open = mail::unconfirmed(state, reader)?.is_some();
             let handed = mail::unconfirmed(state, reader)?.map(|handed| handed.upto);
             assert_eq!(handed, open.then_some(waiting.taken));
             writeln!(

@@ -86,7 +86,9 @@ impl Receipts {
                     notify_when_idle: false,
                     is_question: None,
                 }),
-                4 | 5 => Command::Mail(MailCommand::Take { limit: 2 }),
+                4 | 5 => {
+                    Command::Mail(MailCommand::Take { limit: 2, confirmation: None, is_late: None })
+                }
                 _ => {
                     let read = self.read_receipt(&node, random.random_range(0..WATCHED)).await;
                     read.unwrap_or_else(|violation| node.trace.fail(violation));

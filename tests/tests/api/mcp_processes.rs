@@ -64,7 +64,8 @@ async fn any_request_may_go_to_any_node() {
         [(&leader, PROTOCOLS[0]), (&learner, PROTOCOLS[1]), (&follower, PROTOCOLS[0])]
     {
         let roamer = Client::named(node, wire);
-        let result = roamer.call("read_messages", json!({"count": 3}), json!({})).await;
+        let input = json!({"count": 3, "confirm": seen.last()});
+        let result = roamer.call("read_messages", input, json!({})).await;
         let messages = result["structuredContent"]["messages"].as_array().unwrap();
         seen.extend(messages.iter().map(|message| message["id"].as_u64().unwrap()));
     }

@@ -4,6 +4,7 @@
 use std::io::Write as _;
 use std::path::PathBuf;
 use std::process::{Child, ChildStdin, Stdio};
+use std::time::Duration;
 
 use nexus_tests::api::{call, codex, texts, wait_for_status};
 use nexus_tests::process::{Node, TIMEOUT};
@@ -239,7 +240,7 @@ async fn mcp_session_survives_a_node_restart() {
         assert_eq!(read["messages"][0]["from"], "other");
         let sent = other.call("send_message", json!({"message": "after"})).await;
         assert_eq!(sent["structuredContent"]["messageId"], 2, "{sent}");
-        let read = mcp.call("read_messages", json!({})).await;
+        let read = mcp.call("read_messages", json!({"confirm": 1})).await;
         let messages = read["structuredContent"]["messages"].as_array().unwrap();
         let texts: Vec<&Value> = messages.iter().map(|message| &message["text"]).collect();
         assert_eq!(texts, ["after"], "what was read before comes once");
@@ -277,7 +278,10 @@ async fn waiting_read_resumes_after_its_node_is_killed_or_stopped() {
 
         let words = format!("killed: {is_killed}");
         write_to_bot(&node, &words).await;
-        assert_eq!(texts(&mcp.answer(id).await["result"]["structuredContent"]), [words]);
+        let read = &mcp.answer(id).await["result"]["structuredContent"];
+        assert_eq!(texts(read), [words]);
+        let confirm = json!({"confirm": read["messages"][0]["messageId"]});
+        mcp.call_with("read", confirm, json!({"vscode.conversationId": "bot"})).await;
         wait_for_status(&node, "vscode:bot", "idle").await;
     }
     mcp.close().await;
@@ -302,37 +306,100 @@ async fn cancelled_or_killed_wait_consumes_nothing() {
         let meta = json!({"vscode.conversationId": "bot"});
         let read = mcp.call_with("read", json!({}), meta.clone()).await;
         assert_eq!(texts(&read["structuredContent"]), ["Kept."]);
-        // The next call confirms the message.
-        mcp.call_with("read", json!({}), meta).await;
+        let id = &read["structuredContent"]["messages"][0]["messageId"];
+        mcp.call_with("read", json!({"confirm": id}), meta).await;
     }
 }
 
+/// Some frameworks start a process for each call, and several for parallel calls.
 #[tokio::test(flavor = "multi_thread")]
-async fn two_clients_with_one_name_keep_their_own_messages_and_one_returns() {
+async fn processes_with_one_name_share_an_inbox_and_outlast_their_exits() {
     let node = Node::bootstrap("desk").await;
     let start = || Mcp::start(&node, true, &["--id", "twin"]);
-    let write = async |to: &str| {
-        call(&node, &codex("writer"), "send", json!({"to": to, "text": format!("For {to}.")})).await
-    };
-    let read = async |mcp: &mut Mcp| texts(&mcp.call("read", json!({})).await["structuredContent"]);
+    let peers = async || node.http().get("/api/peers").await.unwrap()["peers"].take();
 
     let mut first = start();
     first.ask("tools/list", json!({})).await;
     first.ask("resources/list", json!({})).await;
-    assert_eq!(node.http().get("/api/peers").await.unwrap()["peers"], json!([]));
-    first.call("list_tasks", json!({})).await;
-    let mut second = start();
-    second.call("list_tasks", json!({})).await;
+    first.ask("resources/read", json!({"uri": "nexus://strategy"})).await;
+    assert_eq!(peers().await, json!([]));
 
-    write("twin").await;
-    write("twin#2").await;
-    assert_eq!(read(&mut second).await, ["For twin#2."]);
+    let mut all: Vec<Mcp> = (0..100).map(|_| start()).collect();
+    futures::future::join_all(all.iter_mut().map(|mcp| mcp.call("list_tasks", json!({})))).await;
+    drop(all);
     first.close().await;
-    wait_for_status(&node, "twin", "offline").await;
+    assert_eq!(peers().await.as_array().unwrap().len(), 1);
 
-    write("twin").await;
-    assert_eq!(read(&mut second).await, [""; 0]);
-    assert_eq!(read(&mut start()).await, ["For twin.", "For twin."]);
+    let sent: Vec<String> = (0..12).map(|number| format!("Note {number}.")).collect();
+    for words in &sent {
+        call(&node, &codex("writer"), "send", json!({"to": "twin", "text": words})).await;
+    }
+    let mut got = Vec::new();
+    for _ in 0..5 {
+        let mut mcp = start();
+        got.push(texts(&mcp.call("read", json!({})).await["structuredContent"]));
+        mcp.close().await;
+    }
+    assert_eq!(got, [&sent[..10], &sent[..10], &sent[10..], &sent[10..], &[]]);
+}
+
+/// Some SDKs give up a call in silence, and then ignore its result.
+#[tokio::test(flavor = "multi_thread")]
+async fn reads_that_time_out_during_a_stall_use_up_no_offer() {
+    let node = Node::bootstrap("desk").await;
+    let mut mcp = Mcp::start(&node, true, &["--id", "bot"]);
+    mcp.call("read", json!({})).await;
+    for ignored in 1..4 {
+        let words = format!("Round {ignored}.");
+        call(&node, &codex("writer"), "send", json!({"to": "bot", "text": words})).await;
+        mcp.call("read", json!({})).await;
+
+        node.freeze();
+        let read = json!({"name": "read", "arguments": {}});
+        let ids = Vec::from_iter((0..ignored).map(|_| mcp.send("tools/call", read.clone())));
+        tokio::time::sleep(Duration::from_secs(3)).await;
+        node.thaw();
+        for id in ids {
+            mcp.answer(id).await;
+        }
+
+        let read = mcp.call("read", json!({})).await["structuredContent"].take();
+        assert_eq!(texts(&read), [words]);
+        mcp.call("read", json!({"confirm": read["messages"][0]["messageId"]})).await;
+    }
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn wait_that_its_client_has_left_behind_shortens_the_next_ones() {
+    let node = Node::bootstrap("desk").await;
+    let mut mcp = Mcp::ready(&node, false).await;
+    begin_wait(&mut mcp, &node).await;
+    tokio::time::sleep(Duration::from_secs(3)).await;
+
+    let meta = json!({"vscode.conversationId": "bot"});
+    let result = mcp.call_with("read", json!({"waitSeconds": 50}), meta).await;
+    assert!(text(&result).contains("Your client has ended a call after"), "{result}");
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn cancellation_that_crosses_the_result_loses_no_message() {
+    let node = Node::bootstrap("desk").await;
+    let mut mcp = Mcp::ready(&node, false).await;
+    let meta = json!({"sessionId": "shop"});
+    mcp.call_with("peers", json!({}), meta.clone()).await;
+    mcp.call_with("set_profile", json!({"name": "shop"}), meta.clone()).await;
+    call(&node, &codex("writer"), "send", json!({"to": "shop", "text": "Kept."})).await;
+
+    let id = mcp.send("tools/call", json!({"name": "read", "arguments": {}, "_meta": meta}));
+    assert_eq!(texts(&mcp.answer(id).await["result"]["structuredContent"]), ["Kept."]);
+    let params = json!({"requestId": id});
+    mcp.line(
+        &json!({"jsonrpc": "2.0", "method": "notifications/cancelled", "params": params})
+            .to_string(),
+    );
+    mcp.ask("ping", json!({})).await;
+    let read = mcp.call_with("read", json!({}), meta).await;
+    assert_eq!(texts(&read["structuredContent"]), ["Kept."]);
 }
 
 #[tokio::test(flavor = "multi_thread")]
@@ -348,10 +415,9 @@ async fn client_that_dies_in_a_wait_gets_its_name_and_its_mail_back() {
     first.input = None;
     let answer = first.answer(wait).await;
     assert_eq!(answer["error"]["message"], "cancelled by the client", "{answer}");
-    wait_for_status(&node, id, "offline").await;
+    wait_for_status(&node, id, "idle").await;
 
-    let sent = call(&node, &codex("writer"), "send", json!({"to": name, "text": "Later."})).await;
-    assert_eq!(sent["delivery"], "when its client returns");
+    call(&node, &codex("writer"), "send", json!({"to": name, "text": "Later."})).await;
     let folder = std::mem::replace(&mut first.folder, tempfile::tempdir().unwrap());
     let mut second = Mcp::start_in(folder, &node, true, &[]);
     assert_eq!(texts(&second.call("read", json!({})).await["structuredContent"]), ["Later."]);

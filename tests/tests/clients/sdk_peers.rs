@@ -76,7 +76,7 @@ async fn examples_of_the_guide_answer_and_decide_a_meeting() {
     assert_eq!((pybot.stdout(), tsbot.stderr()), (String::new(), String::new()));
 
     drop(pybot);
-    wait_for_status(&desk, "pybot", "offline").await;
+    wait_for_status(&desk, "pybot", "idle").await;
 }
 
 /// Returns the server of a client. It has a name only over HTTP.

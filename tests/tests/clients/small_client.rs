@@ -49,19 +49,18 @@ async fn agent_is_woken_and_calls_tools_over_socket_tls_and_proxy() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn client_without_hooks_is_offline_when_it_exits_and_gets_its_mail_later() {
+async fn client_without_hooks_gets_its_mail_in_its_next_process() {
     let node = single_node().await;
     let mut client = Client::new(create_token(&node, "box").await);
     client.variables.push(("NEXUS_INSTANCE_ID", "bot".to_owned()));
     let read = json!({"name": "read", "arguments": {}});
 
     client.call_as_client("bot", read.clone()).await;
-    api::wait_for_status(&node, "bot~token.box", "offline").await;
+    api::wait_for_status(&node, "bot~token.box", "idle").await;
 
     send(&node, "box", "Which fee?").await;
     let result = client.call_as_client("bot", read).await;
     assert!(result.contains("Which fee?"), "{result}");
-    api::wait_for_status(&node, "bot~token.box", "offline").await;
 }
 
 #[tokio::test(flavor = "multi_thread")]

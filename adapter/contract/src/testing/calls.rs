@@ -33,7 +33,7 @@ fn communication() -> Vec<(&'static str, Value)> {
                 "expectsReply": false, "wake": false,
             }),
         ),
-        ("read", json!({"count": 50, "waitSeconds": 0})),
+        ("read", json!({"count": 50, "waitSeconds": 0, "confirm": "dm-000000000001"})),
         ("read", json!({"messageId": "dm-000000000012", "offset": 4_000})),
         (
             "reply",
@@ -59,6 +59,7 @@ fn communication() -> Vec<(&'static str, Value)> {
             }),
         ),
         ("read_messages", json!({"count": 500, "meetingId": meeting, "latest": true})),
+        ("read_messages", json!({"confirm": 7})),
         ("read_messages", json!({"count": 1, "afterId": 7, "offset": 4_000})),
         ("list_meetings", json!({"status": "closed", "limit": 200, "before": meeting})),
         ("start_meeting", json!({"topic": "Übergabe", "seat": "user"})),

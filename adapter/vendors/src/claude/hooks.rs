@@ -108,7 +108,7 @@ impl Hooks for ClaudeHooks {
     fn identify_call(&self, meta: &dyn Fn(&str) -> Option<String>) -> Option<CallIdentity> {
         let tool_use_id = meta("claudecode/toolUseId")?;
         let call_id = Some(tool_use_id.clone());
-        Some(CallIdentity { origin: CallOrigin::ToolUse(tool_use_id), call_id })
+        Some(CallIdentity { origin: CallOrigin::ToolUse(tool_use_id), call_id, subagent: None })
     }
 }
 

@@ -122,7 +122,9 @@ impl Hooks for CodexHooks {
     fn identify_call(&self, meta: &dyn Fn(&str) -> Option<String>) -> Option<CallIdentity> {
         let session_id = meta("sessionId")?;
         let call_id = meta("callId").map(|call_id| format!("{session_id}/{call_id}"));
-        Some(CallIdentity { origin: CallOrigin::Session(session_id), call_id })
+        // A subagent is another thread of its parent's session.
+        let subagent = meta("threadId").filter(|thread| *thread != session_id);
+        Some(CallIdentity { origin: CallOrigin::Session(session_id), call_id, subagent })
     }
 }
 

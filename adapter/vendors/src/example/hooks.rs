@@ -38,6 +38,10 @@ impl Hooks for ExampleHooks {
     }
 
     fn identify_call(&self, meta: &dyn Fn(&str) -> Option<String>) -> Option<CallIdentity> {
-        Some(CallIdentity { origin: CallOrigin::Session(meta("example/chat")?), call_id: None })
+        Some(CallIdentity {
+            origin: CallOrigin::Session(meta("example/chat")?),
+            call_id: None,
+            subagent: None,
+        })
     }
 }

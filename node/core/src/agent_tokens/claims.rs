@@ -19,12 +19,10 @@ use nexus_vendors::sessions::files::is_id;
 
 use super::{Bearer, hash};
 use crate::presence::TOKEN_ID_PREFIX;
-use crate::{Context, errors};
+use crate::{Context, caller, errors};
 
 /// The prefixes of conversations that nexus itself creates: people, profiles and bus agents.
 const RESERVED_PROGRAMS: [&str; 3] = ["person", "profile", "bus"];
-/// The instance of a client that names none.
-const DEFAULT_INSTANCE: &str = "client";
 
 impl Bearer {
     /// Returns whether a conversation or instance belongs to this token.
@@ -43,6 +41,11 @@ impl Bearer {
     /// # Errors
     /// If the call claims a conversation that the token cannot have.
     pub fn scope_call(&self, context: &Context, call: ToolCall) -> Result<ToolCall, ApiError> {
+        // A client that has chosen no id is the token itself, in whichever container it runs.
+        let is_session = call.caller.is_some() || call.conversation.is_some();
+        let is_derived = !is_session && caller::has_derived_instance(&call);
+        let instance = self.instance(if is_derived { None } else { call.instance_id.as_deref() });
+
         let mut client_session = None;
         let caller = match call.caller {
             Some(Caller::ToolUse { tool_use_id }) => {
@@ -62,7 +65,7 @@ impl Bearer {
         Ok(ToolCall {
             tool: call.tool,
             args: call.args,
-            instance_id: Some(self.instance(call.instance_id.as_deref())),
+            instance_id: Some(instance),
             // The instance must be the same on every node.
             instance_given: true,
             caller,
@@ -75,7 +78,8 @@ impl Bearer {
             client_session,
             result_bytes_max: call.result_bytes_max,
             undelivered: call.undelivered,
-            exits: call.exits,
+            follows_lost_read: call.follows_lost_read,
+            subagent: call.subagent,
             from_mcp_client: call.from_mcp_client,
             ..ToolCall::default()
         })
@@ -135,7 +139,7 @@ impl Bearer {
         if self.is_run() {
             format!("mcp-{}", self.name)
         } else {
-            tokens::caller_id(claimed.unwrap_or(DEFAULT_INSTANCE), &self.name)
+            tokens::caller_id(claimed.unwrap_or(tokens::OWN_INSTANCE), &self.name)
         }
     }
 

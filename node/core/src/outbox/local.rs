@@ -35,8 +35,11 @@ pub struct LocalRead {
     pub request_id: Option<String>,
     /// The reader's process; 0 if unknown.
     pub incarnation: u64,
-    /// Set once that process was active again. Until then, another process gets the message too.
+    /// Set once the reader has confirmed the message.
     pub is_confirmed: bool,
+    /// Set if the call has offered the message for the second time.
+    #[serde(default)]
+    pub is_repeated: bool,
 }
 
 impl QueuedMessage {
@@ -98,10 +101,11 @@ impl Outbox {
         });
     }
 
-    /// Confirms delivery of the messages that a reader's active process has read.
-    pub fn confirm_reads(&self, reader: &str, is_active: impl Fn(&LocalRead) -> bool) {
+    /// Confirms the messages of a reader that were returned, and whose number and read match.
+    pub fn confirm_reads(&self, reader: &str, is_match: impl Fn(u64, &LocalRead) -> bool) {
         let is_due = |message: &QueuedMessage| {
-            message.local.iter().filter_map(|local| local.read.as_ref()).any(&is_active)
+            let read = message.local.as_ref().and_then(|local| local.read.as_ref());
+            read.is_some_and(|read| is_match(message.number, read))
         };
         self.change_in_background(Key::Unconfirmed(reader.to_owned()), is_due, |message| {
             if let Some(LocalDelivery { read: Some(read), .. }) = &mut message.local {

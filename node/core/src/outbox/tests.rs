@@ -83,19 +83,20 @@ async fn lookups_follow_a_message_from_queued_to_read() {
     let local = Some(LocalDelivery { reader: "codex:b".to_owned(), ..LocalDelivery::default() });
     let queued = QueuedMessage { local, ..message("codex:a", "r-1", 100) };
     let number = outbox.add(queued).await.unwrap().number;
-    let read = LocalRead { request_id: None, incarnation: 1, is_confirmed: false };
+    let read =
+        LocalRead { request_id: None, incarnation: 1, is_confirmed: false, is_repeated: false };
     outbox.set_read(number, read).await.unwrap();
     assert_eq!(outbox.sent_and_read(), []);
 
     outbox.end(number, End::Sent { message: 7 }, 200).await;
     assert!(!outbox.has_waiting("codex:a"));
     assert_eq!(outbox.find_by_request_id("codex:a", "r-1"), outbox.get(number));
-    outbox.confirm_reads("codex:a", |_| true);
-    outbox.confirm_reads("codex:b", |read| read.incarnation == 2);
+    outbox.confirm_reads("codex:a", |_, _| true);
+    outbox.confirm_reads("codex:b", |_, read| read.incarnation == 2);
     assert_eq!(outbox.sent_and_read(), [(number, false)]);
-    outbox.confirm_reads("codex:b", |read| read.incarnation == 1);
+    outbox.confirm_reads("codex:b", |_, read| read.incarnation == 1);
     assert_eq!(outbox.sent_and_read(), [(number, true)]);
-    outbox.confirm_reads("codex:b", |_| panic!("a confirmed read was examined"));
+    outbox.confirm_reads("codex:b", |_, _| panic!("a confirmed read was examined"));
 
     outbox.add(message("codex:c", "r-2", 400 * PAST_A_DAY_MILLIS)).await.unwrap();
     assert_eq!(outbox.addressed_to("codex:b"), []);

@@ -31,6 +31,8 @@ struct Entry {
     /// The id of the latest run that a hook reported. It replaces the process if calls do not name
     /// one.
     run: Option<u64>,
+    /// A unique number for the latest result that did not reach it; 0 if there was none.
+    last_loss: u64,
 }
 
 impl Entry {
@@ -64,6 +66,7 @@ impl Liveness {
             reported_call: None,
             caller: None,
             run: None,
+            last_loss: 0,
         };
         self.0.insert(id.to_owned(), entry);
     }
@@ -145,9 +148,17 @@ impl Liveness {
         self.0.get(id).is_some_and(|entry| entry.caller == Some(incarnation))
     }
 
-    /// Returns whether another process than this one has made a conversation's latest call.
-    pub(super) fn has_other_caller(&self, id: &str, incarnation: u64) -> bool {
-        self.0.get(id).and_then(|entry| entry.caller).is_some_and(|caller| caller != incarnation)
+    /// Records that a result did not reach a conversation, so that no event confirms it.
+    pub(super) fn note_loss(&mut self, id: &str, unique: u64) {
+        if let Some(entry) = self.0.get_mut(id) {
+            entry.caller = None;
+            entry.last_loss = unique;
+        }
+    }
+
+    /// Returns the number of a conversation's latest loss; 0 if there was none.
+    pub(super) fn last_loss(&self, id: &str) -> u64 {
+        self.0.get(id).map_or(0, |entry| entry.last_loss)
     }
 
     /// Stops watching a conversation.

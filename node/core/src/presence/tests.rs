@@ -340,7 +340,7 @@ async fn later_event_of_the_same_run_confirms_delivery() {
         let cwd = String::new();
         Command::Conversation(ConversationCommand::Register { client, cwd, incarnation })
     };
-    let take = Command::Mail(MailCommand::Take { limit: 1 });
+    let take = Command::Mail(MailCommand::Take { limit: 1, confirmation: None, is_late: None });
     let handed = || node.cluster.read_local(|view| mail::unconfirmed(view, "claude:b")).unwrap();
     for _ in 0..2 {
         node.propose("claude:a", Command::Mail(send())).await;

@@ -16,7 +16,7 @@ use nexus_contract::chat::{
 };
 use nexus_contract::mail::Receipt;
 use nexus_contract::{ApiError, ErrorCode, ReadMarks, Violation};
-use nexus_domain::command::{self, ChatCommand};
+use nexus_domain::command::{self, ChatCommand, Confirmation};
 use nexus_domain::conversations::{self, caller_row};
 use nexus_domain::reply::IdRange;
 use nexus_domain::{Command, Fault, MeetingCommand, Reply, chat, limits, meetings, people};
@@ -83,7 +83,7 @@ pub(crate) async fn send_message(
     };
 
     let caller = &call.require_caller()?.id;
-    let wait = waiting::advice(context, caller, id);
+    let wait = waiting::advice(context, call, id);
     let next = next_step(context, &meeting, caller)?;
     let mut message = match next.map(|next| wait.unwrap_or(next)) {
         Some(next) if is_draft => {
@@ -243,6 +243,10 @@ pub(crate) async fn read_messages(
 ) -> ToolResult {
     match input.mode() {
         ReadMode::History => history::read(context, call, &input).await,
+        // Its parent would never see the posts that a subagent takes.
+        ReadMode::Unread if call.subagent.is_some() => {
+            history::read(context, call, &ReadMessagesInput { latest: Some(true), ..input }).await
+        }
         ReadMode::Unread => read_unread(context, call, &input).await,
     }
 }
@@ -301,6 +305,11 @@ impl ReadSource {
 }
 
 async fn read_unread(context: &Context, call: &Call<'_>, input: &ReadMessagesInput) -> ToolResult {
+    // A read that names its start gives the same posts again, so it needs no request id.
+    let named = input.confirm.map(Confirmation::Upto);
+    let request_id = if named.is_some() { None } else { call.request_id };
+    let call = &Call { confirmation: named.or(call.confirmation), request_id, ..call.clone() };
+
     let preview = peek(context, call, input);
     let source = context.cluster.read_local(|view| ReadSource::find_in(view, call, input));
     let source = source.map_err(errors::read_failed)?;
@@ -330,7 +339,7 @@ async fn take(
         }
         // A retry must propose the same command as its first attempt, or the log rejects its id.
         let earlier = attempt.limits(call, input.count, limits::READ_MESSAGES_MAX).into_iter();
-        let earlier = earlier.map(|limit| take_from(&source.room, limit));
+        let earlier = earlier.map(|limit| take_from(call, &source.room, limit));
         let command = match context.first_command(view, call, caller, earlier)? {
             Some(first) => Some(first),
             None => take_command(context, view, call, &source.room, caller, input.count)?,
@@ -379,7 +388,11 @@ async fn take(
     };
 
     let gap = if pruned > 0 { Some(gap_note(context, pruned)?) } else { None };
-    let notes: Vec<String> = gap.into_iter().chain(note.map(str::to_owned)).collect();
+    let confirm = call.confirmation.and(messages.last()).map(|last| {
+        format!("In your next read here, pass confirm {}, or these messages come again.", last.id)
+    });
+    let notes: Vec<String> =
+        [gap, note.map(str::to_owned), confirm].into_iter().flatten().collect();
     let note = (!notes.is_empty()).then(|| notes.join(" "));
     let output = source.output(ReadMode::Unread, identity, messages, note);
     ReadMarks::default().stamp(&output).map(Some)
@@ -394,18 +407,18 @@ fn take_command(
     caller: &Caller,
     count: u32,
 ) -> Result<Option<Command>, Fault> {
-    // Unconfirmed messages may have to be delivered again.
-    let cursor = chat::cursor(view, room, &caller.id)?;
-    let has_unconfirmed = cursor.is_some_and(|cursor| cursor.seen < cursor.taken);
-    let must_take = has_unconfirmed || context.is_repeated(view, call, caller)?;
+    let next = chat::next(view, room, &caller.id, 1, call.confirmation)?;
+    let confirms = chat::cursor(view, room, &caller.id)?.is_some_and(|it| it.seen < next.after);
+    let has_posts = !chat::load(view, room, next, &caller.id, 1)?.is_empty();
+    let must_take = confirms || has_posts || context.is_repeated(view, call, caller)?;
     if !must_take && !chat::unread(view, room, &caller.id)? {
         return Ok(None);
     }
-    Ok(Some(take_from(room, take_limit(view, call, room, caller, count)?)))
+    Ok(Some(take_from(call, room, take_limit(view, call, room, caller, count)?)))
 }
 
-fn take_from(room: &command::Room, limit: u32) -> Command {
-    Command::Chat(ChatCommand::Take { room: room.clone(), limit })
+fn take_from(call: &Call<'_>, room: &command::Room, limit: u32) -> Command {
+    Command::Chat(ChatCommand::Take { room: room.clone(), limit, confirmation: call.confirmation })
 }
 
 /// Returns the number of messages to take, limited to those that fit into the result.
@@ -417,7 +430,7 @@ fn take_limit(
     count: u32,
 ) -> Result<u32, Fault> {
     let Some(bytes_max) = call.bytes_max else { return Ok(count) };
-    let range = chat::next(view, room, &caller.id, count)?;
+    let range = chat::next(view, room, &caller.id, count, call.confirmation)?;
     let waiting = chat::load(view, room, range, &caller.id, usize::MAX)?;
     Ok(pagination::fitting(&to_messages(view, waiting, false)?, bytes_max).unwrap_or(count))
 }
@@ -470,7 +483,8 @@ async fn peek(
 
             let room = &source.room;
             let after = match (chat::cursor(view, room, &caller.id)?, room) {
-                (Some(cursor), _) => cursor.taken,
+                (Some(cursor), _) if input.confirm == Some(0) => cursor.seen,
+                (Some(cursor), _) => input.confirm.unwrap_or(cursor.taken),
                 // A new reader of a meeting starts at its first message.
                 (None, command::Room::Meeting(_)) => 0,
                 (None, command::Room::Global) => return Ok((source, Some(None))),

@@ -11,10 +11,12 @@ mod news;
 mod pauses;
 mod posts;
 mod quoted;
+mod read_history;
 mod reads;
 mod reminders;
 mod reports;
 mod state;
+mod subagents;
 mod successors;
 mod text;
 mod waits;
@@ -87,8 +89,8 @@ struct Conversation {
     news: Arc<Notify>,
     /// The meeting turns that the conversation owed when it last tried to stop.
     owed: Vec<(String, u64)>,
-    /// The meeting turns that its last waiting read has returned.
-    returned_turns: Vec<(String, u64)>,
+    reads: read_history::ReadHistory,
+    subagents: subagents::Subagents,
     /// The open questions of which the conversation was reminded.
     reminded: Vec<Question>,
 }
@@ -146,6 +148,7 @@ impl Delivery {
     /// own model.
     pub(crate) fn react(&self, event: &ParsedHook) -> Reaction {
         if event.is_from_subagent() {
+            self.note_subagent_event(event);
             return Reaction::default();
         }
 
@@ -158,17 +161,19 @@ impl Delivery {
                 known.client.record_event(event, now);
             }
         }
+        let lost = self.judge_last_wait(event);
         if matches!(event.kind(), Kind::AfterTool | Kind::Stop) {
             let presence = &self.presence;
-            self.outbox.confirm_reads(id, |read| presence.confirms_delivery(id, read.incarnation));
+            self.outbox
+                .confirm_reads(id, |_, read| presence.confirms_delivery(id, read.incarnation));
         }
 
         match event.kind() {
             Kind::Start => self.start(event),
-            Kind::Prompt => self.prompt(event),
+            Kind::Prompt => self.prompt(event, lost),
             Kind::AfterTool => {
                 self.with_state(id, |state| state.set_working(true));
-                Reaction::context(event, self.announce(id, FormatOptions::default()))
+                Reaction::context(event, joined(lost, self.announce(id, FormatOptions::default())))
             }
             Kind::Stop => self.stop(event),
             Kind::Interrupted => {
@@ -215,8 +220,8 @@ impl Delivery {
         reaction
     }
 
-    /// Handles a prompt: starts a turn, and announces the news.
-    fn prompt(&self, event: &ParsedHook) -> Reaction {
+    /// Handles a prompt: starts a turn, and announces the news after the notice `lost`.
+    fn prompt(&self, event: &ParsedHook, lost: Option<String>) -> Reaction {
         let id = event.id.as_str();
         let now = self.clock.boot_millis();
         let previous = self.note_process(event);
@@ -238,7 +243,7 @@ impl Delivery {
 
         let introduction = is_new.then(|| self.introduce(event, previous.as_ref())).flatten();
         let options = FormatOptions { counts_earlier: is_from_user, turn: None };
-        let text = joined(introduction, self.announce(id, options));
+        let text = joined(joined(introduction, lost), self.announce(id, options));
         let mut reaction = Reaction::context(event, text);
         // If the turn is interrupted, no later hook can start a waiter.
         reaction.answer.wait = must_spawn_waiter(event).then_some(WaitKind::Idle);
@@ -483,12 +488,17 @@ impl Delivery {
 
     /// Updates the delivery state of a conversation.
     fn with_state<T>(&self, id: &str, change: impl FnOnce(&mut DeliveryState) -> T) -> T {
+        self.with_conversation(id, |conversation| change(&mut conversation.state))
+    }
+
+    /// Updates the entry of a conversation, which is created if it is missing.
+    fn with_conversation<T>(&self, id: &str, change: impl FnOnce(&mut Conversation) -> T) -> T {
         let now = self.clock.boot_millis();
         let mut inner = self.lock();
         if !inner.conversations.contains_key(id) && inner.conversations.len() >= CONVERSATIONS_MAX {
             inner.conversations.retain(|_, conversation| conversation.state.has_waiter(now));
         }
-        change(&mut inner.conversations.entry(id.to_owned()).or_default().state)
+        change(inner.conversations.entry(id.to_owned()).or_default())
     }
 
     /// Marks an ended conversation as not working, and ends its wait: its client may run on.

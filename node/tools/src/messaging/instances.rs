@@ -14,7 +14,7 @@ use nexus_domain::conversations::caller_row;
 use nexus_domain::{Command, limits, names};
 use nexus_node_core::agent_tokens::Bearer;
 use nexus_node_core::caller::{self, Caller, CallerState};
-use nexus_node_core::{Call, Context, errors};
+use nexus_node_core::{Call, Context, clients, errors};
 
 /// The tools that only a peer can use.
 const PEER_TOOLS: [&str; 5] =
@@ -90,14 +90,12 @@ pub(crate) async fn admit(
     }
 }
 
-/// Marks an instance as offline when its process announces its exit. Sessions use hooks for that.
-pub(crate) fn note_exit(context: &Context, request: &ToolCall) {
-    let resolved = caller::resolve(request, context.cluster.node(), &*context.presence);
-    if let Ok(CallerState::Known(caller)) = resolved
-        && caller.client == Client::Instance
-    {
-        context.presence.record_exit(&caller.id, caller.incarnation.unwrap_or(0));
-    }
+/// Returns whether the caller is a peer that has to confirm its messages.
+pub(crate) fn confirms_itself(call: &Call<'_>) -> bool {
+    call.known_caller().is_some_and(|caller| {
+        let is_peer = caller.client != Client::Instance || call.is_from_instance_peer;
+        is_peer && clients::confirms_itself(&caller.id)
+    })
 }
 
 async fn appear(

@@ -10,6 +10,7 @@ use std::collections::BTreeSet;
 use nexus_contract::http::ReceiptView;
 use nexus_contract::mail::{DirectMessage, ReadOutput, Receipt, Sender};
 use nexus_contract::{ApiError, ErrorCode};
+use nexus_domain::command::Confirmation;
 use nexus_domain::mail::{self, Envelope, Heading, Waiting};
 use nexus_domain::people::{address_of, is_person};
 use nexus_domain::reply::IdRange;
@@ -54,11 +55,17 @@ impl Entry {
         first.is_some() && first == call.request_id
     }
 
-    /// Returns whether the calling process has the message already.
+    /// Returns whether the message is not offered to the caller again.
     fn is_known_to(&self, call: &Call<'_>) -> bool {
         let process = call.known_caller().and_then(|caller| caller.incarnation);
         let has_arrived = |read: &LocalRead| {
-            read.is_confirmed || process.is_none_or(|process| process == read.incarnation)
+            let is_same_process = process.is_none_or(|process| process == read.incarnation);
+            read.is_confirmed
+                || match call.confirmation {
+                    None => is_same_process,
+                    Some(Confirmation::Missing) => is_same_process && read.is_repeated,
+                    Some(Confirmation::Upto(_)) => false,
+                }
         };
         self.local.read.as_ref().is_some_and(has_arrived) && !self.is_retried_by(call)
     }
@@ -98,6 +105,7 @@ impl Entry {
             earlier: false,
             broadcast_id: None,
             unanswered_id: None,
+            asked_as: None,
         }))
     }
 
@@ -171,7 +179,8 @@ impl<'a> LocalInbox<'a> {
             return Ok(Self { reader, entries, read_in_log });
         }
 
-        let unread = IdRange { after: mail::next(state, reader, 1)?.again.after, upto: u64::MAX };
+        let unread =
+            IdRange { after: mail::next(state, reader, 1, None)?.again.after, upto: u64::MAX };
         let first_unread = mail::load(state, reader, unread, 1)?.pop().map(|it| it.envelope.id);
         for queued in all {
             let Some(local) = queued.local.clone() else { continue };
@@ -294,7 +303,8 @@ impl<'a> LocalInbox<'a> {
         output: &mut ToolOutput,
     ) -> Result<bool, ApiError> {
         let now = Self::current(context, self.reader)?;
-        if now.is_empty() {
+        let answered = answered_here(&context.outbox, self.reader);
+        if now.is_empty() && answered.is_empty() {
             return Ok(false);
         }
 
@@ -305,6 +315,7 @@ impl<'a> LocalInbox<'a> {
         let has_taken = !is_preview && !messages.is_empty();
         let unseen = context.cluster.read_local(|view| without_seen(view, messages));
         let mut messages = unseen.map_err(errors::read_failed)?;
+        messages.retain(|message| !answered.contains(&message.message_id));
 
         let pending = self.entries.iter().filter(|entry| entry.is_pending());
         let pending: BTreeSet<u64> = pending.map(|entry| entry.queued.number).collect();
@@ -322,7 +333,8 @@ impl<'a> LocalInbox<'a> {
 
         // A preview repeats its messages, which must not keep new ones out. The web UI marks a
         // person's messages as read by their count, so it needs all of them.
-        if is_preview && !due.is_empty() && !is_person(self.reader) {
+        let has_named = matches!(call.confirmation, Some(Confirmation::Upto(_)));
+        if is_preview && !due.is_empty() && !is_person(self.reader) && !has_named {
             messages.retain(|message| !message.again);
         }
         append(context, call, count, &due, &mut messages).await?;
@@ -368,6 +380,7 @@ async fn append(
         incarnation: caller.incarnation.unwrap_or(0),
         // A person has no process that could die with the messages.
         is_confirmed: is_person(&caller.id),
+        is_repeated: false,
     };
     let count = usize::try_from(count).unwrap_or(usize::MAX);
     let default_bytes = usize::try_from(limits::MAIL_TAKE_BYTES_MAX).unwrap_or(usize::MAX);
@@ -386,7 +399,10 @@ async fn append(
             messages.pop();
             break;
         }
-        if let Err(error) = context.outbox.set_read(entry.queued.number, read.clone()).await {
+        let earlier = entry.local.read.as_ref();
+        let is_repeated = earlier.is_some_and(|earlier| earlier.incarnation == read.incarnation);
+        let read = LocalRead { is_repeated, ..read.clone() };
+        if let Err(error) = context.outbox.set_read(entry.queued.number, read).await {
             tracing::warn!("outbox: {}", nexus_rt::error_chain(&error));
             messages.pop();
             // An error would lose the messages that are already marked as read.
@@ -400,13 +416,40 @@ async fn append(
     Ok(())
 }
 
-/// Records that the calling process has received the messages of its earlier reads.
+/// Returns the ids of the messages to which a reader's answer waits in the outbox, or has left it.
+pub(super) fn answered_here(outbox: &Outbox, reader: &str) -> BTreeSet<String> {
+    let is_valid = |it: &&QueuedMessage| matches!(it.end, None | Some(End::Sent { .. }));
+    outbox.of(reader).iter().filter(is_valid).filter_map(answered_id).collect()
+}
+
+/// Records that the process of an agent with hooks has received the messages of its earlier reads.
 pub(super) fn confirm_reads(context: &Context, call: &Call<'_>) {
-    let Some(caller) = call.known_caller() else { return };
-    context.outbox.confirm_reads(&caller.id, |read| {
+    let (Some(caller), None) = (call.known_caller(), call.confirmation) else { return };
+    context.outbox.confirm_reads(&caller.id, |_, read| {
         let is_retry = call.request_id.is_some() && read.request_id.as_deref() == call.request_id;
         read.incarnation == caller.incarnation.unwrap_or(0) && !is_retry
     });
+}
+
+/// Adds `askedAs` to the answers in a read's result, because the sender of a queued question does
+/// not know its id in the log.
+pub(super) fn name_queued_questions(outbox: &Outbox, reader: &str, output: &mut ToolOutput) {
+    let Some(messages) = output.get_mut("messages").and_then(Value::as_array_mut) else { return };
+    let mut sent = None;
+    for message in messages.iter_mut().filter_map(Value::as_object_mut) {
+        let question = message.get("unansweredId").or_else(|| message.get("replyTo"));
+        let Some(id) = question.and_then(Value::as_str).and_then(parse_message_id) else {
+            continue;
+        };
+
+        let sent = sent.get_or_insert_with(|| outbox.of(reader));
+        if let Some(queued) = sent.iter().find(|it| {
+            it.end == Some(End::Sent { message: id })
+                && !matches!(it.post.to, Address::Global | Address::Meeting(_) | Address::Default)
+        }) {
+            message.insert("askedAs".to_owned(), json!(queued.id()));
+        }
+    }
 }
 
 /// Returns the id of the message that a queued message answers.

@@ -2,6 +2,7 @@
 //!
 //! A message id is a number from the log, formatted so that ids sort as strings.
 
+mod confirming;
 mod questions;
 pub(crate) mod reading;
 
@@ -20,7 +21,9 @@ use nexus_domain::{Command, Fault, Reply, command, mail, people, tokens};
 use nexus_node_core::machines;
 use nexus_node_core::outbox::{Address, Post, QueuedMessage};
 use nexus_node_core::posting::{self, Posted, named_or_id, when_sent};
-use nexus_node_core::{Call, Context, ToolResult, clients, errors, with_note, write_marks};
+use nexus_node_core::{
+    Call, Context, ToolOutput, ToolResult, clients, errors, with_note, write_marks,
+};
 use nexus_node_format::names::MESSAGE_ID_PREFIX;
 pub(crate) use nexus_node_format::names::message_id;
 use nexus_raft::{Committed, View};
@@ -70,7 +73,9 @@ pub(crate) async fn reply(context: &Context, call: &Call<'_>, input: ReplyInput)
         Some(message) => (Address::Answer(message), None),
         None => {
             let inbox = LocalInbox::current(context, &caller.id)?;
-            inbox.find(&message_id).ok_or_else(unknown)?.reply_address(&context.outbox, call)
+            let entry = inbox.find(&message_id).ok_or_else(unknown)?;
+            context.outbox.confirm_reads(&caller.id, |number, _| number == entry.queued.number);
+            entry.reply_address(&context.outbox, call)
         }
     };
 
@@ -90,6 +95,11 @@ pub(crate) async fn reply(context: &Context, call: &Call<'_>, input: ReplyInput)
         }
     })?;
     posted_output(context, call, posted, wake, false).await
+}
+
+/// Returns the id of the direct message that a tool's result says was sent.
+pub(crate) fn sent_id(output: &ToolOutput) -> Option<u64> {
+    parse_message_id(output.get("messageId")?.as_str()?)
 }
 
 /// Returns a direct message that wakes nobody.
@@ -289,7 +299,7 @@ async fn sent_output(
     };
 
     let output = SentOutput { message_id: message_id(*message), to, state, delivery };
-    let advice = if asks { waiting::advice(context, &sender.id, *message) } else { None };
+    let advice = if asks { waiting::advice(context, call, *message) } else { None };
     let output = after.marks.stamp(&output)?;
     Ok(notes.into_iter().chain(advice).fold(output, |output, note| with_note(output, Some(note))))
 }

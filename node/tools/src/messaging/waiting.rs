@@ -8,7 +8,7 @@ use nexus_contract::CallerId as _;
 use nexus_contract::limits::READ_WAIT_SECONDS_ADVISED;
 use nexus_domain::conversations::{self, caller_row, workspace_task};
 use nexus_domain::{Fault, Read, people, questions, tasks};
-use nexus_node_core::{Context, clients};
+use nexus_node_core::{Call, Context, clients};
 
 /// The way in which news reaches a caller that has nothing else to do.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -90,16 +90,26 @@ impl Wakeup {
 
 /// Returns the call with which any agent can wait.
 pub(super) fn call_read() -> String {
-    format!("call read with waitSeconds {READ_WAIT_SECONDS_ADVISED}")
+    call_read_for(READ_WAIT_SECONDS_ADVISED)
 }
 
-/// Returns the advice for an agent, if its message with this id or number has opened a question.
-pub(super) fn advice(context: &Context, asker: &str, message: u64) -> Option<String> {
+/// Like [`call_read`], with another time.
+pub(super) fn call_read_for(seconds: u32) -> String {
+    format!("call read with waitSeconds {seconds}")
+}
+
+/// Returns the advice for a caller, if its message with this id or number has opened a question.
+pub(super) fn advice(context: &Context, call: &Call<'_>, message: u64) -> Option<String> {
+    let asker = &call.known_caller()?.id;
     let open = context.cluster.read_local(|view| questions::asked_by(view, asker)).ok()?;
-    if open.iter().all(|question| question.message != message) {
-        return None;
+    let question = open.iter().find(|question| question.message == message)?;
+
+    // Nothing wakes a subagent, and it can wait only for a direct message.
+    match call.subagent {
+        None => Wakeup::of(context, asker).for_answer(),
+        Some(_) if question.room.is_none() => Wakeup::WaitsInRead.for_answer(),
+        Some(_) => Some("The answer goes to the agent that has started you.".to_owned()),
     }
-    Wakeup::of(context, asker).for_answer()
 }
 
 fn has_task(state: &dyn Read, caller: &str) -> Result<bool, Fault> {

@@ -267,7 +267,10 @@ pub async fn mark_read(
         let limit = context.read(|view| next_take(view, &room, person, upto)).await?.value;
         let Some(limit) = limit else { break };
         context
-            .propose(&call, Command::Chat(ChatCommand::Take { room: room.clone(), limit }))
+            .propose(
+                &call,
+                Command::Chat(ChatCommand::Take { room: room.clone(), limit, confirmation: None }),
+            )
             .await?;
     }
     Ok(())

@@ -94,9 +94,11 @@ async fn wakes(sender: &Caller, node: &Caller, rounds: usize) -> anyhow::Result<
 
     let message = json!({"to": reader, "text": "wake up", "expectsReply": false});
     let mut latency = Latency::default();
+    let mut last = None;
     for _ in 0..rounds {
         let receive = async {
-            ensure!(read(node, reader).await?, "the read has ended without the message");
+            last = read(node, reader, last.as_ref()).await?;
+            ensure!(last.is_some(), "the read has ended without the message");
             Ok(Instant::now())
         };
         let send = async {
@@ -111,20 +113,24 @@ async fn wakes(sender: &Caller, node: &Caller, rounds: usize) -> anyhow::Result<
     Ok(Percentiles::of(&latency))
 }
 
-/// Waits once, and returns whether a message has arrived.
-async fn read(node: &Caller, reader: &str) -> anyhow::Result<bool> {
-    let arguments = json!({"waitSeconds": WAIT_SECONDS});
+/// Confirms a message and waits once. Returns the id of the next message, if one has arrived.
+async fn read(
+    node: &Caller,
+    reader: &str,
+    confirm: Option<&Value>,
+) -> anyhow::Result<Option<Value>> {
+    let arguments = json!({"waitSeconds": WAIT_SECONDS, "confirm": confirm});
     let result = node.tool_as(Identity::Other(reader), "read", &arguments).await?;
-    Ok(result.pointer("/messages/0").is_some())
+    Ok(result.pointer("/messages/0/messageId").cloned())
 }
 
 /// Waits again and again as an agent that gets no messages, until that fails.
 async fn wait(node: &Caller, number: usize) -> anyhow::Error {
     let id = format!("{WAITER_PREFIX}{number}:bench");
     loop {
-        match read(node, &id).await {
-            Ok(false) => {}
-            Ok(true) => return anyhow::anyhow!("{id} has got a message that nobody sent"),
+        match read(node, &id, None).await {
+            Ok(None) => {}
+            Ok(Some(_)) => return anyhow::anyhow!("{id} has got a message that nobody sent"),
             Err(error) => return error,
         }
     }

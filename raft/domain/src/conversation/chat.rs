@@ -1,10 +1,7 @@
 //! Chat rooms: numbered messages, and a cursor for each reader.
 //!
-//! Reading unread messages moves a cursor, so it is a command. A cursor has two positions: `taken`,
-//! up to which messages were returned, and `seen`, up to which they certainly arrived, because the
-//! same process called again afterwards. If another process takes over the conversation, the
-//! messages between the two positions are delivered again. Replies never contain texts: they are
-//! loaded from a view, by range.
+//! Reading unread messages moves a cursor (`cursor`), so it is a command. Replies never contain
+//! texts: they are loaded from a view, by range.
 //!
 //! Every meeting is a room of its own. [`crate::meetings`] decides who may post
 //! there, and what else a message changes.
@@ -13,6 +10,7 @@
 //! continues, so all cursors stay valid.
 
 mod commands;
+mod cursor;
 mod maintenance;
 pub(crate) mod tables;
 
@@ -27,13 +25,12 @@ use crate::conversation::rooms::tables::SPEAKER_STATES;
 use crate::conversation::{conversations, meetings, people};
 use crate::kernel::codec;
 use crate::kernel::store::{Direction, Fault, KeyRange, Read, Store};
-use crate::protocol::command::{Category, Room};
+use crate::protocol::command::{Category, Confirmation, Room};
 use crate::protocol::limits;
 use crate::protocol::reply::IdRange;
 
-pub(crate) use crate::conversation::chat::commands::{
-    Post, append, move_reader, resume_point, run, send,
-};
+pub(crate) use crate::conversation::chat::commands::{Post, append, move_reader, run, send};
+pub use crate::conversation::chat::cursor::Cursor;
 pub(crate) use crate::conversation::chat::maintenance::sweep;
 
 pub use nexus_ids::callers::CLUSTER;
@@ -139,23 +136,6 @@ pub struct Pruning {
     /// The time of the pruning, in milliseconds since 1970.
     #[n(1)]
     pub at: u64,
-}
-
-/// A reader's position in a room: `seen` <= `taken` <= `offered`.
-#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Encode, Decode)]
-pub struct Cursor {
-    /// The last message returned to the current process.
-    #[n(0)]
-    pub taken: u64,
-    /// The last message that certainly arrived.
-    #[n(1)]
-    pub seen: u64,
-    /// The process that took those messages.
-    #[n(2)]
-    pub incarnation: u64,
-    /// The last message returned to any process. Messages up to it are marked `again`.
-    #[n(3)]
-    pub offered: u64,
 }
 
 /// Returns a room's part of a key. The numbers of the kinds never change.
@@ -372,17 +352,22 @@ pub fn unread(state: &dyn Read, room: &Room, reader: &str) -> Result<bool, Fault
         (None, Room::Meeting(_)) => Cursor::default(),
     };
     let Some(reading) = conversations::caller_row(state, reader)? else { return Ok(true) };
-    let from = resume_point(&cursor, reading.incarnation);
+    let from = cursor.unread_after(reading.incarnation);
     let has_gap = from < pruned(state, room)? && last_pruning(state)?.is_some();
     Ok(has_gap || has_news(state, room, from, reader)?)
 }
 
-/// Returns the range of messages that a `Take` with this limit would give the reader's current
-/// process.
+/// Returns the range of messages that a `Take` would return.
 ///
 /// # Errors
 /// A fault if the state cannot be read.
-pub fn next(state: &dyn Read, room: &Room, reader: &str, limit: u32) -> Result<IdRange, Fault> {
+pub fn next(
+    state: &dyn Read,
+    room: &Room,
+    reader: &str,
+    limit: u32,
+    confirmation: Option<Confirmation>,
+) -> Result<IdRange, Fault> {
     let cursor = match (cursor(state, room, reader)?, room) {
         (Some(cursor), _) => cursor,
         // A new reader starts at the newest message.
@@ -390,7 +375,8 @@ pub fn next(state: &dyn Read, room: &Room, reader: &str, limit: u32) -> Result<I
         (None, Room::Meeting(_)) => Cursor::default(),
     };
     let incarnation = conversations::caller_row(state, reader)?.map(|row| row.incarnation);
-    let after = resume_point(&cursor, incarnation.unwrap_or_default()).max(pruned(state, room)?);
+    let after = commands::read_after(&cursor, incarnation.unwrap_or_default(), confirmation);
+    let after = after.max(pruned(state, room)?);
     let upto = commands::last_to_take(state, room, after, reader, limit)?;
     Ok(IdRange { after, upto })
 }
@@ -419,7 +405,7 @@ pub(crate) fn has_news(
 pub(crate) fn read_up_to(state: &dyn Read, room: &Room, reader: &str) -> Result<u64, Fault> {
     let Some(cursor) = cursor(state, room, reader)? else { return Ok(0) };
     let reading = conversations::caller_row(state, reader)?;
-    Ok(reading.map_or(cursor.taken, |reading| resume_point(&cursor, reading.incarnation)))
+    Ok(reading.map_or(cursor.taken, |reading| cursor.unread_after(reading.incarnation)))
 }
 
 /// A summary of other senders' messages in a room, after a message number.

@@ -31,6 +31,7 @@ pub use crate::conversation::conversations::addresses::{
 };
 pub(crate) use crate::conversation::conversations::closed::{check_tomorrow, remove_inactive};
 pub(crate) use crate::conversation::conversations::commands::{add_owner, new_owner, run};
+pub use crate::conversation::conversations::instances::stored_instance;
 pub(crate) use crate::conversation::conversations::presence::{
     mark_active, relabel, save, set_offline, take_offline,
 };

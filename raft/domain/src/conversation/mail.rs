@@ -2,10 +2,10 @@
 //!
 //! A receipt gives a message's delivery state, and never claims more than is known. A message is
 //! accepted when it is in the inbox, announced when a hook showed a notice of it, taken when it was
-//! returned to the reader, seen when the reader was active again afterwards, and answered when
-//! there was a reply. These states are marks in the inbox's row, so one write updates a thousand
-//! messages. If a message stays unread for a day in which the reader's node was up, the sender is
-//! notified, and nothing else changes (decision 45).
+//! returned to the reader, seen when the reader has confirmed it (`chat/cursor.rs`), and answered
+//! when there was a reply. These states are marks in the inbox's row, so one write updates a
+//! thousand messages. If a message stays unread for a day in which the reader's node was up, the
+//! sender is notified, and nothing else changes (decision 45).
 //!
 //! A text is deleted a day after it was seen, when no repeated call can ask for it any more. The
 //! rest of the message is kept for receipts and replies, until it is 30 days old or a thousand
@@ -29,6 +29,7 @@ mod inbox;
 mod local_reads;
 mod loops;
 mod owners;
+mod reading;
 mod shown;
 pub(crate) mod tables;
 
@@ -38,7 +39,7 @@ use alloc::vec::Vec;
 use minicbor::{Decode, Encode};
 use nexus_ids::{Epoch, NodeId, TaskId};
 
-use crate::conversation::chat::{self, Cursor};
+use crate::conversation::chat::Cursor;
 use crate::conversation::conversations;
 pub(crate) use crate::conversation::mail::answers::record_silence;
 pub(crate) use crate::conversation::mail::commands::{forward_unread, inform, notify, run, tell};
@@ -56,6 +57,7 @@ pub(crate) use crate::conversation::mail::inbox::{expected_timer, expected_unrea
 pub use crate::conversation::mail::local_reads::read_out_of_order;
 pub use crate::conversation::mail::loops::is_in_streak;
 pub(crate) use crate::conversation::mail::owners::tell_owners;
+pub use crate::conversation::mail::reading::{ReadPosition, next, number_of, read_position};
 use crate::conversation::questions::Silence;
 use crate::kernel::store::{Direction, Fault, KeyRange, Read};
 use crate::kernel::tables::Table;
@@ -329,37 +331,14 @@ pub fn unread(state: &dyn Read, reader: &str) -> Result<u64, Fault> {
     Ok(inbox.last.saturating_sub(start))
 }
 
-/// Returns whether messages were taken that may not have arrived; a repeated request may ask for
-/// those.
-///
-/// # Errors
-/// A fault if the state cannot be read.
-pub fn has_unconfirmed(state: &dyn Read, reader: &str) -> Result<bool, Fault> {
-    Ok(unconfirmed(state, reader)?.is_some())
-}
-
 /// Returns the messages that were taken and may not have arrived, if there are any.
 ///
 /// # Errors
 /// A fault if the state cannot be read.
 pub fn unconfirmed(state: &dyn Read, reader: &str) -> Result<Option<Unconfirmed>, Fault> {
-    let Cursor { taken, seen, incarnation, .. } =
+    let Cursor { taken, seen, incarnation, repeated, .. } =
         tables::INBOXES.get(state, reader)?.unwrap_or_default().cursor;
-    Ok((seen < taken).then_some(Unconfirmed { upto: taken, incarnation }))
-}
-
-/// Returns the messages that a `Take` with this limit would give the reader's current process, for
-/// a node that cannot move the cursor.
-///
-/// # Errors
-/// A fault if the state cannot be read.
-pub fn next(state: &dyn Read, reader: &str, limit: u32) -> Result<NextMessages, Fault> {
-    let Some(inbox) = tables::INBOXES.get(state, reader)? else {
-        return Ok(NextMessages::default());
-    };
-    let incarnation = conversations::caller_row(state, reader)?.map(|row| row.incarnation);
-    let limit = limit.min(limits::MAIL_READ_MAX);
-    commands::next_messages(state, reader, incarnation.unwrap_or_default(), &inbox, limit)
+    Ok((seen < taken && repeated.is_none()).then_some(Unconfirmed { upto: taken, incarnation }))
 }
 
 /// Loads the messages of a range, oldest first: at most `limit` and 50. Messages whose texts are
@@ -535,7 +514,7 @@ pub fn sent(
 fn open(state: &dyn Read, reader: &str) -> Result<Option<(Inbox, u64)>, Fault> {
     let Some(inbox) = tables::INBOXES.get(state, reader)? else { return Ok(None) };
     let incarnation = conversations::caller_row(state, reader)?.map(|row| row.incarnation);
-    let start = chat::resume_point(&inbox.cursor, incarnation.unwrap_or_default());
+    let start = inbox.cursor.unread_after(incarnation.unwrap_or_default());
     Ok(Some((inbox, start)))
 }
 

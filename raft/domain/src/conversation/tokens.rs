@@ -38,6 +38,9 @@ use crate::protocol::event::Event;
 use crate::protocol::limits::tokens as limits;
 use crate::protocol::rejection::Rejection;
 
+/// The instance of a token's client that has not chosen an id.
+pub const OWN_INSTANCE: &str = "client";
+
 /// The number of hex digits of a SHA-256 hash.
 const HASH_DIGITS: usize = 64;
 /// Names under which a token's agents would pass for nexus itself or for a person.

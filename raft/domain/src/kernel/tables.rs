@@ -89,6 +89,7 @@ pub(crate) enum TableId {
 
     // conversation/conversations
     InstanceActivity = 0x25,
+    StoredInstances = 0x26,
 
     // cluster/events
     Events = 0x28,

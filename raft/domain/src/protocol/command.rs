@@ -45,7 +45,7 @@ use nexus_ids::{CommitId, NodeId, RepoId, TaskId};
 pub use crate::protocol::command::agents::AgentCommand;
 pub use crate::protocol::command::board::BoardCommand;
 pub use crate::protocol::command::bus::BusCommand;
-pub use crate::protocol::command::chat::{Category, ChatCommand, Room};
+pub use crate::protocol::command::chat::{Category, ChatCommand, Confirmation, Room};
 pub use crate::protocol::command::cluster::{ClusterCommand, Reuse, Role, Timing};
 pub use crate::protocol::command::consent::ConsentCommand;
 pub use crate::protocol::command::conversations::{Change, Client, ConversationCommand, Status};

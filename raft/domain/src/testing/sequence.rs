@@ -31,8 +31,8 @@ use crate::kernel::due;
 use crate::kernel::store::{Fault, MemoryStore};
 use crate::protocol::STATE_VERSION;
 use crate::protocol::command::{
-    Category, Change, ChatCommand, Client, ClusterCommand, Command, ConversationCommand, DueKind,
-    Reuse, Role, Room, Status, SystemCommand, Timing,
+    Category, Change, ChatCommand, Client, ClusterCommand, Command, Confirmation,
+    ConversationCommand, DueKind, Reuse, Role, Room, Status, SystemCommand, Timing,
 };
 use crate::protocol::entry::{Actor, Answered, Entry, Proposal, RequestId, Stamp};
 
@@ -376,7 +376,16 @@ impl Sequence {
             Command::Chat(ChatCommand::Send { room, text, category })
         } else {
             let limit = u32::try_from(self.random.below(8)).unwrap_or_default();
-            Command::Chat(ChatCommand::Take { room, limit })
+            Command::Chat(ChatCommand::Take { room, limit, confirmation: self.confirmation() })
+        }
+    }
+
+    /// Returns any confirmation, of a message that may be another reader's or none at all.
+    fn confirmation(&mut self) -> Option<Confirmation> {
+        match self.random.below(4) {
+            0 => Some(Confirmation::Missing),
+            1 => Some(Confirmation::Upto(self.random.below(40))),
+            _ => None,
         }
     }
 

@@ -152,7 +152,7 @@ fn acknowledgement_is_monotonic_and_bounded() {
         let rooms = [("team".into(), upto), ("none".into(), upto)].into();
         log.bus("bus:b", BusCommand::Acknowledge(ReadPositions { mail: upto, rooms })).unwrap();
         assert_eq!(mail::unread(&log.state, "bus:b").unwrap(), unread);
-        assert!(!mail::has_unconfirmed(&log.state, "bus:b").unwrap());
+        assert_eq!(mail::unconfirmed(&log.state, "bus:b"), Ok(None));
         assert_eq!(chat::cursor(&log.state, &room, "bus:b").unwrap().unwrap().taken, 1);
         log.check();
     }

@@ -227,9 +227,17 @@ fn move_task(
 fn acknowledge(context: &mut Context<'_>, marks: &ReadPositions) -> Result<Reply, CommandError> {
     own_agent(context)?;
     let reader = context.caller()?;
-    let count = marks.mail.saturating_sub(mail::next(context.state, &reader.id, 1)?.again.after);
+    let count =
+        marks.mail.saturating_sub(mail::next(context.state, &reader.id, 1, None)?.again.after);
     if count > 0 {
-        mail::run(context, &MailCommand::Take { limit: u32::try_from(count).unwrap_or(u32::MAX) })?;
+        mail::run(
+            context,
+            &MailCommand::Take {
+                limit: u32::try_from(count).unwrap_or(u32::MAX),
+                confirmation: None,
+                is_late: None,
+            },
+        )?;
         mail::mark_arrived(context, reader)?;
     }
     for (room, upto) in marks.rooms.iter().take(ROOMS_MAX) {

@@ -8,7 +8,7 @@ use std::io::Read as _;
 use std::sync::LazyLock;
 
 use minicbor::bytes::ByteVec;
-use nexus_domain::command::{Command, NotificationCommand};
+use nexus_domain::command::{Client, Command, ConversationCommand, NotificationCommand};
 use nexus_domain::migrate::{self, Migration};
 use nexus_domain::tasks::{self, Stage, StepDetail, StepKind, Workflow};
 use nexus_domain::testing::{self, Sequence};
@@ -397,4 +397,30 @@ fn old_messages_record_whether_they_ask() {
     {
         assert!(kinds.contains(&kind), "{kind:?} is not among {kinds:?}");
     }
+}
+
+#[test]
+fn client_keeps_the_inbox_that_it_had_under_its_host_name() {
+    let mut owners = crate::logs::ownership::start();
+    // The hash is that of the folder `/`.
+    let [earlier, later] = ["mcp-lap.lan-8a5edab2-cursor-n1", "mcp-my-lap-8a5edab2-cursor-n1"];
+    for id in [earlier, later] {
+        let register = ConversationCommand::Register {
+            client: Client::Instance,
+            cwd: "/".into(),
+            incarnation: 0,
+        };
+        owners.skip(3_600_000);
+        owners.run((ALPHA.0, id), Command::Conversation(register));
+    }
+    let mut state = owners.store;
+    sealed(&mut state, |store| {
+        store.put(&[0x02], nexus_domain::codec::encode_value(&28_u32)).unwrap();
+    });
+    let migration = Migration::new(&state).unwrap();
+    migrate_rows(&mut state, migration);
+
+    let stored = |id| conversations::stored_instance(&state, id).unwrap();
+    assert_eq!(stored("mcp-8a5edab2-cursor-n1").as_deref(), Some(later));
+    assert_eq!(stored("mcp-8a5edab2-cursor-n2"), None);
 }

@@ -12,7 +12,10 @@ use crate::logs::peers::{CLEARED, PEER, message, replace, send, set_turn_limit, 
 use crate::logs::plans::fire_timers;
 
 fn read(owners: &mut Owners, reader: Sender) {
-    owners.run(reader, Command::Mail(MailCommand::Take { limit: 50 }));
+    owners.run(
+        reader,
+        Command::Mail(MailCommand::Take { limit: 50, confirmation: None, is_late: None }),
+    );
 }
 
 fn envelope(owners: &Owners, id: u64) -> Envelope {

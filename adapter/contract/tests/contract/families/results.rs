@@ -222,6 +222,7 @@ fn mail(coverage: &mut Coverage) {
         earlier: false,
         broadcast_id: Some("bc-7".into()),
         unanswered_id: Some("5".into()),
+        asked_as: Some("queued-2".into()),
     };
     let odd =
         DirectMessage { reply_to: Some("7".into()), again: true, earlier: true, ..direct.clone() };
@@ -244,7 +245,12 @@ fn mail(coverage: &mut Coverage) {
     };
     coding_agents(coverage);
     coverage.fit::<Receipts>(vec![ReceiptList { receipts: vec![receipt, unread, refused] }]);
-    let turn = MeetingTurn { meeting_id: "m".into(), step: TurnStep::Stance, draft_id: Some(4) };
+    let turn = MeetingTurn {
+        meeting_id: "m".into(),
+        step: TurnStep::Stance,
+        draft_id: Some(4),
+        again: true,
+    };
     coverage.fit::<Read>(vec![
         ReadOutput { messages: vec![], remaining: 0, turns: vec![turn] },
         ReadOutput { messages: vec![direct, odd], remaining: 9, turns: vec![] },

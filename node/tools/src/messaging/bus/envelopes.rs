@@ -39,7 +39,7 @@ pub(super) fn waiting(view: &View<'_>, id: &str) -> Result<(Vec<Value>, ReadPosi
 
     let mut found = Vec::new();
     let mut marks = ReadPositions::default();
-    let offer = mail::next(view, id, limits::MAIL_READ_MAX)?;
+    let offer = mail::next(view, id, limits::MAIL_READ_MAX, None)?;
     let range = IdRange { after: offer.again.after, upto: offer.fresh.upto };
     for message in mail::load(view, id, range, usize::MAX)? {
         marks.mail = message.number;
@@ -54,7 +54,7 @@ pub(super) fn waiting(view: &View<'_>, id: &str) -> Result<(Vec<Value>, ReadPosi
             break;
         }
         let room = meeting.room();
-        let range = chat::next(view, &room, id, LINES_MAX)?;
+        let range = chat::next(view, &room, id, LINES_MAX, None)?;
         if range.upto > range.after {
             marks.rooms.push((meeting.id.clone(), range.upto));
         }

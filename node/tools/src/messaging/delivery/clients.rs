@@ -135,8 +135,16 @@ impl Delivery {
 
         for (id, is_working, client) in clients {
             let is_running = client.process.as_ref().and_then(process::is_running);
-            if is_running == Some(true) && !id.caller_kind().is_conversation() {
-                self.presence.keep_online(&id);
+            // An instance may start another process at any time, so only silence ends it.
+            if !id.caller_kind().is_conversation() {
+                match is_running {
+                    Some(true) => self.presence.keep_online(&id),
+                    Some(false) => self.with_conversation(&id, |known| {
+                        known.client.process.take_if(|it| Some(&*it) == client.process.as_ref());
+                    }),
+                    None => {}
+                }
+                continue;
             }
             if is_running == Some(false) {
                 tracing::debug!(id, "a conversation's client has exited");

@@ -2,25 +2,24 @@
 //!
 //! Such a wait takes nothing and ends empty, so the client calls again and loses no message.
 
-use nexus_contract::mail::ReadOutput;
-use nexus_contract::{ApiError, ErrorCode, ReadMarks};
+use nexus_contract::{ApiError, ErrorCode};
 use nexus_domain::conversations::{caller_row, workspace_task};
 use nexus_domain::people;
-use nexus_node_core::{Call, Context, ToolOutput, errors, with_note};
+use nexus_node_core::{Call, Context, errors};
 use tokio::time::Instant;
 
 use super::Delivery;
 use crate::messaging::waiting;
 
 impl Delivery {
-    /// Holds a waiting read that is about to return, until the work is resumed. Returns the read's
-    /// result if the work is still paused at `until`.
+    /// Holds a waiting read that is about to return, until the work is resumed. Returns the note
+    /// for its result if the work is still paused at `until`.
     pub(crate) async fn hold_during_pause(
         &self,
         context: &Context,
         call: &Call<'_>,
         until: Instant,
-    ) -> Result<Option<ToolOutput>, ApiError> {
+    ) -> Result<Option<String>, ApiError> {
         let caller = call.require_caller()?;
         let id = &caller.id;
         if people::is_person(id) {
@@ -58,16 +57,10 @@ impl Delivery {
         self.presence.skip_activity_report(id);
         self.with_state(id, |state| state.is_held_by_pause = true);
         let again = waiting::call_read();
-        let note = format!(
+        Ok(Some(format!(
             "Your user has paused all work, so messages and turns wait until `nexus resume`. Do \
              nothing else, and {again} again."
-        );
-        let empty = ReadMarks::default().stamp(&ReadOutput {
-            messages: Vec::new(),
-            remaining: 0,
-            turns: Vec::new(),
-        })?;
-        Ok(Some(with_note(empty, Some(note))))
+        )))
     }
 
     /// Returns whether a pause has held a conversation's wait since its user's last prompt. Hooks

@@ -49,7 +49,7 @@ impl Delivery {
     /// ends. Until then `read` returns them, because models often call it after an announcement.
     pub(super) fn report_quoted(&self, id: &str) {
         let quoted = self.with_state(id, |state| state.take_quoted());
-        let unread = |view: &nexus_raft::View<'_>| Ok(mail::next(view, id, 1)?.again.after);
+        let unread = |view: &nexus_raft::View<'_>| Ok(mail::next(view, id, 1, None)?.again.after);
         let Ok(read_upto) = self.cluster.read_local(unread) else { return };
 
         let unread = quoted.into_iter().filter(|(number, _)| *number > read_upto);

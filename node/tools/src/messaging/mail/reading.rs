@@ -1,19 +1,24 @@
 //! The `read` tool. Reading moves the reader's cursor, so it is a write, unless there is nothing to
-//! read. A delivered message counts as seen only after the same process is active again.
+//! read. A message counts as seen only once its reader has confirmed it (`confirming`).
 
+use std::collections::BTreeSet;
 use std::time::Duration;
 
+use nexus_contract::limits::CLIENT_PATIENCE_MIN;
 use nexus_contract::mail::{DirectMessage, ReadInput, ReadOutput, Sender};
 use nexus_contract::{ApiError, ErrorCode, Hint, ReadMarks};
-use nexus_domain::command::mail::MailCommand;
+use nexus_domain::command::{Confirmation, MailCommand};
 use nexus_domain::conversations::caller_row;
+use nexus_domain::reply::IdRange;
 use nexus_domain::{Command, Fault, Reply, limits, mail};
 use nexus_node_core::caller::Caller;
-use nexus_node_core::{Call, Context, ToolOutput, ToolResult, errors};
+use nexus_node_core::outbox::Outbox;
+use nexus_node_core::{Call, Context, ToolOutput, ToolResult, errors, with_note};
 use nexus_node_format::time;
 use nexus_raft::View;
+use tokio::time::Instant;
 
-use super::{broadcast_id, message_id, message_to_caller, parse_message_id};
+use super::{broadcast_id, confirming, message_id, message_to_caller, parse_message_id};
 use crate::messaging::conversations::require_peer;
 use crate::messaging::delivery::Delivery;
 use crate::messaging::local_mail::{self, LocalInbox};
@@ -22,6 +27,8 @@ use crate::pagination;
 
 /// The time that a lagging node waits to apply the messages that were just taken.
 const APPLY_WAIT_MAX: Duration = Duration::from_secs(5);
+/// The time by which a read may outlast its wait. Most clients end a call after 60 seconds.
+const OVERRUN_MAX: Duration = Duration::from_secs(8);
 /// The maximum number of pages that one `read` skips because they were read from the outbox.
 const SKIPPED_PAGES_MAX: u32 = 100;
 
@@ -36,39 +43,91 @@ pub(crate) async fn read(
     if let Some(id) = &input.message_id {
         return read_again(context, call, caller, id).await;
     }
-    local_mail::confirm_reads(context, call);
-    if input.wait().is_zero() {
-        return read_unread(context, call, caller, &input).await;
+    if let Some(subagent) = call.subagent {
+        return Box::pin(delivery.read_as_subagent(&caller.id, subagent, &input)).await;
     }
 
-    let until = tokio::time::Instant::now() + input.wait();
-    Box::pin(delivery.wait_for_read(context, call, caller, &input)).await?;
-    if let Some(empty) = Box::pin(delivery.hold_during_pause(context, call, until)).await? {
-        return Ok(empty);
+    let call = &confirming::with_confirmation(context, delivery, call, input.confirm.as_deref())?;
+    local_mail::confirm_reads(context, call);
+    let mut output = if input.wait().is_zero() {
+        delivery.begin_read(&caller.id);
+        read_unread(context, call, &input, false).await?
+    } else {
+        let until = delivery.begin_wait(&caller.id, input.wait(), call.follows_lost_read);
+        let reading = Box::pin(wait_and_read(context, delivery, call, &input, until));
+        let Ok(output) = tokio::time::timeout_at(until + OVERRUN_MAX, reading).await else {
+            // The log may still take messages for this read.
+            delivery.note_undelivered(&caller.id);
+            return without_messages("The other machines have not answered in time: read again.");
+        };
+        output?
+    };
+
+    local_mail::name_queued_questions(&context.outbox, &caller.id, &mut output);
+    confirming::note_result(delivery, &caller.id, &output);
+    let advice = confirming::advice(call, &output);
+    Ok(with_note(output, advice))
+}
+
+/// Waits for news, but not beyond `until`, and then reads.
+async fn wait_and_read(
+    context: &Context,
+    delivery: &Delivery,
+    call: &Call<'_>,
+    input: &ReadInput,
+    until: Instant,
+) -> ToolResult {
+    let caller = call.require_caller()?;
+    let number = delivery.begin_read(&caller.id);
+    let began = Instant::now();
+    let confirmed = tokio::time::timeout_at(until, confirming::confirm_now(context, call));
+    Box::pin(confirmed).await.unwrap_or(Ok(()))?;
+
+    Box::pin(delivery.wait_for_read(context, call, input, until)).await?;
+    if let Some(note) = Box::pin(delivery.hold_during_pause(context, call, until)).await? {
+        return without_messages(&note);
     }
-    let output = Box::pin(read_unread(context, call, caller, &input)).await?;
+    // Its client has probably given up such a wait.
+    if delivery.is_overtaken(&caller.id, number) {
+        return without_messages("You have begun another read meanwhile, which gets the messages.");
+    }
+
+    let is_late = call.confirmation.is_some() && began.elapsed() >= CLIENT_PATIENCE_MIN;
+    let output = Box::pin(read_unread(context, call, input, is_late)).await?;
     delivery.complete_read(&caller.id, output)
+}
+
+/// Returns the result of a wait that takes no message, for the reason in the note.
+fn without_messages(note: &str) -> ToolResult {
+    let empty = ReadOutput { messages: Vec::new(), remaining: 0, turns: Vec::new() };
+    Ok(with_note(ReadMarks::default().stamp(&empty)?, Some(note.to_owned())))
 }
 
 /// Reads the next unread messages, of the log and of this machine's outbox.
 async fn read_unread(
     context: &Context,
     call: &Call<'_>,
-    caller: &Caller,
     input: &ReadInput,
+    is_late: bool,
 ) -> ToolResult {
+    let caller = call.require_caller()?;
     // Load the outbox before the log is read, or a message sent in between could be missed.
     let inbox = LocalInbox::current(context, &caller.id)?;
     let mut request_id = call.request_id.map(str::to_owned);
+    let mut confirmation = call.confirmation;
     let mut skipped = 0;
     loop {
-        let page = Call { request_id: request_id.as_deref(), ..call.clone() };
-        let mut output = Box::pin(read_log(context, &page, caller, input)).await?;
+        let page = Call { request_id: request_id.as_deref(), confirmation, ..call.clone() };
+        let mut output = Box::pin(read_log(context, &page, input, is_late)).await?;
+        let last = confirming::last_id(&output).and_then(parse_message_id);
         let has_skipped = inbox.merge_read(context, call, input.count, &mut output).await?;
         if !has_skipped || skipped == SKIPPED_PAGES_MAX {
             return Ok(output);
         }
         skipped += 1;
+        if let (Some(Confirmation::Upto(_)), Some(last)) = (confirmation, last) {
+            confirmation = Some(Confirmation::Upto(last));
+        }
         // A retry derives the same ids, and so gets the same pages.
         request_id = call.request_id.map(|id| format!("{id:.190}-p{skipped}"));
     }
@@ -78,11 +137,11 @@ async fn read_unread(
 async fn read_log(
     context: &Context,
     call: &Call<'_>,
-    caller: &Caller,
     input: &ReadInput,
+    is_late: bool,
 ) -> ToolResult {
-    let preview = peek(context, call, caller, input);
-    let take = |attempt| take(context, call, caller, input, attempt);
+    let preview = peek(context, call, call.require_caller()?, input);
+    let take = |attempt| take(context, call, input, is_late, attempt);
     unread::read_unread(context, call, "", take, preview).await
 }
 
@@ -95,10 +154,11 @@ pub(crate) fn more_unread(count: u64) -> String {
 async fn take(
     context: &Context,
     call: &Call<'_>,
-    caller: &Caller,
     input: &ReadInput,
+    is_late: bool,
     attempt: Attempt,
 ) -> Result<Option<ToolOutput>, ApiError> {
+    let caller = call.require_caller()?;
     let call = &attempt.call(call);
     match context.ensure_registered(call, caller).await {
         Ok(()) => {}
@@ -106,21 +166,23 @@ async fn take(
         Err(error) => return Err(error),
     }
 
-    let take = |limit| Command::Mail(MailCommand::Take { limit });
+    let confirmation = call.confirmation;
+    let take = |limit, is_late: bool| {
+        Command::Mail(MailCommand::Take { limit, confirmation, is_late: is_late.then_some(true) })
+    };
     let query = |view: &View<'_>| {
         // A retry must propose the same command as its first attempt, or the log rejects its id.
-        let candidates =
-            attempt.limits(call, input.count, limits::MAIL_READ_MAX).into_iter().map(take);
+        let limits = attempt.limits(call, input.count, limits::MAIL_READ_MAX).into_iter();
+        let candidates = limits.flat_map(|limit| [take(limit, false), take(limit, true)]);
         if let Some(first) = context.first_command(view, call, caller, candidates)? {
             return Ok(Some(first));
         }
-        // Unconfirmed messages may have to be delivered again.
-        let must_take =
-            mail::has_unconfirmed(view, &caller.id)? || context.is_repeated(view, call, caller)?;
-        if !must_take && mail::unread(view, &caller.id)? == 0 {
+        let position = mail::read_position(view, &caller.id, call.confirmation)?;
+        let has_messages = position.readable.after < position.readable.upto;
+        if !has_messages && !position.moves_cursor && !context.is_repeated(view, call, caller)? {
             return Ok(None);
         }
-        Ok(Some(take(take_limit(view, call, caller, input.count)?)))
+        Ok(Some(take(take_limit(view, call, caller, input.count)?, is_late)))
     };
     // Look before writing, so that a read with nothing to take costs no log entry.
     let fresh = context.read(query).await?;
@@ -158,7 +220,7 @@ async fn take(
 /// Returns the number of messages to take, limited to those that fit into the result.
 fn take_limit(view: &View<'_>, call: &Call<'_>, caller: &Caller, count: u32) -> Result<u32, Fault> {
     let Some(bytes_max) = call.bytes_max else { return Ok(count) };
-    let offer = mail::next(view, &caller.id, count)?;
+    let offer = mail::next(view, &caller.id, count, call.confirmation)?;
     let waiting = load_messages(view, &caller.id, offer)?;
     Ok(pagination::fitting(&waiting.messages, bytes_max).unwrap_or(count))
 }
@@ -222,9 +284,12 @@ async fn peek(
 ) -> Result<(ToolOutput, bool), ApiError> {
     let fresh = context
         .read(|view| {
-            let limit = take_limit(view, call, caller, input.count)?;
-            let offer = mail::next(view, &caller.id, limit)?;
+            let offer = preview(view, &context.outbox, call, &caller.id, input.count)?;
             let mut output = load_messages(view, &caller.id, offer)?;
+            let default_bytes = usize::try_from(limits::MAIL_TAKE_BYTES_MAX).unwrap_or(usize::MAX);
+            let bytes_max = call.bytes_max.unwrap_or(default_bytes);
+            let fitting = pagination::fitting(&output.messages, bytes_max);
+            output.messages.truncate(fitting.map_or(usize::MAX, |count| count as usize));
             // The messages that are returned stay unread.
             output.remaining = mail::unread(view, &caller.id)?;
             Ok(output)
@@ -233,6 +298,40 @@ async fn peek(
     let mut marks = context.marks(call, &fresh);
     marks.cursor_moved = Some(false);
     Ok((marks.stamp(&fresh.value)?, fresh.stale.is_some()))
+}
+
+/// Returns the messages that a read shows while it cannot move the cursor. It passes over those
+/// that the reader names, or has answered through the outbox, which would hide all newer ones.
+pub(crate) fn preview(
+    view: &View<'_>,
+    outbox: &Outbox,
+    call: &Call<'_>,
+    reader: &str,
+    count: u32,
+) -> Result<mail::NextMessages, Fault> {
+    let position = mail::read_position(view, reader, call.confirmation)?;
+    let IdRange { mut after, upto: last } = position.readable;
+    if let Some(Confirmation::Upto(id)) = call.confirmation {
+        after = after.max(mail::number_of(view, reader, id)?.unwrap_or(0));
+    }
+
+    let mut answered = BTreeSet::new();
+    for id in local_mail::answered_here(outbox, reader).iter().filter_map(|it| parse_message_id(it))
+    {
+        answered.extend(mail::number_of(view, reader, id)?);
+    }
+    while answered.contains(&(after + 1)) {
+        after += 1;
+    }
+
+    // Answered messages among the rest are removed later, so they do not count.
+    let others = (after + 1..=last).filter(|number| !answered.contains(number));
+    let upto = others.take(count as usize).last().unwrap_or(after);
+    let middle = position.offered.clamp(after, upto);
+    Ok(mail::NextMessages {
+        again: IdRange { after, upto: middle },
+        fresh: IdRange { after: middle, upto },
+    })
 }
 
 /// Loads the messages of an offer, and counts those that are still unread after them.
@@ -253,7 +352,7 @@ fn load_messages(
     Ok(ReadOutput { messages, remaining: mail::unread(view, reader)?, turns: Vec::new() })
 }
 
-fn to_direct_message(message: mail::Message, now: u64, again: bool) -> DirectMessage {
+pub(crate) fn to_direct_message(message: mail::Message, now: u64, again: bool) -> DirectMessage {
     let mail::Message { envelope, text, .. } = message;
     let again = again || envelope.local_read.is_some();
     let unanswered_id = if let Some(mail::Subject::Unanswered(id)) = envelope.subject {
@@ -265,7 +364,8 @@ fn to_direct_message(message: mail::Message, now: u64, again: bool) -> DirectMes
         message_id: message_id(envelope.id),
         from: Sender { id: envelope.from, name: envelope.from_name },
         reply_to: envelope.reply_to.map(message_id),
-        is_question: envelope.is_question,
+        // A bot answers every question that it reads, and must not answer a repeat twice.
+        is_question: envelope.is_question && !(again && envelope.answered_by.is_some()),
         text,
         created_at: time::text(envelope.at),
         expects_reply: envelope.expects_reply,
@@ -274,6 +374,7 @@ fn to_direct_message(message: mail::Message, now: u64, again: bool) -> DirectMes
         earlier: envelope.incarnation != 0 && envelope.incarnation != now,
         broadcast_id: envelope.broadcast.map(broadcast_id),
         unanswered_id,
+        asked_as: None,
     }
 }
 

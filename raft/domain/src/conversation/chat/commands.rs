@@ -15,7 +15,7 @@ use crate::conversation::rooms::{gates, mentions};
 use crate::kernel::codec;
 use crate::kernel::context::{CommandError, Context};
 use crate::kernel::store::{Direction, Fault, Read, Store};
-use crate::protocol::command::{Category, ChatCommand, Room};
+use crate::protocol::command::{Category, ChatCommand, Confirmation, Room};
 use crate::protocol::event::Event;
 use crate::protocol::rejection::Rejection;
 use crate::protocol::reply::{IdRange, Reply};
@@ -25,7 +25,9 @@ pub(crate) fn run(context: &mut Context<'_>, command: &ChatCommand) -> Result<Re
     match command {
         ChatCommand::Send { room, text, category } => Ok(send(context, room, text, *category)?
             .map_or_else(|held| held, |id| Reply::Posted { id })),
-        ChatCommand::Take { room, limit } => take(context, room, *limit),
+        ChatCommand::Take { room, limit, confirmation } => {
+            take(context, room, *limit, *confirmation)
+        }
         ChatCommand::Prune { count } => maintenance::prune(context, *count),
         ChatCommand::Clear => maintenance::clear(context),
     }
@@ -137,7 +139,8 @@ pub(crate) fn move_reader(
 ) -> Result<(), Fault> {
     let before = cursor(state, room, &reader.id)?;
     let offered = before.map_or(0, |cursor| cursor.offered).max(id);
-    let after = Cursor { taken: id, seen: id, incarnation: reader.incarnation, offered };
+    let after =
+        Cursor { taken: id, seen: id, incarnation: reader.incarnation, offered, repeated: None };
     move_cursor(state, room, &reader.id, before, after)
 }
 
@@ -158,13 +161,27 @@ fn move_cursor(
     tables::CURSORS.put(state, (room_key(room), reader), &after)
 }
 
-/// Returns the number after which a reader continues. A new process is offered the messages that
-/// may not have arrived again.
-pub(crate) fn resume_point(cursor: &Cursor, incarnation: u64) -> u64 {
-    if cursor.incarnation == incarnation { cursor.taken } else { cursor.seen }
+/// Returns the number after which a read begins. The sender's post may have confirmed messages
+/// that it lacks, so the one that it names counts even if it is an earlier one. A number that it
+/// was never offered, such as that of another room, confirms nothing.
+pub(super) fn read_after(
+    cursor: &Cursor,
+    incarnation: u64,
+    confirmation: Option<Confirmation>,
+) -> u64 {
+    match confirmation {
+        Some(Confirmation::Upto(id)) if (1..=cursor.offered).contains(&id) => id,
+        Some(Confirmation::Upto(_)) => cursor.seen,
+        Some(Confirmation::Missing) | None => cursor.read_after(incarnation, confirmation),
+    }
 }
 
-fn take(context: &mut Context<'_>, room: &Room, limit: u32) -> Result<Reply, CommandError> {
+fn take(
+    context: &mut Context<'_>,
+    room: &Room,
+    limit: u32,
+    confirmation: Option<Confirmation>,
+) -> Result<Reply, CommandError> {
     if !(1..=limits::READ_MESSAGES_MAX).contains(&limit) {
         return Err(Rejection::invalid("limit", "must be 1 to 500").into());
     }
@@ -192,13 +209,13 @@ fn take(context: &mut Context<'_>, room: &Room, limit: u32) -> Result<Reply, Com
     };
 
     // Pruned messages are skipped, and the reply says how many.
-    let left = resume_point(&before, incarnation);
+    let left = read_after(&before, incarnation, confirmation);
     let pruned = pruned(context.state, room)?;
     let from = left.max(pruned);
     let upto = last_to_take(context.state, room, from, &reader.id, limit)?;
 
-    let offered = before.offered.max(upto);
-    let after = Cursor { taken: upto, seen: from, incarnation, offered };
+    let taken = IdRange { after: from, upto };
+    let after = before.after_read(incarnation, confirmation, taken);
     if after != before {
         move_cursor(context.state, room, &reader.id, known, after)?;
     }
@@ -206,10 +223,7 @@ fn take(context: &mut Context<'_>, room: &Room, limit: u32) -> Result<Reply, Com
         meetings::release(context.state, meeting, &reader.id)?;
     }
 
-    // Messages up to `offered` were returned before, to a process that may not have received them.
-    let middle = before.offered.clamp(from, upto);
-    let again = IdRange { after: from, upto: middle };
-    let fresh = IdRange { after: middle, upto };
+    let (again, fresh) = before.split(taken);
     let pruned = pruned.saturating_sub(left);
     Ok(if pruned > 0 && last_pruning(context.state)?.is_some() {
         Reply::TakenWithGap { again, fresh, pruned }

@@ -7,6 +7,7 @@ use alloc::format;
 use alloc::string::String;
 
 use super::presence::{free_name, save, touch};
+use super::tables::STORED_INSTANCES;
 use super::{CallerRow, task_number};
 use crate::conversation::{chat, people, profiles, tokens};
 use crate::kernel::context::{CommandError, Context};
@@ -16,6 +17,16 @@ use crate::protocol::command::Status;
 use crate::protocol::event::Event;
 use crate::protocol::limits;
 use crate::protocol::reply::Reply;
+
+/// Returns the id under which an instance is stored, if that is not the one of its calls.
+///
+/// # Errors
+/// A fault if the state cannot be read.
+pub fn stored_instance(state: &dyn Read, id: &str) -> Result<Option<String>, Fault> {
+    // An id that a user has chosen is always stored as it is, so its calls save this read.
+    let is_derived = id.starts_with("mcp-") || tokens::token_of(id).is_some();
+    if is_derived { STORED_INSTANCES.get(state, id) } else { Ok(None) }
+}
 
 /// Makes the caller a peer, unless it is one.
 pub(super) fn appear(context: &mut Context<'_>, wanted: &str) -> Result<Reply, CommandError> {

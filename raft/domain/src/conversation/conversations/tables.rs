@@ -15,6 +15,8 @@ pub(crate) const ACTIVITY: Table<(u64, String), ()> = Table::new(TableId::Activi
 /// The instances that are not in [`ACTIVITY`], in the same order.
 pub(crate) const INSTANCE_ACTIVITY: Table<(u64, String), ()> =
     Table::new(TableId::InstanceActivity);
+/// The instances that are stored under another id than their calls have, by the latter.
+pub(crate) const STORED_INSTANCES: Table<String, String> = Table::new(TableId::StoredInstances);
 /// The number of conversations and instances, one row.
 pub(crate) const TOTALS: Table<(), Totals> = Table::new(TableId::Totals);
 /// Subscriptions to the end of a turn: watched conversation, subscriber.

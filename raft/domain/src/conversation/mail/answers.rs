@@ -8,7 +8,8 @@ use alloc::string::String;
 use alloc::vec::Vec;
 
 use super::forwarding::update;
-use super::{envelope, has_reached, waiting};
+use super::heard::is_known_to_reader;
+use super::{envelope, waiting};
 use crate::conversation::mail::tables;
 use crate::conversation::meetings;
 use crate::conversation::questions::{self, Question, Silence};
@@ -101,7 +102,7 @@ fn awaits_any_message(state: &dyn Read, question: &Question) -> Result<bool, Fau
 /// Returns whether a question was shown to its recipient.
 fn was_shown(context: &Context<'_>, question: &Question) -> Result<bool, Fault> {
     let Question { recipient, room, message, .. } = question;
-    let Some(room) = room else { return has_reached(context.state, *message, 0) };
+    let Some(room) = room else { return is_known_to_reader(context.state, *message) };
     // A post reaches its reader as a mention in the inbox, or as the news of a meeting.
     let has_unseen_mention = waiting(context.state, recipient, 0, 0)?.wake;
     Ok(!has_unseen_mention && !meetings::has_missed(context, room, recipient, *message)?)

@@ -1,4 +1,4 @@
-//! Commands of direct messages: send, broadcast, reply and take.
+//! Commands of direct messages: send, broadcast and reply.
 
 use alloc::borrow::ToOwned;
 use alloc::format;
@@ -9,8 +9,7 @@ use super::answers::Answer;
 use super::expiry::sweep;
 use super::inbox::save;
 use super::{
-    Envelope, Inbox, Location, MailTotals, NextMessages, Subject, Text, broadcasts, loops, numbers,
-    shown,
+    Envelope, Inbox, Location, MailTotals, Subject, Text, broadcasts, loops, reading, shown,
 };
 use crate::cluster::liveness;
 use crate::conversation::conversations::{self, CallerRow, turns};
@@ -19,7 +18,7 @@ use crate::conversation::questions::{self, QUESTIONS};
 use crate::conversation::wording::Refusal;
 use crate::conversation::{chat, people};
 use crate::kernel::context::{CommandError, Context, Trigger};
-use crate::kernel::store::{Direction, Fault, Read};
+use crate::kernel::store::{Fault, Read};
 use crate::kernel::wording::Text as _;
 use crate::protocol::command::Status;
 use crate::protocol::command::mail::MailCommand;
@@ -41,7 +40,9 @@ pub(crate) fn run(context: &mut Context<'_>, command: &MailCommand) -> Result<Re
             let outgoing = Outgoing::new(text, *expects_reply, *wake).asking(*is_question);
             reply(context, *message, &outgoing)
         }
-        MailCommand::Take { limit } => take(context, *limit),
+        MailCommand::Take { limit, confirmation, is_late } => {
+            reading::take(context, *limit, *confirmation, is_late.unwrap_or_default())
+        }
         MailCommand::MarkRead { message, is_confirmed } => {
             super::local_reads::mark_read(context, *message, *is_confirmed)
         }
@@ -455,61 +456,4 @@ fn deliver(
         context.trigger(Trigger::WaitEnded)?;
     }
     Ok(id)
-}
-
-fn take(context: &mut Context<'_>, limit: u32) -> Result<Reply, CommandError> {
-    if !(1..=limits::MAIL_READ_MAX).contains(&limit) {
-        return Err(Rejection::invalid("limit", "must be 1 to 50").into());
-    }
-    let reader = conversations::mark_active(context)?;
-    let Some(before) = tables::INBOXES.get(context.state, &reader.id)? else {
-        let nothing = IdRange::default();
-        return Ok(Reply::Taken { again: nothing, fresh: nothing, first: false });
-    };
-
-    let mut after = before;
-    let NextMessages { again, fresh } =
-        next_messages(context.state, &reader.id, reader.incarnation, &before, limit)?;
-    after.cursor.taken = fresh.upto;
-    after.cursor.incarnation = reader.incarnation;
-    after.cursor.offered = before.cursor.offered.max(fresh.upto);
-    if after != before {
-        save(context, (&*reader).into(), Some(&before), after)?;
-    }
-    Ok(Reply::Taken { again, fresh, first: false })
-}
-
-/// Returns the messages that a reader's process gets next, without moving the cursor.
-pub(super) fn next_messages(
-    state: &dyn Read,
-    reader: &str,
-    incarnation: u64,
-    inbox: &Inbox,
-    limit: u32,
-) -> Result<NextMessages, Fault> {
-    let after = chat::resume_point(&inbox.cursor, incarnation);
-    let upto = last_to_take(state, reader, IdRange { after, upto: inbox.last }, limit)?;
-    let middle = inbox.cursor.offered.clamp(after, upto);
-    Ok(NextMessages {
-        again: IdRange { after, upto: middle },
-        fresh: IdRange { after: middle, upto },
-    })
-}
-
-/// Returns the number of the last message that a reader takes, within the limits on count and size.
-/// The reader always gets at least one message.
-fn last_to_take(state: &dyn Read, reader: &str, range: IdRange, limit: u32) -> Result<u64, Fault> {
-    let mut upto = range.after;
-    let mut bytes = 0u64;
-    let most = usize::try_from(limit).unwrap_or(usize::MAX);
-    let rows = numbers(&tables::ENVELOPES, reader, range);
-    for row in tables::ENVELOPES.rows(state, rows, Direction::Forward).take(most) {
-        let ((_, number), envelope) = row?;
-        bytes = bytes.saturating_add(envelope.bytes);
-        if upto > range.after && bytes > limits::MAIL_TAKE_BYTES_MAX {
-            break;
-        }
-        upto = number;
-    }
-    Ok(upto)
 }

@@ -27,8 +27,8 @@ fn envelopes(
 }
 
 /// Returns whether a message was shown to its reader: a hook has announced it, or a `read` has
-/// returned it, whether that is confirmed or not. The reader's node may know that the messages up
-/// to the number `shown` were announced before the log does.
+/// returned it, unless that result is known to be lost. The reader's node may know that the
+/// messages up to the number `shown` were announced before the log does.
 ///
 /// # Errors
 /// A fault if the state cannot be read.
@@ -36,11 +36,26 @@ pub fn has_reached(state: &dyn Read, id: u64, shown: u64) -> Result<bool, Fault>
     let Some(Location { owner, number }) = tables::MAIL_IDS.get(state, id)? else {
         return Ok(false);
     };
-    let inbox = tables::INBOXES.get(state, &owner)?.unwrap_or_default();
-    if number <= inbox.announced.max(inbox.cursor.offered).max(shown) {
+    let (inbox, returned) = open(state, &owner)?.unwrap_or_default();
+    if number <= inbox.announced.max(returned).max(shown) {
         return Ok(true);
     }
     Ok(tables::ENVELOPES.require(state, (&owner, number))?.local_read.is_some())
+}
+
+/// Like [`has_reached`], but a result that may be lost does not count. The reader must then have
+/// confirmed the message, or have been offered it twice.
+pub(super) fn is_known_to_reader(state: &dyn Read, id: u64) -> Result<bool, Fault> {
+    let Some(Location { owner, number }) = tables::MAIL_IDS.get(state, id)? else {
+        return Ok(false);
+    };
+    let inbox = tables::INBOXES.get(state, &owner)?.unwrap_or_default();
+    if !inbox.is_last_read_in_doubt {
+        return has_reached(state, id, 0);
+    }
+    let envelope = tables::ENVELOPES.require(state, (&owner, number))?;
+    let known = inbox.cursor.repeated.unwrap_or_default().max(inbox.cursor.seen);
+    Ok(number <= known || envelope.was_seen_locally())
 }
 
 /// Returns how many of the unread messages that were announced still have to be read. A notice

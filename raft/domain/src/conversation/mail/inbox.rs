@@ -75,6 +75,13 @@ pub(crate) struct Inbox {
     /// Set once it has had a message from or to a person.
     #[cbor(n(15), with = "crate::kernel::omitted", has_nil)]
     pub(crate) has_person: bool,
+    /// Set if the reader has not confirmed the messages after this one, although they were offered
+    /// twice. They count as seen, except in receipts.
+    #[n(16)]
+    pub(crate) unconfirmed_after: Option<u64>,
+    /// Set if the latest read was late, or its reader confirms every result that it gets.
+    #[cbor(n(17), with = "crate::kernel::omitted", has_nil)]
+    pub(crate) is_last_read_in_doubt: bool,
 }
 
 /// An entry in the index of unread mail.
@@ -109,9 +116,10 @@ impl Inbox {
 
     /// Returns a message's delivery state.
     pub(super) fn receipt_state(&self, number: u64, envelope: &Envelope) -> ReceiptState {
+        let confirmed = self.unconfirmed_after.unwrap_or(self.cursor.seen);
         if envelope.answered_by.is_some() {
             ReceiptState::Answered
-        } else if number <= self.cursor.seen || envelope.was_seen_locally() {
+        } else if number <= confirmed || envelope.was_seen_locally() {
             ReceiptState::Seen
         } else if number <= self.cursor.offered || envelope.local_read.is_some() {
             ReceiptState::Taken
@@ -293,7 +301,7 @@ pub(crate) fn report(
     let mut after = before;
     after.announced = before.announced.max(announced.min(before.last));
     let seen = arrived.min(before.cursor.taken);
-    if before.cursor.incarnation == reader.incarnation && seen > before.cursor.seen {
+    if before.cursor.is_confirmed_by(reader.incarnation) && seen > before.cursor.seen {
         after.mark_seen(seen, context.now.tick);
     }
     if after == before {

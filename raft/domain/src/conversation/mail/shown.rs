@@ -6,7 +6,7 @@ use super::{Inbox, Location};
 use crate::conversation::conversations::{self, CallerRow};
 use crate::conversation::mail::tables;
 use crate::kernel::context::{CommandError, Context};
-use crate::kernel::store::Fault;
+use crate::kernel::store::{Fault, Read};
 use crate::protocol::event::Event;
 use crate::protocol::limits;
 use crate::protocol::rejection::Rejection;
@@ -68,18 +68,23 @@ fn advance(
     inbox: &mut Inbox,
     number: u64,
 ) -> Result<(), Fault> {
+    let upto = last_in_a_row(context.state, reader, number)?;
+    inbox.cursor.taken = inbox.cursor.taken.max(upto);
+    inbox.cursor.offered = inbox.cursor.offered.max(upto);
+    inbox.mark_seen(upto, context.now.tick);
+    Ok(())
+}
+
+/// Returns the last of the messages right after `number` that were read out of order, or `number`.
+pub(super) fn last_in_a_row(state: &dyn Read, reader: &str, number: u64) -> Result<u64, Fault> {
     let mut upto = number;
     for _ in 0..limits::MAIL_SHOWN_MAX {
         let next = upto.saturating_add(1);
-        let envelope = tables::ENVELOPES.get(context.state, (reader, next))?;
+        let envelope = tables::ENVELOPES.get(state, (reader, next))?;
         if envelope.is_none_or(|envelope| !envelope.was_seen_locally()) {
             break;
         }
         upto = next;
     }
-
-    inbox.cursor.taken = inbox.cursor.taken.max(upto);
-    inbox.cursor.offered = inbox.cursor.offered.max(upto);
-    inbox.mark_seen(upto, context.now.tick);
-    Ok(())
+    Ok(upto)
 }

@@ -39,6 +39,17 @@ pub enum Room {
     Meeting(#[n(0)] String),
 }
 
+/// A reader's statement of the messages that have reached it. See `conversation/chat/cursor.rs`.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Encode, Decode)]
+pub enum Confirmation {
+    /// The reader has named no message.
+    #[n(0)]
+    Missing,
+    /// The reader has all messages up to the one with this id; 0 if it has none.
+    #[n(1)]
+    Upto(#[n(0)] u64),
+}
+
 /// Commands of the chat; the actor is the sender or reader.
 #[derive(Clone, Debug, PartialEq, Eq, Encode, Decode)]
 pub enum ChatCommand {
@@ -64,6 +75,9 @@ pub enum ChatCommand {
         /// The maximum number of messages, 1 to 500.
         #[n(1)]
         limit: u32,
+        /// Set for a reader that confirms by itself.
+        #[n(2)]
+        confirmation: Option<Confirmation>,
     },
     /// Removes the oldest messages of the global chat.
     #[n(2)]

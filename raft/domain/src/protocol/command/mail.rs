@@ -5,6 +5,8 @@ use alloc::vec::Vec;
 
 use minicbor::{Decode, Encode};
 
+use super::Confirmation;
+
 /// Commands of direct messages.
 #[derive(Clone, Debug, PartialEq, Eq, Encode, Decode)]
 pub enum MailCommand {
@@ -52,9 +54,15 @@ pub enum MailCommand {
     /// Takes the next unread messages.
     #[n(2)]
     Take {
-        /// The maximum number of messages, 1 to 50.
+        /// The maximum number of messages, 1 to 50; 0 only to confirm.
         #[n(0)]
         limit: u32,
+        /// Set for a reader that confirms by itself.
+        #[n(1)]
+        confirmation: Option<Confirmation>,
+        /// True if the read has waited so long that its client may have given it up.
+        #[n(2)]
+        is_late: Option<bool>,
     },
     /// Sends a copy of a message to every other agent that is online.
     #[n(50)]

@@ -37,7 +37,11 @@ impl Sequence {
                 return Command::Chat(ChatCommand::Send { room, text, category });
             }
             _ => {
-                return Command::Chat(ChatCommand::Take { room: Room::Meeting(meeting), limit: 5 });
+                return Command::Chat(ChatCommand::Take {
+                    room: Room::Meeting(meeting),
+                    limit: 5,
+                    confirmation: None,
+                });
             }
         };
         Command::Meeting(command)

@@ -107,7 +107,11 @@ impl Sequence {
             }
             _ => {
                 let limit = u32::try_from(self.random.below(8)).unwrap_or_default();
-                MailCommand::Take { limit }
+                MailCommand::Take {
+                    limit,
+                    confirmation: self.confirmation(),
+                    is_late: Some(limit % 2 == 0),
+                }
             }
         }
     }

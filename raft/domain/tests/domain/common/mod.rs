@@ -176,7 +176,11 @@ fn chat() -> BoxedStrategy<ChatCommand> {
             text,
             category
         }),
-        (room(), any::<u32>()).prop_map(|(room, limit)| ChatCommand::Take { room, limit }),
+        (room(), any::<u32>()).prop_map(|(room, limit)| ChatCommand::Take {
+            room,
+            limit,
+            confirmation: None
+        }),
         number().prop_map(|count| ChatCommand::Prune { count }),
         Just(ChatCommand::Clear),
     ]

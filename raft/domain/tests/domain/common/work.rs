@@ -86,7 +86,11 @@ pub(super) fn mail() -> BoxedStrategy<MailCommand> {
         (text(), text(), any::<bool>()).prop_map(|(text, folder, expects_reply)| {
             MailCommand::Broadcast { text, folder, expects_reply }
         }),
-        any::<u32>().prop_map(|limit| MailCommand::Take { limit }),
+        any::<u32>().prop_map(|limit| MailCommand::Take {
+            limit,
+            confirmation: None,
+            is_late: None
+        }),
         (text(), vec(number(), 0..60))
             .prop_map(|(reader, messages)| MailCommand::MarkShown { reader, messages }),
         text().prop_map(|agent| MailCommand::Prompted { agent }),

@@ -55,15 +55,15 @@ impl Fixture {
     /// The reader's process makes a call: what it got before is in its transcript.
     fn call(&mut self) {
         self.arrived.append(&mut self.fresh);
-        let take = ChatCommand::Take { room: Room::Global, limit: 1 };
+        let take = ChatCommand::Take { room: Room::Global, limit: 1, confirmation: None };
         self.cluster.run(READER, Command::Chat(take));
     }
 
     /// The reader's process reads. Only its next call shows whether it got the answer.
     fn read(&mut self, limit: u32) -> usize {
         self.arrived.append(&mut self.fresh);
-        let offer = mail::next(&self.cluster.store, READER, limit).unwrap();
-        let take = Command::Mail(MailCommand::Take { limit });
+        let offer = mail::next(&self.cluster.store, READER, limit, None).unwrap();
+        let take = Command::Mail(MailCommand::Take { limit, confirmation: None, is_late: None });
         let Reply::Taken { again, fresh, .. } = self.cluster.run(READER, take) else {
             panic!("not taken");
         };

@@ -82,7 +82,11 @@ fn fifty_agents_that_answer_everything_stay_within_the_cap() {
             if random.chance(60) {
                 cluster.run(
                     &agent,
-                    Command::Chat(ChatCommand::Take { room: room.clone(), limit: 500 }),
+                    Command::Chat(ChatCommand::Take {
+                        room: room.clone(),
+                        limit: 500,
+                        confirmation: None,
+                    }),
                 );
             }
             let text = format!("answer {}", random.below(30));

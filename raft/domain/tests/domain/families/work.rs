@@ -106,7 +106,10 @@ fn mail_cost(count: u64) -> Vec<Cost> {
     };
     costs.push(cluster.cost("claude:a", Command::Mail(send)));
     for _ in 0..2 {
-        costs.push(cluster.cost("claude:b", Command::Mail(MailCommand::Take { limit: 10 })));
+        costs.push(cluster.cost(
+            "claude:b",
+            Command::Mail(MailCommand::Take { limit: 10, confirmation: None, is_late: None }),
+        ));
     }
     let text = "yes".into();
     let message = 5;

@@ -66,7 +66,7 @@ fn send(text: &str, category: Category) -> Command {
 }
 
 fn take(limit: u32) -> Command {
-    Command::Chat(ChatCommand::Take { room: Room::Global, limit })
+    Command::Chat(ChatCommand::Take { room: Room::Global, limit, confirmation: None })
 }
 
 fn conversations() -> Vec<Call> {

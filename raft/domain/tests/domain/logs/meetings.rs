@@ -77,7 +77,11 @@ fn calls() -> Vec<Call> {
         text: "welcome".into(),
         category: Category::None,
     });
-    let take = Command::Chat(ChatCommand::Take { room: Room::Meeting(PLAN.into()), limit: 10 });
+    let take = Command::Chat(ChatCommand::Take {
+        room: Room::Meeting(PLAN.into()),
+        limit: 10,
+        confirmation: None,
+    });
     let remind = Command::System(SystemCommand::Fire {
         due: 66_050,
         kind: DueKind::Reminder,

@@ -125,7 +125,8 @@ fn programs() -> Vec<Call> {
 
 /// A chat that is pruned before it was read, and messages beside a meeting and in it.
 fn chat() -> Vec<Call> {
-    let take = || Command::Chat(ChatCommand::Take { room: Room::Global, limit: 10 });
+    let take =
+        || Command::Chat(ChatCommand::Take { room: Room::Global, limit: 10, confirmation: None });
     let post = |text: &str| {
         Command::Meeting(MeetingCommand::Post { text: text.into(), category: Category::None })
     };

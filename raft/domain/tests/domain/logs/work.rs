@@ -93,7 +93,10 @@ fn mail() -> Vec<Call> {
     vec![
         ("claude:1", send("codex@shop", "ready?", true)),
         ("claude:1", send("codex:2", "and now?", false)),
-        ("codex:2", Command::Mail(MailCommand::Take { limit: 1 })),
+        (
+            "codex:2",
+            Command::Mail(MailCommand::Take { limit: 1, confirmation: None, is_late: None }),
+        ),
         ("codex:2", Command::Mail(reply)),
         ("mcp-3", send("codex:2", "x", false)),
         ("codex:2", send("claude:1", "one more", true)),
