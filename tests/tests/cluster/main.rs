@@ -25,6 +25,7 @@ mod phones;
 mod port_takeover;
 mod presence;
 mod quick_build;
+mod readers;
 mod recovery;
 mod release_installer;
 mod repo_backups;
