@@ -67,6 +67,7 @@ check_shell_scripts() {
 readonly PYTHON_SCRIPTS=(node/web/page/icons/render.py tests/clients/forward.py
   ops/old-data/*.py ops/suspend/*.py tests/clients/token_server.py tests/clients/model_schemas.py
   ops/packaging/*.py ops/windows/*.py ops/examples/bot.py tests/clients/sdk_peer.py
+  tests/clients/frameworks/*.py
   adapter/agents/tests/agents/snapshots/folding_disk.py) RUFF=ruff==0.17.8
 check_python_scripts() {
   local folder="$LINTERS_FOLDER/python"

@@ -84,6 +84,24 @@ need_agents() {
   fi
 }
 
+# The agent frameworks of the slow tests. Each needs another version of the Python SDK.
+readonly FRAMEWORKS=("openai-agents==0.30.0" "langchain-mcp-adapters==0.3.2 langchain[openai]")
+need_frameworks() {
+  local list packages folder
+  for list in "${FRAMEWORKS[@]}"; do
+    read -r -a packages <<<"$list"
+    folder="$NEXUS_TEST_SDKS/${list%%==*}"
+    [[ -e "$folder/ready" ]] && continue
+    say "Installing $list into $folder"
+    if python3 -m venv "$folder" >&2 \
+      && timeout 600 "$folder/bin/pip" install --quiet "${packages[@]}" >&2; then
+      touch "$folder/ready"
+    else
+      missing "${list%%==*}" "pip could not install it"
+    fi
+  done
+}
+
 need_all() {
   # nexus and its invite script run these, so their tests are never skipped.
   command -v git >/dev/null 2>&1 || apt_install git

@@ -23,6 +23,7 @@ Any step may also have
                            script is over: the model says so, and the log has "mismatch"
   "wait_file": "PATH"      answer only once this file exists, at most "wait_seconds" (120): so a
                            test can kill a node between two steps
+  "seconds": 5             think for that long before the answer
   "touch": "PATH"          make this file when the step is reached: so a test knows how far it is
   "take": {"FIELD": "REGEX"}  put what matches in the newest result into that field of the input
   "quote": {"FIELD": "REGEX"}  the same for the group of the last match in the whole conversation;
@@ -190,6 +191,7 @@ class Script:
         if mismatch is None and "wait_file" in step:
             self._touch(step)
             mismatch = self._wait(number, step)
+        time.sleep(step.get("seconds", 0))
         if mismatch is not None:
             step = {"text": mismatch}
         self._write(path, request, number, step, result, mismatch)

@@ -29,6 +29,8 @@ mod repos;
 mod resumed;
 mod rewound;
 mod sandbox;
+mod slow_answers;
+mod subagents;
 pub(crate) mod terminal_client;
 mod tutorial;
 mod unanswered;
