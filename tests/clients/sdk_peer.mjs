@@ -26,7 +26,7 @@ const sent = await call("send", { to: "pybot", text: "Which fee?" });
 assert.match(sent.note, /call read with waitSeconds 45/);
 while (true) {
   const { messages, turns = [] } = await call("read", { waitSeconds: 45 });
-  for (const { text } of messages) console.log(text);
+  for (const { text, again } of messages) if (!again) console.log(text);
   for (const { meetingId, step, draftId } of turns) {
     if (step === "stance") await call("stance", { meetingId, messageId: draftId, stance: "endorse" });
     else await call("send_message", { meetingId, message: "Use REST.", draft: step === "draft" });

@@ -26,7 +26,8 @@ async def converse(transport):
         while True:
             news = await call("read", waitSeconds=45)
             for message in news["messages"]:
-                print(message["text"], flush=True)
+                if not message.get("again"):
+                    print(message["text"], flush=True)
             for turn in news.get("turns", []):
                 meeting, step = turn["meetingId"], turn["step"]
                 if step == "stance":
