@@ -39,7 +39,7 @@ pub struct SendInput {
     pub notify_when_idle: bool,
     /// True if the sender waits for an answer, and false if it wants none. By default, a question
     /// mark decides.
-    #[schemars(transform = listed_as("Default: if it has a question mark."))]
+    #[schemars(transform = listed_as("Default: true if it asks."))]
     #[serde(skip_serializing_if = "Option::is_none")]
     pub expects_reply: Option<bool>,
     /// If false, the recipient sees the message at its next prompt or tool call.
@@ -53,7 +53,7 @@ pub struct SendInput {
 #[serde(rename_all = "camelCase")]
 pub struct ReplyInput {
     /// The message to answer.
-    #[schemars(with = "KnownId")]
+    #[schemars(with = "KnownId", transform = listed_as("Its id."))]
     pub message_id: String,
     /// The text.
     #[schemars(length(min = 1, max = limits::MESSAGE_CHARS_MAX))]
@@ -174,13 +174,13 @@ pub struct ReadInput {
     #[serde(skip_serializing_if = "Option::is_none")]
     pub offset: Option<u64>,
     /// The longest time to wait for a message, or for a turn in a meeting.
-    #[schemars(transform = listed_as("Wait for a message or a meeting's turn."))]
+    #[schemars(transform = listed_as("Wait for a message or turn."))]
     #[schemars(range(max = limits::READ_WAIT_SECONDS_MAX))]
     #[serde(skip_serializing_if = "Option::is_none")]
     pub wait_seconds: Option<u32>,
     /// The id of the last message that has reached the reader, or `none`. All later ones are
     /// returned. Without it, a client that has no hooks gets each unanswered message twice.
-    #[schemars(with = "Option<KnownId>", transform = listed_as("Last messageId that you got."))]
+    #[schemars(with = "Option<KnownId>", transform = listed_as("Last messageId received."))]
     #[serde(skip_serializing_if = "Option::is_none")]
     pub confirm: Option<String>,
 }
