@@ -52,7 +52,7 @@ impl Condition {
         *lock(&self.leaving) = None;
     }
 
-    /// Returns whether this node may go offline at any moment, to stop or to sleep.
+    /// Returns whether this node is about to stop or sleep, or counts as asleep.
     pub(crate) fn is_leaving(&self) -> bool {
         self.leave_stage().is_some() || self.is_asleep()
     }

@@ -159,7 +159,7 @@ impl PeerDirectory {
         let mut recent = signers.former;
         let earlier = recent.split_off(recent.len().min(RECENT_AUTHORITIES_MAX));
         let former = recent.into_iter().flat_map(|it| [it.link, it.authority]);
-        // A cross-signature has the successor's key, so it can stand in for its certificate.
+        // A cross-signature has the successor's key, so it replaces the successor's certificate.
         let oldest = earlier.last().map(|it| it.authority.clone());
         let earlier = earlier.into_iter().map(|it| it.link).chain(oldest);
         lock(&self.tables).authorities = info.map(|info| Authorities {

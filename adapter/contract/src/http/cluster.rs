@@ -67,8 +67,8 @@ pub struct MemberView {
     /// The name of the person who owns it, if it has an owner.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub owner: Option<String>,
-    /// What follows if it goes offline now. Absent if it is offline, no leader has confirmed it, or
-    /// the answering machine is catching up.
+    /// The forecast for this machine going offline now. Absent if the machine is offline, no leader
+    /// has confirmed the forecast, or the answering machine is catching up.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub if_offline: Option<IfOffline>,
     /// Its link with the leader. Absent for the leader, and once it counts as offline.
