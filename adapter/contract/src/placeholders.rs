@@ -1,20 +1,20 @@
-//! Placeholders: the `""` or `{}` that some models and gateways put into every optional argument.
+//! Placeholders: the `""`, `[""]`, `0` or `{}` that some models and gateways put into every
+//! optional argument.
 //!
 //! A model cannot correct a value that its gateway adds, so a placeholder counts as omitted. The
 //! exceptions are the texts that are marked with `may_be_empty`, such as a note that `""` clears.
-//! Numbers are never placeholders, because 0 is often meant.
+//! The other values are placeholders only where they are invalid, because 0 is often meant.
 
 use serde_json::{Map, Value, json};
 
 use crate::error::ApiError;
 use crate::schema::MAY_BE_EMPTY;
 use crate::tool::Tool;
-use crate::validate::{self, ValueKind};
+use crate::validate::{self, ValueKind, Violation};
 
 /// Returns whether a field of an object with this schema is optional, and has a placeholder.
 fn is_placeholder(object: &Map<String, Value>, key: &str, value: &Value) -> bool {
-    let is_empty_object = value.as_object().is_some_and(Map::is_empty);
-    if value != "" && !is_empty_object {
+    if !is_empty(value) {
         return false;
     }
 
@@ -25,10 +25,22 @@ fn is_placeholder(object: &Map<String, Value>, key: &str, value: &Value) -> bool
     if required.is_some_and(|names| names.iter().any(|name| name == key)) {
         return false;
     }
-    if is_empty_object {
-        schema.get("required").is_some()
-    } else {
-        schema.get(MAY_BE_EMPTY).is_none()
+
+    match value {
+        Value::Object(_) => schema.get("required").is_some(),
+        Value::Number(_) => schema.get("minimum").and_then(Value::as_u64) > Some(0),
+        Value::Array(_) => schema.get("items").is_some(),
+        Value::String(_) | Value::Bool(_) | Value::Null => schema.get(MAY_BE_EMPTY).is_none(),
+    }
+}
+
+fn is_empty(value: &Value) -> bool {
+    match value {
+        Value::String(text) => text.is_empty(),
+        Value::Number(number) => number.as_u64() == Some(0),
+        Value::Array(items) => items.as_slice() == [""],
+        Value::Object(fields) => fields.is_empty(),
+        Value::Bool(_) | Value::Null => false,
     }
 }
 
@@ -49,15 +61,21 @@ pub(crate) fn remove(schema: &Map<String, Value>, fields: &mut Map<String, Value
 pub fn refuse<T: Tool>(arguments: &Value) -> Result<(), ApiError> {
     let Some(spec) = crate::catalog::find(T::NAME) else { return Ok(()) };
     for (key, value) in arguments.as_object().into_iter().flatten() {
-        if is_placeholder(&spec.input_schema, key, value) {
-            let field = spec.input_schema.get("properties").and_then(|known| known.get(key));
-            let schema = Map::from_iter([
-                ("properties".to_owned(), json!({key: field})),
-                ("required".to_owned(), json!([key])),
-            ]);
-            validate::check_and_clean(ValueKind::Arguments, &schema, &mut json!({key: value}), key)
-                .map_err(|error| error.with_tool(T::NAME))?;
+        if !is_placeholder(&spec.input_schema, key, value) {
+            continue;
         }
+        if value.is_array() {
+            let violation = Violation::new(key, "is empty; give a value, or leave it out");
+            return Err(ApiError::invalid_arguments(T::NAME, violation));
+        }
+
+        let field = spec.input_schema.get("properties").and_then(|known| known.get(key));
+        let schema = Map::from_iter([
+            ("properties".to_owned(), json!({key: field})),
+            ("required".to_owned(), json!([key])),
+        ]);
+        validate::check_and_clean(ValueKind::Arguments, &schema, &mut json!({key: value}), key)
+            .map_err(|error| error.with_tool(T::NAME))?;
     }
     Ok(())
 }

@@ -111,7 +111,7 @@ impl Place {
             || self.schema.get("pattern").is_some_and(|is| is == limits::ID_PATTERN)
     }
 
-    /// Returns whether an invalid `""` counts as omitted here.
+    /// Returns whether an invalid `""` or 0 counts as omitted here.
     fn ignores_placeholder(&self) -> bool {
         self.need == Requirement::Optional && !self.path().starts_with("patch.")
     }
@@ -192,6 +192,15 @@ fn add_invalid_calls(place: &Place, valid: &Value, calls: &mut Vec<InvalidCall>)
     }
     for (value, problem) in bad_values(place) {
         let mut arguments = valid.clone();
+        // A list that has nothing but `""` would be a placeholder.
+        if value == ""
+            && let Some((Step::First, steps)) = place.steps.split_last()
+            && let list = (Place { steps: steps.to_vec(), ..place.clone() })
+            && let Some(Value::Array(items)) = list.find(&mut arguments)
+            && items.len() == 1
+        {
+            items.extend_from_within(..);
+        }
         if let Some(target) = place.find(&mut arguments) {
             *target = value;
         }
@@ -273,7 +282,11 @@ fn bad_texts(place: &Place) -> Vec<BadValue> {
 fn bad_numbers(place: &Place) -> Vec<BadValue> {
     let bound = |key: &str| place.schema.get(key).and_then(Value::as_f64);
     let mut bad = vec![(json!(1e300), "is ")];
-    bad.extend(bound("minimum").map(|min| (json!(min - 1.0), "is ")));
+    if place.bound("minimum") == Some(1) && place.ignores_placeholder() {
+        bad.push((json!(-1), "is "));
+    } else {
+        bad.extend(bound("minimum").map(|min| (json!(min - 1.0), "is ")));
+    }
     bad.extend(bound("maximum").map(|max| (json!(max + 1.0), "is ")));
     if place.has_type("integer") {
         bad.push((json!(1.5), "is 1.5"));

@@ -233,7 +233,7 @@ const ARGUMENTS: &[Case] = &[
     Case {
         name: "two fields that are wrong",
         request: |http| {
-            let args = json!({"count": 0, "afterId": -1});
+            let args = json!({"count": -1, "afterId": -1});
             tool(http, &json!({"tool": "read_messages", "instanceId": "writer", "args": args}))
         },
         status: 400,

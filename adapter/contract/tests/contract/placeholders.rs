@@ -79,6 +79,18 @@ fn other_spellings_and_empty_objects_are_placeholders_but_a_patch_has_none() {
 }
 
 #[test]
+fn zero_and_a_list_of_an_empty_text_count_as_omitted_only_where_they_are_invalid() {
+    let check = |tool, arguments| validate::arguments(catalog::find(tool).unwrap(), arguments);
+    let read = check("read_messages", json!({"count": 0, "afterId": 0}));
+    assert_eq!(read, Ok(json!({"afterId": 0})));
+    let start = check("start_meeting", json!({"topic": "Fees", "with": [""]}));
+    assert_eq!(start, Ok(json!({"topic": "Fees"})));
+
+    assert!(placeholders::refuse::<Board>(&json!({"action": "edit", "needs": [""]})).is_err());
+    assert!(placeholders::refuse::<Read>(&json!({"count": 0})).is_err());
+}
+
+#[test]
 fn command_or_form_may_not_pass_an_invalid_empty_value() {
     let error = placeholders::refuse::<Read>(&json!({"messageId": ""})).unwrap_err().to_string();
     assert!(error.starts_with("Invalid arguments for read: messageId: is empty; give "), "{error}");

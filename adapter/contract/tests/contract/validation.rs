@@ -67,7 +67,7 @@ fn errors_name_the_field_and_the_expected_value() {
 #[test]
 fn numbers_flags_and_related_fields_are_checked() {
     let table = [
-        ("read_messages", json!({"count": 0}), "count: is 0; give an integer, 1 to 500"),
+        ("read_messages", json!({"count": -1}), "count: is -1; give an integer, 1 to 500"),
         ("read_messages", json!({"count": 501}), "count: is 501; give an integer, 1 to 500"),
         (
             "read_messages",
