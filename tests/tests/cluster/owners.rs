@@ -154,6 +154,11 @@ async fn colleagues_can_be_messaged_before_their_first_command() {
     assert!(refused.code() == 1 && refused.stderr.contains("named bert"), "{refused}");
     assert!(lap.inbox(&[]).await.contains("Welcome, Ben."));
 
+    let pad = Account::start("pad", "kim", Some((&desk, &["--learner"]))).await;
+    let meeting = ["meeting", "start", "Which fee?", "--with", "Kim"];
+    drop(desk.nexus(&meeting).await.success());
+    assert!(pad.inbox(&[]).await.contains("ann invited you to meeting"));
+
     // Without a majority, such a message waits like any other.
     desk.node.kill();
     let queued = lap.nexus(&["send", "eve", "Welcome, Eve.", "--json"]).await.success().json();

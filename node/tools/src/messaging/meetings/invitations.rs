@@ -1,6 +1,7 @@
 //! Resolves the names of invitees, and the tool `invite_to_meeting`.
 
 use nexus_contract::agents::AgentKind;
+use nexus_contract::browsers::PERSON;
 use nexus_contract::meetings::{InviteInput, InviteOutput};
 use nexus_contract::{ApiError, CallerId as _, ErrorCode, Hint, Listing, Reason};
 use nexus_domain::command::meetings::Invitees;
@@ -116,6 +117,10 @@ fn find_invitee(state: &dyn Read, name: &str) -> Matches {
         let address =
             if is_person { row.id.clone() } else { conversations::full_address(state, &row)? };
         found.push((row.id, address));
+    }
+    let person = format!("{PERSON}{}", name.caller_kind().person().unwrap_or(name).to_lowercase());
+    if people::unregistered_owner(state, &person)?.is_some() {
+        found.push((person.clone(), person));
     }
     let profile = profiles::profile(state, name.caller_kind().profile().unwrap_or(name))?;
     found.extend(profile.map(|it| (profiles::id_of(&it.name), profiles::id_of(&it.name))));

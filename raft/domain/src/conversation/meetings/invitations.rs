@@ -92,6 +92,9 @@ pub(super) fn invite(
 
     let mut hosts = Vec::new();
     for invitee in &ids {
+        if let Some(owner) = conversations::new_owner(context, invitee)? {
+            conversations::add_owner(context, &owner)?;
+        }
         let host = installed_agent(context, id, invitee, invitees)?;
         if host.is_none() {
             check_invitee(context, invitee, invitees.may_start)?;
