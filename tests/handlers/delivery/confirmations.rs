@@ -397,6 +397,31 @@ async fn subagent_gets_its_own_answer_and_takes_nothing_from_its_parent() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
+async fn subagent_gets_the_answer_to_a_question_that_was_queued() {
+    let [leader, follower, _third] = three_voters(["desk", "lap", "mini"]).await;
+    let billing = bot(&leader, "billing").await;
+    let _parent = Conversation::start(&follower, "shop").await;
+    let subagent = async |tool: &str, args: Value| {
+        let mut body = codex("shop").body(tool, &args, None);
+        body["subagent"] = "thread-2".into();
+        follower.http().post("/api/tools/call", &body).await.unwrap()["result"].take()
+    };
+    wait_for_outage(&follower).await;
+    let asked = subagent("send", json!({"to": "billing", "text": "Which fee?"})).await;
+    assert_eq!(asked["state"], "queued-local");
+    let early = subagent("read", json!({})).await;
+    assert!(text(&early["note"]).starts_with("There is no answer yet"), "{early}");
+    follower.reconnect_all();
+
+    let question = call(&leader, &billing, "read", json!({"waitSeconds": 50})).await;
+    let answer = json!({"messageId": question["messages"][0]["messageId"], "text": "200."});
+    call(&leader, &billing, "reply", answer).await;
+    let got = subagent("read", json!({"waitSeconds": 50})).await;
+    assert_eq!(marked(&got), ["200."]);
+    assert_eq!(got["messages"][0]["askedAs"], asked["messageId"], "{got}");
+}
+
+#[tokio::test(flavor = "multi_thread")]
 async fn token_has_one_inbox_unless_its_client_chooses_an_id() {
     let node = Node::bootstrap("desk").await;
     let client = TokenClient::connect(node.data(), &tokens::create(&node, "box").await).await;

@@ -97,9 +97,10 @@ pub(crate) async fn reply(context: &Context, call: &Call<'_>, input: ReplyInput)
     posted_output(context, call, posted, wake, false).await
 }
 
-/// Returns the id of the direct message that a tool's result says was sent.
-pub(crate) fn sent_id(output: &ToolOutput) -> Option<u64> {
-    parse_message_id(output.get("messageId")?.as_str()?)
+/// Returns the id of the direct message that a tool's result says was sent or queued.
+pub(crate) fn sent_id(output: &ToolOutput) -> Option<&str> {
+    output.get("delivery")?;
+    output.get("messageId")?.as_str()
 }
 
 /// Returns a direct message that wakes nobody.

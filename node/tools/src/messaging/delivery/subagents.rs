@@ -6,14 +6,16 @@
 use std::collections::VecDeque;
 
 use nexus_contract::http::{Caller, ToolCall};
-use nexus_contract::mail::{ReadInput, ReadOutput};
+use nexus_contract::mail::{DirectMessage, ReadInput, ReadOutput};
 use nexus_contract::{ApiError, ErrorCode, ReadMarks};
 use nexus_domain::{Fault, Read, mail, questions};
 use nexus_node_core::hook::{Kind, ParsedHook};
+use nexus_node_core::outbox::{End, QueuedMessage};
 use nexus_node_core::{ToolResult, errors, with_note};
 use tokio::time::Instant;
 
 use super::Delivery;
+use crate::messaging::mail::parse_message_id;
 use crate::messaging::mail::reading::to_direct_message;
 use crate::messaging::waiting;
 
@@ -24,7 +26,8 @@ const REMEMBERED_MAX: usize = 256;
 #[derive(Debug, Default)]
 pub(super) struct Subagents {
     tool_uses: VecDeque<(String, String)>,
-    questions: VecDeque<(u64, String)>,
+    /// The ids that `send` has returned, which may be those of queued messages.
+    questions: VecDeque<(String, String)>,
 }
 
 fn remember<T>(list: &mut VecDeque<T>, item: T) {
@@ -38,20 +41,35 @@ fn remember<T>(list: &mut VecDeque<T>, item: T) {
 #[derive(Debug, Default)]
 struct Answers {
     /// The answers, each with the id of its question.
-    found: Vec<(u64, mail::Message)>,
+    found: Vec<(String, mail::Message)>,
     /// True if a question is still open.
     is_waiting: bool,
 }
 
 impl Answers {
-    fn load(state: &dyn Read, parent: &str, asked: &[u64]) -> Result<Self, Fault> {
+    fn load(
+        state: &dyn Read,
+        parent: &str,
+        asked: &[String],
+        queued: &[QueuedMessage],
+    ) -> Result<Self, Fault> {
         let open = questions::asked_by(state, parent)?;
         let mut answers = Self::default();
-        for question in asked {
-            let answer = mail::receipt(state, parent, *question)?.and_then(|it| it.answered_by);
+        for id in asked {
+            let question = match queued.iter().find(|it| it.id() == *id).map(|it| &it.end) {
+                None => parse_message_id(id),
+                Some(Some(End::Sent { message })) => Some(*message),
+                Some(end) => {
+                    answers.is_waiting |= end.is_none();
+                    None
+                }
+            };
+            let Some(question) = question else { continue };
+
+            let answer = mail::receipt(state, parent, question)?.and_then(|it| it.answered_by);
             match answer.map(|id| mail::message(state, parent, id)).transpose()?.flatten() {
-                Some(answer) => answers.found.push((*question, answer)),
-                None => answers.is_waiting |= open.iter().any(|it| it.message == *question),
+                Some(answer) => answers.found.push((id.clone(), answer)),
+                None => answers.is_waiting |= open.iter().any(|it| it.message == question),
             }
         }
         Ok(answers)
@@ -80,8 +98,8 @@ impl Delivery {
     }
 
     /// Remembers a direct message that a subagent has sent.
-    pub(crate) fn note_subagent_question(&self, id: &str, subagent: &str, message: u64) {
-        let known = (message, subagent.to_owned());
+    pub(crate) fn note_subagent_question(&self, id: &str, subagent: &str, message: &str) {
+        let known = (message.to_owned(), subagent.to_owned());
         self.with_conversation(id, |it| remember(&mut it.subagents.questions, known));
     }
 
@@ -111,9 +129,10 @@ impl Delivery {
                     .to_owned(),
             ),
         };
-        let convert = |(_, message): (u64, mail::Message)| {
+        let convert = |(question, message): (String, mail::Message)| {
             let incarnation = message.envelope.incarnation;
-            to_direct_message(message, incarnation, false)
+            let asked_as = parse_message_id(&question).is_none().then_some(question);
+            DirectMessage { asked_as, ..to_direct_message(message, incarnation, false) }
         };
         let messages = found.into_iter().map(convert).collect();
         let output = ReadOutput { messages, remaining, turns: Vec::new() };
@@ -127,16 +146,17 @@ impl Delivery {
         input: &ReadInput,
     ) -> Result<Answers, ApiError> {
         let until = Instant::now() + input.wait();
-        let asked: Vec<u64> = self.with_conversation(id, |it| {
+        let asked: Vec<String> = self.with_conversation(id, |it| {
             let own = it.subagents.questions.iter().filter(|(_, asker)| asker == subagent);
-            own.map(|(message, _)| *message).collect()
+            own.map(|(message, _)| message.clone()).collect()
         });
 
         loop {
             let news = self.news_of(id);
             let mut arrival = std::pin::pin!(news.notified());
             arrival.as_mut().enable();
-            let answers = self.cluster.read_local(|view| Answers::load(view, id, &asked));
+            let queued = self.outbox.of(id);
+            let answers = self.cluster.read_local(|view| Answers::load(view, id, &asked, &queued));
             let answers = answers.map_err(errors::read_failed)?;
             if !answers.found.is_empty() || !answers.is_waiting || Instant::now() >= until {
                 return Ok(answers);
