@@ -314,6 +314,9 @@ pub struct ReceiptView {
     /// still possible.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub unanswered: Option<Unanswered>,
+    /// True if the reader gets it only after its owner's `nexus resume`.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub paused: bool,
     /// The reason why the message was not sent, or is still queued.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub note: Option<String>,

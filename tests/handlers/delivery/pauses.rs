@@ -83,6 +83,9 @@ async fn bot_that_waits_gets_its_messages_and_turns_only_after_the_pause() {
         sent = send => sent,
     };
     assert!(text(&sent["delivery"]).contains("nexus resume"), "{sent}");
+    let is_paused =
+        async || asker.call("receipts", json!({})).await["receipts"][0]["paused"] == true;
+    assert!(is_paused().await);
     assert_no_news(&mut waiting).await;
     drop(waiting);
 
@@ -97,6 +100,7 @@ async fn bot_that_waits_gets_its_messages_and_turns_only_after_the_pause() {
     let read = waiting.await;
     assert!(texts(&read).contains(&"Which fee applies?".to_owned()), "{read}");
     assert_eq!(read["turns"][0]["step"], "position", "{read}");
+    assert!(!is_paused().await);
 }
 
 #[tokio::test(flavor = "multi_thread")]

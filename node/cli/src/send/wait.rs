@@ -33,6 +33,7 @@ enum Delay {
     NodeUnreachable,
     Person,
     NeedsApproval,
+    Paused,
     Agent { status: Status, has_read: bool },
 }
 
@@ -45,6 +46,7 @@ impl Delay {
             Self::NodeUnreachable => "the node does not answer",
             Self::Person => "the message is in their inbox",
             Self::NeedsApproval => "the agent needs an approval",
+            Self::Paused => "the agent's work is paused until its owner runs `nexus resume`",
             Self::Agent { status, has_read } => match status {
                 Status::Working => "the agent is working",
                 Status::Asleep => "the agent's machine is asleep",
@@ -63,7 +65,9 @@ impl Delay {
         match self {
             Self::Queued | Self::NoMajority | Self::CatchingUp => ErrorCode::UnknownOutcome,
             Self::NodeUnreachable => ErrorCode::NodeUnreachable,
-            Self::Person | Self::NeedsApproval | Self::Agent { .. } => ErrorCode::Conflict,
+            Self::Person | Self::NeedsApproval | Self::Paused | Self::Agent { .. } => {
+                ErrorCode::Conflict
+            }
         }
     }
 }
@@ -165,6 +169,8 @@ impl<'a> Wait<'a> {
             self.delay = Delay::NoMajority;
         } else if receipt.to.caller_kind().is_person() {
             self.delay = Delay::Person;
+        } else if receipt.paused {
+            self.delay = Delay::Paused;
         } else if self.next_status_at <= Instant::now() {
             self.delay = self.agent_delay(receipt.to, receipt.state).await?;
             self.next_status_at = Instant::now() + STATUS_INTERVAL;

@@ -234,11 +234,7 @@ async fn sent_output(
         let envelope = mail::envelope(view, *message)?.map(|(_, envelope)| envelope);
         let is_in_loop = wakes && envelope.as_ref().is_some_and(|it| !it.wake);
         let receipt = mail::receipt(view, &sender.id, *message)?;
-        let is_paused = shown.status == Status::Listening
-            && !reader.id.caller_kind().is_person()
-            && !reader.id.caller_kind().is_bus()
-            && conversations::workspace_task(&reader).is_none()
-            && Work::Machine(reader.home).is_paused(view)?;
+        let is_paused = is_held_by_pause(view, &reader)?;
         let mut notes = Vec::new();
         if may_remind {
             notes.extend(questions::reminder(view, &sender.id, to)?);
@@ -303,6 +299,15 @@ async fn sent_output(
     let advice = if asks { waiting::advice(context, call, *message) } else { None };
     let output = after.marks.stamp(&output)?;
     Ok(notes.into_iter().chain(advice).fold(output, |output, note| with_note(output, Some(note))))
+}
+
+/// Returns whether a reader waits for messages, and gets none because its owner's work is paused.
+pub(super) fn is_held_by_pause(view: &View<'_>, reader: &CallerRow) -> Result<bool, Fault> {
+    Ok(Work::Machine(reader.home).is_paused(view)?
+        && !reader.id.caller_kind().is_person()
+        && !reader.id.caller_kind().is_bus()
+        && conversations::workspace_task(reader).is_none()
+        && machines::status(view, reader)? == Status::Listening)
 }
 
 /// Describes when a recipient with this status will see a message. Prompt delivery is promised only

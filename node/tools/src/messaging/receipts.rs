@@ -20,7 +20,7 @@ use nexus_rt::boxed;
 
 use super::conversations::require_peer;
 use super::local_mail;
-use super::mail::{message_id, parse_message_id};
+use super::mail::{is_held_by_pause, message_id, parse_message_id};
 
 /// The default number of receipts to list.
 const LIMIT_DEFAULT: usize = 20;
@@ -110,10 +110,10 @@ async fn find(context: &Context, call: &Call<'_>, query: &ReceiptQuery) -> ToolR
                 continue;
             };
             if let Some(receipt) = mail::receipt(view, sender, message)? {
-                return Ok(vec![receipt_view(&receipt)]);
+                return Ok(vec![receipt_view(view, &receipt)?]);
             }
         }
-        Ok(found.iter().map(receipt_view).collect())
+        found.iter().map(|receipt| receipt_view(view, receipt)).collect()
     };
     let fresh = context.read(find).await?;
     let marks = context.marks(call, &fresh);
@@ -151,8 +151,15 @@ fn message_not_found(field: &str, message: &str, of: &str) -> ApiError {
     errors::not_found(field, &what, LISTING)
 }
 
-fn receipt_view(receipt: &mail::Receipt) -> ReceiptView {
-    ReceiptView {
+fn receipt_view(view: &View<'_>, receipt: &mail::Receipt) -> Result<ReceiptView, Fault> {
+    let mut paused = false;
+    if matches!(receipt.state, ReceiptState::Accepted)
+        && let Some(reader) = conversations::caller_row(view, &receipt.to)?
+    {
+        paused = is_held_by_pause(view, &reader)?;
+    }
+
+    Ok(ReceiptView {
         message_id: message_id(receipt.id),
         to: receipt.to.clone(),
         created_at: time::text(receipt.at),
@@ -165,8 +172,9 @@ fn receipt_view(receipt: &mail::Receipt) -> ReceiptView {
             Silence::Ended => Unanswered::Stopped,
             Silence::TimedOut => Unanswered::TimedOut,
         }),
+        paused,
         note: None,
-    }
+    })
 }
 
 /// Returns the receipt of a message that was queued on this machine, and not sent from there.
@@ -188,6 +196,7 @@ pub(crate) fn queued_view(message: &QueuedMessage, catching_up: Option<CatchingU
         reply_to: local_mail::answered_id(message),
         answered_by: None,
         unanswered: None,
+        paused: false,
         note: Some(note),
     }
 }

@@ -235,6 +235,7 @@ fn mail(coverage: &mut Coverage) {
         reply_to: None,
         answered_by: Some("13".into()),
         unanswered: Some(nexus_contract::mail::Unanswered::TimedOut),
+        paused: true,
         note: None,
     };
     let unread = ReceiptView { unread: true, reply_to: Some("7".into()), ..receipt.clone() };
