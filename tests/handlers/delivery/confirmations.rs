@@ -186,6 +186,20 @@ async fn plain_message_answers_no_question_that_only_a_long_wait_has_returned() 
 }
 
 #[tokio::test(flavor = "multi_thread")]
+async fn plain_message_answers_no_question_that_only_another_result_has_mentioned() {
+    let node = Node::bootstrap("desk").await;
+    let reader = bot(&node, "bot").await;
+    let question = send(&node, "bot", "May I drop the table?").await;
+    let peers = call(&node, &reader, "peers", json!({})).await;
+    assert!(text(&peers["note"]).contains(&question), "{peers}");
+
+    let status = json!({"to": "codex:writer", "text": "Build 7 is done."});
+    let sent = call(&node, &reader, "send", status).await;
+    assert!(text(&sent["note"]).contains("Call reply"), "{sent}");
+    assert_ne!(state(&node, &question).await, "answered");
+}
+
+#[tokio::test(flavor = "multi_thread")]
 async fn wait_reminds_of_a_room_until_its_posts_are_read() {
     let node = Node::bootstrap("desk").await;
     let reader = bot(&node, "bot").await;

@@ -8,6 +8,7 @@ use crate::conversation::conversations::caller_row;
 use crate::conversation::mail::tables;
 use crate::kernel::context::Context;
 use crate::kernel::store::{Direction, Fault, Read};
+use crate::protocol::command::Client;
 use crate::protocol::limits::MAIL_READ_MAX;
 use crate::protocol::reply::IdRange;
 
@@ -44,16 +45,22 @@ pub fn has_reached(state: &dyn Read, id: u64, shown: u64) -> Result<bool, Fault>
 }
 
 /// Like [`has_reached`], but a result that may be lost does not count. The reader must then have
-/// confirmed the message, or have been offered it twice.
+/// confirmed the message, or have been offered it twice. Without hooks, a notice counts neither: it
+/// is only attached to the result of another call, where a bot does not look.
 pub(super) fn is_known_to_reader(state: &dyn Read, id: u64) -> Result<bool, Fault> {
     let Some(Location { owner, number }) = tables::MAIL_IDS.get(state, id)? else {
         return Ok(false);
     };
-    let inbox = tables::INBOXES.get(state, &owner)?.unwrap_or_default();
-    if !inbox.is_last_read_in_doubt {
+    let (inbox, returned) = open(state, &owner)?.unwrap_or_default();
+    let is_instance = caller_row(state, &owner)?.is_some_and(|row| row.client == Client::Instance);
+    if !is_instance && inbox.cursor.repeated.is_none() {
         return has_reached(state, id, 0);
     }
+
     let envelope = tables::ENVELOPES.require(state, (&owner, number))?;
+    if !inbox.is_last_read_in_doubt {
+        return Ok(number <= returned || envelope.local_read.is_some());
+    }
     let known = inbox.cursor.repeated.unwrap_or_default().max(inbox.cursor.seen);
     Ok(number <= known || envelope.was_seen_locally())
 }
