@@ -339,6 +339,7 @@ async fn room_offers_its_posts_until_they_are_confirmed() {
     // Neither 0 nor a number that was never offered confirms a post.
     post("Three.").await;
     assert_eq!(posts(json!({"confirm": 777})).await, ["Three."]);
+    call(&node, &reader, "send_message", json!({"message": "Mine again."})).await;
     for confirm in [777, 0, 0, 0] {
         assert_eq!(posts(json!({"confirm": confirm})).await, ["*Three."]);
     }

@@ -126,6 +126,11 @@ fn after_sending(before: Cursor, incarnation: u64, id: u64) -> Cursor {
     if before.taken.checked_add(1) == Some(id) {
         after = Cursor { taken: id, seen: id, offered: before.offered.max(id), ..before };
     }
+
+    // The result of that sender's last read may be lost.
+    if before.confirms_by_name && before.seen < before.taken {
+        after.seen = before.seen;
+    }
     after
 }
 
@@ -139,8 +144,13 @@ pub(crate) fn move_reader(
 ) -> Result<(), Fault> {
     let before = cursor(state, room, &reader.id)?;
     let offered = before.map_or(0, |cursor| cursor.offered).max(id);
-    let after =
-        Cursor { taken: id, seen: id, incarnation: reader.incarnation, offered, repeated: None };
+    let after = Cursor {
+        taken: id,
+        seen: id,
+        incarnation: reader.incarnation,
+        offered,
+        ..Cursor::default()
+    };
     move_cursor(state, room, &reader.id, before, after)
 }
 
@@ -161,9 +171,9 @@ fn move_cursor(
     tables::CURSORS.put(state, (room_key(room), reader), &after)
 }
 
-/// Returns the number after which a read begins. The sender's post may have confirmed messages
-/// that it lacks, so the one that it names counts even if it is an earlier one. A number that it
-/// was never offered, such as that of another room, confirms nothing.
+/// Returns the number after which a read begins. The message that the reader names counts even if
+/// it is an earlier one than before. A number that it was never offered, such as that of another
+/// room, confirms nothing.
 pub(super) fn read_after(
     cursor: &Cursor,
     incarnation: u64,

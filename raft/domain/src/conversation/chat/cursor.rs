@@ -33,6 +33,9 @@ pub struct Cursor {
     /// Set for a reader that confirms by itself: the last message that it was offered twice.
     #[n(4)]
     pub repeated: Option<u64>,
+    /// Set if the latest read has named a message. Nothing else then confirms one.
+    #[cbor(n(5), with = "crate::kernel::omitted", has_nil)]
+    pub confirms_by_name: bool,
 }
 
 impl Cursor {
@@ -76,6 +79,7 @@ impl Cursor {
             incarnation,
             offered: self.offered.max(upto),
             repeated: confirmation.map(|_| repeated),
+            confirms_by_name: matches!(confirmation, Some(Confirmation::Upto(_))),
         }
     }
 
