@@ -264,7 +264,7 @@ impl Tool for ReadMessages {
                  after an id",
             ));
         }
-        if input.offset.is_some() && input.after_id.is_none() {
+        if input.offset > Some(0) && input.after_id.is_none() {
             let what = "is given without afterId; give the id before the message that you want to \
                 continue";
             return Err(Violation::new("offset", what));

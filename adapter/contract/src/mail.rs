@@ -322,7 +322,7 @@ impl Tool for Read {
     type Output = ReadOutput;
 
     fn check(input: &ReadInput) -> Result<(), Violation> {
-        if input.offset.is_some() && input.message_id.is_none() {
+        if input.offset > Some(0) && input.message_id.is_none() {
             let what = "is given without messageId; give the id of the message to continue";
             return Err(Violation::new("offset", what));
         }

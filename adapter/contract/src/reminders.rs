@@ -30,7 +30,7 @@ pub struct RemindInput {
     pub to: Option<String>,
     /// The reminder to cancel.
     #[serde(default, skip_serializing_if = "Option::is_none")]
-    #[schemars(transform = brief, transform = no_description)]
+    #[schemars(range(min = 1), transform = brief, transform = no_description)]
     pub cancel: Option<u64>,
 }
 

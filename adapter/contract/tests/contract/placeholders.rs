@@ -91,6 +91,28 @@ fn zero_and_a_list_of_an_empty_text_count_as_omitted_only_where_they_are_invalid
 }
 
 #[test]
+fn everyday_call_stays_valid_with_zero_in_every_other_number() {
+    for (tool, mut arguments) in [
+        ("read", json!({})),
+        ("read_messages", json!({})),
+        ("send", json!({"to": "ada", "text": "Hello."})),
+        ("send_message", json!({"message": "Hello."})),
+        ("remind", json!({"at": "in 20m", "text": "Look again."})),
+        ("receipts", json!({})),
+        ("list_tasks", json!({})),
+        ("create_task", json!({"title": "Add a cart"})),
+    ] {
+        let spec = catalog::find(tool).unwrap();
+        for (key, schema) in spec.input_schema["properties"].as_object().unwrap() {
+            let placeholder = if schema["type"] == "integer" { json!(0) } else { json!("") };
+            arguments.as_object_mut().unwrap().entry(key).or_insert(placeholder);
+        }
+        let checked = validate::arguments(spec, arguments.clone());
+        assert!(checked.is_ok(), "{tool} {arguments}: {checked:?}");
+    }
+}
+
+#[test]
 fn command_or_form_may_not_pass_an_invalid_empty_value() {
     let error = placeholders::refuse::<Read>(&json!({"messageId": ""})).unwrap_err().to_string();
     assert!(error.starts_with("Invalid arguments for read: messageId: is empty; give "), "{error}");
