@@ -389,7 +389,10 @@ async fn take(
 
     let gap = if pruned > 0 { Some(gap_note(context, pruned)?) } else { None };
     let confirm = call.confirmation.and(messages.last()).map(|last| {
-        format!("In your next read here, pass confirm {}, or these messages come again.", last.id)
+        format!(
+            "In your next read here, pass confirm {}, so that none of these comes again.",
+            last.id
+        )
     });
     let notes: Vec<String> =
         [gap, note.map(str::to_owned), confirm].into_iter().flatten().collect();

@@ -94,5 +94,5 @@ pub(super) fn last_id(output: &ToolOutput) -> Option<&str> {
 /// Returns the advice to confirm the messages of a result, for a reader that has to.
 pub(super) fn advice(call: &Call<'_>, output: &ToolOutput) -> Option<String> {
     let id = call.confirmation.and(last_id(output))?;
-    Some(format!("In your next read, pass confirm \"{id}\", or these messages come again."))
+    Some(format!("In your next read, pass confirm \"{id}\", so that none of these comes again."))
 }
