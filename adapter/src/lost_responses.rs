@@ -71,6 +71,13 @@ impl LostResponses {
         Self { kept: Mutex::default(), on_undelivered: Some(Box::new(on_undelivered)) }
     }
 
+    /// Reports that the messages in a call's response did not reach their reader.
+    pub(crate) fn report_undelivered(&self, call: ToolCall) {
+        if let Some(on_undelivered) = &self.on_undelivered {
+            on_undelivered(call);
+        }
+    }
+
     /// Removes and returns the oldest lost response to such a call, if there is one.
     fn take(&self, key: &CallKey, now: Instant) -> Option<LostResponse> {
         let mut all = self.lock();
@@ -184,6 +191,14 @@ impl DeliveryGuard {
         (Self(tracker.clone()), tracker)
     }
 
+    /// Returns the call, if its response may have messages.
+    pub(crate) fn read(&self) -> Option<ToolCall> {
+        if let DeliveryState::Messages(call) = &*self.0.lock() {
+            return Some(ToolCall::clone(call));
+        }
+        None
+    }
+
     /// Notes that the response is written to the socket.
     pub fn written(self) {
         *self.0.lock() = DeliveryState::Untracked;
@@ -203,11 +218,7 @@ impl Drop for DeliveryGuard {
                 let since = Instant::now();
                 self.0.lost_responses.insert(LostResponse { since, key, request_id });
             }
-            DeliveryState::Messages(call) => {
-                if let Some(on_undelivered) = &self.0.lost_responses.on_undelivered {
-                    on_undelivered(*call);
-                }
-            }
+            DeliveryState::Messages(call) => self.0.lost_responses.report_undelivered(*call),
             DeliveryState::Untracked | DeliveryState::ClientGone => {}
         }
     }

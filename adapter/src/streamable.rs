@@ -130,16 +130,20 @@ impl<N: Node> McpHttpServer<N> {
                 );
             }
         };
-        let id = if let JsonRpcMessage::Request(request) = &*message {
-            json!(request.id)
+        let request_id = if let JsonRpcMessage::Request(request) = &*message {
+            Some(request.id.clone())
         } else {
-            Value::Null
+            None
         };
+        let id = json!(request_id);
         if accepted_format.is_some() {
             parts.headers.insert(ACCEPT, ACCEPTED);
         }
+        if let Some(read) = self.cancellations.cancel(&sender, &message) {
+            self.lost_responses.report_undelivered(read);
+        }
         let cancellation = self.cancellations.track(&sender, &message);
-        parts.extensions.insert(sender);
+        parts.extensions.insert(sender.clone());
         parts.extensions.insert(tracker);
         // Serialized again, so that rmcp handles exactly what was checked.
         let body = serde_json::to_vec::<ClientJsonRpcMessage>(&message).unwrap_or_default();
@@ -158,6 +162,9 @@ impl<N: Node> McpHttpServer<N> {
             },
             None => responding.await,
         };
+        if let Some((request_id, read)) = request_id.zip(guard.read()) {
+            self.cancellations.note_answered(sender, request_id, read);
+        }
         (into_format(accepted_format, with_our_errors(response, &id).await).await, guard)
     }
 
@@ -422,8 +429,8 @@ impl<N: Node> Backend for InProcessBackend<N> {
         outcome
     }
 
-    /// Over HTTP, a call is cancelled by closing the connection, which the [`DeliveryGuard`]
-    /// notices even after the call has ended.
+    /// Over HTTP, the [`DeliveryGuard`] notices a closed connection, and [`Cancellations`] a
+    /// notification, even after the call has ended.
     async fn report_cancelled(&self, _call: ToolCall) {}
 }
 

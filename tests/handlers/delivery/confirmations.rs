@@ -200,6 +200,32 @@ async fn plain_message_answers_no_question_that_only_another_result_has_mentione
 }
 
 #[tokio::test(flavor = "multi_thread")]
+async fn offer_that_is_cancelled_after_its_response_over_http_does_not_count() {
+    let node = Node::bootstrap("desk").await;
+    let client = Client::named(&node, PROTOCOLS[0]);
+    let post = async |message: Value| {
+        client.post(message.to_string()).send().await.unwrap().text().await.unwrap()
+    };
+    let has_message = async |id: u32| {
+        let params = json!({"name": "read", "arguments": {}});
+        let read = json!({"jsonrpc": "2.0", "id": id, "method": "tools/call", "params": params});
+        post(read).await.contains("Do not deploy.")
+    };
+    has_message(0).await;
+    send(&node, "roamer", "Do not deploy.").await;
+
+    for id in 1..=4 {
+        assert!(has_message(id).await, "{id}");
+        let method = "notifications/cancelled";
+        post(json!({"jsonrpc": "2.0", "method": method, "params": {"requestId": id}})).await;
+    }
+    assert_eq!(
+        [has_message(5).await, has_message(6).await, has_message(7).await],
+        [true, true, false]
+    );
+}
+
+#[tokio::test(flavor = "multi_thread")]
 async fn wait_reminds_of_a_room_until_its_posts_are_read() {
     let node = Node::bootstrap("desk").await;
     let reader = bot(&node, "bot").await;
