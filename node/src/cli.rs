@@ -243,7 +243,7 @@ pub fn main() -> ExitCode {
     } else {
         run(cli.verb, &mut out)
     };
-    let exit = match ended {
+    let exit = match ended.and_then(|exit| out.finish().map(|()| exit)) {
         Ok(exit) => exit,
         Err(failure) => report(failure, &Invocation::of(&Cli::command(), &matches), &mut out),
     };

@@ -70,6 +70,7 @@ pub async fn run(args: InboxArgs, out: &mut Out) -> Result<Exit, Failure> {
     if out.is_json() {
         result.extend(pending.map(|pending| ("pending".to_owned(), json!(pending))));
         out.value(&result);
+        rescue_unprinted(&read.messages, out);
         return Ok(Exit::Done);
     }
     // Without a majority, the messages stay unread, and another run would show the same ones.
@@ -117,6 +118,7 @@ pub async fn run(args: InboxArgs, out: &mut Out) -> Result<Exit, Failure> {
             out.line("  Answered: your reply is queued on this machine.");
         }
     }
+    rescue_unprinted(&read.messages, out);
     if let Some(last) = read.messages.iter().rfind(|message| message.expects_reply && !asks) {
         out.hint(&format!("reply with `nexus send --answer {} TEXT`", last.message_id));
     }
@@ -203,13 +205,24 @@ fn summary_lines(summary: &Summary, waiting: usize) -> Vec<String> {
 }
 
 fn show(message: &DirectMessage, out: &mut Out) {
+    lines(message).iter().for_each(|line| out.line(line));
+}
+
+/// Writes messages to standard error if standard output has failed, because they count as read.
+fn rescue_unprinted(messages: &[DirectMessage], out: &mut Out) {
+    if out.has_lost_data() && !messages.is_empty() {
+        out.warning("standard output did not take these messages, which now count as read:");
+        messages.iter().flat_map(lines).for_each(|line| out.note(&line));
+    }
+}
+
+fn lines(message: &DirectMessage) -> Vec<String> {
     let from = shown_name(&message.from.id, &message.from.name);
     let wants = if message.is_question { ", expects a reply" } else { "" };
     let at = local_text(&message.created_at);
-    out.line(&format!("{from}, {at} ({}{wants})", message.message_id));
-    for line in message.text.lines() {
-        out.line(&format!("  {line}"));
-    }
+    let mut lines = vec![format!("{from}, {at} ({}{wants})", message.message_id)];
+    lines.extend(message.text.lines().map(|line| format!("  {line}")));
+    lines
 }
 
 #[cfg(test)]

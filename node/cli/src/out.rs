@@ -20,28 +20,62 @@ use nexus_rt::terminal::escaped;
 use nexus_rt::{Clock as _, SystemClock, console};
 use serde::Serialize;
 
+use crate::Failure;
+
 /// The output of a command.
 #[derive(Debug)]
 pub struct Out {
     json: bool,
     is_blocking: bool,
+    /// The first failure to write data.
+    failure: Option<std::io::Error>,
 }
 
 impl Out {
     /// Creates the output of a command. With `json`, results and errors are JSON on standard
     /// output.
     pub fn new(json: bool) -> Self {
-        Self { json, is_blocking: true }
+        Self { json, is_blocking: true, failure: None }
     }
 
     /// Creates the non-blocking output of a long-running process.
     pub fn non_blocking() -> Self {
-        Self { json: false, is_blocking: false }
+        Self { json: false, is_blocking: false, failure: None }
     }
 
     /// Returns whether answers are JSON.
     pub fn is_json(&self) -> bool {
         self.json
+    }
+
+    /// Returns whether some data could not be written.
+    pub(crate) fn has_lost_data(&self) -> bool {
+        self.failure.is_some()
+    }
+
+    /// Fails if some data could not be written. A closed pipe is not an error: its reader, such as
+    /// `head`, wants no more.
+    ///
+    /// # Errors
+    /// For example, if the disk is full.
+    pub fn finish(&mut self) -> Result<(), Failure> {
+        if self.is_blocking {
+            self.note_outcome(std::io::stdout().flush());
+        }
+        match self.failure.take() {
+            Some(error) if error.kind() != std::io::ErrorKind::BrokenPipe => {
+                // An error in JSON would go to the same output.
+                self.json = false;
+                Err(anyhow::Error::new(error).context("cannot write to standard output").into())
+            }
+            Some(_) | None => Ok(()),
+        }
+    }
+
+    fn note_outcome(&mut self, written: std::io::Result<()>) {
+        if let Err(error) = written {
+            self.failure.get_or_insert(error);
+        }
     }
 
     /// Writes one line of data.
@@ -50,9 +84,8 @@ impl Out {
         if !self.is_blocking {
             return console::stdout().send(format!("{text}\n").as_bytes());
         }
-        // A closed pipe is not an error.
         let mut stdout = std::io::stdout().lock();
-        writeln!(stdout, "{text}").and_then(|()| stdout.flush()).ok();
+        self.note_outcome(writeln!(stdout, "{text}").and_then(|()| stdout.flush()));
     }
 
     /// Writes prose. On a terminal, it is wrapped, and continuations are indented by `indent`.
@@ -65,8 +98,7 @@ impl Out {
         if std::io::IsTerminal::is_terminal(&std::io::stdout()) {
             return self.line(text);
         }
-        // A closed pipe is not an error.
-        std::io::stdout().write_all(text.as_bytes()).ok();
+        self.note_outcome(std::io::stdout().write_all(text.as_bytes()));
     }
 
     /// Like [`Self::contents`], for one part of a stream. The caller stops at the first error.
@@ -94,8 +126,7 @@ impl Out {
     pub(crate) fn qr_code(&mut self, lines: &str) {
         let style = AnsiColor::Black.on(AnsiColor::BrightWhite);
         for line in lines.lines() {
-            // A closed pipe is not an error.
-            writeln!(anstream::stdout(), "{style}{line}{style:#}").ok();
+            self.note_outcome(writeln!(anstream::stdout(), "{style}{line}{style:#}"));
         }
     }
 
@@ -103,8 +134,7 @@ impl Out {
     pub(crate) fn health(&mut self, level: HealthLevel, text: &str) {
         let style = colour(level).on_default();
         let text = wrapped_for(std::io::stdout(), text, 0);
-        // A closed pipe is not an error.
-        writeln!(anstream::stdout(), "{style}{}{style:#}", escaped(&text)).ok();
+        self.note_outcome(writeln!(anstream::stdout(), "{style}{}{style:#}", escaped(&text)));
     }
 
     /// Writes one line of data. The parts marked `true` stand out if the terminal supports it.
@@ -114,8 +144,11 @@ impl Out {
             let text = escaped(text);
             if *is_marked { format!("{style}{text}{style:#}") } else { text.into_owned() }
         };
-        // A closed pipe is not an error.
-        writeln!(anstream::stdout(), "{}", parts.iter().map(show).collect::<String>()).ok();
+        self.note_outcome(writeln!(
+            anstream::stdout(),
+            "{}",
+            parts.iter().map(show).collect::<String>()
+        ));
     }
 
     /// Writes lines in their styles, if the terminal supports them. More lines than fit on the
@@ -129,8 +162,7 @@ impl Out {
         }
 
         if !pager::is_needed(&text) || !pager::show(&text) {
-            // A closed pipe is not an error.
-            std::io::stdout().write_all(text.as_bytes()).ok();
+            self.note_outcome(std::io::stdout().write_all(text.as_bytes()));
         }
     }
 

@@ -91,6 +91,9 @@ pub async fn run(args: SendArgs, out: &mut Out) -> Result<Exit, Failure> {
         } else {
             reply.text.lines().for_each(|line| out.line(line));
         }
+        if out.has_lost_data() {
+            return Ok(Exit::Done);
+        }
         if wait::mark_read(&args.person, &args.local, &reply.message_id, out).await.is_err() {
             out.warning("cannot mark the reply as read: `nexus inbox` may show it again");
         }

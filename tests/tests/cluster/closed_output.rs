@@ -106,6 +106,24 @@ async fn no_output_is_lost_when_a_full_pipe_drains() {
     assert!(said.trim_end().ends_with("stopped"), "{said}");
 }
 
+#[cfg(target_os = "linux")]
+#[tokio::test(flavor = "multi_thread")]
+async fn inbox_on_a_full_disk_fails_and_still_shows_its_messages() {
+    let node = Node::bootstrap("desk").await;
+    drop(node.nexus(&["inbox", "--as", "ben"]).await.success());
+    for format in ["--list", "--json"] {
+        drop(node.nexus(&["send", "ben", "Do not deploy.", "--as", "ann"]).await.success());
+        let full = std::fs::File::options().write(true).open("/dev/full").unwrap();
+        let mut inbox = node.command(&["inbox", "--as", "ben", format]);
+        let ended = inbox.stdout(full).stderr(Stdio::piped()).output().unwrap();
+
+        let said = String::from_utf8(ended.stderr).unwrap();
+        assert_eq!(ended.status.code(), Some(1), "{said}");
+        assert!(said.contains("  Do not deploy.\n"), "{said}");
+        assert!(said.contains("cannot write to standard output"), "{said}");
+    }
+}
+
 #[tokio::test(flavor = "multi_thread")]
 async fn node_stops_on_sighup_unless_it_is_ignored() {
     // Under `nohup`, children would inherit an ignored signal. A handled one gets its default.
