@@ -234,7 +234,7 @@ async fn sent_output(
         let envelope = mail::envelope(view, *message)?.map(|(_, envelope)| envelope);
         let is_in_loop = wakes && envelope.as_ref().is_some_and(|it| !it.wake);
         let receipt = mail::receipt(view, &sender.id, *message)?;
-        let is_paused = is_held_by_pause(view, &reader)?;
+        let is_paused = is_held_by_pause(view, &reader, shown.status)?;
         let mut notes = Vec::new();
         if may_remind {
             notes.extend(questions::reminder(view, &sender.id, to)?);
@@ -302,12 +302,16 @@ async fn sent_output(
 }
 
 /// Returns whether a reader waits for messages, and gets none because its owner's work is paused.
-pub(super) fn is_held_by_pause(view: &View<'_>, reader: &CallerRow) -> Result<bool, Fault> {
-    Ok(Work::Machine(reader.home).is_paused(view)?
+pub(super) fn is_held_by_pause(
+    view: &View<'_>,
+    reader: &CallerRow,
+    status: Status,
+) -> Result<bool, Fault> {
+    Ok(status == Status::Listening
         && !reader.id.caller_kind().is_person()
         && !reader.id.caller_kind().is_bus()
         && conversations::workspace_task(reader).is_none()
-        && machines::status(view, reader)? == Status::Listening)
+        && Work::Machine(reader.home).is_paused(view)?)
 }
 
 /// Describes when a recipient with this status will see a message. Prompt delivery is promised only

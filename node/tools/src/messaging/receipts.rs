@@ -13,7 +13,7 @@ use nexus_domain::{Fault, conversations, limits};
 use nexus_node_core::caller::CallerState;
 use nexus_node_core::outbox::{Address, End, QueuedMessage};
 use nexus_node_core::posting::when_sent;
-use nexus_node_core::{Call, Context, ToolResult, errors};
+use nexus_node_core::{Call, Context, ToolResult, errors, machines};
 use nexus_node_format::time;
 use nexus_raft::View;
 use nexus_rt::boxed;
@@ -156,7 +156,7 @@ fn receipt_view(view: &View<'_>, receipt: &mail::Receipt) -> Result<ReceiptView,
     if matches!(receipt.state, ReceiptState::Accepted)
         && let Some(reader) = conversations::caller_row(view, &receipt.to)?
     {
-        paused = is_held_by_pause(view, &reader)?;
+        paused = is_held_by_pause(view, &reader, machines::status(view, &reader)?)?;
     }
 
     Ok(ReceiptView {
