@@ -2,7 +2,7 @@
 
 use nexus_tests::api::delivery::Conversation;
 use nexus_tests::api::mail::register;
-use nexus_tests::api::{call, codex, texts};
+use nexus_tests::api::{call, codex, instance, texts};
 use nexus_tests::command::Running;
 use nexus_tests::process::{Node, TIMEOUT, three_voters};
 use nexus_tests::wait;
@@ -88,6 +88,41 @@ async fn wait_fails_after_its_timeout_and_refuses_invalid_flags() {
         let output = node.nexus(&[ASK.as_slice(), [flag].as_slice()].concat()).await;
         assert!(output.code() == code && output.stderr.contains(error), "{output}");
     }
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn wait_names_a_pause_and_ends_after_it() {
+    let node = Node::bootstrap("desk").await;
+    let agent = instance("shop");
+    call(&node, &agent, "read", json!({})).await;
+    drop(node.nexus(&["pause"]).await.success());
+    let read = call(&node, &agent, "read", json!({"waitSeconds": 50}));
+    let resume = async {
+        let running = ask(&node, &[], "paused until its owner runs `nexus resume`").await;
+        drop(node.nexus(&["resume"]).await.success());
+        running
+    };
+    let (read, running) = tokio::join!(read, resume);
+
+    let answer = json!({"messageId": read["messages"][0]["messageId"], "text": "yes"});
+    call(&node, &agent, "reply", answer).await;
+    assert_eq!(running.wait(TIMEOUT).await.success().stdout, "yes\n");
+}
+
+#[cfg(target_os = "linux")]
+#[tokio::test(flavor = "multi_thread")]
+async fn wait_on_a_full_disk_fails_and_leaves_the_reply_unread() {
+    let node = Node::bootstrap("desk").await;
+    register(&node, &codex("shop"), "shop").await;
+    let mut command = node.command(&ASK);
+    command.stdout(std::fs::File::options().write(true).open("/dev/full").unwrap());
+    let asking = command.stderr(std::process::Stdio::piped()).spawn().unwrap();
+    reply(&node, "yes").await;
+
+    let ended = asking.wait_with_output().unwrap();
+    let said = String::from_utf8(ended.stderr).unwrap();
+    assert!(ended.status.code() == Some(1) && said.contains("cannot write to standard"), "{said}");
+    assert_eq!(texts(&node.nexus(&["inbox", "--as", "anna", "--json"]).await.json()), ["yes"]);
 }
 
 #[tokio::test(flavor = "multi_thread")]
