@@ -245,6 +245,16 @@ async fn wait_reminds_of_a_room_until_its_posts_are_read() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
+async fn message_that_was_fetched_by_its_id_is_marked_in_the_next_read() {
+    let node = Node::bootstrap("desk").await;
+    let reader = bot(&node, "bot").await;
+    send(&node, "bot", "One.").await;
+    let second = send(&node, "bot", "Two.").await;
+    call(&node, &reader, "read", json!({"messageId": second})).await;
+    assert_eq!(read(&node, &reader, json!({"confirm": "none"})).await, ["One.", "*Two."]);
+}
+
+#[tokio::test(flavor = "multi_thread")]
 async fn program_whose_first_call_joins_a_room_is_woken() {
     let node = Node::bootstrap("desk").await;
     let reader = instance("bot");

@@ -3,7 +3,7 @@
 //! Some clients give up a call without telling the node. Their abandoned wait must take nothing,
 //! and the next one should end before their time limit.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
 use nexus_contract::limits::{CLIENT_PATIENCE_MIN, READ_WAIT_SECONDS_ADVISED};
@@ -23,6 +23,8 @@ const ADVISED_WAITS: u32 = 10;
 
 /// The number of waits that remind a reader of announced posts which it does not read.
 const REMINDERS_MAX: u32 = 3;
+/// The number of messages that are remembered as fetched by their id.
+const FETCHED_MAX: usize = 200;
 
 /// A meeting's id, and the message that asks for a turn in it.
 pub(super) type TurnKey = (String, u64);
@@ -51,6 +53,8 @@ pub(super) struct ReadHistory {
     named: u64,
     /// The last message from the outbox that ended a result, and the log's message before it.
     queued: Option<(String, u64)>,
+    /// The newest messages that it has fetched by their id. The log has no record of that.
+    fetched: BTreeSet<String>,
 }
 
 impl ReadHistory {
@@ -163,6 +167,21 @@ impl Delivery {
     /// Records the id of the log's message that a reader has confirmed.
     pub(crate) fn note_named(&self, id: &str, message: u64) {
         self.with_reads(id, |reads| reads.named = message);
+    }
+
+    /// Records that a reader has fetched a message by its id.
+    pub(crate) fn note_fetched(&self, id: &str, message: &str) {
+        self.with_reads(id, |reads| {
+            reads.fetched.insert(message.to_owned());
+            if reads.fetched.len() > FETCHED_MAX {
+                reads.fetched.pop_first();
+            }
+        });
+    }
+
+    /// Returns whether a reader has fetched a message by its id.
+    pub(crate) fn has_fetched(&self, id: &str, message: &str) -> bool {
+        self.with_reads(id, |reads| reads.fetched.contains(message))
     }
 
     /// Records a result that ends with a message from the outbox. Of several results that end with

@@ -77,6 +77,17 @@ pub(super) async fn confirm_now(context: &Context, call: &Call<'_>) -> Result<()
     Ok(())
 }
 
+/// Marks the messages of a result that their reader has already fetched by their id.
+pub(super) fn mark_fetched(delivery: &Delivery, reader: &str, output: &mut ToolOutput) {
+    let messages = output.get_mut("messages").and_then(Value::as_array_mut);
+    for message in messages.into_iter().flatten().filter_map(Value::as_object_mut) {
+        let id = message.get("messageId").and_then(Value::as_str).unwrap_or_default();
+        if delivery.has_fetched(reader, id) {
+            message.insert("again".to_owned(), true.into());
+        }
+    }
+}
+
 /// Remembers the log's last message in a result that ends with one from the outbox.
 pub(super) fn note_result(delivery: &Delivery, reader: &str, output: &ToolOutput) {
     let Some(queued) = last_id(output).filter(|id| parse_message_id(id).is_none()) else { return };

@@ -50,7 +50,9 @@ pub(crate) async fn read(
 ) -> ToolResult {
     let caller = require_peer(call)?;
     if let Some(id) = &input.message_id {
-        return read_again(context, call, caller, id).await;
+        let output = read_again(context, call, caller, id).await?;
+        delivery.note_fetched(&caller.id, confirming::last_id(&output).unwrap_or(id));
+        return Ok(output);
     }
     if let Some(subagent) = call.subagent {
         return Box::pin(delivery.read_as_subagent(&caller.id, subagent, &input)).await;
@@ -73,6 +75,7 @@ pub(crate) async fn read(
     };
 
     local_mail::name_queued_questions(&context.outbox, &caller.id, &mut output);
+    confirming::mark_fetched(delivery, &caller.id, &mut output);
     confirming::note_result(delivery, &caller.id, &output);
     let advice = confirming::advice(call, &output);
     Ok(with_note(output, advice))
