@@ -255,6 +255,16 @@ async fn message_that_was_fetched_by_its_id_is_marked_in_the_next_read() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
+async fn zero_confirms_nothing_as_in_a_room() {
+    let node = Node::bootstrap("desk").await;
+    let reader = bot(&node, "bot").await;
+    send(&node, "bot", "One.").await;
+    for expected in ["One.", "*One.", "*One."] {
+        assert_eq!(read(&node, &reader, json!({"confirm": 0})).await, [expected]);
+    }
+}
+
+#[tokio::test(flavor = "multi_thread")]
 async fn program_whose_first_call_joins_a_room_is_woken() {
     let node = Node::bootstrap("desk").await;
     let reader = instance("bot");

@@ -27,7 +27,7 @@ pub(super) fn with_confirmation<'a>(
     let Some(given) = given else { return Ok(call.clone()) };
     let reader = &call.require_caller()?.id;
 
-    let upto = if given.eq_ignore_ascii_case(CONFIRM_NOTHING) {
+    let upto = if given.eq_ignore_ascii_case(CONFIRM_NOTHING) || given == "0" {
         0
     } else if let Some(id) = parse_message_id(given) {
         id
