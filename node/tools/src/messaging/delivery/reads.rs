@@ -62,14 +62,15 @@ impl Delivery {
         self.with_reads(id, |reads| reads.is_overtaken(read))
     }
 
-    /// Waits until a read has something to return, but not beyond `until`.
+    /// Waits until a read has something to return, but not beyond `until`. Returns true if that has
+    /// arrived during the wait.
     pub(crate) async fn wait_for_read(
         &self,
         context: &Context,
         call: &Call<'_>,
         input: &ReadInput,
         until: Instant,
-    ) -> Result<(), ApiError> {
+    ) -> Result<bool, ApiError> {
         let caller = call.require_caller()?;
         // Others can address only a registered caller, and a new process may have missed messages.
         match context.ensure_registered(call, caller).await {
@@ -80,6 +81,7 @@ impl Delivery {
 
         let id = &caller.id;
         let mut held = None;
+        let mut is_woken = false;
         loop {
             let news = self.news_of(id);
             let mut arrival = std::pin::pin!(news.notified());
@@ -97,8 +99,9 @@ impl Delivery {
                 held = self.begin_listening(id);
             }
             tokio::select! {
-                () = arrival => {}
+                () = arrival => is_woken = true,
                 () = tokio::time::sleep_until(until) => {
+                    is_woken = false;
                     self.presence.skip_activity_report(id);
                     break;
                 }
@@ -112,7 +115,7 @@ impl Delivery {
         if let Some(held) = held {
             held.finish();
         }
-        Ok(())
+        Ok(is_woken)
     }
 
     /// Adds to the result of a waiting read the other news, the caller's turns and its next step.

@@ -32,6 +32,15 @@ const OVERRUN_MAX: Duration = Duration::from_secs(8);
 /// The maximum number of pages that one `read` skips because they were read from the outbox.
 const SKIPPED_PAGES_MAX: u32 = 100;
 
+/// The facts about the wait before a read.
+#[derive(Clone, Copy, Debug, Default)]
+struct Waited {
+    /// It took so long that its client may have given it up.
+    is_late: bool,
+    /// News has just ended it.
+    is_woken: bool,
+}
+
 /// `read`.
 pub(crate) async fn read(
     context: &Context,
@@ -51,7 +60,7 @@ pub(crate) async fn read(
     local_mail::confirm_reads(context, call);
     let mut output = if input.wait().is_zero() {
         delivery.begin_read(&caller.id);
-        read_unread(context, call, &input, false).await?
+        read_unread(context, call, &input, Waited::default()).await?
     } else {
         let until = delivery.begin_wait(&caller.id, input.wait(), call.follows_lost_read);
         let reading = Box::pin(wait_and_read(context, delivery, call, &input, until));
@@ -83,7 +92,7 @@ async fn wait_and_read(
     let confirmed = tokio::time::timeout_at(until, confirming::confirm_now(context, call));
     Box::pin(confirmed).await.unwrap_or(Ok(()))?;
 
-    Box::pin(delivery.wait_for_read(context, call, input, until)).await?;
+    let is_woken = Box::pin(delivery.wait_for_read(context, call, input, until)).await?;
     if let Some(note) = Box::pin(delivery.hold_during_pause(context, call, until)).await? {
         return without_messages(&note);
     }
@@ -93,7 +102,7 @@ async fn wait_and_read(
     }
 
     let is_late = call.confirmation.is_some() && began.elapsed() >= CLIENT_PATIENCE_MIN;
-    let output = Box::pin(read_unread(context, call, input, is_late)).await?;
+    let output = Box::pin(read_unread(context, call, input, Waited { is_late, is_woken })).await?;
     delivery.complete_read(&caller.id, output)
 }
 
@@ -108,7 +117,7 @@ async fn read_unread(
     context: &Context,
     call: &Call<'_>,
     input: &ReadInput,
-    is_late: bool,
+    waited: Waited,
 ) -> ToolResult {
     let caller = call.require_caller()?;
     // Load the outbox before the log is read, or a message sent in between could be missed.
@@ -118,7 +127,7 @@ async fn read_unread(
     let mut skipped = 0;
     loop {
         let page = Call { request_id: request_id.as_deref(), confirmation, ..call.clone() };
-        let mut output = Box::pin(read_log(context, &page, input, is_late)).await?;
+        let mut output = Box::pin(read_log(context, &page, input, waited)).await?;
         let last = confirming::last_id(&output).and_then(parse_message_id);
         let has_skipped = inbox.merge_read(context, call, input.count, &mut output).await?;
         if !has_skipped || skipped == SKIPPED_PAGES_MAX {
@@ -138,10 +147,10 @@ async fn read_log(
     context: &Context,
     call: &Call<'_>,
     input: &ReadInput,
-    is_late: bool,
+    waited: Waited,
 ) -> ToolResult {
     let preview = peek(context, call, call.require_caller()?, input);
-    let take = |attempt| take(context, call, input, is_late, attempt);
+    let take = |attempt| take(context, call, input, waited, attempt);
     unread::read_unread(context, call, "", take, preview).await
 }
 
@@ -155,7 +164,7 @@ async fn take(
     context: &Context,
     call: &Call<'_>,
     input: &ReadInput,
-    is_late: bool,
+    waited: Waited,
     attempt: Attempt,
 ) -> Result<Option<ToolOutput>, ApiError> {
     let caller = call.require_caller()?;
@@ -182,14 +191,23 @@ async fn take(
         if !has_messages && !position.moves_cursor && !context.is_repeated(view, call, caller)? {
             return Ok(None);
         }
-        Ok(Some(take(take_limit(view, call, caller, input.count)?, is_late)))
+        Ok(Some(take(take_limit(view, call, caller, input.count)?, waited.is_late)))
     };
-    // Look before writing, so that a read with nothing to take costs no log entry.
-    let fresh = context.read(query).await?;
-    if fresh.stale.is_some() {
-        return Ok(None);
+
+    // A message that the log has just delivered shows that a majority answers.
+    let mut command = None;
+    if waited.is_woken && context.cluster.unavailable_reason().is_none() {
+        command = context.cluster.read_local(query).map_err(errors::read_failed)?;
     }
-    let Some(take) = fresh.value else {
+    // Look before writing, so that a read with nothing to take costs no log entry.
+    if command.is_none() {
+        let fresh = context.read(query).await?;
+        if fresh.stale.is_some() {
+            return Ok(None);
+        }
+        command = fresh.value;
+    }
+    let Some(take) = command else {
         let empty = ReadOutput { messages: Vec::new(), remaining: 0, turns: Vec::new() };
         return ReadMarks::default().stamp(&empty).map(Some);
     };
