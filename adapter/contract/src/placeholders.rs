@@ -46,11 +46,19 @@ fn is_empty(value: &Value) -> bool {
 
 /// Removes the placeholders from the fields of an object. In a patch, an empty value is an attempt
 /// to clear a field, and ignoring it would look like success.
-pub(crate) fn remove(schema: &Map<String, Value>, fields: &mut Map<String, Value>) {
+///
+/// Returns the fields that had a number or a list, since the caller may have meant those.
+pub(crate) fn remove(schema: &Map<String, Value>, fields: &mut Map<String, Value>) -> Vec<String> {
+    let mut doubtful = Vec::new();
     let is_patch = schema.get("additionalProperties") == Some(&Value::Bool(false));
-    if !is_patch {
-        fields.retain(|key, value| !is_placeholder(schema, key, value));
-    }
+    fields.retain(|key, value| {
+        let is_removed = !is_patch && is_placeholder(schema, key, value);
+        if is_removed && (value.is_number() || value.is_array()) {
+            doubtful.push(key.clone());
+        }
+        !is_removed
+    });
+    doubtful
 }
 
 /// Checks the empty arguments of a command or a form. Those come from an unset variable or an

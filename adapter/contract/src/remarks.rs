@@ -18,6 +18,8 @@ pub(crate) struct Remarks {
     ignored_count: usize,
     /// Texts that had terminal codes.
     cleaned: Vec<String>,
+    /// Fields whose invalid `0` or `[""]` was taken for a placeholder.
+    omitted: Vec<String>,
 }
 
 impl Remarks {
@@ -38,11 +40,19 @@ impl Remarks {
         }
     }
 
+    /// Notes a field whose value counts as omitted.
+    pub(crate) fn omitted(&mut self, path: String) {
+        if self.omitted.len() < SHOWN_MAX {
+            self.omitted.push(path);
+        }
+    }
+
     /// Adds the remarks about a part.
     pub(crate) fn append(&mut self, mut part: Self) {
         self.ignored.append(&mut part.ignored);
         self.ignored_count = self.ignored_count.saturating_add(part.ignored_count);
         self.cleaned.append(&mut part.cleaned);
+        self.omitted.append(&mut part.omitted);
     }
 
     /// Returns the fields that were ignored, in words.
@@ -63,7 +73,11 @@ impl Remarks {
             let fields = self.cleaned.join(", ");
             format!("Colours and other terminal codes were removed from {fields}.")
         });
-        let all: Vec<String> = ignored.into_iter().chain(cleaned).collect();
+        let omitted = (!self.omitted.is_empty()).then(|| {
+            let fields = self.omitted.join(", ");
+            format!("Taken as not given, because 0 or [\"\"] is no valid value there: {fields}.")
+        });
+        let all: Vec<String> = ignored.into_iter().chain(cleaned).chain(omitted).collect();
         (!all.is_empty()).then(|| all.join(" "))
     }
 }

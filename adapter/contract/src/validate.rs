@@ -299,7 +299,9 @@ impl Checker {
             }
         }
         if self.kind == ValueKind::Arguments {
-            placeholders::remove(schema, fields);
+            for key in placeholders::remove(schema, fields) {
+                self.remarks.omitted(path_of(&key));
+            }
         }
         for (key, schema) in known {
             match fields.get_mut(key) {

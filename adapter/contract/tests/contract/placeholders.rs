@@ -4,6 +4,7 @@ use std::collections::BTreeSet;
 
 use nexus_contract::board::Board;
 use nexus_contract::mail::Read;
+use nexus_contract::tasks::CreateTask;
 use nexus_contract::testing::{self, Requirement};
 use nexus_contract::{catalog, placeholders, validate};
 use serde_json::{Value, json};
@@ -88,6 +89,15 @@ fn zero_and_a_list_of_an_empty_text_count_as_omitted_only_where_they_are_invalid
 
     assert!(placeholders::refuse::<Board>(&json!({"action": "edit", "needs": [""]})).is_err());
     assert!(placeholders::refuse::<Read>(&json!({"count": 0})).is_err());
+}
+
+#[test]
+fn result_names_a_number_or_a_list_that_counted_as_omitted() {
+    let note = |arguments| validate::input::<CreateTask>(arguments).unwrap().note;
+    let doubtful = note(json!({"title": "Add a cart", "max_tokens": 0, "depends_on": [""]}));
+    let doubtful = doubtful.unwrap();
+    assert!(doubtful.contains("max_tokens") && doubtful.contains("depends_on"), "{doubtful}");
+    assert_eq!(note(json!({"title": "Add a cart", "description": ""})), None);
 }
 
 #[test]
