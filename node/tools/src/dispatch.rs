@@ -143,7 +143,9 @@ impl Tools {
         if let Some(bearer) = bearer {
             Box::pin(token_rules::check(&self.context, bearer, &call, &request.args)).await?;
         }
-        let admission = instances::admit(&self.context, &call, peer_name, request.from_mcp_client);
+        let wants_news =
+            request.from_mcp_client || rooms::asks_to_be_woken(spec.name, &request.args);
+        let admission = instances::admit(&self.context, &call, peer_name, wants_news);
         call.is_from_instance_peer = Box::pin(admission).await?;
         call.confirmation = instances::confirms_itself(&call).then_some(Confirmation::Missing);
         let peer = if call.is_from_instance_peer { call.known_caller() } else { None };

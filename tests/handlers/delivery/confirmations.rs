@@ -245,6 +245,19 @@ async fn wait_reminds_of_a_room_until_its_posts_are_read() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
+async fn program_whose_first_call_joins_a_room_is_woken() {
+    let node = Node::bootstrap("desk").await;
+    let reader = instance("bot");
+    let writer = codex("writer");
+    call(&node, &reader, "room", json!({"action": "join", "name": "dev", "wake": true})).await;
+    call(&node, &writer, "room", json!({"action": "join", "name": "dev"})).await;
+    call(&node, &writer, "send_message", json!({"meetingId": "dev", "message": "Hello."})).await;
+
+    let note = text(&call(&node, &reader, "read", json!({"waitSeconds": 20})).await["note"]);
+    assert!(note.contains("1 new message"), "{note}");
+}
+
+#[tokio::test(flavor = "multi_thread")]
 async fn answer_names_the_id_under_which_its_question_was_queued() {
     let [leader, follower, _third] = three_voters(["desk", "lap", "mini"]).await;
     let billing = bot(&leader, "billing").await;

@@ -56,7 +56,7 @@ pub(crate) async fn admit(
     context: &Context,
     call: &Call<'_>,
     name: Option<String>,
-    is_from_mcp_client: bool,
+    wants_news: bool,
 ) -> Result<bool, ApiError> {
     let CallerState::Known(caller) = &call.caller else { return Ok(false) };
     if caller.client != Client::Instance {
@@ -66,7 +66,7 @@ pub(crate) async fn admit(
     let is_needed = PEER_TOOLS.contains(&call.tool);
     let row = context.cluster.read_local(|view| caller_row(view, &caller.id));
     let peer = row.map_err(errors::read_failed)?.filter(|row| row.is_peer());
-    if !is_needed && !is_from_mcp_client {
+    if !is_needed && !wants_news {
         return Ok(peer.is_some());
     }
 

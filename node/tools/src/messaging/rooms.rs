@@ -1,7 +1,8 @@
 //! The `room` tool, for named rooms. The chat tools post and read their messages.
 
-use nexus_contract::rooms::{Action, RoomView, RoomsInput, RoomsOutput};
-use nexus_contract::spelling;
+use nexus_contract::rooms::{Action, RoomView, Rooms, RoomsInput, RoomsOutput};
+use nexus_contract::validate::{self, Checked};
+use nexus_contract::{Tool as _, spelling};
 use nexus_domain::command::meetings::Mode;
 use nexus_domain::command::{Room, RoomCommand};
 use nexus_domain::rooms::{self, gates, mentions};
@@ -9,6 +10,7 @@ use nexus_domain::{Command, Fault, MeetingCommand, Read, chat};
 use nexus_node_core::caller::participant;
 use nexus_node_core::{Call, Context, ToolResult};
 use nexus_raft::Committed;
+use serde_json::Value;
 
 use super::chat::room_of;
 use super::waiting::Wakeup;
@@ -55,6 +57,15 @@ pub(crate) async fn room(context: &Context, call: &Call<'_>, input: RoomsInput) 
             Ok(Ok(RoomsOutput { message, rooms }))
         })
         .await
+}
+
+/// Returns whether a call is a valid request to be woken by the posts of a room.
+pub(crate) fn asks_to_be_woken(tool: &str, arguments: &Value) -> bool {
+    tool == Rooms::NAME
+        && validate::input::<Rooms>(arguments.clone()).is_ok_and(|Checked { input, .. }| {
+            let name = normalize_name(&input.name.unwrap_or_default());
+            input.action == Action::Join && input.wake && rooms::is_named(&name)
+        })
 }
 
 /// Normalizes a room name to its id. Meeting ids begin with a digit, and are unchanged.
