@@ -86,7 +86,7 @@ enum Verb {
     },
     /// Run the MCP server for one agent, on stdin and stdout
     Mcp {
-        /// Id of this agent [default: derived from the host, the working directory and the client]
+        /// Id of this agent [default: one that all clients of the token share]
         #[arg(long, value_name = "ID")]
         id: Option<String>,
         /// The tool set to serve: all, or core for messages and tasks [default: all]

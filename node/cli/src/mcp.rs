@@ -14,8 +14,8 @@ use crate::{Exit, Failure, LocalArgs};
 /// Arguments of `nexus mcp`.
 #[derive(Debug, clap::Args)]
 pub struct McpArgs {
-    /// Id of this agent [env: `NEXUS_INSTANCE_ID`] [default: derived from the host, the working
-    /// directory and the client]
+    /// Id of this agent [env: `NEXUS_INSTANCE_ID`] [default: derived from the working directory and
+    /// the client]
     #[arg(long, value_name = "ID", value_parser = value::instance_id)]
     id: Option<String>,
     /// The tool set to serve: all, or core for messages and tasks [default: core in the worktree of
