@@ -558,11 +558,18 @@ pub(crate) fn to_messages(
 /// name has gone to another agent. A later session in the author's terminal is the same agent.
 fn author_address(view: &View<'_>, author: &str, old_name: String) -> Result<String, Fault> {
     let row = caller_row(view, author)?;
+    let terminal = row.as_ref().map_or(author, |row| row.terminal());
+    // A late report of its status can rename a session that was replaced, as in `billing#2`.
+    if let Some(holder) = conversations::by_address(view, &old_name)?
+        && holder.terminal() == terminal
+    {
+        return conversations::shown_address(view, &holder);
+    }
+
     let name = match &row {
         Some(row) => conversations::shown_address(view, row)?,
         None => old_name,
     };
-    let terminal = row.as_ref().map_or(author, |row| row.terminal());
     match conversations::by_address(view, &name)? {
         Some(holder) if holder.id == author => Ok(name),
         Some(holder) if holder.terminal() == terminal => {
