@@ -97,7 +97,7 @@ fn result_names_a_number_or_a_list_that_counted_as_omitted() {
     let doubtful = note(json!({"title": "Add a cart", "max_tokens": 0, "depends_on": [""]}));
     let doubtful = doubtful.unwrap();
     assert!(doubtful.contains("max_tokens") && doubtful.contains("depends_on"), "{doubtful}");
-    assert_eq!(note(json!({"title": "Add a cart", "description": ""})), None);
+    assert_eq!(note(json!({"title": "Add a cart", "text": ""})), None);
 }
 
 #[test]
