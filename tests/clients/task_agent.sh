@@ -14,6 +14,7 @@
 #   $answer           the final answer, which it may set
 #   $ending           the text after an answer that names no outcome, which it may set
 #   tool COMMAND...   runs a command as a tool call, after which the node makes a checkpoint
+#   spend N           uses N tokens; with `unsaved`, they are only in the output, not in the session
 #   signal NAME       tells the test something
 #   await NAME        blocks until the test sends this signal
 #   usage_limit S     fails with a usage limit that ends in S seconds
@@ -104,6 +105,13 @@ tool() {
   emit '"type":"assistant","message":{"content":[{"type":"tool_use","name":"Write"}]}'
   "$@" >&2 </dev/null
   emit '"type":"user","message":{"content":[{"type":"tool_result","content":""}]}'
+}
+
+spend() {
+  usage="\"usage\":{\"input_tokens\":$1,\"output_tokens\":0}"
+  emit "\"type\":\"stream_event\",\"event\":{\"type\":\"message_start\",\"message\":{$usage}}"
+  [ "${2:-}" = unsaved ] && return
+  remember "\"type\":\"assistant\",\"message\":{\"id\":\"m$$-$1\",\"content\":[],$usage}"
 }
 
 signal() {

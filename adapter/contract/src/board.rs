@@ -163,10 +163,13 @@ pub struct Work {
     /// The tokens used, as far as the agents reported them.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub tokens: Option<u64>,
+    /// True if an ended attempt of the task or of a subtask may have used more.
+    #[serde(default, skip_serializing_if = "is_false")]
+    pub tokens_incomplete: bool,
     /// The token budget, after which a person is asked.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub max_tokens: Option<u64>,
-    /// The total duration of the finished assignments.
+    /// The duration of its agents' turns, as `nexus usage` counts it.
     pub seconds: u64,
 }
 

@@ -155,7 +155,7 @@ pub struct SavedChange {
 pub struct Summary {
     /// The start of the period (RFC 3339); `None` on the first visit.
     pub since: Option<String>,
-    /// The number of tasks that were done.
+    /// The number of tasks that were done, and still are.
     pub finished: u64,
     /// The latest of those tasks, newest first.
     pub tasks: Vec<FinishedTask>,
@@ -165,7 +165,10 @@ pub struct Summary {
     pub waiting: usize,
     /// The uncached input tokens and the output tokens that the agents of tasks reported.
     pub tokens: u64,
-    /// The total duration of the assignments that ended.
+    /// True if they may have used more.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub tokens_incomplete: bool,
+    /// The duration of their turns.
     pub duration_ms: u64,
     /// The latest moves of tasks away from absent machines, newest first.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]

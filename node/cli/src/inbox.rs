@@ -187,7 +187,8 @@ fn summary_lines(summary: &Summary, waiting: usize) -> Vec<String> {
     let mut facts = vec![format!("{finished} finished")];
     facts.extend((*failed > 0).then(|| format!("{failed} failed")));
     facts.push(format!("{waiting} waiting for you"));
-    facts.extend((*tokens > 0).then(|| format!("{tokens} tokens")));
+    let at_least = if summary.tokens_incomplete { "at least " } else { "" };
+    facts.extend((*tokens > 0).then(|| format!("{at_least}{tokens} tokens")));
     facts.extend((*duration_ms >= 1_000).then(|| format!("{} of work", clock_time(*duration_ms))));
     let mut lines = vec![format!("{period}: {}", facts.join(", "))];
     lines.extend(tasks.iter().map(|task| format!("  Finished #{} {}", task.id, task.title)));

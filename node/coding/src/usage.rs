@@ -6,6 +6,7 @@
 
 use std::cmp::Reverse;
 use std::collections::BTreeMap;
+use std::ops::Range;
 use std::sync::Arc;
 
 use jiff::civil::Date;
@@ -13,7 +14,8 @@ use jiff::tz::TimeZone;
 use nexus_agents::sessions::RemotePeriods;
 use nexus_contract::ApiError;
 use nexus_contract::usage::{Cost, DAYS_MAX, Grouping, UNKNOWN_MODEL, UsageReport, UsageRow};
-use nexus_domain::{Epoch, Fault, Read, agents, tasks};
+use nexus_domain::tasks::{self, Used};
+use nexus_domain::{Fault, Read, agents};
 use nexus_node_core::Context;
 use nexus_rt::boxed;
 
@@ -55,20 +57,36 @@ impl Usage {
     /// including usage before a move. Returns `None` if its files record no tokens.
     #[boxed]
     pub async fn tokens_since(&self, conversation: &str, from_millis: u64) -> Option<u64> {
+        self.used_in(conversation, from_millis..u64::MAX).await.tokens
+    }
+
+    /// Returns a local agent's tokens and time in a period, counted as in [`Self::tokens_since`].
+    pub(crate) async fn used_in(&self, conversation: &str, period: Range<u64>) -> Used {
         let periods = self.periods_before_failover(conversation);
-        let spent =
-            self.store.read(move |all, _| all.answers_since(from_millis, &periods)).await.ok()?;
+        let from = period.start;
+        let Ok(spent) = self.store.read(move |all, _| all.answers_since(from, &periods)).await
+        else {
+            return Used::default();
+        };
         let own = spent.iter().flat_map(|((agent, id), answers)| {
             let agent_ids = self.context.presence.session_history(&session_key(*agent, id));
             answers.iter().filter(move |answer| agent_ids.at(answer.at) == conversation)
         });
-        let cost = total_cost(own.map(|answer| answer.cost));
-        if cost.usage.is_some() || cost.incomplete {
-            return cost.tokens();
-        }
-        let (agent, id) = parse_session_key(&self.store.resolve_agent_id(conversation.to_owned()))?;
-        let earlier = self.store.model_responses(agent, &id).await.ok()?;
-        earlier.iter().any(|answer| answer.cost.usage.is_some()).then_some(0)
+        let cost = total_cost(own.filter(|it| it.at < period.end).map(|answer| answer.cost));
+        let tokens = if cost.usage.is_some() || cost.incomplete {
+            cost.tokens()
+        } else {
+            self.records_tokens(conversation).await.then_some(0)
+        };
+        Used { tokens, millis: cost.duration_ms }
+    }
+
+    /// Returns whether an agent's session has the tokens of any answer.
+    async fn records_tokens(&self, conversation: &str) -> bool {
+        let session = parse_session_key(&self.store.resolve_agent_id(conversation.to_owned()));
+        let Some((agent, id)) = session else { return false };
+        let answers = self.store.model_responses(agent, &id).await;
+        answers.is_ok_and(|all| all.iter().any(|answer| answer.cost.usage.is_some()))
     }
 
     /// Returns the periods in which a session worked on its task elsewhere, unless a person moved
@@ -220,31 +238,18 @@ fn period_start(now: u64, days: u32, zone: &TimeZone) -> Option<u64> {
     zone.to_timestamp(first.into()).ok()?.as_millisecond().try_into().ok()
 }
 
-/// All stages of the board.
-const STAGES: [tasks::Stage; 9] = [
-    tasks::Stage::Escalated,
-    tasks::Stage::Unconfirmed,
-    tasks::Stage::Review,
-    tasks::Stage::Merging,
-    tasks::Stage::InProgress,
-    tasks::Stage::Ready,
-    tasks::Stage::Waiting,
-    tasks::Stage::Done,
-    tasks::Stage::Cancelled,
-];
-
-/// Returns the costs of the tasks that were worked on since a time.
-pub(crate) fn task_costs(state: &dyn Read, from: u64) -> Result<Vec<UsageRow>, Fault> {
+/// Returns the costs of the tasks that agents have worked on since a time.
+fn task_costs(state: &dyn Read, from: u64) -> Result<Vec<UsageRow>, Fault> {
     let mut rows = Vec::new();
-    for task in STAGES.into_iter().flat_map(|stage| tasks::in_stage(state, stage)) {
-        let tasks::Task { id, title, workflow: work, updated_at, .. } = task?;
-        let Some(work) = work.filter(|work| work.epoch > Epoch(0) && updated_at >= from) else {
-            continue;
-        };
+    for tasks::Task { id, title, workflow, .. } in tasks::worked_on_since(state, from)? {
+        let work = workflow.unwrap_or_default();
         let sum = work.tokens();
-        let duration_ms = Some(work.worked_ticks).filter(|ticks| *ticks > 0);
-        let cost = Cost { usage: None, sum, duration_ms, incomplete: sum.is_none() };
-        rows.push(UsageRow { name: id.to_string(), title: title.unwrap_or_default(), cost });
+        let incomplete = work.is_cost_incomplete();
+        if sum.is_some() || incomplete {
+            let duration_ms = Some(work.worked_millis()).filter(|millis| *millis > 0);
+            let cost = Cost { usage: None, sum, duration_ms, incomplete };
+            rows.push(UsageRow { name: id.to_string(), title: title.unwrap_or_default(), cost });
+        }
     }
     Ok(rows)
 }

@@ -6,7 +6,7 @@
 //! Beside them, `cleanup` removes the folders of finished tasks, `pauses` waits out usage limits,
 //! `other_agents` tells the log which agents this machine has, and `health` which of
 //! them are broken. `first_reviews` runs a repository's first reviewer, and `follow_ups` resumes
-//! a task whose workspace a person works in.
+//! a task whose workspace a person works in. `costs` counts the tokens and the time of attempts.
 
 mod agent_runs;
 mod agent_trials;
@@ -16,6 +16,7 @@ mod attempt;
 mod awake;
 mod checkpoints;
 mod cleanup;
+mod costs;
 mod dependencies;
 mod ending;
 mod first_reviews;
@@ -124,6 +125,7 @@ impl Worker {
             tokio::join!(
                 Box::pin(self.follow_assignments()),
                 Box::pin(self.cleanup.run()),
+                Box::pin(self.assignments.costs.report_ended()),
                 Box::pin(self.follow_ups.run()),
                 Box::pin(self.first_reviews.run()),
                 Box::pin(self.pauses.end_on_time()),
@@ -161,13 +163,13 @@ impl Worker {
     #[boxed]
     pub async fn report_cost(&self, task: TaskId) {
         let Some(assignment) = self.assignment(task) else { return };
-        let tokens = self
-            .assignments
-            .tokens_used(&assignment, assignment.workflow.owner.as_deref().unwrap_or_default())
-            .await;
+        let owner = assignment.workflow.owner.as_deref().unwrap_or_default();
+        let used = self.assignments.costs.so_far(&assignment, owner).await;
         // If this write fails, the caller's next write fails too and reports the error.
-        if tokens > assignment.workflow.latest_tokens {
-            self.assignments.report(&assignment, tokens, Observation::Cost).await.ok();
+        if used.tokens > assignment.workflow.latest_tokens
+            || used.millis > Some(assignment.workflow.latest_millis)
+        {
+            self.assignments.report(&assignment, Some(used), Observation::Cost).await.ok();
         }
         self.settings.check_daily_limit().await;
     }

@@ -350,7 +350,7 @@ fn task_item(task: &Task, person: &str) -> Option<Item> {
         let budget =
             if task.plan.iter().any(|plan| plan.over_budget) { work.max_tokens } else { None };
         let budget = budget.map(|tokens| format!(" {tokens}")).unwrap_or_default();
-        format!("{} {} {commit}{budget}", work.epoch, work.seconds)
+        format!("{} {commit}{budget}", work.epoch)
     });
     let key = key(prefix, &format!("{}-{}", task.id, hash(&round.unwrap_or_default())));
     let owner = work.and_then(|work| work.owner.as_ref()).filter(|owner| owner.id != person);

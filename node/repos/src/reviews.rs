@@ -77,7 +77,7 @@ impl Job {
     async fn report(&self, cluster: &Cluster, report: Report) -> Result<(), RepoError> {
         let task = self.task;
         let epoch = self.epoch;
-        propose(cluster, RepoCommand::Report { task, epoch, tokens: None, report }).await
+        propose(cluster, RepoCommand::Report { task, epoch, tokens: None, millis: None, report }).await
     }
 }
 

@@ -6,12 +6,10 @@ use std::collections::BTreeSet;
 
 use maud::{Markup, html};
 use nexus_contract::ApiError;
-use nexus_contract::board::Situation;
+use nexus_domain::endings::{self, Ending, Since};
 use nexus_domain::events::{self, EventRow};
-use nexus_domain::{Fault, Read, TaskId, tasks};
+use nexus_domain::{Fault, Read};
 use nexus_node_format::time;
-use nexus_node_tools::work::tasks::BoardView;
-use nexus_node_tools::work::tasks::standing::Standing;
 pub(crate) use sentences::Entry;
 use sentences::Topic;
 
@@ -83,40 +81,35 @@ impl Period {
 
 /// The counts of a period.
 #[derive(Debug, Default)]
-pub(crate) struct Summary {
+struct Summary {
     /// The tasks that were merged or otherwise finished, and not reopened.
-    pub(crate) done: usize,
+    done: usize,
     failed_checks: usize,
     machines_left: usize,
 }
 
 impl Summary {
     /// Counts from a time on. It reads at most the 10,000 events that are kept.
-    pub(crate) fn load(state: &BoardView<'_>, since: u64) -> Result<Self, Fault> {
-        let mut done = BTreeSet::new();
+    fn load(state: &dyn Read, since: u64) -> Result<Self, Fault> {
         let mut left = BTreeSet::new();
         let mut failed_checks = 0;
         for row in events_since(state, since) {
             let (_, EventRow { action, target, .. }) = row?;
-            if DONE.contains(&action.as_str()) {
-                done.extend(target.and_then(|id| id.parse::<TaskId>().ok()));
-            } else if LEFT.contains(&action.as_str()) {
+            if LEFT.contains(&action.as_str()) {
                 left.insert(target);
             } else if action == CHECK_FAILED {
                 failed_checks += 1;
             }
         }
-        let mut still_done = 0;
-        for id in done {
-            let is_done = match tasks::task(state, id)? {
-                Some(task) => Standing::of(state, &task)?.situation == Situation::Done,
-                // A finished task may have been deleted since.
-                None => true,
-            };
-            still_done += usize::from(is_done);
-        }
-        Ok(Self { done: still_done, failed_checks, machines_left: left.len() })
+        let done = done_since(state, since)?;
+        Ok(Self { done, failed_checks, machines_left: left.len() })
     }
+}
+
+/// Counts the tasks that were finished from a time on, as the Inbox does.
+pub(crate) fn done_since(state: &dyn Read, since: u64) -> Result<usize, Fault> {
+    let count = endings::count(state, Ending::Done, Since::time(since))?;
+    Ok(usize::try_from(count).unwrap_or(usize::MAX))
 }
 
 /// Returns the events from a time on with their numbers, newest first.
@@ -168,7 +161,7 @@ pub(crate) async fn view(visit: &Visit<'_>) -> Result<View, ApiError> {
         .read(|state| {
             let board = visit.board(state);
             let waiting = WaitingCards::count(&board)?;
-            Ok((Summary::load(&board, since)?, waiting, load_feed(state, address, since)?))
+            Ok((Summary::load(state, since)?, waiting, load_feed(state, address, since)?))
         })
         .await?;
     let has_more = entries.len() > PAGE;

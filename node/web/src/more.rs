@@ -16,7 +16,7 @@ pub(crate) async fn view(visit: &Visit<'_>) -> Result<View, ApiError> {
     let since = activity::Period::Day.start(visit);
     let counts = visit.read(|state| {
         let added = repos::all(state)?.iter().filter(|repo| repo.target.is_some()).count();
-        let done = activity::Summary::load(&visit.board(state), since)?.done;
+        let done = activity::done_since(state, since)?;
         Ok((done, projects::Listing::load(state, "")?.rows.len(), added))
     });
     let (done, projects, repositories) = counts.await?;

@@ -131,9 +131,7 @@ fn cells(cost: &Cost, per: Grouping) -> Markup {
         ]
     };
     let time = cost.duration_ms.map(|millis| duration(millis / 1_000));
-    let count = |count: u64| {
-        if cost.incomplete { strings::at_least(grouped(count)) } else { grouped(count) }
-    };
+    let count = |count: u64| tokens(count, cost.incomplete);
     html! {
         @for cell in counts.into_iter().map(|it| it.map(count)).chain([time]) {
             td.number {
@@ -141,6 +139,11 @@ fn cells(cost: &Cost, per: Grouping) -> Markup {
             }
         }
     }
+}
+
+/// Formats a number of tokens, and marks it if more may have been used.
+pub(crate) fn tokens(count: u64, is_incomplete: bool) -> String {
+    if is_incomplete { strings::at_least(grouped(count)) } else { grouped(count) }
 }
 
 fn heading(per: Grouping) -> &'static str {

@@ -127,7 +127,7 @@ pub use conversation::{
 pub use kernel::{clock, codec, digest, due, names, requests, store, tally};
 pub use protocol::{command, entry, event, labels, limits, problem, rejection, reply};
 pub use work::{
-    agents, audit, consent, notifications, pauses, principles, repos, retention, saved_entries,
+    agents, audit, consent, endings, notifications, pauses, principles, repos, retention, saved_entries,
     senders, tasks, visits,
 };
 

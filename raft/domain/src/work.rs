@@ -5,6 +5,7 @@ pub mod agents;
 pub mod audit;
 pub(crate) mod bus_commands;
 pub mod consent;
+pub mod endings;
 pub(crate) mod meeting_views;
 pub mod notifications;
 pub mod pauses;

@@ -154,7 +154,7 @@ fn merge_report(
         let tip = Stored { commit: last, copies: copies(args)? };
         Report::Passed(Box::new(Batch { onto, candidates, tip, check }))
     };
-    Ok(RepoCommand::Report { task: recipient, epoch, tokens: None, report })
+    Ok(RepoCommand::Report { task: recipient, epoch, tokens: None, millis: None, report })
 }
 
 fn verdict(args: &mut ArgumentConsumer<'_>) -> Result<Verdict> {

@@ -30,6 +30,7 @@ pub(super) fn query(
             let person = id_of(state, &words(args))?;
             let summary = visits::summary(state, &person, clock::clock(state)?.at)?;
             lines.push(format!("{:?}", summary.work));
+            lines.extend(summary.is_cost_incomplete.then(|| "or more tokens".to_owned()));
         }
         "step-details" => {
             for step in tasks::steps(state, position(args, "task")?) {

@@ -135,8 +135,9 @@ fn card(state: &MemoryStore, id: TaskId) -> Result<String> {
     let Some(work) = tasks::task(state, id)?.and_then(|task| task.workflow) else {
         return Ok(format!("{id} is not on the board"));
     };
+    let at_least = if work.is_cost_incomplete() { "+" } else { "" };
     let parts = [
-        ("tokens", work.tokens().map(|tokens| tokens.to_string())),
+        ("tokens", work.tokens().map(|tokens| format!("{tokens}{at_least}"))),
         ("owner", work.owner),
         ("started", work.started.map(|it| format!("{}/{}", it.node, it.project))),
         ("reviewer", work.reviewer),

@@ -13,6 +13,7 @@ mod checks;
 mod colleagues;
 mod consent_gate;
 mod copies;
+mod costs;
 mod endings;
 mod failover;
 mod faults;

@@ -20,8 +20,11 @@ pub(super) fn note(task: &Task) -> Option<String> {
 }
 
 /// Returns the tokens of a task together with its subtasks.
-pub(super) fn tokens(task: &Task) -> Option<u64> {
-    task.plan.as_ref().and_then(|plan| plan.tokens).or_else(|| task.board.as_ref()?.tokens)
+pub(super) fn tokens(task: &Task) -> Option<String> {
+    let work = task.board.as_ref();
+    let tokens = task.plan.as_ref().and_then(|plan| plan.tokens).or_else(|| work?.tokens)?;
+    let at_least = if work.is_some_and(|work| work.tokens_incomplete) { "at least " } else { "" };
+    Some(format!("{at_least}{tokens}"))
 }
 
 /// Returns the proposed plan, or a line for each subtask. Empty for a task outside any plan.

@@ -68,7 +68,7 @@ fn table(tasks: &[Task], out: &mut Out) {
 }
 
 fn row(task: &Task) -> Vec<String> {
-    let tokens = plan_summary::tokens(task).map(|tokens| tokens.to_string());
+    let tokens = plan_summary::tokens(task);
     let own = task.board.as_ref().map(|work| note(work, task.stage));
     let own = own.filter(|note| !note.is_empty());
     let notes = Vec::from_iter(plan_summary::note(task).into_iter().chain(own)).join("; ");

@@ -256,9 +256,9 @@ impl AgentRuns {
             } else if (run.seq != reported.0 || request.is_some())
                 && reported.1.elapsed() >= assignment.report_interval()
             {
-                let tokens = self.tokens_used(attempt, &run).await;
+                let used = Some(self.used(attempt, &run).await);
                 let written =
-                    self.assignments.report(assignment, tokens, Observation::Progress).await;
+                    self.assignments.report(assignment, used, Observation::Progress).await;
                 reported = (written.map_or(reported.0, |()| run.seq), Instant::now());
             }
             timeout(POLL_INTERVAL, changes.changed()).await.ok();
@@ -317,9 +317,9 @@ impl AgentRuns {
         }
     }
 
-    /// Returns the tokens that a run's session has used in this attempt.
-    pub(crate) async fn tokens_used(&self, attempt: &Attempt, run: &Run) -> Option<u64> {
-        self.assignments.tokens_used(&attempt.assignment, &agent_id(run)).await
+    /// Returns the tokens and the time that a run's agent has used in this attempt.
+    pub(crate) async fn used(&self, attempt: &Attempt, run: &Run) -> tasks::Used {
+        self.assignments.costs.so_far(&attempt.assignment, &agent_id(run)).await
     }
 
     /// Stops a run, and waits until it no longer writes to its folder.

@@ -9,15 +9,15 @@ use nexus_domain::command::board::Observation;
 use nexus_domain::command::repos::{RepoCommand, Report};
 use nexus_domain::conversations::caller_row;
 use nexus_domain::pauses::Work;
-use nexus_domain::tasks::{self, Stage, StepKind, Task, Workflow};
+use nexus_domain::tasks::{self, Stage, StepKind, Task, Used, Workflow};
 use nexus_domain::{Actor, Command, Event, Fault, Read, Rejection, people};
 use nexus_node_core::Context;
 use nexus_node_repos::RepoError;
 use nexus_raft::{Cluster, Hint, ProposeError, Request};
 use tokio::sync::broadcast::Receiver;
 
+use super::costs::Costs;
 use crate::components::Components;
-use crate::usage::Usage;
 
 /// The interval for polling a run, and the minimum interval between reads of the board.
 pub(crate) const POLL_INTERVAL: Duration = Duration::from_millis(250);
@@ -59,12 +59,13 @@ impl Assignment {
 #[derive(Debug)]
 pub(crate) struct Assignments {
     context: Context,
-    usage: Arc<Usage>,
+    /// The tokens and the time of attempts.
+    pub(crate) costs: Costs,
 }
 
 impl Assignments {
     pub(crate) fn new(components: &Components) -> Arc<Self> {
-        Arc::new(Self { context: components.context.clone(), usage: Arc::clone(&components.usage) })
+        Arc::new(Self { context: components.context.clone(), costs: Costs::new(components) })
     }
 
     /// Returns a task's assignment, if an agent works on it on this machine.
@@ -150,23 +151,25 @@ impl Assignments {
     pub(crate) async fn report(
         &self,
         assignment: &Assignment,
-        tokens: Option<u64>,
+        used: Option<Used>,
         what: Observation,
     ) -> Result<(), ProposeError> {
         let task = assignment.task.id;
         let epoch = assignment.workflow.epoch;
-        propose(&self.context.cluster, BoardCommand::Observe { task, epoch, tokens, what }).await
+        let Used { tokens, millis } = used.unwrap_or_default();
+        let command = BoardCommand::Observe { task, epoch, tokens, millis, what };
+        propose(&self.context.cluster, command).await
     }
 
     /// Reports the outcome of an assignment, and retries until the assignment has ended.
     pub(crate) async fn finish(
         &self,
         assignment: &Assignment,
-        tokens: Option<u64>,
+        used: Option<Used>,
         mut outcome: Observation,
     ) {
         while self.is_current(assignment) {
-            match self.report(assignment, tokens, outcome.clone()).await {
+            match self.report(assignment, used, outcome.clone()).await {
                 Ok(()) => return,
                 Err(ProposeError::Rejected(Rejection::Conflict { .. })) => {}
                 Err(error @ (ProposeError::Rejected(_) | ProposeError::TooLarge { .. })) => {
@@ -183,42 +186,14 @@ impl Assignments {
     pub(crate) async fn report_code(
         &self,
         assignment: &Assignment,
-        tokens: Option<u64>,
+        used: Option<Used>,
         report: Report,
     ) -> Result<(), RepoError> {
         let task = assignment.task.id;
         let epoch = assignment.workflow.epoch;
-        let command = RepoCommand::Report { task, epoch, tokens, report };
+        let Used { tokens, millis } = used.unwrap_or_default();
+        let command = RepoCommand::Report { task, epoch, tokens, millis, report };
         nexus_node_repos::propose(&self.context.cluster, command).await
-    }
-
-    /// Reports the tokens that a stopped agent has used since its last report.
-    pub(crate) async fn report_final_cost(&self, assignment: &Assignment) {
-        let found = self.context.cluster.read_local(|view| {
-            let work = tasks::task(view, assignment.task.id)?.and_then(|task| task.workflow);
-            let work = work.filter(|it| it.epoch == assignment.workflow.epoch);
-            Ok(work.and_then(|it| Some((it.owner?, it.latest_tokens))))
-        });
-        let Ok(Some((owner, reported))) = found else { return };
-        let tokens = self.tokens_used(assignment, &owner).await;
-        if tokens > reported
-            && let Err(error) = self.report(assignment, tokens, Observation::Cost).await
-        {
-            tracing::warn!(%error, "cannot report the last tokens of a task");
-        }
-    }
-
-    /// Returns the tokens that an agent has used since an assignment began.
-    pub(crate) async fn tokens_used(
-        &self,
-        assignment: &Assignment,
-        conversation: &str,
-    ) -> Option<u64> {
-        // Use ticks, because the cluster's clock may differ from this machine's.
-        let age = self.context.cluster.tick().saturating_sub(assignment.workflow.began_tick);
-        self.usage
-            .tokens_since(conversation, self.context.clock.wall_millis().saturating_sub(age))
-            .await
     }
 }
 

@@ -20,10 +20,10 @@ use std::time::Duration;
 use departure::Departure;
 use nexus_agents::repos::Workspace;
 use nexus_agents::runs::{Fence, Runs};
-use nexus_domain::command::repos::{Checkpoint, RepoCommand, Report};
+use nexus_domain::command::repos::{Checkpoint, Report};
 use nexus_domain::tasks::{self, CodeChange, Stage};
 use nexus_node_core::Context;
-use nexus_node_repos::{ConsentGate, Replicas, RepoError, hold_lease, propose};
+use nexus_node_repos::{ConsentGate, Replicas, RepoError, hold_lease};
 use nexus_rt::Timings;
 use records::{CheckpointId, Records};
 use sessions::TaskSessions;
@@ -199,14 +199,11 @@ impl Checkpoints {
         owner: Option<&str>,
         checkpoint: Checkpoint,
     ) -> Result<(), RepoError> {
-        let tokens = match owner {
-            Some(owner) => self.assignments.tokens_used(assignment, owner).await,
+        let used = match owner {
+            Some(owner) => Some(self.assignments.costs.so_far(assignment, owner).await),
             None => None,
         };
-        let task = assignment.task.id;
-        let epoch = assignment.workflow.epoch;
-        let report = Report::Checkpoint(checkpoint);
-        propose(&self.context.cluster, RepoCommand::Report { task, epoch, tokens, report }).await
+        self.assignments.report_code(assignment, used, Report::Checkpoint(checkpoint)).await
     }
 
     async fn save_regularly(

@@ -197,8 +197,13 @@ impl FollowUps {
             None => return Ok(()),
         };
         let report = Report::FollowedUp { text };
-        let command =
-            RepoCommand::Report { task: task.id, epoch: work.epoch, tokens: None, report };
+        let command = RepoCommand::Report {
+            task: task.id,
+            epoch: work.epoch,
+            tokens: None,
+            millis: None,
+            report,
+        };
         propose(&self.context.cluster, command).await
     }
 

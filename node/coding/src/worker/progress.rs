@@ -47,9 +47,9 @@ impl Progress {
             is_unreported |=
                 nexus_rt::lock(&self.used_tools).insert(key.clone(), false) == Some(true);
             if is_unreported {
-                let tokens = self.assignments.tokens_used(assignment, &owner).await;
+                let used = Some(self.assignments.costs.so_far(assignment, &owner).await);
                 let reported =
-                    self.assignments.report(assignment, tokens, Observation::Progress).await;
+                    self.assignments.report(assignment, used, Observation::Progress).await;
                 is_unreported = reported
                     .is_err_and(|error| !matches!(error, nexus_raft::ProposeError::Rejected(_)));
             }

@@ -401,10 +401,10 @@ impl RepositoryTasks {
     async fn report(
         &self,
         attempt: &Attempt,
-        tokens: Option<u64>,
+        used: Option<tasks::Used>,
         report: Report,
     ) -> Result<(), TaskError> {
-        Ok(self.assignments.report_code(&attempt.assignment, tokens, report).await?)
+        Ok(self.assignments.report_code(&attempt.assignment, used, report).await?)
     }
 }
 

@@ -9,6 +9,7 @@ use nexus_contract::agents::{Outage, Run, RunStatus};
 use nexus_domain::command::board::Observation;
 use nexus_domain::command::repos::Report;
 use nexus_domain::profiles::{self, Profile};
+use nexus_domain::tasks::Used;
 use nexus_node_core::Context;
 use nexus_node_repos::RepoError;
 use nexus_rt::{boxed, terminal};
@@ -109,7 +110,6 @@ impl TaskRunner {
         };
         if let Err(error) = result {
             Box::pin(self.report_error(&attempt, error)).await;
-            Box::pin(self.assignments.report_final_cost(&attempt.assignment)).await;
         }
     }
 
@@ -177,7 +177,7 @@ impl TaskRunner {
 
     /// Reports a run that failed or was stopped.
     async fn report_run(&self, attempt: &Attempt, run: &Run) {
-        let tokens = self.agents.tokens_used(attempt, run).await;
+        let used = Some(self.agents.used(attempt, run).await);
         let task = attempt.assignment.task.id;
         let is_unknown_outage = run.has_unknown_api_error
             && self.agents.unknown_errors.is_outage(attempt.agent(), task, run.tools > 0);
@@ -185,16 +185,16 @@ impl TaskRunner {
         let outcome = if run.status == RunStatus::Stopped {
             Observation::Failed { why: "the agent was stopped".into(), was_stopped: true }
         } else if let Some(outage) = outage {
-            return self.report_outage(attempt, run, outage, tokens).await;
+            return self.report_outage(attempt, run, outage, used).await;
         } else if let Some(error) = Box::pin(self.start_error(attempt, run)).await {
             let why = format!("{} on {} does not start: {error}", attempt.agent(), self.machine());
             let pause = || self.pauses.pause_until_reported(attempt.agent(), &error);
             self.deliver(&attempt.assignment, pause).await;
-            return self.give_back(&attempt.assignment, why, tokens).await;
+            return self.give_back(&attempt.assignment, why, used).await;
         } else {
             failure(format!("the agent failed: {}", run.error))
         };
-        self.assignments.finish(&attempt.assignment, tokens, outcome).await;
+        self.assignments.finish(&attempt.assignment, used, outcome).await;
     }
 
     /// Pauses the agent, and only then gives the task back, so that it does not return at once.
@@ -203,7 +203,7 @@ impl TaskRunner {
         attempt: &Attempt,
         run: &Run,
         outage: Outage,
-        tokens: Option<u64>,
+        used: Option<Used>,
     ) {
         let assignment = &attempt.assignment;
         let agent = attempt.agent();
@@ -220,7 +220,7 @@ impl TaskRunner {
         let why = format!("{agent} on {} {problem}: {}", self.machine(), run.error);
         let cause = if run.error.is_empty() { problem } else { run.error.as_str() };
         self.deliver(assignment, || self.pauses.pause(agent, outage, interruptions, cause)).await;
-        self.give_back(assignment, why, tokens).await;
+        self.give_back(assignment, why, used).await;
     }
 
     /// Returns the reason if a run has failed before the model's first answer, unless that keeps
@@ -253,12 +253,10 @@ impl TaskRunner {
     }
 
     /// Ends an assignment without counting a failure.
-    async fn give_back(&self, assignment: &Assignment, why: String, tokens: Option<u64>) {
+    async fn give_back(&self, assignment: &Assignment, why: String, used: Option<Used>) {
         let report = Report::Interrupted { why };
-        self.deliver(assignment, || {
-            self.assignments.report_code(assignment, tokens, report.clone())
-        })
-        .await;
+        self.deliver(assignment, || self.assignments.report_code(assignment, used, report.clone()))
+            .await;
     }
 
     /// Repeats a write until the log has answered it, or the assignment has ended.

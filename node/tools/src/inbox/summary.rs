@@ -17,7 +17,7 @@ impl Inbox {
     pub fn summary(&self, context: &Context) -> Result<Summary, ApiError> {
         let now = context.clock.wall_millis();
         let read = context.cluster.read_local(|view| visits::summary(view, &self.person, now));
-        let visits::Summary { since, work, tasks } = read.map_err(errors::read_failed)?;
+        let visits::Summary { since, work, is_cost_incomplete, tasks } = read.map_err(errors::read_failed)?;
         let recent = context.cluster.read_local(|view| failovers::since(view, since.unwrap_or(0)));
         let recent = recent.map_err(errors::read_failed)?;
         let tasks = tasks.into_iter().map(|task| FinishedTask {
@@ -31,7 +31,8 @@ impl Inbox {
             failed: work.failed,
             waiting: self.count(),
             tokens: work.tokens,
-            duration_ms: work.worked_ticks,
+            tokens_incomplete: is_cost_incomplete && work.tokens > 0,
+            duration_ms: work.worked_millis,
             failovers: recent.failovers,
             more_failovers: recent.has_more,
         })

@@ -7,6 +7,7 @@ use crate::address::link;
 use crate::reasons::stored_title;
 use crate::strings::inbox as strings;
 use crate::ui::{self, duration, grouped, lucide};
+use crate::usage::tokens;
 
 /// Renders the figures on one line, and the failovers.
 pub(super) fn figures(summary: &Summary) -> Markup {
@@ -21,7 +22,9 @@ pub(super) fn figures(summary: &Summary) -> Markup {
             dl {
                 (figure(strings::finished(), grouped(summary.finished)))
                 @if summary.failed > 0 { (figure(strings::failed(), grouped(summary.failed))) }
-                @if summary.tokens > 0 { (figure(strings::tokens(), grouped(summary.tokens))) }
+                @if summary.tokens > 0 {
+                    (figure(strings::tokens(), tokens(summary.tokens, summary.tokens_incomplete)))
+                }
                 @if seconds > 0 { (figure(strings::work_time(), duration(seconds))) }
             }
             (crate::tasks::failovers::render(&summary.failovers))

@@ -376,9 +376,10 @@ fn schedule(work: &Work) -> Markup {
 /// Renders the time and the tokens. A parent's time is left out, because it lacks the subtasks.
 fn costs(task: &Task, work: &Work) -> Markup {
     let plan = if cards::has_subtasks(task) { task.plan.as_ref() } else { None };
+    let count = |tokens| crate::usage::tokens(tokens, work.tokens_incomplete);
     let tokens = match plan {
-        Some(plan) => plan.tokens.map(|tokens| strings::with_subtasks(grouped(tokens))),
-        None => work.tokens.map(grouped),
+        Some(plan) => plan.tokens.map(|tokens| strings::with_subtasks(count(tokens))),
+        None => work.tokens.map(count),
     };
     html! {
         @if work.seconds > 0 && plan.is_none() {

@@ -127,9 +127,11 @@ fn totals(task: &Task, plan: &Plan, submitted: u32) -> String {
     let mut parts = vec![strings::done_of(plan.done, plan.total)];
     parts.extend((submitted > 0).then(|| strings::submitted_count(submitted)));
     parts.extend((plan.cancelled > 0).then(|| strings::cancelled_count(plan.cancelled)));
+    let is_incomplete = task.board.as_ref().is_some_and(|work| work.tokens_incomplete);
+    let count = |tokens| crate::usage::tokens(tokens, is_incomplete);
     parts.extend(match task.board.as_ref().and_then(|work| work.max_tokens) {
-        Some(limit) => Some(strings::tokens_of(grouped(plan.tokens.unwrap_or(0)), grouped(limit))),
-        None => plan.tokens.map(|tokens| strings::tokens(grouped(tokens))),
+        Some(limit) => Some(strings::tokens_of(count(plan.tokens.unwrap_or(0)), grouped(limit))),
+        None => plan.tokens.map(|tokens| strings::tokens(count(tokens))),
     });
     parts.join(" · ")
 }

@@ -1,5 +1,6 @@
 //! Invariants between tasks, their indexes and their timers.
 
+use alloc::collections::BTreeMap;
 use alloc::format;
 use alloc::string::String;
 use alloc::vec::Vec;
@@ -12,6 +13,7 @@ use crate::kernel::due;
 use crate::kernel::store::{Direction, Fault, Read};
 use crate::protocol::command::DueKind;
 use crate::protocol::limits;
+use crate::work::endings::{ENDING_COUNTS, ENDING_KEYS, ENDINGS, Ending, Place};
 use crate::work::tasks::tables::{
     DELETED_TASKS, TASK_KEYS, TASK_TARGETS, TASK_TEXTS, TASK_TOTALS, TASKS, TASKS_BY_STATUS,
 };
@@ -73,7 +75,32 @@ pub(super) fn check(state: &dyn Read, found: &mut Vec<String>) -> Result<(), Fau
             found.push(format!("tasks: {what} is {number} and should be {expected}"));
         }
     }
+    endings(state, found)?;
     keys(state, found)
+}
+
+fn endings(state: &dyn Read, found: &mut Vec<String>) -> Result<(), Fault> {
+    let mut counts = BTreeMap::<u8, u64>::new();
+    for row in rows!(TASKS, state) {
+        let (id, task) = row?;
+        let place = ENDING_KEYS.get(state, id)?;
+        if place.map(|place| place.ending) != Ending::of(&task).map(Ending::number) {
+            found.push(format!("task {id}: is {:?}, and indexed as {place:?}", task.stage()));
+        }
+        let Some(Place { ending, at }) = place else { continue };
+        if !ENDINGS.has(state, (ending, at, id))? {
+            found.push(format!("task {id}: is not in the index of endings"));
+        }
+        let count = counts.entry(ending).or_default();
+        *count = count.saturating_add(1);
+    }
+    let mut stored = rows!(ENDING_COUNTS, state).collect::<Result<BTreeMap<_, _>, _>>()?;
+    stored.retain(|_, count| *count > 0);
+    let all = counts.values().copied().fold(0, u64::saturating_add);
+    if stored != counts || count(state, &ENDINGS)? != all || count(state, &ENDING_KEYS)? != all {
+        found.push(format!("tasks: the endings are counted as {stored:?}, and are {counts:?}"));
+    }
+    Ok(())
 }
 
 fn assignment(work: &Workflow) -> Assignment {

@@ -261,6 +261,11 @@ pub(crate) enum TableId {
     // work/tasks
     TaskKeys = 0xb8,
     DeletedTasks = 0xb9,
+
+    // work/endings
+    Endings = 0xc0,
+    EndingKeys = 0xc1,
+    EndingCounts = 0xc2,
 }
 
 /// The large tables whose rows are never overwritten, and whose keys no single command deletes and

@@ -188,7 +188,7 @@ impl Repo {
                 decided(&result, verdict)
             }
         };
-        let command = RepoCommand::Report { task, epoch: *epoch, tokens: *tokens, report };
+        let command = RepoCommand::Report { task, epoch: *epoch, tokens: *tokens, millis: None, report };
         Ok(Some(Command::Repo(command)))
     }
 
@@ -248,5 +248,6 @@ fn forget_pull_request(store: &mut dyn Store, id: TaskId) -> Result<(), Fault> {
         code.end_change();
     }
     tasks::reindex(store, &before, &task)?;
+    crate::work::endings::append(store, &task, task.updated_at, None)?;
     TASKS.put(store, id, &task)
 }

@@ -8,12 +8,15 @@ use nexus_ids::{NodeId, TaskId};
 
 use super::{Pass, as_node, causes};
 use crate::conversation::{chat, conversations, people};
+use crate::kernel::clock;
 use crate::kernel::codec::{decode_value, encode_value};
 use crate::kernel::store::{Direction, Fault, Store};
 use crate::protocol::problem::Cause;
 use crate::work::consent::{self, Ledger};
+use crate::work::endings;
 use crate::work::tasks::tables::{STEPS, TASKS};
 use crate::work::tasks::{self, Approved, Stage, Step, StepDetail, StepKind, Task, Workflow};
+use crate::work::visits::WORK_DONE;
 
 /// The log index of changes whose own is unknown. Every answer to a request for consent is later.
 const EARLIEST_INDEX: u64 = 1;
@@ -21,6 +24,8 @@ const EARLIEST_INDEX: u64 = 1;
 pub(super) fn passes() -> Vec<Pass> {
     vec![
         Pass { range: TASKS.all(), migrate: complete_task },
+        Pass { range: TASKS.all(), migrate: index_ending },
+        Pass { range: WORK_DONE.all(), migrate: drop_latest_done },
         Pass { range: STEPS.all(), migrate: mark_hook_refusal },
     ]
 }
@@ -45,6 +50,23 @@ fn complete_task(store: &mut dyn Store, key: &[u8], value: &[u8]) -> Result<(), 
     }
     tasks::reindex(store, &before, &task)?;
     TASKS.put(store, task.id, &task)
+}
+
+/// Indexes a task that ended before version 29, whose row has only the tick of that.
+fn index_ending(store: &mut dyn Store, key: &[u8], value: &[u8]) -> Result<(), Fault> {
+    let task: Task = decode_value(key, value)?;
+    let now = clock::clock(store)?;
+    // Ticks stop while the cluster is off, and comments change the task, so both times may be late.
+    let by_tick = now.at.saturating_sub(now.tick.saturating_sub(task.finished_tick.unwrap_or(0)));
+    let code = task.workflow.as_ref().and_then(|work| work.code.as_ref());
+    let was_merged_later = code.is_some_and(|code| code.pull.is_some());
+    let at = if was_merged_later { task.updated_at } else { task.updated_at.min(by_tick) };
+    endings::insert(store, &task, at, None)
+}
+
+/// Drops the list of the tasks that were done last, which the counters had before version 29.
+fn drop_latest_done(store: &mut dyn Store, key: &[u8], value: &[u8]) -> Result<(), Fault> {
+    WORK_DONE.put(store, (), &decode_value(key, value)?)
 }
 
 /// Returns the draft of a to-do from before version 17, which names only its first and last author.

@@ -351,8 +351,8 @@ pub(crate) fn run(context: &mut Context<'_>, command: &RepoCommand) -> Result<Re
         RepoCommand::SetOrigin { repo, tip, problem } => {
             refs::set_origin(context, &repo, tip, problem)
         }
-        RepoCommand::Report { task, epoch, tokens, report } => {
-            tasks::report(context, task, epoch, tokens, &report)
+        RepoCommand::Report { task, epoch, tokens, millis, report } => {
+            tasks::report(context, task, epoch, tasks::Used { tokens, millis }, &report)
         }
         RepoCommand::Rescued { task, branch, commit } => {
             tasks::keep_rescued(context, task, branch, commit)

@@ -1,22 +1,23 @@
 //! The work that was done since a person last looked at their Inbox.
 //!
 //! One row counts the work of all tasks, and each visit stores the counters that the person saw. A
-//! summary is their difference, so it scans no tasks, and includes those that were deleted since.
+//! summary's tokens and time are their difference, and its tasks are the later ones of `endings`.
 
 use alloc::string::String;
 use alloc::vec::Vec;
 
 use minicbor::{Decode, Encode};
-use nexus_ids::TaskId;
 
 use crate::kernel::context::{CommandError, Context};
 use crate::kernel::store::{Direction, Fault, Read};
 use crate::kernel::tables::{Table, TableId};
 use crate::protocol::command::notifications::WorkTotals;
 use crate::protocol::limits::notifications::{FINISHED_LISTED_MAX, PEOPLE_MAX, VISIT_MILLIS};
+use crate::protocol::limits::team::SCAN_MAX;
 use crate::protocol::rejection::Rejection;
+use crate::work::endings::{self, Ending, Since};
 use crate::work::tasks::tables::TASKS;
-use crate::work::tasks::{Stage, Task};
+use crate::work::tasks::{self, Task, Workflow};
 
 /// The work of all tasks; one row.
 pub(crate) const WORK_DONE: Table<(), WorkDone> = Table::new(TableId::WorkDone);
@@ -28,9 +29,6 @@ pub(crate) const VISITS: Table<String, Visits> = Table::new(TableId::Visits);
 pub(crate) struct WorkDone {
     #[n(0)]
     pub(crate) totals: WorkTotals,
-    /// The tasks that were done last, newest first, each with the count of done tasks before it.
-    #[n(1)]
-    latest: Vec<(u64, TaskId)>,
 }
 
 /// A person's last two visits. The earlier one keeps the summary in place during the later one.
@@ -63,9 +61,11 @@ impl Visit {
 pub struct Summary {
     /// The time of that visit, if there was one.
     pub since: Option<u64>,
-    /// The amount of work.
+    /// The amount of work. It counts each task once, unless that was reopened or deleted since.
     pub work: WorkTotals,
-    /// The tasks that were done last and are still kept, newest first.
+    /// True if agents may have used more tokens than `work` has.
+    pub is_cost_incomplete: bool,
+    /// The tasks that were done last, newest first.
     pub tasks: Vec<Task>,
 }
 
@@ -74,16 +74,24 @@ pub struct Summary {
 /// # Errors
 /// A fault if the state cannot be read.
 pub fn summary(state: &dyn Read, person: &str, now: u64) -> Result<Summary, Fault> {
-    let WorkDone { totals, latest } = work_done(state)?;
+    let totals = work_done(state)?.totals;
     let Visits { previous, last } = VISITS.get(state, person)?.unwrap_or_default();
     let Visit { at, seen } = if last.is_ongoing(now) { previous } else { last };
-    let mut tasks = Vec::new();
-    for (_, id) in latest.into_iter().filter(|(before, _)| *before >= seen.done) {
-        let is_finished =
-            |task: &Task| task.stage() == Stage::Done && !task.has_open_pull_request();
-        tasks.extend(TASKS.get(state, id)?.filter(is_finished));
+    let start = at.unwrap_or_default();
+    let done = Since::visit(start, seen.done);
+    let work = WorkTotals {
+        done: endings::count(state, Ending::Done, done)?,
+        failed: endings::count(state, Ending::Failed, Since::visit(start, seen.failed))?,
+        ..totals.minus(seen)
+    };
+    let latest = endings::since(state, Ending::Done, done).take(FINISHED_LISTED_MAX);
+    let latest = latest.map(|id| TASKS.require(state, id?)).collect::<Result<_, _>>()?;
+
+    let mut is_cost_incomplete = work.with_unknown_tokens > 0;
+    for task in tasks::uncounted(state).take(SCAN_MAX) {
+        is_cost_incomplete |= task?.updated_at >= start;
     }
-    Ok(Summary { since: at, work: totals.minus(seen), tasks })
+    Ok(Summary { since: at, work, is_cost_incomplete, tasks: latest })
 }
 
 /// Returns the counters to record for a person who looks now. Returns `None` during a visit, and if
@@ -139,31 +147,38 @@ pub(crate) fn count(
     before: Option<&Task>,
     after: &Task,
 ) -> Result<(), Fault> {
-    let totals = |task: &Task| {
-        let is_open = task.has_open_pull_request();
-        let totals = totals_of(task);
-        WorkTotals { done: if is_open { 0 } else { totals.done }, ..totals }
-    };
-    let added = totals(after).minus(before.map(totals).unwrap_or_default());
-    if added == WorkTotals::default() {
+    let added = totals_of(after).minus(before.map(totals_of).unwrap_or_default());
+    let ending = Ending::of(after);
+    let has_changed = ending != before.and_then(Ending::of);
+    if added == WorkTotals::default() && !has_changed {
         return Ok(());
     }
-    let mut row = work_done(context.state)?;
-    if added.done > 0 {
-        row.latest.retain(|(_, id)| *id != after.id);
-        row.latest.insert(0, (row.totals.done, after.id));
-        row.latest.truncate(FINISHED_LISTED_MAX);
+
+    let totals = work_done(context.state)?.totals;
+    if has_changed {
+        let serial = match ending {
+            Some(Ending::Done) => Some(totals.done),
+            Some(Ending::Failed) => Some(totals.failed),
+            Some(Ending::Cancelled) | None => None,
+        };
+        endings::remove(context.state, after.id)?;
+        endings::append(context.state, after, context.now.at, serial)?;
     }
-    row.totals = row.totals.combine(added, u64::saturating_add);
-    WORK_DONE.put(context.state, (), &row)
+    WORK_DONE.put(
+        context.state,
+        (),
+        &WorkDone { totals: totals.combine(added, u64::saturating_add) },
+    )
 }
 
 fn totals_of(task: &Task) -> WorkTotals {
+    let work = task.workflow.as_ref();
     WorkTotals {
-        done: u64::from(task.stage() == Stage::Done),
-        failed: u64::from(task.stage() == Stage::Failed),
-        tokens: task.workflow.as_ref().and_then(|work| work.tokens()).unwrap_or(0),
-        worked_ticks: task.workflow.as_ref().map_or(0, |work| work.worked_ticks),
+        done: u64::from(Ending::of(task) == Some(Ending::Done)),
+        failed: u64::from(Ending::of(task) == Some(Ending::Failed)),
+        tokens: work.and_then(Workflow::tokens).unwrap_or(0),
+        worked_millis: work.map_or(0, Workflow::worked_millis),
+        with_unknown_tokens: u64::from(work.is_some_and(|work| work.has_unknown_tokens)),
     }
 }
 
@@ -182,7 +197,8 @@ impl WorkTotals {
             done: operation(self.done, other.done),
             failed: operation(self.failed, other.failed),
             tokens: operation(self.tokens, other.tokens),
-            worked_ticks: operation(self.worked_ticks, other.worked_ticks),
+            worked_millis: operation(self.worked_millis, other.worked_millis),
+            with_unknown_tokens: operation(self.with_unknown_tokens, other.with_unknown_tokens),
         }
     }
 }

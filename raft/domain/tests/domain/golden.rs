@@ -258,6 +258,7 @@ fn every_row_keeps_its_bytes() {
         .chain(0x80..0x85)
         .chain(0x90..0x93)
         .chain(0x9e..0xa6)
+        .chain(0xc0..0xc3)
         .chain([0x09, 0x5e, 0x98, 0x99, 0xb8, 0xb9])
         .collect();
     assert_eq!(tables, all, "every table is filled");

@@ -52,7 +52,7 @@ fn proposed(author: Sender) -> Owners {
     let subtasks = vec![Subtask { title: "Part".into(), ..Subtask::default() }];
     let what = Observation::Proposed { text: "My plan".into(), subtasks };
     let epoch = work(&owners, PARENT).epoch;
-    let observe = BoardCommand::Observe { task: PARENT, epoch, tokens: None, what };
+    let observe = BoardCommand::Observe { task: PARENT, epoch, tokens: None, millis: None, what };
     run(&mut owners, ALPHA, Command::Board(observe));
     owners
 }

@@ -49,6 +49,31 @@ fn summary_stays_during_a_visit_and_the_next_one_has_all_unseen_work() {
 }
 
 #[test]
+fn reopened_task_counts_once_and_only_while_it_is_done() {
+    let mut owners = Owners::start();
+    let first = finish_task(&mut owners);
+    let second = finish_task(&mut owners);
+    let seen = visits::to_record(&owners.store, ANNA.1, 0).unwrap().unwrap();
+    owners.run(ALPHA, visit(ANNA.1, seen));
+
+    let reopen = BoardCommand::Move {
+        task: first,
+        epoch: None,
+        text: "it does not sum".into(),
+        what: Move::Reopen,
+    };
+    owners.run(ANNA, Command::Board(reopen));
+    assert_eq!(finished(&owners, BEN.1, u64::MAX), (1, vec![second]));
+    assert_eq!(finished(&owners, ANNA.1, u64::MAX), (0, vec![]));
+
+    let evidence = Evidence { output: "13 pass".into(), diff: "+b".into(), ..Evidence::default() };
+    owners.run(WORKER, step(first, Move::Submit(evidence)));
+    owners.run(ANNA, step(first, Move::Accept));
+    assert_eq!(finished(&owners, BEN.1, u64::MAX), (2, vec![first, second]));
+    assert_eq!(finished(&owners, ANNA.1, u64::MAX), (1, vec![first]));
+}
+
+#[test]
 fn visits_are_validated_and_bounded() {
     let mut owners = Owners::start();
     let none = WorkTotals::default();

@@ -121,9 +121,9 @@ impl RepositoryTasks {
             match self.read_ending(attempt, &run)? {
                 PlanEnding::Plan(Proposal { comment, subtasks }) => {
                     let text = prompt::shortened(&comment, team::OUTPUT_CHARS_MAX);
-                    let tokens = self.tokens_used(attempt).await;
+                    let used = self.used(attempt).await;
                     let proposed = Observation::Proposed { text, subtasks };
-                    Box::pin(self.assignments.finish(&attempt.assignment, tokens, proposed)).await;
+                    Box::pin(self.assignments.finish(&attempt.assignment, used, proposed)).await;
                     return Ok(());
                 }
                 PlanEnding::Words(outcome) => {
@@ -132,9 +132,9 @@ impl RepositoryTasks {
                 }
                 PlanEnding::Invalid(why) => {
                     // This ends the assignment at its budget. The next report repeats a lost one.
-                    let tokens = self.tokens_used(attempt).await;
+                    let used = self.used(attempt).await;
                     let what = Observation::Progress;
-                    self.assignments.report(&attempt.assignment, tokens, what).await.ok();
+                    self.assignments.report(&attempt.assignment, used, what).await.ok();
                     if corrections == CORRECTIONS_MAX {
                         let why = format!("the agent proposed no valid plan: {why}");
                         return Err(TaskError::Permanent(why));

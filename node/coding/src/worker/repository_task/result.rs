@@ -7,7 +7,7 @@ use nexus_agents::sandbox::Additions;
 use nexus_domain::command::landing::Change;
 use nexus_domain::command::repos::{Check, Report, Submission};
 use nexus_domain::limits::team;
-use nexus_domain::tasks::{Outcome, Remarks, Shortfall};
+use nexus_domain::tasks::{Outcome, Remarks, Shortfall, Used};
 use nexus_domain::{CommitId, RepoId};
 use nexus_node_repos::{Answer, blocking, is_configuring, refused_hosts_note, without_references};
 
@@ -62,8 +62,8 @@ impl RepositoryTasks {
         }
         if stated.is_some() && self.agents.may_wait(attempt, ending)? {
             let report = Report::AwaitsAnswer { text: ending.words.clone() };
-            let tokens = self.tokens_used(attempt).await;
-            return steps.run(attempt, || self.report(attempt, tokens, report.clone())).await;
+            let used = self.used(attempt).await;
+            return steps.run(attempt, || self.report(attempt, used, report.clone())).await;
         }
         if let Some(outcome) = stated {
             let pause = || self.repos.checks.pause_if_setup_is_broken(repo).err_into().boxed();
@@ -108,9 +108,9 @@ impl RepositoryTasks {
                 } else {
                     why.into()
                 };
-                let tokens = self.tokens_used(attempt).await;
+                let used = self.used(attempt).await;
                 let report = Report::NotCommitted { why };
-                return steps.run(attempt, || self.report(attempt, tokens, report.clone())).await;
+                return steps.run(attempt, || self.report(attempt, used, report.clone())).await;
             }
         };
         steps.run(attempt, || self.save(attempt, repo)).await?;
@@ -155,8 +155,8 @@ impl RepositoryTasks {
     ) -> Result<(), TaskError> {
         let report =
             Report::NotCommitted { why: prompt::refusal_with_answer(why, &ending.words).into() };
-        let tokens = self.tokens_used(attempt).await;
-        self.steps.run(attempt, || self.report(attempt, tokens, report.clone())).await
+        let used = self.used(attempt).await;
+        self.steps.run(attempt, || self.report(attempt, used, report.clone())).await
     }
 
     /// Returns the reason to give a task back, once, if all its work is outside the commit.
@@ -333,8 +333,8 @@ impl RepositoryTasks {
             remarks: Some(remarks),
             change,
         };
-        let tokens = self.tokens_used(attempt).await;
-        self.report(attempt, tokens, Report::Submitted(Box::new(submission))).await
+        let used = self.used(attempt).await;
+        self.report(attempt, used, Report::Submitted(Box::new(submission))).await
     }
 
     async fn remarks(
@@ -402,8 +402,8 @@ impl RepositoryTasks {
         Ok(Remarks { outcome: judged.outcome, warnings, refused_hosts, shortfall, has_replies })
     }
 
-    pub(super) async fn tokens_used(&self, attempt: &Attempt) -> Option<u64> {
+    pub(super) async fn used(&self, attempt: &Attempt) -> Option<Used> {
         let owner = self.assignments.reload(&attempt.assignment)?.workflow.owner?;
-        self.assignments.tokens_used(&attempt.assignment, &owner).await
+        Some(self.assignments.costs.so_far(&attempt.assignment, &owner).await)
     }
 }

@@ -1,7 +1,7 @@
 //! Finished tasks in the order of their finishing times, latest first.
 //!
-//! The state indexes tasks only by their numbers. So this module sorts the newest 500 of a status,
-//! together with the ten that were done last, which the Inbox's summary keeps.
+//! This module sorts the newest 500 tasks of a status, together with those that the Inbox's summary
+//! lists as done last.
 
 use std::cmp::Reverse;
 

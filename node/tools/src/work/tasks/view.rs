@@ -70,8 +70,9 @@ pub(super) fn work(
         reason: row.reason.clone(),
         promise: row.promise.as_ref().map(|row| promise(state, row)).transpose()?,
         tokens: row.tokens(),
+        tokens_incomplete: row.total_tokens().is_some() && tasks::is_cost_incomplete(state, row)?,
         max_tokens: row.tokens_max,
-        seconds: row.worked_ticks.div_ceil(1_000),
+        seconds: row.worked_millis() / 1_000,
     })
 }
 

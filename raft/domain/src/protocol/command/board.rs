@@ -327,6 +327,9 @@ pub enum BoardCommand {
         /// The observation.
         #[n(3)]
         what: Observation,
+        /// The duration of the agent's turns so far, if it has recorded that.
+        #[n(4)]
+        millis: Option<u64>,
     },
     /// Sets the proposing node's daily token budget.
     #[n(4)]

@@ -81,9 +81,12 @@ pub struct WorkTotals {
     /// The tokens that agents reported.
     #[n(2)]
     pub tokens: u64,
-    /// The duration of the finished assignments.
+    /// The duration of the agents' turns.
     #[n(3)]
-    pub worked_ticks: u64,
+    pub worked_millis: u64,
+    /// The number of tasks with an attempt whose tokens will never be known.
+    #[cbor(n(4), with = "crate::kernel::omitted", has_nil)]
+    pub with_unknown_tokens: u64,
 }
 
 /// The settings of a webhook.

@@ -363,6 +363,9 @@ pub enum RepoCommand {
         /// The report.
         #[n(3)]
         report: Report,
+        /// The duration of the agent's turns so far, if it has recorded that.
+        #[n(4)]
+        millis: Option<u64>,
     },
     /// Keeps work that no checkpoint has under a branch, in any stage and epoch of its task.
     #[n(8)]

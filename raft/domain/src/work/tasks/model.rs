@@ -1,6 +1,7 @@
 //! The stored types of tasks, and the facts that follow from one row alone.
 
 mod code_change;
+mod cost;
 mod history;
 mod landing_state;
 mod plan;
@@ -13,6 +14,7 @@ mod worker_config;
 mod workflow;
 
 pub use code_change::CodeChange;
+pub use cost::{OpenCount, Used};
 pub use history::{Commits, Step, StepDetail, StepKind};
 pub use landing_state::{Approved, Hold, LandingNotes};
 pub use plan::{Breakdown, Phase};

@@ -194,7 +194,7 @@ fn board() -> BoxedStrategy<BoardCommand> {
             task: TaskId(task),
             epoch: Epoch(epoch),
             tokens,
-            what,
+            millis: None, what,
         },
     );
     prop_oneof![

@@ -92,7 +92,7 @@ fn observe(cluster: &mut Cluster, task: u64, tokens: u64, what: Observation) {
     let epoch = work(cluster, task).epoch;
     let task = TaskId(task);
     let tokens = Some(tokens);
-    run(cluster, "", Command::Board(BoardCommand::Observe { task, epoch, tokens, what }));
+    run(cluster, "", Command::Board(BoardCommand::Observe { task, epoch, tokens, millis: None, what }));
 }
 
 fn propose(cluster: &mut Cluster, subtasks: Vec<Subtask>) {
@@ -125,7 +125,7 @@ fn submission(cluster: &Cluster, task: u64, outcome: Outcome) -> Command {
     }));
     let epoch = work(cluster, task).epoch;
     let task = TaskId(task);
-    Command::Repo(RepoCommand::Report { task, epoch, tokens: Some(10), report })
+    Command::Repo(RepoCommand::Report { task, epoch, tokens: Some(10), millis: None, report })
 }
 
 fn submit(cluster: &mut Cluster, task: u64, outcome: Outcome) {

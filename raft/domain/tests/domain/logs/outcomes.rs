@@ -59,7 +59,7 @@ fn turn((epoch, outcome): (u64, Outcome)) -> [Call; 2] {
                     task: TaskId(1),
                     epoch: Epoch(epoch),
                     tokens: None,
-                    report,
+                    millis: None, report,
                 }),
             )
         },

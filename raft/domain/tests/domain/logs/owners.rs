@@ -126,7 +126,7 @@ impl Owners {
     /// Returns a report for a task's current epoch.
     pub(crate) fn report(&self, task: TaskId, report: Report) -> Command {
         let epoch = tasks::task(&self.store, task).unwrap().unwrap().workflow.unwrap().epoch;
-        Command::Repo(RepoCommand::Report { task, epoch, tokens: None, report })
+        Command::Repo(RepoCommand::Report { task, epoch, tokens: None, millis: None, report })
     }
 
     /// Returns the announcement of a branch for the result of [`Self::submit`].

@@ -237,7 +237,7 @@ fn propose(owners: &mut Owners) -> TaskId {
     let epoch = load(owners, task).workflow.unwrap().epoch;
     let tokens = Some(300);
     let what = Observation::Proposed { text: "It takes two steps.".into(), subtasks: subtasks() };
-    owners.run(ALPHA, Command::Board(BoardCommand::Observe { task, epoch, tokens, what }));
+    owners.run(ALPHA, Command::Board(BoardCommand::Observe { task, epoch, tokens, millis: None, what }));
     task
 }
 
@@ -246,7 +246,7 @@ fn answer(owners: &mut Owners, task: TaskId) {
     fire_timers(owners);
     let epoch = load(owners, task).workflow.unwrap().epoch;
     let what = Observation::Progress;
-    let progress = BoardCommand::Observe { task, epoch, tokens: Some(70), what };
+    let progress = BoardCommand::Observe { task, epoch, tokens: Some(70), millis: None, what };
     owners.run(ALPHA, Command::Board(progress));
     let submission = Submission {
         base: commit("1"),
@@ -273,12 +273,12 @@ fn tokens_reported_after_a_budget_stop_are_counted_once() {
     let task = create(&mut owners, Plan { is_planned: None, ..goal() });
     fire_timers(&mut owners);
     let epoch = load(&owners, task).workflow.unwrap().epoch;
-    let report = |tokens, what| Command::Board(BoardCommand::Observe { task, epoch, tokens, what });
+    let report = |tokens, what| Command::Board(BoardCommand::Observe { task, epoch, tokens, millis: None, what });
     owners.run(ALPHA, report(Some(9_000), Observation::Progress));
     let late = report(Some(13_500), Observation::Cost);
     owners.refuse(super::owners::BETA, late.clone(), "not on this machine");
     owners.run(ALPHA, late.clone());
-    owners.run(ALPHA, late);
+    owners.refuse(ALPHA, late, "nobody is working on it");
     let work = load(&owners, task).workflow.unwrap();
     assert_eq!((work.stage, work.tokens()), (tasks::Stage::Escalated, Some(13_500)));
 }

@@ -120,7 +120,7 @@ fn reviews() -> Vec<Call> {
         let submission =
             Submission { base: CommitId(commit("1")), result, ..Submission::default() };
         let report = Report::Submitted(Box::new(submission));
-        ("", Command::Repo(RepoCommand::Report { task, epoch, tokens: None, report }))
+        ("", Command::Repo(RepoCommand::Report { task, epoch, tokens: None, millis: None, report }))
     };
     let review = |task, epoch, verdict| {
         let comment = Comment { text: "why?".into(), file: Some("cart.rs".into()), line: Some(3) };

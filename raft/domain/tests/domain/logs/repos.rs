@@ -155,7 +155,7 @@ fn node(command: RepoCommand) -> Call {
 }
 
 pub(super) fn report(task: TaskId, epoch: Epoch, report: Report) -> Call {
-    node(RepoCommand::Report { task, epoch, tokens: Some(70), report })
+    node(RepoCommand::Report { task, epoch, tokens: Some(70), millis: None, report })
 }
 
 fn step(by: &'static str, task: TaskId, what: Move) -> Call {

@@ -253,7 +253,7 @@ fn by_machine() -> Vec<Call> {
                 task: TaskId(2),
                 epoch,
                 tokens: Some(70),
-                what,
+                millis: None, what,
             }),
         )
     };

@@ -4,6 +4,7 @@ use crate::kernel::context::{CommandError, Context};
 use crate::protocol::command::BoardCommand;
 use crate::protocol::reply::Reply;
 use crate::work::tasks::commands::{creation, edits, moves, observations, todos};
+use crate::work::tasks::model::Used;
 use crate::work::tasks::plans::parents;
 use crate::work::tasks::schedules;
 use crate::work::tasks::scheduling::workers;
@@ -18,8 +19,9 @@ pub(crate) fn run_board(
         BoardCommand::Move { task, epoch, text, what } => {
             moves::run(context, *task, *epoch, text, what)
         }
-        BoardCommand::Observe { task, epoch, tokens, what } => {
-            observations::observe(context, *task, *epoch, *tokens, what)
+        BoardCommand::Observe { task, epoch, tokens, millis, what } => {
+            let used = Used { tokens: *tokens, millis: *millis };
+            observations::observe(context, *task, *epoch, used, what)
         }
         BoardCommand::Edit { task, epoch, edit } => edits::edit(context, *task, *epoch, edit),
         BoardCommand::Comment { task, epoch, comment } => {

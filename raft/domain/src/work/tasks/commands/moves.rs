@@ -194,7 +194,7 @@ fn cancel(
     if update.task.status == TaskStatus::Running {
         update.record_outcome(context.state, false)?;
     }
-    update.enter(Stage::Cancelled, context.now.tick);
+    update.enter(Stage::Cancelled);
     update.workflow.reason = Some(why.into());
     Ok(update.add_step(context, StepKind::Cancelled, why, None)?)
 }

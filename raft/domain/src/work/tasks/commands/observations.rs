@@ -10,7 +10,7 @@ use crate::protocol::limits::team;
 use crate::protocol::reply::Reply;
 use crate::protocol::texts;
 use crate::work::tasks::landing::result_checks;
-use crate::work::tasks::model::{self, Action, Stage, Task};
+use crate::work::tasks::model::{self, Action, Task, Used};
 use crate::work::tasks::plans::parents;
 use crate::work::tasks::scheduling::releases;
 use crate::work::tasks::updates::task_update::{self, TaskUpdate};
@@ -22,21 +22,21 @@ pub(super) fn observe(
     context: &mut Context<'_>,
     task: TaskId,
     epoch: Epoch,
-    tokens: Option<u64>,
+    used: Used,
     what: &Observation,
 ) -> Result<Reply, CommandError> {
     let mut update = TaskUpdate::load(context, task)?;
-    task_update::check_epoch(&update, epoch)?;
-    if matches!(what, Observation::Cost)
-        && update.workflow.stage != Stage::InProgress
-        && update.workflow.started.is_some()
-    {
-        check_observer(context, &update, what)?;
-        return Ok(record_final_cost(context, &mut update, tokens)?);
+    let ended = update.workflow.uncounted_attempts().find(|count| count.epoch == epoch).copied();
+    if let (Observation::Cost, Some(ended)) = (what, ended) {
+        if ended.node != context.node {
+            return Err(update.conflict("its agent is not on this machine").into());
+        }
+        return Ok(record_final_cost(context, &mut update, epoch, used)?);
     }
+    task_update::check_epoch(&update, epoch)?;
     update.check_stage(Action::Renew, "nobody is working on it")?;
     check_observer(context, &update, what)?;
-    update.workflow.latest_tokens = update.workflow.latest_tokens.max(tokens);
+    update.workflow.count(used);
     match what {
         Observation::Cost => {}
         Observation::Progress => match model::over_limit(&update.workflow) {
@@ -65,18 +65,24 @@ pub(super) fn observe(
             }
         }
     }
+    // An agent that is stopped at its limit still runs, so its totals are not final.
+    if used.tokens.is_some() && !matches!(what, Observation::Progress) {
+        update.workflow.close_count(epoch, used);
+    }
     update.save(context)
 }
 
-/// Counts the tokens that a stopped agent has used since its last report.
+/// Counts what an ended attempt has used since its last report. The task keeps its revision, so
+/// that a late report does not outdate what a person is looking at.
 fn record_final_cost(
     context: &mut Context<'_>,
     update: &mut TaskUpdate,
-    tokens: Option<u64>,
+    epoch: Epoch,
+    used: Used,
 ) -> Result<Reply, Fault> {
-    update.workflow.latest_tokens = update.workflow.latest_tokens.max(tokens);
-    let updated_at = model::next_updated_at(&update.task, context.now);
-    let after = Task { workflow: Some(update.workflow.clone()), updated_at, ..update.task.clone() };
+    update.workflow.close_count(epoch, used);
+    let after = Task { workflow: Some(update.workflow.clone()), ..update.task.clone() };
+    rows::reindex(context.state, &update.task, &after)?;
     rows::save(context, Some(&update.task), &after)?;
     saving::update_parent(context, update)?;
     Ok(Reply::Moved { stage: update.workflow.stage, epoch: update.workflow.epoch })

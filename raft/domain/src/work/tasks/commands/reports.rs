@@ -10,7 +10,7 @@ use crate::protocol::problem::Cause;
 use crate::protocol::reply::Reply;
 use crate::work::pauses::Work;
 use crate::work::tasks::landing::{batches, commits, holds, queue, result_checks};
-use crate::work::tasks::model::{Action, Hold, Outcome, Stage, StepDetail, StepKind};
+use crate::work::tasks::model::{Action, Hold, Outcome, Stage, StepDetail, StepKind, Used};
 use crate::work::tasks::review::submissions;
 use crate::work::tasks::scheduling::{failover, peer_waits};
 use crate::work::tasks::updates::task_update::{self, TaskUpdate, code_of};
@@ -24,7 +24,7 @@ pub(crate) fn report(
     context: &mut Context<'_>,
     task: TaskId,
     epoch: Epoch,
-    tokens: Option<u64>,
+    used: Used,
     report: &Report,
 ) -> Result<Reply, CommandError> {
     let mut update = TaskUpdate::load(context, task)?;
@@ -63,8 +63,11 @@ pub(crate) fn report(
     if update.workflow.started.as_ref().is_none_or(|started| started.node != context.node) {
         return Err(update.conflict("its agent is not on this machine").into());
     }
-    update.workflow.latest_tokens = update.workflow.latest_tokens.max(tokens);
+    update.workflow.count(used);
     from_worker(context, &mut update, report)?;
+    if used.tokens.is_some() {
+        update.workflow.close_count(epoch, used);
+    }
     update.save(context)
 }
 

@@ -158,7 +158,7 @@ pub(crate) fn purge(context: &mut Context<'_>, task: TaskId) -> Result<Reply, Co
     crate::work::senders::tell_of_purge(context, &update.task)?;
     erase_steps(context.state, task)?;
     tables::PROPOSED_PLANS.delete_if_present(context.state, task)?;
-    update.enter(Stage::Cancelled, context.now.tick);
+    update.enter(Stage::Cancelled);
     update.add_step(context, StepKind::Cancelled, &why, None)?;
     update.workflow.reason = Some(why);
     let CodeChange { repo, is_offered, pull_request, unrecorded_branch, .. } = old;

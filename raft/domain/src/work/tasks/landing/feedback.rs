@@ -101,17 +101,14 @@ pub(crate) fn needs_no_approval(context: &Context<'_>, update: &TaskUpdate) -> R
 }
 
 /// Ends a round for which [`needs_no_approval`] holds, and gives that round back.
-pub(crate) fn end_idle_turn(
-    context: &Context<'_>,
-    update: &mut TaskUpdate,
-) -> Result<(), CommandError> {
+pub(crate) fn end_idle_turn(update: &mut TaskUpdate) -> Result<(), CommandError> {
     let pull = pull(update)?;
     let idle_turns = pull.idle_turns.saturating_add(1);
     pull.idle_turns = idle_turns;
     if idle_turns <= IDLE_TURNS_MAX && pull.round.as_ref().is_some_and(|it| it.is_counted) {
         pull.rounds = pull.rounds.saturating_sub(1);
     }
-    return_to_forge(context, update)
+    return_to_forge(update)
 }
 
 /// Records the approval of the answer to a pull request's feedback. Returns whether that has
@@ -141,7 +138,7 @@ pub(crate) fn approve_answer(
     if has_replies && let Some(step) = step {
         add_unposted(pull, Unposted { step, commit: None });
     }
-    return_to_forge(context, update).map(|()| true)
+    return_to_forge(update).map(|()| true)
 }
 
 /// Records a push to a pull request.
@@ -176,12 +173,12 @@ fn add_unposted(pull: &mut PullRequest, answer: Unposted) {
 
 /// Makes a task without changes what it was after its last push. It has landed if its pull request
 /// was merged meanwhile.
-fn return_to_forge(context: &Context<'_>, update: &mut TaskUpdate) -> Result<(), CommandError> {
+fn return_to_forge(update: &mut TaskUpdate) -> Result<(), CommandError> {
     let pull = pull(update)?;
     pull.round = None;
     pull.approved_step = None;
     let reason = pull.published.as_ref().map(|it| it.reason.clone());
-    update.enter(Stage::Done, context.now.tick);
+    update.enter(Stage::Done);
     update.workflow.reason = Some(reason.unwrap_or_default());
     let code = code_of(update)?;
     let is_open = code.has_open_pull_request();

@@ -173,7 +173,7 @@ pub(super) fn hold_on_red_base(
     let branch = update.workflow.branch();
     let head = repo.target_for(branch).ok_or_else(|| repo.no_target(branch))?.head.commit;
     if update.workflow.stage != Stage::Merging {
-        update.enter(Stage::Waiting, context.now.tick);
+        update.enter(Stage::Waiting);
     }
     let code = code_of(update)?;
     let tracking = code.landing_notes.get_or_insert_default();

@@ -288,7 +288,7 @@ impl Offer {
     pub(super) fn make(self, context: &mut Context<'_>) -> Result<(), CommandError> {
         let Self { mut update, submission } = self;
         if let Some(step) = submission {
-            update.enter(Stage::Review, context.now.tick);
+            update.enter(Stage::Review);
             update.workflow.submissions = 1;
             update.push_step(context.state, &step)?;
             if code_of(&mut update)?.approved.is_some() {

@@ -58,7 +58,7 @@ pub(crate) fn enqueue(
     text: &str,
 ) -> Result<(), CommandError> {
     check_room(target)?;
-    update.enter(Stage::Merging, context.now.tick);
+    update.enter(Stage::Merging);
     let code = code_of(update)?;
     code.approval_reason = Some(approval);
     code.merge_timeouts = 0;

@@ -8,7 +8,7 @@ use alloc::vec::Vec;
 use minicbor::{Decode, Encode};
 use nexus_ids::{Epoch, NodeId, TaskId};
 
-use super::{Breakdown, CodeChange, Offer, Outcome, Stage};
+use super::{Breakdown, CodeChange, Offer, OpenCount, Outcome, Stage};
 use crate::protocol::command::board::{Placement, Priority};
 use crate::protocol::command::landing::ChangePlan;
 use crate::protocol::limits::repos::MERGE_LEASE_TICKS;
@@ -96,9 +96,9 @@ pub struct Workflow {
     /// The tokens used by the latest assignment.
     #[n(25)]
     pub latest_tokens: Option<u64>,
-    /// The total duration of the finished assignments.
+    /// The duration of the agents' turns in earlier assignments.
     #[n(26)]
-    pub worked_ticks: u64,
+    pub earlier_millis: u64,
     /// The number of its newest step.
     #[n(27)]
     pub steps: u64,
@@ -141,6 +141,15 @@ pub struct Workflow {
     /// The person who has started the task, directly or through an agent.
     #[n(41)]
     pub person: Option<String>,
+    /// The duration of the agent's turns in the latest assignment.
+    #[cbor(n(42), with = "crate::kernel::omitted", has_nil)]
+    pub latest_millis: u64,
+    /// The assignments whose worker has not reported its final totals, oldest first.
+    #[cbor(n(43), with = "crate::kernel::omitted", has_nil)]
+    pub open_counts: Vec<OpenCount>,
+    /// True if the tokens of an assignment will never be known.
+    #[cbor(n(44), with = "crate::kernel::omitted", has_nil)]
+    pub has_unknown_tokens: bool,
 }
 
 /// The waits of a task's agent for other agents or people.
@@ -177,12 +186,6 @@ impl Workflow {
             breakdown: self.breakdown.as_ref().map(|_| Breakdown::default()),
             ..Self::default()
         }
-    }
-
-    /// Returns the tokens used, if any were reported.
-    #[must_use]
-    pub fn tokens(&self) -> Option<u64> {
-        self.earlier_tokens.into_iter().chain(self.latest_tokens).reduce(u64::saturating_add)
     }
 
     /// Returns the agent that runs the task under an offer.

@@ -55,7 +55,7 @@ pub(crate) fn propose(
         StepDetail::Plan,
         texts::truncate(text, team::OUTPUT_CHARS_MAX),
     )?;
-    update.enter(Stage::Review, context.now.tick);
+    update.enter(Stage::Review);
     let asked = update.workflow.approver.as_ref().unwrap_or(&update.task.created_by);
     // Without a reviewer, the plan appears in every person's Inbox.
     if people::is_person(asked)
@@ -120,7 +120,7 @@ pub(crate) fn confirm(
     let needs = core::mem::take(&mut update.workflow.needs);
     breakdown.needs = (!needs.is_empty()).then_some(needs);
     update.workflow.former.clear();
-    update.enter(Stage::Waiting, context.now.tick);
+    update.enter(Stage::Waiting);
     update.add_detailed_step(context, StepKind::Confirmed, Some(StepDetail::Plan), text)?;
     update.workflow.breakdown.get_or_insert_default().confirmed_step = Some(update.workflow.steps);
     Ok(())

@@ -55,7 +55,7 @@ pub(crate) fn fire(context: &mut Context<'_>, parent: TaskId) -> Result<Reply, C
 fn cancel(context: &mut Context<'_>, update: &mut TaskUpdate, parent: TaskId) -> Result<(), Fault> {
     let why = wording::plans::parent_cancelled(parent);
     notifications::notify_unassigned(context, update, &format!("it was cancelled: {why}"))?;
-    update.enter(Stage::Cancelled, context.now.tick);
+    update.enter(Stage::Cancelled);
     update.add_step(context, StepKind::Cancelled, &why, None)?;
     update.workflow.reason = Some(why);
     Ok(())

@@ -26,6 +26,8 @@ pub(crate) enum Group {
     Stacked,
     /// The tasks whose pull request is followed.
     Followed,
+    /// The tasks with an ended attempt whose final totals are missing.
+    Uncounted,
 }
 
 impl Group {
@@ -36,10 +38,11 @@ impl Group {
             Self::Conflicted => 253,
             Self::Stacked => 252,
             Self::Followed => 251,
+            Self::Uncounted => 250,
         }
     }
 
-    /// Returns the groups of a task.
+    /// Returns the groups that follow from a task's commits.
     pub(crate) fn of(stage: Stage, code: &CodeChange) -> Vec<Self> {
         let outlives_task = code.pull.as_ref().is_some_and(|it| it.outlives_task);
         let may_reopen = code.has_closed_pull_request()
@@ -73,6 +76,9 @@ pub(crate) fn index_keys(task: &Task) -> Vec<Vec<u8>> {
     keys.extend(priorities::stage_keys(task.id, work));
     keys.extend(work.workers().iter().map(|worker| IN_PROGRESS.key((worker, task.id))));
     keys.extend(consent::index_key(task.id, work));
+    if work.uncounted_attempts().next().is_some() {
+        keys.push(STAGES.key((Group::Uncounted.number(), task.id)));
+    }
     let profile = if work.stage.status().is_finished() { None } else { work.profile() };
     keys.extend(profile.map(|name| tables::PROFILE_TASKS.key((name, task.id))));
     if let Some(code) = &work.code {

@@ -1,5 +1,6 @@
 //! Lists of tasks.
 
+use alloc::collections::BTreeMap;
 use alloc::string::String;
 use alloc::vec::Vec;
 
@@ -8,6 +9,7 @@ use nexus_ids::{RepoId, TaskId};
 use crate::kernel::store::{Direction, Fault, KeyRange, Read};
 use crate::protocol::command::tasks::TaskStatus;
 use crate::protocol::limits::{self, team};
+use crate::work::endings::{self, Ending, Since};
 use crate::work::repos;
 use crate::work::tasks::model::{self, Stage, Task, Workflow};
 use crate::work::tasks::queries::indexes::Group;
@@ -124,6 +126,40 @@ fn until(mut range: KeyRange, end: Option<Vec<u8>>) -> KeyRange {
 /// Returns the tasks that have a hold, oldest first.
 pub fn held(state: &dyn Read) -> impl Iterator<Item = Result<Task, Fault>> {
     Group::Held.tasks(state, TaskId(0))
+}
+
+/// Returns the tasks with an ended attempt whose final totals are missing, oldest first.
+pub fn uncounted(state: &dyn Read) -> impl Iterator<Item = Result<Task, Fault>> {
+    Group::Uncounted.tasks(state, TaskId(0))
+}
+
+/// Returns the started tasks that have changed or ended since a time, in milliseconds since 1970.
+/// Those that ended earlier are not read.
+pub fn worked_on_since(state: &dyn Read, since: u64) -> Result<Vec<Task>, Fault> {
+    const OPEN: [Stage; 7] = [
+        Stage::Escalated,
+        Stage::Unconfirmed,
+        Stage::Review,
+        Stage::Merging,
+        Stage::InProgress,
+        Stage::Ready,
+        Stage::Waiting,
+    ];
+    let mut found = BTreeMap::new();
+    let open = OPEN.into_iter().flat_map(|stage| in_stage(state, stage));
+    for task in open.chain(Group::Followed.tasks(state, TaskId(0))) {
+        let task = task?;
+        if task.updated_at >= since {
+            found.insert(task.id, task);
+        }
+    }
+    for ending in [Ending::Done, Ending::Cancelled] {
+        for id in endings::since(state, ending, Since::time(since)) {
+            let task = tables::TASKS.require(state, id?)?;
+            found.insert(task.id, task);
+        }
+    }
+    Ok(found.into_values().filter(|task| task.workflow.is_some()).collect())
 }
 
 /// Returns the oldest unfinished tasks that name a profile, at most `limit`.

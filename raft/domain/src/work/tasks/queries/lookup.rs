@@ -66,6 +66,13 @@ pub fn last_check(state: &dyn Read, task: TaskId) -> Result<Option<Check>, Fault
     steps(state, task).find_map(|step| step.map(|step| step.check).transpose()).transpose()
 }
 
+/// Returns whether the agents of a task or of its subtasks may have used more than was counted.
+pub fn is_cost_incomplete(state: &dyn Read, work: &Workflow) -> Result<bool, Fault> {
+    let subtasks = subtasks(state, work)?;
+    let of_subtasks = subtasks.iter().filter_map(|task| task.workflow.as_ref());
+    Ok(of_subtasks.chain([work]).any(Workflow::is_cost_incomplete))
+}
+
 impl Workflow {
     /// Returns the added repository in which the task was assigned, or else that of its project.
     pub(crate) fn repository(&self, state: &dyn Read) -> Result<Option<repos::Repository>, Fault> {

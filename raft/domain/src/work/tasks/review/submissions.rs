@@ -56,7 +56,7 @@ pub(crate) fn submit(
         }
         return Ok(());
     }
-    update.enter(Stage::Review, context.now.tick);
+    update.enter(Stage::Review);
     if let Some(agent) = update.workflow.owner.as_ref()
         && update.workflow.started.is_some()
     {
@@ -72,7 +72,7 @@ pub(crate) fn submit(
         Step { evidence: Some(evidence.clone()), check: check.cloned(), commits, detail, ..step };
     update.push_step(context.state, &step)?;
     if is_idle {
-        return feedback::end_idle_turn(context, update);
+        return feedback::end_idle_turn(update);
     }
     if !is_shown {
         let why = Reason::NoEvidenceThreeTimes.render();
@@ -132,7 +132,7 @@ pub(crate) fn open_review_to_people(
     update: &mut TaskUpdate,
     why: &str,
 ) -> Result<(), Fault> {
-    update.enter(Stage::Review, context.now.tick);
+    update.enter(Stage::Review);
     update.workflow.attention_reason = Some(why.into());
     notifications::notify_escalated(context, update, why)
 }

@@ -101,7 +101,7 @@ pub(crate) fn interrupt(
 ) -> Result<(), Fault> {
     tally::count(context.state, "tasks_interrupted")?;
     update.add_step(context, StepKind::Interrupted, &why, None)?;
-    update.enter(Stage::Ready, context.now.tick);
+    update.enter(Stage::Ready);
     if let Some(code) = &mut update.workflow.code {
         code.interruption = Some(why);
     }

@@ -74,7 +74,7 @@ pub(crate) fn begin(
     }
     let upto = known(&update.workflow, &agent);
     update.workflow.waits = Some(Box::new(PeerWaits { agent, count, after: upto, upto }));
-    update.enter(Stage::Waiting, context.now.tick);
+    update.enter(Stage::Waiting);
     let code = code_of(update)?;
     code.is_recheck = false;
     code.hold = Some(Hold::Answer);

@@ -197,7 +197,7 @@ pub(crate) fn give_back(context: &mut Context<'_>, update: &mut TaskUpdate) -> R
     }
     let machines = Machines::load(context.state)?;
     if !resume(context, update, &machines)? {
-        update.enter(Stage::Ready, context.now.tick);
+        update.enter(Stage::Ready);
     }
     Ok(())
 }

@@ -37,10 +37,10 @@ pub(crate) fn follow_session(
         && routing::may_run(context.state, &machines.trust, &update.workflow, to)?;
     if has_capacity {
         // Late reports from the old machine must not count, but tokens and time keep accumulating.
-        update.workflow.epoch = update.workflow.epoch.next();
+        update.workflow.move_attempt(to);
         lifecycle::renew(&mut update, context.now.tick);
     } else {
-        update.enter(Stage::Ready, context.now.tick);
+        update.enter(Stage::Ready);
     }
     update.save(context)?;
     Ok(timers::schedule_assignment(context)?)

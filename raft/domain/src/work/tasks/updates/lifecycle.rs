@@ -25,12 +25,8 @@ use crate::work::{repos, wording};
 
 impl TaskUpdate {
     /// Moves the task to a stage, and clears the state of the previous one.
-    pub(crate) fn enter(&mut self, stage: Stage, tick: u64) {
+    pub(crate) fn enter(&mut self, stage: Stage) {
         let work = &mut self.workflow;
-        if work.stage == Stage::InProgress {
-            let took = tick.saturating_sub(work.began_tick);
-            work.worked_ticks = work.worked_ticks.saturating_add(took);
-        }
         work.stage = stage;
         work.until_tick = None;
         work.is_deadline_extended = false;
@@ -73,11 +69,10 @@ impl TaskUpdate {
         if self.workflow.started.is_none() && !may_give_to_owner(context.state, &self.workflow)? {
             return self.enqueue(context);
         }
-        self.enter(Stage::InProgress, context.now.tick);
+        self.enter(Stage::InProgress);
         let work = &mut self.workflow;
-        work.earlier_tokens = work.tokens();
-        work.latest_tokens = None;
         work.epoch = work.epoch.next();
+        work.begin_count();
         // The prompt has all comments so far, but a recheck may need no prompt.
         if work.code.as_ref().is_none_or(|code| !code.is_recheck) {
             work.has_new_comment = false;
@@ -111,10 +106,10 @@ impl TaskUpdate {
     /// Moves a task without a worker to the stage that its dependencies allow.
     pub(crate) fn enqueue(&mut self, context: &mut Context<'_>) -> Result<(), Fault> {
         if self.workflow.phase() == Some(Phase::Running) {
-            self.enter(Stage::Waiting, context.now.tick);
+            self.enter(Stage::Waiting);
             return Ok(());
         }
-        self.enter(Stage::Ready, context.now.tick);
+        self.enter(Stage::Ready);
         // An exempt task may build on tasks that have sources.
         self.workflow.ledger_mut();
         for (needed, stage) in stacks::unmet_needs(context.state, &self.workflow)? {
@@ -181,7 +176,7 @@ impl TaskUpdate {
 
     /// Escalates the task without a notification.
     fn escalate_silently(&mut self, context: &mut Context<'_>, why: &Problem) -> Result<(), Fault> {
-        self.enter(Stage::Escalated, context.now.tick);
+        self.enter(Stage::Escalated);
         self.workflow.attention_reason = Some(why.clone());
         tally::count(context.state, "tasks_escalated")?;
         self.add_step(context, StepKind::Escalated, why, None)
@@ -220,7 +215,7 @@ pub(crate) fn finish(
     update: &mut TaskUpdate,
     approval: String,
 ) -> Result<(), Fault> {
-    update.enter(Stage::Done, context.now.tick);
+    update.enter(Stage::Done);
     update.workflow.reason = Some(approval);
     if let Some(code) = update.workflow.code.as_mut().filter(|code| !code.has_open_pull_request()) {
         code.end_change();

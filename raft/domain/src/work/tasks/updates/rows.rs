@@ -74,6 +74,7 @@ pub(crate) fn remove(context: &mut Context<'_>, task: &Task) -> Result<(), Fault
 pub(crate) fn forget(context: &mut Context<'_>, task: &Task) -> Result<(), Fault> {
     forget_board_rows(context.state, task)?;
     keys::keep(context.state, task)?;
+    crate::work::endings::remove(context.state, task.id)?;
     tables::TASKS.delete(context.state, task.id)?;
     tables::TASK_TEXTS.delete(context.state, task.id)?;
     tables::TASKS_BY_STATUS.delete(context.state, (model::number(task.status), task.id))?;

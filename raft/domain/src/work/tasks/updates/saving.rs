@@ -204,7 +204,7 @@ fn fit_plan(context: &mut Context<'_>, update: &mut TaskUpdate) -> Result<(), Fa
         && !plan_steps::stops_subtasks(&update.workflow)
     {
         if stage == Stage::Escalated {
-            update.enter(Stage::Waiting, context.now.tick);
+            update.enter(Stage::Waiting);
         }
         timers::schedule_assignment(context)?;
     }

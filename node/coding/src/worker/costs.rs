@@ -1,0 +1,138 @@
+//! Counts the tokens and the time of attempts, also of those that ended without a last report.
+//!
+//! The numbers come from the agents' session files, as in `nexus usage`. An agent that is killed
+//! may not have written its file, so the tokens in the output of its runs are a lower bound.
+
+use std::collections::BTreeSet;
+use std::sync::Arc;
+
+use nexus_agents::runs::Runs;
+use nexus_contract::agents::Run;
+use nexus_contract::usage::Cost;
+use nexus_domain::command::BoardCommand;
+use nexus_domain::command::board::Observation;
+use nexus_domain::limits::team::SCAN_MAX;
+use nexus_domain::tasks::{self, Used};
+use nexus_domain::{Epoch, Event, Fault, Read, TaskId};
+use nexus_node_core::Context;
+use nexus_node_format::time;
+use tokio::time::sleep;
+
+use super::assignments::{Assignment, RETRY_DELAY, propose, wait_for_event};
+use crate::components::Components;
+use crate::purposes;
+use crate::sessions::ids::session_key;
+use crate::usage::{Usage, total_cost};
+
+/// Counts what the attempts on this machine have used.
+#[derive(Debug)]
+pub(crate) struct Costs {
+    context: Context,
+    runs: Runs,
+    usage: Arc<Usage>,
+}
+
+impl Costs {
+    pub(crate) fn new(components: &Components) -> Self {
+        Self {
+            context: components.context.clone(),
+            runs: components.runs.clone(),
+            usage: Arc::clone(&components.usage),
+        }
+    }
+
+    /// Returns what an agent has used since an assignment began.
+    pub(crate) async fn so_far(&self, assignment: &Assignment, agent: &str) -> Used {
+        let Assignment { task, workflow: work } = assignment;
+        // Use ticks, because the cluster's clock may differ from this machine's.
+        let age = self.context.cluster.tick().saturating_sub(work.began_tick);
+        let from = self.context.clock.wall_millis().saturating_sub(age);
+        let (runs, _) = self.runs_of(task.id, work.epoch);
+        self.count(Some(agent), &runs, from, u64::MAX).await
+    }
+
+    /// Reports the final totals of this machine's ended attempts. Never returns.
+    pub(crate) async fn report_ended(&self) {
+        let cluster = &self.context.cluster;
+        let mut hints = cluster.background_hints();
+        loop {
+            let ended = cluster.read_local(|view| self.uncounted(view)).unwrap_or_default();
+            let mut is_done = true;
+            for (task, epoch) in ended {
+                is_done &= Box::pin(self.report_final(task, epoch)).await;
+            }
+            if is_done {
+                // Events during the pause of `wait_for_event` are covered by the next read.
+                wait_for_event(&mut hints, |event| matches!(event, Event::Task { .. })).await;
+            } else {
+                sleep(RETRY_DELAY).await;
+            }
+        }
+    }
+
+    fn uncounted(&self, state: &dyn Read) -> Result<Vec<(TaskId, Epoch)>, Fault> {
+        let mut found = Vec::new();
+        for task in tasks::uncounted(state).take(SCAN_MAX) {
+            let task = task?;
+            let attempts = task.workflow.iter().flat_map(tasks::Workflow::uncounted_attempts);
+            let own = attempts.filter(|attempt| attempt.node == self.context.cluster.node());
+            found.extend(own.map(|attempt| (task.id, attempt.epoch)));
+        }
+        Ok(found)
+    }
+
+    /// Reports an ended attempt. Returns `false` if its agent still runs, or the write has failed.
+    async fn report_final(&self, task: TaskId, epoch: Epoch) -> bool {
+        let (runs, next_start) = self.runs_of(task, epoch);
+        if runs.iter().any(|run| run.ended_at.is_none()) {
+            return false;
+        }
+        let Used { tokens, millis } = match runs.first() {
+            Some(first) => {
+                let from = time::from_seconds(first.started_at);
+                self.count(None, &runs, from, next_start.unwrap_or(u64::MAX)).await
+            }
+            // The attempt ended before its agent was started.
+            None => Used { tokens: Some(0), millis: None },
+        };
+        let report = BoardCommand::Observe { task, epoch, tokens, millis, what: Observation::Cost };
+        let result = propose(&self.context.cluster, report).await;
+        result.inspect_err(|error| tracing::debug!(%error, "cannot report a cost yet")).is_ok()
+    }
+
+    /// Returns the runs of an attempt, oldest first, and the start of the next run in any of their
+    /// sessions. A run that a crash has ended has no end time of its own.
+    fn runs_of(&self, task: TaskId, epoch: Epoch) -> (Vec<Run>, Option<u64>) {
+        let mut own: Vec<Run> = Vec::new();
+        let mut next_start = None;
+        for run in self.runs.list(usize::MAX).into_iter().rev() {
+            if purposes::epoch_in(&run, task) == Some(epoch) {
+                own.push(run);
+                next_start = None;
+            } else if own.iter().any(|it| it.session_id == run.session_id) {
+                next_start = next_start.or(Some(time::from_seconds(run.started_at)));
+            }
+        }
+        (own, next_start)
+    }
+
+    /// Counts a period in the sessions of an agent and of some runs.
+    async fn count(&self, agent: Option<&str>, runs: &[Run], from: u64, until: u64) -> Used {
+        let begun = runs.iter().filter(|run| !run.session_id.is_empty());
+        let sessions = begun.map(|run| session_key(run.agent, &run.session_id));
+        let presence = &self.context.presence;
+        let agents = sessions.map(|session| presence.conversation_of_session(&session));
+        let agents: BTreeSet<_> = agents.chain(agent.map(str::to_owned)).collect();
+
+        let mut sum = Used::default();
+        for agent in &agents {
+            let more = self.usage.used_in(agent, from..until).await;
+            sum.tokens = sum.tokens.into_iter().chain(more.tokens).reduce(u64::saturating_add);
+            sum.millis = sum.millis.into_iter().chain(more.millis).reduce(u64::saturating_add);
+        }
+        let printed = runs.iter().map(|run| Cost { usage: run.usage, ..Cost::default() });
+        // A run that prints only its price has no tokens.
+        let printed = total_cost(printed).tokens().filter(|tokens| *tokens > 0);
+        Used { tokens: sum.tokens.max(printed), ..sum }
+    }
+}
