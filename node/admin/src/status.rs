@@ -19,6 +19,8 @@ use crate::{damaged_files, forecasts, local_network, machine_work, newest_writes
 /// The remaining days at which a failed certificate renewal causes a warning: a quarter of the
 /// lifetime. Renewal starts at half.
 const CERTIFICATE_WARNING_DAYS: u64 = 90;
+/// The time in which a machine that was invited as a voter gets the key that lets machines join.
+const KEY_TRANSFER_TICKS: u64 = 60_000;
 
 /// Returns the cluster as its leader sees it, or as this node sees it if no leader answers.
 #[boxed]
@@ -36,6 +38,7 @@ pub async fn view(context: &Context) -> ClusterView {
     let is_current =
         view.catching_up.is_none() && handle.wait_applied(status.applied, Duration::ZERO).await;
     view.as_of = status.stale.then(|| nexus_node_core::as_of(handle, status.as_of));
+    view.electing = (status.stale && handle.is_electing()).then_some(true);
     view.time_ahead_millis = handle.time_ahead_millis();
     let rows = handle.read_local(|view| cluster::members(view)).unwrap_or_default();
     for member in &mut view.members {
@@ -70,7 +73,13 @@ pub async fn view(context: &Context) -> ClusterView {
     view.founder = founder.map(|founder| founder.name);
     let signers = handle.read_local(|view| cluster::signers(view)).ok().unwrap_or_default();
     view.signers = signers.holders.iter().map(|id| status.name_of(*id)).collect();
-    if status.members.iter().any(|member| member.id == status.node) {
+    let awaits_key = |row: &cluster::Member| {
+        row.role == nexus_raft::Role::Voter
+            && row.invited_by.is_some()
+            && handle.tick().saturating_sub(row.joined_tick) < KEY_TRANSFER_TICKS
+    };
+    let is_sharing_key = view.signers.len() == 1 && rows.iter().any(awaits_key);
+    if status.members.iter().any(|member| member.id == status.node) && !is_sharing_key {
         view.warnings.extend(key_warning(&view.signers, &status));
     }
     let is_refused = nexus_rt::platform::is_local_network_refused;
@@ -183,6 +192,8 @@ fn cluster_view(status: &Status, own: NodeId) -> ClusterView {
         is_waiting: status.is_waiting,
         catching_up: None,
         stale: status.stale.then_some(true),
+        electing: None,
+        single_copy: has_single_copy(status).then_some(true),
         as_of: None,
         time_ahead_millis: 0,
         queued: 0,
@@ -202,6 +213,13 @@ fn cluster_view(status: &Status, own: NodeId) -> ClusterView {
         pauses: Vec::new(),
         warnings: Vec::new(),
     }
+}
+
+/// Returns whether a working cluster of several machines stores new writes on only one.
+fn has_single_copy(status: &Status) -> bool {
+    let online = status.members.iter().filter(|it| it.state == nexus_raft::MemberState::Up);
+    let is_alone = status.single_copy == Some(true) || online.count() < 2;
+    is_alone && !status.stale && status.members.len() > 1
 }
 
 fn pause_view(pause: &nexus_raft::Pause, status: &Status) -> PauseView {
@@ -282,19 +300,31 @@ fn warnings(status: &Status, view: &ClusterView) -> Vec<String> {
         return warnings;
     }
     warnings.extend(health::availability_warning(view));
-    if status.single_copy == Some(true) && !status.stale && status.members.len() > 1 {
-        let up = view.members.iter().filter(|member| member.state == MemberState::Up);
-        let voters = up.filter(|member| member.role == Role::Voter);
-        let voters: Vec<&str> = voters.map(|member| member.name.as_str()).collect();
-        warnings.push(format!(
-            "new writes are stored only on {}, because no other machine is in sync: wake or \
-             reconnect one",
-            join_names(&voters, "and")
-        ));
-    }
+    warnings.extend(single_copy_warning(view));
     warnings.extend(view.problems.iter().cloned());
     warnings.extend(older_warning(status));
     warnings
+}
+
+/// Returns a warning if new writes are on one disk. A machine that is catching up needs no help.
+fn single_copy_warning(view: &ClusterView) -> Option<String> {
+    view.single_copy?;
+    let holder = view.leader.as_deref().unwrap_or(&view.node);
+    let is_coming = |member: &&MemberView| {
+        matches!(member.state, MemberState::Up | MemberState::Joining)
+            && !member.is_silent()
+            && member.name != holder
+    };
+    let coming: Vec<_> = view.members.iter().filter(is_coming).map(|it| it.name.as_str()).collect();
+    Some(if coming.is_empty() {
+        format!(
+            "new writes are stored only on {holder}, because no other machine is in sync: wake or \
+             reconnect one"
+        )
+    } else {
+        let coming = join_names(&coming, "or");
+        format!("new writes are stored only on {holder} until {coming} has caught up")
+    })
 }
 
 /// Returns a warning about members that run an older version.
@@ -444,6 +474,14 @@ mod tests {
             "{:?}",
             warnings_of(&alone)
         );
+
+        let machines = [("desk", Up), ("lap", Up)];
+        let joined = Status { single_copy: Some(true), ..status(1, 1, &machines) };
+        assert_eq!(
+            warnings_of(&joined),
+            ["new writes are stored only on desk until lap has caught up"]
+        );
+        assert_eq!(warnings_of(&status(1, 1, &machines)), [""; 0]);
     }
 
     #[test]

@@ -112,12 +112,12 @@ async fn show(args: &StatusArgs, out: &mut Out) -> Result<Exit, Failure> {
     let mut view: ClusterView = node.get(PATH_CLUSTER).await?;
     let since = Instant::now();
     // Right after a start or a failure, an election is in progress.
-    while !out.is_json() && health::is_electing(&view) && since.elapsed() < ELECTION_TIMEOUT {
+    while !out.is_json() && health::expects_leader(&view) && since.elapsed() < ELECTION_TIMEOUT {
         tokio::time::sleep(POLL_INTERVAL).await;
         view = node.get(PATH_CLUSTER).await?;
     }
     let mut report = Report::new(&view, args.verbose);
-    let is_available = report.level != HealthLevel::Bad;
+    let is_available = report.level != HealthLevel::Bad && view.stale.is_none();
     let pending = if is_available { inbox(&args.local).await } else { None };
     let Pending { paused_workers, paused_since, repository_alerts: alerts, .. } =
         pending.unwrap_or_default();

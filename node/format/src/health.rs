@@ -1,5 +1,7 @@
 //! A short summary of the cluster's health, and the effects of blocked writes.
 
+#[cfg(test)]
+mod tests;
 mod upgrades;
 
 use nexus_contract::CatchingUp;
@@ -8,7 +10,8 @@ use nexus_contract::http::{ClusterView, MemberState, MemberView, OutageView, Rol
 use crate::join_names;
 use crate::offline::Tolerance;
 
-/// Returns the cluster's health, with a sentence that says whether writes are possible.
+/// Returns the cluster's health, with a sentence that says whether writes are possible. Every
+/// interface takes its level from here.
 pub fn summary(view: &ClusterView) -> (HealthLevel, String) {
     if is_removed(view) {
         return (HealthLevel::Bad, "This machine was removed from the cluster.".to_owned());
@@ -26,6 +29,10 @@ pub fn summary(view: &ClusterView) -> (HealthLevel, String) {
     }
     if let Some(text) = upgrades::obstacle(view) {
         return (HealthLevel::Bad, text);
+    }
+    if view.electing == Some(true) {
+        let text = "Writes wait for a moment, while the machines elect a leader.";
+        return (HealthLevel::Fair, text.to_owned());
     }
     let (up, offline) = voters(view);
     let missing = quorum(view).saturating_sub(up.len());
@@ -57,39 +64,54 @@ pub fn summary(view: &ClusterView) -> (HealthLevel, String) {
         let text = "Writes are blocked: the cluster does not answer this machine.";
         return (HealthLevel::Bad, text.to_owned());
     }
-    if !view.problems.is_empty() {
-        let text = "Writes work, but not all machines have the same data.";
-        return (HealthLevel::Fair, text.to_owned());
-    }
-    if let Some(CatchingUp { applied, target }) = view.catching_up {
-        let text = format!(
-            "Catching up: this machine has applied {applied} of {target} changes. Until it has \
-             all, its reads are out of date, and its writes are slow or queued."
-        );
-        return (HealthLevel::Fair, text);
-    }
-    if let Some(text) = upgrades::summary(view) {
-        return (HealthLevel::Fair, text);
-    }
+    working_summary(view, &offline)
+}
+
+/// Returns the summary of a cluster whose leader answers. `offline` has the voters that are not up.
+fn working_summary(view: &ClusterView, offline: &[&str]) -> (HealthLevel, String) {
     let count = view.members.len();
     let online = view.members.iter().filter(|member| member.state == MemberState::Up).count();
-    if !offline.is_empty() {
-        let offline = join_names(&offline, "and");
-        let text = format!("Writes work without {offline}: {online} of {count} machines online.");
-        return (HealthLevel::Fair, text);
-    }
-    if view.disk_full == Some(true) {
-        let text = format!("Writes work, but the disk of {} is nearly full.", view.node);
-        return (HealthLevel::Fair, text);
-    }
-    let text = if count < 2 {
-        "Healthy: 1 machine online.".to_owned()
-    } else if online == count {
-        format!("Healthy: {count} machines online.")
-    } else {
-        format!("Healthy: {online} of {count} machines online.")
+    let machines = match count {
+        0 | 1 => "1 machine online".to_owned(),
+        _ if online == count => format!("{count} machines online"),
+        _ => format!("{online} of {count} machines online"),
     };
-    (HealthLevel::Good, text)
+    let silent = names(view.members.iter().filter(|member| member.is_silent()));
+    let verb = if silent.len() == 1 { "is" } else { "are" };
+    let not_responding = format!("{} {verb} not responding", join_names(&silent, "and"));
+
+    let text = if is_majority_silent(view) {
+        format!("Writes wait: {not_responding}.")
+    } else if !view.problems.is_empty() {
+        "Writes work, but not all machines have the same data.".to_owned()
+    } else if let Some(CatchingUp { applied, target }) = view.catching_up {
+        format!(
+            "Catching up: this machine has applied {applied} of {target} changes. Until it has \
+             all, its reads are out of date, and its writes are slow or queued."
+        )
+    } else if let Some(text) = upgrades::summary(view) {
+        text
+    } else if !offline.is_empty() {
+        format!("Writes work without {}: {machines}.", join_names(offline, "and"))
+    } else if view.disk_full == Some(true) {
+        format!("Writes work, but the disk of {} is nearly full.", view.node)
+    } else if !silent.is_empty() {
+        format!("Needs attention: {not_responding}.")
+    } else if view.single_copy == Some(true) {
+        format!("Writes work, but new data has only one copy: {machines}.")
+    } else {
+        return (HealthLevel::Good, format!("Healthy: {machines}."));
+    };
+    (HealthLevel::Fair, text)
+}
+
+/// Returns whether too few voters answer for a write, although enough still count as online.
+pub fn is_majority_silent(view: &ClusterView) -> bool {
+    let up = voters(view).0.len();
+    let silent = view.members.iter().filter(|member| {
+        member.role == Role::Voter && member.state == MemberState::Up && member.is_silent()
+    });
+    up >= quorum(view) && up.saturating_sub(silent.count()) < quorum(view)
 }
 
 /// Returns the summary of a cluster that a machine has left with `nexus recover`.
@@ -133,7 +155,10 @@ pub fn outage(view: &ClusterView, has_outbox: bool) -> Option<OutageView> {
     if has_outbox {
         works.push("direct messages between agents and people on this machine");
         waits.push("messages to rooms and to other machines");
-        waits.push("new tasks, comments, replies, and approvals with --commit, for any time");
+        waits.push(
+            "new tasks, comments, replies, and approvals with --commit, from a terminal or with \
+             --queue",
+        );
     } else {
         fails.insert(0, "sending messages and adding tasks, because the setting `outbox` is off");
     }
@@ -164,9 +189,9 @@ pub fn waits_for_last_machine(view: &ClusterView) -> bool {
     (view.quorum == 1 || has_missed_handover) && view.away.is_none() && !is_blocked_by_problem(view)
 }
 
-/// Returns whether the view is stale although a quorum is up, so an election should fix it.
-pub fn is_electing(view: &ClusterView) -> bool {
-    let has_quorum = voters(view).0.len() >= quorum(view);
+/// Returns whether the view is stale although a quorum may be up, so a leader should answer soon.
+pub fn expects_leader(view: &ClusterView) -> bool {
+    let has_quorum = view.electing == Some(true) || voters(view).0.len() >= quorum(view);
     view.stale == Some(true) && view.problems.is_empty() && view.outdated.is_empty() && has_quorum
 }
 
@@ -188,7 +213,7 @@ pub fn stale_cause(catching_up: Option<CatchingUp>) -> String {
 /// Returns a warning if writes are blocked or slow, or if one more failure would block them.
 pub fn availability_warning(view: &ClusterView) -> Option<String> {
     let (up, offline) = voters(view);
-    if is_blocked_by_problem(view) {
+    if is_blocked_by_problem(view) || view.electing == Some(true) {
         return None;
     }
     if up.len() < quorum(view) {
@@ -267,240 +292,4 @@ pub enum HealthLevel {
     Fair,
     /// Not working.
     Bad,
-}
-
-#[cfg(test)]
-mod tests {
-    use nexus_contract::http::{IfOffline, OfflineOutcome};
-
-    use super::*;
-    use crate::offline::describe_tolerance;
-
-    /// Returns the view with these forecasts, in the order of the machines: whether writes continue
-    /// after a sleep, and after a crash.
-    fn with_forecasts(mut view: ClusterView, forecasts: &[(bool, bool)]) -> ClusterView {
-        let outcome = |writes_continue| OfflineOutcome { writes_continue, tasks: Vec::new() };
-        for (member, (sleeps, vanishes)) in view.members.iter_mut().zip(forecasts) {
-            member.if_offline =
-                Some(IfOffline { sleeps: outcome(*sleeps), vanishes: outcome(*vanishes) });
-        }
-        view
-    }
-
-    #[test]
-    fn machines_with_older_rules_are_named_with_their_command() {
-        let up = |name| (name, Role::Voter, MemberState::Up);
-        let health = |outdated: &[&str], leader: Option<&str>, is_waiting| {
-            let view = ClusterView {
-                outdated: outdated.iter().map(ToString::to_string).collect(),
-                leader: leader.map(str::to_owned),
-                stale: leader.is_none().then_some(true),
-                is_waiting,
-                ..cluster(0, &[up("desk"), up("lap"), up("pi")])
-            };
-            assert_eq!(outage(&view, true), None);
-            summary(&view)
-        };
-        let fair = |text: &str| (HealthLevel::Fair, format!("Writes work, but not on {text}."));
-        let bad = |text: &str| (HealthLevel::Bad, format!("Writes are {text}."));
-
-        assert_eq!(health(&["pi"], Some("lap"), false), fair("pi. Run `nexus upgrade` on pi"));
-        assert_eq!(
-            health(&["desk", "lap"], Some("lap"), false),
-            fair("pi. Run `nexus upgrade` on desk and lap")
-        );
-        assert_eq!(
-            health(&["lap", "pi"], Some("lap"), true),
-            bad("blocked: too few machines run this nexus. Run `nexus upgrade` on lap and pi")
-        );
-        assert_eq!(
-            health(&["desk"], Some("lap"), false),
-            bad("blocked: the cluster runs a newer nexus. Run `nexus upgrade` here")
-        );
-        assert_eq!(
-            health(&["pi"], None, true),
-            bad("paused: the cluster's data is being converted for this nexus")
-        );
-    }
-
-    fn cluster(tolerance: u32, members: &[(&str, Role, MemberState)]) -> ClusterView {
-        let member = |&(name, role, state): &(&str, Role, MemberState)| MemberView {
-            id: 1,
-            name: name.to_owned(),
-            role,
-            state,
-            addresses: Vec::new(),
-            version: String::new(),
-            lag: None,
-            since: None,
-            clock_ahead_millis: None,
-            never_votes: name == "copy",
-            temporary: false,
-            owner: None,
-            if_offline: None,
-            link: None,
-            work: None,
-        };
-        let voters = members.iter().filter(|(_, role, _)| *role == Role::Voter).count();
-        ClusterView {
-            cluster: String::new(),
-            node: "desk".to_owned(),
-            leader: None,
-            term: 1,
-            applied: 1,
-            quorum: u32::try_from(voters / 2 + 1).unwrap(),
-            tolerance,
-            members: members.iter().map(member).collect(),
-            founder: None,
-            signers: Vec::new(),
-            moved_on: Vec::new(),
-            seems_removed: false,
-            outdated: Vec::new(),
-            is_waiting: false,
-            catching_up: None,
-            stale: None,
-            as_of: None,
-            time_ahead_millis: 0,
-            differs: None,
-            queued: 0,
-            disk_full: None,
-            problems: Vec::new(),
-            conflicts: Vec::new(),
-            outage: None,
-            away: None,
-            away_until: None,
-            always_on: None,
-            newest_writes: Vec::new(),
-            pauses: Vec::new(),
-            warnings: Vec::new(),
-        }
-    }
-
-    #[test]
-    fn summary_names_machines_that_can_go_offline() {
-        use MemberState::{Asleep, Down, Up};
-        use Role::{Learner, Voter};
-        let desk = ("desk", Voter, Up);
-        let lap = ("lap", Voter, Up);
-        let bx = ("box", Voter, Up);
-        let far = ("lap", Learner, Up);
-        let copy = ("copy", Learner, Up);
-        let two = "Healthy: 2 machines online.";
-        let three = "Healthy: 3 machines online.";
-        let good = HealthLevel::Good;
-        let free = (true, true);
-        let may_sleep = (true, false);
-        let needed = (false, false);
-        for (members, forecasts, level, text, can_go) in [
-            (vec![desk], vec![needed], good, "Healthy: 1 machine online.", ""),
-            (
-                vec![desk, far],
-                vec![may_sleep, free],
-                good,
-                two,
-                "Writes stop only if desk goes offline unexpectedly.",
-            ),
-            (
-                vec![desk, copy],
-                vec![needed, free],
-                good,
-                two,
-                "copy can go offline, but desk must stay online.",
-            ),
-            (
-                vec![desk, ("lap", Learner, Asleep)],
-                vec![needed],
-                good,
-                "Healthy: 1 of 2 machines online.",
-                "desk must stay online.",
-            ),
-            (vec![desk, bx, lap], vec![free; 3], good, three, "Any one can go offline."),
-            // An older leader makes no forecast, so nothing is promised.
-            (vec![desk, bx, lap], vec![], good, three, ""),
-            (
-                vec![desk, bx, ("lap", Voter, Down)],
-                vec![may_sleep; 2],
-                HealthLevel::Fair,
-                "Writes work without lap: 2 of 3 machines online.",
-                "Writes stop only if desk or box goes offline unexpectedly.",
-            ),
-        ] {
-            let view = with_forecasts(cluster(0, &members), &forecasts);
-            assert_eq!(summary(&view), (level, text.to_owned()));
-            assert_eq!(describe_tolerance(&view).unwrap_or_default(), can_go, "{text}");
-        }
-    }
-
-    #[test]
-    fn machine_that_is_catching_up_is_not_healthy() {
-        let current = cluster(0, &[("desk", Role::Voter, MemberState::Up)]);
-        let catching_up = Some(CatchingUp { applied: 900, target: 202_000 });
-        let view = ClusterView { catching_up, ..current };
-
-        let (level, text) = summary(&view);
-
-        assert_eq!((level, outage(&view, true)), (HealthLevel::Fair, None));
-        assert!(text.starts_with("Catching up: this machine has applied 900 of 202000"), "{text}");
-    }
-
-    #[test]
-    fn nearly_full_disk_is_not_healthy() {
-        let healthy = cluster(0, &[("desk", Role::Voter, MemberState::Up)]);
-        let text = "Writes work, but the disk of desk is nearly full.".to_owned();
-        let view = ClusterView { disk_full: Some(true), ..healthy };
-        assert_eq!(summary(&view), (HealthLevel::Fair, text));
-    }
-
-    #[test]
-    fn three_machines_are_not_told_to_add_a_third() {
-        use MemberState::Up;
-        use Role::{Learner, Voter};
-        let view = cluster(0, &[("desk", Voter, Up), ("lap", Learner, Up), ("box", Learner, Up)]);
-        let warning = availability_warning(&with_forecasts(view, &[(true, false)])).unwrap();
-        assert!(warning.contains("ten minutes") && !warning.contains("add one"), "{warning}");
-    }
-
-    #[test]
-    fn blocked_cluster_names_machines_to_wake() {
-        use MemberState::{Asleep, Down, Up};
-        use Role::Voter;
-        let desk = ("desk", Voter, Up);
-        let lap = ("lap", Voter, Up);
-        let bx = ("box", Voter, Up);
-        let gone = |name| (name, Voter, Down);
-        let blocked = |needed: &str| {
-            format!(
-                "Writes are blocked: no majority of the machines is reachable. Start or wake \
-                 {needed}, or check the network."
-            )
-        };
-        let sole = "Writes are blocked: box is offline. Start or wake box, or check the network.";
-        for (members, text) in [
-            (vec![desk, gone("box"), ("lap", Voter, Asleep)], blocked("box or lap")),
-            (vec![desk, gone("box")], blocked("box")),
-            (vec![desk, bx, gone("a"), gone("b"), gone("c")], blocked("a, b or c")),
-            (vec![("desk", Role::Learner, Up), gone("box")], sole.to_owned()),
-            (vec![bx], "This machine was removed from the cluster.".to_owned()),
-        ] {
-            assert_eq!(summary(&cluster(0, &members)), (HealthLevel::Bad, text));
-        }
-        let cut_off = ClusterView { stale: Some(true), ..cluster(1, &[desk, bx, lap]) };
-        let (level, text) = summary(&cut_off);
-        assert_eq!((level, text.contains("does not answer")), (HealthLevel::Bad, true), "{text}");
-        assert!(is_electing(&cut_off) && !is_electing(&cluster(1, &[desk, bx, lap])));
-    }
-
-    #[test]
-    fn machine_that_missed_the_handover_names_the_last_one() {
-        let voter = |name, state| (name, Role::Voter, state);
-        let machines = [
-            voter("desk", MemberState::Up),
-            voter("lap", MemberState::Up),
-            voter("pi", MemberState::Down),
-        ];
-        let view = ClusterView { stale: Some(true), ..cluster(0, &machines) };
-
-        assert!(summary(&view).1.contains("Start or wake pi,"), "{:?}", summary(&view));
-        assert!(waits_for_last_machine(&view));
-    }
 }

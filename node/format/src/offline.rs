@@ -1,6 +1,7 @@
 //! Words the forecasts of what follows if a machine goes offline. No other code may promise that
 //! one can.
 
+use nexus_contract::board::{Wait, WorkerWait};
 use nexus_contract::http::{
     ClusterView, IfOffline, MemberState, MemberView, OfflineOutcome, TaskFate,
 };
@@ -153,10 +154,14 @@ pub fn describe_shutdown(view: &ClusterView) -> Option<String> {
 fn describe_tasks(machine: &str, outcome: &OfflineOutcome) -> Vec<String> {
     let describe = |id: &str, fate: &TaskFate| match fate {
         TaskFate::Resumes { on } => format!("resumes on {on}"),
-        TaskFate::Waits { waiting_for: Some(wait) } => {
-            format!("stops: {}", describe_wait(id, wait))
+        TaskFate::Waits { waiting_for: Some(Wait::Worker(WorkerWait::Offline { machines })) } => {
+            let machines: Vec<_> = machines.iter().map(String::as_str).collect();
+            format!("then waits until {} is online", join_names(&machines, "or"))
         }
-        TaskFate::Waits { waiting_for: None } => "stops".to_owned(),
+        TaskFate::Waits { waiting_for: Some(wait) } => {
+            format!("then waits, and will show: \"{}\"", describe_wait(id, wait))
+        }
+        TaskFate::Waits { waiting_for: None } => "then waits".to_owned(),
         TaskFate::Stays => format!("waits for its agent on {machine}"),
         TaskFate::Blocked => "cannot move".to_owned(),
     };

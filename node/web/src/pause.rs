@@ -15,9 +15,10 @@ use crate::visit::Visit;
 /// The value of `do` in the forms that pause and resume.
 pub(crate) const ACTION: &str = "pause-work";
 
-/// Renders the button, unless the work is paused already.
+/// Renders the button, unless the work is paused already, or an outage would make it fail.
 pub(crate) fn button(visit: &Visit<'_>) -> Markup {
-    if is_paused(visit) {
+    let cluster = &visit.node().cluster;
+    if is_paused(visit) || (cluster.unavailable_reason().is_some() && !cluster.is_electing()) {
         return html! {};
     }
     html! {

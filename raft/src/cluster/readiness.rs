@@ -8,6 +8,11 @@ use crate::calls::catching_up::CatchUp;
 use crate::cluster::Cluster;
 use crate::peers::pauses::Pause;
 
+/// The time in which a node that misses its leader has asked the other members.
+const SEEK_MARGIN: Duration = Duration::from_secs(1);
+/// The number of quorum timeouts after which a majority that elects no leader counts as an outage.
+const ELECTION_TIMEOUTS_MAX: u32 = 4;
+
 impl Cluster {
     /// Returns why writes and fresh reads fail at present, and what to do about it; `None` if a
     /// leader with a quorum was active a moment ago. It uses only local knowledge, and makes no
@@ -22,6 +27,37 @@ impl Cluster {
             return None;
         }
         Some(core.outage_reason())
+    }
+
+    /// Returns whether a missing leader may mean only an election, which needs nobody's help. It
+    /// uses only local knowledge, and makes no calls.
+    #[must_use]
+    pub fn is_electing(&self) -> bool {
+        let core = &self.core;
+        let voters = core.voters();
+        let has_obstacle = core.reach.refusal().is_some()
+            || core.version_obstacle().is_some()
+            || core.conflicts().blocks_writes();
+        if voters.len() < 3 || has_obstacle {
+            return false;
+        }
+
+        let timeout = core.profile().quorum_timeout();
+        if core.has_leader_contact() {
+            // Calls from before an election may still fail just after it.
+            let election = self.pauses().into_iter().find(|pause| pause.new_leader.is_some());
+            let age = election.map(|it| core.clock.wall_millis().saturating_sub(it.ended_at));
+            return core.has_live_quorum()
+                && age.is_some_and(|age| Duration::from_millis(age) < timeout);
+        }
+
+        // A follower asks the other voters only once it misses its leader.
+        let silence = core.reach.leader_silent_for();
+        let answers =
+            |voter: &&_| **voter == core.node || core.reach.has_answered(**voter, timeout);
+        let has_majority = voters.iter().filter(answers).count() > voters.len() / 2;
+        silence < timeout.saturating_add(SEEK_MARGIN)
+            || (has_majority && silence < timeout.saturating_mul(ELECTION_TIMEOUTS_MAX))
     }
 
     /// Returns this node's progress if it reaches its cluster, but lacks committed entries for

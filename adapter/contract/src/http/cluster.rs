@@ -177,6 +177,12 @@ pub struct ClusterView {
     /// True if it is this node's own view.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub stale: Option<bool>,
+    /// True if the view is stale only because the machines are electing a leader.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub electing: Option<bool>,
+    /// True if new writes are stored on only one of several machines.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub single_copy: Option<bool>,
     /// The time at which a stale view was last known to be current, or a sentence that says why
     /// that is unknown.
     #[serde(default, skip_serializing_if = "Option::is_none")]

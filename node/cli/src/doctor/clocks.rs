@@ -142,6 +142,8 @@ mod tests {
             newest_writes: Vec::new(),
             pauses: Vec::new(),
             stale: None,
+            electing: None,
+            single_copy: None,
             as_of: None,
             time_ahead_millis,
             differs: None,

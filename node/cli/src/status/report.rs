@@ -123,17 +123,9 @@ impl Report {
     }
 }
 
-/// Returns the cluster's health. It is not called healthy while a machine does not answer.
+/// Returns the cluster's health, with the machines that can go offline.
 fn headline(view: &ClusterView) -> (HealthLevel, String) {
     let (level, summary) = health::summary(view);
-    let silent = view.members.iter().filter(|member| member.is_silent());
-    let silent: Vec<_> = silent.map(|member| member.name.as_str()).collect();
-    if level == HealthLevel::Good && !silent.is_empty() {
-        let verb = if silent.len() == 1 { "is" } else { "are" };
-        let names = join_names(&silent, "and");
-        return (HealthLevel::Fair, format!("Needs attention: {names} {verb} not responding."));
-    }
-
     match offline::describe_tolerance(view) {
         Some(tolerance) => (level, format!("{summary} {tolerance}")),
         None => (level, summary),
@@ -289,6 +281,8 @@ mod tests {
             is_waiting: false,
             catching_up: None,
             stale: (up < quorum).then_some(true),
+            electing: None,
+            single_copy: None,
             as_of: None,
             time_ahead_millis: 0,
             differs: None,

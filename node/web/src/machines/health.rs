@@ -2,7 +2,9 @@
 
 use maud::{Markup, html};
 use nexus_contract::http::{ClusterView, MemberState};
-use nexus_node_format::health::{HealthLevel, other_warnings, summary, waits_for_last_machine};
+use nexus_node_format::health::{
+    HealthLevel, is_majority_silent, other_warnings, summary, waits_for_last_machine,
+};
 use nexus_node_format::offline::is_unsettled;
 
 use super::offline;
@@ -19,8 +21,10 @@ pub(super) fn section(cluster: &ClusterView) -> Markup {
                 p role="status" { b { (headline) } }
                 @if tone == Tone::Danger || !cluster.outdated.is_empty() {
                     p { (reasons::render(&summary(cluster).1)) }
-                } @else if !is_unsettled(cluster) { (offline::summary(cluster)) }
-                @else if cluster.stale.is_none() { p { (strings::writes_continue()) } }
+                } @else if cluster.electing == Some(true) || is_majority_silent(cluster) {
+                    p { (strings::writes_wait()) }
+                } @else if is_unsettled(cluster) { p { (strings::writes_continue()) } }
+                @else { (offline::summary(cluster)) }
             }))
             @for warning in other_warnings(cluster) {
                 (ui::callout(Tone::Attention, &reasons::render(warning)))
@@ -34,6 +38,10 @@ pub(super) fn headline(cluster: &ClusterView) -> (Tone, String) {
     let level = summary(cluster).0;
     if level == HealthLevel::Bad {
         return (Tone::Danger, strings::writes_blocked().to_owned());
+    }
+
+    if cluster.electing == Some(true) {
+        return (Tone::Attention, strings::electing().to_owned());
     }
 
     if let Some(progress) = cluster.catching_up {
@@ -75,6 +83,11 @@ pub(super) fn outage(cluster: &ClusterView, has_outbox: bool) -> Markup {
                     li { (strings::outage_other_messages()) }
                     li { (strings::outage_actions()) }
                 }
+            }
+            h2 { (strings::outage_fails()) }
+            ul {
+                @if !has_outbox { li { (strings::outage_without_outbox()) } }
+                li { (strings::outage_other_changes()) }
             }
             h2 { (strings::outage_advice()) }
             ul {

@@ -7,6 +7,8 @@ catalogue! {
     catching_up(applied, target) = "This machine is catching up: {applied} of {target} changes",
         "本机正在同步：已应用 {applied} 项更改，共 {target} 项";
     writes_blocked = "Changes cannot be saved", "无法保存更改";
+    electing = "The machines are electing a leader", "各机器正在选举主节点";
+    writes_wait = "Changes wait for a moment.", "更改需稍候才能保存。";
     outage_works = "Still works", "仍可使用";
     outage_reads = "Reading this machine's copy of the data", "读取本机的数据副本";
     outage_local_messages = "Direct messages between agents and people on this machine",
@@ -23,6 +25,11 @@ catalogue! {
         "发往房间和其他机器的消息";
     outage_actions = "New tasks, comments, replies and approvals, for any time",
         "新任务、评论、回复和批准，不限时长";
+    outage_fails = "Fails", "无法进行";
+    outage_without_outbox = "Sending messages and adding tasks, because the outbox is turned off",
+        "发送消息和添加任务，因为发件箱已关闭";
+    outage_other_changes = "Other changes, such as starting a to-do, editing a document or \
+        pausing your work", "其他更改，例如开始待办、编辑文档或暂停你的工作";
     outage_advice = "What to do", "如何处理";
     outage_wake = "Start or wake the missing machines. Waiting work resumes by itself.",
         "请启动或唤醒离线的机器。等待中的工作会自动继续。";
