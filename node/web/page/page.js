@@ -55,12 +55,16 @@ export function update(element, next) {
 }
 
 /**
- * Shows a new version of the page.
+ * Shows a new version of the page, or else the node's notice that there is none.
  * @param {Element} next
  * @param {string} version
  */
 export function show(next, version) {
   live.dataset.version = version;
+  const isOutdated = version.startsWith("outdated-");
+  document.body.classList.toggle("outdated", isOutdated);
+  required("outdated").replaceChildren(...(isOutdated ? next.childNodes : []));
+  if (isOutdated) return;
   update(live, next);
   showCount(renderedCount());
 }

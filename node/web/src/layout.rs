@@ -12,7 +12,8 @@ use nexus_rt::terminal::escaped;
 use serde_json::json;
 use sha2::{Digest as _, Sha256};
 
-use crate::strings::{Language, errors, layout as strings, ui as words};
+use crate::address::Address;
+use crate::strings::{Language, errors, layout as strings, machines, ui as words};
 use crate::ui::{self, Tone, lucide};
 use crate::view::{View, Width};
 use crate::visit::Visit;
@@ -50,8 +51,19 @@ pub(crate) fn part(view: View) -> Document {
 /// Returns a complete page, with an optional notice.
 pub(crate) async fn page(visit: &Visit<'_>, view: View, notice: Option<Markup>) -> Document {
     let content = content(visit, &view).await;
+    let version = version(&content);
+    whole_page(visit, &view, (content, version), notice)
+}
+
+/// Puts a page's content, with its version, into a document.
+fn whole_page(
+    visit: &Visit<'_>,
+    view: &View,
+    (content, version): (String, String),
+    notice: Option<Markup>,
+) -> Document {
     let body = html! {
-        div #live data-version=(version(&content)) data-build=(files::build())
+        div #live data-version=(version) data-build=(files::build())
             data-person=(visit.person) data-strings=(script_strings()) { (PreEscaped(content)) }
         div #notice role="status" {
             @if let Some(notice) = notice {
@@ -64,6 +76,7 @@ pub(crate) async fn page(visit: &Visit<'_>, view: View, notice: Option<Markup>) 
         p #disconnected role="status" {
             (ui::icon(lucide::LuWifiOff)) (strings::disconnected())
         }
+        div #outdated role="alert" {}
         (navigation::palette())
         (navigation::shortcuts())
     };
@@ -153,8 +166,12 @@ fn warnings(visit: &Visit<'_>) -> Markup {
     let catching_up = if outage.is_some() { visit.node().cluster.catching_up() } else { None };
     html! {
         @if let Some(progress) = catching_up {
-            @let text = crate::strings::machines::catching_up(progress.applied, progress.target);
+            @let text = machines::catching_up(progress.applied, progress.target);
             (ui::callout(Tone::Attention, &html! { (text) }))
+        } @else if outage.is_some() && visit.node().cluster.is_electing() {
+            (ui::callout(Tone::Attention, &html! {
+                p role="status" { b { (machines::electing()) } } p { (machines::writes_wait()) }
+            }))
         } @else if let Some(reason) = outage {
             @let why = crate::reasons::plain(&reason.to_string());
             div role="alert" {
@@ -190,7 +207,19 @@ pub(crate) async fn error_page(visit: &Visit<'_>, error: &ApiError) -> Document 
             div.actions { a.button.primary href="/" { (errors::back_to_inbox()) } }
         }
     };
-    page(visit, View::new(title, body), None).await
+    let view = View::new(title, body);
+    // The page shows the error itself, so its stream need not report that error again.
+    let (_, version) = outdated(error, visit.address);
+    whole_page(visit, &view, (content(visit, &view).await, version), None)
+}
+
+/// Returns the notice for an open page that cannot be rendered again, and its version. The browser
+/// keeps the page, which may have typed text.
+pub(crate) fn outdated(error: &ApiError, address: &Address) -> (String, String) {
+    let notice = html! { p { b { (strings::outdated()) } } (crate::error::render(error, address)) };
+    let notice = notice.into_string();
+    let version = format!("outdated-{}", version(&notice));
+    (notice, version)
 }
 
 /// Returns the page for a browser that is not signed in.

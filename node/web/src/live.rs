@@ -96,6 +96,7 @@ struct Subscription {
 #[derive(PartialEq, Eq)]
 struct LocalStatus {
     is_ready: bool,
+    is_electing: bool,
     leader: Option<NodeId>,
     /// Each member with its state, and whether it has stopped answering.
     members: Vec<(NodeId, MemberState, bool)>,
@@ -225,11 +226,8 @@ impl Subscription {
             let since = Instant::now();
             let is_first = self.last_status.is_none();
             self.last_status = Some(LocalStatus::of(&self.web.node, &self.browser.person));
-            let content = self.render(is_first).await;
+            let (content, version) = self.render(is_first).await;
             self.next_render_at = Instant::now() + self.delay_after(since.elapsed());
-            // If the page no longer exists, the browser keeps its last version.
-            let Some(content) = content else { continue };
-            let version = layout::version(&content);
             if version == self.version {
                 continue;
             }
@@ -246,20 +244,31 @@ impl Subscription {
         }
     }
 
-    async fn render(&mut self, is_first: bool) -> Option<String> {
+    /// Returns the content and its version, or else the notice that the page is out of date.
+    async fn render(&mut self, is_first: bool) -> (String, String) {
         let Target::Page { address, attention, .. } = &self.target else {
             let address = Address::default();
-            return Some(inbox_state(&Visit::new(&self.web, &self.browser, &address)).await);
+            let state = inbox_state(&Visit::new(&self.web, &self.browser, &address)).await;
+            let version = layout::version(&state);
+            return (state, version);
         };
-        let last_delay = self.retry_delay.take();
+        let next_delay = self.retry_delay.take().map_or(POLL_INTERVAL, |it| it.saturating_mul(2));
+        let next_delay = Some(next_delay.min(RETRY_DELAY_MAX));
         let visit = Visit::new(&self.web, &self.browser, address);
-        let view = crate::view(&visit).await.ok()?;
+        let view = match crate::view(&visit).await {
+            Ok(view) => view,
+            Err(error) => {
+                self.retry_delay = next_delay;
+                // A watch that is refused too would end at once, again and again.
+                self.follows = None;
+                return layout::outdated(&error, address);
+            }
+        };
         let content = layout::content(&visit, &view).await;
         self.follows = visit.follows();
         self.watches_links = visit.silent_machines().is_some() && *attention != Attention::Hidden;
         if visit.is_incomplete() {
-            let delay = last_delay.map_or(POLL_INTERVAL, |delay| delay.saturating_mul(2));
-            self.retry_delay = Some(delay.min(RETRY_DELAY_MAX));
+            self.retry_delay = next_delay;
         }
         if *attention == Attention::Reading {
             self.web.node.notifier.mark_seen(visit.person, visit.shown_items().await);
@@ -268,7 +277,8 @@ impl Subscription {
                 self.web.node.notifier.mark_visit(visit.person);
             }
         }
-        Some(content)
+        let version = layout::version(&content);
+        (content, version)
     }
 
     /// Returns the pause after a render that took `spent`.
@@ -345,6 +355,7 @@ impl LocalStatus {
         };
         Self {
             is_ready: node.readiness_error().is_none(),
+            is_electing: node.cluster.is_electing(),
             leader: status.leader,
             members: status.members.iter().map(observed).collect(),
             queued_messages: posting::queued_count(&node.context),

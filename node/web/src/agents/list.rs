@@ -53,8 +53,15 @@ pub(super) async fn view(visit: &Visit<'_>) -> Result<View, ApiError> {
         visit.node().context.cluster.read_local(|view| nexus_domain::profiles::all(view));
     let profiles = profiles.unwrap_or_default();
     let is_filtered = kind.is_some() || machine.is_some() || text.is_some();
+    let is_waiting =
+        found.machines.iter().any(|machine| machine.is_this && machine.trouble.is_some());
+    if is_waiting {
+        visit.note_incomplete();
+    }
     let body = html! {
-        @if agents.is_empty() { (empty(visit, is_filtered)) }
+        @if agents.is_empty() && is_waiting {
+            (ui::empty(lucide::LuBot, strings::unknown(), strings::unknown_help(), &html! {}))
+        } @else if agents.is_empty() { (empty(visit, is_filtered)) }
         @for (state, id) in GROUPS { (group(&agents, state, id)) }
         div.agents-foot #agents-foot {
             @if has_more {

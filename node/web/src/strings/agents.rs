@@ -21,6 +21,9 @@ catalogue! {
     none = "No agents yet", "还没有智能体";
     none_help = "Start one here, or open Claude Code or Codex in a terminal and it appears in this \
         list.", "在这里启动一个，或在终端中打开 Claude Code 或 Codex，它就会出现在列表中。";
+    unknown = "The agents are not listed yet", "智能体列表尚未载入";
+    unknown_help = "This machine is slow to answer. The page keeps trying.",
+        "本机响应较慢，页面会继续重试。";
     no_match = "No agents match", "没有匹配的智能体";
     no_match_help = "The filter looks at the names, titles, branches and folders of recent agents.",
         "筛选范围是最近的智能体的名称、标题、分支和文件夹。";

@@ -38,6 +38,8 @@ catalogue! {
         comments and reviews are queued.",
         "本机上的私信仍可送达。其他消息、新任务、评论和评审会排队，稍后发送。";
     stale = "This page may be out of date. Last update:", "此页面可能已过时。上次更新：";
+    outdated = "This page is out of date, because it cannot be updated.",
+        "此页面无法更新，内容已过时。";
     disconnected = "Not connected. Reconnecting…", "连接已断开，正在重连…";
 
     palette = "Command palette", "命令面板";
