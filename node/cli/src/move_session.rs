@@ -77,12 +77,14 @@ pub async fn run(args: MoveArgs, out: &mut Out) -> Result<Exit, Failure> {
         // `--keep-copy on desk` reads well, too.
         let on = args.keep_copy.last().cloned();
         let request = CopyRequest { agent, session_id, device, on, by };
-        let copies: CopyList = with_progress(node.post(PATH_COPIES, &request), out).await?;
+        let doing = "Copying the session and its files";
+        let copies: CopyList = with_progress(node.post(PATH_COPIES, &request), doing, out).await?;
         return Ok(show(&copies, out));
     };
     out.note(&format!("Moving {:?} to {to}. Ctrl-C does not cancel the move.", session.title));
     let request = MoveRequest { agent, session_id, device, to, folder: args.folder, by };
-    let moved: Moved = with_progress(node.post(PATH_MOVE, &request), out).await?;
+    let doing = "Waiting until the agent's turn has stopped, and the session is transferred";
+    let moved: Moved = with_progress(node.post(PATH_MOVE, &request), doing, out).await?;
     if out.is_json() {
         out.value(&moved);
         return Ok(Exit::Done);
@@ -113,17 +115,14 @@ pub async fn run(args: MoveArgs, out: &mut Out) -> Result<Exit, Failure> {
 }
 
 /// Waits for a transfer, printing progress notes.
-async fn with_progress<T>(work: impl Future<Output = T>, out: &mut Out) -> T {
+async fn with_progress<T>(work: impl Future<Output = T>, doing: &str, out: &mut Out) -> T {
     let mut work = pin!(work);
     let since = Instant::now();
     loop {
         if let Ok(done) = timeout(PROGRESS_INTERVAL, &mut work).await {
             return done;
         }
-        out.note(&format!(
-            "  Transferring the session and its files ({} s)",
-            since.elapsed().as_secs()
-        ));
+        out.note(&format!("  {doing} ({} s)", since.elapsed().as_secs()));
     }
 }
 

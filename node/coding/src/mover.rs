@@ -156,7 +156,7 @@ impl Move<'_> {
         self.check_task()?;
         self.send_step::<()>(to, TransferStep::Expect { agent, id, from: from.id }).await?;
         if owner != to.id {
-            self.transfer_ownership(owner, to.id).await?;
+            self.transfer_ownership(owner, to.id, false).await?;
         }
         let mut work = InterruptedWork::default();
         let transferred = match copy {
@@ -324,17 +324,24 @@ impl Move<'_> {
     /// Returns ownership to the machine that has the session's files.
     async fn return_ownership(&self, owner: NodeId) -> Result<(), ApiError> {
         let (agent, id) = self.session();
-        self.transfer_ownership(owner, self.from.id).await?;
+        self.transfer_ownership(owner, self.from.id, true).await?;
         // An offline machine learns this from the log.
         self.send_step::<()>(&self.from, TransferStep::Reopen { agent, id }).await.ok();
         Ok(())
     }
 
     /// Records the session's new owner in the log.
-    async fn transfer_ownership(&self, from: NodeId, to: NodeId) -> Result<(), ApiError> {
+    async fn transfer_ownership(
+        &self,
+        from: NodeId,
+        to: NodeId,
+        is_undo: bool,
+    ) -> Result<(), ApiError> {
         let (agent, session) = self.session();
         let agent = agent.id().to_owned();
-        let command = Command::Agents(AgentCommand::MoveSession { agent, session, from, to });
+        let is_undo = is_undo.then_some(true);
+        let command =
+            Command::Agents(AgentCommand::MoveSession { agent, session, from, to, is_undo });
         let caller = CallerState::Known(person_caller(self.by));
         let call = Call { id_is_optional: true, ..Call::new("nexus move", caller) };
         let done = self.mover.context.propose(&call, command).await;

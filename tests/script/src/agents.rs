@@ -86,6 +86,7 @@ pub(super) fn command(name: &str, args: &mut ArgumentConsumer<'_>) -> Result<Opt
             session: position(args, "session")?,
             from: position(args, "from")?,
             to: position(args, "to")?,
+            is_undo: None,
         },
         _ => return Ok(None),
     }))

@@ -89,6 +89,11 @@ impl TerminalState {
             .insert(session.to_owned(), Interrupt { by: by.to_owned(), until });
     }
 
+    /// Lets a session's turn continue, if no hook has ended it yet.
+    pub(crate) fn withdraw_interrupt(&self, session: &str) {
+        nexus_rt::lock(&self.interrupts).remove(session);
+    }
+
     /// Returns a message naming the caller that interrupted a session's turn, if any.
     fn interrupt_message(&self, session: &str) -> Option<String> {
         let mut interrupts = nexus_rt::lock(&self.interrupts);

@@ -125,6 +125,8 @@ impl MoveSource {
             }
             tokio::time::sleep(POLL_INTERVAL).await;
         }
+        // The move fails, so the turn has no reason to end at its next tool call.
+        self.terminals.state.withdraw_interrupt(id);
         let text = "the agent's turn did not stop in time: stop it in its terminal, then try again";
         Err(ApiError::busy(text))
     }

@@ -62,8 +62,14 @@ pub(crate) fn run(
             runs::begin(context, run, agent, session, by)
         }
         AgentCommand::RunEnded { run, agent, outcome } => runs::end(context, run, agent, *outcome),
-        AgentCommand::MoveSession { agent, session, from, to } => {
-            session_owners::move_session(context, (agent, session), *from, *to)
+        AgentCommand::MoveSession { agent, session, from, to, is_undo } => {
+            session_owners::move_session(
+                context,
+                (agent, session),
+                *from,
+                *to,
+                *is_undo == Some(true),
+            )
         }
     }?;
     consent::on_grant(context, command)?;

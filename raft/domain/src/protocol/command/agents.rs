@@ -248,6 +248,9 @@ pub enum AgentCommand {
         /// The new owner.
         #[n(3)]
         to: NodeId,
+        /// True if the session returns to the machine that has its files, after a failed move.
+        #[n(4)]
+        is_undo: Option<bool>,
     },
     /// Like [`Self::Allow`], with fine-grained permissions instead of a level.
     #[n(8)]

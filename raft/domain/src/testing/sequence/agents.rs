@@ -70,7 +70,7 @@ impl Sequence {
                 let from = known.map_or(first, |owner| owner.node);
                 let other = self.some_member();
                 let to = self.nodes.get(other).map_or(NodeId(0), |node| node.id);
-                AgentCommand::MoveSession { agent: agent.into(), session, from, to }
+                AgentCommand::MoveSession { agent: agent.into(), session, from, to, is_undo: None }
             }
             _ => {
                 let verdicts = [Verdict::Allow, Verdict::Deny, Verdict::Answered];

@@ -54,6 +54,7 @@ pub(super) fn move_session(
     (agent, session): (&str, &str),
     from: NodeId,
     to: NodeId,
+    is_undo: bool,
 ) -> Result<Reply, CommandError> {
     let by = check_person(context)?;
     check_name("agent", agent)?;
@@ -95,7 +96,8 @@ pub(super) fn move_session(
     tables::SESSION_OWNERS.put(context.state, (agent, session), &owner)?;
     tasks::follow_session(context, agent, session, to)?;
     let detail = format!("{agent}, to {target}");
-    events::record(context, "session.move", Some(session.into()), Some(detail))?;
+    let action = if is_undo { "session.stay" } else { "session.move" };
+    events::record(context, action, Some(session.into()), Some(detail))?;
     for node in [from, to] {
         context.events.push(Event::Agents { node });
     }

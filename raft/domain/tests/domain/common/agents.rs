@@ -51,7 +51,13 @@ pub(super) fn agents() -> BoxedStrategy<AgentCommand> {
         (text(), text(), outcome)
             .prop_map(|(run, agent, outcome)| { AgentCommand::RunEnded { run, agent, outcome } }),
         (text(), text(), number(), number()).prop_map(|(agent, session, from, to)| {
-            AgentCommand::MoveSession { agent, session, from: NodeId(from), to: NodeId(to) }
+            AgentCommand::MoveSession {
+                agent,
+                session,
+                from: NodeId(from),
+                to: NodeId(to),
+                is_undo: None,
+            }
         }),
     ]
     .boxed()

@@ -98,6 +98,7 @@ fn moves() -> Vec<Call> {
     let agent = "codex".into();
     let session = "0b1e".into();
     // Its machine has left the cluster.
-    let move_session = AgentCommand::MoveSession { agent, session, from: NodeId(2), to: NodeId(1) };
+    let move_session =
+        AgentCommand::MoveSession { agent, session, from: NodeId(2), to: NodeId(1), is_undo: None };
     vec![("person:anna", Command::Agents(move_session))]
 }
