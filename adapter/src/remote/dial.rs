@@ -43,11 +43,12 @@ pub(super) struct Link {
 pub(super) enum FailureKind {
     Certificate,
     Proxy,
-    SocketPermission,
     /// A TLS port refuses connections.
     PortClosed,
     /// No node answers there at the moment.
     Absent,
+    /// The socket is not accessible. A token for the LAN does not need it.
+    SocketPermission,
     /// The socket's file does not exist. A token for the LAN does not need it.
     SocketMissing,
 }
@@ -69,7 +70,7 @@ impl FailureKind {
             }
             Self::Proxy => "check HTTPS_PROXY, allow the address there, or add it to NO_PROXY",
             Self::SocketPermission => {
-                "make the socket's folder accessible, or use a token with --lan"
+                "make the socket's folder accessible; only a token with --lan works without it"
             }
             Self::PortClosed => {
                 "the port closes when the last --lan token is revoked or expires: check with \

@@ -101,9 +101,10 @@ fn allow_tools(
         introduction: format!(
             "{name} asks before it uses a tool, so it cannot answer a message while you are away.\n\
              With this change, it can read shared data, send messages, and create, approve and \
-             cancel tasks without asking. A worker may run those tasks, and a meeting that it \
-             starts may run its invitees read-only. It still asks before it deletes or replaces \
-             other shared data, or gives another agent a prompt:"
+             cancel tasks without asking. Merging a change still needs a person's approval. A \
+             worker may run those tasks, and a meeting that it starts may run its invitees \
+             read-only. It still asks before it deletes or replaces other shared data, or gives \
+             another agent a prompt:"
         ),
         action: format!("let {name} use the everyday tools of nexus"),
         done: format!("{name} may use the everyday tools of nexus."),

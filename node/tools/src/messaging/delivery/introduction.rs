@@ -5,6 +5,7 @@ use nexus_adapter::hook::NOTICE;
 use nexus_contract::conversations::Status;
 use nexus_domain::command::Client;
 use nexus_domain::conversations::{self, CallerRow, caller_row};
+use nexus_domain::tokens::token_of;
 use nexus_domain::{Fault, NodeId, principles};
 use nexus_node_core::machines::Machines;
 use nexus_raft::View;
@@ -53,8 +54,10 @@ pub(super) fn text(
         }
     };
 
+    // The agent of a token may run on any host.
+    let place = if token_of(own.id).is_some() { "and connects through" } else { "on" };
     let mut lines = vec![format!(
-        "{NOTICE} This agent is called {} ({}), on the machine {}.",
+        "{NOTICE} This agent is called {} ({}), {place} the machine {}.",
         plain(&name),
         own.id,
         machines.name(own.node),
