@@ -4,8 +4,9 @@ use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 
 use crate::board::Participant;
+use crate::limits;
 use crate::marks::is_false;
-use crate::schema::{KnownId, no_description};
+use crate::schema::{ShortText, no_description};
 use crate::tool::{Hints, Tool, ToolSpec};
 use crate::validate::Violation;
 
@@ -37,7 +38,7 @@ pub struct RoomsInput {
     pub action: Action,
     /// The room.
     #[serde(default, skip_serializing_if = "Option::is_none")]
-    #[schemars(with = "Option<KnownId>", transform = no_description)]
+    #[schemars(with = "Option<ShortText<{ limits::ID_CHARS_MAX }>>", transform = no_description)]
     pub name: Option<String>,
     /// On all messages, not only @you.
     #[serde(default, skip_serializing_if = "is_false")]

@@ -289,8 +289,11 @@ async fn create_task(
         if done.task.board.is_some() {
             return task::show::created(done, out);
         }
-        out.line(&format!("Added task {} as a to-do, which no agent gets.", done.task_id));
-        out.hint("for an agent, run this command in an added clone, or with --project NAME");
+        let id = done.task_id;
+        out.line(&format!("Added task {id} as a to-do, because this folder is in no added clone."));
+        out.hint(&format!(
+            "for an agent, run `nexus repo add` in the clone, and then `nexus task start {id}`"
+        ));
     };
     caller.call::<CreateTask>(&task_for(&meeting, &decision, project), out, show).await
 }

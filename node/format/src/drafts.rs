@@ -1,8 +1,31 @@
 //! The numbers of a meeting's drafts. The log and the tools know a draft by the id of its message,
 //! which people would take for a task's number, so the CLI and the web UI count drafts from 1.
 
+use nexus_domain::command::{Category, Room};
+use nexus_domain::{Fault, Read, chat};
+
 /// The number of a meeting's first messages among which drafts are numbered.
 pub const NUMBERED_MESSAGES_MAX: usize = 500;
+
+/// The words before the `#` with which nexus names a draft's message, in English and in Chinese,
+/// and their replacements.
+pub const REFERENCES: [(&str, &str); 5] = [
+    ("draft ", "Draft "),
+    ("Draft ", "Draft "),
+    ("objects to ", "objects to Draft "),
+    ("草案 ", "草案 "),
+    ("反对 ", "反对草案 "),
+];
+
+/// Returns the ids of a meeting's drafts, oldest first.
+///
+/// # Errors
+/// If the local state cannot be read.
+pub fn of_meeting(state: &dyn Read, meeting: &str) -> Result<Vec<u64>, Fault> {
+    let room = Room::Meeting(meeting.to_owned());
+    let messages = chat::after(state, &room, 0, NUMBERED_MESSAGES_MAX)?.into_iter();
+    Ok(messages.filter(|it| it.category == Category::Proposal).map(|it| it.id).collect())
+}
 
 /// Returns the number of the draft in a message. `drafts` has the ids of all drafts, oldest first.
 pub fn number(drafts: &[u64], message: u64) -> Option<usize> {

@@ -21,8 +21,9 @@ pub fn task_for(meeting: &Meeting, decision: &str, project: Option<String>) -> C
     CreateTaskInput {
         title: Some(meeting.topic.clone()),
         text: Some(text.trim_end().to_owned()),
+        criteria: Some(vec!["The decision is implemented".to_owned()]),
         // Without a project, no worker could take it, so it becomes a to-do.
-        criteria: project.is_some().then(|| vec!["The decision is implemented".to_owned()]),
+        start: project.is_none().then_some(false),
         project,
         metadata: Some(Map::from_iter([(DECISION.to_owned(), decision_id(meeting))])),
         ..CreateTaskInput::default()

@@ -11,7 +11,7 @@ mod stream;
 mod threads;
 mod votes;
 
-pub(crate) use direct::{direct_messages, reply_form};
+pub(crate) use direct::{direct_messages, reply_form, shown_text};
 pub(crate) use drafts::draft_form;
 use list::ChatList;
 pub(crate) use moderation::inbox_task_form;

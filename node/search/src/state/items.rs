@@ -4,6 +4,7 @@ use nexus_contract::search::Kind;
 use nexus_domain::command::Room;
 use nexus_domain::tasks::StepKind;
 use nexus_domain::{Fault, Read, TaskId, chat, documents, meetings, projects, rooms, tasks};
+use nexus_node_format::drafts;
 use nexus_node_format::names::shown_name;
 
 /// The steps of a task whose text a person or an agent wrote.
@@ -112,25 +113,37 @@ fn message(
 ) -> Result<Option<Item>, Fault> {
     let next = chat::after(state, &room(id), number.saturating_sub(1), 1)?.pop();
     let Some(message) = next.filter(|message| message.id == number) else { return Ok(None) };
-    let title =
-        meeting(state, id, untranslated)?.map_or_else(|| id.to_owned(), |meeting| meeting.title);
+    let meeting = if rooms::is_named(id) { None } else { meetings::meeting(state, id)? };
+    let title = meeting.map_or_else(|| id.to_owned(), |meeting| meeting.topic);
     let name = message.sender_name.as_deref().unwrap_or_default();
     let author = Some(shown_name(&message.from, name).to_owned());
     let is_notice = message.from == chat::CLUSTER;
-    let text = if is_notice { translate(TextKind::Notice, &message.text) } else { message.text };
+    let text = if is_notice {
+        number_drafts(state, id, translate(TextKind::Notice, &message.text))?
+    } else {
+        message.text
+    };
     Ok(Some(Item { title, text, author, at: message.at }))
 }
 
 fn meeting(state: &dyn Read, id: &str, translate: Translate) -> Result<Option<Item>, Fault> {
-    Ok(meetings::meeting(state, id)?.map(|meeting| {
-        let (title, mut text) = if rooms::is_named(id) {
-            (meeting.id, format!("{}\n", meeting.topic))
-        } else {
-            (meeting.topic, String::new())
-        };
-        text.extend(meeting.summary.map(|summary| translate(TextKind::Summary, &summary)));
-        Item { title, text, author: None, at: meeting.ended_at.unwrap_or(meeting.started_at) }
-    }))
+    let Some(meeting) = meetings::meeting(state, id)? else { return Ok(None) };
+    let outcome = meeting.outcome().map(|summary| translate(TextKind::Summary, summary));
+    let (title, mut text) = if rooms::is_named(id) {
+        (meeting.id, format!("{}\n", meeting.topic))
+    } else {
+        (meeting.topic, String::new())
+    };
+    text += &number_drafts(state, id, outcome.unwrap_or_default())?;
+    Ok(Some(Item { title, text, author: None, at: meeting.ended_at.unwrap_or(meeting.started_at) }))
+}
+
+/// Names the drafts in a text of nexus as their meeting's page does.
+fn number_drafts(state: &dyn Read, meeting: &str, text: String) -> Result<String, Fault> {
+    if !text.contains(" #") {
+        return Ok(text);
+    }
+    Ok(drafts::rename(&drafts::of_meeting(state, meeting)?, &text, &drafts::REFERENCES))
 }
 
 fn document(state: &dyn Read, id: &str) -> Result<Option<Item>, Fault> {

@@ -61,7 +61,7 @@ pub fn meeting_transcript(meeting: &Meeting, messages: &[ExportedMessage]) -> St
     let start = &meeting.start_time;
     let participants = meeting.participants.join(", ");
     write!(text, "From {start}{ended}, with {participants}\n\n").ok();
-    if let Some(summary) = &meeting.summary {
+    if let Some(summary) = meeting.outcome() {
         write!(text, "## Outcome\n\n{summary}\n").ok();
     }
     text

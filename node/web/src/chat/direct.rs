@@ -150,7 +150,7 @@ fn post<'a>(visit: &Visit<'a>, message: &'a DirectMessageView, answered: Option<
 
 /// Returns the text of a message. One from nexus is translated, and names drafts as their meeting's
 /// page does.
-fn shown_text(visit: &Visit<'_>, message: &DirectMessageView) -> Option<String> {
+pub(crate) fn shown_text(visit: &Visit<'_>, message: &DirectMessageView) -> Option<String> {
     let text = crate::reasons::message(message)?;
     let is_about_draft = message.with == CLUSTER && text.contains(" #");
     if is_about_draft && let Some(meeting) = &message.room {

@@ -5,24 +5,13 @@ use maud::{Markup, html};
 use nexus_contract::ApiError;
 use nexus_contract::chat::{ReadMessages, ReadMessagesInput};
 use nexus_contract::meetings::{Approvals, EndReason, Meeting, MeetingStatus};
-use nexus_domain::chat;
-use nexus_domain::command::{Category, Room};
-use nexus_node_format::drafts::{NUMBERED_MESSAGES_MAX, number, rename};
+use nexus_node_format::drafts::{REFERENCES, number, of_meeting, rename};
 
 use super::room_path;
 use crate::markdown;
 use crate::strings::chat as strings;
 use crate::ui::{self, Tone, lucide};
 use crate::visit::Visit;
-
-/// The words before the `#` with which nexus names a draft's message, and their replacements.
-const REFERENCES: [(&str, &str); 5] = [
-    ("draft ", "Draft "),
-    ("Draft ", "Draft "),
-    ("objects to ", "objects to Draft "),
-    ("草案 ", "草案 "),
-    ("反对 ", "反对草案 "),
-];
 
 /// The messages that are a meeting's drafts, oldest first.
 #[derive(Debug, Default)]
@@ -32,11 +21,8 @@ impl DraftNumbers {
     /// Reads the drafts of a meeting. After a read error, which the page's own reads report, no
     /// draft has a number.
     pub(super) fn load(visit: &Visit<'_>, meeting: &str) -> Self {
-        let room = Room::Meeting(meeting.to_owned());
-        let cluster = &visit.node().cluster;
-        let read = cluster.read_local(|view| chat::after(view, &room, 0, NUMBERED_MESSAGES_MAX));
-        let messages = read.unwrap_or_default().into_iter();
-        Self(messages.filter(|it| it.category == Category::Proposal).map(|it| it.id).collect())
+        let read = visit.node().cluster.read_local(|view| of_meeting(view, meeting));
+        Self(read.unwrap_or_default())
     }
 
     /// Returns the name of the draft in a message, such as "Draft 2".

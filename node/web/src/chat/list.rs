@@ -112,7 +112,7 @@ impl ChatList {
                         }))
                 }
             }
-            (self.dialogs())
+            (self.dialogs(visit))
         };
         View::new(layout::chat(), body).full_width()
     }
@@ -121,7 +121,7 @@ impl ChatList {
     pub(super) fn beside(&self, visit: &Visit<'_>, current: &str, view: View) -> View {
         let body = html! {
             div.chat { (self.navigation(visit, current)) div #chat-main.chat-main { (view.body) } }
-            (self.dialogs())
+            (self.dialogs(visit))
         };
         View { body, ..view }.parent(layout::chat(), "/chat?view=list").full_width()
     }
@@ -197,7 +197,7 @@ impl ChatList {
         listed.collect()
     }
 
-    fn dialogs(&self) -> Markup {
+    fn dialogs(&self, visit: &Visit<'_>) -> Markup {
         let peers: Vec<(&str, &str)> = self
             .peers
             .iter()
@@ -225,9 +225,10 @@ impl ChatList {
                 }
             }
         };
+        let new_meeting = moderation::start_form(visit, self);
         html! {
             (ui::dialog("new-room", strings::new_room(), &new_room))
-            (ui::dialog("new-meeting", strings::start_meeting(), &moderation::start_form(self)))
+            (ui::dialog("new-meeting", strings::start_meeting(), &new_meeting))
             (ui::dialog("new-message", strings::new_message(), &new_message))
         }
     }

@@ -33,13 +33,17 @@ const RECENT_TASKS: usize = 50;
 const INVITEE: &str = "with-";
 
 /// Renders the form that starts a meeting.
-pub(super) fn start_form(list: &ChatList) -> Markup {
+pub(super) fn start_form(visit: &Visit<'_>, list: &ChatList) -> Markup {
     html! {
         form.stack method="post" action="/chat?view=meetings" {
             (ui::line_field("topic", chat::topic(), "", true))
             (ui::text_field("question", chat::question(), "", false))
             fieldset.chat-invitees {
                 legend { (strings::invitees()) }
+                label.check #invitee-self {
+                    input type="checkbox" name={ (INVITEE) (visit.person) };
+                    (strings::invite_self())
+                }
                 @for (id, name) in list.invitees().take(OFFERED_MAX) {
                     label.check id={ "invitee-" (id) } {
                         input type="checkbox" name={ (INVITEE) (id) }; (ui::text(name))

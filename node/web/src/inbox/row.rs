@@ -71,7 +71,8 @@ pub(super) fn render(
             approval_preview(request).unwrap_or_else(|| title(item, content))
         }
         Content::Message(message, _) => {
-            markdown::plain(&reasons::message(message).unwrap_or_default(), PREVIEW_CHARS)
+            let text = crate::chat::shown_text(visit, message).unwrap_or_default();
+            markdown::plain(&text, PREVIEW_CHARS)
         }
         Content::Pending(_) => title(item, content),
     };

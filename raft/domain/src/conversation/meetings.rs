@@ -194,6 +194,12 @@ impl Meeting {
         Room::Meeting(self.id.clone())
     }
 
+    /// Returns its summary, unless it was reopened: that summary is about an earlier end.
+    #[must_use]
+    pub fn outcome(&self) -> Option<&str> {
+        if self.phase == Phase::Active { None } else { self.summary.as_deref() }
+    }
+
     /// Returns whether this meeting can receive messages that name no meeting.
     pub(crate) fn may_be_default(&self) -> bool {
         self.phase == Phase::Active && !rooms::is_named(&self.id)

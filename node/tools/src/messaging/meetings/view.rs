@@ -42,7 +42,7 @@ pub fn meeting(found: &View, machines: &Machines) -> Meeting {
         message_count: *messages,
         decision_count: meeting.decisions,
         wakes: meeting.wakes,
-        summary: meeting.summary.clone(),
+        summary: meeting.outcome().map(str::to_owned),
         end_reason: match meeting.ending {
             Ending::Open => None,
             Ending::Manual => Some(EndReason::Manual),

@@ -1,6 +1,7 @@
 //! Texts of moderated meetings.
 
 catalogue! {
+    invite_self = "Me: decide nothing without my approval", "我：未经我同意不作决定";
     invitees = "Invite", "邀请";
     invitees_hint = "Each agent states its position, one drafts the decision, and all endorse it.",
         "每个智能体先表明立场，其中一个起草决定，再由所有成员认可。";
