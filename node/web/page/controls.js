@@ -24,6 +24,19 @@ function openLinkedDialog() {
   dialog.showPopover();
 }
 
+/**
+ * Gives the focus to the menu from which a closed dialog was opened. The browser cannot return it to the menu's item,
+ * which is hidden by then.
+ * @param {Event} event
+ */
+function restoreFocus({ target }) {
+  if (!(target instanceof HTMLElement) || !target.matches(".dialog:not(:popover-open)")) return;
+  const item = all(".menu [popovertarget]").find((it) => it.getAttribute("popovertarget") === target.id);
+  const active = document.activeElement;
+  const isLost = !active || active === document.body || active === item || target.contains(active);
+  if (isLost) item?.closest(".menu")?.querySelector("summary")?.focus({ preventScroll: true });
+}
+
 /** Starts all controls. */
 export function startControls() {
   document.addEventListener("click", (event) => {
@@ -40,6 +53,7 @@ export function startControls() {
   };
   // This event does not bubble.
   document.addEventListener("toggle", focusDialog, true);
+  document.addEventListener("toggle", restoreFocus, true);
   addEventListener("hashchange", openLinkedDialog);
   openLinkedDialog();
 }

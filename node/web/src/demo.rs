@@ -42,16 +42,14 @@ pub(crate) fn render(visit: &Visit<'_>) -> Markup {
             data-scene=(format!("{scene:?}")) {
             (ui::hidden("do", ACTION))
             p role="status" { b { (strings::title()) } " " (describe(visit, &shown)) }
-            div.actions {
-                @for switch in &shown.machines { (button(switch, &shown)) }
-                @if scene == Scene::Review && !is_on_task_page {
-                    a #demo-next.button.primary href=(link(&["tasks", &shown.task, "review"])) {
-                        (strings::review_task())
-                    }
-                } @else if scene == Scene::Proven && path != MACHINES_PATH {
-                    a #demo-next.button.primary href=(MACHINES_PATH) { (strings::see_proof()) }
+            @if scene == Scene::Review && !is_on_task_page {
+                a #demo-next.button.primary href=(link(&["tasks", &shown.task, "review"])) {
+                    (strings::review_task())
                 }
+            } @else if scene == Scene::Proven && path != MACHINES_PATH {
+                a #demo-next.button.primary href=(MACHINES_PATH) { (strings::see_proof()) }
             }
+            div.actions { @for switch in &shown.machines { (button(switch, &shown)) } }
         }
     }
 }

@@ -55,7 +55,7 @@ pub(crate) async fn view(visit: &Visit<'_>) -> Result<View, ApiError> {
         @if picture.cluster.outage.is_some() {
             (health::outage(&picture.cluster, node.context.outbox.is_on()))
         }
-        (rows::list(&picture))
+        (rows::list(&picture, is_demo))
         (history::section(visit, &picture.cluster)?)
         (invites::section(&open_invites))
         (tokens::section(&token_list.tokens, PATH))
@@ -108,7 +108,7 @@ pub(crate) async fn submit(visit: &Visit<'_>, form: &Form) -> Result<Outcome, Ap
             nexus_node_admin::invites::withdraw(&node.cluster, form.get("id")).await?;
         }
         "revoke-token" => agent_tokens::revoke(&node.context, form.get("name")).await?,
-        "remove" => {
+        "remove" if !demo::is_running(visit) => {
             let options = Removal { is_lost: form.is_checked("lost"), ..Removal::default() };
             members::remove(&node.cluster, form.get("name"), options).await?;
         }

@@ -190,11 +190,14 @@ fn target(target: &TargetView) -> Markup {
         Some(false) => (Tone::Success, strings::sent()),
         None => (Tone::Neutral, strings::nothing_sent()),
     };
-    let question = strings::confirm_removal(ui::isolated(&target.address));
+    let question =
+        strings::confirm_removal(ui::isolated(&format!("#{} {}", target.id, target.address)));
     html! {
         div.card.stack id={ "target-" (target.id) } {
             div.actions {
                 (ui::icon(symbol))
+                // The rest of an address may be a secret, so only the id tells two apart.
+                span.muted { "#" (target.id) }
                 strong.truncate { (ui::text(&target.address)) }
                 (ui::badge(tone, result))
                 @if let Some(attempt) = attempt { span.muted.small { (ui::time(&attempt.at)) } }

@@ -14,16 +14,17 @@ use crate::ui::{self, Tone, lucide};
 /// The number of a machine's agents that are named. A link leads to the others.
 const AGENTS_MAX: usize = 12;
 
-/// Renders the list.
-pub(super) fn list(picture: &Picture) -> Markup {
+/// Renders the list. The demo's story needs all its machines, so none of them can be removed.
+pub(super) fn list(picture: &Picture, is_demo: bool) -> Markup {
     let cluster = &picture.cluster;
     let newest = versions::newest(cluster.members.iter().map(|member| member.version.as_str()));
+    let may_remove = cluster.members.len() > 1 && !is_demo;
     let has_forecasts = Tolerance::of(cluster).is_some();
     html! {
         ul.rows.boxed #machines {
             @for machine in &picture.machines {
                 li.row id={ "machine-" (machine.member.id) } data-row {
-                    (heading(machine, cluster, newest))
+                    (heading(machine, cluster, newest, may_remove))
                     (work(machine, has_forecasts))
                 }
             }
@@ -32,7 +33,12 @@ pub(super) fn list(picture: &Picture) -> Markup {
 }
 
 /// Renders a machine's first line, and its dialogs. `newest` is the cluster's newest version.
-fn heading(machine: &Machine, cluster: &ClusterView, newest: Option<&str>) -> Markup {
+fn heading(
+    machine: &Machine,
+    cluster: &ClusterView,
+    newest: Option<&str>,
+    may_remove: bool,
+) -> Markup {
     let member = &machine.member;
     let is_older = !member.version.is_empty()
         && newest.is_some_and(|newest| versions::is_newer(newest, &member.version));
@@ -52,13 +58,13 @@ fn heading(machine: &Machine, cluster: &ClusterView, newest: Option<&str>) -> Ma
             (ui::badge(tone, state))
             (ui::menu(&html! {
                 button type="button" popovertarget=(details) { (words::details()) }
-                @if cluster.members.len() > 1 {
+                @if may_remove {
                     button type="button" popovertarget=(removal) { (words::remove()) }
                 }
             }))
         }
         (ui::dialog(&details, &ui::isolated(&member.name), &facts(member, cluster)))
-        @if cluster.members.len() > 1 { (remove_dialog(&removal, member)) }
+        @if may_remove { (remove_dialog(&removal, member)) }
     }
 }
 

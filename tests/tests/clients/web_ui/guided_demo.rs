@@ -95,9 +95,13 @@ async fn viewer_turns_a_machine_off_and_merges_the_work_of_both() {
     viewer.record();
     viewer.sees("#demo-conversation", "cart on desk asks");
 
+    let place = "JSON.stringify(document.querySelector('#switch-desk').getBoundingClientRect())";
+    let first_place = viewer.browser.run(place);
     viewer.switch("laptop", "off");
     viewer.sees("#health", "Not responding");
     viewer.sees("#demo", "Approve the task");
+    assert_eq!(viewer.browser.run(place), first_place);
+    assert_eq!(viewer.browser.run("!document.querySelector('[popovertarget^=remove-]')"), true);
     viewer.approve_the_task();
     viewer.browser.wait_for_text("#demo", "Merged.");
 
