@@ -54,6 +54,7 @@ fn needs(task: &Task, person: &str) -> bool {
         | Situation::Publishing
         | Situation::PullRequestOpen
         | Situation::Done
+        | Situation::Reverted
         | Situation::Cancelled
         | Situation::Failed => false,
     }

@@ -224,6 +224,13 @@ async fn second_review_has_earlier_comments_and_expands_context() {
     assert!(!page.contains("row_046") && !page.contains("row_077"), "{page}");
     page_with(&anna, &format!("{since}&file=0&from=84&old=84"), &["row_100", "End of file"]).await;
     page_with(&anna, &format!("{since}&file=0&from={}&old=0", u64::MAX), &["End of file"]).await;
+    // An unchanged line takes a comment, unless the file is shorter.
+    assert!(page.contains("data-comment=\"47\""), "{page}");
+    let on_line =
+        |line| comment("cart.txt", line).map(|it| if it.0 == "epoch" { (it.0, "2") } else { it });
+    assert_eq!(post(&anna, &since, &on_line("47")).await.0, 303);
+    page_with(&anna, &since, &["cart.txt:47"]).await;
+    assert_refused(post(&anna, &since, &on_line("101")).await, 400, "not have that line");
     for bad in ["file=9&from=1&old=1", "file=0&from=x&old=1", "from=1"] {
         assert_eq!(anna.get(&format!("{since}&{bad}")).await.0, 404, "{bad}");
     }

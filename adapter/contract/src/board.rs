@@ -164,7 +164,7 @@ pub struct Work {
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub tokens: Option<u64>,
     /// True if an ended attempt of the task or of a subtask may have used more.
-    #[serde(default, skip_serializing_if = "is_false")]
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub tokens_incomplete: bool,
     /// The token budget, after which a person is asked.
     #[serde(default, skip_serializing_if = "Option::is_none")]

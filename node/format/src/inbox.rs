@@ -340,6 +340,7 @@ fn task_item(task: &Task, person: &str) -> Option<Item> {
         | Situation::Publishing
         | Situation::PullRequestOpen
         | Situation::Done
+        | Situation::Reverted
         | Situation::Cancelled
         | Situation::Failed => return None,
     };

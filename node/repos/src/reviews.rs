@@ -77,7 +77,8 @@ impl Job {
     async fn report(&self, cluster: &Cluster, report: Report) -> Result<(), RepoError> {
         let task = self.task;
         let epoch = self.epoch;
-        propose(cluster, RepoCommand::Report { task, epoch, tokens: None, millis: None, report }).await
+        propose(cluster, RepoCommand::Report { task, epoch, tokens: None, millis: None, report })
+            .await
     }
 }
 

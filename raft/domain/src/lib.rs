@@ -127,8 +127,8 @@ pub use conversation::{
 pub use kernel::{clock, codec, digest, due, names, requests, store, tally};
 pub use protocol::{command, entry, event, labels, limits, problem, rejection, reply};
 pub use work::{
-    agents, audit, consent, endings, notifications, pauses, principles, repos, retention, saved_entries,
-    senders, tasks, visits,
+    agents, audit, consent, endings, notifications, pauses, principles, repos, retention,
+    saved_entries, senders, tasks, visits,
 };
 
 pub use apply::apply;

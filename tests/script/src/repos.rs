@@ -84,7 +84,13 @@ pub(super) fn command(
             let current = work(state, task).map_or(0, |(_, work)| work.epoch.0);
             let epoch = key(args, "epoch")?.unwrap_or(current);
             let tokens = key(args, "tokens")?;
-            RepoCommand::Report { task, epoch: Epoch(epoch), tokens, millis: key(args, "millis")?, report: report(args)? }
+            RepoCommand::Report {
+                task,
+                epoch: Epoch(epoch),
+                tokens,
+                millis: key(args, "millis")?,
+                report: report(args)?,
+            }
         }
         "rescued" => RepoCommand::Rescued {
             task: position(args, "task")?,

@@ -148,7 +148,8 @@ fn board(name: &str, args: &mut ArgumentConsumer<'_>) -> Result<Option<BoardComm
             task: position(args, "task")?,
             epoch: key(args, "epoch")?.unwrap_or(Epoch(1)),
             tokens: key(args, "tokens")?,
-            millis: key(args, "millis")?, what: match words(args).as_str() {
+            millis: key(args, "millis")?,
+            what: match words(args).as_str() {
                 "progress" => Observation::Progress,
                 "cost" => Observation::Cost,
                 "began" => Observation::Began(words(args)),

@@ -185,7 +185,8 @@ impl Plans {
             }
         } else if is_planning && work.started.as_ref().is_some_and(|it| it.node == host.id()) {
             let what = Observation::Proposed { text: "My plan".to_owned(), subtasks: proposal() };
-            let observe = BoardCommand::Observe { task, epoch: work.epoch, tokens: None, millis: None, what };
+            let observe =
+                BoardCommand::Observe { task, epoch: work.epoch, tokens: None, millis: None, what };
             as_node(host, Command::Board(observe)).await;
         } else if host.chance(if work.breakdown.is_some() { 10 } else { 60 }) {
             let text = "It is not needed.".to_owned();

@@ -65,6 +65,8 @@ pub enum Situation {
     Escalated,
     /// The task is done.
     Done,
+    /// The task was done, and a revert has undone its change.
+    Reverted,
     /// The task was cancelled.
     Cancelled,
     /// A to-do has failed or timed out.
@@ -73,7 +75,7 @@ pub enum Situation {
 
 impl Situation {
     /// All situations.
-    pub const ALL: [Self; 29] = [
+    pub const ALL: [Self; 30] = [
         Self::ToDo,
         Self::Scheduled,
         Self::Stalled,
@@ -101,6 +103,7 @@ impl Situation {
         Self::PullRequestOpen,
         Self::Escalated,
         Self::Done,
+        Self::Reverted,
         Self::Cancelled,
         Self::Failed,
     ];
@@ -133,6 +136,7 @@ impl Situation {
             Self::Publishing => "publishing",
             Self::PullRequestOpen => "pull request open",
             Self::Done => "done",
+            Self::Reverted => "reverted",
             Self::Cancelled => "cancelled",
             Self::Failed => "failed",
         }
@@ -227,6 +231,7 @@ impl Task {
             | Situation::Publishing
             | Situation::PullRequestOpen
             | Situation::Done
+            | Situation::Reverted
             | Situation::Cancelled
             | Situation::Failed => return None,
         };

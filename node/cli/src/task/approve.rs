@@ -209,6 +209,8 @@ async fn passes_warnings(caller: &CallerArgs, id: &str, out: &mut Out) -> Result
         unfinished.into_iter().chain(code.warnings.iter().map(String::as_str)).collect();
     // Either this command approves those tasks first, or the node refuses this one.
     warnings.retain(|it| code.approve_after.iter().all(|id| unapproved_base_warning(id) != *it));
+    let has_failed = |check: &Check| !check.passed && Some(&check.commit) == code.commit.as_ref();
+    warnings.extend(code.check.as_ref().is_some_and(has_failed).then_some("Its check has failed."));
     warnings.iter().for_each(|warning| out.warning(&format!("task {id}: {warning}")));
     if warnings.is_empty() || !prompt::is_interactive(out) {
         return Ok(true);

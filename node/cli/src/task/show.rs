@@ -306,6 +306,7 @@ fn code_lines(code: &Code) -> String {
         ("commit", code.commit.clone()),
         ("checkpoint", code.checkpoint_at.as_deref().map(local_text)),
         ("merged as", code.landed.clone()),
+        ("reverted by", code.reverted_by.as_ref().map(|id| format!("task {id}"))),
         ("pull request", code.pull_request.clone()),
         ("rescued", rescued),
         ("purged", code.purged_at.as_deref().map(local_text)),

@@ -443,7 +443,8 @@ fn exit_of(task: &Task, person: &str) -> Option<Exit> {
         Situation::InReview
         | Situation::Answered
         | Situation::PullRequestOpen
-        | Situation::Done => Some(Exit::Done),
+        | Situation::Done
+        | Situation::Reverted => Some(Exit::Done),
         Situation::NeedsApproval | Situation::PlanProposed | Situation::Question => {
             Some(Exit::NeedsPerson)
         }

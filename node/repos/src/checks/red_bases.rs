@@ -69,7 +69,11 @@ impl Checks {
         }
         for (task, epoch) in held() {
             let report = Report::Checked { check: Some(check.clone()) };
-            propose(cluster, RepoCommand::Report { task, epoch, tokens: None, millis: None, report }).await?;
+            propose(
+                cluster,
+                RepoCommand::Report { task, epoch, tokens: None, millis: None, report },
+            )
+            .await?;
             *lock(releases).entry((task, commit.clone())).or_default() += 1;
         }
         Ok(())

@@ -102,7 +102,8 @@ impl Job {
         let (task, epoch) = assignment(&tasks, cluster.node()).ok_or_else(|| {
             RepoError::Conflict(format!("this machine no longer merges into {}", self.branch))
         })?;
-        propose(cluster, RepoCommand::Report { task, epoch, tokens: None, millis: None, report }).await
+        propose(cluster, RepoCommand::Report { task, epoch, tokens: None, millis: None, report })
+            .await
     }
 
     /// Records why the queue is stuck, or that it no longer is. A recorded problem stays as it is,

@@ -17,7 +17,8 @@ impl Inbox {
     pub fn summary(&self, context: &Context) -> Result<Summary, ApiError> {
         let now = context.clock.wall_millis();
         let read = context.cluster.read_local(|view| visits::summary(view, &self.person, now));
-        let visits::Summary { since, work, is_cost_incomplete, tasks } = read.map_err(errors::read_failed)?;
+        let visits::Summary { since, work, is_cost_incomplete, tasks } =
+            read.map_err(errors::read_failed)?;
         let recent = context.cluster.read_local(|view| failovers::since(view, since.unwrap_or(0)));
         let recent = recent.map_err(errors::read_failed)?;
         let tasks = tasks.into_iter().map(|task| FinishedTask {

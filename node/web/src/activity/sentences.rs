@@ -246,6 +246,8 @@ fn about_task(action: &str, id: &str, detail: &str, meaning: Option<StepDetail>)
         "task.cancel" => strings::task_cancelled(task),
         "task.purge" => strings::task_purged(task),
         "task.reopen" => strings::task_reopened(task),
+        "task.depend" => strings::dependencies_changed(task),
+        "task.unschedule" => strings::schedule_removed(task),
         "task.check_fail" => strings::task_check_failed(task),
         "task.interrupt" => strings::task_interrupted(task),
         "task.conflict" => strings::task_conflicted(task),
@@ -310,7 +312,8 @@ fn about_agents(action: &str, name: &str) -> Option<String> {
         "profile.trust" => strings::profile_trusted(name),
         "run.begin" => strings::run_started().to_owned(),
         "run.end" => strings::run_ended().to_owned(),
-        "session.move" => strings::session_moved().to_owned(),
+        "session.move" => strings::session_moving().to_owned(),
+        "session.stay" => strings::session_stayed().to_owned(),
         _ => return None,
     })
 }

@@ -11,6 +11,7 @@ use tokio::time::timeout;
 
 use super::cache::LOAD_TIMEOUT;
 use super::diff::{Chunk, Ending, File, Kind};
+use super::files;
 use super::lines::{self, Options};
 use super::page::Page;
 use super::parse::Parser;
@@ -131,7 +132,8 @@ pub(super) async fn view(visit: &Visit<'_>, page: &Page) -> Result<(String, Mark
     let [start, hidden, end] = gap.split();
     let reading = timeout(LOAD_TIMEOUT, Box::pin(read(visit, page, file, [start, end]))).await;
     let (shown, line_count) = reading.map_err(|_elapsed| super::too_slow())??;
-    let options = Options { is_split: page.is_split, ..Options::default() };
+    let comment_url = files::comment_url(page, (index, file), 0);
+    let options = Options { is_split: page.is_split, comment_url, ..Options::default() };
     let [start, end] = shown.map(|part| {
         // The first line is the header of the hunk.
         let own = part.lines.get(1..).unwrap_or_default();
@@ -145,6 +147,13 @@ pub(super) async fn view(visit: &Visit<'_>, page: &Page) -> Result<(String, Mark
         (end)
     };
     Ok((file.name.clone(), body))
+}
+
+/// Returns whether a file has a line with this number in the page's commit.
+pub(super) async fn has_line(visit: &Visit<'_>, page: &Page, file: &File, number: u64) -> bool {
+    let nothing = Gap { old: 1, new: 1, count: Some(0) };
+    let reading = timeout(LOAD_TIMEOUT, Box::pin(read(visit, page, file, [nothing; 2]))).await;
+    matches!(reading, Ok(Ok((_, line_count))) if (1..=line_count).contains(&number))
 }
 
 /// Reads two ranges of a file as hunks without changes, and counts the file's lines.

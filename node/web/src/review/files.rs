@@ -280,7 +280,11 @@ fn options(page: &Page, selection: &Selection, file: (usize, &File), chunk: usiz
     }
 }
 
-fn comment_url(page: &Page, (index, file): (usize, &File), chunk: usize) -> Option<String> {
+pub(super) fn comment_url(
+    page: &Page,
+    (index, file): (usize, &File),
+    chunk: usize,
+) -> Option<String> {
     (page.is_open && !file.name.is_empty()).then(|| {
         let url = page.review_url(&[("file", &index.to_string()), ("chunk", &chunk.to_string())]);
         format!("{url}&comment=")

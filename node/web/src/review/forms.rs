@@ -4,7 +4,7 @@
 //! a new epoch, so the log refuses a comment or a verdict on one that has been replaced.
 
 use maud::{Markup, html};
-use nexus_contract::board::{Action, Board, BoardInput, Stage, Step};
+use nexus_contract::board::{Action, Board, BoardInput, Situation, Stage, Step};
 use nexus_contract::repos::LandMode;
 use nexus_contract::{ApiError, ErrorCode};
 use nexus_node_format::names::shown_name;
@@ -15,7 +15,7 @@ use super::cache::LOAD_TIMEOUT;
 use super::comments::Anchor;
 use super::diff::File;
 use super::page::{self, Page};
-use super::{files, lines};
+use super::{context, files, lines};
 use crate::address::{Form, link};
 use crate::strings::tasks::review as strings;
 use crate::strings::ui as words;
@@ -148,6 +148,10 @@ pub(super) fn verdict_dialogs(page: &Page) -> Markup {
     };
     let approval = html! {
         p { (approval_effect(&page.review)) }
+        @if matches!(task.situation(), Situation::PartlyDone | Situation::UnclearEnding) {
+            @let label = crate::strings::tasks::situation_name(task.situation());
+            (ui::callout(Tone::Attention, &html! { (strings::approval_despite_shortfall(label)) }))
+        }
         @if shown.check.as_ref().is_some_and(|check| !check.passed) {
             (ui::callout(Tone::Danger, &html! { (strings::approval_despite_check()) }))
         }
@@ -230,7 +234,16 @@ pub(super) async fn add_comment(
     let found = named.iter().find(|(_, file)| {
         anchor == Anchor::File || file.lines.iter().any(|line| Anchor::of(line) == Some(anchor))
     });
-    let index = found.ok_or_else(no_line)?.0;
+    let index = match (found, anchor, named.last()) {
+        (Some((index, _)), ..) => *index,
+        // The line may be an unchanged one between the hunks.
+        (None, Anchor::Line(line), Some((index, file)))
+            if Box::pin(context::has_line(visit, page, file, line)).await =>
+        {
+            *index
+        }
+        (None, ..) => return Err(no_line()),
+    };
     let (line, text) = anchor.stored(form.get("text"));
     let input = BoardInput {
         action: Action::Comment,
@@ -249,9 +262,9 @@ pub(super) async fn edit_comment(visit: &Visit<'_>, form: &Form, id: &str) -> Re
     let step: u64 = form.number("step")?.ok_or_else(incomplete)?;
     let anchor = Anchor::parse(form.get("line")).ok_or_else(incomplete)?;
     let text = (form.get("do") == "edit-comment").then(|| anchor.stored(form.get("text")).1);
-    let context = &visit.node().context;
+    let node = &visit.node().context;
     let request = form.request_id("edit");
-    reviews::edit_comment(context, visit.person, request.as_deref(), id, step, text).await
+    reviews::edit_comment(node, visit.person, request.as_deref(), id, step, text).await
 }
 
 /// Approves a submission, or requests changes.

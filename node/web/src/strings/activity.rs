@@ -53,6 +53,9 @@ catalogue! {
     task_cancelled(task) = "{task} was cancelled", "{task}已取消";
     task_purged(task) = "{task} was purged", "{task}已清除";
     task_reopened(task) = "{task} was reopened", "{task}已重新打开";
+    dependencies_changed(task) = "{task}: the dependencies were changed",
+        "{task}：依赖已更改";
+    schedule_removed(task) = "{task}: the schedule was removed", "{task}：定时计划已移除";
     task_check_failed(task) = "{task} failed its check", "{task}未通过检查";
     task_interrupted(task) = "{task} was interrupted", "{task}被中断";
     task_conflicted(task) = "{task} has a merge conflict", "{task}存在合并冲突";
@@ -89,7 +92,9 @@ catalogue! {
     run_started = "A run started", "一次运行已开始";
     run_ended = "A run ended", "一次运行已结束";
     run_failed = "A run failed", "一次运行失败";
-    session_moved = "A session moved to another machine", "会话已转移到另一台机器";
+    session_moving = "The move of a session began", "会话开始转移";
+    session_stayed = "The move of a session failed, and it went back",
+        "会话转移失败，已退回原机器";
 
     authority_replaced = "The certificate authority was replaced", "证书颁发机构已更换";
     cluster_created = "The cluster was created", "集群已创建";

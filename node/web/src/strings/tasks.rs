@@ -32,6 +32,7 @@ pub(crate) fn situation_name(situation: Situation) -> &'static str {
         Situation::PullRequestOpen => pull_request_open(),
         Situation::Escalated | Situation::OverBudget => needs_person(),
         Situation::Done => done(),
+        Situation::Reverted => page::reverted(),
         Situation::Cancelled => cancelled(),
         Situation::Failed => failed(),
     }

@@ -3,9 +3,7 @@
 use icondata_core::Icon;
 use maud::{Markup, html};
 use nexus_contract::board::Wait;
-use nexus_contract::board::{
-    Check, Code, NextStep, Outcome, Priority, Risk, Situation, Stage, Work,
-};
+use nexus_contract::board::{Check, Code, NextStep, Priority, Risk, Situation, Stage, Work};
 use nexus_contract::tasks::{Task, TaskStatus};
 use nexus_domain::TaskId;
 use nexus_node_core::caller::display_name;
@@ -63,6 +61,7 @@ fn style(situation: Situation) -> (Tone, Icon) {
             (Tone::Active, lucide::LuGitPullRequest)
         }
         Situation::Done => (Tone::Success, lucide::LuCircleCheck),
+        Situation::Reverted => (Tone::Neutral, lucide::LuUndo2),
         Situation::Cancelled => (Tone::Neutral, lucide::LuCircleSlash),
         Situation::Failed => (Tone::Danger, lucide::LuCircleX),
     }
@@ -143,11 +142,11 @@ pub(super) fn card(task: &Task, usual: Situation, board: &Surroundings<'_>) -> M
     // A to-do is claimed from the menu.
     let needs_person = task.next_step().is_some_and(|step| step != NextStep::Claim)
         && (task.stage() == Stage::Review || usual == Situation::Escalated);
-    let names_stage = task.situation().label() != usual.label() && task.outcome().is_none();
+    let names_stage = task.situation().label() != usual.label();
     let (buttons, in_menu): (Vec<_>, Vec<_>) =
         main.into_iter().chain(others).partition(|it| match it.control {
             Control::Post("start") | Control::Dialog("start") => true,
-            Control::Post("accept") if task.outcome() == Some(Outcome::Answer) => true,
+            Control::Post("accept") if task.situation() == Situation::Answered => true,
             control @ (Control::Post(_)
             | Control::Dialog(_)
             | Control::Review(_)
@@ -205,7 +204,9 @@ fn worker_or_owner(task: &Task) -> Markup {
 fn subtasks(parent: &Task, tasks: &[&Task]) -> Markup {
     let ids = parent.plan.iter().flat_map(|plan| &plan.subtasks);
     let found = ids.filter_map(|id| tasks.iter().copied().find(|task| task.id == *id));
-    let open: Vec<&Task> = found.filter(|task| task.situation() != Situation::Done).collect();
+    let open: Vec<&Task> = found
+        .filter(|task| !matches!(task.situation(), Situation::Done | Situation::Reverted))
+        .collect();
     html! {
         @if !open.is_empty() {
             ul.board-subtasks aria-label=(plans::subtasks()) {
@@ -297,12 +298,18 @@ pub(crate) fn inbox_actions(visit: &Visit<'_>, task: &Task) -> Markup {
     }
     let task = with_check(visit, task);
     let (main, mut others) = moves::of(&task);
+    let has_no_result = matches!(task.situation(), Situation::Question | Situation::GaveUp);
+    let check = task.code().and_then(|commits| code::current_check(task.stage, commits));
     // A verdict is given on the review page, which shows what it is about.
     others.retain(|it| {
         let is_alternative = matches!(it.control, Control::Dialog("assign" | "cancel"));
         let is_for_inbox = task.stage() != Stage::Review && (it.column.is_some() || is_alternative);
         let is_cancel = it.control == Control::Dialog("cancel");
-        if cannot_start { is_cancel } else { is_for_inbox || (is_blocked && is_alternative) }
+        if cannot_start || (has_no_result && !is_blocked) {
+            is_cancel
+        } else {
+            is_for_inbox || (is_blocked && is_alternative)
+        }
     });
     // `why` shows only the trouble of a task that has one.
     let troubled = task.board.as_ref().filter(|work| is_blocked && work.trouble.is_some());
@@ -327,12 +334,16 @@ pub(crate) fn inbox_actions(visit: &Visit<'_>, task: &Task) -> Markup {
                 p.small { (strings::criteria_line(ui::isolated(&criteria))) }
             }
             div.task-facts { (risk(&task)) (place(&task)) (facts(&task)) (owner(&task)) }
+            @if let Some(check) = check.filter(|check| !check.passed) { (code::check(check)) }
             (remarks::render(visit, &task))
             div.actions {
                 @if let Some(main) = main.filter(|main| main.control != Control::Reply) {
                     (main.render(&task, Some("button primary"), Some("/")))
                 }
                 @for one in &others { (one.render(&task, Some("button"), Some("/"))) }
+                @if task.next_step() != Some(NextStep::Review) {
+                    a.button.quiet href=(path(&task.id)) { (strings::page::open_task()) }
+                }
             }
         }
     }
@@ -444,15 +455,7 @@ fn check_and_warnings(stage: Stage, commits: &Code) -> Markup {
     let is_current =
         |check: &&Check| !matches!(stage, Stage::InProgress | Stage::Escalated) || !check.passed;
     html! {
-        @if let Some(outcome) = commits.outcome {
-            @let is_answer = outcome == Outcome::Answer;
-            @let icon = if is_answer { lucide::LuMessageSquare } else { lucide::LuCircleHelp };
-            (ui::chip(icon, match outcome {
-                Outcome::Answer => strings::has_answer(),
-                Outcome::Question => strings::has_question(),
-                Outcome::GaveUp => strings::gave_up(),
-            }))
-        } @else if let Some(check) = code::current_check(stage, commits).filter(is_current) {
+        @if let Some(check) = code::current_check(stage, commits).filter(is_current) {
             (code::check_chip(check.passed))
         } @else if stage == Stage::Review && commits.has_changes() {
             (ui::chip(lucide::LuCircleDashed, strings::not_checked()))

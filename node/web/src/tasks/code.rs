@@ -144,6 +144,9 @@ pub(crate) fn landing(stage: Stage, code: &Code) -> Markup {
         (Tone::Active, html! { (text) })
     } else if stage != Stage::Done || !code.has_changes() || code.dropped.is_some() {
         return html! {};
+    } else if let Some(id) = &code.reverted_by {
+        let open = html! { a href=(path(id)) { (strings::open_other(id)) } };
+        (Tone::Neutral, html! { (strings::page::reverted_by(id)) " " (open) })
     } else if let Some(commit) = &code.landed {
         let merged = strings::merged(target, short_commit(commit));
         let body = html! { p { (merged) " " (strings::page::pull_hint()) } (ui::command(&pull)) };

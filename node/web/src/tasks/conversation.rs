@@ -146,6 +146,7 @@ fn delivery(task: &Task) -> Delivery {
         | Situation::PullRequestOpen
         | Situation::Escalated
         | Situation::Done
+        | Situation::Reverted
         | Situation::Cancelled
         | Situation::Failed => comment(strings::comment_effect()),
     }

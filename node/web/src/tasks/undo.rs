@@ -1,6 +1,6 @@
 //! Stopping the agent of a running task, and reverting a merged task.
 
-use nexus_contract::board::{Situation, Stage};
+use nexus_contract::board::{Code, Situation};
 use nexus_contract::tasks::{GetTask, GetTaskInput, Task};
 use nexus_contract::{ApiError, ErrorCode};
 use nexus_node_tools::work::tasks::parse_task_id;
@@ -19,10 +19,11 @@ pub(super) fn running_agent(task: &Task) -> Option<(&str, &str)> {
     if is_running { worker.map(|machine| (id, machine)) } else { None }
 }
 
-/// Returns whether a task has landed a change on its target branch.
+/// Returns whether a task has landed a change on its target branch, and no other task reverts it.
 pub(super) fn is_merged(task: &Task) -> bool {
-    task.stage() == Stage::Done
-        && task.code().is_some_and(|code| code.landed.is_some() && code.has_changes())
+    let is_in_place =
+        |code: &Code| code.landed.is_some() && code.has_changes() && code.reverted_by.is_none();
+    task.situation() == Situation::Done && task.code().is_some_and(is_in_place)
 }
 
 /// Stops the agent that the page showed. Its worker then saves the files, and asks for a person.

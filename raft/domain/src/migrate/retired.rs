@@ -188,7 +188,8 @@ impl Repo {
                 decided(&result, verdict)
             }
         };
-        let command = RepoCommand::Report { task, epoch: *epoch, tokens: *tokens, millis: None, report };
+        let command =
+            RepoCommand::Report { task, epoch: *epoch, tokens: *tokens, millis: None, report };
         Ok(Some(Command::Repo(command)))
     }
 

@@ -60,9 +60,10 @@ pub(crate) use landing::pull_requests::observe_pull_request;
 pub(crate) use model::TaskTotals;
 pub use model::{
     Action, Approved, Breakdown, CodeChange, Commits, FeedbackRound, Hold, LandingNotes, Offer,
-    OpenCount, Outcome, PauseCause, PauseChange, PeerWaits, Phase, Promise, PromiseStatus, PullRequest,
-    PullRequestState, PullStatus, PullStep, Remarks, Schedule, Shortfall, Stage, Started, Step,
-    StepDetail, StepKind, TRANSITIONS, Task, Transition, Unposted, Used, WorkerConfig, Workflow,
+    OpenCount, Outcome, PauseCause, PauseChange, PeerWaits, Phase, Promise, PromiseStatus,
+    PullRequest, PullRequestState, PullStatus, PullStep, Remarks, Schedule, Shortfall, Stage,
+    Started, Step, StepDetail, StepKind, TRANSITIONS, Task, Transition, Unposted, Used,
+    WorkerConfig, Workflow,
 };
 pub use queries::briefs::{
     brief, comments_for_owner, comments_for_prompt, pending_comments, plan_notes,
@@ -71,13 +72,13 @@ pub use queries::fitness::has_labels;
 #[cfg(feature = "testing")]
 pub(crate) use queries::indexes::{index_keys, timer};
 pub use queries::lists::{
-    Page, followed_pull_requests, held, in_stage, list, list_stage, overlaps, uncounted, with_profile,
-    worked_on_since,
+    Page, followed_pull_requests, held, in_stage, list, list_stage, overlaps, uncounted,
+    with_profile, worked_on_since,
 };
 pub(crate) use queries::lookup::awaits_pull_request;
 pub use queries::lookup::{
-    deleted_with_key, is_awaited_to_do, is_cost_incomplete, last_check, last_submission, proposal, step, steps,
-    subtasks, task, text,
+    deleted_with_key, is_awaited_to_do, is_cost_incomplete, last_check, last_submission, proposal,
+    revert_of, step, steps, subtasks, task, text,
 };
 pub use queries::machines::worker_configs;
 pub(crate) use queries::mergers::mergers;

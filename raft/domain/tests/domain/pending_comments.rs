@@ -23,7 +23,10 @@ fn started_in_review() -> (Owners, TaskId) {
     let task = unscheduled(&mut owners);
     let epoch = tasks::task(&owners.store, task).unwrap().unwrap().workflow.unwrap().epoch;
     let what = Observation::Began(WORKER.1.into());
-    owners.run(ALPHA, Command::Board(BoardCommand::Observe { task, epoch, tokens: None, millis: None, what }));
+    owners.run(
+        ALPHA,
+        Command::Board(BoardCommand::Observe { task, epoch, tokens: None, millis: None, what }),
+    );
     submit(&mut owners, task, result());
     (owners, task)
 }

@@ -212,7 +212,8 @@ impl Machine {
         what: Observation,
     ) -> Result<(), String> {
         let Assignment { task, epoch, .. } = assignment;
-        let command = Command::Board(BoardCommand::Observe { task, epoch, tokens: None, millis: None, what });
+        let command =
+            Command::Board(BoardCommand::Observe { task, epoch, tokens: None, millis: None, what });
         self.propose_for(assignment, command, false).await
     }
 
@@ -224,7 +225,8 @@ impl Machine {
         let Assignment { task, epoch, is_merge, .. } = assignment;
         // A submission may fail its check, or keep its approval and get a merger.
         let may_reassign = is_merge || matches!(report, Report::Submitted(_));
-        let command = Command::Repo(RepoCommand::Report { task, epoch, tokens: None, millis: None, report });
+        let command =
+            Command::Repo(RepoCommand::Report { task, epoch, tokens: None, millis: None, report });
         self.propose_for(assignment, command, may_reassign).await
     }
 

@@ -76,6 +76,7 @@ pub(super) fn code(state: &dyn Read, task: &Task, work: &Workflow) -> Result<Opt
         queue_position: position.map(|index| to_u64(index).saturating_add(1)),
         landed: if row.is_dropped() { None } else { row.landed.clone().map(String::from) },
         dropped: if row.is_dropped() { row.landed.clone().map(String::from) } else { None },
+        reverted_by: tasks::revert_of(state, work)?.map(|revert| revert.id.to_string()),
         pull_request: row.pull_request.clone(),
         pull_request_state: row.pull.as_ref().map(|pull| match pull.state {
             tasks::PullRequestState::Open => PullRequestState::Open,
@@ -139,13 +140,15 @@ fn hold(row: &tasks::Hold) -> Option<Hold> {
 /// Returns a task's latest check. Finding it reads the task's history, so lists leave it out.
 pub(super) fn last_check(state: &dyn Read, task: TaskId) -> Result<Option<Check>, Fault> {
     // The check of an earlier result says nothing about a question or partial work.
-    let work = tasks::task(state, task)?.and_then(|task| task.workflow);
-    if work.is_some_and(|work| {
-        let is_unchecked = work.stage == tasks::Stage::Review
-            && work.shortfall() == Some(tasks::Shortfall::Partial);
-        work.outcome() != tasks::Outcome::Result || is_unchecked
-    }) {
+    let work = tasks::task(state, task)?.and_then(|task| task.workflow).unwrap_or_default();
+    if work.outcome() != tasks::Outcome::Result {
         return Ok(None);
     }
-    Ok(tasks::last_check(state, task)?.map(check_view))
+    let is_partial =
+        work.stage == tasks::Stage::Review && work.shortfall() == Some(tasks::Shortfall::Partial);
+    let result = work.code.and_then(|code| code.result).map(|result| result.commit);
+    let applies = |check: &nexus_domain::command::repos::Check| {
+        !is_partial || (!check.passed() && Some(&check.commit) == result.as_ref())
+    };
+    Ok(tasks::last_check(state, task)?.filter(applies).map(check_view))
 }

@@ -5,6 +5,7 @@ use nexus_contract::CallerId as _;
 use nexus_contract::board::Situation;
 use nexus_contract::tasks::ASSIGNEE;
 use nexus_domain::command::repos::LandMode;
+use nexus_domain::endings::Ending;
 use nexus_domain::tasks::{
     self, Hold, Outcome, PauseCause, Phase, Shortfall, Stage, Task, Workflow,
 };
@@ -133,10 +134,16 @@ pub(super) fn situation(
         Stage::Escalated if phase == Some(Phase::Running) => Situation::OverBudget,
         Stage::Escalated => Situation::Escalated,
         Stage::Done if task.has_open_pull_request() => Situation::PullRequestOpen,
-        Stage::Done => Situation::Done,
+        Stage::Done => done_situation(state, task)?,
         Stage::Cancelled => Situation::Cancelled,
         Stage::Failed => Situation::Failed,
     })
+}
+
+fn done_situation(state: &BoardView<'_>, task: &Task) -> Result<Situation, Fault> {
+    let revert = task.workflow.as_ref().map(|work| tasks::revert_of(state, work)).transpose()?;
+    let is_reverted = revert.flatten().is_some_and(|it| Ending::of(&it) == Some(Ending::Done));
+    Ok(if is_reverted { Situation::Reverted } else { Situation::Done })
 }
 
 fn land_mode(state: &BoardView<'_>, task: &Task) -> Result<Option<LandMode>, Fault> {
@@ -175,6 +182,7 @@ fn party(state: &BoardView<'_>, task: &Task, situation: Situation) -> Result<Par
         | Situation::Publishing
         | Situation::PullRequestOpen
         | Situation::Done
+        | Situation::Reverted
         | Situation::Cancelled
         | Situation::Failed => None,
     };

@@ -185,6 +185,7 @@ pub fn describe(task: &Task) -> String {
         }
         Situation::Escalated | Situation::OverBudget => "needs a person".to_owned(),
         Situation::Done => "is done".to_owned(),
+        Situation::Reverted => "was reverted".to_owned(),
         Situation::Cancelled if task.plan.as_ref().is_some_and(has_undone_subtasks) => {
             "is cancelled, and so are its unfinished subtasks".to_owned()
         }
@@ -275,7 +276,9 @@ fn describe_landing(stage: Stage, code: &Code) -> String {
     } else if stage != Stage::Done || code.dropped.is_some() {
         String::new()
     } else if let Some(head) = &code.landed {
-        format!(" It was merged into {target} as {}.", short_commit(head))
+        let revert = code.reverted_by.as_ref().map(|id| format!(" Task {id} reverts it."));
+        let head = short_commit(head);
+        format!(" It was merged into {target} as {head}.{}", revert.unwrap_or_default())
     } else if let Some(url) = &code.pull_request {
         format!(" Its pull request is {url}")
     } else if code.has_changes() {

@@ -12,6 +12,9 @@ catalogue! {
     decided_in = "Decided in", "决定来源";
     priority = "Priority", "优先级";
     key = "Key", "唯一键";
+    reverted = "Reverted", "已撤销";
+    reverted_by(task) = "Task {task} reverts this change.", "任务 {task} 撤销了此改动。";
+    open_task = "Open the task", "打开任务";
     pull_hint = "To update your clone, run:", "要更新你的克隆，请运行：";
 
     stop = "Stop", "停止";

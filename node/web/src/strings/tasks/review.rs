@@ -130,6 +130,9 @@ catalogue! {
     approval_finishes = "This finishes the task. Nothing is merged.", "这将完成该任务，不会合并任何内容。";
     unsent_comments = "Some of your comments have not been sent. Discard them and continue?",
         "你有尚未发送的评论。要放弃这些评论并继续吗？";
+    approval_despite_shortfall(label) =
+        "{label}: the agent has not said that this work is finished.",
+        "{label}：智能体并未表示这项工作已经完成。";
     approval_despite_check = "The check has failed.", "检查未通过。";
     approval_despite_comments(count) =
         "This submission has {count} comment. To have it addressed, request changes instead.",

@@ -22,7 +22,13 @@ impl Sequence {
         if work.stage == Stage::InProgress {
             let text = "Here is the result.".into();
             let what = Observation::Proposed { text, subtasks: self.some_subtasks() };
-            let observe = BoardCommand::Observe { task, epoch: work.epoch, tokens: Some(10), millis: Some(5), what };
+            let observe = BoardCommand::Observe {
+                task,
+                epoch: work.epoch,
+                tokens: Some(10),
+                millis: Some(5),
+                what,
+            };
             return self.as_node(work.started.as_ref()?.node, Command::Board(observe));
         }
         let command = if work.has_proposal() {

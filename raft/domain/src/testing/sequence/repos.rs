@@ -164,7 +164,13 @@ impl Sequence {
                     self.work_report(repo)
                 };
                 let epoch = Epoch(work.epoch.0.saturating_sub(self.random.chance(5).into()));
-                Command::Repo(RepoCommand::Report { task, epoch, tokens: Some(10), millis: Some(5), report })
+                Command::Repo(RepoCommand::Report {
+                    task,
+                    epoch,
+                    tokens: Some(10),
+                    millis: Some(5),
+                    report,
+                })
             }
         };
         self.as_node(node, command)

@@ -271,7 +271,13 @@ impl Sequence {
                 Observation::Failed { why: "it broke".into(), was_stopped: self.random.chance(30) }
             }
         };
-        BoardCommand::Observe { task, epoch, tokens: Some(self.random.below(150)), millis: Some(5), what }
+        BoardCommand::Observe {
+            task,
+            epoch,
+            tokens: Some(self.random.below(150)),
+            millis: Some(5),
+            what,
+        }
     }
 
     fn edit_or_comment(&mut self, task: TaskId) -> BoardCommand {

@@ -58,7 +58,8 @@ pub(super) fn command() -> BoxedStrategy<RepoCommand> {
                 task: TaskId(task),
                 epoch: Epoch(epoch),
                 tokens,
-                millis: None, report
+                millis: None,
+                report
             }
         ),
     ];
@@ -82,7 +83,13 @@ fn of_changes() -> BoxedStrategy<RepoCommand> {
         let task = TaskId(task);
         let repo = RepoId(commit.0.clone());
         let onto = commit.clone();
-        let report = |report| RepoCommand::Report { task, epoch: Epoch(2), tokens: None, millis: None, report };
+        let report = |report| RepoCommand::Report {
+            task,
+            epoch: Epoch(2),
+            tokens: None,
+            millis: None,
+            report,
+        };
         match kind {
             0 => RepoCommand::KeepCopy { repo },
             1 => RepoCommand::Purge { task },

@@ -194,7 +194,8 @@ fn board() -> BoxedStrategy<BoardCommand> {
             task: TaskId(task),
             epoch: Epoch(epoch),
             tokens,
-            millis: None, what,
+            millis: None,
+            what,
         },
     );
     prop_oneof![

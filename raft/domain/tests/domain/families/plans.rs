@@ -92,7 +92,11 @@ fn observe(cluster: &mut Cluster, task: u64, tokens: u64, what: Observation) {
     let epoch = work(cluster, task).epoch;
     let task = TaskId(task);
     let tokens = Some(tokens);
-    run(cluster, "", Command::Board(BoardCommand::Observe { task, epoch, tokens, millis: None, what }));
+    run(
+        cluster,
+        "",
+        Command::Board(BoardCommand::Observe { task, epoch, tokens, millis: None, what }),
+    );
 }
 
 fn propose(cluster: &mut Cluster, subtasks: Vec<Subtask>) {

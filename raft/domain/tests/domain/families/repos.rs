@@ -49,7 +49,9 @@ fn target(cluster: &Cluster) -> Target {
 
 fn report(cluster: &Cluster, task: TaskId, report: Report) -> Command {
     let epoch = work(cluster, task).epoch;
-    Command::Repo(RepoCommand::Report { task, epoch, tokens: None, millis: None, report }.truncated())
+    Command::Repo(
+        RepoCommand::Report { task, epoch, tokens: None, millis: None, report }.truncated(),
+    )
 }
 
 fn step(task: TaskId, what: Move) -> Command {

@@ -57,7 +57,10 @@ fn wait_in_a_task(owners: &mut Owners) {
     owners.register(STARTED);
     let epoch = load(owners, task).workflow.unwrap().epoch;
     let what = Observation::Began(STARTED.1.into());
-    owners.run(ALPHA, Command::Board(BoardCommand::Observe { task, epoch, tokens: None, millis: None, what }));
+    owners.run(
+        ALPHA,
+        Command::Board(BoardCommand::Observe { task, epoch, tokens: None, millis: None, what }),
+    );
     owners.run(STARTED, send(PEER, "Which fee?"));
     owners.run(ALPHA, owners.report(task, Report::AwaitsAnswer { text: "I wait.".into() }));
     assert_eq!(load(owners, task).stage(), Stage::Waiting);

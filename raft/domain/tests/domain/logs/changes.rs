@@ -144,7 +144,13 @@ fn plan() -> Call {
 }
 
 fn report(task: u64, epoch: u64, report: Report) -> Call {
-    by_node(RepoCommand::Report { task: TaskId(task), epoch: Epoch(epoch), tokens: None, millis: None, report })
+    by_node(RepoCommand::Report {
+        task: TaskId(task),
+        epoch: Epoch(epoch),
+        tokens: None,
+        millis: None,
+        report,
+    })
 }
 
 fn submit(task: u64, epoch: u64) -> Call {

@@ -67,7 +67,10 @@ fn dependent_plan(owners: &mut Owners, needed: TaskId) {
     fire_timers(owners);
     let epoch = load(owners, task).workflow.unwrap().epoch;
     let what = Observation::Proposed { text: "It takes two steps.".into(), subtasks: subtasks() };
-    owners.run(ALPHA, Command::Board(BoardCommand::Observe { task, epoch, tokens: None, millis: None, what }));
+    owners.run(
+        ALPHA,
+        Command::Board(BoardCommand::Observe { task, epoch, tokens: None, millis: None, what }),
+    );
     owners.run(ANNA, step(task, Move::Confirm));
 }
 

@@ -59,7 +59,8 @@ fn turn((epoch, outcome): (u64, Outcome)) -> [Call; 2] {
                     task: TaskId(1),
                     epoch: Epoch(epoch),
                     tokens: None,
-                    millis: None, report,
+                    millis: None,
+                    report,
                 }),
             )
         },

@@ -237,7 +237,10 @@ fn propose(owners: &mut Owners) -> TaskId {
     let epoch = load(owners, task).workflow.unwrap().epoch;
     let tokens = Some(300);
     let what = Observation::Proposed { text: "It takes two steps.".into(), subtasks: subtasks() };
-    owners.run(ALPHA, Command::Board(BoardCommand::Observe { task, epoch, tokens, millis: None, what }));
+    owners.run(
+        ALPHA,
+        Command::Board(BoardCommand::Observe { task, epoch, tokens, millis: None, what }),
+    );
     task
 }
 
@@ -273,7 +276,9 @@ fn tokens_reported_after_a_budget_stop_are_counted_once() {
     let task = create(&mut owners, Plan { is_planned: None, ..goal() });
     fire_timers(&mut owners);
     let epoch = load(&owners, task).workflow.unwrap().epoch;
-    let report = |tokens, what| Command::Board(BoardCommand::Observe { task, epoch, tokens, millis: None, what });
+    let report = |tokens, what| {
+        Command::Board(BoardCommand::Observe { task, epoch, tokens, millis: None, what })
+    };
     owners.run(ALPHA, report(Some(9_000), Observation::Progress));
     let late = report(Some(13_500), Observation::Cost);
     owners.refuse(super::owners::BETA, late.clone(), "not on this machine");

@@ -253,7 +253,8 @@ fn by_machine() -> Vec<Call> {
                 task: TaskId(2),
                 epoch,
                 tokens: Some(70),
-                millis: None, what,
+                millis: None,
+                what,
             }),
         )
     };

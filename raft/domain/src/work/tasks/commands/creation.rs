@@ -1,5 +1,6 @@
 //! Creates a task with criteria, and replaces its dependencies.
 
+use alloc::format;
 use alloc::string::String;
 use alloc::vec::Vec;
 
@@ -13,7 +14,7 @@ use crate::protocol::rejection::{EntityKind, Rejection};
 use crate::protocol::reply::Reply;
 use crate::protocol::texts;
 use crate::work::consent;
-use crate::work::tasks::model::{Breakdown, Stage, Workflow};
+use crate::work::tasks::model::{Breakdown, Stage, StepKind, Workflow};
 use crate::work::tasks::queries::{lookup, priorities, stacks};
 use crate::work::tasks::updates::new_tasks::{self, NewTask};
 use crate::work::tasks::updates::task_update::TaskUpdate;
@@ -84,7 +85,12 @@ pub(super) fn depend(
     given: &[TaskId],
 ) -> Result<(), CommandError> {
     schedules::check_needs(&update.task, given)?;
-    update.workflow.needs = settings::needs(context, update.task.id, given)?;
+    let needs = settings::needs(context, update.task.id, given)?;
+    if needs != update.workflow.needs {
+        let text = describe_needs(&needs);
+        update.add_step(context, StepKind::Edited, &text, None)?;
+    }
+    update.workflow.needs = needs;
     if stacks::builds_on(context.state, given, update.task.id)? {
         let rule = "has a task that builds on this one's result, so this would create a cycle";
         return Err(Rejection::invalid("depends_on", rule).into());
@@ -100,4 +106,13 @@ pub(super) fn depend(
         timers::schedule_assignment_from(context, update.task.id)?;
     }
     Ok(())
+}
+
+/// Returns the history's text for a task's new dependencies.
+fn describe_needs(needs: &[TaskId]) -> String {
+    if needs.is_empty() {
+        return "dependencies (none)".into();
+    }
+    let numbers: Vec<String> = needs.iter().map(|id| format!("#{id}")).collect();
+    format!("dependencies (now {})", numbers.join(", "))
 }

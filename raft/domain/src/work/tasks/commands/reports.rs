@@ -196,6 +196,7 @@ fn submit(
     change.as_ref().map_or(Ok(()), settings::check_change)?;
     repos::check_commit("base", base)?;
     check.as_ref().map_or(Ok(()), |check| repos::check_commit("check", &check.commit))?;
+    let known_failure = result_checks::known_failure(context.state, update, submission)?;
     let code = code_of(update)?;
     commits::check_stored(context.state, code, result)?;
     code.set_result(base, result);
@@ -212,5 +213,11 @@ fn submit(
     if let Some(owner) = &update.workflow.owner {
         update.by.clone_from(owner);
     }
-    submissions::submit(context, update, text, evidence, check.as_ref())
+    submissions::submit(context, update, text, evidence, check.as_ref())?;
+    if let Some(check) = known_failure
+        && update.workflow.stage == Stage::Review
+    {
+        result_checks::add_to_submission(context.state, update.task.id, &check)?;
+    }
+    Ok(())
 }

@@ -1,5 +1,6 @@
 //! The commands of tasks without criteria: create, update, cancel and start.
 
+use alloc::boxed::Box;
 use alloc::string::String;
 
 use nexus_ids::TaskId;
@@ -14,7 +15,7 @@ use crate::protocol::rejection::{EntityKind, Rejection};
 use crate::protocol::reply::Reply;
 use crate::work::consent;
 use crate::work::tasks::commands::{edits, moves};
-use crate::work::tasks::model::{Stage, Task};
+use crate::work::tasks::model::{Stage, StepKind, Task};
 use crate::work::tasks::queries::lookup;
 use crate::work::tasks::schedules;
 use crate::work::tasks::updates::new_tasks::{self, NewTask};
@@ -99,6 +100,7 @@ fn update(
     if change.title.is_some() {
         after.title.clone_from(&change.title);
     }
+    record_status(context, &before, &mut after)?;
     rows::set_author(&mut after, &caller, context.now);
     rows::save(context, Some(&before), &after)?;
     rows::save_text(context.state, id, change.text.as_deref())?;
@@ -124,6 +126,7 @@ fn cancel(
     let caller = conversations::mark_active(context)?;
     let mut after = before.clone();
     after.set_stage(Stage::Cancelled, context.now);
+    record_status(context, &before, &mut after)?;
     rows::set_author(&mut after, &caller, context.now);
     rows::save(context, Some(&before), &after)?;
     saving::update_dependents(context, &before, &after)?;
@@ -131,6 +134,29 @@ fn cancel(
 }
 
 /// Returns a task, or a refusal if it does not have the expected state.
+/// Adds the reopening of a to-do, or the removal of a schedule, to its history.
+fn record_status(
+    context: &mut Context<'_>,
+    before: &Task,
+    after: &mut Task,
+) -> Result<(), CommandError> {
+    let (kind, text) = if after.workflow.is_some() {
+        return Ok(());
+    } else if before.live_schedule().is_some() && after.live_schedule().is_none() {
+        (StepKind::Cancelled, "the schedule was removed")
+    } else if before.status.is_finished() && !after.status.is_finished() {
+        // A step of the kind `Reopened` would tell a later agent that its work was rejected.
+        (StepKind::Edited, "status (reopened)")
+    } else {
+        return Ok(());
+    };
+    let mut update = TaskUpdate::load_any(context, after.id)?;
+    update.add_step(context, kind, text, None)?;
+    let draft = after.draft.get_or_insert_with(|| Box::new(drafts::empty_draft(before)));
+    draft.steps = update.workflow.steps;
+    Ok(())
+}
+
 fn as_expected(state: &dyn Read, id: TaskId, expected: &Expected) -> Result<Task, CommandError> {
     let Some(task) = lookup::task(state, id)? else {
         return Err(Rejection::not_found(EntityKind::Task, id).into());

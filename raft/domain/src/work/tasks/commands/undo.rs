@@ -108,10 +108,8 @@ fn check_revertible(state: &dyn Read, update: &mut TaskUpdate) -> Result<(), Com
     if code.landed.is_none() && !may_be_merged && !was_merged {
         return Err(update.conflict("it has not landed, so there is nothing to revert").into());
     }
-    let Some(id) = code.landing_notes.as_ref().and_then(|it| it.reverted_by) else { return Ok(()) };
-    let other = lookup::task(state, id)?;
-    if other.is_some_and(|other| !other.status.is_finished() || other.has_open_pull_request()) {
-        return Err(update.conflict(&format!("task {id} already reverts it")).into());
+    if let Some(revert) = lookup::revert_of(state, &update.workflow)? {
+        return Err(update.conflict(&format!("task {} already reverts it", revert.id)).into());
     }
     Ok(())
 }

@@ -5,16 +5,16 @@
 use nexus_ids::{CommitId, TaskId};
 
 use crate::kernel::context::{CommandError, Context};
-use crate::kernel::store::{Direction, Fault, Store};
+use crate::kernel::store::{Direction, Fault, Read, Store};
 use crate::kernel::tally;
 use crate::kernel::wording::Text as _;
-use crate::protocol::command::repos::{Check, Report};
+use crate::protocol::command::repos::{Check, Report, Submission};
 use crate::protocol::limits::repos::CHECK_FAILURES_MAX;
 use crate::protocol::rejection::Rejection;
 use crate::work::repos;
 use crate::work::tasks::landing::holds;
-use crate::work::tasks::model::{self, Stage, StepKind, Workflow};
-use crate::work::tasks::queries::reviewers;
+use crate::work::tasks::model::{self, Commits, Stage, StepKind, Workflow};
+use crate::work::tasks::queries::{lookup, reviewers};
 use crate::work::tasks::scheduling::scheduler;
 use crate::work::tasks::tables;
 use crate::work::tasks::updates::task_update::{TaskUpdate, code_of};
@@ -59,8 +59,32 @@ pub(crate) fn report(
     Ok(add_to_submission(context.state, update.task.id, check)?)
 }
 
+/// Returns the failed check of a task's previous result, if an unchecked submission has the same
+/// files. Partial work is not checked, which must not hide that failure.
+pub(crate) fn known_failure(
+    state: &dyn Read,
+    update: &TaskUpdate,
+    submission: &Submission,
+) -> Result<Option<Check>, Fault> {
+    let Some(code) = &update.workflow.code else { return Ok(None) };
+    let Some(Commits { base, result }) = code.commits() else { return Ok(None) };
+    let changes = code.change.as_ref().zip(submission.change.as_ref());
+    let is_same = result == submission.result.commit
+        || (base == submission.base && changes.is_some_and(|(old, new)| old.id == new.id));
+    if submission.check.is_some() || !is_same {
+        return Ok(None);
+    }
+    let last = lookup::last_check(state, update.task.id)?;
+    let failed = last.filter(|check| !check.passed() && check.commit == result);
+    Ok(failed.map(|check| Check { commit: submission.result.commit.clone(), ..check }))
+}
+
 /// Stores a check with the latest submission, where a worker's check is too.
-fn add_to_submission(state: &mut dyn Store, task: TaskId, check: &Check) -> Result<(), Fault> {
+pub(crate) fn add_to_submission(
+    state: &mut dyn Store,
+    task: TaskId,
+    check: &Check,
+) -> Result<(), Fault> {
     let range = tables::STEPS.prefix_range::<TaskId>(task);
     let latest = tables::STEPS
         .rows(&*state, range, Direction::Reverse)

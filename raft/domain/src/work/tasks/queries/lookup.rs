@@ -9,9 +9,13 @@ use crate::kernel::store::{Direction, Fault, Read};
 use crate::protocol::command::board::Subtask;
 use crate::protocol::command::repos::Check;
 use crate::protocol::reply::Reply;
+use crate::work::endings::Ending;
 use crate::work::repos;
 use crate::work::tasks::model::{Stage, Step, StepKind, Task, Workflow};
 use crate::work::tasks::tables::{self, DELETED_TASKS, PROPOSED_PLANS};
+
+/// The length of a chain of reverts that is followed.
+const REVERTS_FOLLOWED_MAX: usize = 16;
 
 /// Returns a task.
 pub fn task(state: &dyn Read, id: TaskId) -> Result<Option<Task>, Fault> {
@@ -64,6 +68,35 @@ fn with_target(state: &dyn Read, target: &str, but: TaskId) -> Result<Option<Tas
 /// Returns a task's latest check.
 pub fn last_check(state: &dyn Read, task: TaskId) -> Result<Option<Check>, Fault> {
     steps(state, task).find_map(|step| step.map(|step| step.check).transpose()).transpose()
+}
+
+/// Returns the task that reverts a landed one, or is about to. A revert that was cancelled, dropped
+/// or reverted itself does not count.
+pub fn revert_of(state: &dyn Read, work: &Workflow) -> Result<Option<Task>, Fault> {
+    let next = |work: &Workflow| work.code.as_ref()?.landing_notes.as_ref()?.reverted_by;
+    let Some(revert) = next(work).map(|id| task(state, id)).transpose()?.flatten() else {
+        return Ok(None);
+    };
+    if Ending::of(&revert).is_none() {
+        return Ok(Some(revert));
+    }
+
+    // Each further revert that has landed undoes the one before it.
+    let mut is_reverted = false;
+    let mut current = Some(revert.clone());
+    for _ in 0..REVERTS_FOLLOWED_MAX {
+        let Some(landed) = current.filter(has_landed) else { break };
+        is_reverted = !is_reverted;
+        let id = landed.workflow.as_ref().and_then(next);
+        current = id.map(|id| task(state, id)).transpose()?.flatten();
+    }
+    Ok(is_reverted.then_some(revert))
+}
+
+fn has_landed(task: &Task) -> bool {
+    let code = task.workflow.as_ref().and_then(|work| work.code.as_ref());
+    Ending::of(task) == Some(Ending::Done)
+        && code.is_some_and(|code| code.landed.is_some() && !code.is_dropped())
 }
 
 /// Returns whether the agents of a task or of its subtasks may have used more than was counted.

@@ -34,6 +34,17 @@ pub(super) fn record(
     if before.stage() != after.stage() && !actions.contains(&"task.land") {
         actions.extend(action_of_stage(after));
     }
+    let is_reopened = before.status.is_finished() && !after.status.is_finished();
+    if is_reopened && !actions.contains(&"task.reopen") {
+        actions.insert(0, "task.reopen");
+    }
+    if before.live_schedule().is_some() && after.live_schedule().is_none() {
+        actions.retain(|action| *action != "task.cancel");
+        actions.push("task.unschedule");
+    }
+    if before.settings().zip(after.settings()).is_some_and(|(old, new)| old.needs != new.needs) {
+        actions.insert(0, "task.depend");
+    }
     let moved_to = machine(after).filter(|to| machine(before).is_some_and(|from| from != *to));
     if let Some(node) = moved_to {
         actions.retain(|action| *action != "task.assign");
