@@ -15,6 +15,7 @@ mod causes;
 mod completion;
 mod entries;
 mod instances;
+mod mail;
 mod offers;
 mod refusals;
 mod retired;
@@ -136,6 +137,7 @@ impl Migration {
 
         // A row keeps its shape through later versions, so every state needs every pass.
         let mut passes = rows::passes();
+        passes.extend(mail::passes());
         passes.extend(instances::passes());
         passes.push(offers::pass());
         passes.extend(task_rows::passes());

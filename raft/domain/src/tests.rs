@@ -4,6 +4,7 @@
 
 mod bodies;
 mod bus;
+mod mail;
 mod rebuild;
 
 use alloc::string::String;
@@ -19,8 +20,8 @@ use crate::content::bodies::Storage;
 use crate::content::bodies::tables::STORAGE;
 use crate::conversation::conversations::Totals;
 use crate::conversation::conversations::tables::TOTALS;
-use crate::conversation::mail::tables::{INBOXES, MAIL_TOTALS};
-use crate::conversation::mail::{Inbox, MailTotals};
+use crate::conversation::mail::Inbox;
+use crate::conversation::mail::tables::INBOXES;
 use crate::conversation::meetings::tables::MEETING_READERS;
 use crate::kernel::requests::{CLIENT_COUNTS, CLIENT_HOURS};
 use crate::kernel::store::MemoryStore;
@@ -98,63 +99,6 @@ fn is_full(outcome: &Result<Reply, Rejection>, word: &str) -> bool {
 }
 
 #[test]
-fn inbox_message_count_is_limited() {
-    let mut state = cluster();
-    send(&mut state, 5).unwrap();
-    let mut inbox = INBOXES.get(&state, "claude:b").unwrap().unwrap();
-    // All but the newest count as messages with a text; the entry in the index of unread mail stays
-    // as it is.
-    inbox.last = limits::INBOX_MESSAGES_MAX;
-    INBOXES.put(&mut state, "claude:b", &inbox).unwrap();
-    let outcome = send(&mut state, 6);
-    assert!(is_full(&outcome, "to: the inbox of claude:b is full"), "{outcome:?}");
-    // A swept message makes room.
-    inbox.swept = 1;
-    inbox.sweep_to = 1;
-    INBOXES.put(&mut state, "claude:b", &inbox).unwrap();
-    assert_eq!(send(&mut state, 7), Ok(Reply::Sent { id: 2, to: "claude:b".into() }));
-}
-
-#[test]
-fn inbox_size_is_limited() {
-    let mut state = cluster();
-    send(&mut state, 5).unwrap();
-    send(&mut state, 6).unwrap();
-    let mut inbox = INBOXES.get(&state, "claude:b").unwrap().unwrap();
-    // Four bytes are left, and a message has five.
-    inbox.bytes = limits::INBOX_BYTES_MAX - 4;
-    INBOXES.put(&mut state, "claude:b", &inbox).unwrap();
-    let outcome = send(&mut state, 7);
-    assert!(is_full(&outcome, "to: the inbox of claude:b is full"), "{outcome:?}");
-    // A text that was read makes room early, once it has certainly arrived.
-    let read = || Command::Mail(MailCommand::Take { limit: 1, confirmation: None, is_late: None });
-    run(&mut state, 8, "claude:b", read()).unwrap();
-    let outcome = send(&mut state, 9);
-    assert!(is_full(&outcome, "to: the inbox of claude:b is full"), "{outcome:?}");
-    run(&mut state, 10, "claude:b", read()).unwrap();
-    assert_eq!(send(&mut state, 11), Ok(Reply::Sent { id: 3, to: "claude:b".into() }));
-    let inbox = INBOXES.get(&state, "claude:b").unwrap().unwrap();
-    assert_eq!((inbox.swept, inbox.bytes), (1, limits::INBOX_BYTES_MAX - 4));
-}
-
-#[test]
-fn total_mail_count_and_size_are_limited() {
-    let mut state = cluster();
-    for (index, kept, bytes, fits) in [
-        (5, limits::MAIL_KEPT_MAX, 0, false),
-        (6, limits::MAIL_KEPT_MAX - 1, 0, true),
-        (7, 0, limits::MAIL_BYTES_MAX - 4, false),
-        (8, 0, limits::MAIL_BYTES_MAX - 5, true),
-    ] {
-        let last = MAIL_TOTALS.get(&state, ()).unwrap().unwrap_or_default().last;
-        MAIL_TOTALS.put(&mut state, (), &MailTotals { last, kept, bytes }).unwrap();
-        let outcome = send(&mut state, index);
-        assert_eq!(outcome.is_ok(), fits, "{outcome:?}");
-        assert!(fits || is_full(&outcome, "mail: the cluster has reached"), "{outcome:?}");
-    }
-}
-
-#[test]
 fn meeting_reader_count_is_limited() {
     let mut state = cluster();
     let start = Command::Meeting(MeetingCommand::Start { topic: "plan".into() });
@@ -187,7 +131,7 @@ fn meeting_reader_count_is_limited() {
 #[test]
 fn maximum_message_number_does_not_panic() {
     let mut state = cluster();
-    let inbox = Inbox { last: u64::MAX, deleted: u64::MAX, ..Inbox::default() };
+    let inbox = Inbox { last: u64::MAX, ..Inbox::default() };
     INBOXES.put(&mut state, "claude:b", &inbox).unwrap();
     assert!(matches!(send(&mut state, 5), Err(Rejection::Impossible { .. })));
 }

@@ -11,8 +11,8 @@ use super::{End, QueuedMessage};
 const SENT_RETENTION_MILLIS: u64 = nexus_domain::limits::CLIENT_ID_TICKS;
 /// The retention of a discarded message's receipt: its sender may be away over a weekend.
 const DISCARDED_RETENTION_MILLIS: u64 = 7 * SENT_RETENTION_MILLIS;
-/// The retention of a message that was read on this machine: as long as the log keeps its copy.
-const READ_RETENTION_MILLIS: u64 = nexus_domain::limits::MAIL_KEPT_TICKS;
+/// The retention of a sent message that was read on this machine, until the log knows that too.
+const READ_RETENTION_MILLIS: u64 = 30 * SENT_RETENTION_MILLIS;
 
 /// A property by which messages are found.
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord)]
@@ -131,11 +131,11 @@ fn keys(message: &QueuedMessage) -> Vec<Key> {
 /// Returns the end of a message's retention, if it has one.
 fn kept_until(message: &QueuedMessage) -> Option<u64> {
     let retention = match message.end.as_ref()? {
+        // The Inbox shows its text until a person discards it.
+        End::Refused { .. } => return None,
         _ if message.was_read() => READ_RETENTION_MILLIS,
         End::Sent { .. } => SENT_RETENTION_MILLIS,
         End::Discarded => DISCARDED_RETENTION_MILLIS,
-        // The Inbox shows its text until a person discards it.
-        End::Refused { .. } => return None,
     };
     Some(message.ended_at.saturating_add(retention))
 }

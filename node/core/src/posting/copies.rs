@@ -110,7 +110,7 @@ impl Search<'_> {
             return Ok(false);
         };
 
-        // The text of a message that was read may be deleted, but its length stays.
+        // An earlier release may have deleted the text, but its length stays.
         let text = &self.message.post.text;
         let copy = mail::message(self.state, &reader, receipt.id)?;
         Ok(has_same_address

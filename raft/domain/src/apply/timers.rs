@@ -33,7 +33,7 @@ pub(super) fn fire(context: &mut Context<'_>, due: &Due) -> Result<Reply, Comman
         DueKind::MeetingCleanup => meetings::sweep(context, due),
         DueKind::Task => tasks::expire(context, due),
         DueKind::Unread => mail::report_unread(context, due),
-        DueKind::Mail => mail::sweep_inbox(context, due),
+        DueKind::Mail => mail::evict(context, due),
         DueKind::Watch => conversations::turns::expire_watch(context.state, due),
         DueKind::Turns => conversations::turns::notify_watchers(context, due),
         DueKind::Chat => chat::sweep(context, due),

@@ -29,7 +29,7 @@ pub use crate::conversation::conversations::addresses::{
     WORKTREES, by_address, candidates, folder_task, full_address, holders, is_in_project,
     shown_address, task_number, workspace_task,
 };
-pub(crate) use crate::conversation::conversations::closed::{check_tomorrow, remove_inactive};
+pub(crate) use crate::conversation::conversations::closed::remove_inactive;
 pub(crate) use crate::conversation::conversations::commands::{add_owner, new_owner, run};
 pub use crate::conversation::conversations::instances::stored_instance;
 pub(crate) use crate::conversation::conversations::presence::{

@@ -7,31 +7,34 @@
 //! thousand messages. If a message stays unread for a day in which the reader's node was up, the
 //! sender is notified, and nothing else changes (decision 45).
 //!
-//! A text is deleted a day after it was seen, when no repeated call can ask for it any more. The
-//! rest of the message is kept for receipts and replies, until it is 30 days old or a thousand
-//! newer messages were read. An inbox with a person's messages keeps its texts that long too. An
-//! unread message is deleted after 30 days, and its sender is notified.
+//! No message expires. A person can delete a thread (`deletion.rs`), and what agents have read from
+//! each other goes when its space is needed (`eviction.rs`). So the numbers of an agent's inbox can
+//! have gaps before its cursor, and those of a person's inbox anywhere.
 //!
 //! # Rationale (decision 45)
 //!
 //! A status on each message would make one hook change a thousand rows. Instead, an inbox numbers
-//! its messages without gaps, and one row records how far they got. Messages taken by a process
-//! that died are offered again, so reading is a write. The price is that messages are read only in
-//! order, and a receipt has no time for each step.
+//! its messages, and one row records how far they got. Messages taken by a process that died are
+//! offered again, so reading is a write. The price is that agents read only in order, and a receipt
+//! has no time for each step.
 
 mod answers;
 mod broadcasts;
 mod commands;
-mod expiry;
+mod deletion;
+pub(crate) mod eviction;
 mod forwarding;
 mod heard;
 mod inbox;
 mod local_reads;
 mod loops;
+mod overdue;
 mod owners;
 mod reading;
 mod shown;
 pub(crate) mod tables;
+pub mod threads;
+pub(crate) mod unread_by_people;
 
 use alloc::string::String;
 use alloc::vec::Vec;
@@ -40,25 +43,28 @@ use minicbor::{Decode, Encode};
 use nexus_ids::{Epoch, NodeId, TaskId};
 
 use crate::conversation::chat::Cursor;
-use crate::conversation::conversations;
 pub(crate) use crate::conversation::mail::answers::record_silence;
 pub(crate) use crate::conversation::mail::commands::{forward_unread, inform, notify, run, tell};
-pub(crate) use crate::conversation::mail::expiry::{report_unread, sweep_inbox};
+pub(crate) use crate::conversation::mail::eviction::evict;
+pub use crate::conversation::mail::eviction::{Usage, nearly_full};
 pub(crate) use crate::conversation::mail::forwarding::{forward_waiting, redirect_replies};
 pub use crate::conversation::mail::heard::{has_reached, unshown};
 pub(crate) use crate::conversation::mail::heard::{
     mark_announced, newest_question, next_after, unheard,
 };
+#[cfg(feature = "testing")]
+pub(crate) use crate::conversation::mail::inbox::expected_unread_entry;
 pub(crate) use crate::conversation::mail::inbox::{
     Inbox, arm_unread_timer, follow_reader, forget, is_empty, mark_arrived, report,
 };
-#[cfg(feature = "testing")]
-pub(crate) use crate::conversation::mail::inbox::{expected_timer, expected_unread_entry};
 pub use crate::conversation::mail::local_reads::read_out_of_order;
 pub use crate::conversation::mail::loops::is_in_streak;
+pub(crate) use crate::conversation::mail::overdue::report_unread;
 pub(crate) use crate::conversation::mail::owners::tell_owners;
 pub use crate::conversation::mail::reading::{ReadPosition, next, number_of, read_position};
+pub use crate::conversation::mail::unread_by_people::{unread_in, unread_threads};
 use crate::conversation::questions::Silence;
+use crate::conversation::{conversations, people};
 use crate::kernel::store::{Direction, Fault, KeyRange, Read};
 use crate::kernel::tables::Table;
 use crate::protocol::command::Room;
@@ -224,6 +230,9 @@ pub(crate) struct MailTotals {
     /// The bytes of stored text.
     #[n(2)]
     pub(crate) bytes: u64,
+    /// Set while the timer of the eviction is set.
+    #[cbor(n(3), with = "crate::kernel::omitted", has_nil)]
+    pub(crate) is_evicting: bool,
 }
 
 /// A message with its text.
@@ -328,7 +337,7 @@ pub struct Receipt {
 /// A fault if the state cannot be read.
 pub fn unread(state: &dyn Read, reader: &str) -> Result<u64, Fault> {
     let Some((inbox, start)) = open(state, reader)? else { return Ok(0) };
-    Ok(inbox.last.saturating_sub(start))
+    Ok(if people::is_person(reader) { inbox.unread } else { inbox.last.saturating_sub(start) })
 }
 
 /// Returns the messages that were taken and may not have arrived, if there are any.
@@ -341,8 +350,7 @@ pub fn unconfirmed(state: &dyn Read, reader: &str) -> Result<Option<Unconfirmed>
     Ok((seen < taken && repeated.is_none()).then_some(Unconfirmed { upto: taken, incarnation }))
 }
 
-/// Loads the messages of a range, oldest first: at most `limit` and 50. Messages whose texts are
-/// deleted are left out.
+/// Loads the messages of a range, oldest first: at most `limit` and 50.
 ///
 /// # Errors
 /// A fault if the state cannot be read.
@@ -367,7 +375,7 @@ pub fn load(
     Ok(found)
 }
 
-/// Returns a message to a conversation by its id; `None` if there is none, or its text is deleted.
+/// Returns a message to a conversation by its id; `None` if there is none with a text.
 ///
 /// # Errors
 /// A fault if the state cannot be read.
@@ -398,8 +406,8 @@ pub fn envelope(state: &dyn Read, id: u64) -> Result<Option<(String, Envelope)>,
     Ok(Some((owner, envelope)))
 }
 
-/// Returns all kept messages, inbox by inbox: the recipient, the envelope, and the text unless it
-/// is deleted.
+/// Returns all kept messages, inbox by inbox: the recipient, the envelope, and the text unless an
+/// earlier release has deleted it.
 pub fn all(
     state: &dyn Read,
 ) -> impl Iterator<Item = Result<(String, Envelope, Option<String>), Fault>> {
@@ -518,7 +526,7 @@ fn open(state: &dyn Read, reader: &str) -> Result<Option<(Inbox, u64)>, Fault> {
     Ok(Some((inbox, start)))
 }
 
-/// Returns the keys of a range of messages, in the table of texts or of envelopes.
+/// Returns the keys of a range of messages, in a table that has them by their numbers.
 fn numbers<V>(table: &Table<(String, u64), V>, owner: &str, range: IdRange) -> KeyRange {
     let first = range.after.saturating_add(1);
     let end = match range.upto.checked_add(1) {

@@ -2,7 +2,8 @@
 //!
 //! They are not messages: nobody sends them, and no tool reads them. Each conversation has a
 //! numbered list and a mark. A hook shows the notices after the mark, and then has the mark raised.
-//! After a crash in between, a notice comes twice, but none gets lost. The newest hundred are kept.
+//! After a crash in between, a notice comes twice, but none gets lost. The newest hundred are kept:
+//! a notice has no text of its own, and receipts and the list of peers have the same facts.
 
 use alloc::string::String;
 use alloc::vec::Vec;
@@ -56,7 +57,7 @@ pub enum Fact {
         #[n(2)]
         count: u64,
     },
-    /// Messages were deleted after 30 days without having been read.
+    /// A release up to 0.28 has deleted messages after 30 days, without their having been read.
     #[n(1)]
     Deleted {
         /// The recipient of the messages.

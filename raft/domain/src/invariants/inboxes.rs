@@ -11,13 +11,15 @@ use crate::cluster::tables::{MEMBERS, NODES};
 use crate::conversation::conversations;
 use crate::conversation::conversations::tables::{TURNS, WATCHES};
 use crate::conversation::mail::tables::{
-    ENVELOPES, INBOXES, MAIL_IDS, MAIL_TOTALS, SENT, TEXTS, UNREAD,
+    ENVELOPES, EVICTABLE, INBOXES, MAIL_IDS, MAIL_TOTALS, NEARLY_FULL, RECENT_THREADS, SENT, TEXTS,
+    THREAD_MESSAGES, THREADS, UNREAD, UNREAD_BY_NUMBER, UNREAD_BY_THREAD,
 };
-use crate::conversation::mail::{Inbox, expected_timer, expected_unread_entry};
+use crate::conversation::mail::{Inbox, eviction, expected_unread_entry, threads};
 use crate::conversation::notices::{NOTICE_WINDOWS, NOTICES};
+use crate::conversation::people::is_person;
 use crate::kernel::clock;
 use crate::kernel::due::{self, Due};
-use crate::kernel::store::{Direction, Fault, Read};
+use crate::kernel::store::{Direction, Fault, Overlay, Read};
 use crate::protocol::command::DueKind;
 use crate::protocol::command::presence::NodeState;
 use crate::protocol::limits;
@@ -25,6 +27,7 @@ use crate::protocol::limits;
 pub(super) fn check(state: &dyn Read, found: &mut Vec<String>) -> Result<(), Fault> {
     inboxes(state, found)?;
     messages(state, found)?;
+    threads(state, found)?;
     nodes(state, found)?;
     notices(state, found)?;
     watches(state, found)
@@ -32,27 +35,19 @@ pub(super) fn check(state: &dyn Read, found: &mut Vec<String>) -> Result<(), Fau
 
 fn inboxes(state: &dyn Read, found: &mut Vec<String>) -> Result<(), Fault> {
     let mut waiting: u64 = 0;
-    let mut kept: u64 = 0;
-    let mut texts: u64 = 0;
-    let mut bytes: u64 = 0;
-    let mut armed = BTreeMap::new();
-    for Due { due, id, .. } in timers(state, DueKind::Mail)? {
-        if armed.insert(id.clone(), due).is_some() {
-            found.push(format!("inbox of {id}: has two timers"));
-        }
-    }
+    let mut evictable: u64 = 0;
+    let mut nearly_full: u64 = 0;
     for row in rows!(INBOXES, state) {
         let (id, inbox) = row?;
         check_marks(&id, &inbox, found);
-        kept = kept.saturating_add(inbox.last.saturating_sub(inbox.deleted));
-        texts = texts.saturating_add(inbox.last.saturating_sub(inbox.swept));
-        bytes = bytes.saturating_add(inbox.bytes);
         waiting = waiting.saturating_add(u64::from(inbox.unread_entry.is_some()));
-        let Some(reader) = conversations::caller_row(state, &id)? else {
+        evictable = evictable.saturating_add(u64::from(inbox.evictable.is_some()));
+        nearly_full = nearly_full.saturating_add(u64::from(inbox.is_nearly_full));
+        let home = conversations::caller_row(state, &id)?.map(|reader| reader.home);
+        if home.is_none() && (inbox.count == 0 || is_person(&id)) {
             found.push(format!("inbox of {id}: there is no such conversation"));
-            continue;
-        };
-        if expected_unread_entry(state, &id, reader.home, &inbox)? != inbox.unread_entry {
+        }
+        if expected_unread_entry(state, &id, home, &inbox)? != inbox.unread_entry {
             found.push(format!("inbox of {id}: waits at {:?}", inbox.unread_entry));
         }
         if let Some(unread_entry) = inbox.unread_entry
@@ -60,26 +55,22 @@ fn inboxes(state: &dyn Read, found: &mut Vec<String>) -> Result<(), Fault> {
         {
             found.push(format!("inbox of {id}: is not in the index of what lies unread"));
         }
-        let wanted = expected_timer(state, &id, &inbox)?;
-        let late = wanted.is_some_and(|wanted| inbox.due.is_none_or(|due| due > wanted));
-        let stands = armed.remove(&id);
-        if late || stands != inbox.due {
-            let due = inbox.due;
-            found.push(format!("inbox of {id}: wants {wanted:?}, has {due:?}, stands {stands:?}"));
+        let mut indexed = inbox;
+        eviction::index(&mut Overlay::new(state), &id, &mut indexed)?;
+        if indexed != inbox {
+            found.push(format!("inbox of {id}: is {inbox:?} and should be {indexed:?}"));
         }
     }
-    for (id, due) in armed {
-        found.push(format!("timer {due} of the inbox of {id}: there is no such inbox"));
-    }
     let totals = MAIL_TOTALS.get(state, ())?.unwrap_or_default();
+    let armed = u64::try_from(timers(state, DueKind::Mail)?.len()).unwrap_or(u64::MAX);
     for (what, number, expected) in [
         ("index of unread", count(state, &UNREAD)?, waiting),
-        ("total", totals.kept, kept),
-        ("bytes", totals.bytes, bytes),
-        ("envelopes", count(state, &ENVELOPES)?, kept),
-        ("texts", count(state, &TEXTS)?, texts),
-        ("ids", count(state, &MAIL_IDS)?, kept),
-        ("sent", count(state, &SENT)?, kept),
+        ("index of evictable", count(state, &EVICTABLE)?, evictable),
+        ("index of nearly full", count(state, &NEARLY_FULL)?, nearly_full),
+        ("timers", armed, u64::from(totals.is_evicting)),
+        ("envelopes", count(state, &ENVELOPES)?, totals.kept),
+        ("ids", count(state, &MAIL_IDS)?, totals.kept),
+        ("sent", count(state, &SENT)?, totals.kept),
     ] {
         if number != expected {
             found.push(format!("mail: {what} is {number} and should be {expected}"));
@@ -90,35 +81,33 @@ fn inboxes(state: &dyn Read, found: &mut Vec<String>) -> Result<(), Fault> {
 
 fn check_marks(id: &str, inbox: &Inbox, found: &mut Vec<String>) {
     let cursor = inbox.cursor;
-    let order = [
-        inbox.deleted,
-        inbox.swept,
-        inbox.sweep_to,
-        cursor.seen,
-        cursor.taken,
-        cursor.offered,
-        inbox.last,
-    ];
-    let between = |mark: u64| (inbox.deleted..=inbox.last).contains(&mark);
-    if !order.is_sorted() || !between(inbox.announced) || !between(inbox.notified) {
+    let order = [inbox.examined, cursor.seen, cursor.taken, cursor.offered, inbox.last];
+    if !order.is_sorted() || inbox.announced.max(inbox.notified) > inbox.last {
         found.push(format!("inbox of {id}: its marks are out of order: {inbox:?}"));
     }
-    if cursor.seen > inbox.swept && inbox.sweep_to == inbox.swept {
-        found.push(format!("inbox of {id}: nothing removes the texts that were seen: {inbox:?}"));
-    }
-    if inbox.last.saturating_sub(inbox.swept) > limits::INBOX_MESSAGES_MAX
-        || inbox.bytes > limits::INBOX_BYTES_MAX
-    {
+    if inbox.count > limits::INBOX_MESSAGES_MAX || inbox.bytes > limits::INBOX_BYTES_MAX {
         found.push(format!("inbox of {id}: holds too much: {inbox:?}"));
     }
 }
 
+/// The sums over the messages of one inbox.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+struct Sums {
+    count: u64,
+    bytes: u64,
+    /// For a person, the unread messages. For an agent, all those that it has not seen.
+    unread: u64,
+}
+
 fn messages(state: &dyn Read, found: &mut Vec<String>) -> Result<(), Fault> {
-    let mut bytes: BTreeMap<String, u64> = BTreeMap::new();
+    let mut sums: BTreeMap<String, Sums> = BTreeMap::new();
+    let mut bytes: u64 = 0;
+    let mut texts: u64 = 0;
+    let mut by_number: u64 = 0;
     for row in rows!(ENVELOPES, state) {
         let ((owner, number), envelope) = row?;
         let inbox = INBOXES.get(state, &owner)?.unwrap_or_default();
-        if number <= inbox.deleted || number > inbox.last {
+        if number > inbox.last {
             found.push(format!("message {number} of {owner}: lies outside of {inbox:?}"));
         }
         let location = MAIL_IDS.get(state, envelope.id)?;
@@ -128,24 +117,90 @@ fn messages(state: &dyn Read, found: &mut Vec<String>) -> Result<(), Fault> {
         if !SENT.has(state, (&envelope.from, envelope.id))? {
             found.push(format!("message {number} of {owner}: is not in its sender's list"));
         }
+
         let text = TEXTS.get(state, (&owner, number))?;
-        if text.is_some() != (number > inbox.swept) {
-            found.push(format!("message {number} of {owner}: its text does not fit {inbox:?}"));
+        let length = text.as_ref().map_or(0, |it| u64::try_from(it.text.len()).unwrap_or(u64::MAX));
+        if length != envelope.bytes && (text.is_some() || number > inbox.cursor.seen) {
+            found.push(format!("message {number} of {owner}: its text has {length} bytes"));
         }
-        if let Some(text) = text {
-            let length = u64::try_from(text.text.len()).unwrap_or(u64::MAX);
-            if length != envelope.bytes {
-                found.push(format!("message {number} of {owner}: its text has {length} bytes"));
-            }
-            let sum = bytes.entry(owner).or_default();
-            *sum = sum.saturating_add(length);
+        bytes = bytes.saturating_add(length);
+        texts = texts.saturating_add(u64::from(text.is_some()));
+
+        let is_to_person = is_person(&owner);
+        let is_unread = is_to_person && inbox.is_unread(number, &envelope);
+        by_number = by_number.saturating_add(u64::from(is_unread));
+        if is_unread != UNREAD_BY_NUMBER.has(state, (&owner, number))? {
+            found.push(format!("message {number} of {owner}: is wrong in the index of unread"));
         }
+        let is_counted =
+            !is_to_person || threads::has(state, (&owner, envelope.thread()), envelope.id)?;
+        let sum = sums.entry(owner).or_default();
+        if is_counted {
+            sum.count = sum.count.saturating_add(1);
+            sum.bytes = sum.bytes.saturating_add(length);
+        }
+        let is_unseen = !is_to_person && number > inbox.cursor.seen;
+        sum.unread = sum.unread.saturating_add(u64::from(is_unread || is_unseen));
     }
+
     for row in rows!(INBOXES, state) {
         let (id, inbox) = row?;
-        let sum = bytes.get(&id).copied().unwrap_or_default();
-        if inbox.bytes != sum {
-            found.push(format!("inbox of {id}: has {sum} bytes, counted {}", inbox.bytes));
+        let unseen = inbox.last.saturating_sub(inbox.cursor.seen);
+        let unread = if is_person(&id) { inbox.unread } else { unseen };
+        let counted = Sums { count: inbox.count, bytes: inbox.bytes, unread };
+        let sum = sums.get(&id).copied().unwrap_or_default();
+        if counted != sum {
+            found.push(format!("inbox of {id}: has {sum:?}, counted {counted:?}"));
+        }
+    }
+    for (what, number, expected) in [
+        ("bytes", MAIL_TOTALS.get(state, ())?.unwrap_or_default().bytes, bytes),
+        ("texts", count(state, &TEXTS)?, texts),
+        ("unread of people", count(state, &UNREAD_BY_NUMBER)?, by_number),
+    ] {
+        if number != expected {
+            found.push(format!("mail: {what} is {number} and should be {expected}"));
+        }
+    }
+    Ok(())
+}
+
+fn threads(state: &dyn Read, found: &mut Vec<String>) -> Result<(), Fault> {
+    let mut messages: u64 = 0;
+    let mut all_unread: u64 = 0;
+    for row in rows!(THREADS, state) {
+        let ((own, other), thread) = row?;
+        let pair = (own.as_str(), other.as_str());
+        let ids = threads::after(state, pair, 0, usize::MAX)?;
+        let mut unread: u64 = 0;
+        for id in &ids {
+            let message = threads::message(state, *id)?;
+            let is_unread = message.is_unread && message.to == own && !message.envelope.has_card();
+            unread = unread.saturating_add(u64::from(is_unread));
+            if !threads::of_message(&message.to, &message.envelope).contains(&pair)
+                || is_unread != UNREAD_BY_THREAD.has(state, (&own, &other, *id))?
+            {
+                found.push(format!("thread {pair:?}: has {message:?}"));
+            }
+        }
+        let listed = RECENT_THREADS.get(state, (threads::list_of(pair), thread.place))?;
+        if ids.is_empty()
+            || usize::try_from(thread.count) != Ok(ids.len())
+            || thread.unread != unread
+            || listed.is_none_or(|(one, two)| (one.as_str(), two.as_str()) != thread.pair())
+        {
+            found.push(format!("thread {pair:?}: is {thread:?}, with {unread} unread of {ids:?}"));
+        }
+        messages = messages.saturating_add(thread.count);
+        all_unread = all_unread.saturating_add(unread);
+    }
+    for (what, number, expected) in [
+        ("messages", count(state, &THREAD_MESSAGES)?, messages),
+        ("unread", count(state, &UNREAD_BY_THREAD)?, all_unread),
+        ("recent", count(state, &RECENT_THREADS)?, count(state, &THREADS)?),
+    ] {
+        if number != expected {
+            found.push(format!("threads: {what} is {number} and should be {expected}"));
         }
     }
     Ok(())

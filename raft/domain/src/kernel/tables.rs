@@ -266,6 +266,15 @@ pub(crate) enum TableId {
     Endings = 0xc0,
     EndingKeys = 0xc1,
     EndingCounts = 0xc2,
+
+    // conversation/mail
+    Threads = 0xd0,
+    ThreadMessages = 0xd1,
+    RecentThreads = 0xd2,
+    UnreadByNumber = 0xd3,
+    UnreadByThread = 0xd4,
+    Evictable = 0xd5,
+    NearlyFullInboxes = 0xd6,
 }
 
 /// The large tables whose rows are never overwritten, and whose keys no single command deletes and

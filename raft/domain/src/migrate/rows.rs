@@ -11,13 +11,12 @@ use crate::cluster::{self, Signers, Voters};
 use crate::content::projects::Head;
 use crate::content::projects::tables::{MANIFESTS, PROJECTS};
 use crate::conversation::conversations::tables::{ACTIVITY, CALLERS, INSTANCE_ACTIVITY};
-use crate::conversation::mail::tables::{ENVELOPES, INBOXES, MAIL_IDS, TEXTS};
-use crate::conversation::mail::{Envelope, Inbox, Location};
+use crate::conversation::mail::tables::{ENVELOPES, MAIL_IDS, TEXTS};
+use crate::conversation::mail::{Envelope, Location};
 use crate::conversation::meetings::Meeting;
 use crate::conversation::meetings::tables::{
     JOINED_MEETINGS, MEETING_MEMBERS, MEETING_TOTALS, MEETINGS,
 };
-use crate::conversation::people;
 use crate::conversation::questions::{QUESTIONS, Question, has_question_mark};
 use crate::kernel::clock;
 use crate::kernel::codec::{append, decode_value};
@@ -42,7 +41,6 @@ pub(super) fn passes() -> Vec<Pass> {
         Pass { range: MEETING_MEMBERS.all(), migrate: index_member },
         Pass { range: MEETING_TOTALS.all(), migrate: drop_start_of_index },
         Pass { range: MEETINGS.all(), migrate: add_ended_tick },
-        Pass { range: INBOXES.text_prefix_range(people::PERSON), migrate: mark_inbox_of_person },
         Pass { range: ENVELOPES.all(), migrate: mark_question_by_text },
         Pass { range: QUESTIONS.all(), migrate: mark_open_questions },
         Pass { range: PROJECTS.all(), migrate: add_last_write },
@@ -116,17 +114,6 @@ fn add_ended_tick(store: &mut dyn Store, key: &[u8], value: &[u8]) -> Result<(),
     let age = now.at.saturating_sub(ended_at);
     meeting.ended_tick = Some(now.tick.saturating_sub(age));
     MEETINGS.put(store, &meeting.id, &meeting)
-}
-
-/// Keeps the texts in a person's inbox for as long as version 26 does.
-fn mark_inbox_of_person(store: &mut dyn Store, key: &[u8], value: &[u8]) -> Result<(), Fault> {
-    let reader = INBOXES.parse(key)?;
-    let mut inbox: Inbox = decode_value(key, value)?;
-    if !people::is_person(&reader) {
-        return Ok(());
-    }
-    inbox.has_person = true;
-    INBOXES.put(store, &reader, &inbox)
 }
 
 /// Stores that a message asks, which was derived from its text before version 29.

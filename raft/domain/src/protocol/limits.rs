@@ -480,9 +480,8 @@ pub const MAIL_TAKE_BYTES_MAX: u64 = 1024 * 1024;
 /// Characters of a message's first line in a notice (n2n-nexus).
 pub const FIRST_LINE_CHARS_MAX: usize = 100;
 
-/// Messages in one inbox that still have their text. Beyond that, texts that were read are deleted
-/// early; if there are none, the new message is refused. An inbox with 100,000 unread messages must
-/// still accept the next one, so this is twice that.
+/// Messages in one inbox; beyond that a new one is refused. An inbox with 100,000 unread messages
+/// must still accept the next one, so this is twice that.
 pub const INBOX_MESSAGES_MAX: u64 = 200_000;
 
 /// Bytes of text in one inbox, with the same effect: 200,000 messages of 1 KiB fit, with some long
@@ -490,14 +489,19 @@ pub const INBOX_MESSAGES_MAX: u64 = 200_000;
 pub const INBOX_BYTES_MAX: u64 = 256 * 1024 * 1024;
 
 /// Messages in all inboxes; beyond that new ones are refused.
-pub const MAIL_KEPT_MAX: u64 = 1_000_000;
+pub const MAIL_KEPT_MAX: u64 = 2_000_000;
 
 /// Bytes of text in all inboxes; beyond that new messages are refused.
 pub const MAIL_BYTES_MAX: u64 = 1024 * 1024 * 1024;
 
-/// Messages without text that one inbox keeps, for receipts and replies; beyond that the oldest are
-/// deleted.
-pub const RECEIPTS_MAX: u64 = 1_000;
+/// The share of one of those limits from which messages that agents have read are evicted.
+pub const MAIL_NEARLY_FULL_PERCENT: u64 = 90;
+
+/// Messages that a person marks as read with one command: three rows each.
+pub const MAIL_SEEN_MAX: usize = 250;
+
+/// Messages that a person deletes with one command: up to nine rows each.
+pub const MAIL_DELETED_MAX: usize = 100;
 
 /// Messages that one report marks as shown, and that the cursor then passes at once.
 pub const MAIL_SHOWN_MAX: usize = 50;
@@ -511,27 +515,17 @@ pub const PASSED_MEETINGS_MAX: usize = 8;
 /// Receipts in one list.
 pub const RECEIPTS_LIST_MAX: usize = 200;
 
-/// The minimum retention of a text after it was read, in ticks: as long as a retried call may ask
-/// for it.
-pub const READ_TEXT_TICKS: u64 = CLIENT_ID_TICKS;
-
 /// The time after which a message counts as unread, in ticks during which its reader's node was up.
 pub const UNREAD_TICKS: u64 = DAY_TICKS;
 
-/// The retention of a message, read or not, in ticks.
-pub const MAIL_KEPT_TICKS: u64 = 30 * DAY_TICKS;
-
-/// Messages whose texts one step deletes, with as many envelopes: four rows each.
-pub const MAIL_SWEPT_MAX: u64 = 48;
+/// Messages that one `Fire` evicts: up to eleven rows each.
+pub const MAIL_EVICTED_MAX: usize = 20;
 
 /// Recipients of one broadcast. A copy changes up to 12 rows, and all are written by one command.
 pub const BROADCAST_RECIPIENTS_MAX: usize = 80;
 
 /// Bytes of text in all copies of one broadcast, which are applied in one write.
 pub const BROADCAST_BYTES_MAX: usize = 4 * 1024 * 1024;
-
-/// Messages of 30 days that one `Fire` deletes: four rows each, and a notice to the sender.
-pub const MAIL_EXPIRED_MAX: usize = 24;
 
 /// Unread messages whose senders one `Fire` notifies: at most one notice each.
 pub const UNREAD_NOTIFIED_MAX: usize = 48;

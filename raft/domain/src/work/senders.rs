@@ -61,7 +61,7 @@ const FOR_TEMPORARY: &[&str] = &[
     "repo_set_problem", "repo_set_stuck", "repo_report_origin", "profile_reviewed",
     "principle_learn",
     // Meetings and messages.
-    "mail_mark_read", "mail_unanswered", "mail_mark_shown", "mail_prompted",
+    "mail_mark_read", "mail_unanswered", "mail_mark_shown", "mail_prompted", "mail_mark_seen",
     "meeting_start", "meeting_start_in_seat", "meeting_join_in_seat", "meeting_convene",
     "meeting_change_members", "meeting_take_turn", "meeting_told", "meeting_end",
     "meeting_archive", "meeting_reopen", "decision_open", "decision_reopen",
@@ -280,6 +280,7 @@ fn action_of(command: &Command) -> &'static str {
         "retention_set" => "change retention",
         "retention_clean_up" => "run a cleanup",
         "chat_prune" | "chat_clear" => "delete chat messages",
+        "mail_delete" => "delete direct messages",
         "room_gates" => "change the rate limits of a room",
         "decision_settle" => "settle a vote",
         "principle_pin" | "principle_retire" => "pin or retire a principle",

@@ -67,6 +67,8 @@ fn number(command: &Command) -> usize {
         Command::Conversation(ConversationCommand::SetTurnLimit { .. }) => 5_602,
         Command::Mail(MailCommand::MarkShown { .. }) => 5_603,
         Command::Mail(MailCommand::Prompted { .. }) => 5_604,
+        Command::Mail(MailCommand::MarkSeen { .. }) => 9_500,
+        Command::Mail(MailCommand::Delete { .. }) => 9_501,
         Command::Pause(PauseCommand::Pause) => 5_700,
         Command::Pause(PauseCommand::Resume) => 5_701,
         Command::Retention(RetentionCommand::Set(_)) => 2_103,

@@ -25,6 +25,7 @@ mod requests;
 mod schedules;
 mod scripts;
 mod senders;
+mod threads;
 mod todos;
 mod transitions;
 mod visits;

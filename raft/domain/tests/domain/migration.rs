@@ -379,6 +379,27 @@ fn workers_of_offers_end_and_their_open_tasks_name_their_worktrees() {
 }
 
 #[test]
+fn old_messages_are_in_their_threads_and_never_expire() {
+    let mut of_people = 0;
+    for fixture in FIXTURES.iter() {
+        let state = fixture.pending();
+        for (to, envelope, _) in mail::all(&state).map(Result::unwrap) {
+            if nexus_domain::people::is_person(&envelope.from) && envelope.from != to {
+                assert_eq!(
+                    mail::threads::has(&state, (&envelope.from, &to), envelope.id),
+                    Ok(true)
+                );
+                of_people += 1;
+            }
+        }
+        // A key of the timers' table has the kind after the tick.
+        let is_expiry = |key: &[u8]| key.first() == Some(&0x08) && key.get(9) == Some(&10);
+        assert!(!state.rows().any(|(key, _)| is_expiry(key)), "{}", fixture.name);
+    }
+    assert!(of_people > 0);
+}
+
+#[test]
 fn old_messages_record_whether_they_ask() {
     let mut kinds = std::collections::BTreeSet::new();
     for fixture in FIXTURES.iter() {

@@ -181,7 +181,6 @@ const FIRED: [DueKind; 22] = [
     DueKind::MeetingCleanup,
     DueKind::Task,
     DueKind::Unread,
-    DueKind::Mail,
     DueKind::Watch,
     DueKind::Turns,
     DueKind::Chat,

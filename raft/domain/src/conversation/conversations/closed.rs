@@ -1,5 +1,5 @@
-//! Removal of conversations that were unused for 30 days, with all their data. If any of their
-//! messages remain, removal waits until those expire. Their data in meetings (membership, cursor,
+//! Removal of conversations that were unused for 30 days. Their direct messages are kept, and a
+//! person who has received any is not removed. Their data in meetings (membership, cursor,
 //! stances) belongs to the meetings and is kept with them. So inactivity never changes a list of
 //! approvers, and a conversation that returns under the same id resumes where it was.
 //!
@@ -15,7 +15,7 @@ use crate::conversation::bus::tables::BUS_AGENTS;
 use crate::conversation::conversations::tables;
 use crate::conversation::notices::{self, NOTICES};
 use crate::conversation::rooms::tables::SPEAKER_STATES;
-use crate::conversation::{chat, mail, reminders, tokens};
+use crate::conversation::{chat, mail, people, reminders, tokens};
 use crate::kernel::clock;
 use crate::kernel::context::{CommandError, Context};
 use crate::kernel::due::{self, Due};
@@ -30,11 +30,6 @@ pub(super) fn check_in_a_month(state: &mut dyn Store) -> Result<(), Fault> {
     let now = clock::clock(state)?;
     let month = limits::CLOSED_TICKS.saturating_add(limits::DAY_TICKS);
     check_on(state, now.tick.saturating_add(month))
-}
-
-/// Schedules a check for the next day, because a conversation that had to wait may now be removed.
-pub(crate) fn check_tomorrow(state: &mut dyn Store, tick: u64) -> Result<(), Fault> {
-    check_on(state, tick.saturating_add(limits::DAY_TICKS))
 }
 
 /// Sets the timer for the beginning of the day of a tick, unless it is already set.
@@ -88,7 +83,8 @@ pub(crate) fn remove_inactive(context: &mut Context<'_>, due: &Due) -> Result<Re
     let reminders = reminders::list(context.state)?;
     for (active, id) in found {
         let row = tables::CALLERS.require(context.state, &id)?;
-        if mail::is_empty(context.state, &id)? && !reminders::are_for(&reminders, &id) {
+        let has_mail = people::is_person(&id) && !mail::is_empty(context.state, &id)?;
+        if !has_mail && !reminders::are_for(&reminders, &id) {
             // A step has room for the largest single removal, so every step makes progress.
             if rows > 0
                 && rows.saturating_add(rows_of(context.state, &id)?) > limits::CLOSED_ROWS_MAX

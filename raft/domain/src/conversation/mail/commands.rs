@@ -6,10 +6,10 @@ use alloc::format;
 use nexus_ids::CallerId as _;
 
 use super::answers::Answer;
-use super::expiry::sweep;
 use super::inbox::save;
 use super::{
-    Envelope, Inbox, Location, MailTotals, Subject, Text, broadcasts, loops, reading, shown,
+    Envelope, Inbox, Location, MailTotals, Subject, Text, broadcasts, deletion, loops, reading,
+    shown, threads, unread_by_people,
 };
 use crate::cluster::liveness;
 use crate::conversation::conversations::{self, CallerRow, turns};
@@ -51,6 +51,8 @@ pub(crate) fn run(context: &mut Context<'_>, command: &MailCommand) -> Result<Re
         }
         MailCommand::MarkShown { reader, messages } => shown::report(context, reader, messages),
         MailCommand::Prompted { agent } => loops::note_prompt(context, agent),
+        MailCommand::MarkSeen { messages } => unread_by_people::mark_seen(context, messages),
+        MailCommand::Delete { with, upto } => deletion::delete(context, with, *upto),
         MailCommand::Broadcast { text, folder, expects_reply } => {
             // A broadcast expects no reply unless its sender says so.
             let outgoing = Outgoing::new(text, *expects_reply, false).asking(Some(true));
@@ -269,12 +271,8 @@ pub(super) fn deliver_unless_full(
     outgoing: &Outgoing<'_>,
 ) -> Result<Option<u64>, Fault> {
     match capacity(context.state, recipient, outgoing) {
-        // An entry with many recipients would change too many rows if it also deleted their old
-        // texts. So an inbox that needs a sweep counts as full.
-        Ok(capacity) if capacity.sweep_upto == capacity.before.unwrap_or_default().swept => {
-            deliver(context, from, recipient, outgoing, capacity).map(Some)
-        }
-        Ok(_) | Err(CommandError::Refused(_)) => Ok(None),
+        Ok(capacity) => deliver(context, from, recipient, outgoing, capacity).map(Some),
+        Err(CommandError::Refused(_)) => Ok(None),
         Err(CommandError::Fault(fault)) => Err(fault),
     }
 }
@@ -335,16 +333,13 @@ fn reply(
     Ok(Reply::Sent { id, to: recipient.id })
 }
 
-/// The recipient's current inbox and the counters, and the last text to delete to make room for a
-/// message.
+/// The recipient's current inbox and the counters.
 struct Capacity {
     before: Option<Inbox>,
     totals: MailTotals,
-    sweep_upto: u64,
 }
 
-/// Checks that there is room for a message. If the inbox is full, texts that were seen are deleted
-/// early.
+/// Checks that there is room for a message.
 fn capacity(
     state: &dyn Read,
     recipient: &CallerRow,
@@ -358,35 +353,28 @@ fn capacity(
     }
     let cluster_bytes = totals.bytes.saturating_add(outgoing.bytes());
     if totals.kept >= limits::MAIL_KEPT_MAX || cluster_bytes > limits::MAIL_BYTES_MAX {
-        let what = "mail: the cluster has reached its limit of 1,000,000 messages or 1 GiB of \
-            text; wait until some are read";
+        let what = "mail: the cluster has reached its limit of 2,000,000 messages or 1 GiB of \
+            text; agents can read theirs, and people can run `nexus chat --with NAME --delete`";
         return Err(Rejection::full(what).into());
     }
 
-    // Count how many texts have to be deleted. Only those that the reader has seen may go.
-    let mut sweep_upto = inbox.swept;
-    let mut bytes = inbox.bytes.saturating_add(outgoing.bytes());
-    let is_full = |upto: u64, bytes: u64| {
-        bytes > limits::INBOX_BYTES_MAX
-            || inbox.last.saturating_sub(upto) >= limits::INBOX_MESSAGES_MAX
-    };
-    for _ in 0..limits::MAIL_SWEPT_MAX {
-        if sweep_upto >= inbox.cursor.seen || !is_full(sweep_upto, bytes) {
-            break;
-        }
-        sweep_upto = sweep_upto.saturating_add(1);
-        bytes = bytes
-            .saturating_sub(tables::ENVELOPES.require(state, (&recipient.id, sweep_upto))?.bytes);
-    }
-
-    if is_full(sweep_upto, bytes) {
-        let what = format!(
-            "to: the inbox of {} is full (200,000 messages or 256 MiB); wait until some are read",
-            recipient.id
-        );
+    let inbox_bytes = inbox.bytes.saturating_add(outgoing.bytes());
+    if inbox.count >= limits::INBOX_MESSAGES_MAX || inbox_bytes > limits::INBOX_BYTES_MAX {
+        let id = &recipient.id;
+        let what = if people::is_person(id) {
+            format!(
+                "to: the inbox of {id} is full (200,000 messages or 256 MiB); its owner can make \
+                 room with `nexus chat --with NAME --delete`"
+            )
+        } else {
+            format!(
+                "to: the inbox of {id} is full (200,000 messages or 256 MiB); wait until it has \
+                 read some, or delete your own with `nexus chat --with NAME --delete`"
+            )
+        };
         return Err(Rejection::full(what).into());
     }
-    Ok(Capacity { before, totals, sweep_upto })
+    Ok(Capacity { before, totals })
 }
 
 /// Delivers a message to an inbox that has room; returns its id.
@@ -399,10 +387,9 @@ fn deliver(
 ) -> Result<u64, Fault> {
     let tick = context.now.tick;
     let home = liveness::row(context.state, recipient.home)?;
-    let Capacity { before, mut totals, sweep_upto } = capacity;
+    let Capacity { before, mut totals } = capacity;
     let new = || Inbox { away_mark: home.away(tick), ..Inbox::default() };
     let mut inbox = before.unwrap_or_else(new);
-    sweep(context.state, &recipient.id, &mut inbox, &mut totals, sweep_upto, tick)?;
 
     let number = inbox.last.saturating_add(1);
     let id = totals.last.saturating_add(1);
@@ -435,19 +422,23 @@ fn deliver(
     tables::TEXTS.put(context.state, (&recipient.id, number), &text)?;
     tables::MAIL_IDS.put(context.state, id, &Location { owner: recipient.id.clone(), number })?;
     tables::SENT.put(context.state, (from, id), &())?;
+    threads::add(context.state, recipient, &envelope)?;
 
     totals.last = id;
     totals.kept = totals.kept.saturating_add(1);
     totals.bytes = totals.bytes.saturating_add(outgoing.bytes());
     tables::MAIL_TOTALS.put(context.state, (), &totals)?;
 
-    inbox.last = number;
-    inbox.bytes = inbox.bytes.saturating_add(outgoing.bytes());
-    if people::is_person(from) || people::is_person(&recipient.id) {
-        inbox.has_person = true;
+    if people::is_person(&recipient.id) {
+        unread_by_people::add(context.state, (&recipient.id, number), &mut inbox, &envelope)?;
+        // The cluster needs no notice that its message is unread, and so no timer.
+        if from == chat::CLUSTER && inbox.settled() == inbox.last {
+            inbox.notified = number;
+        }
     }
-    // An inbox with many messages keeps its texts for a shorter time, so the sweep may move up.
-    inbox.sweep_at = inbox.sweep_at.min(tick.saturating_add(inbox.text_ticks()));
+    inbox.last = number;
+    inbox.count = inbox.count.saturating_add(1);
+    inbox.bytes = inbox.bytes.saturating_add(outgoing.bytes());
     save(context, recipient.into(), before.as_ref(), inbox)?;
     context.events.push(Event::Inbox { conversation: recipient.id.clone() });
 

@@ -1,8 +1,4 @@
-//! The inbox's row: its marks, its entry in the index of unread mail, and its timer.
-//!
-//! Messages after `deleted` are kept, up to `swept` without their texts. A text is deleted one to
-//! two days after it was seen, so that a repeated call still finds it. Texts are deleted in groups:
-//! everything that was seen by some moment goes a day later, then everything that was seen by then.
+//! The inbox's row: its marks, its counts, and its entry in the index of unread mail.
 
 use alloc::string::{String, ToString};
 
@@ -10,28 +6,28 @@ use minicbor::{Decode, Encode};
 use nexus_ids::NodeId;
 
 use super::loops::Streak;
-use super::{Envelope, ReceiptState};
+use super::{Envelope, ReceiptState, eviction, numbers, unread_by_people};
 use crate::cluster::liveness;
 use crate::conversation::chat::Cursor;
 use crate::conversation::conversations::CallerRow;
+use crate::conversation::conversations::tables::CALLERS;
 use crate::conversation::mail::tables;
+use crate::conversation::people;
 use crate::kernel::context::Context;
 use crate::kernel::due::{self, Due};
 use crate::kernel::store::{Direction, Fault, Read, Store};
 use crate::protocol::command::DueKind;
 use crate::protocol::command::presence::NodeState;
 use crate::protocol::limits;
+use crate::protocol::reply::IdRange;
 
-/// The marks of an inbox: `deleted` <= `swept` <= `sweep_to` <= `seen` <= `taken` <= `offered` <=
-/// `last`; `announced` and `notified` are between `deleted` and `last`.
+/// The marks of an inbox: `examined` <= `seen` <= `taken` <= `offered` <= `last`. `announced` and
+/// `notified` are at most `last`. The fields 1, 5 to 7, 12 and 15 served an expiry.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Encode, Decode)]
 pub(crate) struct Inbox {
     /// The newest message's number.
     #[n(0)]
     pub(crate) last: u64,
-    /// The last message that is fully deleted.
-    #[n(1)]
-    pub(crate) deleted: u64,
     /// The last message whose first line was shown to the reader.
     #[n(2)]
     pub(crate) announced: u64,
@@ -41,17 +37,7 @@ pub(crate) struct Inbox {
     /// The last message whose sender was notified that it stayed unread for a day.
     #[n(4)]
     pub(crate) notified: u64,
-    /// The last message whose text is deleted.
-    #[n(5)]
-    pub(crate) swept: u64,
-    /// The last message whose text will be deleted at `sweep_at`; equal to `swept` if none is
-    /// pending.
-    #[n(6)]
-    pub(crate) sweep_to: u64,
-    /// The same time, as a tick.
-    #[n(7)]
-    pub(crate) sweep_at: u64,
-    /// The bytes of the texts that are kept.
+    /// The bytes of the texts that count towards its limit.
     #[n(8)]
     pub(crate) bytes: u64,
     /// The downtime of the reader's previous nodes, in ticks.
@@ -63,18 +49,12 @@ pub(crate) struct Inbox {
     /// Its entry in the index of unread mail.
     #[n(11)]
     pub(crate) unread_entry: Option<UnreadEntry>,
-    /// The tick of its timer, if one is set; never later than the first thing that is due.
-    #[n(12)]
-    pub(crate) due: Option<u64>,
     /// The last message that the reader certainly has from an outbox.
     #[n(13)]
     pub(crate) last_seen_locally: Option<u64>,
     /// The messages between agents that have led to its newest waking one.
     #[n(14)]
     pub(crate) streak: Option<Streak>,
-    /// Set once it has had a message from or to a person.
-    #[cbor(n(15), with = "crate::kernel::omitted", has_nil)]
-    pub(crate) has_person: bool,
     /// Set if the reader has not confirmed the messages after this one, although they were offered
     /// twice. They count as seen, except in receipts.
     #[n(16)]
@@ -82,6 +62,21 @@ pub(crate) struct Inbox {
     /// Set if the latest read was late, or its reader confirms every result that it gets.
     #[cbor(n(17), with = "crate::kernel::omitted", has_nil)]
     pub(crate) is_last_read_in_doubt: bool,
+    /// The last message that eviction has deleted or passed.
+    #[cbor(n(18), with = "crate::kernel::omitted", has_nil)]
+    pub(crate) examined: u64,
+    /// The number of messages that count towards its limit.
+    #[cbor(n(19), with = "crate::kernel::omitted", has_nil)]
+    pub(crate) count: u64,
+    /// The number of unread messages, if the reader is a person.
+    #[cbor(n(20), with = "crate::kernel::omitted", has_nil)]
+    pub(crate) unread: u64,
+    /// Its entry in the index of inboxes with evictable messages.
+    #[n(21)]
+    pub(crate) evictable: Option<u64>,
+    /// Set while it is in the index of nearly full inboxes.
+    #[cbor(n(22), with = "crate::kernel::omitted", has_nil)]
+    pub(crate) is_nearly_full: bool,
 }
 
 /// An entry in the index of unread mail.
@@ -103,7 +98,7 @@ impl Inbox {
     }
 
     /// Returns the last message that was taken, or whose sender was notified.
-    fn settled(&self) -> u64 {
+    pub(super) fn settled(&self) -> u64 {
         self.notified.max(self.cursor.offered)
     }
 
@@ -130,38 +125,15 @@ impl Inbox {
         }
     }
 
-    /// Marks the messages up to a number as seen.
-    pub(super) fn mark_seen(&mut self, upto: u64, tick: u64) {
-        self.cursor.seen = upto;
-        self.plan_sweep(tick);
+    /// Returns whether a person has yet to read a message.
+    pub(crate) fn is_unread(&self, number: u64, envelope: &Envelope) -> bool {
+        number > self.cursor.offered && !envelope.was_seen_locally()
     }
 
-    /// Schedules the deletion of the texts that were seen by now, a day from now. If earlier texts
-    /// are still waiting, they come first, and their deletion schedules the next batch.
-    pub(super) fn plan_sweep(&mut self, tick: u64) {
-        if self.sweep_to == self.swept && self.cursor.seen > self.swept {
-            self.sweep_to = self.cursor.seen;
-            self.sweep_at = tick.saturating_add(self.text_ticks());
-        }
-    }
-
-    /// Returns the time for which a text is kept after it was seen. People look their messages up,
-    /// but a busy inbox must not fill the cluster's store.
-    pub(super) fn text_ticks(&self) -> u64 {
-        let is_small = self.last.saturating_sub(self.swept) <= limits::RECEIPTS_MAX;
-        if self.has_person && is_small { limits::MAIL_KEPT_TICKS } else { limits::READ_TEXT_TICKS }
-    }
-
-    /// Marks the messages up to a number as deleted.
-    pub(super) fn mark_deleted(&mut self, upto: u64) {
-        self.deleted = upto;
-        self.swept = self.swept.max(upto);
-        self.sweep_to = self.sweep_to.max(upto);
-        self.cursor.seen = self.cursor.seen.max(upto);
-        self.cursor.taken = self.cursor.taken.max(upto);
-        self.cursor.offered = self.cursor.offered.max(upto);
-        self.announced = self.announced.max(upto);
-        self.notified = self.notified.max(upto);
+    /// Stops counting a message of this size.
+    pub(super) fn release(&mut self, bytes: u64) {
+        self.count = self.count.saturating_sub(1);
+        self.bytes = self.bytes.saturating_sub(bytes);
     }
 }
 
@@ -170,13 +142,19 @@ impl Inbox {
 pub(super) struct Owner<'a> {
     /// The conversation.
     pub(super) id: &'a str,
-    /// Its home node.
-    pub(super) home: NodeId,
+    /// Its home node; `None` for an inactive agent that was removed.
+    pub(super) home: Option<NodeId>,
+}
+
+impl<'a> Owner<'a> {
+    pub(super) fn load(state: &dyn Read, id: &'a str) -> Result<Self, Fault> {
+        Ok(Self { id, home: CALLERS.get(state, id)?.map(|row| row.home) })
+    }
 }
 
 impl<'a> From<&'a CallerRow> for Owner<'a> {
     fn from(conversation: &'a CallerRow) -> Self {
-        Self { id: &conversation.id, home: conversation.home }
+        Self { id: &conversation.id, home: Some(conversation.home) }
     }
 }
 
@@ -185,46 +163,38 @@ impl<'a> From<&'a CallerRow> for Owner<'a> {
 pub(crate) fn expected_unread_entry(
     state: &dyn Read,
     id: &str,
-    home: NodeId,
+    home: Option<NodeId>,
     inbox: &Inbox,
 ) -> Result<Option<UnreadEntry>, Fault> {
-    let first = inbox.settled().saturating_add(1);
-    if first > inbox.last {
+    let range = IdRange { after: inbox.settled(), upto: inbox.last };
+    let Some(node) = home else { return Ok(None) };
+    if range.after >= range.upto {
         return Ok(None);
     }
-    let envelope = tables::ENVELOPES.require(state, (id, first))?;
-    Ok(Some(UnreadEntry { node: home, due: inbox.unread_at(&envelope) }))
-}
 
-/// Returns the tick at which something in an inbox is due: texts that were seen, or the first
-/// message's 30 days.
-pub(crate) fn expected_timer(
-    state: &dyn Read,
-    id: &str,
-    inbox: &Inbox,
-) -> Result<Option<u64>, Fault> {
-    let sweep = (inbox.swept < inbox.sweep_to).then_some(inbox.sweep_at);
-    if inbox.deleted >= inbox.last {
-        return Ok(sweep);
+    // Only a person's deletion leaves a gap here, so the scan is rare.
+    let mut first = tables::ENVELOPES.get(state, (id, range.after.saturating_add(1)))?;
+    if first.is_none() {
+        let range = numbers(&tables::ENVELOPES, id, range);
+        let row = tables::ENVELOPES.rows(state, range, Direction::Forward).next();
+        first = row.transpose()?.map(|(_, envelope)| envelope);
     }
-    let first = tables::ENVELOPES.require(state, (id, inbox.deleted.saturating_add(1)))?;
-    let ends = first.tick.saturating_add(limits::MAIL_KEPT_TICKS);
-    Ok(Some(sweep.map_or(ends, |sweep| sweep.min(ends))))
+    Ok(first.map(|envelope| UnreadEntry { node, due: inbox.unread_at(&envelope) }))
 }
 
-/// Returns the timer of an inbox.
-fn timer(id: &str, due: u64) -> Due {
-    Due { due, kind: DueKind::Mail, id: id.into(), generation: 1 }
-}
-
-/// Writes an inbox with the rows that depend on it; `before` is the present one. A timer that comes
-/// too early may stay: it finds nothing to do, and is set again.
+/// Writes an inbox with the rows that depend on it; `before` is the present one.
 pub(super) fn save(
     context: &mut Context<'_>,
     owner: Owner<'_>,
     before: Option<&Inbox>,
     mut after: Inbox,
 ) -> Result<(), Fault> {
+    if let Some(before) = before
+        && people::is_person(owner.id)
+    {
+        unread_by_people::follow_cursor(context.state, owner.id, before, &mut after)?;
+    }
+
     let unread_entry = expected_unread_entry(context.state, owner.id, owner.home, &after)?;
     let has_new_entry = unread_entry != after.unread_entry;
     if has_new_entry {
@@ -237,19 +207,13 @@ pub(super) fn save(
         after.unread_entry = unread_entry;
     }
 
-    if let Some(wanted) = expected_timer(context.state, owner.id, &after)?
-        && after.due.is_none_or(|due| due > wanted)
-    {
-        if let Some(old) = after.due {
-            due::disarm(context.state, &timer(owner.id, old))?;
-        }
-        context.arm(&timer(owner.id, wanted))?;
-        after.due = Some(wanted);
-    }
-
-    if before != Some(&after) {
+    eviction::index(context.state, owner.id, &mut after)?;
+    if owner.home.is_none() && after.count == 0 {
+        tables::INBOXES.delete(context.state, owner.id)?;
+    } else if before != Some(&after) {
         tables::INBOXES.put(context.state, owner.id, &after)?;
     }
+    eviction::schedule(context, &after)?;
 
     match unread_entry {
         Some(new) if has_new_entry => arm_unread_timer(context, new.node),
@@ -302,7 +266,7 @@ pub(crate) fn report(
     after.announced = before.announced.max(announced.min(before.last));
     let seen = arrived.min(before.cursor.taken);
     if before.cursor.is_confirmed_by(reader.incarnation) && seen > before.cursor.seen {
-        after.mark_seen(seen, context.now.tick);
+        after.cursor.seen = seen;
     }
     if after == before {
         return Ok(());
@@ -325,27 +289,21 @@ pub(crate) fn follow_reader(
 
 /// Returns whether no message to a conversation is kept.
 pub(crate) fn is_empty(state: &dyn Read, reader: &str) -> Result<bool, Fault> {
-    Ok(tables::INBOXES.get(state, reader)?.is_none_or(|inbox| inbox.deleted >= inbox.last))
+    let range = tables::ENVELOPES.prefix_range::<String>(reader);
+    Ok(tables::ENVELOPES.count(state, range, 1)? == 0)
 }
 
-/// Deletes the empty inbox of a conversation that is removed.
+/// Detaches an inbox from a conversation that is removed. Its messages stay, and the conversation
+/// can read them if it returns. Changes at most two rows.
 pub(crate) fn forget(state: &mut dyn Store, reader: &str) -> Result<(), Fault> {
     let Some(inbox) = tables::INBOXES.get(state, reader)? else { return Ok(()) };
-    if let Some(due) = inbox.due {
-        due::disarm(state, &timer(reader, due))?;
+    if inbox.count == 0 {
+        return tables::INBOXES.delete(state, reader);
     }
-    tables::INBOXES.delete(state, reader)
-}
-
-/// Messages by sender: the id of the first one, and how many there are.
-pub(super) type BySender = alloc::collections::BTreeMap<String, (u64, u64)>;
-
-/// Counts a message for its sender.
-pub(super) fn count(senders: &mut BySender, envelope: &Envelope) {
-    // A broadcast would bring its sender one notice for each agent that did not read it.
-    if envelope.broadcast.is_some() || envelope.local_read.is_some() {
-        return;
+    if let Some(entry) = inbox.unread_entry {
+        tables::UNREAD.delete(state, (entry.node, entry.due, reader))?;
     }
-    let (_, number) = senders.entry(envelope.from.clone()).or_insert((envelope.id, 0));
-    *number = number.saturating_add(1);
+    let detached =
+        Inbox { notified: inbox.last, unread_entry: None, away: 0, away_mark: 0, ..inbox };
+    tables::INBOXES.put(state, reader, &detached)
 }

@@ -5,11 +5,10 @@
 
 use alloc::collections::BTreeSet;
 
-use super::inbox::save;
-use super::{Location, numbers, open};
-use crate::conversation::chat;
-use crate::conversation::conversations::tables::CALLERS;
+use super::inbox::{Owner, save};
+use super::{Location, numbers, open, unread_by_people};
 use crate::conversation::mail::tables;
+use crate::conversation::{chat, people};
 use crate::kernel::context::{CommandError, Context};
 use crate::kernel::store::{Direction, Fault, Read};
 use crate::protocol::event::Event;
@@ -39,16 +38,17 @@ pub(super) fn mark_read(
         let before = tables::INBOXES.require(context.state, owner.as_str())?;
         let mut after = before;
         after.last_seen_locally = before.last_seen_locally.max(Some(number));
+        unread_by_people::remove(context.state, (&owner, number), &mut after, &envelope)?;
 
         // The cursor can pass the message only if nothing unread precedes it.
         if number == before.cursor.seen.saturating_add(1) {
             after.cursor.taken = before.cursor.taken.max(number);
             after.cursor.offered = before.cursor.offered.max(number);
-            after.mark_seen(number, context.now.tick);
+            after.cursor.seen = number;
         }
 
-        let reader = CALLERS.require(context.state, owner.as_str())?;
-        save(context, (&reader).into(), Some(&before), after)?;
+        let reader = Owner::load(context.state, &owner)?;
+        save(context, reader, Some(&before), after)?;
     }
 
     context.events.push(Event::Inbox { conversation: owner });
@@ -57,18 +57,17 @@ pub(super) fn mark_read(
 
 /// Returns the numbers of the messages beyond a reader's cursor that it has from an outbox.
 ///
-/// At most 4,096 messages are examined. Returns `None` if the inbox has no such message with a
-/// text, on either side of the cursor.
+/// At most 4,096 messages are examined. Returns `None` if the inbox never had such a message, on
+/// either side of the cursor. The set of a person is empty: [`super::unread`] leaves those out.
 ///
 /// # Errors
 /// A fault if the state cannot be read.
 pub fn read_out_of_order(state: &dyn Read, reader: &str) -> Result<Option<BTreeSet<u64>>, Fault> {
-    let last = tables::INBOXES
-        .get(state, reader)?
-        .and_then(|inbox| inbox.last_seen_locally.filter(|last| *last > inbox.swept));
+    let last = tables::INBOXES.get(state, reader)?.and_then(|inbox| inbox.last_seen_locally);
     let Some(upto) = last else { return Ok(None) };
     let mut found = BTreeSet::new();
-    if let Some((_, after)) = open(state, reader)?
+    if !people::is_person(reader)
+        && let Some((_, after)) = open(state, reader)?
         && after < upto
     {
         let range = numbers(&tables::ENVELOPES, reader, IdRange { after, upto });

@@ -97,9 +97,6 @@ pub(super) fn take(
         Some(Confirmation::Missing) => is_late,
         None => false,
     };
-    if start > before.cursor.seen {
-        after.mark_seen(start, context.now.tick);
-    }
     match confirmation {
         Some(Confirmation::Missing) if start > before.cursor.seen => {
             after.unconfirmed_after.get_or_insert(before.cursor.seen);

@@ -2,7 +2,7 @@
 //! has answered them.
 
 use super::inbox::save;
-use super::{Inbox, Location};
+use super::{Inbox, Location, unread_by_people};
 use crate::conversation::conversations::{self, CallerRow};
 use crate::conversation::mail::tables;
 use crate::kernel::context::{CommandError, Context};
@@ -55,6 +55,7 @@ pub(super) fn mark(
         envelope.local_read = Some(true);
         tables::ENVELOPES.put(context.state, key, &envelope)?;
         after.last_seen_locally = before.last_seen_locally.max(Some(number));
+        unread_by_people::remove(context.state, key, &mut after, &envelope)?;
     }
 
     context.events.push(Event::Inbox { conversation: reader.id.clone() });
@@ -71,7 +72,7 @@ fn advance(
     let upto = last_in_a_row(context.state, reader, number)?;
     inbox.cursor.taken = inbox.cursor.taken.max(upto);
     inbox.cursor.offered = inbox.cursor.offered.max(upto);
-    inbox.mark_seen(upto, context.now.tick);
+    inbox.cursor.seen = upto;
     Ok(())
 }
 

@@ -4,6 +4,7 @@ use alloc::string::String;
 
 use nexus_ids::NodeId;
 
+use crate::conversation::mail::threads::Thread;
 use crate::conversation::mail::{Envelope, Inbox, Location, MailTotals, Text};
 use crate::kernel::tables::{Table, TableId};
 
@@ -22,3 +23,21 @@ pub(crate) const MAIL_TOTALS: Table<(), MailTotals> = Table::new(TableId::MailTo
 /// Inboxes with unread mail: the reader's node, the uptime at which the mail will have been unread
 /// for a day, whose inbox.
 pub(crate) const UNREAD: Table<(NodeId, u64, String), ()> = Table::new(TableId::Unread);
+/// Threads, by their two sides.
+pub(crate) const THREADS: Table<(String, String), Thread> = Table::new(TableId::Threads);
+/// The messages of threads: the two sides, id.
+pub(crate) const THREAD_MESSAGES: Table<(String, String, u64), ()> =
+    Table::new(TableId::ThreadMessages);
+/// The two sides of each thread: its person or an empty text, and its place.
+pub(crate) const RECENT_THREADS: Table<(String, u64), (String, String)> =
+    Table::new(TableId::RecentThreads);
+/// The unread messages of people: person, number.
+pub(crate) const UNREAD_BY_NUMBER: Table<(String, u64), ()> = Table::new(TableId::UnreadByNumber);
+/// The same, without those that have a card: person, other side, id.
+pub(crate) const UNREAD_BY_THREAD: Table<(String, String, u64), ()> =
+    Table::new(TableId::UnreadByThread);
+/// The inboxes of agents with read messages that eviction has not examined: the id of the first of
+/// those, whose inbox.
+pub(crate) const EVICTABLE: Table<(u64, String), ()> = Table::new(TableId::Evictable);
+/// The inboxes that are nearly full.
+pub(crate) const NEARLY_FULL: Table<String, ()> = Table::new(TableId::NearlyFullInboxes);

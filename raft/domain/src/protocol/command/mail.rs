@@ -119,6 +119,23 @@ pub enum MailCommand {
         #[n(0)]
         agent: String,
     },
+    /// Marks messages to the caller, who is a person, as read.
+    #[n(55)]
+    MarkSeen {
+        /// The ids of the messages, at most 250.
+        #[n(0)]
+        messages: Vec<u64>,
+    },
+    /// Deletes the oldest messages of a thread of the caller, who is a person: at most 100.
+    #[n(56)]
+    Delete {
+        /// The id of the other side.
+        #[n(0)]
+        with: String,
+        /// The id after which no message is deleted.
+        #[n(1)]
+        upto: u64,
+    },
 }
 
 impl MailCommand {
@@ -133,6 +150,8 @@ impl MailCommand {
             Self::Unanswered { .. } => "mail_unanswered",
             Self::MarkShown { .. } => "mail_mark_shown",
             Self::Prompted { .. } => "mail_prompted",
+            Self::MarkSeen { .. } => "mail_mark_seen",
+            Self::Delete { .. } => "mail_delete",
         }
     }
 }

@@ -84,7 +84,7 @@ pub enum DueKind {
     /// Messages stayed unread for a day in which their reader's node was up.
     #[n(9)]
     Unread,
-    /// In one inbox, texts that were read or messages that are 30 days old are to be deleted.
+    /// Evicts messages that agents have read, to make room.
     #[n(10)]
     Mail,
     /// A request to be notified at the end of a turn expires.

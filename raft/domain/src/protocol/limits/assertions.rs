@@ -57,8 +57,9 @@ const _: () = assert!(INBOX_MESSAGES_MAX < MAIL_KEPT_MAX && INBOX_BYTES_MAX < MA
 // The rows that one `Fire` changes: see each bound. A notice takes up to four rows.
 const _: () = assert!(WATCHERS_NOTIFIED_MAX * 6 + 8 <= FIRE_ROWS_MAX);
 const _: () = assert!(UNREAD_NOTIFIED_MAX * 4 + 12 <= FIRE_ROWS_MAX);
-const _: () = assert!(MAIL_EXPIRED_MAX * 8 + 12 <= FIRE_ROWS_MAX);
-const _: () = assert!(MAIL_SWEPT_MAX * 4 + 12 <= FIRE_ROWS_MAX as u64);
+const _: () = assert!(MAIL_EVICTED_MAX * 11 + 12 <= FIRE_ROWS_MAX);
+const _: () = assert!((MAIL_SEEN_MAX + MAIL_SHOWN_MAX) * 3 + 60 <= COMMAND_ROWS_MAX);
+const _: () = assert!(MAIL_DELETED_MAX * 9 + 60 <= COMMAND_ROWS_MAX);
 const _: () = assert!(CHAT_SWEPT_MAX + 8 <= FIRE_ROWS_MAX);
 // A step that deletes messages makes progress, however long they are.
 const _: () = assert!(SWEPT_BYTES_MAX > ENTRY_BYTES_MAX);
@@ -77,8 +78,8 @@ const _: () = assert!(
         + 2_048
         <= ENTRY_BYTES_MAX
 );
-// A notification of the cluster has four rows, and changes three of its inbox and three of the
-// inbox's node. Assigning a board task changes its row, five index rows, and two each for its
+// A notification of the cluster has four rows, and changes six of its inbox, and of an agent's
+// node or a person's thread. Assigning a board task changes its row, five index rows, and two each for its
 // timer, its alarm and two steps; it may send two notifications. A dependent task changes its row,
 // two index rows, two for a step, and its timer.
 const _: () = {

@@ -16,7 +16,7 @@ use crate::conversation::{mail, people, tokens};
 use crate::kernel::context::Context;
 use crate::kernel::store::{Fault, Read};
 use crate::protocol::command::agents::Right;
-use crate::protocol::command::{ClusterCommand, Command, RepoCommand};
+use crate::protocol::command::{ClusterCommand, Command, MailCommand, RepoCommand};
 use crate::protocol::limits::consent::INFORMED_MAX;
 use crate::protocol::rejection::Rejection;
 use crate::work::agents;
@@ -46,6 +46,8 @@ pub(super) fn refusal(
         })
     } else if let Command::Repo(RepoCommand::Purge { task }) = command {
         refuse_purge(state, *task, sender)?
+    } else if let Command::Mail(MailCommand::Delete { .. }) = command {
+        refuse_mail_deletion(context)?
     } else if SHARED.contains(&command.kind()) {
         denier_of(state, sender)?.map(|name| {
             let action = action_of(command);
@@ -101,6 +103,16 @@ fn refuse_removal(context: &Context<'_>, node: NodeId) -> Result<Option<String>,
             "{name} does not trust this machine; ask its owner to remove it, or if it is gone for \
              good, run `nexus machine remove {name} --lost`"
         )
+    }))
+}
+
+/// Refuses to delete a person's direct messages, unless their own machine trusts the sender.
+fn refuse_mail_deletion(context: &Context<'_>) -> Result<Option<String>, Fault> {
+    let Some(caller) = context.caller else { return Ok(None) };
+    let Some(own) = people::own_machine(context.state, &caller.id)? else { return Ok(None) };
+    let untrusting = untrusting_member(context.state, own, context.node)?;
+    Ok(untrusting.map(|name| {
+        format!("{name} does not trust this machine; delete these messages on {name} itself")
     }))
 }
 

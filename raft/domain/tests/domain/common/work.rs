@@ -94,6 +94,8 @@ pub(super) fn mail() -> BoxedStrategy<MailCommand> {
         (text(), vec(number(), 0..60))
             .prop_map(|(reader, messages)| MailCommand::MarkShown { reader, messages }),
         text().prop_map(|agent| MailCommand::Prompted { agent }),
+        vec(number(), 0..60).prop_map(|messages| MailCommand::MarkSeen { messages }),
+        (text(), number()).prop_map(|(with, upto)| MailCommand::Delete { with, upto }),
     ]
     .boxed()
 }

@@ -1,5 +1,5 @@
 //! A log with an instance that becomes a peer, a session that replaces another,
-//! messages that were shown, and loop protection.
+//! messages that were shown, seen or deleted, and loop protection.
 
 use nexus_domain::command::mail::MailCommand;
 use nexus_domain::command::{Client, Command, ConversationCommand};
@@ -9,7 +9,7 @@ use super::owners::{ALPHA, ANNA, BETA, Owners, Sender, WORKER};
 use super::ownership;
 
 /// The number of commands that only this log has.
-pub(crate) const COMMANDS: usize = 5;
+pub(crate) const COMMANDS: usize = 7;
 /// An instance, which is no peer at the start.
 pub(crate) const BOT: Sender = (BETA.0, "mcp-bot");
 /// An agent on the other machine than [`WORKER`].
@@ -34,6 +34,10 @@ pub(crate) fn log() -> Vec<Entry> {
     }
     owners.run(ALPHA, prompted(CLEARED));
     owners.run(BETA, set_turn_limit(true));
+
+    let seen = send(&mut owners, PEER, ANNA, "Done.");
+    owners.run(ANNA, mark_seen(&[seen]));
+    owners.run(ANNA, delete(PEER, seen));
     owners.entries
 }
 
@@ -85,6 +89,14 @@ pub(crate) fn replace((_, previous): Sender, (_, successor): Sender) -> Command 
 
 pub(crate) fn mark_shown((_, reader): Sender, messages: &[u64]) -> Command {
     Command::Mail(MailCommand::MarkShown { reader: reader.into(), messages: messages.into() })
+}
+
+pub(crate) fn mark_seen(messages: &[u64]) -> Command {
+    Command::Mail(MailCommand::MarkSeen { messages: messages.into() })
+}
+
+pub(crate) fn delete((_, with): Sender, upto: u64) -> Command {
+    Command::Mail(MailCommand::Delete { with: with.into(), upto })
 }
 
 pub(crate) fn prompted((_, agent): Sender) -> Command {

@@ -1,0 +1,66 @@
+//! Direct messages, which expired and had no threads up to version 28.
+
+use minicbor::Decode;
+
+use super::Pass;
+use crate::conversation::conversations::tables::CALLERS;
+use crate::conversation::mail::tables::{ENVELOPES, INBOXES, MAIL_IDS, THREAD_MESSAGES};
+use crate::conversation::mail::{Inbox, Location, eviction, threads, unread_by_people};
+use crate::conversation::people;
+use crate::kernel::codec::decode_value;
+use crate::kernel::due::{self, Due};
+use crate::kernel::store::{Fault, Store};
+use crate::protocol::command::DueKind;
+
+/// The fields of an inbox that served the expiry. A current row has neither.
+#[derive(Decode)]
+struct Expiry {
+    /// The last message that was deleted. All later ones were kept.
+    #[n(1)]
+    deleted: Option<u64>,
+    /// The tick of the inbox's timer.
+    #[n(12)]
+    due: Option<u64>,
+}
+
+pub(super) fn passes() -> [Pass; 2] {
+    [
+        Pass { range: INBOXES.all(), migrate: end_expiry },
+        Pass { range: MAIL_IDS.all(), migrate: index_message },
+    ]
+}
+
+/// Deletes the timer of an inbox, and counts its messages.
+fn end_expiry(store: &mut dyn Store, key: &[u8], value: &[u8]) -> Result<(), Fault> {
+    let Expiry { deleted: Some(deleted), due } = decode_value(key, value)? else { return Ok(()) };
+    let owner = INBOXES.parse(key)?;
+    if let Some(due) = due {
+        due::disarm(store, &Due { due, kind: DueKind::Mail, id: owner.clone(), generation: 1 })?;
+    }
+
+    let mut inbox: Inbox = decode_value(key, value)?;
+    inbox.examined = deleted;
+    inbox.count = inbox.last.saturating_sub(deleted);
+    eviction::index(store, &owner, &mut inbox)?;
+    INBOXES.put(store, &owner, &inbox)
+}
+
+/// Adds a message to its threads. The pass goes in the order of sending.
+fn index_message(store: &mut dyn Store, key: &[u8], value: &[u8]) -> Result<(), Fault> {
+    let Location { owner, number } = decode_value(key, value)?;
+    let envelope = ENVELOPES.require(store, (&owner, number))?;
+    let pairs = threads::of_message(&owner, &envelope);
+    let Some(&(own, other)) = pairs.first() else { return Ok(()) };
+    if THREAD_MESSAGES.has(store, (own, other, envelope.id))? {
+        return Ok(());
+    }
+
+    let recipient = CALLERS.require(store, &owner)?;
+    threads::add(store, &recipient, &envelope)?;
+    let mut inbox = INBOXES.require(store, &owner)?;
+    if people::is_person(&owner) && inbox.is_unread(number, &envelope) {
+        unread_by_people::add(store, (&owner, number), &mut inbox, &envelope)?;
+        INBOXES.put(store, &owner, &inbox)?;
+    }
+    Ok(())
+}
