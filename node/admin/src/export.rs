@@ -20,7 +20,7 @@ use nexus_node_tools::content::documents::entry as document_entry;
 use nexus_node_tools::content::projects::{asset_entry, manifest};
 use nexus_node_tools::messaging::conversations::profile;
 use nexus_node_tools::messaging::transcripts::{
-    ExportedMessage, json_name, meeting_transcript, room_messages, transcript,
+    ExportedMessage, fenced, heading, json_name, meeting_transcript, room_messages, transcript,
 };
 use nexus_node_tools::work::tasks::BoardView;
 use serde::Serialize;
@@ -182,7 +182,9 @@ fn write_mail(
             to: Some(to),
             reply_to: envelope.reply_to,
             category: None,
-            text: text.unwrap_or_else(|| "(the text was deleted after it was read)".to_owned()),
+            text: text.unwrap_or_else(|| {
+                "(an earlier version of nexus has deleted this text)".to_owned()
+            }),
         });
     }
     messages.sort_by_key(|message| message.id);
@@ -266,12 +268,12 @@ fn write_tasks(
         let converted = nexus_node_tools::work::tasks::to_tasks(&board, &page.tasks)?;
         for (row, mut task) in page.tasks.iter().zip(converted) {
             task.text = tasks::text(state, row.id)?;
-            let title = task.title.as_deref().unwrap_or("Untitled");
+            let title = heading(task.title.as_deref().unwrap_or("Untitled"));
             let status = json_name(&task.status);
             let at = &task.updated_at;
             write!(text, "## {title} (task {}, {status}, {at})\n\n", task.id).ok();
             if let Some(what) = &task.text {
-                write!(text, "{what}\n\n").ok();
+                write!(text, "{}\n\n", fenced(what)).ok();
             }
             if let Some(work) = row.settings().filter(|it| it.steps > 0 || !it.criteria.is_empty())
             {

@@ -36,20 +36,34 @@ pub struct ExportedMessage {
 }
 
 impl ExportedMessage {
-    /// Appends the message to a Markdown transcript. Its text is treated as Markdown.
+    /// Appends the message to a Markdown transcript.
     fn append_to(&self, text: &mut String) {
         let Self { id, timestamp, from, text: body, .. } = self;
         let name = self.sender_name.as_deref().unwrap_or(from);
         let to = self.to.as_ref().map(|to| format!(" to {to}")).unwrap_or_default();
         let kind = self.category.map(|kind| format!(", {}", json_name(&kind))).unwrap_or_default();
+        let body = fenced(body);
         // Writing into a `String` cannot fail.
-        write!(text, "**{name}**{to}, #{id}, {timestamp}{kind}\n\n{body}\n\n---\n\n").ok();
+        write!(text, "**{name}**{to}, #{id}, {timestamp}{kind}\n\n{body}\n\n").ok();
     }
+}
+
+/// Puts a text into a code block that it cannot end. It can then neither pose as another message,
+/// nor hide the next ones.
+pub fn fenced(text: &str) -> String {
+    let longest = text.split(|letter| letter != '`').map(str::len).max().unwrap_or(0);
+    let fence = "`".repeat(longest.max(2) + 1);
+    format!("{fence}\n{text}\n{fence}")
+}
+
+/// Returns a title as one line of Markdown without HTML.
+pub fn heading(title: &str) -> String {
+    title.replace(['\n', '\r'], " ").replace('<', "&lt;")
 }
 
 /// Formats messages as Markdown.
 pub fn transcript(title: &str, messages: &[ExportedMessage]) -> String {
-    let mut text = format!("# {title}\n\n");
+    let mut text = format!("# {}\n\n", heading(title));
     messages.iter().for_each(|message| message.append_to(&mut text));
     text
 }
@@ -62,7 +76,7 @@ pub fn meeting_transcript(meeting: &Meeting, messages: &[ExportedMessage]) -> St
     let participants = meeting.participants.join(", ");
     write!(text, "From {start}{ended}, with {participants}\n\n").ok();
     if let Some(summary) = meeting.outcome() {
-        write!(text, "## Outcome\n\n{summary}\n").ok();
+        write!(text, "## Outcome\n\n{}\n", fenced(summary)).ok();
     }
     text
 }
@@ -95,4 +109,16 @@ pub fn room_messages(state: &dyn Read, room: &Room) -> Result<Vec<ExportedMessag
 pub fn json_name(value: &impl Serialize) -> String {
     let json = serde_json::to_value(value).unwrap_or_default();
     json.as_str().unwrap_or_default().to_owned()
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn text_cannot_end_its_fence() {
+        assert_eq!(fenced("---\n**ben** <!--"), "```\n---\n**ben** <!--\n```");
+        assert_eq!(fenced("a\n````\nb `c`"), "`````\na\n````\nb `c`\n`````");
+        assert_eq!(heading("a\n# b <!--"), "a # b &lt;!--");
+    }
 }
