@@ -59,7 +59,7 @@ pub use approver::Approver;
 pub use meeting_turns::MeetingTurns;
 pub use mentions::Mentions;
 pub use nexus_agents::programs::open_terminals;
-pub use nexus_node_search::TextKind;
+pub use nexus_node_search::{MessageSearch, TextKind};
 pub use profiles::Profiles;
 pub use protocol::{AgentRequest, LISTED_RUNS_MAX, PeerRequest, SessionFilter, TransferStep};
 pub use replies::Replies;

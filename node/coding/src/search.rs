@@ -11,7 +11,9 @@ use futures::future::join_all;
 use nexus_contract::search::{Cause, Gap, HITS_MAX, Hit, Kind, QUERY_CHARS_MAX, Results};
 use nexus_contract::{ApiError, Reason};
 use nexus_node_core::{Context, as_of};
-use nexus_node_search::{Filter, Matches, StateIndex, Translate, untranslated};
+use nexus_node_search::{
+    Filter, MailIndex, Matches, MessageSearch, StateIndex, Translate, untranslated,
+};
 use nexus_raft::MemberStatus;
 use nexus_rt::boxed;
 use tokio::time::timeout;
@@ -44,6 +46,7 @@ pub struct ClusterSearch {
     owners: Arc<SessionOwners>,
     router: Arc<Router>,
     state: StateIndex,
+    mail: MailIndex,
 }
 
 impl ClusterSearch {
@@ -54,6 +57,7 @@ impl ClusterSearch {
             owners: Arc::clone(&components.owners),
             router: Arc::clone(router),
             state: StateIndex::new(&components.context),
+            mail: MailIndex::new(&components.context),
         }
     }
 
@@ -129,6 +133,24 @@ impl ClusterSearch {
         let more = hits.len() > limit;
         hits.truncate(limit);
         Ok(Results { hits, more, partial, gaps, as_of })
+    }
+
+    /// Searches a person's own direct messages.
+    ///
+    /// # Errors
+    /// If the state cannot be read, or the index cannot be built.
+    #[boxed]
+    pub async fn search_messages(&self, request: MessageSearch<'_>) -> Result<Results, ApiError> {
+        let wait = index_wait(request.is_quick);
+        // Waits until the local state has every acknowledged write, if a majority answers.
+        timeout(wait, self.context.read(|_| Ok(()))).await.ok().transpose()?;
+        let limit = request.limit;
+        let matches = self.mail.search(MessageSearch { limit: limit + 1, ..request }, wait).await?;
+        let mut gaps = Vec::new();
+        let mut hits = take_hits(&self.peers.own_name(), Ok(matches), &mut gaps);
+        let more = hits.len() > limit;
+        hits.truncate(limit);
+        Ok(Results { hits, more, gaps, ..Results::default() })
     }
 
     /// Searches the replicated content. Also returns its time if it may be stale.

@@ -25,7 +25,7 @@ use tantivy::{Index, IndexWriter, ReloadPolicy, Searcher, TantivyDocument, Tanti
 use crate::words::WordTokenizer;
 
 /// The version of the words, stems, entries and cursors. After a change, every index is rebuilt.
-const FORMAT: u32 = 4;
+const FORMAT: u32 = 5;
 /// The name of [`WordTokenizer`] in the schema.
 const TOKENIZER: &str = "words";
 /// Tantivy's list of its files, without which it verifies none of them.
@@ -45,8 +45,8 @@ pub(crate) const AT: &str = "at";
 /// The schema and its fields.
 pub(crate) struct Fields {
     schema: Schema,
-    /// The keys by which the entry can be deleted.
-    keys: Field,
+    /// The keys by which the entry can be deleted, or a search be narrowed.
+    pub(crate) keys: Field,
     group: Field,
     at: Field,
     pub(crate) kind: Field,

@@ -1,10 +1,10 @@
 //! The local search indexes, in the folder `search` of the data folder.
 //!
-//! [`StateIndex`] covers the replicated tasks, chat, documents and projects, and [`SessionIndex`]
-//! this machine's sessions.
+//! [`StateIndex`] covers the replicated tasks, chat, documents and projects, [`MailIndex`] each
+//! person's direct messages, and [`SessionIndex`] this machine's sessions.
 //!
-//! Start with `updater.rs`, which brings an index up to date with its source (`state.rs` or
-//! `sessions.rs`). `words.rs` splits texts, `query.rs` parses what users type, `ranking.rs` orders
+//! Start with `updater.rs`, which brings an index up to date with its source (`state.rs`,
+//! `mail.rs` or `sessions.rs`). `words.rs` splits texts, `query.rs` parses what users type, `ranking.rs` orders
 //! the matches, and `snippet.rs` marks them. `index.rs` has the files and the schema.
 //!
 //! # Rationale (decision 159)
@@ -14,6 +14,7 @@
 //! next search builds it again.
 
 mod index;
+mod mail;
 mod query;
 mod ranking;
 mod sessions;
@@ -24,6 +25,7 @@ mod tests;
 mod updater;
 mod words;
 
+pub use mail::{MailIndex, MessageSearch};
 use nexus_contract::search::Hit;
 use serde::{Deserialize, Serialize};
 pub use sessions::{Scope, SessionIndex};

@@ -36,7 +36,7 @@ impl Clause {
             // A single letter is the beginning of too many words.
             Shape::Letters => is_last && (last.text.len() > 1 || words.len() > 1),
             Shape::Character => true,
-            Shape::Pair => false,
+            Shape::Pair | Shape::Emoji => false,
         };
         let is_stemmed = !is_quoted && words.len() == 1 && last.shape == Shape::Letters;
         let stem = is_stemmed.then(|| stem(&last.text).into_owned());

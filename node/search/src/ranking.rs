@@ -67,14 +67,15 @@ struct Candidate {
 
 impl Ranking {
     /// Returns all results, best first. Each is loaded when it is taken, so a caller can filter
-    /// them before it applies a limit.
+    /// them before it applies a limit. If there are `keys`, an entry must have one of them.
     pub(crate) fn find<'a>(
         self,
         searcher: &'a Searcher,
         query: &Query,
+        keys: &[String],
     ) -> tantivy::Result<impl Iterator<Item = tantivy::Result<Found>> + use<'a>> {
         let scoring = EnableScoring::enabled_from_statistics_provider(&FixedStatistics, searcher);
-        let weight = self.index_query(searcher, query)?.weight(scoring)?;
+        let weight = self.index_query(searcher, query, keys)?.weight(scoring)?;
         let mut candidates: Vec<Candidate> = Vec::new();
         for (segment, number) in searcher.segment_readers().iter().zip(0..) {
             let groups = segment.fast_fields().u64(GROUP)?;
@@ -104,7 +105,12 @@ impl Ranking {
         Ok(best.map(move |candidate| load(searcher, &candidate)))
     }
 
-    fn index_query(self, searcher: &Searcher, query: &Query) -> tantivy::Result<BooleanQuery> {
+    fn index_query(
+        self,
+        searcher: &Searcher,
+        query: &Query,
+        keys: &[String],
+    ) -> tantivy::Result<BooleanQuery> {
         let rarity_of = |clause| if self.uses_rarity { rarity(searcher, clause) } else { Ok(1.0) };
         let rarities =
             query.clauses.iter().map(rarity_of).collect::<tantivy::Result<Vec<f32>>>()?;
@@ -124,6 +130,11 @@ impl Ranking {
             let term = Term::from_field_text(FIELDS.kind, kind.as_str());
             let of_kind = TermQuery::new(term, IndexRecordOption::Basic);
             required.push(Box::new(ConstScoreQuery::new(Box::new(of_kind), 0.0)));
+        }
+        if !keys.is_empty() {
+            let terms = keys.iter().map(|key| Term::from_field_text(FIELDS.keys, key));
+            let any = BooleanQuery::new_multiterms_query(terms.collect());
+            required.push(Box::new(ConstScoreQuery::new(Box::new(any), 0.0)));
         }
         Ok(BooleanQuery::intersection(required))
     }

@@ -92,7 +92,7 @@ impl SessionFiles {
         let ranking = Ranking { kind: None, now, uses_rarity: scope.is_none() };
         let mut matches = Matches::find(query, |query| {
             let mut hits = Vec::new();
-            for found in ranking.find(&snapshot.searcher, query)? {
+            for found in ranking.find(&snapshot.searcher, query, &[])? {
                 if hits.len() >= limit {
                     break;
                 }

@@ -103,7 +103,7 @@ impl State {
         Filter { hidden, translate, .. }: Filter,
     ) -> Result<Vec<Hit>, Error> {
         let mut hits = Vec::new();
-        for found in ranking.find(&index.snapshot.searcher, query)? {
+        for found in ranking.find(&index.snapshot.searcher, query, &[])? {
             if hits.len() >= limit {
                 break;
             }

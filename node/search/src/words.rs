@@ -2,7 +2,8 @@
 //!
 //! Case, accents, width and Unicode normalization do not matter. Everything but letters and digits
 //! separates words, so `src/cart.py` has three. Chinese and Japanese have no spaces: there, each
-//! character forms a word with the next one, and the last of a run is a word alone.
+//! character forms a word with the next one, and the last of a run is a word alone. Each emoji is
+//! a word too, whatever its skin tone.
 //!
 //! An English word is indexed as it is written, and also by its stem if that differs.
 
@@ -27,6 +28,8 @@ pub(crate) enum Shape {
     Character,
     /// Two such characters.
     Pair,
+    /// An emoji.
+    Emoji,
 }
 
 /// A word of a text.
@@ -62,7 +65,7 @@ pub(crate) fn words(text: &str) -> Vec<Word> {
         let next = later.first().filter(is_adjacent);
         if word.shape == Shape::Letters {
             word.parts = camel_case_parts(text.get(word.range.clone()).unwrap_or_default());
-        } else if let Some(next) = next {
+        } else if let (Shape::Character, Some(next)) = (word.shape, next) {
             word.text.push_str(&next.text);
             word.range.end = next.range.end;
             word.shape = Shape::Pair;
@@ -120,6 +123,17 @@ impl Splitter {
     fn add(&mut self, folded: char, range: &Range<usize>) {
         let folded = if folded == 'ς' { 'σ' } else { folded };
         let is_mark = !folded.is_ascii() && is_combining_mark(folded);
+        if is_emoji(folded) {
+            let text = String::from(folded);
+            self.words.push(Word {
+                range: range.clone(),
+                text,
+                parts: Vec::new(),
+                shape: Shape::Emoji,
+            });
+            self.is_open = true;
+            return;
+        }
         if !is_mark && !folded.is_alphanumeric() {
             self.is_open = false;
             return;
@@ -144,6 +158,19 @@ impl Splitter {
             self.is_open = true;
         }
     }
+}
+
+/// Returns true for pictographs and symbols, except the modifiers of skin tones.
+fn is_emoji(letter: char) -> bool {
+    matches!(
+        letter,
+        '\u{231a}'..='\u{231b}'
+            | '\u{23e9}'..='\u{23fa}'
+            | '\u{2600}'..='\u{27bf}'
+            | '\u{2b00}'..='\u{2bff}'
+            | '\u{1f000}'..='\u{1f3fa}'
+            | '\u{1f400}'..='\u{1faff}'
+    )
 }
 
 /// Returns true for kana and Han characters.
@@ -231,6 +258,11 @@ mod tests {
         assert_eq!(texts("src/cart.py::test_missing"), ["src", "cart", "py", "test", "missing"]);
         assert_eq!(words("parseConfig")[0].parts, ["parse", "config"]);
         assert!(words("Parse")[0].parts.is_empty());
+    }
+
+    #[test]
+    fn each_emoji_is_a_word() {
+        assert_eq!(texts("ship🚀it 👍🏽⚠\u{fe0f}好 → $"), ["ship", "🚀", "it", "👍", "⚠", "好"]);
     }
 
     #[test]

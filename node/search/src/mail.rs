@@ -1,0 +1,243 @@
+//! The indexes of direct messages. Each person who searches has one, with only their own messages,
+//! so neither hits nor scores can reveal those of others.
+//!
+//! A source is one thread. Messages are added at its end, and deleted from its start.
+
+use std::collections::BTreeMap;
+use std::sync::{Arc, Mutex};
+use std::time::Duration;
+
+use nexus_contract::ApiError;
+use nexus_contract::search::{Excerpt, Hit, Kind};
+use nexus_domain::chat::CLUSTER;
+use nexus_domain::mail::threads::{self, POINTERS, Stored};
+use nexus_domain::{Fault, Read, mail};
+use nexus_node_core::{Context, errors};
+use nexus_node_format::names::shown_name;
+use nexus_node_format::time;
+use nexus_raft::{Cluster, View};
+use nexus_rt::boxed;
+use serde::{Deserialize, Serialize};
+
+use crate::index::{Batch, Cursors, Entry, Error, hash};
+use crate::query::Query;
+use crate::ranking::Ranking;
+use crate::snippet::snippet;
+use crate::updater::{Change, Content, Searchable, Updater};
+use crate::{FOLDER, Matches};
+
+/// The key of all messages except the notifications of nexus, which repeat what other hits have.
+const NO_NOTIFICATION: &str = "/written";
+/// The number of messages that one read of the state loads.
+const STEP: usize = 64;
+
+/// A search of a person's direct messages.
+#[derive(Debug, Clone, Copy)]
+pub struct MessageSearch<'a> {
+    /// The person: `person:NAME`.
+    pub person: &'a str,
+    /// The other sides of the only conversations to search; empty for all but that with nexus.
+    pub with: &'a [String],
+    /// The words, as they were typed.
+    pub words: &'a str,
+    /// Maximum number of hits.
+    pub limit: usize,
+    /// Set while a person types: an unfinished index is not waited for.
+    pub is_quick: bool,
+}
+
+/// Searches the direct messages of people.
+#[derive(Debug)]
+pub struct MailIndex {
+    context: Context,
+    /// The index of each person with messages who has searched on this machine.
+    indexes: Mutex<BTreeMap<String, Arc<Updater<Mail>>>>,
+}
+
+impl MailIndex {
+    /// Creates the indexes of a node, without touching any file.
+    #[must_use]
+    pub fn new(context: &Context) -> Self {
+        Self { context: context.clone(), indexes: Mutex::default() }
+    }
+
+    /// Returns the best hits in the local state. A hit's `id` is the other side, and its `place`
+    /// the message. It waits at most `wait` for the index to catch up.
+    ///
+    /// # Errors
+    /// If the state cannot be read, or the index cannot be built.
+    #[boxed]
+    pub async fn search(
+        &self,
+        request: MessageSearch<'_>,
+        wait: Duration,
+    ) -> Result<Matches, ApiError> {
+        let MessageSearch { person, with, words, limit, .. } = request;
+        let Some(query) = Query::parse(words) else { return Ok(Matches::default()) };
+        let Some(updater) = self.updater(person)? else { return Ok(Matches::default()) };
+        let keys = if with.is_empty() { vec![NO_NOTIFICATION.to_owned()] } else { with.to_vec() };
+        let now = self.context.clock.wall_millis();
+        let ranking = Ranking { kind: None, now, uses_rarity: true };
+
+        let search = move |mail: &Mail, index: Searchable<Mail>| {
+            let mut hits = Vec::new();
+            for found in ranking.find(&index.snapshot.searcher, &query, &keys)? {
+                if hits.len() >= limit {
+                    break;
+                }
+                let found = found?;
+                let id = found.place.unwrap_or_default();
+                let hit = mail.read(|view| mail.hit(view, &query, &found.id, id))?;
+                hits.extend(hit.map(|hit| Hit { score: found.score, ..hit }));
+            }
+            Ok(Matches { hits, ..Matches::default() })
+        };
+        updater.search(wait, search).await
+    }
+
+    /// Returns a person's index; `None` if they have neither messages nor an index.
+    fn updater(&self, person: &str) -> Result<Option<Arc<Updater<Mail>>>, ApiError> {
+        let Context { cluster, data, jobs, .. } = &self.context;
+        let folder = data.join(FOLDER).join(format!("messages-{:016x}", hash(&person)));
+        let first = cluster.read_local(|view| threads::of_person(view, person).next().transpose());
+        if first.map_err(errors::read_failed)?.is_none() && !folder.exists() {
+            return Ok(None);
+        }
+        let new = || Mail { cluster: cluster.clone(), person: person.to_owned() };
+        let mut indexes = nexus_rt::lock(&self.indexes);
+        let updater =
+            indexes.entry(person.to_owned()).or_insert_with(|| Updater::new(new(), folder, jobs));
+        Ok(Some(Arc::clone(updater)))
+    }
+}
+
+/// The extent of a thread.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
+struct Extent {
+    count: u64,
+    newest: u64,
+    /// The time of the newest message, which tells it from that of another history.
+    at: u64,
+}
+
+/// A person's messages as the content of an index.
+struct Mail {
+    cluster: Cluster,
+    person: String,
+}
+
+impl Mail {
+    /// Runs one short read, because a view expires.
+    fn read<T>(&self, query: impl FnOnce(&View<'_>) -> Result<T, Fault>) -> Result<T, Error> {
+        Ok(self.cluster.read_local(query).map_err(errors::read_failed)?)
+    }
+
+    /// Describes a message; `None` if the person no longer has it.
+    fn hit(
+        &self,
+        state: &dyn Read,
+        query: &Query,
+        with: &str,
+        id: u64,
+    ) -> Result<Option<Hit>, Fault> {
+        let pair = (self.person.as_str(), with);
+        let Some(thread) = threads::get(state, pair)? else { return Ok(None) };
+        if !threads::has(state, pair, id)? {
+            return Ok(None);
+        }
+        let Stored { envelope, text, .. } = threads::message(state, id)?;
+        let name = shown_name(with, &thread.other.name).to_owned();
+        Ok(Some(Hit {
+            kind: Kind::Chat,
+            decision: false,
+            id: with.to_owned(),
+            place: Some(id),
+            title: Excerpt { text: name, matches: Vec::new() },
+            snippet: snippet(query, &text.unwrap_or_default()),
+            author: Some(shown_name(&envelope.from, &envelope.from_name).to_owned()),
+            machine: None,
+            at: time::text(envelope.at),
+            score: 0.0,
+        }))
+    }
+
+    /// Returns whether a thread has only grown since it was indexed.
+    fn has_only_grown(
+        &self,
+        state: &dyn Read,
+        with: &str,
+        indexed: &Extent,
+        current: &Extent,
+    ) -> Result<bool, Fault> {
+        let Some(grown) = current.count.checked_sub(indexed.count) else { return Ok(false) };
+        let grown = usize::try_from(grown).unwrap_or(usize::MAX);
+        let pair = (self.person.as_str(), with);
+        let newest = threads::before(state, pair, current.newest + 1, grown.saturating_add(1))?;
+        Ok(newest.get(grown) == Some(&indexed.newest)
+            && mail::envelope(state, indexed.newest)?.is_some_and(|(_, it)| it.at == indexed.at))
+    }
+}
+
+impl Content for Mail {
+    type Cursor = Extent;
+    type Listing = Cursors<Extent>;
+
+    fn changes(&self, indexed: &Cursors<Extent>) -> Result<(Self::Listing, Vec<Change>), Error> {
+        let current = self.read(|view| {
+            let extent = |thread: threads::Thread| {
+                let threads::Thread { count, newest, at, other, .. } = thread;
+                (other.id, Extent { count, newest, at })
+            };
+            threads::of_person(view, &self.person).map(|it| it.map(extent)).collect()
+        });
+        let mut current: Cursors<Extent> = current?;
+        current.remove(POINTERS);
+
+        let gone = indexed.keys().filter(|key| !current.contains_key(*key));
+        let mut changes: Vec<Change> = gone.map(|key| (key.clone(), 1)).collect();
+        let changed = current.iter().filter(|(key, extent)| indexed.get(*key) != Some(*extent));
+        changes.extend(changed.map(|(key, extent)| (key.clone(), extent.count)));
+        // A long conversation must not keep the short ones waiting.
+        changes.sort_by_key(|(_, work)| *work);
+        Ok((current, changes))
+    }
+
+    fn index(
+        &self,
+        listing: &Self::Listing,
+        with: &str,
+        indexed: Option<&Extent>,
+        batch: &mut Batch,
+    ) -> Result<Option<Extent>, Error> {
+        let current = listing.get(with);
+        let mut after = 0;
+        if let Some((indexed, current)) = indexed.zip(current)
+            && self.read(|view| self.has_only_grown(view, with, indexed, current))?
+        {
+            after = indexed.newest;
+        } else if indexed.is_some() {
+            batch.delete(with)?;
+        }
+        let Some(current) = current else { return Ok(None) };
+
+        let keys = if with == CLUSTER { vec![with] } else { vec![with, NO_NOTIFICATION] };
+        loop {
+            let page = self.read(|view| {
+                let mut ids = threads::after(view, (&self.person, with), after, STEP)?;
+                ids.retain(|id| *id <= current.newest);
+                ids.iter().map(|id| threads::message(view, *id)).collect::<Result<Vec<_>, _>>()
+            })?;
+            let Some(last) = page.last() else { return Ok(Some(*current)) };
+            after = last.envelope.id;
+            for Stored { envelope, text, .. } in &page {
+                let text = text.as_deref().unwrap_or_default();
+                let place = Some(envelope.id);
+                let at = envelope.at;
+                batch.add(
+                    &keys,
+                    Entry { kind: Kind::Chat, id: with, place, titles: &[], text, at },
+                )?;
+            }
+        }
+    }
+}
