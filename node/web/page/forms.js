@@ -13,6 +13,22 @@ import { localiseTimes } from "./times.js";
 const KEEPALIVE_LENGTH_MAX = 60_000;
 
 /**
+ * The texts of each message box at the moments when Enter was pressed while the box was being sent, oldest first.
+ * @type {WeakMap<HTMLFormElement, string[]>}
+ */
+const waitingTexts = new WeakMap();
+
+/**
+ * Returns what was typed after a text was sent.
+ * @param {string} typed
+ * @param {string} sent
+ * @returns {string}
+ */
+function typedAfter(typed, sent) {
+  return typed.startsWith(sent) ? typed.slice(sent.length) : typed;
+}
+
+/**
  * Returns the page that an address leads to, regardless of its filters.
  * @param {string} address
  * @returns {string}
@@ -47,10 +63,7 @@ function reset(form, sent) {
   delete form.dataset.localSent;
   delete form.dataset.kept;
   form.reset();
-  for (const { it, text } of later) {
-    const before = sent.get(it.name) ?? "";
-    it.value = text.startsWith(before) ? text.slice(before.length) : text;
-  }
+  for (const { it, text } of later) it.value = typedAfter(text, sent.get(it.name) ?? "");
   form.closest("details.menu")?.removeAttribute("open");
 }
 
@@ -101,9 +114,11 @@ async function checkDraft(form) {
 /**
  * @param {HTMLFormElement} form
  * @param {HTMLElement | null} button
+ * @param {Record<string, string>} replaced The fields to send with another value than they have now.
  */
-async function send(form, button) {
+async function send(form, button, replaced) {
   const body = new URLSearchParams([...new FormData(form, button)].map(([name, value]) => [name, String(value)]));
+  for (const [name, value] of Object.entries(replaced)) body.set(name, value);
   const to = button?.getAttribute("formaction") ?? form.getAttribute("action") ?? location.href;
   // A live update may remove the form from its dialog before the response arrives.
   const dialog = /** @type {HTMLElement | null} */ (form.closest(":popover-open"));
@@ -124,6 +139,7 @@ async function send(form, button) {
   if (response.ok && showConflicts(form, page)) return;
   if (response.ok && next) {
     reset(form, body);
+    form.dispatchEvent(new Event("form:sent"));
     forgetImages(images);
     if (dialog?.matches(":popover-open")) dialog.hidePopover();
     const hasMoved = place(response.url) !== place(location.href);
@@ -147,6 +163,39 @@ async function send(form, button) {
   showNotice(toast);
 }
 
+/**
+ * Sends a form, and then each message that was entered in its box meanwhile. After a failure, those stay in the box.
+ * @param {HTMLFormElement} form
+ * @param {HTMLElement | null} button
+ * @param {HTMLTextAreaElement | null} box
+ */
+async function sendAll(form, button, box) {
+  if (!box) return send(form, button, {});
+  /** @type {string | undefined} */
+  let text = box.value;
+  let isSent = false;
+  const onSent = () => (isSent = true);
+  form.addEventListener("form:sent", onSent);
+  waitingTexts.set(form, []);
+  try {
+    while (text !== undefined) {
+      /** @type {string} */
+      const sent = text;
+      isSent = false;
+      // An update may have replaced the button.
+      const current = button && !form.contains(button) ? form.querySelector("button.primary") : button;
+      await send(form, /** @type {HTMLElement | null} */ (current), { [box.name]: sent });
+      if (!isSent || !form.isConnected) return;
+      const rest = (waitingTexts.get(form) ?? []).map((typed) => typedAfter(typed, sent)).filter((it) => it.trim());
+      text = rest.shift();
+      waitingTexts.set(form, rest);
+    }
+  } finally {
+    form.removeEventListener("form:sent", onSent);
+    waitingTexts.delete(form);
+  }
+}
+
 /** Takes over all forms that post. */
 export function startForms() {
   document.addEventListener("submit", async (event) => {
@@ -160,10 +209,12 @@ export function startForms() {
       return location.assign(session.url(`${path}?${query}`));
     }
     const question = submitter?.dataset.confirm ?? all(":checked[data-confirm]", form)[0]?.dataset.confirm;
+    const box = /** @type {HTMLTextAreaElement | null} */ (form.querySelector("textarea[data-enter-sends]"));
+    if (box) waitingTexts.get(form)?.push(box.value);
     if ("localSending" in form.dataset || (question && !confirm(question))) return;
     form.dataset.localSending = "";
     try {
-      await send(form, submitter);
+      await sendAll(form, submitter, box);
     } catch {
       say(strings.unanswered).classList.add("unanswered");
     } finally {

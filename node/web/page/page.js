@@ -1,5 +1,6 @@
 // Shows new contents in the page, and keeps the title, the icon and the scroll position in step.
 import { live, required } from "./dom.js";
+import { dropKnownMessages, keepEarlierMessages } from "./history.js";
 import { morphChildren } from "./morph.js";
 import { localiseTimes } from "./times.js";
 
@@ -49,6 +50,8 @@ export function update(element, next) {
   const height = root.scrollHeight;
   localiseTimes(next);
   keepEarlierTurns(element, next, isFollowing);
+  keepEarlierMessages(element, next, isFollowing);
+  dropKnownMessages(element, next);
   morphChildren(element, next);
   document.dispatchEvent(new Event("page:updated"));
   if (isFollowing && root.scrollHeight !== height && document.querySelector("[role=log]")) scrollToEnd();

@@ -55,6 +55,7 @@ const ALL: &[(&str, &str, &str)] = &[
     script!("dom.js"),
     script!("drafts.js"),
     script!("forms.js"),
+    script!("history.js"),
     script!("images.js"),
     script!("keys.js"),
     script!("main.js"),

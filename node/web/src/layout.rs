@@ -124,14 +124,13 @@ pub(crate) async fn content(visit: &Visit<'_>, view: &View) -> String {
         (navigation::sidebar(visit, inbox_count))
         main #main tabindex="-1" data-title=(escaped(&view.title).as_ref()) {
             (header(visit, view))
-            div #warnings { (warnings(visit)) }
             div #content.page-body.(width) { (view.body) }
         }
     }
     .into_string()
 }
 
-/// Renders the header, which stays at the top of the screen.
+/// Renders the header and the warnings, which stay at the top of the screen.
 fn header(visit: &Visit<'_>, view: &View) -> Markup {
     html! {
         div #page-head {
@@ -154,6 +153,7 @@ fn header(visit: &Visit<'_>, view: &View) -> Markup {
                 }
             }
             @if let Some(toolbar) = &view.toolbar { div #toolbar { (toolbar) } }
+            div #warnings { (warnings(visit)) }
         }
     }
 }
