@@ -35,7 +35,7 @@ async fn thread_needs_permission_to_read_one_of_its_agents() {
         (json!({"who": "guest", "rights": []}), false),
     ] {
         desk.http().post(PATH_RIGHTS, &grant).await.unwrap();
-        for path in [THREAD.to_owned(), format!("{THREAD}&before=99")] {
+        for path in [THREAD.to_owned(), format!("{THREAD}&before=99"), format!("{THREAD}&q=zep")] {
             let (status, page) = session.get(&path).await;
             assert_eq!(status, if is_shown { 200 } else { 404 }, "{grant}");
             assert_eq!(page.contains("zeppelin"), is_shown, "{grant}");
@@ -67,8 +67,10 @@ async fn thread_is_live_paged_and_read_only() {
         send(&node, &a, "b", "more").await;
     }
     let newest = session.get(THREAD).await.1;
-    assert!(newest.contains("before=26") && !newest.contains("zeppelin"), "{newest}");
-    assert!(session.get(&format!("{THREAD}&before=26")).await.1.contains("zeppelin"));
+    assert!(newest.contains("before=4") && !newest.contains("zeppelin"), "{newest}");
+    assert!(session.get(&format!("{THREAD}&before=4")).await.1.contains("zeppelin"));
+    let found = session.get(&format!("{THREAD}&q=ZEPPELIN")).await.1;
+    assert!(found.contains(&format!("message-{first}")) && !found.contains("balloon"), "{found}");
     assert_eq!(session.post(THREAD, "do=send&text=hi").await.0, 404);
     assert_eq!(state(&node, &a, &first).await, "accepted");
 }

@@ -22,14 +22,35 @@ use crate::tasks::Task;
 /// `GET` with `by=person:NAME` returns the [`Pending`] items of that person. With `visit=true`,
 /// the [`Summary`] of their next visit starts now. `POST` takes a [`Dismissal`].
 pub const PATH_INBOX: &str = "/api/inbox";
-/// `GET` a person's [`EarlierMessages`], with `?by=person:NAME`.
+/// `GET` a person's [`EarlierMessages`], with `?by=person:NAME`. `DELETE` returns
+/// [`DeletedMessages`].
 pub const PATH_MESSAGES: &str = "/api/messages";
+/// The maximum number of [`EarlierMessages`], besides those that are queued.
+pub const MESSAGES_LISTED_MAX: usize = 500;
 
-/// A person's newest direct messages: up to 200 in each direction.
-#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+/// A page of a person's direct messages, or the hits of a search in them.
+#[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct EarlierMessages {
     /// The messages, oldest first.
     pub messages: Vec<EarlierMessage>,
+    /// The value of `before` for the previous page, if there is one.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub before: Option<String>,
+    /// True if a search has more hits.
+    #[serde(default, skip_serializing_if = "crate::marks::is_false")]
+    pub more: bool,
+    /// True if hits may be missing, because the index is still being built.
+    #[serde(default, skip_serializing_if = "crate::marks::is_false")]
+    pub indexing: bool,
+}
+
+/// The result of deleting direct messages.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
+pub struct DeletedMessages {
+    /// The number of deleted messages.
+    pub deleted: u64,
+    /// True if the request has to be repeated for the rest.
+    pub more: bool,
 }
 
 /// A direct message that a person has sent or received.

@@ -5,19 +5,26 @@ use std::mem::take;
 use nexus_contract::chat::{
     GLOBAL, Message, ReadMessages, ReadMessagesInput, SendMessage, SendMessageInput,
 };
-use nexus_contract::inbox::EarlierMessage;
+use nexus_contract::inbox::EarlierMessages;
 use nexus_contract::rooms::{Action, Rooms, RoomsInput};
-use nexus_node_format::names::shown_name;
+use nexus_node_format::names::{MESSAGE_ID_PREFIX, shown_name};
 use nexus_node_format::time::local_text;
 use nexus_rt::boxed;
 
+use crate::earlier_messages::Mailbox;
 use crate::meeting::drafts::Drafts;
 use crate::meeting::lookup;
 use crate::out::Out;
 use crate::person::PersonArgs;
-use crate::{Exit, Failure, LocalArgs, call, earlier_messages, send, words};
+use crate::{Exit, Failure, LocalArgs, call, earlier_messages, prompt, send, words};
+
+/// The number of posts that one call reads.
+const PAGE_MAX: u32 = 500;
 
 const AFTER_HELP: &str = "\
+Messages are kept until you delete them. --delete removes direct messages for you alone: another
+person keeps them, and an agent still gets those that it has not read.
+
 Examples:
   nexus chat                         show the latest messages
   nexus chat \"lunch is here\"         post to the global chat
@@ -41,8 +48,17 @@ pub struct ChatArgs {
     #[arg(long, value_name = "NAME", conflicts_with_all = ["room", "words", "literal"])]
     with: Option<String>,
     /// Show this many messages
-    #[arg(long, short = 'n', default_value_t = 20)]
+    #[arg(long, short = 'n', default_value_t = 20, value_parser = clap::value_parser!(u32).range(1..))]
     count: u32,
+    /// Show or delete only the messages before this one
+    #[arg(long, value_name = "ID", value_parser = parse_id, conflicts_with_all = ["words", "literal"])]
+    before: Option<u64>,
+    /// Delete your direct messages with the agent or person of --with
+    #[arg(long, requires = "with", conflicts_with = "count")]
+    delete: bool,
+    /// Delete without asking
+    #[arg(long, short = 'y', requires = "delete")]
+    yes: bool,
     #[command(flatten)]
     person: PersonArgs,
     #[command(flatten)]
@@ -58,8 +74,11 @@ pub struct ChatArgs {
 /// If the node is unreachable or refuses the request.
 #[boxed]
 pub async fn run(mut args: ChatArgs, out: &mut Out) -> Result<Exit, Failure> {
-    if let Some(exchange) = exchange(&args).await? {
-        show_exchange(&exchange, args.count, out);
+    if args.delete {
+        return delete(&args, out).await;
+    }
+    if let Some((name, exchange)) = exchange(&args).await? {
+        show_exchange(name, &exchange, out);
         return Ok(Exit::Done);
     }
 
@@ -88,40 +107,75 @@ pub async fn run(mut args: ChatArgs, out: &mut Out) -> Result<Exit, Failure> {
 
 /// Returns the direct messages that the command asks for, if it does. A name alone does so if there
 /// are any, because nobody means to post it.
-async fn exchange(args: &ChatArgs) -> Result<Option<Vec<EarlierMessage>>, Failure> {
+async fn exchange(args: &ChatArgs) -> Result<Option<(&str, EarlierMessages)>, Failure> {
     let is_bare = args.room.is_none() && args.literal.is_empty();
     let address = match (&args.with, args.words.as_slice()) {
         (Some(name), _) => name.trim_start_matches('@'),
         (None, [word]) if is_bare && !word.contains(char::is_whitespace) => word,
         (None, _) => return Ok(None),
     };
-    let mut messages = match earlier_messages::load(None, &args.person, &args.local).await {
-        Ok(messages) => messages,
+    let mailbox = Mailbox { person: &args.person, local: &args.local, with: Some(address) };
+    let before = args.before.map(|id| id.to_string());
+    let count = usize::try_from(args.count).unwrap_or(usize::MAX);
+    let found = match mailbox.load(before.as_deref(), count).await {
+        Ok(found) => found,
         // An agent token can still post the word.
         Err(_) if args.with.is_none() => return Ok(None),
         Err(failure) => return Err(failure),
     };
-    messages.retain(|message| earlier_messages::is_with(message, address));
-    Ok((args.with.is_some() || !messages.is_empty()).then_some(messages))
+    Ok((args.with.is_some() || !found.messages.is_empty()).then_some((address, found)))
 }
 
-fn show_exchange(messages: &[EarlierMessage], count: u32, out: &mut Out) {
-    let skipped = messages.len().saturating_sub(usize::try_from(count).unwrap_or(usize::MAX));
-    let shown = messages.get(skipped..).unwrap_or_default();
+fn show_exchange(name: &str, found: &EarlierMessages, out: &mut Out) {
     if out.is_json() {
-        return out.value(&serde_json::json!({"messages": shown}));
+        return out.value(found);
     }
 
-    if shown.is_empty() {
-        out.line("No direct messages with that name in the last 30 days.");
+    if found.messages.is_empty() {
+        out.line("No direct messages with that name.");
         out.hint("`nexus peers --all` lists the names");
     }
-    for message in shown {
+    for message in &found.messages {
         earlier_messages::print(message, out);
     }
-    if skipped > 0 {
-        out.hint(&format!("add `--count {}` for all of them", messages.len()));
+    if let Some(before) = &found.before {
+        out.hint(&format!("for earlier ones, run `nexus chat --with {name} --before {before}`"));
     }
+}
+
+/// Deletes the direct messages with an agent or person. Those that arrive meanwhile stay.
+async fn delete(args: &ChatArgs, out: &mut Out) -> Result<Exit, Failure> {
+    let name = args.with.as_deref().unwrap_or_default().trim_start_matches('@');
+    let mailbox = Mailbox { person: &args.person, local: &args.local, with: Some(name) };
+    let before = args.before.map(|id| id.to_string());
+    let newest = mailbox.load(before.as_deref(), 1).await?.messages;
+    let Some((id, last)) = newest.iter().find_map(|it| Some((parse_id(&it.id).ok()?, it))) else {
+        let text = format!("no direct messages with {name}: `nexus peers --all` lists the names");
+        return Err(Failure::Usage(text));
+    };
+
+    let what = format!("your direct messages with {name}, up to {}", local_text(&last.at));
+    if !args.yes && !prompt::is_interactive(out) {
+        return Err(Failure::Usage(format!("this deletes {what}: add --yes to confirm")));
+    }
+    if !args.yes && !prompt::confirm(&format!("Delete {what}?"), false, out)? {
+        out.line("Nothing was deleted.");
+        return Ok(Exit::Done);
+    }
+
+    let deleted = mailbox.delete(&(id + 1).to_string()).await?;
+    if out.is_json() {
+        out.value(&serde_json::json!({"deleted": deleted}));
+    } else {
+        out.line(&format!("Deleted {deleted} of your direct messages with {name}."));
+    }
+    Ok(Exit::Done)
+}
+
+/// Parses the number of a post, or the id of a direct message.
+fn parse_id(text: &str) -> Result<u64, &'static str> {
+    let number = text.strip_prefix(MESSAGE_ID_PREFIX).unwrap_or(text);
+    number.parse().or(Err("give the id of a message, such as 120 or dm-000000000120"))
 }
 
 /// Returns whether a word is the name of a room; `false` if the node cannot tell.
@@ -132,16 +186,54 @@ async fn is_room(args: &ChatArgs, word: &str) -> bool {
 }
 
 async fn read(args: &ChatArgs, room: &str, out: &mut Out) -> Result<Exit, Failure> {
-    let input = latest(room, args.count);
-    let (read, result) = args.person.call::<ReadMessages>(&args.local, &input).await?;
+    let input = latest(room, if args.before.is_some() { 1 } else { args.count.min(PAGE_MAX) });
+    let (read, mut result) = args.person.call::<ReadMessages>(&args.local, &input).await?;
+    let end = read.messages.last().map_or(0, |newest| newest.id + 1);
+    let end = args.before.map_or(end, |before| before.min(end));
+    let first = end.saturating_sub(args.count.into()).max(1);
+
+    // One call returns only 500 messages, or fewer long ones.
+    let newest = if args.before.is_some() { Vec::new() } else { read.messages };
+    let missing_before = newest.first().map_or(end, |message| message.id);
+    let mut messages = read_range(args, room, first, missing_before).await?;
+    if args.before.is_some() || !messages.is_empty() {
+        messages.extend(newest);
+        result.insert("messages".to_owned(), serde_json::json!(messages));
+        result.insert("count".to_owned(), messages.len().into());
+        result.remove("note");
+    } else {
+        messages = newest;
+    }
+
     if out.is_json() {
         out.value(&result);
-    } else {
-        let drafts = Drafts::load(&args.person, &args.local, room).await;
-        show_messages(&read.messages, &drafts, out);
-        call::show_marks(&result, out);
+        return Ok(Exit::Done);
     }
+    let drafts = Drafts::load(&args.person, &args.local, room).await;
+    show_messages(&messages, &drafts, out);
+    if first > 1 && messages.first().is_some_and(|oldest| oldest.id == first) {
+        out.hint(&format!("for earlier ones, use `--before {first}`"));
+    }
+    call::show_marks(&result, out);
     Ok(Exit::Done)
+}
+
+/// Returns the messages from the number `first` up to the one before `end`.
+async fn read_range(
+    args: &ChatArgs,
+    room: &str,
+    mut first: u64,
+    end: u64,
+) -> Result<Vec<Message>, Failure> {
+    let mut messages = Vec::new();
+    while first < end {
+        let count = u32::try_from(end - first).map_or(PAGE_MAX, |count| count.min(PAGE_MAX));
+        let input = after(room, first - 1, count);
+        let (read, _result) = args.person.call::<ReadMessages>(&args.local, &input).await?;
+        first = read.messages.last().map_or(end, |last| last.id + 1);
+        messages.extend(read.messages.into_iter().filter(|message| message.id < end));
+    }
+    Ok(messages)
 }
 
 async fn post(

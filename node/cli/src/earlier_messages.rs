@@ -1,6 +1,8 @@
 //! A person's earlier direct messages, for `nexus chat NAME` and `nexus search`.
 
-use nexus_contract::inbox::{EarlierMessage, EarlierMessages, PATH_MESSAGES};
+use nexus_contract::inbox::{
+    DeletedMessages, EarlierMessage, EarlierMessages, MESSAGES_LISTED_MAX, PATH_MESSAGES,
+};
 use nexus_contract::mail::Receipt;
 use nexus_node_format::names::shown_name;
 use nexus_node_format::time::local_text;
@@ -9,24 +11,69 @@ use crate::out::Out;
 use crate::person::PersonArgs;
 use crate::{Failure, LocalArgs, percent_encoded};
 
-/// Returns the person's newest messages, oldest first; with `words`, those that match.
-pub(crate) async fn load(
-    words: Option<&str>,
-    person: &PersonArgs,
-    local: &LocalArgs,
-) -> Result<Vec<EarlierMessage>, Failure> {
-    let search = words.map(|it| format!("&words={}", percent_encoded(it))).unwrap_or_default();
-    let path = format!("{PATH_MESSAGES}?by={}{search}", percent_encoded(&person.id(local)));
-    let list: EarlierMessages = local.node()?.get(&path).await?;
-    Ok(list.messages)
+/// The direct messages of a person.
+#[derive(Clone, Copy)]
+pub(crate) struct Mailbox<'a> {
+    pub(crate) person: &'a PersonArgs,
+    pub(crate) local: &'a LocalArgs,
+    /// The name of the other side; `None` for all conversations.
+    pub(crate) with: Option<&'a str>,
 }
 
-/// Returns whether the other side of a message has an address, with or without its machine.
-pub(crate) fn is_with(message: &EarlierMessage, address: &str) -> bool {
-    let name = shown_name(&message.with, &message.name).to_lowercase();
-    let address = address.to_lowercase();
-    let is_qualified = name.strip_prefix(&address).is_some_and(|rest| rest.starts_with('@'));
-    is_qualified || name == address || message.with.to_lowercase() == address
+impl Mailbox<'_> {
+    /// Returns the newest `count` messages before one, oldest first.
+    pub(crate) async fn load(
+        self,
+        before: Option<&str>,
+        count: usize,
+    ) -> Result<EarlierMessages, Failure> {
+        let node = self.local.node()?;
+        let mut all = EarlierMessages { before: before.map(str::to_owned), ..Default::default() };
+        while all.messages.len() < count {
+            let limit = (count - all.messages.len()).min(MESSAGES_LISTED_MAX).to_string();
+            let path = self.path(&[("before", all.before.as_deref()), ("limit", Some(&limit))]);
+            let mut page: EarlierMessages = node.get(&path).await?;
+            page.messages.append(&mut all.messages);
+            all = page;
+            if all.before.is_none() {
+                break;
+            }
+        }
+        Ok(all)
+    }
+
+    /// Returns the best `limit` matches, oldest first.
+    pub(crate) async fn search(
+        self,
+        words: &str,
+        limit: usize,
+    ) -> Result<EarlierMessages, Failure> {
+        let path = self.path(&[("words", Some(words)), ("limit", Some(&limit.to_string()))]);
+        Ok(self.local.node()?.get(&path).await?)
+    }
+
+    /// Deletes all messages before one, and returns their number.
+    pub(crate) async fn delete(self, before: &str) -> Result<u64, Failure> {
+        let node = self.local.node()?;
+        let path = self.path(&[("before", Some(before))]);
+        let mut deleted = 0;
+        loop {
+            let step: DeletedMessages = node.delete(&path).await?;
+            deleted += step.deleted;
+            if !step.more {
+                return Ok(deleted);
+            }
+        }
+    }
+
+    fn path(self, query: &[(&str, Option<&str>)]) -> String {
+        let by = self.person.id(self.local);
+        let own = [("by", Some(by.as_str())), ("with", self.with)];
+        let given = own.iter().chain(query).filter_map(|(name, value)| Some((name, (*value)?)));
+        let pairs: Vec<_> =
+            given.map(|(name, it)| format!("{name}={}", percent_encoded(it))).collect();
+        format!("{PATH_MESSAGES}?{}", pairs.join("&"))
+    }
 }
 
 /// Prints a message with its direction and its time.
@@ -40,31 +87,4 @@ pub(crate) fn print(message: &EarlierMessage, out: &mut Out) {
     };
     out.line(&format!("{direction} {name}, {}{state}", local_text(&message.at)));
     message.text.lines().for_each(|line| out.line(&format!("  {line}")));
-}
-
-#[cfg(test)]
-mod tests {
-    use super::*;
-
-    fn message() -> EarlierMessage {
-        EarlierMessage {
-            id: "dm-000000000001".to_owned(),
-            with: "codex:a".to_owned(),
-            name: "codex@api@lap".to_owned(),
-            at: String::new(),
-            text: "The Fee is 200.".to_owned(),
-            is_received: true,
-            state: None,
-        }
-    }
-
-    #[test]
-    fn address_may_leave_out_the_machine() {
-        for address in ["codex@api@lap", "Codex@API", "codex", "codex:a"] {
-            assert!(is_with(&message(), address), "{address}");
-        }
-        for address in ["codex@a", "api", "codex@api@desk", ""] {
-            assert!(!is_with(&message(), address), "{address}");
-        }
-    }
 }

@@ -1,6 +1,6 @@
 //! `nexus search`: one search over tasks, chat, documents, projects and sessions.
 
-use nexus_contract::inbox::EarlierMessage;
+use nexus_contract::inbox::{EarlierMessage, EarlierMessages};
 use nexus_contract::search::{
     Cause, Excerpt, HITS_DEFAULT, HITS_MAX, Hit, Kind, PATH_SEARCH_ALL, QUERY_CHARS_MAX, Results,
 };
@@ -8,6 +8,7 @@ use nexus_node_config::value;
 use nexus_node_format::time;
 use nexus_rt::boxed;
 
+use crate::earlier_messages::Mailbox;
 use crate::meeting::lookup::short_id;
 use crate::out::{Out, age_cell};
 use crate::person::PersonArgs;
@@ -17,11 +18,12 @@ const AFTER_HELP: &str = "\
 Words match in any order, and the last one may be incomplete. Case, accents and English word endings
 do not matter. If nothing matches every word, partial matches are shown.
 Sessions are searched on every machine whose agents you may see, commands included. Your own direct
-messages are searched for the exact words; those of others are not.
+messages are searched too; those of others are not.
 
 Examples:
   nexus search coupon expiry
   nexus search '\"staging is slow\"' --in chat
+  nexus search refund --with codex@api
   nexus search cart api --in decisions
   nexus search src/cart.py --in sessions";
 
@@ -35,6 +37,9 @@ pub struct SearchArgs {
     /// Search only tasks, chat, decisions, docs, projects or sessions
     #[arg(long = "in", value_name = "KIND", value_parser = str::parse::<Kind>)]
     kind: Option<Kind>,
+    /// Search only your direct messages with this agent or person
+    #[arg(long, value_name = "NAME", conflicts_with = "kind")]
+    with: Option<String>,
     /// The maximum number of results, up to 200
     #[arg(short = 'n', long, value_name = "COUNT", default_value_t = HITS_DEFAULT)]
     #[arg(value_parser = parse_limit)]
@@ -58,13 +63,13 @@ pub async fn run(args: SearchArgs, out: &mut Out) -> Result<Exit, Failure> {
     if words.is_empty() {
         return Err(Failure::Usage("the search is empty: give at least one word".to_owned()));
     }
-    let (messages, has_more_messages) = own_messages(&args, &words).await?;
-    let words = percent_encoded(&words);
-    let by = percent_encoded(&args.person.id(&args.local));
-    let kind = args.kind.map(|kind| format!("&in={}", kind.as_str())).unwrap_or_default();
-    let path = format!("{PATH_SEARCH_ALL}?words={words}&limit={}&by={by}{kind}", args.limit);
-    let mut results: Results = args.local.node()?.get(&path).await?;
-    results.more |= has_more_messages;
+    let own = own_messages(&args, &words).await?;
+    let mut results = other_hits(&args, &words).await?;
+    results.more |= own.more;
+    if own.indexing {
+        out.warning("the index of your direct messages is being built: search again soon");
+    }
+    let messages: Vec<_> = own.messages.into_iter().rev().collect();
     if out.is_json() {
         out.value(&Found { results, direct_messages: messages });
         return Ok(Exit::Done);
@@ -74,7 +79,7 @@ pub async fn run(args: SearchArgs, out: &mut Out) -> Result<Exit, Failure> {
         earlier_messages::print(message, out);
     }
     if results.hits.is_empty() && messages.is_empty() {
-        out.line(if results.gaps.is_empty() {
+        out.line(if results.gaps.is_empty() && !own.indexing {
             "No matches."
         } else {
             "No matches, but not everything could be searched."
@@ -116,17 +121,25 @@ struct Found {
     direct_messages: Vec<EarlierMessage>,
 }
 
-/// Returns the person's newest direct messages that match, and whether there are more.
-async fn own_messages(
-    args: &SearchArgs,
-    words: &str,
-) -> Result<(Vec<EarlierMessage>, bool), Failure> {
+/// Returns the person's direct messages that match.
+async fn own_messages(args: &SearchArgs, words: &str) -> Result<EarlierMessages, Failure> {
     if args.kind.is_some_and(|kind| kind != Kind::Chat) {
-        return Ok((Vec::new(), false));
+        return Ok(EarlierMessages::default());
     }
-    let all = earlier_messages::load(Some(words), &args.person, &args.local).await?;
-    let mut found = all.into_iter().rev();
-    Ok((found.by_ref().take(args.limit).collect(), found.next().is_some()))
+    let with = args.with.as_deref().map(|name| name.trim_start_matches('@'));
+    Mailbox { person: &args.person, local: &args.local, with }.search(words, args.limit).await
+}
+
+/// Returns the hits in everything but direct messages.
+async fn other_hits(args: &SearchArgs, words: &str) -> Result<Results, Failure> {
+    if args.with.is_some() {
+        return Ok(Results::default());
+    }
+    let words = percent_encoded(words);
+    let by = percent_encoded(&args.person.id(&args.local));
+    let kind = args.kind.map(|kind| format!("&in={}", kind.as_str())).unwrap_or_default();
+    let path = format!("{PATH_SEARCH_ALL}?words={words}&limit={}&by={by}{kind}", args.limit);
+    Ok(args.local.node()?.get(&path).await?)
 }
 
 /// Prints a hit under the id that the command of its kind accepts.

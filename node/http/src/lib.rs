@@ -151,7 +151,16 @@ fn api_routes() -> Routes<Arc<Shared>> {
             inbox::dismiss,
             "Dismiss a warning, or deny an access request (`by`, `key`)",
         )
-        .get(PATH_MESSAGES, messages::list, "List a person's direct messages (`by`, `words`)")
+        .get(
+            PATH_MESSAGES,
+            messages::list,
+            "List or search a person's direct messages (`by`, `with`, `before`, `limit`, `words`)",
+        )
+        .delete(
+            PATH_MESSAGES,
+            messages::delete,
+            "Delete a person's conversation (`by`, `with`, `before`)",
+        )
         .get(
             PATH_RECEIPTS,
             receipts::list,

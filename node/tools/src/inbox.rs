@@ -36,8 +36,10 @@ pub struct Inbox {
     /// Everything but the messages. Approvals come without their contents, which
     /// [`Approver::with_details`] fetches from their machines.
     pub pending: Pending,
-    /// The unread direct messages and mentions, oldest first.
+    /// The newest unread direct messages and mentions of each conversation, oldest first.
     pub messages: Vec<DirectMessageView>,
+    /// The number of further unread messages.
+    pub more_messages: u64,
     /// The times since which votes and drafts wait, by their items' keys. `pending` lacks them.
     times: BTreeMap<String, u64>,
 }
@@ -58,11 +60,10 @@ impl Inbox {
         let (status, work, messages) = tokio::join!(
             context.cluster.status(),
             people::pending_items(context, person, detail),
-            people::direct_messages(context, person)
+            people::unread_messages(context, person)
         );
         let work = work?;
-        let (mut messages, _marks) = messages?;
-        messages.retain(|message| message.is_unread() && !message.has_card());
+        let (messages, more_messages) = messages?;
         let mut refused_actions = nexus_node_core::posting::unsent(context);
         // An agent's refused change or message is for any person on its machine.
         refused_actions.retain(|it| {
@@ -112,7 +113,7 @@ impl Inbox {
         };
         let times = context.cluster.read_local(|view| load_times(view, &pending, person));
         let times = times.map_err(errors::read_failed)?;
-        Ok(Self { person: person.to_owned(), pending, messages, times })
+        Ok(Self { person: person.to_owned(), pending, messages, more_messages, times })
     }
 
     /// Returns all items, worst first.
@@ -128,9 +129,10 @@ impl Inbox {
         items
     }
 
-    /// Returns the number of items.
+    /// Returns the number of items, and of the unread messages that have none.
     pub fn count(&self) -> usize {
-        inbox::entries(&self.pending, &self.person).len() + self.messages.len()
+        let more = usize::try_from(self.more_messages).unwrap_or_default();
+        inbox::entries(&self.pending, &self.person).len() + self.messages.len() + more
     }
 }
 

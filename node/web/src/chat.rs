@@ -1,5 +1,6 @@
 //! The Chat section: rooms, meetings, votes and direct messages, beside the list of all of them.
 
+mod conversations;
 mod direct;
 mod drafts;
 mod list;
@@ -11,7 +12,7 @@ mod stream;
 mod threads;
 mod votes;
 
-pub(crate) use direct::{direct_messages, reply_form, shown_text};
+pub(crate) use direct::{direct_messages, message_path, reply_form, shown_text};
 pub(crate) use drafts::draft_form;
 use list::ChatList;
 pub(crate) use moderation::inbox_task_form;
@@ -33,6 +34,7 @@ pub(crate) async fn view(visit: &Visit<'_>, rest: &[&str]) -> Result<View, ApiEr
         ([], Some("list")) => Ok(Box::pin(ChatList::load(visit)).await?.view(visit)),
         ([], Some("meetings")) => Box::pin(meetings::list(visit)).await,
         ([], Some("votes")) => Box::pin(votes::list(visit)).await,
+        ([], Some("direct")) => Box::pin(conversations::list(visit)).await,
         ([], Some("threads")) => Box::pin(threads::list(visit)).await,
         ([], _) => Box::pin(room::view(visit, GLOBAL)).await,
         ([id] | ["meetings", id], _) => Box::pin(room::view(visit, id)).await,

@@ -13,14 +13,14 @@ pub(crate) use approval::approval_card;
 use maud::{Markup, html};
 use nexus_contract::consent::Answer;
 use nexus_contract::inbox::{Headline, Item, ItemKind, Pending, Summary};
-use nexus_contract::mail::{Read, ReadInput};
 use nexus_contract::rights::Access;
-use nexus_contract::{ApiError, CallerId as _, board, limits};
+use nexus_contract::{ApiError, CallerId as _, board};
 use nexus_node_format::inbox::{Subject, entries, one_line, sort, starting_plan};
 use nexus_node_format::outbox::is_answered;
 use nexus_node_format::time;
 use nexus_node_tools::inbox::{Inbox, dismiss, message_item};
-use nexus_node_tools::people::{self, DirectMessageView};
+use nexus_node_tools::people::DirectMessageView;
+use nexus_node_tools::people::read_marks::{self, Selection};
 
 use crate::address::{Form, link, query_link};
 use crate::pages::{self, Outcome};
@@ -37,8 +37,8 @@ const LOADED_MAX: usize = 20;
 /// The thing that a row is about.
 enum Content<'a> {
     Pending(Subject<'a>),
-    /// An unread message, and the number of unread ones before it.
-    Message(&'a DirectMessageView, usize),
+    /// An unread message.
+    Message(&'a DirectMessageView),
 }
 
 /// `/`, or with `item=KEY` the contents of one row.
@@ -47,11 +47,10 @@ pub(crate) async fn view(visit: &Visit<'_>) -> Result<View, ApiError> {
     let approver = &visit.node().agents.approver;
     let approvals = approver.with_details(visit.person, inbox.pending.approvals.clone()).await;
     let pending = Pending { approvals, ..inbox.pending.clone() };
-    let messages = inbox.messages.iter().enumerate();
     let mut rows: Vec<_> = entries(&pending, visit.person)
         .into_iter()
         .map(|(item, subject)| (item, Content::Pending(subject)))
-        .chain(messages.map(|(at, it)| (message_item(it), Content::Message(it, at))))
+        .chain(inbox.messages.iter().map(|it| (message_item(it), Content::Message(it))))
         .collect();
     // The times of votes and drafts are not part of `Pending`.
     let mut times: BTreeMap<_, _> = inbox.items().into_iter().map(|it| (it.key, it.at)).collect();
@@ -85,6 +84,7 @@ pub(crate) async fn view(visit: &Visit<'_>) -> Result<View, ApiError> {
         @if let Some(news) = &news { (summary::figures(news)) }
         @if pending.more_tasks { (more_tasks()) }
         @if !list.is_empty() { ul.rows #inbox { @for row in &list { (row) } } }
+        @if inbox.more_messages > 0 { (more_messages(inbox.more_messages)) }
         (outbox::answered(&pending))
         @if let Some(news) = &news { (summary::finished(news)) }
         @if list.is_empty() && !pending.more_tasks { (empty::render(visit)?) }
@@ -93,9 +93,9 @@ pub(crate) async fn view(visit: &Visit<'_>) -> Result<View, ApiError> {
     };
     let for_several = html! {
         @if reviews.len() > 1 { (batch::button()) }
-        @if let [_, .., last] = inbox.messages.as_slice() {
+        @if inbox.messages.len() > 1 {
             form method="post" action="/" {
-                (ui::hidden("upto", &last.id))
+                (ui::hidden("upto", &read_marks::newest_shown(&inbox.messages)))
                 button.quiet name="do" value="read" {
                     (ui::icon(lucide::LuCheckCheck)) (strings::mark_all_read())
                 }
@@ -125,6 +125,12 @@ fn more_tasks() -> Markup {
     html! { div.inbox-more { (ui::callout(Tone::Attention, &text)) } }
 }
 
+fn more_messages(count: u64) -> Markup {
+    let chat = html! { a href="/chat?view=direct" { (strings::open_chat()) } };
+    let text = html! { (strings::more_messages(count)) " " (chat) };
+    html! { div.inbox-more #more-messages { (ui::callout(Tone::Neutral, &text)) } }
+}
+
 /// Answers an approval or a request for consent, approves tasks, or marks messages as read.
 pub(crate) async fn submit(visit: &Visit<'_>, form: &Form) -> Result<Outcome, ApiError> {
     match form.get("do") {
@@ -143,7 +149,7 @@ pub(crate) async fn submit(visit: &Visit<'_>, form: &Form) -> Result<Outcome, Ap
             let node = visit.node();
             dismiss(&node.context, &node.agents.approver, visit.person, form.get("key")).await?;
         }
-        "read" => read_upto(visit, form).await?,
+        "read" => mark_read(visit, form).await?,
         action => return Err(pages::unknown_action(action)),
     }
     Ok(Outcome::Redirect("/".to_owned()))
@@ -183,7 +189,7 @@ pub(crate) fn headline(item: &Item) -> String {
 pub(crate) fn titles(inbox: &Inbox) -> BTreeMap<String, String> {
     let pending = entries(&inbox.pending, &inbox.person).into_iter();
     let pending = pending.map(|(item, subject)| (item, Content::Pending(subject)));
-    let messages = inbox.messages.iter().map(|it| (message_item(it), Content::Message(it, 0)));
+    let messages = inbox.messages.iter().map(|it| (message_item(it), Content::Message(it)));
     let titled = |(item, content): (Item, Content<'_>)| (item.key.clone(), title(&item, &content));
     pending.chain(messages).map(titled).collect()
 }
@@ -212,7 +218,7 @@ fn title(item: &Item, content: &Content<'_>) -> String {
         Content::Pending(Subject::Cluster(problem)) => one_line(&reasons::sentence(problem)),
         Content::Pending(Subject::Action(action)) => outbox::summary(action),
         Content::Pending(_) => item.title.clone(),
-        Content::Message(message, _) => one_line(&reasons::message(message).unwrap_or_default()),
+        Content::Message(message) => one_line(&reasons::message(message).unwrap_or_default()),
     }
 }
 
@@ -266,17 +272,14 @@ async fn contents(
             }
             @if alert.can_be_dismissed() { (dismiss_form(item)) }
         },
-        Content::Message(message, earlier) => html! {
+        Content::Message(message) => html! {
             @let queued = &visit.inbox().await.pending.queued_replies;
             (chat::reply_form(visit, message, queued.contains(&message.id)))
             (Box::pin(chat::inbox_task_form(visit, message)).await?)
             form method="post" action="/" {
-                (ui::hidden("upto", &message.id))
+                (ui::hidden("id", &message.id))
                 button.quiet.small name="do" value="read" data-key="e" {
-                    (ui::icon(lucide::LuCheck))
-                    // The log keeps one read position for each person.
-                    @if *earlier == 0 { (strings::mark_read()) }
-                    @else { (strings::mark_read_with_earlier(earlier)) }
+                    (ui::icon(lucide::LuCheck)) (strings::mark_read())
                     (ui::key("e"))
                 }
             }
@@ -324,31 +327,14 @@ fn recently_answered(visit: &Visit<'_>) -> Result<Markup, ApiError> {
     })
 }
 
-/// Marks the person's messages as read, up to the one that the form names.
-async fn read_upto(visit: &Visit<'_>, form: &Form) -> Result<(), ApiError> {
-    let (messages, _marks) = people::direct_messages(&visit.node().context, visit.person).await?;
-    // The id of a queued message sorts after all ids of the log, and changes once it is sent. So
-    // comparing ids alone would include messages that the page has not shown.
-    let upto = form.get("upto");
-    let end = messages.iter().position(|message| message.id == upto).map_or(0, |at| at + 1);
-    let shown = messages.iter().take(end).filter(|message| message.is_unread()).count();
-    read_next(visit, form, u32::try_from(shown).unwrap_or(u32::MAX)).await
-}
-
-/// Marks a number of the person's oldest unread messages as read.
-pub(crate) async fn read_next(
-    visit: &Visit<'_>,
-    form: &Form,
-    mut left: u32,
-) -> Result<(), ApiError> {
-    // One call has a size limit, and leaves out the messages that were read during an outage.
-    while left > 0 {
-        let input = ReadInput { count: left.min(limits::MAIL_MAX), ..ReadInput::default() };
-        let read = visit.call::<Read>(form.request_id(&format!("read-{left}")), &input).await?;
-        let count = u32::try_from(read.messages.len()).unwrap_or(left);
-        left = if count == 0 { 0 } else { left.saturating_sub(count) };
+/// Marks the message `id` as read, or else all messages up to those that the page has shown.
+async fn mark_read(visit: &Visit<'_>, form: &Form) -> Result<(), ApiError> {
+    let context = &visit.node().context;
+    if let Some(id) = form.optional("id") {
+        return read_marks::mark_one(context, visit.person, &id).await;
     }
-    Ok(())
+    let shown = Selection { with: None, upto: Some(form.get("upto")), keeps_questions: false };
+    read_marks::mark_selected(context, visit.person, shown).await
 }
 
 #[cfg(test)]

@@ -65,7 +65,6 @@ use nexus_contract::{ApiError, ErrorCode};
 use nexus_node_core::Context;
 use nexus_node_http::node::Node;
 use nexus_node_http::{Shared, assets};
-use nexus_node_tools::people::threads::Threads;
 use nexus_rt::Jobs;
 use pages::Outcome;
 use phone_server::PhoneServer;
@@ -96,8 +95,6 @@ pub struct WebUi {
     phones: PhoneServer,
     /// The diffs that were shown last.
     diffs: DiffCache,
-    /// The index of the direct messages between agents.
-    threads: Threads,
 }
 
 impl WebUi {
@@ -108,8 +105,7 @@ impl WebUi {
         let browsers = SessionStore::open(&data, token, clock, jobs.clone());
         let phones = PhoneServer::new(&data, port, jobs.clone());
         let diffs = DiffCache::default();
-        let threads = Threads::default();
-        Arc::new(Self { api, node, jobs, browsers, phones, diffs, threads })
+        Arc::new(Self { api, node, jobs, browsers, phones, diffs })
     }
 
     /// Resumes serving signed-in phones and withdrawing the invites of revoked browsers.

@@ -7,11 +7,11 @@ mod messages;
 
 use maud::{Markup, html};
 use nexus_contract::ApiError;
-use nexus_contract::inbox::EarlierMessage;
 use nexus_contract::search::{Cause, Excerpt, Gap, HITS_MAX, Hit, Kind, QUERY_CHARS_MAX, Results};
 use nexus_domain::command::Room;
 use nexus_domain::rooms;
 use nexus_node_coding::{SearchRequest, TextKind};
+use nexus_node_format::names::shown_name;
 use nexus_rt::terminal::escaped;
 
 use crate::address::{link, query_link};
@@ -25,6 +25,8 @@ use crate::visit::Visit;
 const PAGE_HITS: usize = 40;
 /// The number of results in the palette.
 const PALETTE_HITS: usize = 8;
+/// The number of direct messages in the palette, besides those.
+const PALETTE_MESSAGES: usize = 4;
 
 /// The search that a URL asks for.
 #[derive(Debug, Clone, Copy)]
@@ -32,6 +34,8 @@ struct Search<'a> {
     words: &'a str,
     kind: Option<Kind>,
     limit: usize,
+    /// The other side of the only conversation to search.
+    with: Option<&'a str>,
 }
 
 impl Search<'_> {
@@ -39,15 +43,17 @@ impl Search<'_> {
     fn url(self, view: &str) -> String {
         let kind = self.kind.map_or("", Kind::as_str);
         let limit = if self.limit == PAGE_HITS { String::new() } else { self.limit.to_string() };
-        let query = [("q", self.words), ("in", kind), ("limit", limit.as_str()), ("view", view)];
+        let with = self.with.unwrap_or_default();
+        let query =
+            [("q", self.words), ("in", kind), ("with", with), ("limit", &limit), ("view", view)];
         query_link(&["search"], &query)
     }
 
     async fn run(self, visit: &Visit<'_>, is_quick: bool) -> Results {
-        if self.words.is_empty() {
+        if self.words.is_empty() || self.with.is_some() {
             return Results::default();
         }
-        let Self { words, kind, limit } = self;
+        let Self { words, kind, limit, .. } = self;
         let request = SearchRequest { words, kind, limit, is_quick };
         let search = &visit.node().agents.search;
         match Language::current() {
@@ -79,13 +85,19 @@ pub(crate) async fn view(visit: &Visit<'_>) -> Result<View, ApiError> {
         words: words.trim(),
         kind: address.get("in").and_then(|kind| kind.parse().ok()),
         limit: limit.map_or(PAGE_HITS, |limit| limit.clamp(1, HITS_MAX)),
+        with: address.get("with"),
     };
     let body = match address.get("view") {
         Some("palette") => {
-            let results = Search { limit: PALETTE_HITS, ..search }.run(visit, true).await;
+            let (results, own) = tokio::join!(
+                Search { limit: PALETTE_HITS, ..search }.run(visit, true),
+                messages::find(visit, Search { limit: PALETTE_MESSAGES, ..search }, true)
+            );
+            let own = own?;
             let is_indexing = |gap: &Gap| matches!(gap.cause, Cause::Indexing { .. });
-            let is_incomplete = results.gaps.iter().any(is_indexing);
+            let is_incomplete = results.gaps.iter().chain(&own.gaps).any(is_indexing);
             html! {
+                @for hit in &own.hits { (messages::palette_item(hit)) }
                 @for hit in &results.hits { (palette_item(hit, results.partial)) }
                 // The palette repeats its search while this marker is there.
                 @if is_incomplete { div hidden data-indexing {} }
@@ -98,16 +110,23 @@ pub(crate) async fn view(visit: &Visit<'_>) -> Result<View, ApiError> {
             &html! {},
         ),
         Some("results") => {
-            let results = search.run(visit, false).await;
+            let (mut results, own) =
+                tokio::join!(search.run(visit, false), messages::find(visit, search, false));
+            let own = own?;
+            results.more |= own.more;
+            // One note says that this machine is building an index.
+            if !results.gaps.iter().any(|gap| own.gaps.iter().any(|it| it.machine == gap.machine)) {
+                results.gaps.extend(own.gaps);
+            }
             visit.note_stale(results.as_of.clone());
-            result_list(search, &results, &messages::find(visit, search).await?)
+            result_list(search, &results, &own.hits)
         }
         _ => ui::part("results", &search.url("results"), strings::show_results(), Load::Visible),
     };
-    Ok(View::new(strings::title(), body).toolbar(toolbar(search)))
+    Ok(View::new(strings::title(), body).toolbar(toolbar(visit, search)))
 }
 
-fn toolbar(search: Search<'_>) -> Markup {
+fn toolbar(visit: &Visit<'_>, search: Search<'_>) -> Markup {
     let tab = |kind: Option<Kind>| {
         let title = match kind {
             None => strings::all(),
@@ -131,13 +150,22 @@ fn toolbar(search: Search<'_>) -> Markup {
                     autofocus[search.words.is_empty()] enterkeyhint="search"
                     aria-label=(strings::prompt()) placeholder=(strings::prompt());
                 @if search.kind.is_some() { (ui::hidden("in", current)) }
+                @if let Some(with) = search.with { (ui::hidden("with", with)) }
             }
-            (ui::tabs(strings::filters(), current, &tabs))
+            @if let Some(with) = search.with {
+                @let name = nexus_node_core::caller::display_name(&visit.node().context, with);
+                p.muted.small {
+                    (strings::only_with(ui::isolated(shown_name(with, &name)))) " "
+                    a href=(Search { with: None, ..search }.url("")) { (strings::start_title()) }
+                }
+            } @else {
+                (ui::tabs(strings::filters(), current, &tabs))
+            }
         }
     }
 }
 
-fn result_list(search: Search<'_>, results: &Results, own: &[EarlierMessage]) -> Markup {
+fn result_list(search: Search<'_>, results: &Results, own: &[Hit]) -> Markup {
     let count = results.hits.len() + own.len();
     let summary = if results.more { strings::best(count) } else { strings::count(count) };
     let is_indexing = |gap: &&Gap| matches!(gap.cause, Cause::Indexing { .. });
@@ -154,7 +182,7 @@ fn result_list(search: Search<'_>, results: &Results, own: &[EarlierMessage]) ->
             } @else {
                 p.muted.small role="status" { (summary) }
                 ul.rows.boxed {
-                    @for message in own.iter().rev() { (messages::row(message)) }
+                    @for hit in own { (messages::row(hit)) }
                     @for (index, hit) in results.hits.iter().enumerate() { (row(index, hit)) }
                 }
             }

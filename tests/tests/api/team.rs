@@ -4,6 +4,7 @@
 mod approvals;
 mod board;
 mod chat_pages;
+mod direct_messages;
 mod documents;
 mod life_cycle;
 mod measure;

@@ -5,6 +5,7 @@
 //! approval to its merge, and `plan` one sentence to five merged subtasks. `tabs`, `keys`, `drafts`
 //! and `line_comments` cover the scripts.
 
+mod chat;
 mod crawl;
 mod day;
 mod demo;

@@ -43,8 +43,13 @@ impl Entry {
         self.logged.is_none() && self.queued.is_queued()
     }
 
+    /// Returns whether the log has a copy that it counts as unread.
+    pub(crate) fn is_unread_in_log(&self) -> bool {
+        self.unread_number.is_some()
+    }
+
     /// Returns whether the log will store the message as a question.
-    fn is_question(&self) -> bool {
+    pub(crate) fn is_question(&self) -> bool {
         let post = &self.queued.post;
         post.expects_reply && (post.is_question || questions::has_question_mark(&post.text))
     }
@@ -189,6 +194,7 @@ impl<'a> LocalInbox<'a> {
             if let Some(id) = logged.filter(|id| first_unread.is_some_and(|first| first <= *id))
                 && let Some(copy) = mail::message(state, reader, id)?
                 && entry.has_copy(&message_id(id), &copy.envelope.from, &copy.text)
+                && !(is_person(reader) && copy.envelope.was_seen_locally())
             {
                 entry.unread_number = Some(copy.number);
             }
@@ -331,8 +337,8 @@ impl<'a> LocalInbox<'a> {
             }
         }
 
-        // A preview repeats its messages, which must not keep new ones out. The web UI marks a
-        // person's messages as read by their count, so it needs all of them.
+        // A preview repeats its messages, which must not keep new ones out. A person's command
+        // shows all unread messages.
         let has_named = matches!(call.confirmation, Some(Confirmation::Upto(_)));
         if is_preview && !due.is_empty() && !is_person(self.reader) && !has_named {
             messages.retain(|message| !message.again);

@@ -1,31 +1,32 @@
 //! Threads: the direct messages between two agents, for people who may read either one's session.
 //!
-//! The state has no table of pairs, so each node keeps an index in memory. A query first adds the
-//! messages that arrived since the last query. The index holds only ids: texts, names and
-//! permissions always come from the current state.
+//! All queries read the local state.
 
 use std::cmp::Reverse;
-use std::collections::BTreeMap;
-use std::sync::Mutex;
 
-use nexus_contract::{ApiError, CallerId as _};
+use nexus_contract::ApiError;
 use nexus_domain::conversations::caller_row;
-use nexus_domain::people::address_of;
+use nexus_domain::mail::threads::{self, Pair, Side, Stored};
+use nexus_domain::people::is_person;
 use nexus_domain::tokens::token_of;
-use nexus_domain::{Fault, NodeId, agents, cluster, mail};
+use nexus_domain::{Fault, NodeId, agents, cluster};
 use nexus_node_core::{Context, errors};
 use nexus_node_format::time;
 use nexus_raft::View;
 
+use super::direct::name_of;
+use super::paging::{self, Span};
+use super::rooms::Window;
 use crate::messaging::mail::message_id;
 
-/// The number of the cluster's newest direct messages that the index covers.
-const INDEXED_MAX: u64 = 10_000;
-/// The number of the most recently active threads that a list considers.
-const THREADS_MAX: usize = 500;
-/// The number of messages on a page. The newest page has up to twice as many, so that its start
-/// rarely moves while it is open.
-const PAGE: usize = 25;
+/// The number of threads that one list examines, including those that the person may not read.
+const THREADS_EXAMINED_MAX: usize = 500;
+/// The number of messages on a page.
+const PAGE: usize = 50;
+/// The number of messages that one page of a search examines.
+const SEARCHED_MAX: usize = 5_000;
+/// The size of text after which it examines no more.
+const SEARCHED_BYTES_MAX: usize = 16 * 1024 * 1024;
 
 /// A pair of agents that have exchanged messages.
 #[derive(Debug)]
@@ -36,6 +37,15 @@ pub struct Thread {
     pub names: [String; 2],
     /// The time of the newest message.
     pub at: String,
+}
+
+/// A page of the list of threads.
+#[derive(Debug)]
+pub struct ThreadList {
+    /// The threads, newest first.
+    pub threads: Vec<Thread>,
+    /// The value of `before` for the next page, if there may be one.
+    pub earlier: Option<u64>,
 }
 
 /// A message of a thread.
@@ -49,7 +59,7 @@ pub struct ThreadMessage {
     pub name: String,
     /// The time of sending.
     pub at: String,
-    /// The text, which is deleted a day after it was read.
+    /// The text, unless an earlier release has deleted it.
     pub text: Option<String>,
 }
 
@@ -62,111 +72,102 @@ pub struct ThreadPage {
     pub messages: Vec<ThreadMessage>,
     /// The value of `before` for the previous page, if there is one.
     pub earlier: Option<u64>,
+    /// The id of the next message, if the page was opened at an old one.
+    pub newer: Option<u64>,
 }
 
-/// The threads of the cluster's agents. All queries read the local state.
-#[derive(Debug, Default)]
-pub struct Threads(Mutex<Index>);
-
-impl Threads {
-    /// Returns at most `limit` threads that a person may read, newest first.
-    ///
-    /// # Errors
-    /// If the local state cannot be read.
-    pub fn list(
-        &self,
-        context: &Context,
-        person: &str,
-        limit: usize,
-    ) -> Result<Vec<Thread>, ApiError> {
-        let mut index = nexus_rt::lock(&self.0);
-        let found = context.cluster.read_local(|view| {
-            index.update(view)?;
-            let machines = readable_machines(context, view, person)?;
-            let mut newest: Vec<_> = index.threads.iter().collect();
-            newest.sort_unstable_by_key(|(_, messages)| Reverse(messages.last().copied()));
-            let readable = newest.into_iter().take(THREADS_MAX).filter_map(|(pair, messages)| {
-                readable_thread(view, &machines, pair, messages).transpose()
-            });
-            readable.take(limit).collect::<Result<Vec<_>, Fault>>()
-        });
-        found.map_err(errors::read_failed)
-    }
-
-    /// Returns the newest messages between two agents, or those before a message. Returns `None`
-    /// if the thread does not exist or the person may not read it.
-    ///
-    /// # Errors
-    /// If the local state cannot be read.
-    pub fn page(
-        &self,
-        context: &Context,
-        person: &str,
-        pair: [&str; 2],
-        before: Option<u64>,
-    ) -> Result<Option<ThreadPage>, ApiError> {
-        let pair = sorted(pair.map(str::to_owned));
-        let mut index = nexus_rt::lock(&self.0);
-        let found = context.cluster.read_local(|view| {
-            index.update(view)?;
-            let machines = readable_machines(context, view, person)?;
-            let Some(ids) = index.threads.get(&pair) else { return Ok(None) };
-            let Some(thread) = readable_thread(view, &machines, &pair, ids)? else {
-                return Ok(None);
-            };
-            let end = ids.partition_point(|id| before.is_none_or(|before| *id < before));
-            let start = end.saturating_sub(PAGE) / PAGE * PAGE;
-            let mut messages = Vec::new();
-            for id in ids.iter().take(end).skip(start) {
-                messages.extend(load_message(view, *id)?);
+/// Returns at most `limit` threads that a person may read, before a place in the list.
+///
+/// # Errors
+/// If the local state cannot be read.
+pub fn list(
+    context: &Context,
+    person: &str,
+    before: Option<u64>,
+    limit: usize,
+) -> Result<ThreadList, ApiError> {
+    let found = context.cluster.read_local(|view| {
+        let machines = readable_machines(context, view, person)?;
+        let mut readable = Vec::new();
+        let mut earlier = None;
+        for (row, examined) in threads::recent(view, None, before.unwrap_or(u64::MAX)).zip(0..) {
+            let row = row?;
+            if readable.len() >= limit || examined >= THREADS_EXAMINED_MAX {
+                earlier = Some(row.place + 1);
+                break;
             }
-            // If a message has expired, so have all earlier ones.
-            let has_earlier = start > 0 && start + messages.len() == end;
-            let earlier = if has_earlier { ids.get(start).copied() } else { None };
-            Ok(Some(ThreadPage { thread, messages, earlier }))
-        });
-        found.map_err(errors::read_failed)
-    }
-}
-
-/// The index. It is locked before a view is opened, so it is never ahead of that view.
-#[derive(Debug, Default)]
-struct Index {
-    /// The id of the last message that was examined.
-    last: u64,
-    /// The ids of each pair's messages, oldest first.
-    threads: BTreeMap<[String; 2], Vec<u64>>,
-}
-
-impl Index {
-    fn update(&mut self, view: &View<'_>) -> Result<(), Fault> {
-        let newest = mail::last_id(view)?;
-        if newest <= self.last {
-            return Ok(());
+            readable.extend(readable_thread(view, &machines, &row)?.map(|it| (row.newest, it)));
         }
-        let dropped = newest.saturating_sub(INDEXED_MAX);
-        for id in (self.last.max(dropped) + 1)..=newest {
-            if let Some((to, envelope)) = mail::envelope(view, id)?
-                && envelope.subject.is_none()
-                && envelope.broadcast.is_none()
-                && !envelope.from.caller_kind().is_person()
-                && !to.caller_kind().is_person()
-            {
-                self.threads.entry(sorted([envelope.from, to])).or_default().push(id);
-            }
-            self.last = id;
-        }
-        self.threads.retain(|_, ids| {
-            ids.retain(|id| *id > dropped);
-            !ids.is_empty()
-        });
-        Ok(())
-    }
+        readable.sort_by_key(|(newest, _)| Reverse(*newest));
+        Ok(ThreadList { threads: readable.into_iter().map(|(_, it)| it).collect(), earlier })
+    });
+    found.map_err(errors::read_failed)
 }
 
-fn sorted(mut pair: [String; 2]) -> [String; 2] {
-    pair.sort();
-    pair
+/// Returns a page of the messages between two agents; with `words`, of those that have them all.
+/// Returns `None` if the thread does not exist or the person may not read it.
+///
+/// # Errors
+/// If the local state cannot be read.
+pub fn page(
+    context: &Context,
+    person: &str,
+    [one, other]: [&str; 2],
+    window: Window,
+    words: Option<&str>,
+) -> Result<Option<ThreadPage>, ApiError> {
+    if is_person(one) || is_person(other) {
+        return Ok(None);
+    }
+    let pair = (one.min(other), one.max(other));
+    let found = context.cluster.read_local(|view| {
+        let machines = readable_machines(context, view, person)?;
+        let Some(row) = threads::get(view, pair)? else { return Ok(None) };
+        let Some(thread) = readable_thread(view, &machines, &row)? else { return Ok(None) };
+        let span = match (words, window) {
+            (Some(words), Window::Before(id)) => search(view, pair, id, words)?,
+            (Some(words), _) => search(view, pair, u64::MAX, words)?,
+            (None, _) => paging::load(view, pair, window, PAGE)?,
+        };
+        let messages = span.messages.into_iter().map(to_message).collect();
+        Ok(Some(ThreadPage { thread, messages, earlier: span.earlier, newer: span.newer }))
+    });
+    found.map_err(errors::read_failed)
+}
+
+/// Returns the newest matches before a message. No index has threads, because the permission to
+/// read one can end at any time.
+fn search(view: &View<'_>, pair: Pair<'_>, before: u64, words: &str) -> Result<Span, Fault> {
+    let mut span = Span::default();
+    let mut bytes = 0;
+    for (id, examined) in threads::before(view, pair, before, SEARCHED_MAX + 1)?.iter().zip(0..) {
+        if span.messages.len() >= PAGE || examined >= SEARCHED_MAX || bytes >= SEARCHED_BYTES_MAX {
+            span.earlier = Some(id + 1);
+            break;
+        }
+        let message = threads::message(view, *id)?;
+        let text = message.text.as_deref().unwrap_or_default();
+        bytes += text.len();
+        if matches(text, words) {
+            span.messages.push(message);
+        }
+    }
+    span.messages.reverse();
+    Ok(span)
+}
+
+/// Returns whether a text has every word of a search, in any case. Quotes mark a phrase.
+fn matches(text: &str, search: &str) -> bool {
+    let text = text.to_lowercase();
+    let search = search.to_lowercase();
+    search.split('"').enumerate().all(|(position, part)| {
+        let is_phrase = position % 2 == 1;
+        if is_phrase {
+            text.contains(part)
+        } else {
+            part.split_whitespace().all(|word| text.contains(word))
+        }
+    })
 }
 
 /// Returns this machine, and those on which the log permits the person to read all sessions. Only
@@ -187,35 +188,48 @@ fn readable_machines(
     Ok(machines)
 }
 
-/// Describes a thread, if one of its agents runs on one of `machines` and a message is still kept.
+/// Describes a thread, if one of its agents runs on one of `machines`, or last ran there.
 fn readable_thread(
     view: &View<'_>,
     machines: &[NodeId],
-    pair: &[String; 2],
-    messages: &[u64],
+    row: &threads::Thread,
 ) -> Result<Option<Thread>, Fault> {
     // A token's agent only connects through its home, and runs elsewhere.
-    let is_readable = |id: &str| -> Result<bool, Fault> {
-        Ok(token_of(id).is_none()
-            && caller_row(view, id)?.is_some_and(|row| machines.contains(&row.home)))
+    let is_readable = |side: &Side| -> Result<bool, Fault> {
+        let home = caller_row(view, &side.id)?.map_or(side.home, |row| row.home);
+        Ok(token_of(&side.id).is_none() && machines.contains(&home))
     };
-    let [one, other] = pair;
-    if !is_readable(one)? && !is_readable(other)? {
+    if !is_readable(&row.own)? && !is_readable(&row.other)? {
         return Ok(None);
     }
-    let Some(last) = messages.last() else { return Ok(None) };
-    let Some((_, envelope)) = mail::envelope(view, *last)? else { return Ok(None) };
-    let names = [address_of(view, one)?, address_of(view, other)?];
-    Ok(Some(Thread { ids: pair.clone(), names, at: time::text(envelope.at) }))
+    Ok(Some(Thread {
+        ids: [row.own.id.clone(), row.other.id.clone()],
+        names: [name_of(view, &row.own)?, name_of(view, &row.other)?],
+        at: time::text(row.at),
+    }))
 }
 
-fn load_message(view: &View<'_>, id: u64) -> Result<Option<ThreadMessage>, Fault> {
-    let Some((to, envelope)) = mail::envelope(view, id)? else { return Ok(None) };
-    Ok(Some(ThreadMessage {
-        id: message_id(id),
+fn to_message(Stored { envelope, text, .. }: Stored) -> ThreadMessage {
+    ThreadMessage {
+        id: message_id(envelope.id),
         from: envelope.from,
         name: envelope.from_name,
         at: time::text(envelope.at),
-        text: mail::message(view, &to, id)?.map(|message| message.text),
-    }))
+        text,
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn search_needs_every_word_and_each_phrase_whole() {
+        for search in ["fee", "200 FEE", "\"fee is\" the"] {
+            assert!(matches("The Fee is 200.", search), "{search}");
+        }
+        for search in ["fee tax", "\"is fee\""] {
+            assert!(!matches("The Fee is 200.", search), "{search}");
+        }
+    }
 }

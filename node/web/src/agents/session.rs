@@ -19,6 +19,9 @@ use crate::view::View;
 use crate::visit::Visit;
 use crate::{chat, error, inbox};
 
+/// The number of the newest direct messages among which a transcript finds the person's.
+const NOTES_MAX: usize = 200;
+
 /// `/agents/{target}`
 pub(super) async fn view(visit: &Visit<'_>, target: &Target) -> Result<View, ApiError> {
     let directory = Directory::load(&visit.node().context)?;
@@ -169,13 +172,13 @@ async fn messages_with(
     visit: &Visit<'_>,
     id: &str,
 ) -> Result<Vec<people::DirectMessageView>, ApiError> {
-    let read = people::direct_messages(&visit.node().context, visit.person);
-    let (mut messages, marks) = Box::pin(read).await?;
+    let context = &visit.node().context;
+    let window = people::rooms::Window::Latest;
+    let (page, marks) = people::conversation(context, visit.person, id, window, NOTES_MAX).await?;
     if marks.stale == Some(true) {
         visit.note_stale(marks.as_of);
     }
-    messages.retain(|message| message.with == id);
-    Ok(messages)
+    Ok(page.messages)
 }
 
 /// Renders the pending approvals of an agent, which may name its `session`.

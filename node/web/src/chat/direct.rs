@@ -3,11 +3,14 @@
 use maud::{Markup, html};
 use nexus_contract::conversations::{Program, Status};
 use nexus_contract::mail::{self, Receipt, Reply, ReplyInput, SendInput};
-use nexus_contract::{ApiError, CallerId as _, ErrorCode, limits};
+use nexus_contract::{ApiError, CallerId as _, ErrorCode};
 use nexus_domain::chat::CLUSTER;
 use nexus_node_core::clients::has_hooks;
-use nexus_node_format::names::shown_name;
-use nexus_node_tools::people::{self, DirectMessageView, Direction};
+use nexus_node_format::names::{message_id, shown_name};
+use nexus_node_tools::people::earlier::{self, Scope};
+use nexus_node_tools::people::read_marks::{self, Selection};
+use nexus_node_tools::people::rooms::Window;
+use nexus_node_tools::people::{self, ConversationPage, DirectMessageView, Direction};
 
 use super::list::ChatList;
 use super::stream::{self, Post};
@@ -19,108 +22,146 @@ use crate::view::View;
 use crate::visit::Visit;
 use crate::{markdown, pages};
 
-/// The number of messages on a page. The newest page has up to twice as many.
-const PAGE: usize = 25;
+/// The number of messages on a page.
+const PAGE: usize = 50;
 /// The length of the quote of a message that is being answered.
 const QUOTE_CHARS_MAX: usize = 60;
 
-/// Returns the person's direct messages and mentions, oldest first.
-pub(super) async fn load(visit: &Visit<'_>) -> Result<Vec<DirectMessageView>, ApiError> {
-    let (messages, marks) = people::direct_messages(&visit.node().context, visit.person).await?;
+/// Returns the path of a conversation's page, scrolled to a message.
+pub(crate) fn message_path(with: &str, id: u64) -> String {
+    let id = message_id(id);
+    format!("{}#message-{id}", query_link(&["chat", "with", with], &[("message", &id)]))
+}
+
+/// Returns the messages that the query asks for: those `before` one, or around the `message` to
+/// show or to `reply` to.
+pub(super) fn window(visit: &Visit<'_>) -> Window {
+    let id = |name| visit.address.get(name).and_then(earlier::parse_id);
+    let around = id("message").or(id("reply")).map_or(Window::Latest, Window::Around);
+    id("before").map_or(around, Window::Before)
+}
+
+async fn load(visit: &Visit<'_>, with: &str, window: Window) -> Result<ConversationPage, ApiError> {
+    let context = &visit.node().context;
+    let (page, marks) = people::conversation(context, visit.person, with, window, PAGE).await?;
     note_marks(visit, marks);
-    Ok(messages)
-}
-
-/// Returns whether a message belongs to a direct conversation, unlike a mention or a request that
-/// has a card.
-pub(super) fn is_direct(message: &DirectMessageView) -> bool {
-    message.room.is_none() && !message.has_card()
-}
-
-fn is_with(message: &DirectMessageView, with: &str) -> bool {
-    message.with == with && is_direct(message)
+    Ok(page)
 }
 
 /// `/chat/with/{id}`. With `?before=`, the view has only the messages before that one.
 pub(super) async fn view(visit: &Visit<'_>, id: &str) -> Result<View, ApiError> {
-    let list = Box::pin(ChatList::load(visit)).await?;
+    let window = window(visit);
+    let (page, list) =
+        tokio::try_join!(Box::pin(load(visit, id, window)), Box::pin(ChatList::load(visit)))?;
     let peer = list.peers.iter().find(|peer| peer.id == id);
-    let messages: Vec<_> = list.messages.iter().filter(|message| is_with(message, id)).collect();
-    let known = peer.map(|peer| peer.shown_address().to_owned());
+    let known = peer.map(|peer| peer.shown_address().to_owned()).or_else(|| page.name.clone());
+    let known = known.or_else(|| page.messages.last().map(|last| last.name.clone()));
+    let is_known = known.is_some() || [visit.person, CLUSTER].contains(&id);
     let name =
         known.unwrap_or_else(|| nexus_node_core::caller::display_name(&visit.node().context, id));
-    if peer.is_none() && messages.is_empty() && name == id && ![visit.person, CLUSTER].contains(&id)
-    {
+    if !is_known && name == id {
         return Err(ApiError::new(ErrorCode::NotFound, strings::no_such_peer(ui::isolated(id))));
     }
-    let name = match messages.last() {
-        Some(last) if name == id => last.name.as_str(),
-        Some(_) | None => name.as_str(),
-    };
-    let title = shown_name(id, name);
+    let title = shown_name(id, &name);
     let path = link(&["chat", "with", id]);
-    if let Some(before) = visit.address.get("before") {
-        let earlier: Vec<_> = messages.iter().copied().take_while(|it| it.id != before).collect();
-        let page = page(visit, &earlier, earlier.len().saturating_sub(PAGE), None);
-        let body = html! { div.chat-earlier { (page) } };
+    if let Window::Before(_) = window {
+        let body = html! { div.chat-earlier { (messages(visit, id, &page, None)) } };
         return Ok(View::new(strings::earlier(), body).parent(title, path));
     }
+
     let can_write = ![visit.person, CLUSTER].contains(&id);
-    let answered = reply_target(visit, &messages);
+    let shown: Vec<_> = page.messages.iter().collect();
+    let answered = reply_target(visit, &shown);
+    // A log opens at its end, and follows new messages.
+    let is_log = page.newer.is_none() && visit.address.get("message").is_none();
     let body = html! {
-        (log(visit, &messages, answered.map(|message| message.id.as_str())))
+        (log(visit, id, &page, answered.map(|message| message.id.as_str()), is_log))
         @if can_write && peer.is_none_or(|peer| peer.status == Status::Offline) {
             p #chat-offline.muted.small.chat-offline { (strings::offline_hint()) }
         }
         @if can_write { (composer(id, title, answered, &list.names())) }
     };
-    let readable = readable(&list.messages, |message| is_seen(message, id));
-    let actions = html! {
-        @if id.caller_kind().is_conversation() && Program::of(id) != Program::Person {
-            a.button href=(ui::profile_link(id)) { (strings::open_agent()) }
-        }
-        @if let Some(last) = readable.last() { (ui::menu(&stream::read_form(&path, &last.id))) }
-    };
-    let view = View::new(title, body).symbol(ui::avatar(id, name)).actions(actions);
+    let actions = actions(id, title, &page);
+    let view = View::new(title, body).symbol(ui::avatar(id, &name)).actions(actions);
     let view = View { status: peer.map(|peer| meetings::presence(&peer.id, peer.status)), ..view };
     Ok(list.beside(visit, &path, view))
 }
 
-/// Renders the direct messages with one agent, without a composer.
-pub(crate) async fn direct_messages(visit: &Visit<'_>, with: &str) -> Result<Markup, ApiError> {
-    let all = load(visit).await?;
-    let messages: Vec<_> = all.iter().filter(|message| is_with(message, with)).collect();
-    Ok(log(visit, &messages, None))
+/// Renders the buttons of the header. An old page can neither mark nor delete the conversation.
+fn actions(id: &str, title: &str, page: &ConversationPage) -> Markup {
+    let path = link(&["chat", "with", id]);
+    let unread: Vec<_> = page.messages.iter().filter(|message| message.is_unread()).collect();
+    // A question stays unread until it is answered.
+    let has_unread = unread.iter().any(|message| !message.is_open)
+        || page.unread > nexus_node_format::to_u64(unread.len());
+    let newest = page.messages.iter().rev().find_map(DirectMessageView::logged_id);
+    let menu = html! {
+        @if has_unread { (stream::read_form(&path, &read_marks::newest_shown(&page.messages))) }
+        @if let Some(newest) = newest {
+            form #delete-conversation method="post" action=(path) {
+                (ui::hidden("newest", &newest.to_string()))
+                button.danger name="do" value="delete"
+                    data-confirm=(strings::delete_question(ui::isolated(title))) {
+                    (ui::icon(lucide::LuTrash2)) (strings::delete_conversation())
+                }
+            }
+        }
+    };
+    html! {
+        @if newest.is_some() {
+            a.icon-button href=(query_link(&["search"], &[("with", id)]))
+                aria-label=(strings::search_conversation()) title=(strings::search_conversation()) {
+                (ui::icon(lucide::LuSearch))
+            }
+        }
+        @if id.caller_kind().is_conversation() && Program::of(id) != Program::Person {
+            a.button href=(ui::profile_link(id)) { (strings::open_agent()) }
+        }
+        @if page.newer.is_none() && !menu.0.is_empty() { (ui::menu(&menu)) }
+    }
 }
 
-/// Renders the newest messages. `answered` is the id of the message that the composer replies to.
-fn log(visit: &Visit<'_>, messages: &[&DirectMessageView], answered: Option<&str>) -> Markup {
+/// Renders the direct messages with one agent, without a composer.
+pub(crate) async fn direct_messages(visit: &Visit<'_>, with: &str) -> Result<Markup, ApiError> {
+    Ok(log(visit, with, &load(visit, with, Window::Latest).await?, None, true))
+}
+
+/// Renders a page's messages. `answered` is the id of the message that the composer replies to.
+fn log(
+    visit: &Visit<'_>,
+    with: &str,
+    page: &ConversationPage,
+    answered: Option<&str>,
+    is_log: bool,
+) -> Markup {
     html! {
-        div #direct-log.chat-log role="log" {
-            @if messages.is_empty() {
+        div #direct-log.chat-log role=[is_log.then_some("log")] {
+            @if page.messages.is_empty() {
                 (ui::empty(lucide::LuMessageSquare, strings::no_messages(), strings::direct_hint(),
                     &html! {}))
             }
-            (page(visit, messages, messages.len().saturating_sub(PAGE) / PAGE * PAGE, answered))
+            (messages(visit, with, page, answered))
+            @if let Some(next) = page.newer {
+                (stream::newer_links(&message_path(with, next), &link(&["chat", "with", with])))
+            }
         }
     }
 }
 
-/// Renders the messages from the index `start` on, below the link to earlier ones.
-fn page(
+/// Renders the messages below the link to earlier ones.
+fn messages(
     visit: &Visit<'_>,
-    messages: &[&DirectMessageView],
-    start: usize,
+    with: &str,
+    page: &ConversationPage,
     answered: Option<&str>,
 ) -> Markup {
-    let posts: Vec<_> =
-        messages.iter().skip(start).map(|message| post(visit, message, answered)).collect();
+    let posts: Vec<_> = page.messages.iter().map(|it| post(visit, it, answered)).collect();
     html! {
-        @if start > 0 && let Some(first) = messages.get(start) {
-            @let url = query_link(&["chat", "with", &first.with], &[("before", &first.id)]);
-            (ui::part(&format!("before-{}", first.id), &url, strings::earlier(), Load::Click))
+        @if let Some(first) = page.earlier.map(message_id) {
+            @let url = query_link(&["chat", "with", with], &[("before", &first)]);
+            (ui::part(&format!("before-{first}"), &url, strings::earlier(), Load::Click))
         }
-        (stream::render(&posts, None))
+        (stream::render(&posts, visit.address.get("message")))
     }
 }
 
@@ -142,7 +183,7 @@ fn post<'a>(visit: &Visit<'a>, message: &'a DirectMessageView, answered: Option<
         from,
         name,
         at: &message.at,
-        page: link(&page),
+        page: query_link(&page, &[("message", &message.id)]),
         marks,
         body: text(shown_text(visit, message).as_deref()),
     }
@@ -270,9 +311,11 @@ pub(crate) fn reply_form(
     }
 }
 
-/// Sends a message or a reply, or marks the conversation as read, and returns its path.
+/// Sends a message or a reply, or marks or deletes the conversation, and returns the next path.
 pub(super) async fn submit(visit: &Visit<'_>, form: &Form, id: &str) -> Result<String, ApiError> {
     let text = form.get("text").to_owned();
+    let context = &visit.node().context;
+    let all = Selection { with: Some(id), upto: None, keeps_questions: false };
     match form.get("do") {
         "send" | "" => {
             let to = id.to_owned();
@@ -289,44 +332,32 @@ pub(super) async fn submit(visit: &Visit<'_>, form: &Form, id: &str) -> Result<S
             visit.call::<Reply>(form.request_id("reply"), &input).await?;
         }
         "seen" => {
-            let upto = form.get("upto");
-            mark_read(visit, form, |it| is_seen(it, id) && it.id.as_str() <= upto).await?;
+            let shown = Selection { upto: Some(form.get("upto")), keeps_questions: true, ..all };
+            read_marks::mark_selected(context, visit.person, shown).await?;
             return Ok(visit.address.path());
+        }
+        "delete" => {
+            let newest: u64 = form.number("newest")?.unwrap_or(0);
+            let before = newest.saturating_add(1);
+            let scope = Scope { person: visit.person, with: Some(id), before };
+            while earlier::delete(context, scope).await?.more {}
+            return Ok("/chat?view=list".to_owned());
         }
         action => return Err(pages::unknown_action(action)),
     }
-    mark_read(visit, form, |message| is_with(message, id)).await?;
+    after_sending(visit, read_marks::mark_selected(context, visit.person, all)).await;
     Ok(visit.address.path())
 }
 
-/// Returns whether opening a conversation settles a message. A question stays until it is answered.
-fn is_seen(message: &DirectMessageView, with: &str) -> bool {
-    is_with(message, with) && !message.is_open
-}
-
-/// Returns the unread messages that can be marked as read. Messages are read in order, so these end
-/// before the first that is neither answered nor `is_settled`.
-fn readable(
-    messages: &[DirectMessageView],
-    is_settled: impl Fn(&DirectMessageView) -> bool,
-) -> Vec<&DirectMessageView> {
-    let unread = messages.iter().filter(|message| message.is_unread());
-    let mut found: Vec<_> = unread.take_while(|it| it.is_answered || is_settled(it)).collect();
-    // A request that has a card is only passed on the way to a later message.
-    while found.last().is_some_and(|last| last.has_card()) {
-        found.pop();
-    }
-    found
-}
-
-/// Marks messages as read, as far as [`readable`] allows.
-pub(super) async fn mark_read(
+/// Marks messages as read, if that is possible now. A failure must not look like one of the message
+/// that was just sent.
+pub(super) async fn after_sending(
     visit: &Visit<'_>,
-    form: &Form,
-    is_settled: impl Fn(&DirectMessageView) -> bool,
-) -> Result<(), ApiError> {
-    let messages = load(visit).await?;
-    let count = readable(&messages, is_settled).len();
-    let count = u32::try_from(count).unwrap_or(u32::MAX).min(limits::MAIL_MAX);
-    crate::inbox::read_next(visit, form, count).await
+    marking: impl Future<Output = Result<(), ApiError>>,
+) {
+    if visit.node().cluster.unavailable_reason().is_none()
+        && let Err(error) = marking.await
+    {
+        tracing::debug!(%error, "cannot mark the answered messages as read");
+    }
 }

@@ -1,8 +1,6 @@
 //! The list of rooms, meetings and direct messages, which stands beside every page of Chat. On a
 //! phone it is a page of its own.
 
-use std::collections::BTreeMap;
-
 use maud::{Markup, html};
 use nexus_contract::ApiError;
 use nexus_contract::chat::GLOBAL;
@@ -13,12 +11,12 @@ use nexus_domain::{Fault, Read, profiles};
 use nexus_node_core::errors::read_failed;
 use nexus_node_format::names::shown_name;
 use nexus_node_tools::messaging::conversations::list_for_people;
-use nexus_node_tools::people::DirectMessageView;
 use nexus_node_tools::people::rooms::{self, RoomSummary};
 use nexus_node_tools::people::threads::Thread;
+use nexus_node_tools::people::{self, Conversations};
 use serde_json::Value;
 
-use super::{direct, moderation, room_path, threads};
+use super::{conversations, moderation, note_marks, room_path, threads};
 use crate::address::link;
 use crate::strings::{chat as strings, layout};
 use crate::ui::{self, lucide};
@@ -47,8 +45,8 @@ pub(super) struct ChatList {
     decided: Vec<Meeting>,
     /// The agents and people that were online in the last day, without the person.
     pub(super) peers: Vec<Profile>,
-    /// The person's direct messages, oldest first.
-    pub(super) messages: Vec<DirectMessageView>,
+    /// The person's latest direct conversations, and those with unread messages.
+    direct: Conversations,
     /// The names of the profiles.
     profiles: Vec<String>,
     /// The newest threads between agents that the person may read.
@@ -59,20 +57,21 @@ impl ChatList {
     /// Loads the list.
     pub(super) async fn load(visit: &Visit<'_>) -> Result<Self, ApiError> {
         let context = &visit.node().context;
-        let (peers, messages) = tokio::try_join!(
+        let (peers, (direct, marks)) = tokio::try_join!(
             Box::pin(list_for_people(context, true)),
-            Box::pin(direct::load(visit))
+            people::conversations(context, visit.person, None, CONVERSATIONS_MAX)
         )?;
+        note_marks(visit, marks);
         let found: PeersOutput = serde_json::from_value(Value::Object(peers))
             .map_err(|error| ApiError::internal(error.to_string()))?;
         let peers = found.peers.into_iter().filter(|peer| peer.id != visit.person).collect();
         let profiles = visit.node().agents.profiles.names();
         let rooms = rooms::summaries(context, visit.person)?;
-        let threads = visit.web.threads.list(context, visit.person, THREADS_MAX)?;
+        let threads = people::threads::list(context, visit.person, None, THREADS_MAX)?.threads;
         let since = context.clock.wall_millis().saturating_sub(DECIDED_MILLIS);
         let decided = context.cluster.read_local(|view| decided_since(view, since));
         let decided = decided.map_err(read_failed)?;
-        Ok(Self { rooms, decided, peers, messages, profiles, threads })
+        Ok(Self { rooms, decided, peers, direct, profiles, threads })
     }
 
     /// Returns the machine of an agent.
@@ -162,11 +161,15 @@ impl ChatList {
                     @let path = link(&["chat", "with", id]);
                     (entry(&path, ui::avatar(id, name), shown_name(id, name), unread))
                 }
+                @if self.direct.earlier.is_some() {
+                    @let symbol = ui::icon(lucide::LuList);
+                    (entry(conversations::LIST_URL, symbol, strings::all_conversations(), 0))
+                }
                 @if !self.threads.is_empty() {
                     div.chat-list-head { h2 { (strings::threads::between_agents()) } }
                     @for thread in &self.threads {
                         @let symbol = ui::icon(lucide::LuMessagesSquare);
-                        (entry(&threads::url(thread, None), symbol, &threads::title(thread), 0))
+                        (entry(&threads::url(thread, &[]), symbol, &threads::title(thread), 0))
                     }
                     @let symbol = ui::icon(lucide::LuList);
                     (entry(threads::LIST_URL, symbol, strings::threads::all_threads(), 0))
@@ -178,23 +181,16 @@ impl ChatList {
     /// Returns the id, name and unread count of each direct conversation, newest first, and then
     /// the people with whom there is none.
     fn conversations(&self, visit: &Visit<'_>) -> Vec<(&str, &str, u64)> {
-        let mut unread: BTreeMap<&str, u64> = BTreeMap::new();
-        let mut others = Vec::new();
-        let messages = self.messages.iter().rev().filter(|message| direct::is_direct(message));
-        let written = messages.map(|it| (it.with.as_str(), it.name.as_str(), it.is_unread()));
-        let people = self.peers.iter().filter(|peer| peer.client == Program::Person);
-        let people = people.map(|peer| (peer.id.as_str(), peer.name.as_str(), false));
-        for (id, name, is_unread) in written.chain(people).filter(|it| it.0 != visit.person) {
-            if !unread.contains_key(id) {
-                others.push((id, name));
+        let written = self.direct.listed.iter();
+        let mut all: Vec<_> =
+            written.map(|it| (it.with.as_str(), it.name.as_str(), it.unread)).collect();
+        for peer in self.peers.iter().filter(|peer| peer.client == Program::Person) {
+            if all.len() < CONVERSATIONS_MAX && all.iter().all(|(id, ..)| *id != peer.id) {
+                all.push((&peer.id, &peer.name, 0));
             }
-            *unread.entry(id).or_default() += u64::from(is_unread);
         }
-        let listed = others.into_iter().enumerate().filter_map(|(index, (id, name))| {
-            let count = unread.get(id).copied().unwrap_or_default();
-            (index < CONVERSATIONS_MAX || count > 0).then_some((id, name, count))
-        });
-        listed.collect()
+        all.retain(|(id, ..)| *id != visit.person);
+        all
     }
 
     fn dialogs(&self, visit: &Visit<'_>) -> Markup {

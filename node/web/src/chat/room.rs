@@ -49,13 +49,8 @@ pub(super) async fn view(visit: &Visit<'_>, id: &str) -> Result<View, ApiError> 
         div #chat-log.chat-log role=[(window == Window::Latest).then_some("log")] {
             (messages(visit, &page, &numbers, false))
             @if has_newer {
-                div #chat-newer.actions.chat-newer {
-                    @let next = newest + 1;
-                    a.button href={ (path) "?message=" (next) "#message-" (next) } {
-                        (strings::newer())
-                    }
-                    a.button href=(path) { (ui::icon(lucide::LuArrowDown)) (strings::newest()) }
-                }
+                @let next = newest + 1;
+                (stream::newer_links(&format!("{path}?message={next}#message-{next}"), &path))
             } @else {
                 (ending(visit, &page, &numbers).await?)
                 (settings::held_notice(&gates))
@@ -387,8 +382,10 @@ async fn say(visit: &Visit<'_>, form: &Form, room: &str) -> Result<(), ApiError>
         draft: form.is_checked("draft").then_some(true),
     };
     visit.call::<SendMessage>(form.request_id("say"), &input).await?;
-    match form.optional("mention") {
-        Some(id) => direct::mark_read(visit, form, |message| message.id == id).await,
-        None => Ok(()),
+    if let Some(id) = form.optional("mention") {
+        let context = &visit.node().context;
+        direct::after_sending(visit, people::read_marks::mark_one(context, visit.person, &id))
+            .await;
     }
+    Ok(())
 }

@@ -4,6 +4,7 @@ use maud::{Markup, html};
 use nexus_domain::chat::CLUSTER;
 use nexus_node_format::time;
 
+use crate::strings::chat as strings;
 use crate::ui;
 
 /// The longest pause within a group of messages, in milliseconds.
@@ -57,13 +58,23 @@ fn continues(previous: &Post<'_>, post: &Post<'_>) -> bool {
         && times.is_some_and(|(before, now)| now.saturating_sub(before) <= GROUP_GAP_MILLIS)
 }
 
+/// Renders the links from a page of old messages to the next page, and to the newest.
+pub(super) fn newer_links(next: &str, newest: &str) -> Markup {
+    html! {
+        div #chat-newer.actions.chat-newer {
+            a.button href=(next) { (strings::newer()) }
+            a.button href=(newest) { (ui::icon(ui::lucide::LuArrowDown)) (strings::newest()) }
+        }
+    }
+}
+
 /// Renders the form that marks messages up to `upto` as read. `composer.js` sends it when the
 /// reader can see the page.
 pub(super) fn read_form(to: &str, upto: &str) -> Markup {
     html! {
         form #mark-read method="post" action=(to) data-mark-read {
             (ui::hidden("do", "seen")) (ui::hidden("upto", upto))
-            button { (ui::icon(ui::lucide::LuCheck)) (crate::strings::chat::mark_read()) }
+            button { (ui::icon(ui::lucide::LuCheck)) (strings::mark_read()) }
         }
     }
 }

@@ -70,7 +70,7 @@ pub(super) fn render(
         Content::Pending(Subject::Approval(request)) if item.kind == ItemKind::Approval => {
             approval_preview(request).unwrap_or_else(|| title(item, content))
         }
-        Content::Message(message, _) => {
+        Content::Message(message) => {
             let text = crate::chat::shown_text(visit, message).unwrap_or_default();
             markdown::plain(&text, PREVIEW_CHARS)
         }

@@ -2,44 +2,54 @@
 
 use maud::{Markup, html};
 use nexus_contract::ApiError;
-use nexus_contract::inbox::EarlierMessage;
-use nexus_contract::search::Kind;
-use nexus_node_format::names::shown_name;
-use nexus_node_tools::people::earlier;
-use nexus_vendors::sessions::text::one_line;
+use nexus_contract::search::{Hit, Kind, Results};
+use nexus_node_coding::MessageSearch;
+use nexus_node_format::names::message_id;
 
-use super::Search;
-use crate::address::link;
+use super::{Search, snippet};
+use crate::chat::message_path;
 use crate::strings::search as strings;
 use crate::ui::{self, lucide};
 use crate::visit::Visit;
 
-/// The number of characters that a row shows of a message.
-const SNIPPET_CHARS_MAX: usize = 240;
-
-/// Returns the messages that match, oldest first.
+/// Returns the messages that match, best first.
 pub(super) async fn find(
     visit: &Visit<'_>,
     search: Search<'_>,
-) -> Result<Vec<EarlierMessage>, ApiError> {
-    if search.kind.is_some_and(|kind| kind != Kind::Chat) {
-        return Ok(Vec::new());
+    is_quick: bool,
+) -> Result<Results, ApiError> {
+    let Search { words, kind, limit, with } = search;
+    if kind.is_some_and(|kind| kind != Kind::Chat) {
+        return Ok(Results::default());
     }
-    earlier::search(&visit.node().context, visit.person, search.words).await
+    let with = Vec::from_iter(with.map(str::to_owned));
+    let request = MessageSearch { person: visit.person, with: &with, words, limit, is_quick };
+    visit.node().agents.search.search_messages(request).await
 }
 
-pub(super) fn row(message: &EarlierMessage) -> Markup {
+pub(super) fn row(hit: &Hit) -> Markup {
     html! {
-        li.row.search-hit id=(format!("result-{}", message.id)) data-row {
-            (ui::icon(lucide::LuMessagesSquare))
-            a.row-title href=(link(&["chat", "with", &message.with])) {
-                (ui::text(shown_name(&message.with, &message.name)))
-            }
+        li.row.search-hit id={ "result-" (message_id(hit.place.unwrap_or_default())) } data-row {
+            (ui::icon(lucide::LuMessageSquare))
+            a.row-title href=(url(hit)) { (ui::text(&hit.title.text)) }
             span.row-meta {
                 span.search-kind { (strings::direct_message()) }
-                (ui::time(&message.at))
+                (ui::time(&hit.at))
             }
-            p.search-snippet { (ui::text(&one_line(&message.text, SNIPPET_CHARS_MAX))) }
+            p.search-snippet { (snippet(hit)) }
         }
     }
+}
+
+pub(super) fn palette_item(hit: &Hit) -> Markup {
+    html! {
+        a.palette-item.search-option role="option" href=(url(hit)) {
+            (ui::icon(lucide::LuMessageSquare)) span { (ui::text(&hit.title.text)) }
+            span.muted { (snippet(hit)) }
+        }
+    }
+}
+
+fn url(hit: &Hit) -> String {
+    message_path(&hit.id, hit.place.unwrap_or_default())
 }

@@ -173,7 +173,14 @@ catalogue! {
     no_such_peer(id) = "there is no agent or person {id}", "没有智能体或成员 {id}";
     open_agent = "Open agent", "查看智能体";
     offline_hint = "Offline. Your messages are delivered later.", "对方离线。你的消息将稍后送达。";
-    text_deleted = "The text was deleted a day after it was read.", "正文已在阅读一天后删除。";
+    text_deleted = "An earlier version of nexus has deleted this text.", "正文已被旧版 nexus 删除。";
+    all_conversations = "All conversations", "全部私信对话";
+    earlier_conversations = "Earlier conversations", "更早的对话";
+    search_conversation = "Search this conversation", "在此对话中搜索";
+    delete_conversation = "Delete conversation…", "删除对话…";
+    delete_question(name) = "Delete your direct messages with {name}? This cannot be undone. \
+        Another person keeps their copy.",
+        "删除你与 {name} 的私信？此操作无法撤销。对方若是成员，仍会保留自己的副本。";
     reply = "Reply", "回复";
     reply_to(name) = "Reply to {name}", "回复 {name}";
     replying_to(quote) = "Replying to “{quote}”", "正在回复“{quote}”";

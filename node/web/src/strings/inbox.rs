@@ -65,8 +65,9 @@ catalogue! {
     show_item = "Show", "显示";
     open_agent = "Open the transcript", "查看对话记录";
     mark_read = "Mark as read", "标为已读";
-    mark_read_with_earlier(count) = "Mark this and {count} earlier message as read",
-        "Mark this and {count} earlier messages as read", "将这条及之前的 {count} 条消息标为已读";
+    more_messages(count) = "{count} earlier unread message is not listed.",
+        "{count} earlier unread messages are not listed.", "另有 {count} 条更早的未读消息未列出。";
+    open_chat = "Open Chat", "打开聊天";
     mark_all_read = "Mark messages as read", "将消息全部标为已读";
     more_tasks = "There are too many open tasks for the Inbox, so more of them may need you.",
         "未完成的任务过多，收件箱无法全部列出，可能还有其他任务需要你处理。";

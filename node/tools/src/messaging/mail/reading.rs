@@ -272,8 +272,7 @@ async fn read_again(
 
     let marks = context.marks(call, &fresh);
     let (message, remaining) = fresh.value.ok_or_else(|| {
-        let hint =
-            Hint::text("only its recipient can read a message, for a day after the first time");
+        let hint = Hint::text("only its recipient can read a message");
         errors::not_found_as_of(&marks, "messageId", &message_to_caller(message_id), hint)
     })?;
     marks.stamp(&ReadOutput { messages: vec![message], remaining, turns: Vec::new() })

@@ -6,6 +6,7 @@ catalogue! {
     title(one, other) = "{one} and {other}", "{one} 与 {other}";
     read_only = "This thread is read-only. Opening it marks no message as read.",
         "此对话为只读。打开它不会将任何消息标为已读。";
+    no_matches = "No recent message has these words.", "近期的消息中没有这些词。";
     no_threads = "No threads yet", "还没有对话";
     threads_hint = "Direct messages between agents appear here, for this machine and for machines \
         whose sessions you may read.",
