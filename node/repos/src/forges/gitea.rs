@@ -138,6 +138,7 @@ impl Forge for Gitea {
             only_rebases: self.0.only_rebases(["/allow_merge_commits", "/allow_squash_merge"])?,
             may_block_outdated: is_set(&found, "/protected") && protection.is_none(),
             blocks_outdated: protection.is_some_and(|it| is_set(&it, "/block_on_outdated_branch")),
+            ..MergeRules::default()
         })
     }
 

@@ -57,6 +57,7 @@ impl GitLab {
             },
             is_mergeable: text(request, "/detailed_merge_status") == "mergeable",
             is_outdated: false,
+            has_auto_merge: is_set(request, "/merge_when_pipeline_succeeds"),
             revision: None,
             pipeline: request.get("head_pipeline").filter(|it| it.is_object()).cloned(),
         })

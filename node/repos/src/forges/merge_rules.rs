@@ -1,6 +1,6 @@
 //! The conditions that a forge sets for a merge into a branch.
 
-use super::CheckRun;
+use super::{CheckRun, CheckState};
 
 /// The characters of Gitea's patterns, other than `*`, that are not evaluated.
 const UNKNOWN_SYNTAX: [char; 4] = ['?', '[', '{', '\\'];
@@ -12,6 +12,10 @@ pub(crate) struct MergeRules {
     pub(super) required: Vec<String>,
     /// True if a `*` in those names stands for any text.
     pub(super) has_patterns: bool,
+    /// On GitHub: true if whole workflows must pass too. The rule does not name their jobs.
+    pub(crate) requires_workflows: bool,
+    /// True if an approval no longer counts after a push.
+    pub(crate) push_needs_approval: bool,
     /// True if neither a merge commit nor squashing is allowed.
     pub(crate) only_rebases: bool,
     /// On Gitea: true if a pull request has to contain the head of the branch.
@@ -26,6 +30,20 @@ impl MergeRules {
     pub(crate) fn counts(&self, check: &str) -> bool {
         let may_match = |name: &String| self.matches(name, check) != Some(false);
         self.required.is_empty() || self.required.iter().any(may_match)
+    }
+
+    /// Returns whether a required check has failed, or has not run to its end. The cause may then
+    /// be an optional one: many projects require only a job that needs all others.
+    pub(crate) fn has_unmet(&self, checks: &[CheckRun]) -> bool {
+        checks.iter().filter(|check| self.counts(&check.name)).any(|check| {
+            check.is_skipped || matches!(check.state, CheckState::Failed | CheckState::Cancelled)
+        })
+    }
+
+    /// Returns whether all required checks have been reported, and have passed.
+    pub(crate) fn have_passed(&self, checks: &[CheckRun]) -> bool {
+        let mut required = checks.iter().filter(|check| self.counts(&check.name));
+        required.all(|check| check.state == CheckState::Passed) && self.missing(checks).is_empty()
     }
 
     /// Returns the required checks that are not among these.

@@ -43,8 +43,11 @@ pub(crate) struct Pull {
     pub(crate) obstacle: Option<Obstacle>,
     /// True if the forge says that it would merge it now. Gitea never says so.
     pub(crate) is_mergeable: bool,
-    /// On Gitea, which names no obstacle for that: true if it lacks the head of its base.
+    /// True if it lacks the head of its base, which no obstacle may name. GitHub says so only if a
+    /// rule requires an update.
     pub(crate) is_outdated: bool,
+    /// On GitLab: true if a person has ordered its merge. A push cancels that order.
+    pub(crate) has_auto_merge: bool,
     /// A text that changes with its checks and comments, if the forge can tell that.
     pub(crate) revision: Option<String>,
     /// On GitLab: the latest pipeline.
@@ -99,6 +102,8 @@ pub(crate) struct CheckRun {
     pub(crate) key: String,
     pub(crate) name: String,
     pub(crate) state: CheckState,
+    /// True if it has not run, which counts as a pass.
+    pub(crate) is_skipped: bool,
     /// Its summary, annotations and link.
     pub(crate) details: Vec<String>,
     /// The place of its log, as [`super::Forge::log`] needs it.

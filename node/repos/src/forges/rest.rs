@@ -128,6 +128,7 @@ impl Rest {
                 "pending" => CheckState::Pending,
                 _ => CheckState::Passed,
             },
+            is_skipped: text(&status, state_at) == "skipped",
             details: texts(&status, &["/description", "/target_url"]),
             log: None,
         };

@@ -6,8 +6,8 @@ use nexus_agents::repos::PullRequestRules;
 
 use super::answers::marker_in;
 use crate::forges::{
-    Author, CheckRun, CheckState, Comment, Connection, Discussion, ForgeResult, Obstacle, Pull,
-    Thread,
+    Author, CheckRun, CheckState, Comment, Connection, Discussion, ForgeResult, MergeRules,
+    Obstacle, Pull, Thread,
 };
 
 /// The number of authors whose access is looked up. Further ones count as unconfirmed.
@@ -45,7 +45,7 @@ pub(super) enum Standing {
 /// The checks and comments of a pull request.
 #[derive(Clone, Debug, Default)]
 pub(super) struct Activity {
-    /// The checks that count. The optional ones are left out.
+    /// The checks that count. An optional one is left out, unless its failure may block the merge.
     pub(super) checks: Vec<CheckRun>,
     /// The required checks that have not been reported.
     pub(super) missing: Vec<String>,
@@ -55,6 +55,8 @@ pub(super) struct Activity {
     pub(super) only_rebases: bool,
     /// True if a rule requires it to be up to date, on a forge that names no such obstacle.
     pub(super) blocks_outdated: bool,
+    /// True if an approval no longer counts after a push.
+    pub(super) push_needs_approval: bool,
     pub(super) discussion: Discussion,
     /// The write access of people, by their names.
     pub(super) can_write: BTreeMap<String, Option<bool>>,
@@ -71,7 +73,11 @@ impl Activity {
         let rules = connection.forge.rules(&pull.base)?;
         let is_running = checks.iter().any(|check| check.state == CheckState::Pending);
         let missing = if pull.is_mergeable { Vec::new() } else { rules.missing(&checks) };
-        checks.retain(|check| rules.counts(&check.name));
+        let is_failed = |check: &CheckRun| check.state == CheckState::Failed;
+        let all_failures_count = checks.iter().any(|it| is_failed(it) && !rules.counts(&it.name))
+            && may_optional_failure_matter(connection, pull, &rules, &checks)?;
+        checks
+            .retain(|check| rules.counts(&check.name) || (all_failures_count && is_failed(check)));
         if pull.is_mergeable {
             checks.retain(|check| check.state != CheckState::NeedsAction);
         }
@@ -81,6 +87,7 @@ impl Activity {
             is_running,
             only_rebases: rules.only_rebases,
             blocks_outdated: rules.blocks_outdated,
+            push_needs_approval: rules.push_needs_approval,
             trusted_bots: trusted_bots.to_vec(),
             ..Self::read_comments(connection, pull)?
         })
@@ -112,6 +119,16 @@ impl Activity {
         let is_behind = has_rule && pull.is_outdated && is_reviewed;
         let obstacle = pull.obstacle.clone().or(is_behind.then_some(Obstacle::Behind));
         Pull { obstacle, ..pull.clone() }
+    }
+
+    /// Returns whether the forge requires an update now. One that would undo an approval comes
+    /// before the review.
+    pub(super) fn requires_update(&self, pull: &Pull) -> bool {
+        let is_before_review = self.push_needs_approval
+            && pull.is_outdated
+            && pull.obstacle == Some(Obstacle::NeedsReview)
+            && self.discussion.objectors.is_empty();
+        is_before_review || pull.obstacle == Some(Obstacle::Behind)
     }
 
     pub(super) fn standing_of(&self, author: &Author) -> Standing {
@@ -202,6 +219,27 @@ impl Activity {
             rest.map(move |comment| (thread, comment))
         })
     }
+}
+
+/// Returns whether the failure of a check that no rule names may keep a pull request from merging,
+/// or may have kept a required check from running.
+fn may_optional_failure_matter(
+    connection: &Connection,
+    pull: &Pull,
+    rules: &MergeRules,
+    checks: &[CheckRun],
+) -> ForgeResult<bool> {
+    if rules.has_unmet(checks) {
+        return Ok(true);
+    }
+    let is_blocked = |pull: &Pull| {
+        pull.obstacle == Some(Obstacle::Blocked) || (rules.requires_workflows && !pull.is_mergeable)
+    };
+    if !is_blocked(pull) || !rules.have_passed(checks) {
+        return Ok(false);
+    }
+    // The last required check may have passed since the pull request was read.
+    Ok(connection.forge.pull(pull.number)?.as_ref().is_some_and(is_blocked))
 }
 
 fn is_praise(text: &str) -> bool {

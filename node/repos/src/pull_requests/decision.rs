@@ -125,7 +125,7 @@ fn is_update_due(state: &State<'_>, has_new_failure: bool) -> bool {
         // If the target moves faster than CI, the agent would otherwise never get the failure.
         return !(has_new_failure && updates.has_pushed(pull));
     }
-    pull.obstacle == Some(Obstacle::Behind) && !state.is_other_next
+    state.activity.requires_update(pull) && !state.is_other_next
 }
 
 fn has_check(state: &State<'_>, wanted: CheckState) -> bool {
@@ -189,6 +189,11 @@ fn problem(state: &State<'_>) -> Option<(Problem, u32)> {
         soon(text.to_owned())
     } else if let Some(text) = check_problem(state) {
         soon(text)
+    } else if state.updates.has_cancelled_auto_merge {
+        soon(
+            "nexus has updated its branch, which cancelled auto-merge: set it again on the forge"
+                .into(),
+        )
     } else if !unconfirmed.is_empty() {
         Some((unconfirmed_authors(&unconfirmed), 1))
     } else if state.was_idle

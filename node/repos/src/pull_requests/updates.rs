@@ -19,7 +19,7 @@ use super::branch_update::Outcome;
 use super::decision::LATER;
 use super::{PullRequests, pull_of};
 use crate::error::{RepoError, blocking};
-use crate::forges::{CheckRun, CheckState, Obstacle, Pull};
+use crate::forges::{CheckRun, CheckState, Pull};
 
 /// The number of errors in a row after which an update counts as failed.
 const ERRORS_MAX: u32 = 3;
@@ -30,12 +30,16 @@ pub(super) struct Updates {
     /// The number of those that were pushed.
     pub(super) count: u32,
     is_running: bool,
+    /// True if a person had ordered the merge before one of them.
+    had_auto_merge: bool,
     /// The tips before and after the last push.
     pub(super) pushed: Option<[String; 2]>,
     /// The number of polls since then that have still shown the earlier tip.
     lagging_polls: u32,
     /// The checks that were failing before it, although the agent had got them.
     pub(super) declined: BTreeSet<String>,
+    /// True if a push has cancelled a person's order to merge, and nobody has repeated that order.
+    pub(super) has_cancelled_auto_merge: bool,
     /// The last one, if it has pushed nothing.
     failed: Option<Failed>,
     errors: u32,
@@ -57,7 +61,12 @@ impl Updates {
     fn is_under_way(&mut self, pull: &Pull) -> bool {
         let lags = self.pushed.as_ref().is_some_and(|[before, _]| *before == pull.head);
         self.lagging_polls = self.lagging_polls.saturating_add(lags.into());
-        self.is_running || (lags && self.lagging_polls <= LATER)
+        let is_under_way = self.is_running || (lags && self.lagging_polls <= LATER);
+        if !is_under_way {
+            // The forge cancels the order a moment after it shows the push, so each poll decides.
+            self.has_cancelled_auto_merge = self.had_auto_merge && !pull.has_auto_merge;
+        }
+        is_under_way
     }
 
     /// Returns whether a pull request's last commit is an update.
@@ -96,6 +105,7 @@ impl Updates {
                 self.pushed = Some([tip, commit.0]);
                 self.lagging_polls = 0;
                 self.declined = request.declined;
+                self.had_auto_merge |= request.has_auto_merge;
                 self.failed = None;
             }
             Ok(Outcome::Outdated) => {}
@@ -125,6 +135,7 @@ pub(super) struct Request {
     pub(super) is_rebase: bool,
     /// True to rebase the branch only if the forge could not.
     pub(super) is_trial: bool,
+    has_auto_merge: bool,
     declined: BTreeSet<String>,
 }
 
@@ -142,7 +153,15 @@ impl Request {
 
     pub(super) fn trial(task: TaskId, pull: &Pull) -> Self {
         let tip = pull.head.clone();
-        Self { task, tip, is_rebase: true, is_trial: true, declined: BTreeSet::new() }
+        let has_auto_merge = pull.has_auto_merge;
+        Self {
+            task,
+            tip,
+            is_rebase: true,
+            is_trial: true,
+            has_auto_merge,
+            declined: BTreeSet::new(),
+        }
     }
 }
 
@@ -215,7 +234,7 @@ impl PullRequests {
     ) -> Result<bool, RepoError> {
         let Some(known) = pull_of(task) else { return Ok(false) };
         let is_red = activity.checks.iter().any(|it| it.state == CheckState::Failed);
-        let is_behind = pull.obstacle == Some(Obstacle::Behind);
+        let is_behind = activity.requires_update(pull);
         if !is_behind && !is_red {
             return Ok(false);
         }
@@ -260,5 +279,24 @@ mod tests {
 
         assert!((0..LATER).all(|_| updates.is_under_way(&pull)));
         assert!(!updates.is_under_way(&pull));
+    }
+
+    #[test]
+    fn auto_merge_counts_as_cancelled_from_an_update_until_it_is_set_again() {
+        let pull = |head: &str, has_auto_merge| Pull {
+            head: head.into(),
+            has_auto_merge,
+            ..Pull::default()
+        };
+        for was_set in [false, true] {
+            let mut updates = Updates::default();
+            let request = Request::trial(TaskId(1), &pull("before", was_set));
+            updates.record(request, "head".into(), Ok(Outcome::Pushed("after".into())));
+
+            assert!(!updates.is_under_way(&pull("after", false)));
+            assert_eq!(updates.has_cancelled_auto_merge, was_set);
+            assert!(!updates.is_under_way(&pull("after", true)));
+            assert!(!updates.has_cancelled_auto_merge);
+        }
     }
 }

@@ -32,6 +32,47 @@ async fn optional_checks_block_nothing_on_github() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
+async fn agent_gets_the_failure_behind_a_required_summary_job() {
+    let team = polling_team().await;
+    let Some(server) = open(&team, ADD_LINE).await else { return };
+    server.control(json!({"protection": {"required": ["ci-ok"]}})).await;
+    for (turn, summary) in [(2, "failure"), (3, "skipped")] {
+        let log = format!("FAILED before {summary}\n");
+        server.run_job(1, json!({"name": "test", "conclusion": "failure", "log": log})).await;
+        server.run_job(1, json!({"name": "ci-ok", "conclusion": summary})).await;
+        let prompt = team.agent.wait_for_turn("1", turn).await.prompt;
+        assert_has(&prompt, "CI failed: test");
+        assert_has(&prompt, &format!("> FAILED before {summary}"));
+        team.land("1").await;
+    }
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn agent_gets_the_failure_of_an_unnamed_check_that_blocks_the_merge() {
+    let team = polling_team().await;
+    let Some(server) = open(&team, ADD_LINE).await else { return };
+    server.control(json!({"protection": {"required": ["test"]}})).await;
+    server.run_job(1, json!({"name": "test", "conclusion": "success"})).await;
+    server.control(json!({"pull": {"number": 1, "mergeStateStatus": "BLOCKED"}})).await;
+    server.run_job(1, json!({"name": "policy", "conclusion": "failure"})).await;
+    assert_has(&team.agent.wait_for_turn("1", 2).await.prompt, "CI failed: policy");
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn fine_grained_token_sees_that_a_required_job_has_passed() {
+    let team = polling_team().await;
+    let Some(server) = open(&team, ADD_LINE).await else { return };
+    let blocked = json!({"number": 1, "mergeStateStatus": "BLOCKED"});
+    let required = json!({"required": ["test"]});
+    server.control(json!({"canReadChecks": false, "protection": required, "pull": blocked})).await;
+    assert_eq!(wait_for_step(&team, "checking").await["awaited"], json!(["test"]));
+
+    server.run_job(1, json!({"name": "test", "workflow": "ci", "conclusion": "success"})).await;
+    wait_for_step(&team, "blocked").await;
+    wait_for_alerts(&team, &["a rule of the forge blocks its merge"]).await;
+}
+
+#[tokio::test(flavor = "multi_thread")]
 async fn ruleset_names_the_required_checks_and_the_merge_method() {
     let team = polling_team().await;
     let Some(server) = open(&team, ADD_CART).await else { return };

@@ -73,8 +73,8 @@ impl GitHub {
         Ok(BTreeMap::from_iter(keyed).into_values().collect())
     }
 
-    /// Returns the jobs of the latest run of each workflow. A run stands for its jobs, unless it
-    /// has failed in one of them.
+    /// Returns the jobs of the latest run of each workflow, because a required check has a job's
+    /// name. A run is added if no job shows its state, as when it has failed to start.
     fn jobs(&self, commit: &str) -> ForgeResult<Vec<Value>> {
         let query = format!("actions/runs?head_sha={}", encoded(commit));
         let mut runs = self.0.list(&query, "/workflow_runs")?;
@@ -83,12 +83,11 @@ impl GitHub {
         for run in
             BTreeMap::from_iter(runs.into_iter().map(|it| (workflow_key(&it), it))).into_values()
         {
-            let mut jobs = Vec::new();
-            if state_of(&run) == CheckState::Failed {
-                jobs = self.0.list(&format!("actions/runs/{}/jobs", id(&run)), "/jobs")?;
-                jobs.retain(|job| state_of(job) == CheckState::Failed);
+            let jobs = self.0.list(&format!("actions/runs/{}/jobs", id(&run)), "/jobs")?;
+            if jobs.iter().all(|job| state_of(job) != state_of(&run)) {
+                found.push(run);
             }
-            found.extend(if jobs.is_empty() { vec![run] } else { jobs });
+            found.extend(jobs);
         }
         Ok(found)
     }
@@ -115,6 +114,7 @@ fn convert(run: &Value) -> CheckRun {
         key: format!("run-{}", id(run)),
         name: text(run, "/name").to_owned(),
         state: state_of(run),
+        is_skipped: text(run, "/conclusion") == "skipped",
         details: texts(run, &["/output/title", "/output/summary", "/output/text", "/html_url"]),
         log: is_job.then(|| id(run).to_string()),
     }

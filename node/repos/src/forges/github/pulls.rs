@@ -117,7 +117,8 @@ fn convert(response: &Value, wanted: u64, runs: Option<&[Value]>) -> Option<Pull
         },
         obstacle: obstacle(pull),
         is_mergeable: matches!(text(pull, "/mergeStateStatus"), "CLEAN" | "HAS_HOOKS" | "UNSTABLE"),
-        is_outdated: false,
+        is_outdated: text(pull, "/mergeStateStatus") == "BEHIND",
+        has_auto_merge: false,
         revision: (!is_partial).then_some(revision),
         pipeline: None,
     })

@@ -3,7 +3,7 @@
 use serde_json::Value;
 
 use super::GitHub;
-use crate::forges::api::{encoded, items, text};
+use crate::forges::api::{encoded, is_set, items, text};
 use crate::forges::{ForgeResult, MergeRules};
 
 impl GitHub {
@@ -27,6 +27,17 @@ impl GitHub {
         let only_rebases =
             rules.iter().any(|rule| items(rule, "/parameters/allowed_merge_methods") == ["rebase"])
                 || self.0.only_rebases(["/allow_merge_commit", "/allow_squash_merge"])?;
-        Ok(MergeRules { required, only_rebases, ..MergeRules::default() })
+        let requires_workflows = rules.iter().any(|rule| text(rule, "/type") == "workflows");
+        let push_needs_approval = rules.iter().any(|rule| {
+            is_set(rule, "/parameters/dismiss_stale_reviews_on_push")
+                || is_set(rule, "/parameters/require_last_push_approval")
+        });
+        Ok(MergeRules {
+            required,
+            requires_workflows,
+            only_rebases,
+            push_needs_approval,
+            ..MergeRules::default()
+        })
     }
 }

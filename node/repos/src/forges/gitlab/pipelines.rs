@@ -34,6 +34,7 @@ impl GitLab {
                 "success" | "skipped" => CheckState::Passed,
                 _ => CheckState::Pending,
             },
+            is_skipped: false,
             details: texts(pipeline, &["/yaml_errors", "/web_url"]),
             log: None,
         };
@@ -52,6 +53,7 @@ impl GitLab {
                     key: whole.key.clone(),
                     name: text(&job, "/name").to_owned(),
                     state: if is_runner { CheckState::RunnerFailed } else { CheckState::Failed },
+                    is_skipped: false,
                     details: texts(&job, &["/failure_reason", "/web_url"]),
                     log: Some(format!("{project}/jobs/{}/trace", id(&job))),
                 });

@@ -185,6 +185,30 @@ fn outdated_branch_is_updated_only_if_it_is_red_or_the_forge_requires_that() {
 }
 
 #[test]
+fn update_comes_before_the_review_only_if_it_would_undo_an_approval() {
+    let unreviewed = || {
+        Case::new().with(|it| {
+            it.can_update = true;
+            it.pull.is_outdated = true;
+            it.pull.obstacle = Some(Obstacle::NeedsReview);
+        })
+    };
+    let strict = || unreviewed().with(|it| it.activity.push_needs_approval = true);
+
+    unreviewed().gives("AwaitsReview []");
+    strict().gives("update");
+    strict().with(|it| it.pull.is_outdated = false).gives("AwaitsReview []");
+    strict().with(|it| it.updates.count = UPDATES_MAX).gives("AwaitsReview []");
+}
+
+#[test]
+fn auto_merge_that_an_update_has_cancelled_needs_a_person() {
+    Case::new()
+        .with(|it| it.updates.has_cancelled_auto_merge = true)
+        .gives("AwaitsMerge []: nexus has updated its branch, which cancelled auto-merge");
+}
+
+#[test]
 fn failure_after_an_update_reaches_the_agent_once_however_often_the_target_moves() {
     let updated = || {
         Case::new().check(CheckState::Failed).with(|it| {
