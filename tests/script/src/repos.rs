@@ -217,6 +217,7 @@ fn remarks(args: &mut ArgumentConsumer<'_>) -> Option<tasks::Remarks> {
         outcome: outcome.unwrap_or_default(),
         shortfall,
         has_replies: args.take_key("replies").map(|_| true),
+        is_idle: args.take_key("idle").map(|_| true),
         ..tasks::Remarks::default()
     })
 }

@@ -135,6 +135,17 @@ impl Ending {
         }
     }
 
+    /// Returns whether an agent says that nobody needs to read its answer. The words must stand
+    /// alone: after "Nothing to report for npm", a finding may follow.
+    pub(crate) fn is_idle(&self) -> bool {
+        let words = self.words.trim_start_matches(|letter: char| !letter.is_alphanumeric());
+        let opening = words.split(['.', ':', '。', '：', '\n']).next().unwrap_or_default();
+        let opening = opening.trim_end_matches(is_markup).to_lowercase();
+        self.claim == Some(Claim::Done)
+            && ["nothing to report", "nothing to do"].contains(&opening.as_str())
+            && !self.ends_with_question()
+    }
+
     pub(crate) fn ends_with_question(&self) -> bool {
         self.words.trim_end_matches(is_markup).ends_with(['?', '？'])
     }
@@ -238,6 +249,19 @@ fn unquoted(text: &str) -> &str {
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn answer_is_idle_only_if_it_begins_with_that_statement_alone() {
+        for (text, expected) in [
+            ("**Nothing to report.** I checked 12 packages.\nOutcome: done", true),
+            ("Nothing to do: all are current.\nOutcome: done", true),
+            ("Nothing to report for npm. CRITICAL: pip has a hole.\nOutcome: done", false),
+            ("CRITICAL: pip has a hole. Nothing to report for npm.\nOutcome: done", false),
+            ("Nothing to report.\nOutcome: partial", false),
+        ] {
+            assert_eq!(Ending::of_text(text).is_idle(), expected, "{text}");
+        }
+    }
 
     #[test]
     fn outcome_is_read_in_any_markup_and_line_ending() {

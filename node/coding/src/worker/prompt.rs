@@ -30,6 +30,11 @@ pub(crate) const OUTCOMES: &str = "Nobody is watching, so decide what you can by
     - gave up: the task cannot be done, and you say why.\n\
     Give it in your structured result. If you are asked for none, end your last message with a \
     line such as \"Outcome: done\".";
+/// The paragraph for a task that a schedule has created.
+pub(crate) const SCHEDULED: &str = "This task runs on a schedule. If you change no file, nexus \
+    sends your answer to its author, so put the most important finding first. If nothing needs \
+    their attention, begin your answer with the English sentence \"Nothing to report.\", and say \
+    what you checked.";
 /// The paragraph for an agent whose commands run in the sandbox.
 pub(crate) const SANDBOX: &str = "Your commands run in a sandbox, and need no approval. They can \
     write this folder, /tmp and a private home, open local ports, and reach package registries. \

@@ -165,6 +165,8 @@ impl RepositoryTasks {
             commands = steps.run(attempt, || self.commands(attempt, repo)).await?;
             paragraphs = instructions(commands.check.as_deref());
         }
+        paragraphs
+            .extend(attempt.assignment.task.scheduled_by.map(|_| prompt::SCHEDULED.to_owned()));
         let is_sandboxed = self.isolation(attempt, repo)? == Isolation::Sandbox
             && self.agents.kind(attempt).is_some_and(nexus_vendors::takes_sandbox);
         paragraphs.extend(is_sandboxed.then(|| prompt::SANDBOX.to_owned()));

@@ -228,7 +228,7 @@ async fn follow_up_that_a_restart_cuts_off_is_resumed_beside_an_open_shell() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn scheduled_runs_with_nothing_to_do_need_no_review() {
+async fn scheduled_runs_need_no_review_and_only_a_finding_reaches_the_inbox() {
     let team = Team::with_project(&[], &[]).await;
     let desk = &team.machines[0];
     let script = r"answer='Nothing to do: all 12 packages are current.\nOutcome: done'";
@@ -240,6 +240,15 @@ async fn scheduled_runs_with_nothing_to_do_need_no_review() {
         let done = team.wait_for_stage(run, "done").await;
         assert_has(&done.0.to_string(), "Nobody has reviewed its answer");
     }
+    assert_has(&team.agent.turns("2")[0].prompt, "Nothing to report.");
+
+    let finding = "answer='CRITICAL: the admin page needs no login.'";
+    let schedule = team.add_task("Audit", finding, plain).await;
+    desk.nexus(&["task", "start", &schedule]).await;
+    team.wait_for_stage("6", "done").await;
+    let inbox = desk.nexus(&["inbox"]).await;
+    assert_has(&inbox, "Task 6 (Audit) reports: CRITICAL: the admin page needs no login.");
+    assert_eq!(inbox.matches(" reports: ").count(), 1, "{inbox}");
 }
 
 #[tokio::test(flavor = "multi_thread")]

@@ -399,7 +399,9 @@ impl RepositoryTasks {
         let is_posted = self.code(attempt)?.has_open_pull_request();
         let has_replies = (is_posted && replies > 0).then_some(true);
         warnings.extend(has_replies.map(|_| warnings::POSTED_ANSWER.to_owned()));
-        Ok(Remarks { outcome: judged.outcome, warnings, refused_hosts, shortfall, has_replies })
+        let is_idle = judged.ending.is_idle().then_some(true);
+        let outcome = judged.outcome;
+        Ok(Remarks { outcome, warnings, refused_hosts, shortfall, has_replies, is_idle })
     }
 
     pub(super) async fn used(&self, attempt: &Attempt) -> Option<Used> {

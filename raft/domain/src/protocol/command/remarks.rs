@@ -54,4 +54,7 @@ pub struct Remarks {
     /// True if the answer has replies for a pull request.
     #[n(4)]
     pub has_replies: Option<bool>,
+    /// True if the agent says that it has nothing to report.
+    #[n(5)]
+    pub is_idle: Option<bool>,
 }

@@ -35,6 +35,7 @@ pub(crate) enum TaskNews<'a> {
     Unassigned { why: &'a str },
     Submitted { by: &'a str, comment: &'a str, evidence: &'a Evidence, check: Option<&'a Check> },
     Approved,
+    Reported { answer: &'a str },
     Escalated { why: &'a str },
     DueDateRequested { at: u64 },
     DueDateNear { at: u64 },
@@ -83,6 +84,7 @@ impl TaskNotification<'_> {
                 format!("{task} has a comment by {}", comment_line(by, comment))
             }
             TaskNews::Approved => format!("{task} was approved."),
+            TaskNews::Reported { answer } => format!("{task} reports: {answer}"),
             TaskNews::Escalated { why } => format!("{task} needs a person: {why}"),
             TaskNews::DueDateRequested { at } => {
                 format!("{task}: please commit to the due date {}.", calendar::text(at))
@@ -159,6 +161,7 @@ impl TaskNotification<'_> {
             TaskNews::Unassigned { .. }
             | TaskNews::Edited { .. }
             | TaskNews::Commented { .. }
+            | TaskNews::Reported { .. }
             | TaskNews::Escalated { .. }
             | TaskNews::DueDateNear { .. }
             | TaskNews::DueDateMissed { .. } => return None,

@@ -19,7 +19,7 @@ use crate::work::tasks::review::first_review;
 use crate::work::tasks::updates::task_update::{TaskUpdate, code_of};
 use crate::work::tasks::updates::{lifecycle, notifications, review_requests};
 use crate::work::tasks::validation::evidence;
-use crate::work::wording::{self, ChangeText, Reason};
+use crate::work::wording::{self, ChangeText, Reason, TaskNews};
 
 /// Submits a task for review. The first two submissions without evidence leave it in progress; the
 /// third goes to a person.
@@ -78,9 +78,14 @@ pub(crate) fn submit(
         let why = Reason::NoEvidenceThreeTimes.render();
         return Ok(open_review_to_people(context, update, &why)?);
     }
-    if is_idle_run(context, update)? {
+    if is_scheduled_answer(context, update)? {
         update.by = chat::CLUSTER.into();
         update.add_step(context, StepKind::Finished, "", None)?;
+        let remarks = update.workflow.code.as_ref().and_then(|code| code.remarks.as_ref());
+        if remarks.is_none_or(|remarks| remarks.is_idle != Some(true)) {
+            let news = TaskNews::Reported { answer: &evidence.output };
+            notifications::send(context, update, &update.task.created_by, news)?;
+        }
         return Ok(lifecycle::finish(context, update, wording::plans::nothing_to_do())?);
     }
     if update.workflow.outcome() == Outcome::Result
@@ -93,9 +98,9 @@ pub(crate) fn submit(
     Ok(review_requests::ask_approver(context, update, text, evidence, check)?)
 }
 
-/// Returns whether the agent of a schedule's task has found nothing to do, and no person has had a
-/// say in that task. Such a person would wait for the answer.
-fn is_idle_run(context: &Context<'_>, update: &TaskUpdate) -> Result<bool, Fault> {
+/// Returns whether the agent of a schedule's task has only answered, and no person has had a say in
+/// that task. Such a person would want to review the answer.
+fn is_scheduled_answer(context: &Context<'_>, update: &TaskUpdate) -> Result<bool, Fault> {
     let TaskUpdate { task, workflow: work, .. } = update;
     let Some(code) = &work.code else { return Ok(false) };
     // With a refused host, the agent may have been unable to look.

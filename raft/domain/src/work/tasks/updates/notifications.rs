@@ -58,9 +58,9 @@ pub(crate) fn send(
         TaskNews::Submitted { .. } => (Subject::Review(task.id), true),
         TaskNews::Escalated { .. } => (Subject::Review(task.id), false),
         TaskNews::DueDateRequested { .. } => (Subject::Promise(task.id), true),
-        TaskNews::DueDateNear { .. } | TaskNews::DueDateMissed { .. } => {
-            (Subject::Task(task.id), true)
-        }
+        TaskNews::DueDateNear { .. }
+        | TaskNews::DueDateMissed { .. }
+        | TaskNews::Reported { .. } => (Subject::Task(task.id), true),
         TaskNews::Edited { .. } | TaskNews::Commented { .. } => {
             (Subject::Task(task.id), work.stage == Stage::InProgress)
         }
