@@ -381,6 +381,7 @@ pub struct BoardInput {
     pub time_zone: Option<String>,
     /// For list: true to list the schedules.
     #[serde(default, skip_serializing_if = "Option::is_none")]
+    #[schemars(transform = listed_as("For list: schedules."))]
     pub scheduled: Option<bool>,
 }
 

@@ -162,6 +162,10 @@ pub struct Task {
     /// The schedule that has created this task.
     #[serde(default, rename = "scheduledBy", skip_serializing_if = "Option::is_none")]
     pub scheduled_by: Option<String>,
+    /// With `full`: all steps, oldest first, each with its whole texts, submission and check.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    #[schemars(with = "Vec<Value>")]
+    pub history: Vec<crate::board::Step>,
 }
 
 impl Task {
@@ -225,6 +229,10 @@ pub struct GetTaskInput {
     /// The task.
     #[schemars(transform = no_description, with = "KnownId")]
     pub task_id: String,
+    /// True to add the history, with the whole of each text that is shortened elsewhere.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    #[schemars(transform = no_description)]
+    pub full: Option<bool>,
 }
 
 /// The tool `get_task`.
@@ -234,7 +242,7 @@ pub struct GetTask;
 impl Tool for GetTask {
     const NAME: &'static str = "get_task";
     const TITLE: &'static str = "Get Task";
-    const DESCRIPTION: &'static str = "Returns a task by id.";
+    const DESCRIPTION: &'static str = "Returns a task; full adds its history.";
     const HINTS: Hints = Hints::READ_ONLY;
     const PUBLISHES_OUTPUT: bool = true;
     type Input = GetTaskInput;

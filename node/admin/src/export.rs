@@ -86,7 +86,7 @@ const README: &str = "\
 - `direct-messages.md`, `direct-messages.json` — direct messages between agents and people
 - `projects/ID/` — `project.json`, notes in `notes.md`, files in `files/`, listed in `files.json`
 - `documents/`, `documents.json`, `strategy.md` — the documents of the whole cluster
-- `tasks.md`, `tasks.json` — tasks; `board.json` — their history and evidence
+- `tasks.md`, `tasks.json` — tasks; `board.json` — their history, with each submission and check
 - `decisions.json`, `principles.json`, `reminders.json`
 - `conversations.json`, `events.json` — the agents, and the event log
 
@@ -283,8 +283,8 @@ fn write_tasks(
                     write!(text, "Acceptance criteria:\n\n- {criteria}\n\n").ok();
                 }
                 text.extend(work.reason.iter().map(|reason| format!("{reason}\n\n")));
-                let (steps, evidence) =
-                    nexus_node_tools::work::tasks::history::history(state, row.id)?;
+                let steps = nexus_node_tools::work::tasks::history::full_history(state, row.id)?;
+                let evidence = steps.iter().rev().find_map(|step| step.evidence.as_ref());
                 histories.push(json!({"task": task.id, "steps": steps, "evidence": evidence}));
             }
             before = Some(row.id);

@@ -133,7 +133,7 @@ async fn list(machine: &MachineArgs, out: &mut Out) -> Result<Exit, Failure> {
     runs.sort_by(|(one, _), (other, _)| other.started_at.total_cmp(&one.started_at));
     let row = |(run, machine): (Run, String)| {
         let at = time_cell(nexus_node_format::time::from_seconds(run.started_at));
-        let text: String = run.text.chars().take(60).collect();
+        let text = nexus_text::truncate(&run.text, 60);
         let agent = run.endpoint.unwrap_or_else(|| run.agent.id().to_owned());
         let status = if run.paused { "paused" } else { run.status.as_str() }.to_owned();
         vec![run.id, agent, machine, status, at, text.replace('\n', " ")]

@@ -23,7 +23,7 @@ mod undo;
 pub(crate) mod wait;
 
 use nexus_contract::board::{Action, Board, BoardInput, Priority, Stage};
-use nexus_contract::tasks::{ListTasks, ListTasksInput};
+use nexus_contract::tasks::{GetTask, GetTaskInput, ListTasks, ListTasksInput};
 use nexus_contract::{ErrorCode, Hint, limits};
 use nexus_node_config::value;
 use nexus_rt::boxed;
@@ -102,6 +102,9 @@ enum Verb {
         /// Print only the proposed plan, for `approve-start --from`
         #[arg(long, conflicts_with_all = ["diff", "resolution"])]
         plan: bool,
+        /// Print the history with the whole text of every answer and check
+        #[arg(long, conflicts_with_all = ["diff", "resolution", "plan"])]
+        full: bool,
     },
     /// Follow a task. In a terminal, answer its questions, review it and merge it
     #[command(aliases = ["watch", "follow"], after_help = WAIT_HELP)]
@@ -389,6 +392,10 @@ async fn dispatch(caller: &CallerArgs, verb: Verb, out: &mut Out) -> Result<Exit
         }
         Verb::Show { id, diff, resolution, .. } if (diff || resolution) && !out.is_json() => {
             return diff::print(&caller.local, &id, resolution, out).await;
+        }
+        Verb::Show { id, full: true, .. } => {
+            let input = GetTaskInput { task_id: id, full: Some(true) };
+            return caller.call::<GetTask>(&input, out, show::full).await;
         }
         Verb::Show { id, .. } => return show::task(caller, &of(Action::Show, id), out).await,
         Verb::Wait { id, timeout } => return wait::follow(caller, &id, timeout, out).await,

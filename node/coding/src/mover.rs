@@ -298,7 +298,7 @@ impl Move<'_> {
         let mut first = None;
         let mut dropped = Vec::new();
         for (sender, text, permission_mode) in turn.into_iter().chain(queued) {
-            let start: String = text.chars().take(DROPPED_PROMPT_CHARS).collect();
+            let start = nexus_text::truncate(&text, DROPPED_PROMPT_CHARS);
             let agent = agent.id().to_owned();
             let session_id = Some(id.clone());
             let prompt =

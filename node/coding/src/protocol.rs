@@ -492,17 +492,15 @@ pub(crate) fn encode(answer: &impl Serialize) -> Result<Value, ApiError> {
     serde_json::to_value(answer).map_err(ApiError::internal)
 }
 
-/// Truncates a run's output to its last `OUTPUT_CHARS_MAX` characters.
+/// Shortens a run's output for a list.
 pub(crate) fn with_short_output(mut run: Run) -> Run {
     // A list has no room for long results. The run itself keeps them.
     if run.final_message.as_ref().is_some_and(|text| text.chars().count() > OUTPUT_CHARS_MAX) {
         run.final_message = None;
     }
     run.ending = None;
-    let count = run.output.chars().count();
-    if count > OUTPUT_CHARS_MAX {
-        run.output = run.output.chars().skip(count - OUTPUT_CHARS_MAX).collect();
-    }
+    let source = format!("To read them, run `nexus runs show {}` on its machine.", run.id);
+    run.output = nexus_text::shorten(&run.output, OUTPUT_CHARS_MAX, &source);
     run
 }
 

@@ -17,7 +17,7 @@ use nexus_contract::coding::SendRequest;
 use nexus_contract::rights::{Access, Terms};
 use nexus_contract::{ApiError, CallerId as _, ErrorCode, Reason};
 use nexus_domain::command::Room;
-use nexus_domain::limits::profiles as limits;
+use nexus_domain::limits::TEXT_CHARS_MAX;
 use nexus_domain::profiles::Profile;
 use nexus_domain::{NodeId, meetings, rooms};
 use nexus_node_config::{AgentRules, LocalTrust};
@@ -344,12 +344,14 @@ fn requesting_machine(
     others.min_by_key(|node| may_steer(*node)).unwrap_or(own)
 }
 
-/// Returns a run's final message for a room. A long one loses its start, because its conclusion is
-/// at the end.
+/// Returns a run's final message for a room.
 pub(crate) fn answer_of(run: &Run) -> String {
-    let excess = run.answer().chars().count().saturating_sub(limits::ANSWER_CHARS_MAX - 1);
-    let mark = if excess > 0 { "…" } else { "" };
-    mark.chars().chain(run.answer().chars().skip(excess)).collect()
+    let source = format!(
+        "A message has at most 32,000 characters. To read all, run `nexus runs show {}` on the \
+         agent's machine.",
+        run.id
+    );
+    nexus_text::shorten(run.answer(), TEXT_CHARS_MAX, &source)
 }
 
 #[cfg(test)]

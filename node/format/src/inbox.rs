@@ -430,11 +430,8 @@ fn vote_item(decision: &Decision) -> Item {
 
 /// Returns the beginning of a text on one line.
 pub fn one_line(text: &str) -> String {
-    let text = text.trim();
-    let end = text.char_indices().nth(TITLE_CHARS_MAX).map_or(text.len(), |(at, _)| at);
-    let (start, rest) = text.split_at(end);
-    let line = plain(start).split_whitespace().collect::<Vec<_>>().join(" ");
-    if rest.is_empty() { line } else { format!("{line}…") }
+    let start = nexus_text::truncate(text.trim(), TITLE_CHARS_MAX);
+    plain(&start).split_whitespace().collect::<Vec<_>>().join(" ")
 }
 
 /// Returns a short hash that is the same on all nodes.

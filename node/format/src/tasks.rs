@@ -27,8 +27,10 @@ const ABANDONED_IN_LOG: &str = "rescued/task-";
 
 /// Converts a check from the state's type to the contract's.
 pub fn check_view(check: repos::Check) -> Check {
-    let is_cut = check.output.lines().any(|line| line.ends_with(" bytes omitted]"));
-    let total = if is_cut { test_counts::total(&check.output) } else { None };
+    let is_cut = nexus_text::notes(&check.output).next().is_some()
+        || check.output.lines().any(|line| line.ends_with(" bytes omitted]"));
+    let is_long = check.output.len() > nexus_domain::limits::team::OUTPUT_CHARS_MAX;
+    let total = if is_cut || is_long { test_counts::total(&check.output) } else { None };
     let at_least = is_cut && total.is_none();
     let tests = total.or_else(|| test_counts::count(&check.output));
     let tests = tests.filter(|it| it.ran > 0 || !at_least);

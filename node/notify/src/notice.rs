@@ -110,15 +110,11 @@ fn describe(kind: ItemKind) -> (&'static str, &'static str) {
 /// Returns at most `chars_max` characters of a text, without control or bidirectional characters.
 pub(crate) fn one_line(text: &str, chars_max: usize) -> String {
     let text = text.trim();
-    let start: String = text.chars().take(chars_max).collect();
+    let fits = text.chars().nth(chars_max).is_none();
+    let start = nexus_text::truncate(text, if fits { chars_max } else { chars_max - 1 });
     let is_mark = |it: char| matches!(it, '\u{61c}' | '\u{200e}' | '\u{200f}');
     let plain = nexus_rt::terminal::plain(&start).replace(is_mark, "");
-    let mut line = plain.split_whitespace().collect::<Vec<_>>().join(" ");
-    if start.len() < text.len() {
-        line.pop();
-        line.push('…');
-    }
-    line
+    plain.split_whitespace().collect::<Vec<_>>().join(" ")
 }
 
 /// Percent-encodes the characters of a path that could end a link in a header or in markup.

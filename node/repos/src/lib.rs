@@ -124,7 +124,7 @@ pub use environments::Environments;
 pub use error::{RepoError, blocking};
 pub use forges::Issue;
 pub use lease::hold_lease;
-pub use log::{on_this_machine, propose, repository, target_of, wait_for_event};
+pub use log::{keep_texts, on_this_machine, propose, repository, target_of, wait_for_event};
 pub use origins::Origins;
 pub use previews::Previews;
 pub use pull_requests::{Answer, Briefing, PullRequests};

@@ -1,11 +1,11 @@
 //! Reads and writes of the replicated log that the components of this crate share.
 
-use nexus_domain::command::repos::{RepoCommand, Report};
+use nexus_domain::command::repos::{RepoCommand, Report, TextPart};
 use nexus_domain::repos::{self, Repository, Target};
 use nexus_domain::tasks::Outcome;
 use nexus_domain::{Actor, Command, Event, Fault, NodeId, Read, RepoId, TaskId};
 use nexus_node_core::machines::Machines;
-use nexus_raft::{Cluster, Hint, Request, View};
+use nexus_raft::{Cluster, Hint, ProposeError, Request, View};
 use nexus_rt::{boxed, secrets, terminal};
 use tokio::sync::broadcast::Receiver;
 use tokio::sync::broadcast::error::RecvError;
@@ -24,6 +24,8 @@ pub async fn propose(cluster: &Cluster, command: RepoCommand) -> Result<(), Repo
     } else {
         None
     };
+    let mut command = command;
+    keep_texts(cluster, command.split_long_texts()).await?;
     let command = Command::Repo(command.truncated());
     let request = Request { actor: Actor::Node, id: None, command };
     cluster.propose(request).await?;
@@ -31,6 +33,19 @@ pub async fn propose(cluster: &Cluster, command: RepoCommand) -> Result<(), Repo
         for task in tasks {
             tracing::info!(task = task.0, "{step}");
         }
+    }
+    Ok(())
+}
+
+/// Stores the middles of a task's long texts, before the command that names them is proposed.
+///
+/// # Errors
+/// If a part is refused, or there is no quorum. Storing a part again does no harm.
+#[boxed]
+pub async fn keep_texts(cluster: &Cluster, parts: Vec<TextPart>) -> Result<(), ProposeError> {
+    for part in parts {
+        let command = Command::Repo(RepoCommand::KeepText(part));
+        cluster.propose(Request { actor: Actor::Node, id: None, command }).await?;
     }
     Ok(())
 }

@@ -40,6 +40,7 @@ use nexus_domain::repos::Target;
 use nexus_domain::{CommitId, Problem, RepoId};
 use nexus_node_core::Context;
 use nexus_rt::{boxed, lock};
+use nexus_text::shorten;
 use replay::FailedReplay;
 use tokio::time::Instant;
 pub(crate) use upkeep::is_push_due;
@@ -48,7 +49,6 @@ use crate::checks::Checks;
 use crate::error::{RepoError, blocking};
 use crate::log::{propose, repository, target_of};
 use crate::replicas::Replicas;
-use crate::text::clipped;
 
 /// The time for which an agent's turn waits for origin.
 const WORKSPACE_TIMEOUT: Duration = Duration::from_secs(10);
@@ -140,7 +140,7 @@ impl Origins {
             Ok(problem) => problem?,
             Err(error) => format!("origin's latest commits may be missing: {error}"),
         };
-        Some(clipped(&note, NOTE_CHARS_MAX))
+        Some(shorten(&note, NOTE_CHARS_MAX, ""))
     }
 
     /// Returns a target for a landing, with its head in the replica. With `--land push` and `pr`,

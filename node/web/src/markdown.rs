@@ -93,7 +93,8 @@ fn parse(text: &str) -> Parser<'_> {
     Parser::new_ext(text, options)
 }
 
-/// Renders the beginning of a text. Markdown that exceeds the writer's limits is shown as it is.
+/// Renders the beginning of a text, and folds the rest as plain text. Markdown that exceeds the
+/// writer's limits is shown as it is.
 fn render_up_to(text: &str, bytes_max: usize, headings: Headings) -> Markup {
     let (shown, rest) = text.split_at(text.floor_char_boundary(bytes_max));
     html! {
@@ -103,7 +104,12 @@ fn render_up_to(text: &str, bytes_max: usize, headings: Headings) -> Markup {
             } @else {
                 p.markdown-source { (terminal::escaped(shown).as_ref()) }
             }
-            @if !rest.is_empty() { p.muted { (strings::text_cut(rest.chars().count())) } }
+            @if !rest.is_empty() {
+                details.fold {
+                    summary { (strings::text_rest(rest.chars().count())) }
+                    p.markdown-source { (terminal::escaped(rest).as_ref()) }
+                }
+            }
         }
     }
 }

@@ -26,7 +26,7 @@ async fn long_empty_and_coloured_answers_reach_the_asker_as_text() {
     assert_eq!(answer(&longest).await, longest);
     let cut = answer(&"ü".repeat(70_000)).await;
     assert_eq!(cut.chars().count(), 32_000);
-    assert!(cut.starts_with('ü') && cut.contains("… [cut: "));
+    assert!(cut.starts_with('ü') && cut.contains("characters omitted. nexus keeps at most 32,000"));
 }
 
 #[tokio::test(flavor = "multi_thread")]
@@ -38,5 +38,8 @@ async fn a_long_response_to_another_agent_is_cut() {
     let long = json!({"text": "a line\n".repeat(6_000)});
     ok_body(bob.reply(&bob.next().await, long).await);
     let got = text(&ann.next().await["payload"]["text"]);
-    assert!(got.starts_with("a line\n") && got.contains("… [cut: "));
+    assert!(
+        got.starts_with("a line\n")
+            && got.contains("characters omitted. nexus keeps at most 32,000")
+    );
 }

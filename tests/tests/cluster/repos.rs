@@ -26,6 +26,7 @@ mod inbox_pass;
 mod land_modes;
 mod landing;
 mod long_run;
+mod long_texts;
 mod machine_faults;
 mod merger;
 mod merges;

@@ -49,6 +49,8 @@ pub struct CommandOutput {
     pub timed_out: bool,
     /// Standard output and standard error, in the order of writing.
     pub output: String,
+    /// True if `output` lacks its middle.
+    pub is_cut: bool,
     /// All of it, if `output` is cut and the whole has at most 8 MiB.
     pub uncut: Option<String>,
     /// The time until the command exited or timed out.
@@ -167,8 +169,8 @@ async fn run_in(
     } else if is_sandboxed && exit_code == Some(KILLED) {
         excerpt.push(b"\nnexus: the command was killed, most likely because memory ran out\n");
     }
-    let (output, uncut) = excerpt.into_texts();
-    Ok(CommandOutput { exit_code, timed_out: status.is_none(), output, uncut, duration })
+    let (output, is_cut, uncut) = excerpt.into_texts();
+    Ok(CommandOutput { exit_code, timed_out: status.is_none(), output, is_cut, uncut, duration })
 }
 
 /// Returns the arguments with which `sh` runs a command. CRLF is read as LF.
@@ -276,8 +278,8 @@ impl Excerpt {
         self.bytes_cut = self.bytes_cut.saturating_add(bytes);
     }
 
-    /// Returns the excerpt, and the whole output if that is longer and was kept.
-    fn into_texts(mut self) -> (String, Option<String>) {
+    /// Returns the excerpt, whether it is cut, and the whole output if that is longer and was kept.
+    fn into_texts(mut self) -> (String, bool, Option<String>) {
         let rest = self.redactor.push(&[], true);
         self.keep(&rest);
         let mut uncut = None;
@@ -288,7 +290,7 @@ impl Excerpt {
         }
         self.start.extend(self.end);
         let text = without_colours(&String::from_utf8_lossy(&self.start));
-        (text.chars().take(self.bytes_max).collect(), uncut)
+        (text.chars().take(self.bytes_max).collect(), self.bytes_cut > 0, uncut)
     }
 }
 

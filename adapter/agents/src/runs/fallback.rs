@@ -26,7 +26,7 @@ fn quote(message: &SessionMessage) -> String {
         Role::User => "user",
         Role::Assistant => "assistant",
     };
-    let text: String = message.text.chars().take(QUOTED_CHARACTERS_MAX).collect();
+    let text = nexus_text::shorten(&message.text, QUOTED_CHARACTERS_MAX, "");
     format!("{role}: {text}\n\n")
 }
 

@@ -5,6 +5,7 @@ use std::time::Duration;
 
 use nexus_contract::agents::{Phase, Run, RunEvent, RunEventKind, RunStatus};
 use nexus_rt::secrets::redact;
+use nexus_text::{shorten, truncate};
 use nexus_vendors::driver::{Event, summary_of};
 use serde_json::Value;
 use tokio::sync::watch;
@@ -12,6 +13,8 @@ use tokio::sync::watch;
 /// Number of tool steps that are shown.
 const STEPS_MAX: usize = 12;
 const OUTPUT_CHARACTERS_MAX: usize = 200_000;
+/// The way to a text that exceeds that limit.
+const IN_SESSION: &str = "The agent's session has all of it.";
 const ERROR_CHARACTERS_MAX: usize = 300;
 /// A reader that is further behind reads the run again.
 const EVENTS_MAX: usize = 1_000;
@@ -35,6 +38,8 @@ pub(super) struct Record {
     pub(super) tool_ends: watch::Sender<()>,
     events: VecDeque<RunEvent>,
     event_bytes: usize,
+    /// The number of characters that the output has lost at its start.
+    omitted: usize,
     /// The start of the current message in the output, while it arrives as deltas.
     message: Option<usize>,
     /// The last complete message, or the agent's own report of its final one.
@@ -53,6 +58,7 @@ impl Record {
             tool_ends,
             events: VecDeque::new(),
             event_bytes: 0,
+            omitted: 0,
             message: None,
             last_message: String::new(),
             is_finished: false,
@@ -156,6 +162,7 @@ impl Record {
     /// Restarts the record, with a remark that gives the reason.
     pub(super) fn restart(&mut self, remark: &str) {
         self.run.output.clear();
+        self.omitted = 0;
         self.run.steps.clear();
         self.run.tools = 0;
         self.run.has_unknown_api_error = false;
@@ -184,16 +191,19 @@ impl Record {
         self.run.outage = if status == RunStatus::Failed { self.run.outage } else { None };
         self.run.has_unknown_api_error &= status == RunStatus::Failed;
         self.end_unfinished_message();
-        let mut last = std::mem::take(&mut self.last_message);
-        last.drain(..excess(&last));
+        let last =
+            shorten(&std::mem::take(&mut self.last_message), OUTPUT_CHARACTERS_MAX, IN_SESSION);
         self.run.final_message = (status == RunStatus::Done).then_some(last);
         if status != RunStatus::Done {
             self.run.ending = None;
         }
         // A secret can span the deltas of an unfinished message.
         self.run.output = redact(&self.run.output);
+        if let count @ 1.. = std::mem::take(&mut self.omitted) {
+            self.run.output.insert_str(0, &nexus_text::note(count, IN_SESSION));
+        }
         self.message = None;
-        self.run.error = redact(&error).trim().chars().take(ERROR_CHARACTERS_MAX).collect();
+        self.run.error = truncate(redact(&error).trim(), ERROR_CHARACTERS_MAX - 1);
         let kind = if status == RunStatus::Done { RunEventKind::Done } else { RunEventKind::Error };
         let driver = nexus_vendors::driver_of(self.run.agent);
         let has_answer =
@@ -271,7 +281,9 @@ impl Record {
     }
 
     fn push(&mut self, mut event: RunEvent) {
-        event.text.drain(..excess(&event.text));
+        if event.text.len() > OUTPUT_CHARACTERS_MAX {
+            event.text = shorten(&event.text, OUTPUT_CHARACTERS_MAX, IN_SESSION);
+        }
         self.event_bytes += event.text.len();
         self.last.send_replace(event.seq);
         self.run.seq = event.seq;
@@ -286,7 +298,7 @@ impl Record {
 
     fn cut_output(&mut self) {
         let excess = excess(&self.run.output);
-        self.run.output.drain(..excess);
+        self.omitted += self.run.output.drain(..excess).count();
         self.message = self.message.map(|begin| begin.saturating_sub(excess));
     }
 }

@@ -261,11 +261,11 @@ pub struct Check {
     /// True if the command exceeded its timeout.
     #[serde(default, skip_serializing_if = "is_false")]
     pub timed_out: bool,
-    /// The start and the end of the output.
+    /// The output. Only a full history has the middle of a long one.
     pub output: String,
     /// The duration in milliseconds.
     pub duration_ms: u64,
-    /// The end of the output of a first run that failed, if this run passed.
+    /// The output of a first run that failed, if this run passed.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub flake: Option<String>,
     /// The commit without the task's change, if the check fails there too.

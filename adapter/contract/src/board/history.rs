@@ -4,7 +4,7 @@ use nexus_ids::callers::CLUSTER;
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 
-use super::Participant;
+use super::{Check, Evidence, Participant};
 
 /// One step in a task's history.
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
@@ -33,6 +33,12 @@ pub struct Step {
     /// The line in that file.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub line: Option<u64>,
+    /// Only in a full history: the submission, which takes the place of the quote.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub evidence: Option<Box<Evidence>>,
+    /// Only in a full history: the check that nexus ran.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub check: Option<Box<Check>>,
 }
 
 /// The meaning of a step whose action has several.

@@ -98,7 +98,7 @@ fn work() -> Vec<(&'static str, Value)> {
                 "ttl": 31_622_400_000_u64, "title": "Mend the lid", "text": "It\ncreaks.",
             }),
         ),
-        ("get_task", json!({"taskId": "7"})),
+        ("get_task", json!({"taskId": "7", "full": true})),
         ("list_tasks", json!({"status": "running", "limit": 500, "before": "7"})),
         (
             "update_task",

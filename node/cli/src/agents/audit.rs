@@ -37,7 +37,7 @@ pub(crate) async fn show(args: &AuditArgs, out: &mut Out) -> Result<Exit, Failur
 
 fn row(entry: AuditEntry) -> Vec<String> {
     let chars_max = if entry.on == ALL_MACHINES { usize::MAX } else { TEXT_CHARS };
-    let text: String = entry.text.replace('\n', " ").chars().take(chars_max).collect();
+    let text = nexus_text::truncate(&entry.text.replace('\n', " "), chars_max);
     let mut about = vec![entry.agent, entry.session, entry.run, text];
     about.retain(|part| !part.is_empty());
     let at = date_cell(&entry.at);

@@ -118,7 +118,7 @@ async fn start(
 /// Waits until a task has left the queue. Until the worker has noticed this task, it is paused by
 /// the failed trial, whose advice is to allow more.
 async fn wait_for_start(id: &str, caller: &CallerArgs) {
-    let input = GetTaskInput { task_id: id.to_owned() };
+    let input = GetTaskInput { task_id: id.to_owned(), full: None };
     while let Ok((task, _)) = caller.person.call::<GetTask>(&caller.local, &input).await
         && matches!(task.situation(), Situation::Ready | Situation::CannotStart)
     {
@@ -154,8 +154,7 @@ fn describe_trial(view: &RepoView, found: &Baseline) -> String {
 
     let failure = found.result.as_ref().filter(|it| !it.passed).map(|it| &it.output);
     if let Some(output) = failure.or(found.failed_hook.as_ref()) {
-        let omitted = output.chars().count().saturating_sub(OUTPUT_CHARS_MAX);
-        let end = String::from_iter(output.chars().skip(omitted));
+        let end = nexus_text::shorten(output, OUTPUT_CHARS_MAX, "Run the command to see all.");
         writeln!(text, "\nThe trial failed, and its output ends with:\n").ok();
         end.lines().for_each(|line| text.extend(["    ", line, "\n"]));
     } else if view.check.is_some() {

@@ -62,7 +62,9 @@ fn describe(call: &ToolUse) -> String {
     if has_failed || call.kind == ToolKind::Command {
         let output = call.output.trim_end().lines();
         let skipped = output.clone().count().saturating_sub(OUTPUT_LINES);
-        lines.extend((skipped > 0).then(|| "    …".to_owned()));
+        lines.extend(
+            (skipped > 0).then(|| format!("    [{skipped} earlier lines omitted: see the web UI]")),
+        );
         lines.extend(output.skip(skipped).map(|line| format!("    {line}")));
     }
     lines.join("\n")

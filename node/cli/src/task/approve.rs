@@ -219,7 +219,7 @@ async fn passes_warnings(caller: &CallerArgs, id: &str, out: &mut Out) -> Result
 }
 
 pub(super) async fn get(caller: &CallerArgs, id: &str) -> Result<Task, Failure> {
-    let input = GetTaskInput { task_id: id.to_owned() };
+    let input = GetTaskInput { task_id: id.to_owned(), full: None };
     Ok(caller.person.call::<GetTask>(&caller.local, &input).await?.0)
 }
 

@@ -17,8 +17,8 @@ use crate::out::Out;
 use crate::person::CallerArgs;
 use crate::{Exit, Failure, call};
 
-/// The number of lines that are shown of a passed check's output.
-const PASSED_LINES_MAX: usize = 10;
+/// The number of characters that are shown of a passed check's output.
+const PASSED_CHARS_MAX: usize = 800;
 
 pub(super) fn board(found: BoardOutput, out: &mut Out) {
     table(&found.tasks, out);
@@ -237,6 +237,35 @@ fn details(found: BoardOutput, resolution: Option<String>, plan: String, out: &m
     }
 }
 
+/// Prints a task's description and history. No text is shortened or wrapped.
+pub(super) fn full(task: Task, out: &mut Out) {
+    out.line(&heading(&task));
+    section("Description", &task.text.unwrap_or_default(), out);
+    let indent =
+        |text: &str, out: &mut Out| text.lines().for_each(|line| out.line(&format!("    {line}")));
+    for step in task.history {
+        out.line(&format!(
+            "\n{}  {}",
+            local_text(&step.at),
+            step_line(&step).replace('\n', "\n  ")
+        ));
+        let mut parts = Vec::new();
+        if let Some(evidence) = step.evidence {
+            parts.push(("Output".to_owned(), evidence.output));
+            parts.push(("Files".to_owned(), evidence.files.join("\n")));
+            parts.push(("Diff".to_owned(), evidence.diff));
+        }
+        if let Some(check) = step.check {
+            parts.push((format!("`{}` {}", check.command, check_text(&check)), check.output));
+            parts.push(("Its failed run".to_owned(), check.flake.unwrap_or_default()));
+        }
+        for (title, text) in parts.iter().filter(|(_, text)| !text.is_empty()) {
+            out.line(&format!("  {title}:"));
+            indent(text, out);
+        }
+    }
+}
+
 /// Prints a text below its title, unless it is empty.
 pub(super) fn section(title: &str, text: &str, out: &mut Out) {
     if !text.is_empty() {
@@ -315,17 +344,17 @@ fn code_lines(code: &Code) -> String {
     lines.into_iter().filter_map(line).collect()
 }
 
-/// Returns the outcome of the latest check, with its output: only the end if it passed.
+/// Returns the outcome of the latest check, with its output: less of it if the check passed.
 fn check_lines(task: &Task, work: &Work) -> String {
     let mut lines = Vec::from_iter(unchecked_warning(work, task.stage, task.situation()));
     if let Some(check) = work.code.as_ref().and_then(|code| code.check.as_ref()) {
         lines.push(format!("`{}` {}", check.command, check_text(check)));
-        let count = check.output.lines().count();
-        let skipped = if check.passed { count.saturating_sub(PASSED_LINES_MAX) } else { 0 };
-        lines.extend((skipped > 0).then(|| "  … (--json has the earlier lines)".to_owned()));
-        lines.extend(check.output.lines().skip(skipped).map(|line| format!("  {line}")));
+        let source = format!("To read them, run `nexus task show {} --full`.", task.id);
+        let chars_max = if check.passed { PASSED_CHARS_MAX } else { usize::MAX };
+        let output = nexus_text::shorten(&check.output, chars_max, &source);
+        lines.extend(output.lines().map(|line| format!("  {line}")));
         if let Some(flake) = check.flake.as_ref().filter(|flake| !flake.trim().is_empty()) {
-            lines.push("The failed run ended with:".to_owned());
+            lines.push("The failed run printed:".to_owned());
             lines.extend(flake.lines().map(|line| format!("  {line}")));
         }
     }

@@ -209,7 +209,7 @@ impl Follower<'_> {
         comment: &mut Option<String>,
         out: &mut Out,
     ) -> Result<Option<Exit>, Failure> {
-        let input = GetTaskInput { task_id: id.to_owned() };
+        let input = GetTaskInput { task_id: id.to_owned(), full: None };
         let (task, json) = self.caller.person.call::<GetTask>(&self.caller.local, &input).await?;
         let is_stale = json.get("stale").is_some_and(|stale| stale == true);
         self.timeout_code = if is_stale { ErrorCode::UnknownOutcome } else { ErrorCode::Conflict };

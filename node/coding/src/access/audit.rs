@@ -310,7 +310,8 @@ fn folder_chars_max() -> usize {
 }
 
 fn truncated(text: &str, characters: usize) -> String {
-    text.chars().take(characters).collect()
+    let fits = text.chars().nth(characters).is_none();
+    nexus_text::truncate(text, if fits { characters } else { characters - 1 })
 }
 
 #[cfg(test)]

@@ -57,7 +57,13 @@ fn join(mention: &Mention, earlier: &[Message], message: &Message) -> String {
     };
     let heading = heading(mention);
     let message = quote(message, MESSAGE_CHARS_MAX);
-    format!("{heading}\n\n{WARNING}\n\n{context}The message to answer:\n{message}\n\n{ANSWER}")
+    // Only the quotation of a whole text ends with its quotation mark.
+    let is_cut = lines.iter().chain([&message]).any(|line| !line.ends_with('"'));
+    let rest =
+        if is_cut { "\nThe tool read_messages has the rest of a shortened message." } else { "" };
+    format!(
+        "{heading}\n\n{WARNING}\n\n{context}The message to answer:\n{message}{rest}\n\n{ANSWER}"
+    )
 }
 
 #[cfg(test)]

@@ -30,10 +30,9 @@ pub(crate) fn quote(message: &Message, chars_max: usize) -> String {
 pub(crate) fn quote_text(original: &str, chars_max: usize) -> String {
     let mut text = String::new();
     let mut length = 0;
-    for letter in original.chars() {
+    for (count, letter) in original.chars().enumerate() {
         if length >= chars_max {
-            text.push('…');
-            break;
+            return format!("\"{text}…\" ({} more characters)", original.chars().count() - count);
         }
         let escaped = match letter {
             '"' | '\\' | '\n' | '\t' => letter.escape_default().to_string(),

@@ -82,7 +82,7 @@ impl Actions {
                 let request = AgentRequest::Session { agent, id, before: None, limit, since: None };
                 let found: Transcript = self.router.ask(by, device, request).await?;
                 output.sessions = vec![session_line(&found.session)];
-                output.transcript = latest_that_fit(found.transcript);
+                output.transcript = latest_that_fit(&found.session.id, found.transcript);
                 output.note = Some(transcript_note(&found.session, output.transcript.len()));
             }
             Action::Send => {
@@ -175,10 +175,11 @@ fn session_line(session: &Session) -> SessionLine {
 }
 
 /// Returns the latest messages that fit within `TRANSCRIPT_CHARS_MAX`.
-fn latest_that_fit(messages: Vec<SessionMessage>) -> Vec<MessageLine> {
+fn latest_that_fit(session: &str, messages: Vec<SessionMessage>) -> Vec<MessageLine> {
+    let source = format!("To read them, run `nexus sessions {session}`.");
     let mut remaining = TRANSCRIPT_CHARS_MAX;
     let mut kept = Vec::new();
-    for message in messages.into_iter().rev().map(message_line) {
+    for message in messages.into_iter().rev().map(|message| message_line(&message, &source)) {
         remaining = remaining.saturating_sub(message.text.chars().count());
         if remaining == 0 {
             break;
@@ -189,12 +190,12 @@ fn latest_that_fit(messages: Vec<SessionMessage>) -> Vec<MessageLine> {
     kept
 }
 
-fn message_line(message: SessionMessage) -> MessageLine {
+fn message_line(message: &SessionMessage, source: &str) -> MessageLine {
     let role = match message.role {
         nexus_contract::agents::Role::User => "user",
         nexus_contract::agents::Role::Assistant => "assistant",
     };
-    let text = message.text.chars().take(MESSAGE_CHARS_MAX).collect();
+    let text = nexus_text::shorten(&message.text, MESSAGE_CHARS_MAX, source);
     MessageLine { role: role.to_owned(), text }
 }
 

@@ -8,6 +8,7 @@ use nexus_domain::command::BoardCommand;
 use nexus_domain::command::board::Observation;
 use nexus_domain::command::repos::{RepoCommand, Report};
 use nexus_domain::conversations::caller_row;
+use nexus_domain::limits::team::{NOTE_CHARS_MAX, OUTPUT_CHARS_MAX};
 use nexus_domain::pauses::Work;
 use nexus_domain::tasks::{self, Stage, StepKind, Task, Used, Workflow};
 use nexus_domain::{Actor, Command, Event, Fault, Read, Rejection, people};
@@ -152,9 +153,17 @@ impl Assignments {
         &self,
         assignment: &Assignment,
         used: Option<Used>,
-        what: Observation,
+        mut what: Observation,
     ) -> Result<(), ProposeError> {
         let task = assignment.task.id;
+        let parts = if let Observation::Proposed { text, .. } = &mut what {
+            tasks::split_text(task, text, OUTPUT_CHARS_MAX)
+        } else if let Observation::Failed { why, .. } = &mut what {
+            tasks::split_text(task, why, NOTE_CHARS_MAX)
+        } else {
+            Vec::new()
+        };
+        nexus_node_repos::keep_texts(&self.context.cluster, parts).await?;
         let epoch = assignment.workflow.epoch;
         let Used { tokens, millis } = used.unwrap_or_default();
         let command = BoardCommand::Observe { task, epoch, tokens, millis, what };

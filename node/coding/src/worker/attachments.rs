@@ -9,10 +9,14 @@ use nexus_raft::Cluster;
 
 use super::attempt::TaskError;
 
+/// The file with the feedback that a prompt has shortened.
+const FEEDBACK_FILE: &str = "unshortened-feedback.txt";
+
 /// A file's name and content.
 pub(super) type Attachment = (String, Vec<u8>);
 
-/// Returns the attachments of a task's description, of people's messages, and of its parent.
+/// Returns the attachments of a task's description, of people's messages, and of its parent, and
+/// any feedback that is too long for the prompt.
 pub(super) fn of(cluster: &Cluster, task: TaskId) -> Result<Vec<Attachment>, TaskError> {
     let description = cluster.read_local(|view| tasks::text(view, task))?.unwrap_or_default();
     let load = |(at, name): (usize, &str)| match cluster.read_local(|view| read(view, name))? {
@@ -31,7 +35,18 @@ pub(super) fn of(cluster: &Cluster, task: TaskId) -> Result<Vec<Attachment>, Tas
         let file = file.filter(|file| files.iter().all(|known| known.0 != file.0));
         files.extend(file);
     }
+    files.extend(cluster.read_local(|view| whole_brief(view, task))?);
     Ok(files)
+}
+
+/// Returns a task's brief as a file, if the prompt lacks the middle of a check's output or of other
+/// feedback. An agent searches a file more easily than it pages through a tool's result.
+fn whole_brief(state: &dyn Read, id: TaskId) -> Result<Option<Attachment>, Fault> {
+    let Some(task) = tasks::task(state, id)? else { return Ok(None) };
+    let Some(work) = &task.workflow else { return Ok(None) };
+    let brief = tasks::brief(state, &task, work)?;
+    let whole = tasks::whole_text(state, &brief)?;
+    Ok((whole != brief).then(|| (FEEDBACK_FILE.to_owned(), whole.into_bytes())))
 }
 
 /// Returns the names of the files in the description and notes of a subtask's parent.

@@ -5,17 +5,13 @@ use std::path::PathBuf;
 use nexus_contract::CallerId as _;
 use nexus_contract::agents::{PermissionMode, Run};
 use nexus_domain::RepoId;
-use nexus_domain::command::board::{Evidence, Placement};
-use nexus_domain::limits::team;
+use nexus_domain::command::board::Placement;
 use nexus_domain::profiles::Profile;
 use nexus_domain::tasks::Offer;
 use nexus_node_repos::{ConsentGate, RepoError};
 use nexus_raft::ReadError;
 
 use super::assignments::Assignment;
-
-/// Maximum bytes of a file name in evidence.
-const FILE_NAME_BYTES_MAX: usize = 200;
 
 /// An assignment, with the settings under which this machine runs it.
 #[derive(Clone)]
@@ -133,19 +129,5 @@ impl From<RepoError> for TaskError {
 impl From<ReadError> for TaskError {
     fn from(error: ReadError) -> Self {
         RepoError::from(error).into()
-    }
-}
-
-/// Builds the evidence of a finished run, truncated to fit into a log entry.
-pub(crate) fn evidence(answer: &str, files: &[String], diff: Option<String>) -> Evidence {
-    let shown = |name: &String| {
-        let end = name.floor_char_boundary(FILE_NAME_BYTES_MAX);
-        name.split_at(end).0.replace(char::is_control, "?")
-    };
-    let before = answer.chars().count().saturating_sub(team::OUTPUT_CHARS_MAX);
-    Evidence {
-        files: files.iter().take(team::FILES_MAX).map(shown).collect(),
-        diff: diff.unwrap_or_default(),
-        output: answer.chars().skip(before).collect(),
     }
 }

@@ -6,7 +6,7 @@ use nexus_domain::command::repos::Stored;
 use nexus_domain::tasks::{self, CodeChange, Stage, Task, Workflow};
 use nexus_domain::{Fault, Read, RepoId};
 
-use super::prompt::{self, shortened};
+use super::prompt;
 
 /// Maximum characters of all answers in a prompt.
 const ANSWERS_CHARS_MAX: usize = 24_000;
@@ -81,7 +81,7 @@ pub(crate) fn answers(state: &dyn Read, work: &Workflow) -> Result<String, Fault
         let Some(answer) = evidence.map(|it| it.output).filter(|it| !it.is_empty()) else {
             continue;
         };
-        let answer = shortened(&answer, ANSWERS_CHARS_MAX / work.needs.len());
+        let answer = prompt::answer_of(state, *id, &answer, ANSWERS_CHARS_MAX / work.needs.len())?;
         text +=
             &format!("\n\nThis task depends on task {id} ({title}), whose answer was:\n{answer}");
     }

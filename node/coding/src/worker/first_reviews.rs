@@ -21,8 +21,8 @@ use nexus_contract::agents::{PermissionMode, Purpose, Run, RunStatus};
 use nexus_contract::coding::SendRequest;
 use nexus_domain::command::ProfileCommand;
 use nexus_domain::command::profiles::FirstReview;
-use nexus_domain::command::repos::Stored;
-use nexus_domain::limits::team::SCAN_MAX;
+use nexus_domain::command::repos::{RepoCommand, Stored};
+use nexus_domain::limits::team::{NOTE_CHARS_MAX, SCAN_MAX};
 use nexus_domain::profiles::{self, Profile};
 use nexus_domain::tasks::{self, Stage, Task};
 use nexus_domain::{Command, CommitId, Epoch, Event, Fault, NodeId, Read, RepoId, TaskId};
@@ -175,9 +175,18 @@ impl FirstReviews {
         let name = format!("{FOLDER_PREFIX}{}-{}-", job.task, job.epoch);
         let folder = self.root().join(format!("{name}{:.7}", job.result.commit)).join(&job.project);
         let result = Box::pin(self.review(job, &folder)).await;
-        let review =
+        let mut review =
             result.unwrap_or_else(|why| protocol::failure(&on_this_machine(cluster, &why)));
         self.delete_folders(name).await;
+        let comments = review.comments.iter_mut().map(|comment| &mut comment.text);
+        let texts = comments.chain([&mut review.text]);
+        let parts = Vec::from_iter(
+            texts.flat_map(|text| tasks::split_text(job.task, text, NOTE_CHARS_MAX)),
+        );
+        for part in parts {
+            let command = Command::Repo(RepoCommand::KeepText(part));
+            propose_while(cluster, command, || self.is_current(job)).await;
+        }
         let command = ProfileCommand::Reviewed { task: job.task, epoch: job.epoch, review };
         propose_while(cluster, Command::Profile(command), || self.is_current(job)).await;
         self.settings.check_daily_limit().await;

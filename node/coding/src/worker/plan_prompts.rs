@@ -6,7 +6,7 @@ use nexus_domain::tasks::{self, Phase, Stage, Workflow};
 use nexus_domain::{Fault, Read, TaskId};
 use nexus_node_format::plans::proposal;
 
-use super::prompt::{self, shortened};
+use super::prompt;
 
 /// Maximum characters of a parent's description in a subtask's prompt.
 const GOAL_CHARS_MAX: usize = 24_000;
@@ -80,7 +80,8 @@ fn goal(state: &dyn Read, parent: TaskId) -> Result<String, Fault> {
         prompt::title(&task)
     );
     if let Some(description) = tasks::text(state, parent)? {
-        text += &format!("\n{}", shortened(&description, GOAL_CHARS_MAX));
+        let source = tasks::history_source(parent);
+        text += &format!("\n{}", nexus_text::shorten(&description, GOAL_CHARS_MAX, &source));
     }
     let criteria = task.workflow.iter().flat_map(|work| &work.criteria);
     for criterion in criteria.filter(|it| Some(*it) != task.title.as_ref()) {
@@ -101,7 +102,8 @@ fn answers(state: &dyn Read, work: &Workflow) -> Result<String, Fault> {
         let answer = tasks::last_submission(state, task.id)?.map(|step| {
             step.evidence.map(|it| it.output).filter(|it| !it.is_empty()).unwrap_or(step.text)
         });
-        let answer = shortened(&answer.unwrap_or_default(), ANSWERS_CHARS_MAX / subtasks.len());
+        let chars_max = ANSWERS_CHARS_MAX / subtasks.len();
+        let answer = prompt::answer_of(state, task.id, &answer.unwrap_or_default(), chars_max)?;
         text += &format!("is done. Its answer was:\n{answer}");
     }
     Ok(text)

@@ -3,8 +3,9 @@
 use nexus_agents::runs::TASK_CHARACTERS_MAX;
 use nexus_agents::sandbox::{SERVICE_LOGS, Service};
 use nexus_contract::approvals::AskCall;
-use nexus_domain::tasks::Task;
-use nexus_domain::{Epoch, TaskId};
+use nexus_domain::tasks::{Task, history_source, whole_text};
+use nexus_domain::{Epoch, Fault, Read, TaskId};
+use nexus_text::shorten;
 use serde_json::Value;
 
 use super::attempt::Attempt;
@@ -45,10 +46,6 @@ pub(crate) const CHECK_OUTSIDE: &str = "The check fails in your sandbox even wit
 /// Maximum characters of one of the worker's paragraphs, and of all of them.
 const PARAGRAPH_CHARS_MAX: usize = 4_000;
 const PARAGRAPHS_CHARS_MAX: usize = 16_000;
-/// Maximum characters of each part of a refusal. Both together fit into a step of the history.
-const REFUSAL_CHARS_MAX: usize = 6_000;
-const QUOTED_ANSWER_CHARS_MAX: usize = 1_500;
-const OMISSION: &str = "\n[part of this text is left out]\n";
 
 /// Builds a prompt from the profile's instructions, the task's brief and the worker's paragraphs,
 /// within the limit of a run.
@@ -57,7 +54,7 @@ pub(crate) fn build(attempt: &Attempt, brief: &str, paragraphs: &[String]) -> St
     let mut opening =
         heading(assignment.task.id, &title(&assignment.task), assignment.workflow.epoch);
     opening.extend(attempt.profile.as_ref().map(profiles::instructions));
-    join(&opening, brief, paragraphs)
+    join(assignment.task.id, &opening, brief, paragraphs)
 }
 
 /// Returns the paragraph on a sandbox's services, if it has any.
@@ -101,9 +98,20 @@ pub(crate) fn unanswered(request: &AskCall) -> String {
 /// Adds the agent's answer to the reason for a refused commit. The answer may be a question, and
 /// only a submission would record it otherwise.
 pub(crate) fn refusal_with_answer(why: &str, answer: &str) -> String {
-    let why = shortened(why, REFUSAL_CHARS_MAX);
-    let answer = shortened(answer.trim(), QUOTED_ANSWER_CHARS_MAX);
-    if answer.is_empty() { why } else { format!("{why}\n\nThe agent's last answer: {answer}") }
+    match answer.trim() {
+        "" => why.to_owned(),
+        answer => format!("{why}\n\nThe agent's last answer: {answer}"),
+    }
+}
+
+/// Returns a task's answer from its history, in at most `chars_max` characters.
+pub(crate) fn answer_of(
+    state: &dyn Read,
+    task: TaskId,
+    stored: &str,
+    chars_max: usize,
+) -> Result<String, Fault> {
+    Ok(shorten(&whole_text(state, stored)?, chars_max, &history_source(task)))
 }
 
 /// Returns the opening of a prompt. Its first line becomes the session's title.
@@ -111,23 +119,13 @@ fn heading(task: TaskId, title: &str, epoch: Epoch) -> String {
     format!("Task {task}: {title}\nAttempt {epoch}")
 }
 
-fn join(heading: &str, brief: &str, paragraphs: &[String]) -> String {
+fn join(task: TaskId, heading: &str, brief: &str, paragraphs: &[String]) -> String {
     let paragraphs: Vec<_> =
-        paragraphs.iter().map(|paragraph| shortened(paragraph, PARAGRAPH_CHARS_MAX)).collect();
-    let rest = shortened(&paragraphs.join("\n\n"), PARAGRAPHS_CHARS_MAX);
+        paragraphs.iter().map(|paragraph| shorten(paragraph, PARAGRAPH_CHARS_MAX, "")).collect();
+    let rest = shorten(&paragraphs.join("\n\n"), PARAGRAPHS_CHARS_MAX, "");
     let used = format!("{heading}\n\n\n\n{rest}").chars().count();
-    let brief = shortened(brief, TASK_CHARACTERS_MAX.saturating_sub(used));
+    let brief = shorten(brief, TASK_CHARACTERS_MAX.saturating_sub(used), &history_source(task));
     format!("{heading}\n\n{brief}\n\n{rest}")
-}
-
-/// Cuts the middle out of a text that is too long.
-pub(crate) fn shortened(text: &str, chars_max: usize) -> String {
-    let count = text.chars().count();
-    if count <= chars_max {
-        return text.to_owned();
-    }
-    let half = chars_max.saturating_sub(OMISSION.len()) / 2;
-    text.chars().take(half).chain(OMISSION.chars()).chain(text.chars().skip(count - half)).collect()
 }
 
 #[cfg(test)]
@@ -135,18 +133,17 @@ mod tests {
     use super::*;
 
     #[test]
-    fn refusal_keeps_the_question_at_the_end_of_a_long_answer() {
-        let long = "ü".repeat(30_000);
-        let text = refusal_with_answer(&long, &format!("{long} Which price is right?\n"));
-        assert!(text.ends_with("Which price is right?"));
-        assert!(text.chars().count() <= nexus_domain::limits::team::OUTPUT_CHARS_MAX);
+    fn refusal_keeps_the_whole_answer() {
+        let answer = format!("{} Which price is right?", "ü".repeat(30_000));
+        assert!(refusal_with_answer("unfinished", &answer).ends_with(&answer));
         assert_eq!(refusal_with_answer("unfinished", " \n"), "unfinished");
     }
 
     #[test]
     fn long_prompt_keeps_the_feedback_the_criteria_and_the_instructions() {
         let brief = format!("feedback {} criteria", "ü".repeat(30_000));
-        let prompt = join("heading", &brief, &[INSTRUCTIONS.to_owned(), "x".repeat(30_000)]);
+        let prompt =
+            join(TaskId(1), "heading", &brief, &[INSTRUCTIONS.to_owned(), "x".repeat(30_000)]);
         assert!(prompt.chars().count() <= TASK_CHARACTERS_MAX);
         assert!(prompt.starts_with("heading\n\nfeedback "));
         assert!(prompt.contains(&format!(" criteria\n\n{INSTRUCTIONS}")));

@@ -200,11 +200,14 @@ impl RepositoryTasks {
             return Ok(false);
         }
         let id = attempt.assignment.task.id;
-        let submitted = self.context.cluster.read_local(|view| tasks::last_submission(view, id))?;
+        let submitted = self.context.cluster.read_local(|view| {
+            let evidence = tasks::last_submission(view, id)?.and_then(|step| step.evidence);
+            evidence.map(|it| tasks::whole_text(view, &it.output)).transpose()
+        })?;
         // The log has no answer of a turn whose check has failed.
         let last = self.agents.latest_in(&attempt.folder).map(|run| Ending::of(&run).words);
         let words = last.filter(|words| !words.is_empty());
-        let words = words.or_else(|| Some(submitted?.evidence?.output)).unwrap_or_default();
+        let words = words.or(submitted).unwrap_or_default();
         let claim = match attempt.assignment.workflow.shortfall() {
             None => Some(Claim::Done),
             Some(Shortfall::Partial) => Some(Claim::Partial),

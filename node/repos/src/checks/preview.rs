@@ -191,8 +191,7 @@ async fn serve(
 }
 
 fn with_output(start: &str, output: &str, workspace: &CheckWorkspace) -> String {
-    let omitted = output.chars().count().saturating_sub(OUTPUT_CHARS_MAX);
-    let end: String = output.chars().skip(omitted).collect();
+    let end = nexus_text::shorten(output, OUTPUT_CHARS_MAX, "");
     let refused = refused_hosts_note(&workspace.network_log()).unwrap_or_default();
     match end.trim() {
         "" => format!("{start}. It has printed nothing.\n{refused}"),

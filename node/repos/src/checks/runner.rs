@@ -12,7 +12,6 @@ use futures::FutureExt as _;
 use nexus_agents::repos::Isolation;
 use nexus_agents::runs::Fence;
 use nexus_domain::command::repos::Check;
-use nexus_domain::limits::team::NOTE_CHARS_MAX;
 use nexus_domain::repos::Target;
 use nexus_domain::{CommitId, RepoId, TaskId};
 
@@ -197,8 +196,7 @@ impl Runner<'_> {
     /// Repeats a failed run, and marks a pass as a flake.
     async fn run_again(&self, failed: &Check) -> Result<Check, RepoError> {
         let ran = self.run(&failed.commit, Mode::Alone).boxed().await?;
-        let omitted = failed.output.chars().count().saturating_sub(NOTE_CHARS_MAX);
-        let flake = ran.passed().then(|| failed.output.chars().skip(omitted).collect());
+        let flake = ran.passed().then(|| failed.output.clone());
         Ok(Check { flake, ..ran })
     }
 

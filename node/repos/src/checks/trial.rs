@@ -5,8 +5,10 @@ use nexus_agents::Executor;
 use nexus_agents::sandbox::{Sandbox, remove_folder};
 use nexus_contract::board::Check;
 use nexus_contract::repos::Baseline;
+use nexus_domain::limits::team::OUTPUT_CHARS_MAX;
 use nexus_domain::{CommitId, RepoId, TaskId};
 use nexus_node_format::tasks::check_view;
+use nexus_text::shorten;
 
 use super::explanation::Tried;
 use super::workspace::{CheckWorkspace, Checkout};
@@ -14,10 +16,11 @@ use super::{Checks, Commands, faults};
 use crate::consent_gate::Admission;
 use crate::environments::file_error;
 use crate::error::{RepoError, blocking};
-use crate::text::clipped;
 
 /// The length of a hook's output that is kept.
 const HOOK_OUTPUT_CHARS_MAX: usize = 6_000;
+/// The way to the whole output of a trial.
+const RERUN: &str = "Run the command in your clone to see all.";
 
 /// The commands that are tried, and their place.
 pub(super) struct Trial<'a> {
@@ -130,7 +133,7 @@ impl Trial<'_> {
                 let log = self.workspace.network_log();
                 self.checks.environments.check_network(self.repo, &log, &output)?;
                 found.hook_stops_tasks = !failed.is_verdict;
-                found.failed_hook = Some(clipped(&output, HOOK_OUTPUT_CHARS_MAX));
+                found.failed_hook = Some(shorten(&output, HOOK_OUTPUT_CHARS_MAX, RERUN));
             }
         }
         Ok(Tried { found, output, refused: self.workspace.network_log().refused })
@@ -197,6 +200,9 @@ impl Trial<'_> {
             let text = format!("`{}` {}", ran.command, faults::DISK_FULL);
             return Err(RepoError::Unavailable(text));
         }
-        self.checks.explain(self.repo, &workspace, ran).map(check_view).map(Some)
+        let mut check = self.checks.explain(self.repo, &workspace, ran)?;
+        // A trial belongs to no task. Its result is cached, and listed with its repository.
+        check.output = shorten(&check.output, OUTPUT_CHARS_MAX, RERUN);
+        Ok(Some(check_view(check)))
     }
 }

@@ -17,18 +17,18 @@ use nexus_agents::sandbox::NetworkLog;
 use nexus_agents::{Executor, GitError};
 use nexus_domain::CommitId;
 use nexus_domain::command::repos::Check;
-use nexus_domain::limits::team::{NOTE_CHARS_MAX, OUTPUT_CHARS_MAX};
+use nexus_domain::limits::team::{LONG_TEXT_CHARS_MAX, NOTE_CHARS_MAX, OUTPUT_CHARS_MAX};
 use nexus_domain::tasks::Commits;
 use nexus_node_format::test_counts;
 use nexus_rt::disk::Space;
 use nexus_rt::{Jobs, error_chain};
+use nexus_text::{shorten, truncate};
 
 use super::leftovers::clear_away;
 use super::pool::Slot;
 use super::running_trial::RunningTrial;
 use super::{Commands, faults};
 use crate::error::{RepoError, blocking};
-use crate::text::clipped;
 
 /// The length of a command in a trial's progress.
 const STEP_CHARS_MAX: usize = 60;
@@ -162,7 +162,7 @@ impl CheckWorkspace {
             let mut included = DefaultHasher::new();
             included.write(&workspace.included_fingerprints()?);
             Ok(Checkout {
-                notes: clipped(&notes, NOTE_CHARS_MAX),
+                notes: shorten(&notes, NOTE_CHARS_MAX, ""),
                 included: included.finish(),
                 has_unreviewed_caches: !is_for_queue && workspace.has_caches()?,
             })
@@ -291,9 +291,9 @@ impl CheckWorkspace {
         preface: String,
     ) -> Result<Check, RepoError> {
         let reserved = preface.chars().count() + test_counts::TOTAL_CHARS_MAX;
-        let room = OUTPUT_CHARS_MAX.saturating_sub(reserved);
+        let room = LONG_TEXT_CHARS_MAX.saturating_sub(reserved);
         let folder = self.workspace.folder();
-        self.report(&format!("`{}`", clipped(command, STEP_CHARS_MAX)));
+        self.report(&format!("`{}`", truncate(command, STEP_CHARS_MAX)));
         // Erasing the type keeps the callers' futures within the compiler's depth limit.
         let ran = run_command(command, folder, executor, timeout, room, fence).boxed().await;
         let ran = ran.map_err(|error| {
@@ -309,7 +309,10 @@ impl CheckWorkspace {
             return Err(RepoError::Unavailable(format!("`{command:.200}` {}", faults::DISK_FULL)));
         }
         let mut output = preface + &ran.output;
-        if let Some(uncut) = ran.uncut {
+        // Lists read only the start and the end of a long output.
+        if output.len() > OUTPUT_CHARS_MAX
+            && let Some(uncut) = ran.uncut.or((!ran.is_cut).then_some(ran.output))
+        {
             let count = move || Ok(test_counts::count(&uncut).map(test_counts::total_line));
             output.extend(blocking(&self.jobs, count).await?);
         }

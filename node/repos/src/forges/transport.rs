@@ -9,12 +9,12 @@ use std::time::Duration;
 
 use nexus_git::{GitOutput, capture};
 use nexus_rt::error_chain;
+use nexus_text::shorten;
 use reqwest::Method;
 use serde_json::Value;
 use tokio::runtime::Handle;
 
 use super::{ForgeError, ForgeResult};
-use crate::text::clipped;
 
 /// The timeout for one request.
 const TIMEOUT: Duration = Duration::from_secs(30);
@@ -278,5 +278,6 @@ pub(super) fn no_response(host: &str, cause: &str) -> ForgeError {
 /// Returns the words of a forge or a program as one short line.
 pub(super) fn one_line(text: &str) -> String {
     let text = text.replace(char::is_control, " ");
-    clipped(&text.split_whitespace().collect::<Vec<_>>().join(" "), CAUSE_CHARS_MAX)
+    let line = text.split_whitespace().collect::<Vec<_>>().join(" ");
+    shorten(&line, CAUSE_CHARS_MAX, "").replace('\n', " ")
 }

@@ -9,11 +9,11 @@ use nexus_domain::repos::{self, Target};
 use nexus_domain::{CommitId, Fault, Problem, Read, RepoId, TaskId};
 use nexus_node_format::tasks::short_commit;
 use nexus_rt::boxed;
+use nexus_text::shorten;
 
 use super::relation::lost_commits;
 use super::{Origins, staying};
 use crate::error::{RepoError, blocking};
-use crate::text::clipped;
 
 /// The number of tasks that an alert names.
 const NAMES_MAX: usize = 16;
@@ -35,7 +35,7 @@ impl Rescue {
     /// Returns the text of the alert. A long cause is cut before the tasks and the advice are.
     fn text(&self) -> String {
         if self.tasks.is_empty() {
-            return clipped(&self.why, NOTE_CHARS_MAX);
+            return shorten(&self.why, NOTE_CHARS_MAX, "");
         }
         let named = self.tasks.iter().take(NAMES_MAX);
         let names: Vec<_> =
@@ -47,7 +47,7 @@ impl Rescue {
              ID`. You may still need other commits",
             names.join(", ")
         );
-        let why = clipped(&self.why, NOTE_CHARS_MAX.saturating_sub(advice.len()));
+        let why = shorten(&self.why, NOTE_CHARS_MAX.saturating_sub(advice.len()), "");
         format!("{why}{advice}")
     }
 }

@@ -10,13 +10,14 @@ use nexus_domain::limits::team::NOTE_CHARS_MAX;
 use nexus_domain::repos::{Target, origin_followers};
 use nexus_domain::{Cause, Problem, RepoId};
 use nexus_rt::lock;
+use nexus_text::shorten;
 use tokio::time::Instant;
 
 use super::advance::Followed;
 use super::{Origins, is_push_due, origin_decides};
 use crate::error::RepoError;
 use crate::log::{on_this_machine, propose, target};
-use crate::text::{clipped, login_problem};
+use crate::text::login_problem;
 
 /// The time for which attempts have to fail before people are told.
 const GRACE_PERIOD: Duration = Duration::from_secs(10);
@@ -101,7 +102,7 @@ impl Origins {
         mut problem: Option<Problem>,
     ) -> Result<(), RepoError> {
         if let Some(problem) = &mut problem {
-            problem.text = clipped(problem, NOTE_CHARS_MAX);
+            problem.text = shorten(problem, NOTE_CHARS_MAX, "");
         }
         if now.problem == problem {
             return Ok(());

@@ -15,6 +15,8 @@ const MARKER: [&str; 2] = ["<!-- nexus:", " -->"];
 const FOR_NEXUS: [&str; 2] = ["commit message:", "outcome:"];
 /// The number of replies that are posted for one answer.
 const REPLIES_MAX: usize = 100;
+/// Characters of one post. GitHub allows 65,536.
+const POST_CHARS_MAX: usize = 60_000;
 
 /// An agent's final message, in its parts.
 #[derive(Debug, Default, PartialEq, Eq)]
@@ -96,6 +98,7 @@ impl Post {
     ) -> Result<Vec<Self>, Fault> {
         let step = tasks::step(state, task.id, answer.step)?;
         let message = step.and_then(|step| step.evidence).map(|it| it.output).unwrap_or_default();
+        let message = tasks::whole_text(state, &message)?;
         let Answer { summary, replies } = Answer::parse(&publishable(task, &message));
         let report = answer.commit.as_ref().map(|commit| {
             let text = format!("Pushed {commit}. {}\n\n{summary}", approver(task));
@@ -105,7 +108,7 @@ impl Post {
         let posts = replies.chain(report).enumerate().map(|(number, (thread, text))| Self {
             id: format!("{}-{}-{number}", task.id, answer.step),
             thread,
-            text,
+            text: nexus_text::shorten(&text, POST_CHARS_MAX, &tasks::history_source(task.id)),
         });
         Ok(posts.collect())
     }

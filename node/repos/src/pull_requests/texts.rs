@@ -5,9 +5,10 @@ use nexus_domain::limits::TASK_TITLE_CHARS_MAX;
 use nexus_domain::limits::team::LINE_CHARS_MAX;
 use nexus_domain::tasks::{self, StepKind, Task, Workflow};
 use nexus_domain::{Fault, Read};
+use nexus_text::{shorten, truncate};
 
 use crate::forges::Issue;
-use crate::text::{clipped, without_references};
+use crate::text::without_references;
 
 /// Characters of one section of a description. GitHub allows 65,536 in all.
 const SECTION_CHARS_MAX: usize = 10_000;
@@ -17,7 +18,7 @@ const ISSUE_CHARS_MAX: usize = 20_000;
 /// Returns the first line of a text, as a title.
 pub(super) fn title(text: &str) -> String {
     let line = printable(text).trim().lines().next().unwrap_or("Untitled").replace('\t', " ");
-    clipped(&line, TASK_TITLE_CHARS_MAX)
+    truncate(&line, TASK_TITLE_CHARS_MAX - 1)
 }
 
 /// Returns the description of a task's pull request, in Markdown.
@@ -36,19 +37,23 @@ pub(super) fn description(
     let criteria: Vec<_> = work.criteria.iter().map(|it| format!("- {it}")).collect();
     let submitted = tasks::steps(state, task.id)
         .find(|step| step.as_ref().ok().is_none_or(|step| step.kind == StepKind::Submitted));
-    let summary = submitted.transpose()?.and_then(|step| step.evidence).map(|it| it.output);
+    let summary = submitted.transpose()?.and_then(|step| step.evidence);
+    let summary = summary.map(|it| tasks::whole_text(state, &it.output)).transpose()?;
     let template = template.filter(|it| !summary.iter().any(|summary| is_filled_in(it, summary)));
     let safe = |text: &str| publishable(task, text);
-    Ok(sections(&[
-        ("", message.split_once('\n').map(|(_, body)| safe(body))),
-        ("", number.map(|number| format!("Closes #{number}"))),
-        ("", Some(approval(state, task, &work)?)),
-        ("## Acceptance criteria", Some(criteria.join("\n"))),
-        ("## Check", Some(check.map_or_else(|| "The repository has no check.".into(), passed))),
-        ("## Details", details),
-        ("## Summary", summary.as_deref().map(safe)),
-        ("", template),
-    ]))
+    Ok(sections(
+        &tasks::history_source(task.id),
+        &[
+            ("", message.split_once('\n').map(|(_, body)| safe(body))),
+            ("", number.map(|number| format!("Closes #{number}"))),
+            ("", Some(approval(state, task, &work)?)),
+            ("## Acceptance criteria", Some(criteria.join("\n"))),
+            ("## Check", Some(check.map_or_else(|| "The repository has no check.".into(), passed))),
+            ("## Details", details),
+            ("## Summary", summary.as_deref().map(safe)),
+            ("", template),
+        ],
+    ))
 }
 
 /// Returns whether a summary has all headings of a template, which must have some.
@@ -92,10 +97,11 @@ fn passed(check: &Check) -> String {
 }
 
 /// Joins the sections that have a text, each below its heading.
-fn sections(all: &[(&str, Option<String>)]) -> String {
+fn sections(source: &str, all: &[(&str, Option<String>)]) -> String {
     let mut whole = String::new();
     for (heading, text) in all {
-        let text = clipped(printable(text.as_deref().unwrap_or("")).trim(), SECTION_CHARS_MAX);
+        let text = printable(text.as_deref().unwrap_or(""));
+        let text = shorten(text.trim(), SECTION_CHARS_MAX, source);
         for part in [*heading, text.as_str()] {
             if !text.is_empty() && !part.is_empty() {
                 whole.extend(["\n\n", part]);
@@ -121,14 +127,17 @@ pub(super) fn untrusted_issue(issue: Issue) -> Issue {
 
 /// Returns a name or a heading from the forge as one short line.
 pub(super) fn one_line(text: &str) -> String {
-    clipped(&printable(text).replace(char::is_control, " "), LINE_CHARS_MAX)
+    truncate(&printable(text).replace(char::is_control, " "), LINE_CHARS_MAX)
 }
 
 /// Quotes each line of a text, in about `chars_max` characters.
 pub(super) fn quoted(text: &str, chars_max: usize) -> String {
     let text = format!("> {}", printable(text).trim().replace('\n', "\n> "));
-    // The cut may fall between a line break and its mark.
-    clipped(&text, chars_max).replace("\n…", "\n> …")
+    let short = shorten(&text, chars_max, "The forge has the whole text.");
+    // The note and the line after it lack their marks.
+    let mark =
+        |line: &str| if line.starts_with('>') { line.to_owned() } else { format!("> {line}") };
+    Vec::from_iter(short.split('\n').map(mark)).join("\n")
 }
 
 /// Removes the control characters and invisible marks that could hide text from a reviewer.
@@ -161,7 +170,7 @@ mod tests {
     #[test]
     fn description_has_no_empty_section_and_no_gitlab_command() {
         let all = [("", Some("/close".into())), ("## A", None), ("## B", Some("x\n/merge".into()))];
-        assert_eq!(sections(&all), "\\/close\n\n## B\n\nx\n\\/merge");
+        assert_eq!(sections("", &all), "\\/close\n\n## B\n\nx\n\\/merge");
     }
 
     #[test]

@@ -12,6 +12,7 @@ use nexus_domain::tasks::{self, Task};
 use nexus_domain::{Cause, Epoch, Event, Fault, NodeId, Problem, Read, RepoId, TaskId};
 use nexus_raft::Cluster;
 use nexus_rt::{Backoff, Timings, lock};
+use nexus_text::shorten;
 use tokio::time::{Instant, sleep_until, timeout};
 use tracing::Instrument as _;
 
@@ -21,7 +22,7 @@ use super::{MergeQueue, may_change_queue};
 use crate::error::RepoError;
 use crate::lease::hold_lease;
 use crate::log::{on_this_machine, propose, repository, target_of, wait_for_event};
-use crate::text::{clipped, login_problem};
+use crate::text::login_problem;
 
 /// The first delay before a failed round is repeated.
 const RETRY_DELAY: Duration = Duration::from_millis(250);
@@ -124,7 +125,7 @@ impl Job {
     /// Returns a problem of this queue. `why` continues the sentence that begins with its name.
     pub(super) fn problem(&self, why: &str, is_login: bool) -> Problem {
         let text = format!("the merge queue of {} {why}", self.branch);
-        Problem::new(Cause::Queue { is_login }, clipped(&text, NOTE_CHARS_MAX))
+        Problem::new(Cause::Queue { is_login }, shorten(&text, NOTE_CHARS_MAX, ""))
     }
 
     async fn run_rounds(&self, queue: &MergeQueue, fence: &Fence) -> Infallible {

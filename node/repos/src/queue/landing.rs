@@ -7,14 +7,12 @@ use futures::FutureExt as _;
 use nexus_agents::repos::PushOutcome;
 use nexus_domain::command::landing::{Batch, Candidate, Verdict};
 use nexus_domain::command::repos::{Check, LandMode, Report, Stored};
-use nexus_domain::limits::team::NOTE_CHARS_MAX;
 use nexus_domain::{Cause, CommitId, Problem};
 
 use super::chain::{Link, task_ids};
 use super::round::{Round, outdated};
 use crate::error::RepoError;
 use crate::origins::BranchName;
-use crate::text::clipped;
 
 impl Round<'_> {
     /// Lands a chain, or returns the refusal of origin or of the `pre-push` hook.
@@ -98,7 +96,7 @@ fn candidate(Link { entry, commit }: &Link) -> Candidate {
 /// Returns the verdict on a change whose push origin has rejected.
 pub(super) fn refusal(branch: &str, why: &str) -> Verdict {
     let text = format!("origin refused the push to {branch}: {why}");
-    Verdict::Refused(Problem::new(Cause::PushRefused, clipped(&text, NOTE_CHARS_MAX)))
+    Verdict::Refused(Problem::new(Cause::PushRefused, text))
 }
 
 /// Returns the error for a lost race.

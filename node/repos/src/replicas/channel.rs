@@ -129,6 +129,30 @@ impl Channel {
         self.send_frame(FAILURE, &body, FAILURE_TIMEOUT).await.ok();
     }
 
+    /// Sends a value that may exceed a frame.
+    pub(super) async fn send_bytes(&mut self, bytes: &[u8]) -> Result<(), RepoError> {
+        for piece in bytes.chunks(CHUNK_BYTES) {
+            self.send_data(piece, STALL_TIMEOUT).await?;
+        }
+        self.send_frame(END, &[], STALL_TIMEOUT).await
+    }
+
+    /// Receives the value of [`Self::send_bytes`].
+    pub(super) async fn receive_bytes(
+        &mut self,
+        limit: Duration,
+        bytes_max: usize,
+    ) -> Result<Vec<u8>, RepoError> {
+        let mut bytes = Vec::new();
+        while let Some(piece) = self.receive_data(limit).await? {
+            bytes.extend_from_slice(&piece);
+            if bytes.len() > bytes_max {
+                return Err(malformed(&"too much data"));
+            }
+        }
+        Ok(bytes)
+    }
+
     async fn send_data(&mut self, piece: &[u8], limit: Duration) -> Result<(), RepoError> {
         self.pacer.wait(piece.len()).await;
         self.send_frame(DATA, piece, limit).await

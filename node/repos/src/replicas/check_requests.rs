@@ -17,6 +17,8 @@ use crate::error::RepoError;
 
 /// The maximum number of requests that the merge queue has yet to take.
 const WAITING_MAX: usize = 8;
+/// The maximum size of a result, which has up to two long texts.
+const RESULT_BYTES_MAX: usize = 16 << 20;
 
 /// A request from another machine, which is not authorized yet.
 #[derive(Debug)]
@@ -55,7 +57,7 @@ impl CheckRequests {
         };
         let busy = || Err(RepoError::Unavailable("it has too many checks to run".to_owned()));
         match result.ok().unwrap_or_else(busy) {
-            Ok(check) => channel.send(&encode_value(&check)).await,
+            Ok(check) => channel.send_bytes(&encode_value(&check)).await,
             Err(error) => {
                 channel.fail(&error).await;
                 Err(error)
@@ -88,7 +90,7 @@ impl Replicas {
     ) -> Result<Option<Check>, RepoError> {
         let mut channel = self.connect(peer, request).await?;
         let limit = timeout.saturating_mul(2).saturating_add(WORK_TIMEOUT);
-        let bytes: Vec<u8> = channel.receive(limit).await?;
+        let bytes = channel.receive_bytes(limit, RESULT_BYTES_MAX).await?;
         decode_value(&[], &bytes)
             .map_err(|error| RepoError::Invalid(format!("invalid result of a check: {error}")))
     }

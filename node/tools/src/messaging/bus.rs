@@ -335,16 +335,6 @@ fn with_field(mut object: Value, field: &str, value: Value) -> Value {
     object
 }
 
-/// Truncates a text to `chars_max` characters, including an ellipsis.
-fn truncate(text: &str, chars_max: usize) -> String {
-    let kept = chars_max.saturating_sub(1);
-    if text.chars().nth(chars_max).is_none() {
-        text.to_owned()
-    } else {
-        format!("{text:.kept$}…")
-    }
-}
-
 fn channel_in(given: &Value) -> &str {
     Some(text(given, "channel")).filter(|name| !name.is_empty()).unwrap_or(DEFAULT_CHANNEL)
 }

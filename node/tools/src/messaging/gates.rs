@@ -32,9 +32,8 @@ pub struct Gates {
 /// Returns a message on one line.
 pub(crate) fn quote(message: &chat::Message, chars_max: usize) -> String {
     let text = message.text.split_whitespace().collect::<Vec<_>>().join(" ");
-    let more = if text.chars().nth(chars_max).is_some() { "…" } else { "" };
     let from = shown_name(&message.from, message.sender_name.as_deref().unwrap_or_default());
-    format!("#{} {from}: {text:.chars_max$}{more}", message.id)
+    format!("#{} {from}: {}", message.id, nexus_text::truncate(&text, chars_max))
 }
 
 /// Returns an error if a gate held the message, quoting the sender's unread messages.

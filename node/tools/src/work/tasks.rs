@@ -163,7 +163,17 @@ pub(crate) async fn get_task(
     input: GetTaskInput,
 ) -> ToolResult {
     let id = parse_task_id("taskId", &input.task_id)?;
-    let fresh = context.read(|view| task_with_text(&BoardView::new(view, context), id)).await?;
+    let fresh = context
+        .read(|view| {
+            let mut task = task_with_text(&BoardView::new(view, context), id)?;
+            if input.full == Some(true)
+                && let Some(task) = &mut task
+            {
+                task.history = history::full_history(view, id)?;
+            }
+            Ok(task)
+        })
+        .await?;
     let marks = context.marks(call, &fresh);
     let task = fresh.value.ok_or_else(|| {
         errors::not_found_as_of(&marks, "taskId", &format!("task {}", input.task_id), LISTING)
@@ -382,6 +392,7 @@ pub fn to_task(state: &BoardView<'_>, row: &tasks::Task) -> Result<Task, Fault> 
         key: row.key.clone(),
         schedule: super::schedules::view(row),
         scheduled_by: row.scheduled_by.map(|id| id.to_string()),
+        history: Vec::new(),
         board,
     })
 }

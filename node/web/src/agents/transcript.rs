@@ -189,8 +189,9 @@ fn render_entry(page: &Page<'_>, entry: &Entry, notes: &[DirectMessageView]) -> 
             prompt(&id, text, &caption)
         }
         Content::Notice(text) => {
-            let text = truncate_bytes(text, MESSAGE_BYTES_MAX);
-            notices::render(&id, text, &time_of(entry), page.visit.name(), notes)
+            let start = truncate_bytes(text, MESSAGE_BYTES_MAX);
+            let caption = html! { (rest(text)) (time_of(entry)) };
+            notices::render(&id, start, &caption, page.visit.name(), notes)
         }
         Content::Agent(text) => html! {
             article.turn-text id=(id) {

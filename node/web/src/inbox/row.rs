@@ -143,7 +143,7 @@ fn approval_preview(request: &ApprovalView) -> Option<String> {
     let relative =
         subject.strip_prefix(request.workspace.as_str()).and_then(|it| it.strip_prefix('/'));
     let shown = if is_file { relative.unwrap_or(subject) } else { subject };
-    Some(shown.chars().take(PREVIEW_CHARS).collect())
+    Some(nexus_text::truncate(shown, PREVIEW_CHARS))
 }
 
 /// Returns the numbers of added and removed lines of a result, if the log has its whole diff.

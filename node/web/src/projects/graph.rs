@@ -4,6 +4,7 @@ use std::collections::BTreeMap;
 
 use maud::{Markup, html};
 use nexus_contract::projects::{ProjectEdge, ProjectNode, RelationKind};
+use nexus_text::truncate;
 
 use crate::address::link;
 use crate::strings::projects as strings;
@@ -17,7 +18,7 @@ const HEIGHT: usize = 34;
 const COLUMN_GAP: usize = 70;
 const ROW_GAP: usize = 14;
 /// The number of characters that fit into a box.
-const LABEL_CHARS_MAX: usize = 22;
+const LABEL_CHARS_MAX: usize = 21;
 
 /// The column and row of a project.
 type Position = (usize, usize);
@@ -61,7 +62,7 @@ fn node(node: &ProjectNode, (column, row): Position, is_first: bool) -> Markup {
     html! {
         a href=(link(&["projects", &node.id])) {
             rect.first[is_first] x=(x) y=(y) width=(WIDTH) height=(HEIGHT) rx="5" {}
-            text x=(x + 10) y=(y + 22) { (ui::isolated(&truncate(&node.name))) }
+            text x=(x + 10) y=(y + 22) { (ui::isolated(&truncate(&node.name, LABEL_CHARS_MAX))) }
             title { (ui::isolated(&node.name)) " (" (node.id) ")" }
         }
     }
@@ -113,15 +114,6 @@ fn line((from_column, from_row): Position, (to_column, to_row): Position) -> Str
     };
     let bend = if x1 == x2 { x1 + COLUMN_GAP / 2 } else { x1.midpoint(x2) };
     format!("M{x1} {y1} C{bend} {y1} {bend} {y2} {x2} {y2}")
-}
-
-fn truncate(name: &str) -> String {
-    if name.chars().count() <= LABEL_CHARS_MAX {
-        return name.to_owned();
-    }
-    let mut short: String = name.chars().take(LABEL_CHARS_MAX - 1).collect();
-    short.push('…');
-    short
 }
 
 fn relation(edge: &ProjectEdge) -> String {

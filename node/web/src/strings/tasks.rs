@@ -255,6 +255,7 @@ catalogue! {
         copy your changes and reload the page", "未保存：表单打开期间任务已被编辑，请复制你的修改后刷新页面";
 
     history = "History", "历史";
+    show_full_history = "Show all texts in full", "显示全部完整文本";
     step_created = "created the task", "创建了任务";
     step_changed = "updated it", "更新了任务";
     step_assigned = "assigned it", "指派了任务";

@@ -67,7 +67,7 @@ pub(super) async fn transcript(visit: &Visit<'_>, task: &Task) -> Result<Markup,
 
 /// `/tasks/{id}/transcript`: the contents of the folded transcript.
 pub(super) async fn view(visit: &Visit<'_>, id: &str) -> Result<View, ApiError> {
-    let task = visit.query::<GetTask>(&GetTaskInput { task_id: id.to_owned() }).await?;
+    let task = visit.query::<GetTask>(&GetTaskInput { task_id: id.to_owned(), full: None }).await?;
     let body = match agent(&task) {
         Some((agent, worker)) => Box::pin(agents::activity(visit, agent, worker)).await?,
         None => html! { p.muted { (strings::no_transcript()) } },
@@ -219,7 +219,8 @@ pub(super) async fn say(visit: &Visit<'_>, form: &Form, id: &str) -> Result<(), 
     visit.call::<Board>(form.request_id("say"), &message).await?;
     if effect == "send" {
         // The agent may have submitted its work just before the message arrived.
-        let mut task = visit.query::<GetTask>(&GetTaskInput { task_id: id.to_owned() }).await?;
+        let mut task =
+            visit.query::<GetTask>(&GetTaskInput { task_id: id.to_owned(), full: None }).await?;
         visit.keep_own_actions(&mut task)?;
         if task.allows(Action::Return) && has_comments(visit, &task) {
             let request = input(Action::Return, task.board.map(|work| work.epoch), None);

@@ -56,6 +56,11 @@ pub(super) async fn view(visit: &Visit<'_>, id: &str) -> Result<View, ApiError> 
     let is_short = title.len() <= HEADER_TITLE_BYTES;
     let has_review = review.is_some() && task.stage() == Stage::Review;
     let description = crate::reasons::description(&task).map(|it| images::with_attachments(&it));
+    let mut full = None;
+    if visit.address.get("full").is_some() {
+        let input = GetTaskInput { task_id: id.to_owned(), full: Some(true) };
+        full = Some(Box::pin(visit.query::<GetTask>(&input)).await?.history);
+    }
     let summary = plan_summary(&task, &found.steps, found.evidence.as_ref());
     let body = html! {
         div.task-page {
@@ -76,7 +81,7 @@ pub(super) async fn view(visit: &Visit<'_>, id: &str) -> Result<View, ApiError> 
                     (result(&task, &work, &found.steps, found.evidence.as_ref()))
                 }
                 @if task.stage() != Stage::InProgress { (transcript) }
-                (history::render(visit, &task, &found.steps))
+                (history::render(visit, &task, full.as_ref().unwrap_or(&found.steps)))
                 (conversation::composer(visit, &task, &choices))
             }
             (properties(&task, &work, container.as_deref()))
@@ -136,7 +141,8 @@ async fn related(visit: &Visit<'_>, task: &Task) -> Result<Markup, ApiError> {
         (None, None) => return Ok(html! {}),
     };
     // Retention may have deleted that task.
-    let origin = visit.query::<GetTask>(&GetTaskInput { task_id: id.clone() }).await.ok();
+    let origin =
+        visit.query::<GetTask>(&GetTaskInput { task_id: id.clone(), full: None }).await.ok();
     let next = plan::next_for_person(visit, task)?;
     let name = |task: &Task| {
         html! { span.truncate { "#" (task.id) " " (ui::text(&task.display_title())) } }

@@ -88,7 +88,7 @@ pub(super) fn revision(task: &Task) -> String {
 /// attempt of this request, so it does not count.
 async fn check_revision(visit: &Visit<'_>, form: &Form, id: &str) -> Result<(), ApiError> {
     let Some(shown) = form.optional("revision") else { return Ok(()) };
-    let task = visit.query::<GetTask>(&GetTaskInput { task_id: id.to_owned() }).await?;
+    let task = visit.query::<GetTask>(&GetTaskInput { task_id: id.to_owned(), full: None }).await?;
     let is_same_goal = task.display_title() == form.get("title").trim()
         && task.text.as_deref().unwrap_or_default() == form.get("details");
     let is_applied = task.updated_by == visit.person && (is_same_goal || !has_goal(form));

@@ -9,10 +9,10 @@ use nexus_node_format::tasks::{name_with_machine, started_agent_name, step_autho
 use nexus_node_format::time::local_text;
 use nexus_node_tools::work::tasks::overview;
 
-use super::{images, review_path};
+use super::{images, path, review_path};
 use crate::strings::tasks as strings;
 use crate::visit::Visit;
-use crate::{reasons, ui};
+use crate::{markdown, reasons, ui};
 
 /// The way in which the text of a step is shown.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -37,6 +37,10 @@ pub(super) fn render(visit: &Visit<'_>, task: &Task, steps: &[Step]) -> Markup {
     html! {
         section.section #history {
             h2 { (strings::history()) }
+            @if is_shortened(task, steps) && visit.address.get("full").is_none() {
+                @let link = format!("{}?full=1#history", path(&task.id));
+                p { a href=(link) { (strings::show_full_history()) } }
+            }
             ol.task-history {
                 (plain(&task.created_by, machine, strings::step_created(), &task.created_at))
                 @for step in steps { (entry(task, step)) }
@@ -46,6 +50,16 @@ pub(super) fn render(visit: &Visit<'_>, task: &Task, steps: &[Step]) -> Markup {
             }
         }
     }
+}
+
+/// Returns whether a task's page may lack a part of a text, or of an earlier check's output.
+fn is_shortened(task: &Task, steps: &[Step]) -> bool {
+    let check = task.code().and_then(|code| code.check.as_ref());
+    let outputs = check.into_iter().flat_map(|check| check.flake.iter().chain([&check.output]));
+    let texts = steps.iter().flat_map(|step| step.quote.iter().chain([&step.text]));
+    let mut earlier = steps.iter().rev().skip_while(|it| it.did != StepKind::Submitted).skip(1);
+    texts.chain(outputs).any(|text| nexus_text::notes(text).next().is_some())
+        || earlier.any(|step| step.did == StepKind::CheckFailed)
 }
 
 /// Returns whether `updated_by` changed a task after its creation. The creation can itself advance
@@ -86,6 +100,18 @@ fn entry(task: &Task, step: &Step) -> Markup {
                 @let shown = translated(step, text);
                 @if text == Text::Written { div.card { (images::with_attachments(&shown)) } }
                 @if text == Text::Generated { p.muted.small { (ui::sentence(&shown)) } }
+            }
+            @if let Some(evidence) = step.evidence.as_ref().filter(|it| !it.output.is_empty()) {
+                div.card { (markdown::render(&evidence.output)) }
+            }
+            @if let Some(check) = &step.check {
+                div.card {
+                    code { (ui::text(&check.command)) }
+                    (ui::output(&check.output))
+                    @if let Some(output) = &check.flake {
+                        details.fold { summary { (strings::check_flaky()) } (ui::output(output)) }
+                    }
+                }
             }
         }
     }

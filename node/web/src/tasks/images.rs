@@ -28,7 +28,7 @@ pub(crate) async fn upload(visit: &Visit<'_>, id: &str, image: &[u8]) -> Result<
         return Err(invalid(strings::image_too_large()));
     }
     let extension = extension(image).ok_or_else(|| invalid(strings::not_an_image()))?;
-    visit.query::<GetTask>(&GetTaskInput { task_id: id.to_owned() }).await?;
+    visit.query::<GetTask>(&GetTaskInput { task_id: id.to_owned(), full: None }).await?;
     let input = UploadProjectAssetInput {
         project_id: PROJECT.to_owned(),
         file_name: format!("{:.12}-image.{extension}", HEXLOWER.encode(&Sha256::digest(image))),

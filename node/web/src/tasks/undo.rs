@@ -29,7 +29,7 @@ pub(super) fn is_merged(task: &Task) -> bool {
 /// Stops the agent that the page showed. Its worker then saves the files, and asks for a person.
 pub(super) async fn stop(visit: &Visit<'_>, form: &Form, id: &str) -> Result<(), ApiError> {
     let shown: Option<u64> = form.number("epoch")?;
-    let task = visit.query::<GetTask>(&GetTaskInput { task_id: id.to_owned() }).await?;
+    let task = visit.query::<GetTask>(&GetTaskInput { task_id: id.to_owned(), full: None }).await?;
     let is_current = task.board.as_ref().map(|work| work.epoch) == shown;
     let running = if is_current { running_agent(&task) } else { None };
     let Some((agent, machine)) = running else {

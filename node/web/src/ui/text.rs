@@ -31,10 +31,7 @@ pub(crate) fn listed<'a>(names: impl IntoIterator<Item = &'a str>) -> String {
 /// Returns the beginning of a text whose length nothing else limits.
 pub(crate) fn clipped(text: &str) -> String {
     const CHARS_MAX: usize = 300;
-    let mut characters = text.chars();
-    let mut beginning: String = characters.by_ref().take(CHARS_MAX).collect();
-    beginning.extend(characters.next().map(|_more| '…'));
-    beginning
+    nexus_text::truncate(text, CHARS_MAX)
 }
 
 /// Renders a sentence whose commands are in backticks, with its times in the local zone.

@@ -9,7 +9,8 @@ use crate::{Finding, Tree};
 /// the `node/` crates in its row may use.
 const ARROWS: &[(&str, &[&str])] = &[
     ("nexus-ids", &[]),
-    ("nexus-domain", &["nexus-domain", "nexus-ids", "nexus-script"]),
+    ("nexus-text", &[]),
+    ("nexus-domain", &["nexus-domain", "nexus-ids", "nexus-text", "nexus-script"]),
     ("bindgen", &[]),
     ("nexus-macros", &[]),
     ("nexus-rt", &["nexus-macros"]),
@@ -25,6 +26,7 @@ const ARROWS: &[(&str, &[&str])] = &[
         &[
             "nexus-git",
             "nexus-ids",
+            "nexus-text",
             "nexus-syscalls",
             "nexus-vendors",
             "nexus-contract",
@@ -37,7 +39,7 @@ const ARROWS: &[(&str, &[&str])] = &[
         &["nexus-adapter", "nexus-vendors", "nexus-contract", "nexus-git", "nexus-rt"],
     ),
     ("nexus-ops", &["nexus-rt"]),
-    ("nexus-node-format", &["nexus-contract", "nexus-domain", "nexus-rt"]),
+    ("nexus-node-format", &["nexus-contract", "nexus-domain", "nexus-text", "nexus-rt"]),
     (
         "nexus-node-config",
         &[

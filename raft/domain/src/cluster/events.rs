@@ -20,6 +20,7 @@ use crate::protocol::command::DueKind;
 use crate::protocol::entry::Actor;
 use crate::protocol::limits;
 use crate::protocol::reply::Reply;
+use crate::protocol::texts;
 
 /// One event.
 #[derive(Clone, Debug, PartialEq, Eq, Encode, Decode)]
@@ -238,8 +239,8 @@ pub(crate) fn remove_until(state: &mut dyn Store, tick: u64) -> Result<usize, Fa
 }
 
 fn truncate(text: String) -> String {
-    if text.len() <= limits::EVENT_TEXT_CHARS_MAX {
+    if texts::has_at_most(&text, limits::EVENT_TEXT_CHARS_MAX) {
         return text;
     }
-    text.chars().take(limits::EVENT_TEXT_CHARS_MAX).collect()
+    texts::truncate(&text, limits::EVENT_TEXT_CHARS_MAX.saturating_sub(1))
 }

@@ -7,7 +7,7 @@ use alloc::vec::Vec;
 
 use nexus_ids::TaskId;
 
-use super::{count, rows};
+use super::{count, rows, timers};
 use crate::conversation::assignments::{self, Assignment, Worker};
 use crate::kernel::due;
 use crate::kernel::store::{Direction, Fault, Read};
@@ -16,10 +16,12 @@ use crate::protocol::limits;
 use crate::work::endings::{ENDING_COUNTS, ENDING_KEYS, ENDINGS, Ending, Place};
 use crate::work::tasks::tables::{
     DELETED_TASKS, TASK_KEYS, TASK_TARGETS, TASK_TEXTS, TASK_TOTALS, TASKS, TASKS_BY_STATUS,
+    TEXT_PARTS,
 };
 use crate::work::tasks::{Workflow, timer};
 
 pub(super) fn check(state: &dyn Read, found: &mut Vec<String>) -> Result<(), Fault> {
+    text_parts(state, found)?;
     let mut all: u64 = 0;
     let mut targets: u64 = 0;
     let mut timers: u64 = 0;
@@ -123,6 +125,20 @@ fn keys(state: &dyn Read, found: &mut Vec<String>) -> Result<(), Fault> {
         || count(state, &DELETED_TASKS)? != deleted.unwrap_or_default()
     {
         found.push("tasks: the number of keys is wrong".into());
+    }
+    Ok(())
+}
+
+fn text_parts(state: &dyn Read, found: &mut Vec<String>) -> Result<(), Fault> {
+    let sweeps = timers(state, DueKind::Failover)?;
+    for key in TEXT_PARTS.keys(state, TEXT_PARTS.all(), Direction::Forward) {
+        let (id, ..) = key?;
+        let is_kept = TASKS
+            .get(state, id)?
+            .is_some_and(|task| task.workflow.and_then(|work| work.code?.purged_at).is_none());
+        if !is_kept && !sweeps.iter().any(|it| it.id == "texts" && it.generation == id.0) {
+            found.push(format!("task {id}: is deleted or purged, and nothing sweeps its texts"));
+        }
     }
     Ok(())
 }

@@ -142,6 +142,7 @@ pub(crate) enum TableId {
     TaskTotals = 0x53,
     TaskTexts = 0x54,
     ProposedPlans = 0x55,
+    TextParts = 0xe0,
 
     // conversation/mail
     Inboxes = 0x56,

@@ -1,7 +1,8 @@
 //! Rules for texts, wherever they occur.
 
 use alloc::format;
-use alloc::string::String;
+
+pub(crate) use nexus_text::{shorten, truncate};
 
 use crate::protocol::limits;
 use crate::protocol::rejection::Rejection;
@@ -60,9 +61,4 @@ pub(crate) fn check_length(field: &str, text: &str, chars_max: usize) -> Result<
         return Ok(());
     }
     Err(Rejection::invalid(field, format!("must have at most {chars_max} characters")))
-}
-
-/// Truncates a text, and appends an ellipsis if it was longer.
-pub(crate) fn truncate(text: &str, chars_max: usize) -> String {
-    if has_at_most(text, chars_max) { text.into() } else { format!("{text:.chars_max$}…") }
 }

@@ -376,6 +376,7 @@ pub(crate) fn run(context: &mut Context<'_>, command: &RepoCommand) -> Result<Re
             holders::report_project(context, &repo, &head, &facts)
         }
         RepoCommand::KeepCopy { repo } => holders::keep_copy(context, &repo),
+        RepoCommand::KeepText(part) => tasks::keep_text_part(context, &part),
         RepoCommand::ReportOrigin { repo, address } => origin::report(context, &repo, address),
         RepoCommand::ChooseOrigin { repo, address, is_alias } => {
             origin::choose(context, &repo, address, is_alias)

@@ -75,6 +75,7 @@ pub use queries::lists::{
     Page, followed_pull_requests, held, in_stage, list, list_stage, overlaps, uncounted,
     with_profile, worked_on_since,
 };
+pub use queries::long_texts::{history_source, split_text, whole_text};
 pub(crate) use queries::lookup::awaits_pull_request;
 pub use queries::lookup::{
     deleted_with_key, is_awaited_to_do, is_cost_incomplete, last_check, last_submission, proposal,
@@ -112,6 +113,7 @@ pub(crate) use scheduling::workers::{
 pub(crate) use updates::drafts::empty_draft;
 pub(crate) use updates::rows::{reindex, remove};
 pub(crate) use updates::task_update::TaskUpdate;
+pub(crate) use updates::text_parts::keep_text_part;
 pub(crate) use updates::timers::{
     on_status_change, schedule_assignment, schedule_failover, schedule_release,
 };

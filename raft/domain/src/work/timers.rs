@@ -1,4 +1,4 @@
-//! Five timers that share one [`DueKind`].
+//! Timers that share one [`DueKind`].
 
 use alloc::string::ToString;
 
@@ -20,6 +20,8 @@ pub(crate) enum Timer {
     Plan(TaskId),
     /// Puts the pending settings of repositories in force.
     Settings,
+    /// Deletes the long texts of this task, which was deleted or purged.
+    Texts(TaskId),
 }
 
 impl Timer {
@@ -31,6 +33,7 @@ impl Timer {
             Self::Dependents(task) => (task.to_string(), 1),
             Self::Plan(parent) => ("plan".into(), parent.0),
             Self::Settings => ("settings".into(), 1),
+            Self::Texts(task) => ("texts".into(), task.0),
         };
         Due { due: 0, kind: DueKind::Failover, id, generation }
     }
@@ -41,6 +44,7 @@ impl Timer {
             "repos" => Self::Failover,
             "plan" => Self::Plan(TaskId(due.generation)),
             "settings" => Self::Settings,
+            "texts" => Self::Texts(TaskId(due.generation)),
             other => other.parse().map_or(Self::Holds(TaskId(due.generation)), Self::Dependents),
         }
     }

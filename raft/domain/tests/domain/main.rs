@@ -10,6 +10,7 @@ mod golden;
 mod idle_runs;
 mod landing;
 mod logs;
+mod long_texts;
 mod migration;
 mod offered;
 mod origins;

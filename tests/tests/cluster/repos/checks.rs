@@ -99,7 +99,9 @@ async fn flooding_check_keeps_the_start_and_end_of_its_output() {
     let output = text(&first_failed_check(&team).await["output"]);
     assert!(output.len() <= 8_000, "{} bytes", output.len());
     assert!(output.starts_with("first line\n") && output.ends_with("last line\n"), "{output}");
-    assert_has(&output, "bytes omitted");
+    assert_has(&output, "characters omitted. To read them, run `nexus task show 1 --full`");
+    let full = team.available().nexus(&["task", "show", "1", "--full"]).await;
+    assert!(full.contains("bytes omitted") && full.contains("last line"));
 }
 
 #[tokio::test(flavor = "multi_thread")]

@@ -5,12 +5,13 @@ use nexus_contract::agents::Run;
 use nexus_domain::command::board::Comment;
 use nexus_domain::command::profiles::{FirstReview, Verdict};
 use nexus_domain::limits::profiles::REVIEW_COMMENTS_MAX;
-use nexus_domain::limits::team::{LINE_CHARS_MAX, NOTE_CHARS_MAX};
+use nexus_domain::limits::team::LINE_CHARS_MAX;
+use nexus_domain::tasks::history_source;
+use nexus_text::shorten;
 use serde_json::Value;
 
 use super::Job;
 use crate::schemas::text_in;
-use crate::worker::prompt::shortened;
 
 /// The file with the whole diff, relative to the checkout.
 pub(super) const DIFF_FILE: &str = ".git/nexus-review.diff";
@@ -39,12 +40,16 @@ pub(super) fn reminder(Job { task, title, profile, .. }: &Job) -> String {
 /// Builds the prompt, which leaves room for the profile's instructions.
 pub(super) fn prompt(job: &Job, changes: &Changes, history: &str) -> String {
     let Job { task, title, profile, .. } = job;
-    let description = shortened(job.description.as_deref().unwrap_or("(none)"), PART_CHARS_MAX);
-    let criteria = shortened(&job.criteria.join("\n- "), PART_CHARS_MAX);
+    let source = history_source(*task);
+    let description = job.description.as_deref().unwrap_or("(none)");
+    let description = shorten(description, PART_CHARS_MAX, &source);
+    let criteria = shorten(&job.criteria.join("\n- "), PART_CHARS_MAX, &source);
     let changes = match &changes.diff {
         Some(diff) => format!("The diff:\n{diff}"),
         None => {
-            format!("The changed files:\n{}", shortened(&changes.files.join("\n"), DIFF_BYTES_MAX))
+            let source = format!("{DIFF_FILE} names all files.");
+            let files = shorten(&changes.files.join("\n"), DIFF_BYTES_MAX, &source);
+            format!("The changed files:\n{files}")
         }
     };
     format!(
@@ -60,8 +65,7 @@ pub(super) fn prompt(job: &Job, changes: &Changes, history: &str) -> String {
 
 /// Returns the result of a review that could not be made.
 pub(super) fn failure(why: &str) -> FirstReview {
-    let text = shortened(why, NOTE_CHARS_MAX);
-    FirstReview { verdict: Verdict::Failed, text, comments: Vec::new() }
+    FirstReview { verdict: Verdict::Failed, text: why.to_owned(), comments: Vec::new() }
 }
 
 /// Reads the end of a run; `None` if its verdict is missing or unclear.
@@ -104,7 +108,7 @@ fn review(verdict: Verdict, summary: &str, mut comments: Vec<Comment>) -> FirstR
     {
         text += &format!("\n{} {more}", file.unwrap_or_default());
     }
-    FirstReview { verdict, text: shortened(&text, NOTE_CHARS_MAX), comments }
+    FirstReview { verdict, text, comments }
 }
 
 /// Returns the rest of a line that begins with a label, in any case and with any Markdown around.
@@ -143,7 +147,7 @@ fn comment(place: &str, line: Option<u64>, text: &str) -> Comment {
     let (file, line) = numbered.map_or((place, line), |(file, line)| (file, Some(line)));
     let is_file = (1..=LINE_CHARS_MAX).contains(&file.len()) && !file.contains(char::is_control);
     Comment {
-        text: shortened(text, NOTE_CHARS_MAX),
+        text: text.to_owned(),
         file: is_file.then(|| file.to_owned()),
         line: line.filter(|line| is_file && *line > 0),
     }

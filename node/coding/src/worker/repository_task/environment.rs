@@ -8,14 +8,12 @@ use nexus_agents::containers::ComposeProject;
 use nexus_agents::repos::{CommandOutput, Isolation, Workspace, run_command, state_folder};
 use nexus_agents::runs::Fence;
 use nexus_domain::RepoId;
+use nexus_domain::limits::team::LONG_TEXT_CHARS_MAX;
 use nexus_node_repos::{Commands, blocking, is_configuring, refused_hosts_note, target_of};
 
 use super::RepositoryTasks;
 use crate::worker::attachments;
 use crate::worker::attempt::{Attempt, TaskError};
-
-/// Maximum characters of a failed setup's output, which has to fit into a note.
-const SETUP_OUTPUT_CHARS_MAX: usize = 1_200;
 
 impl RepositoryTasks {
     /// Returns the kind of place in which the task's agent and commands run.
@@ -193,7 +191,7 @@ impl RepositoryTasks {
         workspace.clear_network_log();
         admission.require(&[attempt.assignment.task.id], &executor)?;
         let run =
-            run_command(&setup, folder, &executor, timeout, SETUP_OUTPUT_CHARS_MAX, Some(&fence));
+            run_command(&setup, folder, &executor, timeout, LONG_TEXT_CHARS_MAX, Some(&fence));
         let ran = self.fenced(attempt, &fence, Box::pin(run)).await?.map_err(|error| {
             TaskError::Transient(format!("cannot start the setup command: {error}"))
         })?;

@@ -6,7 +6,6 @@ use nexus_agents::repos::{Visits, Workspace};
 use nexus_contract::agents::Run;
 use nexus_domain::RepoId;
 use nexus_domain::command::board::Observation;
-use nexus_domain::limits::team;
 use nexus_domain::repos::{self, Repository};
 use nexus_domain::tasks::{self, Outcome, Phase};
 use nexus_node_format::plans::proposal::{self, Proposal};
@@ -16,7 +15,7 @@ use nexus_rt::boxed;
 use super::{Prepared, RepositoryTasks};
 use crate::worker::attempt::{Attempt, TaskError};
 use crate::worker::ending::{Claim, Ending};
-use crate::worker::{plan_prompts, prompt};
+use crate::worker::plan_prompts;
 
 /// The number of times that an invalid plan goes back to its agent in one attempt.
 const CORRECTIONS_MAX: usize = 2;
@@ -99,7 +98,8 @@ impl RepositoryTasks {
             // The file names are useful even if the README is too large.
             let readme = replica.read_file(&head, "README.md", README_BYTES_MAX).ok().flatten();
             let files = replica.files_in(&head, &[])?.join("\n");
-            let files = format!("\n\nFiles:\n{}\n", prompt::shortened(&files, FILE_LIST_CHARS_MAX));
+            let files = nexus_text::shorten(&files, FILE_LIST_CHARS_MAX, "");
+            let files = format!("\n\nFiles:\n{files}\n");
             workspace.attach(&name, &[readme.unwrap_or_default(), files.into_bytes()].concat())
         };
         Ok(blocking(&self.context.jobs, write).await?.display().to_string())
@@ -119,8 +119,7 @@ impl RepositoryTasks {
             // The next turn may resume the session on another machine.
             self.steps.run(attempt, || self.save(attempt, repo)).await?;
             match self.read_ending(attempt, &run)? {
-                PlanEnding::Plan(Proposal { comment, subtasks }) => {
-                    let text = prompt::shortened(&comment, team::OUTPUT_CHARS_MAX);
+                PlanEnding::Plan(Proposal { comment: text, subtasks }) => {
                     let used = self.used(attempt).await;
                     let proposed = Observation::Proposed { text, subtasks };
                     Box::pin(self.assignments.finish(&attempt.assignment, used, proposed)).await;
@@ -206,9 +205,7 @@ impl RepositoryTasks {
         if ending.words.is_empty() || ending.claim.is_some_and(|claim| claim != Claim::Done) {
             return Err(TaskError::Permanent("the agent gave no combined answer".to_owned()));
         }
-        let words = prompt::shortened(&ending.words, team::OUTPUT_CHARS_MAX);
-        let ending = Ending { words, ..ending.clone() };
-        Box::pin(self.submit_words(attempt, attempt.repo()?, Outcome::Answer, &ending)).await
+        Box::pin(self.submit_words(attempt, attempt.repo()?, Outcome::Answer, ending)).await
     }
 }
 

@@ -4,6 +4,7 @@ use futures::{FutureExt as _, TryFutureExt as _};
 use nexus_agents::repos::{Committed, Isolation, Message, Pulled, Workspace, state_folder};
 use nexus_agents::runs::Fence;
 use nexus_agents::sandbox::Additions;
+use nexus_domain::command::board::Evidence;
 use nexus_domain::command::landing::Change;
 use nexus_domain::command::repos::{Check, Report, Submission};
 use nexus_domain::limits::team;
@@ -12,7 +13,7 @@ use nexus_domain::{CommitId, RepoId};
 use nexus_node_repos::{Answer, blocking, is_configuring, refused_hosts_note, without_references};
 
 use super::{Commit, RepositoryTasks, warnings};
-use crate::worker::attempt::{Attempt, TaskError, evidence};
+use crate::worker::attempt::{Attempt, TaskError};
 use crate::worker::ending::{Claim, Ending, unfinished_sentence};
 use crate::worker::prompt;
 
@@ -329,7 +330,11 @@ impl RepositoryTasks {
             result: self.repos.replicas.publish_for(task, repo, &commit.id, None).await?,
             check: check.clone(),
             text: sentences.join(" "),
-            evidence: evidence(&ending.words, &changes.files, changes.diff),
+            evidence: Evidence {
+                files: changes.files,
+                diff: changes.diff.unwrap_or_default(),
+                output: ending.words.clone(),
+            },
             remarks: Some(remarks),
             change,
         };

@@ -84,7 +84,7 @@ async fn failed_setup_is_a_failed_check_that_says_so() {
     let ran = check(&workspace, &repo.root, &commands(Some(setup), "touch ran")).await;
     assert_eq!((ran.command.as_str(), ran.exit_code), (setup, Some(7)));
     assert!(ran.output.starts_with(SETUP_FAILED) && ran.output.contains("100000"), "{ran:?}");
-    assert!(ran.output.chars().count() <= OUTPUT_CHARS_MAX);
+    assert_eq!(ran.output.lines().count(), 100_001);
     assert!(!workspace.slot.folder().join("ran").exists());
 }
 

@@ -13,7 +13,7 @@ use nexus_raft::View;
 use serde_json::{Value, json};
 
 use super::names::{self, DEFAULT_CHANNEL, GATEWAY, MESSAGE_ID_PREFIX};
-use super::{truncate, with_field};
+use super::with_field;
 
 /// The maximum number of messages from one room in a poll or a hold.
 const LINES_MAX: u32 = 50;
@@ -80,7 +80,7 @@ pub(super) fn unseen(
     let after = range.after.max(range.upto.saturating_sub(LINES_MAX.into()));
     let lines = chat::load(view, room, IdRange { after, ..range }, id, usize::MAX)?;
     let shown = |line: &chat::Message| {
-        let text = truncate(&line.text, LINE_CHARS_MAX);
+        let text = nexus_text::truncate(&line.text, LINE_CHARS_MAX - 1);
         json!({"seq": line.id, "from": author(line), "text": text})
     };
     Ok(lines.iter().map(shown).collect())
@@ -261,7 +261,11 @@ impl Reader<'_> {
         let mut lines = Vec::new();
         let mut chars = 0;
         for line in chat::load(self.view, room, range, "", usize::MAX)?.iter().rev() {
-            let line = format!("{}: {}", author(line), truncate(&line.text, LINE_CHARS_MAX));
+            let line = format!(
+                "{}: {}",
+                author(line),
+                nexus_text::truncate(&line.text, LINE_CHARS_MAX - 1)
+            );
             chars += line.chars().count();
             if chars > CONTEXT_CHARS_MAX {
                 break;

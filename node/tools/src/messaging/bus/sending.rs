@@ -11,19 +11,20 @@ use nexus_domain::command::{BusCommand, DecisionCommand, ReminderCommand, Room};
 use nexus_domain::limits::{self, team};
 use nexus_domain::mail::{self, Subject};
 use nexus_domain::rooms::gates::Gate;
-use nexus_domain::{Command, Epoch, MailCommand, Reply, TaskId};
+use nexus_domain::{Command, Epoch, MailCommand, Reply, TaskId, tasks};
 use nexus_rt::boxed;
+use nexus_text::shorten;
 use serde_json::{Value, json};
 use sha2::{Digest as _, Sha256};
 
 use super::errors::{forbidden, is_final, not_found};
 use super::names::{self, BROADCAST, GATEWAY, MESSAGE_ID_PREFIX};
-use super::{Answer, Dispatch, Held, Registry, channel_in, envelopes, text, truncate, with_field};
+use super::{Answer, Dispatch, Held, Registry, channel_in, envelopes, text, with_field};
 
 /// Shown in place of an answer without text.
 const EMPTY_ANSWER: &str = "(empty answer)";
-/// Ends a text that was too long.
-const CUT_MARK: &str = "… [cut: nexus keeps at most 32,000 characters of a message]";
+/// The reason in the note of a text that was too long.
+const OVER_LIMIT: &str = "nexus keeps at most 32,000 characters of a message.";
 
 /// An envelope from a member of its channel.
 struct Sent<'a> {
@@ -126,21 +127,22 @@ impl Registry {
         let request = request.ok_or_else(unknown)?.envelope;
 
         let payload = &sent.payload;
-        let action = match request.subject {
+        let mut action = match request.subject {
             Some(Subject::Mention(room, _)) => return self.post(sent, room).await,
             Some(Subject::Reminder(_)) => return self.post(sent, sent.room()).await,
             Some(Subject::Work(task, epoch)) => task_action(task, epoch, payload)?,
             Some(Subject::Promise(task)) => {
                 let yes = Move::Promise { by: None, at: None };
                 let what = if is_true(payload, "confirm") { yes } else { Move::Decline };
-                let text = truncate(text(payload, "note"), team::NOTE_CHARS_MAX);
+                let text = text(payload, "note").to_owned();
                 BusAction::Move { task, epoch: None, text, what }
             }
             // The agent abstains.
             Some(Subject::Vote(..)) if text(payload, "option").is_empty() => return Ok(None),
             Some(Subject::Vote(decision, round)) => {
                 let option = text(payload, "option").to_owned();
-                let why = truncate(text(payload, "rationale"), team::LINE_CHARS_MAX);
+                let why = shorten(text(payload, "rationale"), team::LINE_CHARS_MAX, "")
+                    .replace('\n', " ");
                 BusAction::Decide(DecisionCommand::Vote { decision, round, option, why })
             }
             Some(
@@ -165,6 +167,15 @@ impl Registry {
                 })
             }
         };
+        // Agents never resend a response, so a long one cannot be refused.
+        if let BusAction::Move { task, text, what, .. } = &mut action {
+            let mut parts = tasks::split_text(*task, text, team::NOTE_CHARS_MAX);
+            if let Move::Submit(Evidence { output, .. }) = what {
+                parts.extend(tasks::split_text(*task, output, team::OUTPUT_CHARS_MAX));
+            }
+            let kept = nexus_node_repos::keep_texts(&self.context.cluster, parts).await;
+            kept.map_err(nexus_node_repos::RepoError::from)?;
+        }
         self.submit(sent, action).await.map(|_reply| None)
     }
 
@@ -263,7 +274,7 @@ impl Sent<'_> {
             None if !self.payload.is_null() => self.payload.to_string(),
             Some(_) | None => EMPTY_ANSWER.to_owned(),
         };
-        shorten(&shown, excess(&shown))
+        shorten(&shown, limits::TEXT_CHARS_MAX, OVER_LIMIT)
     }
 
     /// Returns the envelope to store for other bus agents. An oversized response is truncated,
@@ -274,8 +285,12 @@ impl Sent<'_> {
         if text(self.envelope, "type") == "response" {
             let over = excess(&kept.to_string());
             let pointer = if self.payload.is_string() { "/payload" } else { "/payload/text" };
-            if let Some(Value::String(original)) = kept.pointer_mut(pointer) {
-                *original = shorten(original, over);
+            if over > 0
+                && let Some(Value::String(original)) = kept.pointer_mut(pointer)
+            {
+                // JSON needs a further character for each of the note's two line breaks.
+                let chars_max = original.chars().count().saturating_sub(over + 2);
+                *original = shorten(original, chars_max, OVER_LIMIT);
             }
         }
         let kept = kept.to_string();
@@ -301,28 +316,19 @@ impl Sent<'_> {
 fn task_action(task: TaskId, epoch: Epoch, payload: &Value) -> Result<BusAction, ApiError> {
     let what = match text(payload, "action") {
         "submit" => {
-            let output = truncate(text(payload, "evidence"), team::OUTPUT_CHARS_MAX);
+            let output = text(payload, "evidence").to_owned();
             Move::Submit(Evidence { output, ..Evidence::default() })
         }
         "failed" => Move::Release,
         _ => return Err(ApiError::invalid("Invalid action: give submit or failed")),
     };
-    let text = truncate(text(payload, "error"), team::NOTE_CHARS_MAX);
+    let text = text(payload, "error").to_owned();
     Ok(BusAction::Move { task, epoch: Some(epoch), text, what })
 }
 
 /// Returns the number of characters by which a text exceeds the limit of a message.
 fn excess(text: &str) -> usize {
     text.chars().count().saturating_sub(limits::TEXT_CHARS_MAX)
-}
-
-/// Makes a text `excess` characters shorter, including the mark that says so.
-fn shorten(text: &str, excess: usize) -> String {
-    if excess == 0 {
-        return text.to_owned();
-    }
-    let kept = text.chars().count().saturating_sub(excess + CUT_MARK.chars().count());
-    text.chars().take(kept).chain(CUT_MARK.chars()).collect()
 }
 
 /// Removes terminal codes, and control characters other than white space, from all strings.

@@ -372,7 +372,7 @@ fn ending(news: &MeetingNews, name: &impl Fn(&str) -> String) -> String {
     }
     let by = meeting.ended_by.as_deref().unwrap_or("somebody");
     match meeting.summary.as_deref().filter(|summary| !summary.trim().is_empty()) {
-        Some(summary) => format!("was ended by {}: {}.", name(by), quoted(first_line(summary))),
+        Some(summary) => format!("was ended by {}: {}.", name(by), quoted(&first_line(summary))),
         None => format!("was ended by {}.", name(by)),
     }
 }
@@ -385,10 +385,10 @@ fn within_budget(text: &str, budget: &mut usize) -> String {
 }
 
 /// Returns the first non-blank line of a text, truncated for a notice.
-fn first_line(text: &str) -> &str {
+fn first_line(text: &str) -> String {
     let line = text.lines().find(|line| !line.trim().is_empty()).unwrap_or_default();
     let max = nexus_domain::limits::FIRST_LINE_CHARS_MAX;
-    line.char_indices().nth(max).map_or(line, |(end, _)| line.get(..end).unwrap_or(line))
+    nexus_text::truncate(line, max)
 }
 
 #[cfg(test)]

@@ -223,7 +223,18 @@ pub(crate) async fn board(
 }
 
 async fn show(context: &Context, worker: &Worker, call: &Call<'_>, id: TaskId) -> ToolResult {
-    let fresh = context.read(|view| details(&BoardView::new(view, context), id)).await?;
+    let fresh = context
+        .read(|view| {
+            let mut found = details(&BoardView::new(view, context), id)?;
+            // A model cannot continue a long result of this tool, so it gets the answer's note.
+            if call.bytes_max.is_none()
+                && let Some(found) = &mut found
+            {
+                super::history::restore_answer(view, found)?;
+            }
+            Ok(found)
+        })
+        .await?;
     let marks = context.marks(call, &fresh);
     let missing = || errors::not_found_as_of(&marks, "taskId", &format!("task {id}"), LISTING);
     let mut output = fresh.value.ok_or_else(missing)?;

@@ -1,11 +1,12 @@
 //! Converts a task's history from the state's types to the contract's.
 
-use nexus_contract::board::{Evidence, Happened, Step, StepDetail, StepKind};
+use nexus_contract::board::{BoardOutput, Evidence, Happened, Step, StepDetail, StepKind};
 use nexus_domain::tasks::{self, PauseCause, PauseChange};
 use nexus_domain::{Fault, Read, TaskId};
 use nexus_node_core::caller::participant;
-use nexus_node_format::tasks::with_abandoned_branch;
+use nexus_node_format::tasks::{check_view, with_abandoned_branch};
 use nexus_node_format::time;
+use nexus_text::shorten;
 
 use super::view::full_text;
 
@@ -17,6 +18,48 @@ const QUOTE_CHARS_MAX: usize = 500;
 /// # Errors
 /// If the local state cannot be read.
 pub fn history(state: &dyn Read, task: TaskId) -> Result<(Vec<Step>, Option<Evidence>), Fault> {
+    convert(state, task, false)
+}
+
+/// Returns a task's history, oldest first. Each step has its whole texts, submission and check.
+///
+/// # Errors
+/// If the local state cannot be read.
+pub fn full_history(state: &dyn Read, task: TaskId) -> Result<Vec<Step>, Fault> {
+    let (mut steps, _last) = convert(state, task, true)?;
+    for step in &mut steps {
+        let answer = step.evidence.as_mut().map(|evidence| &mut evidence.output);
+        restore(state, answer.into_iter().chain([&mut step.text]))?;
+        if let Some(check) = step.check.as_deref_mut() {
+            restore(state, check.flake.iter_mut().chain([&mut check.output]))?;
+        }
+    }
+    Ok(steps)
+}
+
+/// Gives a task's latest answer its middle back, wherever the task's details have that answer.
+pub(super) fn restore_answer(state: &dyn Read, details: &mut BoardOutput) -> Result<(), Fault> {
+    restore(state, details.evidence.iter_mut().map(|evidence| &mut evidence.output))?;
+    let Some(task) = &mut details.task else { return Ok(()) };
+    restore(state, task.plan.as_mut().and_then(|plan| plan.answer.as_mut()))?;
+    restore(state, task.board.as_mut().and_then(|work| work.code.as_mut()?.answer.as_mut()))
+}
+
+fn restore<'a>(
+    state: &dyn Read,
+    texts: impl IntoIterator<Item = &'a mut String>,
+) -> Result<(), Fault> {
+    for text in texts {
+        *text = tasks::whole_text(state, text)?;
+    }
+    Ok(())
+}
+
+fn convert(
+    state: &dyn Read,
+    task: TaskId,
+    is_full: bool,
+) -> Result<(Vec<Step>, Option<Evidence>), Fault> {
     let mut steps = Vec::new();
     let mut last = None;
     for step in tasks::steps(state, task) {
@@ -28,9 +71,17 @@ pub fn history(state: &dyn Read, task: TaskId) -> Result<(Vec<Step>, Option<Evid
         if step.kind == tasks::StepKind::Rescued {
             text = with_abandoned_branch(&text);
         }
-        let quote = quote(&step);
-        let tasks::Step { at, by, kind, evidence, file, line, machine, detail, .. } = step;
-        last = last.or(evidence);
+        let quote = if is_full { None } else { quote(task, &step) };
+        let tasks::Step { at, by, kind, evidence, check, file, line, machine, detail, .. } = step;
+        let mut evidence = evidence.map(|given| Evidence {
+            files: given.files,
+            output: given.output,
+            diff: given.diff,
+            diff_incomplete: false,
+        });
+        if !is_full {
+            last = last.or(evidence.take());
+        }
         steps.push(Step {
             at: time::text(at),
             by: participant(state, &by)?,
@@ -41,6 +92,8 @@ pub fn history(state: &dyn Read, task: TaskId) -> Result<(Vec<Step>, Option<Evid
             quote,
             file,
             line,
+            evidence: evidence.map(Box::new),
+            check: if is_full { check.map(check_view).map(Box::new) } else { None },
         });
     }
     steps.reverse();
@@ -48,32 +101,17 @@ pub fn history(state: &dyn Read, task: TaskId) -> Result<(Vec<Step>, Option<Evid
         mark_forge_merges(&row, &mut steps);
         add_pauses(state, row, &mut steps)?;
     }
-    Ok((
-        steps,
-        last.map(|last| Evidence {
-            files: last.files,
-            output: last.output,
-            diff: last.diff,
-            diff_incomplete: false,
-        }),
-    ))
+    Ok((steps, last))
 }
 
-/// Returns the agent's words in a submission that has nothing else. A long question is cut at its
-/// start, because it is asked at the end.
-fn quote(step: &tasks::Step) -> Option<String> {
+/// Returns the agent's words in a submission that has nothing else.
+fn quote(task: TaskId, step: &tasks::Step) -> Option<String> {
     use tasks::StepDetail::{Answer, GaveUp, Question};
     let words = step.evidence.as_ref()?.output.trim();
     if words.is_empty() || !matches!(step.detail, Some(Answer | GaveUp | Question)) {
         return None;
     }
-    Some(match words.chars().count().saturating_sub(QUOTE_CHARS_MAX) {
-        0 => words.to_owned(),
-        cut if step.detail == Some(Question) => {
-            "…".chars().chain(words.chars().skip(cut)).collect()
-        }
-        _ => words.chars().take(QUOTE_CHARS_MAX).chain(['…']).collect(),
-    })
+    Some(shorten(words, QUOTE_CHARS_MAX, &tasks::history_source(task)))
 }
 
 /// Marks the merges of a task with a pull request, which nexus only observes.

@@ -221,6 +221,7 @@ fn review(state: &BoardView<'_>, id: TaskId, number: Option<u32>) -> Result<Opti
     if result.is_some() && (number == 0 || (number == work.submissions && is_submitted(&work))) {
         shown.changes = result;
     }
+    shown.evidence.output = tasks::whole_text(state, &shown.evidence.output)?;
     if shown.check.is_none() {
         let last = code::last_check(state, id)?;
         shown.check = last.filter(|check| Some(check.commit.as_str()) == shown.commit());

@@ -93,9 +93,8 @@ fn trouble(state: &dyn Read, task: TaskId, row: &tasks::Workflow) -> Result<Opti
     });
     let Some(failure) = failure else { return Ok(Some(reason.clone())) };
     let line = full_text(&failure).split_whitespace().collect::<Vec<_>>().join(" ");
-    let start: String = line.chars().take(FAILURE_CHARS_MAX).collect();
-    let cut = if start.len() < line.len() { "…" } else { "" };
-    Ok(Some(format!("{reason}. Last failure: {}{cut}", start.trim_end_matches('.'))))
+    let start = nexus_text::truncate(&line, FAILURE_CHARS_MAX);
+    Ok(Some(format!("{reason}. Last failure: {}", start.trim_end_matches('.'))))
 }
 
 /// Returns the text of a step. If its check timed out, that includes the time and the fix.

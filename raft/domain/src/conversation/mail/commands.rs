@@ -203,7 +203,7 @@ fn send_from_cluster(
     let found = conversations::caller_row(context.state, to)?;
     let Some(recipient) = found.filter(CallerRow::is_peer) else { return Ok(()) };
     let recipient = people::follow_alias(context.state, recipient)?;
-    let text = texts::truncate(text, limits::TEXT_CHARS_MAX.saturating_sub(1));
+    let text = texts::shorten(text, limits::TEXT_CHARS_MAX, "");
     let outgoing = Outgoing { subject, ..Outgoing::new(&text, false, wake) };
     deliver_unless_full(context, (chat::CLUSTER, chat::CLUSTER), &recipient, &outgoing).map(drop)
 }

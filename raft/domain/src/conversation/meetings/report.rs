@@ -32,7 +32,8 @@ pub(super) fn conclude(
 
     if let Ending::Consensus { decision } = meeting.ending {
         let text = chat::message(state, &meeting.room(), decision)?.map(|message| message.text);
-        let text = texts::truncate(&text.unwrap_or_default(), limits::DRAFT_CHARS_MAX);
+        let text =
+            texts::shorten(&text.unwrap_or_default(), limits::DRAFT_CHARS_MAX, &source(meeting));
         let summary = support(state, meeting, stances)?;
         notify(context, meeting, &format!("has a decision:\n\n{text}\n\n{summary}"), "")?;
         meeting.summary = Some(summary);
@@ -68,7 +69,8 @@ fn support(state: &dyn Read, meeting: &Meeting, mut stances: Approvals) -> Resul
             }
             Opinion::Endorse | Opinion::Withdraw => continue,
         };
-        lines.push(format!("{} {did} draft #{draft}: {}", address_of(state, &id)?, quote(&note)));
+        let note = quote(meeting, &note);
+        lines.push(format!("{} {did} draft #{draft}: {note}", address_of(state, &id)?));
     }
     Ok(format!("Endorsed by {}.{}", names(state, &stances.endorsed)?, list(&lines)))
 }
@@ -77,35 +79,45 @@ fn support(state: &dyn Read, meeting: &Meeting, mut stances: Approvals) -> Resul
 fn positions(state: &dyn Read, meeting: &Meeting, stances: &Approvals) -> Result<String, Fault> {
     let messages = chat::latest(state, &meeting.room(), limits::SCANNED_MAX)?;
     let draft = messages.iter().find(|message| message.id == stances.message_id);
-    let draft = draft.map(|draft| format!("\n\nThe last draft: {}", quote(&draft.text)));
+    let draft = draft.map(|draft| format!("\n\nThe last draft: {}", quote(meeting, &draft.text)));
     let mut lines = Vec::new();
     for member in members_of(state, &meeting.id)? {
         let objects = stances.objections.iter().any(|objection| objection.id == member.id);
         if objects || member.approver == Approver::Required {
             let name = address_of(state, &member.id)?;
-            lines.push(format!("{name} {}", position(&member, stances, &messages)));
+            lines.push(format!("{name} {}", position(meeting, &member, stances, &messages)));
         }
     }
     Ok(format!("{}{}", draft.unwrap_or_default(), list(&lines)))
 }
 
-fn position(member: &Member, stances: &Approvals, messages: &[Message]) -> String {
+fn position(
+    meeting: &Meeting,
+    member: &Member,
+    stances: &Approvals,
+    messages: &[Message],
+) -> String {
     if stances.endorsed.contains(&member.id) {
         "endorses the draft.".into()
     } else if let Some(objection) = stances.objections.iter().find(|it| it.id == member.id) {
-        format!("objects: {}", quote(&objection.note))
+        format!("objects: {}", quote(meeting, &objection.note))
     } else if let Some(why) = &member.failure {
-        format!("could not answer: {}", quote(why))
+        format!("could not answer: {}", quote(meeting, why))
     } else if let Some(last) = messages.iter().rfind(|message| message.from == member.id) {
-        format!("last said: {}", quote(&last.text))
+        format!("last said: {}", quote(meeting, &last.text))
     } else {
         "did not answer.".into()
     }
 }
 
-/// Returns the beginning of a text on one line, so that it cannot pass for another member's.
-fn quote(text: &str) -> String {
-    texts::truncate(&one_line(text), limits::QUOTE_CHARS_MAX)
+/// Shortens a text to one line, so that it cannot pass for another member's.
+fn quote(meeting: &Meeting, text: &str) -> String {
+    one_line(&texts::shorten(&one_line(text), limits::QUOTE_CHARS_MAX, &source(meeting)))
+}
+
+/// Returns the sentence that says how to read the whole of a quoted message.
+fn source(meeting: &Meeting) -> String {
+    format!("To read them, run `nexus meeting show {}`.", short_id(&meeting.id))
 }
 
 pub(super) fn one_line(text: &str) -> String {

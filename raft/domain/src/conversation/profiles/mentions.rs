@@ -34,6 +34,7 @@ use crate::kernel::tally;
 use crate::protocol::command::presence::NodeState;
 use crate::protocol::command::{Category, DueKind, Room};
 use crate::protocol::event::Event;
+use crate::protocol::limits::TEXT_CHARS_MAX;
 use crate::protocol::limits::profiles as limits;
 use crate::protocol::rejection::Rejection;
 use crate::protocol::reply::Reply;
@@ -253,7 +254,7 @@ pub(crate) fn claim(context: &mut Context<'_>, id: u64, process: u64) -> Result<
 
 /// Posts a profile's answer, unless a gate holds it or the room has been closed.
 pub(crate) fn answer(context: &mut Context<'_>, id: u64, text: &str) -> Result<(), CommandError> {
-    let text = texts::truncate(text.trim_matches(texts::is_blank), limits::ANSWER_CHARS_MAX);
+    let text = texts::shorten(text.trim_matches(texts::is_blank), TEXT_CHARS_MAX, "");
     let mention = existing(context.state, id)?;
     if mention.host != context.node || mention.claimed_by.is_none() {
         return Err(conflict(id, "was not claimed by this machine"));

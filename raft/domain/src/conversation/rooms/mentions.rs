@@ -2,6 +2,7 @@
 //! membership and focus. If the name is that of a profile, the mention starts it.
 
 use alloc::collections::{BTreeMap, BTreeSet};
+use alloc::format;
 use alloc::string::String;
 
 use nexus_ids::CallerId as _;
@@ -131,7 +132,8 @@ pub(crate) fn notify(
     let wakes = count <= team::ROUND_MAX;
     let who = people::name_of(context.state, from)?;
     let room_id = super::id_of(room);
-    let quote = texts::truncate(text, team::NOTE_CHARS_MAX);
+    let source = format!("To read them, open {room_id}, or call read_messages: see message {id}.");
+    let quote = texts::shorten(text, team::NOTE_CHARS_MAX, &source);
     for to in askers.difference(&callers) {
         let text = RoomText::Answer { by: &who, room: room_id, quote: &quote }.render();
         mail::notify(context, to, &Subject::Mention(room.clone(), id), &text, wakes)?;

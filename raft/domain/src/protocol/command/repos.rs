@@ -84,13 +84,13 @@ pub struct Check {
     /// True if the command exceeded its timeout.
     #[n(3)]
     pub timed_out: bool,
-    /// The start and the end of the output, in at most 8,000 characters.
+    /// The output. In the log, a long one lacks its middle, which is a [`TextPart`].
     #[n(4)]
     pub output: String,
     /// The duration in milliseconds.
     #[n(5)]
     pub millis: u64,
-    /// The end of the output of a first run that failed, if this one passed.
+    /// The output of a first run that failed, if this one passed.
     #[n(6)]
     pub flake: Option<String>,
     /// The commit without the change, if the check fails there too.
@@ -104,6 +104,23 @@ impl Check {
     pub fn passed(&self) -> bool {
         self.exit_code == Some(0) && !self.timed_out
     }
+}
+
+/// A part of the middle of a long text in a task's history.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Encode, Decode)]
+pub struct TextPart {
+    /// The task's number.
+    #[n(0)]
+    pub task: TaskId,
+    /// The text's id, which is derived from its content.
+    #[n(1)]
+    pub id: u64,
+    /// The part's position, from 0.
+    #[n(2)]
+    pub position: u8,
+    /// The content.
+    #[n(3)]
+    pub text: String,
 }
 
 /// A snapshot of a running task, from which another machine can resume it.
@@ -518,4 +535,7 @@ pub enum RepoCommand {
         #[n(2)]
         facts: super::workers::ProjectFacts,
     },
+    /// Stores a part of a long text, before the command that has its start and end.
+    #[n(40)]
+    KeepText(#[n(0)] TextPart),
 }

@@ -139,6 +139,11 @@ const _: () = assert!(
         + 1_024
         <= repos::SUBMISSION_BYTES_MAX
 );
+// The longest text fits its parts, each of which may end before a character.
+const _: () = assert!(
+    team::LONG_TEXT_CHARS_MAX * 4
+        <= team::TEXT_PARTS_MAX as usize * (team::TEXT_PART_BYTES_MAX - 3)
+);
 // Remarks fit into the room that a shortened output of the check leaves.
 const _: () = assert!(
     2 * repos::NOTES_MAX * (repos::REMARK_CHARS_MAX + 1) + repos::REMARK_CHARS_MAX

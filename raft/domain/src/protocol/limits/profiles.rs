@@ -23,13 +23,12 @@ pub const QUEUED_MAX: usize = 8;
 pub const CHAIN_MAX: u32 = 8;
 /// The time from a mention until it is given up.
 pub const ANSWER_TICKS: u64 = 30 * MINUTE_TICKS;
-/// Characters of an answer, so that any text fits an entry. The rest is cut off.
-pub const ANSWER_CHARS_MAX: usize = 16_000;
 /// Characters of the cause of a failure. The rest is cut off.
 pub const FAILURE_CHARS_MAX: usize = 500;
 /// The time from a submission until it goes to its approver without a first review.
 pub const REVIEW_TICKS: u64 = 20 * MINUTE_TICKS;
 /// Change requests of a first reviewer for one task. Further ones go to the approver as advice.
 pub const REVIEW_RETURNS_MAX: u32 = 2;
-/// Comments of one first review, which leaves room for the approver's. Later ones are dropped.
+/// Comments of one first review, which leaves room for the approver's. Later ones go into its
+/// summary.
 pub const REVIEW_COMMENTS_MAX: usize = 10;

@@ -26,8 +26,17 @@ pub const LINE_CHARS_MAX: usize = 300;
 pub const NOTE_CHARS_MAX: usize = 2_000;
 /// Files listed in evidence.
 pub const FILES_MAX: usize = 100;
-/// Characters of output in evidence, and of a diff that a notification quotes.
+/// Characters of output in a step, and of a diff that a notification quotes. A caller's longer
+/// output is refused. That of a worker's agent or of a check is a long text.
 pub const OUTPUT_CHARS_MAX: usize = 8_000;
+/// Characters of a long text. Only a program that floods its output writes more.
+pub const LONG_TEXT_CHARS_MAX: usize = 1_000_000;
+/// Bytes of one part of a long text: half of an entry.
+pub(crate) const TEXT_PART_BYTES_MAX: usize = 64 * 1_024;
+/// Parts of one long text, which may have four bytes for each character.
+pub(crate) const TEXT_PARTS_MAX: u8 = 64;
+/// Parts that one entry deletes. The state's digest reads them, so they have at most 2 MiB.
+pub(crate) const TEXT_PARTS_SWEPT_MAX: usize = 32;
 /// Bytes of a diff: half of an entry.
 pub const DIFF_BYTES_MAX: usize = 64 * 1_024;
 /// Characters of a task's key.

@@ -1,15 +1,18 @@
-//! Truncation of the texts and lists that come from git, checks and agents.
+//! Fits the texts and lists that come from git, checks and agents into an entry.
 //!
 //! Their length and content are out of the proposer's control, and a refused report would leave its
-//! task stuck. So they are cut instead of refused.
+//! task stuck. So a long text for a task's history is split into parts that entries of their own
+//! store. Anything else that is too long is shortened.
 
 use alloc::string::String;
 use alloc::vec::Vec;
 
+use nexus_ids::TaskId;
+
 use crate::kernel::codec;
 use crate::protocol::command::RepoCommand;
 use crate::protocol::command::landing::{PullRequestNews, Verdict};
-use crate::protocol::command::repos::{Check, Pause, Report, Submission, WorkerProblem};
+use crate::protocol::command::repos::{Check, Pause, Report, Submission, TextPart, WorkerProblem};
 use crate::protocol::limits::repos::{
     AGENTS_MAX, AWAITED_NAMES_MAX, COMMAND_CHARS_MAX, FEEDBACK_KEY_BYTES_MAX, FEEDBACK_KEYS_MAX,
     MESSAGE_CHARS_MAX, NOTES_MAX, REMARK_CHARS_MAX, SUBMISSION_BYTES_MAX, WITHHELD_NAMES_MAX,
@@ -19,9 +22,19 @@ use crate::protocol::limits::team::{
 };
 use crate::protocol::problem::Problem;
 use crate::protocol::texts;
-use crate::work::tasks::Remarks;
+use crate::work::tasks::{Remarks, split_text};
 
 impl RepoCommand {
+    /// Takes the middles out of the long texts for a task's history. The returned parts have to be
+    /// stored before this command is proposed.
+    pub fn split_long_texts(&mut self) -> Vec<TextPart> {
+        if let Self::Report { task, report, .. } = self {
+            split_report(*task, report)
+        } else {
+            Vec::new()
+        }
+    }
+
     /// Returns the command with its texts and lists cut to their limits, so that it fits an entry.
     /// A submission that is still too large loses its diff, which its commit also provides.
     ///
@@ -40,7 +53,7 @@ impl RepoCommand {
             }
             Self::Pause(Pause { why, .. })
             | Self::SetProblem { problem: Some(WorkerProblem { why, .. }), .. } => {
-                cut(why, NOTE_CHARS_MAX);
+                shorten(why, NOTE_CHARS_MAX);
             }
             Self::Remove { .. }
             | Self::MoveHead { .. }
@@ -50,6 +63,7 @@ impl RepoCommand {
             | Self::DropRescued { .. }
             | Self::Purge { .. }
             | Self::KeepCopy { .. }
+            | Self::KeepText(_)
             | Self::ReportOrigin { .. }
             | Self::ChooseOrigin { .. }
             | Self::RenameTarget { .. }
@@ -60,9 +74,55 @@ impl RepoCommand {
     }
 }
 
+fn split_report(task: TaskId, report: &mut Report) -> Vec<TextPart> {
+    let split_all = |task, check: Option<&mut Check>| {
+        check.map(|check| split_check(task, check, OUTPUT_CHARS_MAX)).unwrap_or_default()
+    };
+    match report {
+        Report::Submitted(submission) => {
+            let check_chars_max = cut_submission(&mut submission.clone());
+            let mut parts = split_text(task, &mut submission.text, NOTE_CHARS_MAX);
+            parts.extend(split_text(task, &mut submission.evidence.output, OUTPUT_CHARS_MAX));
+            if let Some(check) = &mut submission.check {
+                parts.extend(split_check(task, check, check_chars_max));
+            }
+            parts
+        }
+        Report::NotCommitted { why } => split_text(task, &mut why.text, OUTPUT_CHARS_MAX),
+        Report::Interrupted { why }
+        | Report::FollowedUp { text: why }
+        | Report::AwaitsAnswer { text: why }
+        | Report::NeedsPerson { why } => split_text(task, why, NOTE_CHARS_MAX),
+        Report::Checked { check } => split_all(task, check.as_mut()),
+        // The tasks of a batch share one check, which is stored once.
+        Report::Passed(batch) => {
+            let first = batch.candidates.first().map_or(task, |candidate| candidate.task);
+            split_all(first, batch.check.as_mut())
+        }
+        Report::Decided { task, verdict, .. } => match &mut **verdict {
+            Verdict::Conflict(_) => Vec::new(),
+            Verdict::Failed(check) => split_check(*task, check, OUTPUT_CHARS_MAX),
+            Verdict::Refused(words) => split_text(*task, &mut words.text, NOTE_CHARS_MAX),
+            Verdict::Proposed { check, .. } => split_all(*task, check.as_mut()),
+        },
+        Report::Prepared { .. }
+        | Report::Checkpoint(_)
+        | Report::Blocked { .. }
+        | Report::Publishing { .. } => Vec::new(),
+    }
+}
+
+fn split_check(task: TaskId, check: &mut Check, chars_max: usize) -> Vec<TextPart> {
+    let mut parts = split_text(task, &mut check.output, chars_max);
+    if let Some(flake) = &mut check.flake {
+        parts.extend(split_text(task, flake, chars_max.min(NOTE_CHARS_MAX)));
+    }
+    parts
+}
+
 fn cut_news(news: &mut PullRequestNews) {
     match news {
-        PullRequestNews::Closed(why) => cut(why, NOTE_CHARS_MAX),
+        PullRequestNews::Closed(why) => shorten(why, NOTE_CHARS_MAX),
         PullRequestNews::Open(problem) => problem.iter_mut().for_each(cut_problem),
         PullRequestNews::Status { status, problem } => {
             problem.iter_mut().for_each(cut_problem);
@@ -74,7 +134,7 @@ fn cut_news(news: &mut PullRequestNews) {
             }
         }
         PullRequestNews::Feedback { text, keys } | PullRequestNews::Round { text, keys, .. } => {
-            cut(text, OUTPUT_CHARS_MAX);
+            shorten(text, OUTPUT_CHARS_MAX);
             keys.truncate(FEEDBACK_KEYS_MAX);
         }
         PullRequestNews::Merged(_)
@@ -88,17 +148,19 @@ fn cut_report(report: &mut Report) {
         Report::Prepared { notes, .. } => {
             notes.truncate(NOTES_MAX);
             for note in notes {
-                cut(note, NOTE_CHARS_MAX);
+                shorten(note, NOTE_CHARS_MAX);
             }
         }
         Report::Checkpoint(checkpoint) => cut_files(&mut checkpoint.changed),
-        Report::Submitted(submission) => cut_submission(submission),
-        Report::NotCommitted { why } => cut(&mut why.text, OUTPUT_CHARS_MAX),
+        Report::Submitted(submission) => {
+            cut_submission(submission);
+        }
+        Report::NotCommitted { why } => shorten(&mut why.text, OUTPUT_CHARS_MAX),
         Report::Blocked { why: Some(why) }
         | Report::Interrupted { why }
         | Report::FollowedUp { text: why }
         | Report::AwaitsAnswer { text: why }
-        | Report::NeedsPerson { why } => cut(why, NOTE_CHARS_MAX),
+        | Report::NeedsPerson { why } => shorten(why, NOTE_CHARS_MAX),
         Report::Checked { check: Some(check) } => cut_check(check),
         Report::Passed(batch) => batch.check.iter_mut().for_each(cut_check),
         Report::Decided { verdict, .. } => match &mut **verdict {
@@ -113,9 +175,10 @@ fn cut_report(report: &mut Report) {
     }
 }
 
-fn cut_submission(submission: &mut Submission) {
-    cut(&mut submission.text, NOTE_CHARS_MAX);
-    cut(&mut submission.evidence.output, OUTPUT_CHARS_MAX);
+/// Returns the number of characters that the submission leaves for the output of its check.
+fn cut_submission(submission: &mut Submission) -> usize {
+    shorten(&mut submission.text, NOTE_CHARS_MAX);
+    shorten(&mut submission.evidence.output, OUTPUT_CHARS_MAX);
     cut_files(&mut submission.evidence.files);
     if let Some(check) = &mut submission.check {
         cut_check(check);
@@ -138,25 +201,25 @@ fn cut_submission(submission: &mut Submission) {
         && codec::encode_value(&*submission).len() > SUBMISSION_BYTES_MAX
         && let Some(check) = &mut submission.check
     {
-        cut(&mut check.output, REMARK_CHARS_MAX);
-        cut_flake(check, REMARK_CHARS_MAX);
+        shorten_outputs(check, REMARK_CHARS_MAX);
+        return REMARK_CHARS_MAX;
     }
+    OUTPUT_CHARS_MAX
 }
 
 fn cut_problem(problem: &mut Problem) {
-    cut(&mut problem.text, NOTE_CHARS_MAX);
+    shorten(&mut problem.text, NOTE_CHARS_MAX);
 }
 
 fn cut_check(check: &mut Check) {
     cut(&mut check.command, COMMAND_CHARS_MAX);
-    cut(&mut check.output, OUTPUT_CHARS_MAX);
-    cut_flake(check, NOTE_CHARS_MAX);
+    shorten_outputs(check, OUTPUT_CHARS_MAX);
 }
 
-/// Keeps the end of a flake's output, which names the failure.
-fn cut_flake(check: &mut Check, chars_max: usize) {
+fn shorten_outputs(check: &mut Check, chars_max: usize) {
+    shorten(&mut check.output, chars_max);
     if let Some(flake) = &mut check.flake {
-        *flake = flake.chars().skip(flake.chars().count().saturating_sub(chars_max)).collect();
+        shorten(flake, chars_max.min(NOTE_CHARS_MAX));
     }
 }
 
@@ -174,7 +237,11 @@ fn cut_files(files: &mut Vec<String>) {
     }
 }
 
-/// Cuts a text to a number of characters, including the ellipsis.
+fn shorten(text: &mut String, chars_max: usize) {
+    *text = texts::shorten(text, chars_max, "");
+}
+
+/// Cuts a name or a line to a number of characters, including the ellipsis.
 fn cut(text: &mut String, chars_max: usize) {
     if !texts::has_at_most(text, chars_max) {
         *text = texts::truncate(text, chars_max.saturating_sub(1));

@@ -4,6 +4,7 @@ pub(super) mod briefs;
 pub(super) mod fitness;
 pub(super) mod indexes;
 pub(super) mod lists;
+pub(super) mod long_texts;
 pub(super) mod lookup;
 pub(super) mod machines;
 pub(super) mod mergers;

@@ -30,6 +30,8 @@ pub(crate) const STAGES: Table<(u8, TaskId), ()> = Table::new(TableId::Stages);
 pub(crate) const DEPENDENTS: Table<(TaskId, TaskId), ()> = Table::new(TableId::Dependents);
 /// The history of each task: the task, a number from 1.
 pub(crate) const STEPS: Table<(TaskId, u64), Step> = Table::new(TableId::Steps);
+/// The middles of long texts in histories: the task, the text's id, the part's position.
+pub(crate) const TEXT_PARTS: Table<(TaskId, u64, u8), String> = Table::new(TableId::TextParts);
 /// The configuration of worker machines, by node.
 pub(crate) const WORKER_CONFIGS: Table<NodeId, WorkerConfig> = Table::new(TableId::WorkerConfigs);
 /// The tasks that were assigned in each repository: its id, the group of the task, the task.

@@ -13,4 +13,5 @@ pub(super) mod rows;
 pub(super) mod saving;
 pub(super) mod schedule_rows;
 pub(super) mod task_update;
+pub(super) mod text_parts;
 pub(super) mod timers;

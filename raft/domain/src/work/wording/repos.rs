@@ -56,7 +56,7 @@ impl Text for RepoText<'_> {
             Self::Prepared { base, notes: [] } => format!("a workspace at {base:.7}"),
             Self::Prepared { base, notes } => {
                 let text = format!("a workspace at {base:.7}\n{}", notes.join("\n"));
-                texts::truncate(&text, team::OUTPUT_CHARS_MAX)
+                texts::shorten(&text, team::OUTPUT_CHARS_MAX, "")
             }
             Self::CheckFailed { check } => check_outcome(check),
             Self::CheckFailedTooOften => "its check or its commit failed four times".into(),

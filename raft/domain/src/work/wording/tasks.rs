@@ -12,7 +12,9 @@ use crate::protocol::command::board::Evidence;
 use crate::protocol::command::repos::Check;
 use crate::protocol::limits::team;
 use crate::protocol::{calendar, texts};
-use crate::work::tasks::{CodeChange, Outcome, Step, StepDetail, StepKind, Task, Workflow};
+use crate::work::tasks::{
+    CodeChange, Outcome, Step, StepDetail, StepKind, Task, Workflow, history_source,
+};
 
 /// The length of a task's title in the first line of a notification.
 const TITLE_CHARS_MAX: usize = 40;
@@ -75,7 +77,7 @@ impl TaskNotification<'_> {
                 "{task} is ready for your review.\nSubmitted by {by}.\n\n{}{}{}",
                 criteria(&self.workflow.criteria),
                 self.check_paragraph(check),
-                submission(comment, evidence)
+                submission(id, comment, evidence)
             ),
             TaskNews::Edited { by, summary, brief } => {
                 format!("{task} was edited by {by}: {summary}\n\n{brief}")
@@ -189,8 +191,9 @@ fn criteria(lines: &[String]) -> String {
 }
 
 /// Returns a paragraph for each part of a submission.
-fn submission(comment: &str, evidence: &Evidence) -> String {
-    let files = texts::truncate(&evidence.files.join("\n"), team::NOTE_CHARS_MAX);
+fn submission(task: TaskId, comment: &str, evidence: &Evidence) -> String {
+    let source = history_source(task);
+    let files = texts::shorten(&evidence.files.join("\n"), team::NOTE_CHARS_MAX, &source);
     let parts = [
         ("Summary", comment),
         ("Files", files.as_str()),
@@ -199,7 +202,8 @@ fn submission(comment: &str, evidence: &Evidence) -> String {
     ];
     let mut text = String::new();
     for (title, part) in parts.into_iter().filter(|(_, part)| !part.is_empty()) {
-        text.push_str(&format!("\n\n{title}:\n{}", texts::truncate(part, team::OUTPUT_CHARS_MAX)));
+        let part = texts::shorten(part, team::OUTPUT_CHARS_MAX, &source);
+        text.push_str(&format!("\n\n{title}:\n{part}"));
     }
     text
 }

@@ -5,7 +5,7 @@ use nexus_domain::command::board::Evidence;
 use nexus_domain::command::landing::{Batch, Candidate, Change, Follow, PullRequestNews, Verdict};
 use nexus_domain::command::repos::{
     AddRepo, Check, Checkpoint, Container, ContainerChoice, LandMode, Pause, RepoSettings, Report,
-    Stored, Submission, WorkerProblem,
+    Stored, Submission, TextPart, WorkerProblem,
 };
 use nexus_domain::tasks::{Outcome, Remarks};
 use nexus_domain::{Cause, CommitId, Epoch, NodeId, Problem, RepoId, TaskId};
@@ -91,6 +91,9 @@ fn of_changes() -> BoxedStrategy<RepoCommand> {
             report,
         };
         match kind {
+            0 if note.is_some() => {
+                RepoCommand::KeepText(TextPart { task, text, ..TextPart::default() })
+            }
             0 => RepoCommand::KeepCopy { repo },
             1 => RepoCommand::Purge { task },
             9 => RepoCommand::ReportOrigin { repo, address: text },

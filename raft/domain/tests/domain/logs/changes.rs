@@ -5,7 +5,7 @@ use nexus_domain::command::landing::{
     Batch, Candidate, Change, ChangePlan, Follow, PullRequestNews, Verdict,
 };
 use nexus_domain::command::repos::{
-    AddRepo, Check, LandMode, RepoCommand, RepoSettings, Report, Stored, Submission,
+    AddRepo, Check, LandMode, RepoCommand, RepoSettings, Report, Stored, Submission, TextPart,
 };
 use nexus_domain::command::{BoardCommand, Command, DueKind, SystemCommand};
 use nexus_domain::{CommitId, Entry, Epoch, NodeId, RepoId, TaskId};
@@ -55,6 +55,12 @@ fn pushed() -> Vec<Call> {
         by_node(RepoCommand::Follow(Box::new(release))),
         (ANNA, Command::Repo(RepoCommand::Revert { task, base, result, change: change() })),
         decide(5, 1, Verdict::Refused("main is protected".into())),
+        by_node(RepoCommand::KeepText(TextPart {
+            task: TaskId(5),
+            id: 300,
+            position: 1,
+            text: "the middle".into(),
+        })),
         (ANNA, Command::Repo(RepoCommand::Purge { task: TaskId(5) })),
         by_node(RepoCommand::KeepCopy { repo: repo() }),
         by_node(RepoCommand::DropRescued { repo: repo(), branch: "rescued/head-0000000".into() }),

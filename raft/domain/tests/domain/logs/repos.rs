@@ -18,7 +18,7 @@ use nexus_domain::{CommitId, Entry, Epoch, NodeId, Rejection, Reply, RepoId, Tas
 use super::{Call, base};
 
 /// The number of repository commands, counting each `Report` and `Landing`.
-pub(crate) const COMMANDS: usize = 34;
+pub(crate) const COMMANDS: usize = 35;
 
 const ANNA: &str = "person:anna";
 
@@ -46,6 +46,7 @@ pub(crate) fn number(command: &RepoCommand) -> usize {
         RepoCommand::ChooseOrigin { .. } => 30_001,
         RepoCommand::RenameTarget { .. } => 30_100,
         RepoCommand::ReportProject { .. } => 30_101,
+        RepoCommand::KeepText(_) => 30_400,
         RepoCommand::Report { report, .. } => match report {
             Report::Prepared { .. } => 10,
             Report::Checkpoint(_) => 11,

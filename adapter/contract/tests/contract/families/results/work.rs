@@ -50,6 +50,7 @@ pub(super) fn tasks(coverage: &mut Coverage) {
         key: None,
         schedule: None,
         scheduled_by: None,
+        history: Vec::new(),
     };
     let metadata = serde_json::json!({"target": "issue 7", "deep": [null, {"a": 1}]});
     let done = Task {
@@ -74,6 +75,7 @@ pub(super) fn tasks(coverage: &mut Coverage) {
         key: Some("nightly".into()),
         schedule: Some(schedule()),
         scheduled_by: Some("3".into()),
+        history: Vec::new(),
         ..task.clone()
     };
     coverage.fit::<CreateTask>(vec![CreateTaskOutput {

@@ -28,6 +28,7 @@ impl RepoCommand {
             | Self::PullRequest { .. }
             | Self::ReportOrigin { .. }
             | Self::ReportProject { .. }
+            | Self::KeepText(_)
             | Self::KeepCopy { .. } => Origin::Member,
         }
     }
@@ -53,6 +54,7 @@ impl RepoCommand {
             Self::Revert { .. } => "repo_revert",
             Self::Purge { .. } => "repo_purge",
             Self::KeepCopy { .. } => "repo_keep_copy",
+            Self::KeepText(_) => "repo_keep_text",
             Self::ReportOrigin { .. } => "repo_report_origin",
             Self::ChooseOrigin { .. } => "repo_choose_origin",
             Self::RenameTarget { .. } => "repo_rename_target",

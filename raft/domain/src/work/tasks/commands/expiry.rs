@@ -19,7 +19,7 @@ use crate::work::tasks::queries::{lookup, plan_steps};
 use crate::work::tasks::review::{first_review, submissions};
 use crate::work::tasks::scheduling::{failover, releases};
 use crate::work::tasks::updates::task_update::TaskUpdate;
-use crate::work::tasks::updates::{notifications, rows, saving};
+use crate::work::tasks::updates::{notifications, rows, saving, text_parts};
 use crate::work::timers::Timer;
 use crate::work::wording::Reason;
 
@@ -60,6 +60,7 @@ pub(crate) fn fire_timer(context: &mut Context<'_>, due: &Due) -> Result<Reply, 
         Timer::Dependents(task) => holds::update_dependents(context, task, due),
         Timer::Plan(parent) => subtasks::fire(context, parent),
         Timer::Settings => consent::settle_some(context),
+        Timer::Texts(task) => Ok(text_parts::sweep(context, task)?),
     }
 }
 

@@ -57,7 +57,7 @@ pub(super) fn observe(
             }
         }
         Observation::Failed { why, was_stopped } => {
-            let why = texts::truncate(why, team::NOTE_CHARS_MAX);
+            let why = texts::shorten(why, team::NOTE_CHARS_MAX, "");
             if *was_stopped {
                 update.escalate(context, &why)?;
             } else {

@@ -23,12 +23,12 @@ use crate::protocol::texts;
 use crate::work::tasks::commands::guard::{self, Comment};
 use crate::work::tasks::model::{Action, CodeChange, Phase, Stage, Step, StepKind, Workflow};
 use crate::work::tasks::queries::indexes::Group;
-use crate::work::tasks::queries::{lookup, stacks};
+use crate::work::tasks::queries::{long_texts, lookup, stacks};
 use crate::work::tasks::review::verdicts;
 use crate::work::tasks::tables;
 use crate::work::tasks::updates::new_tasks::{self, NewTask};
 use crate::work::tasks::updates::task_update::{TaskUpdate, code_of};
-use crate::work::tasks::updates::{lifecycle, notifications, rows};
+use crate::work::tasks::updates::{lifecycle, notifications, rows, text_parts};
 use crate::work::tasks::validation::settings;
 use crate::work::wording::{self, ChangeText};
 use crate::work::{consent, repos};
@@ -155,6 +155,7 @@ pub(crate) fn purge(context: &mut Context<'_>, task: TaskId) -> Result<Reply, Co
     notifications::notify_unassigned(context, &update, &why)?;
     crate::work::senders::tell_of_purge(context, &update.task)?;
     erase_steps(context.state, task)?;
+    text_parts::discard(context, task)?;
     tables::PROPOSED_PLANS.delete_if_present(context.state, task)?;
     update.enter(Stage::Cancelled);
     update.add_step(context, StepKind::Cancelled, &why, None)?;
@@ -214,7 +215,7 @@ fn replace_submission(state: &mut dyn Store, task: TaskId, output: String) -> Re
     let rows = rows.collect::<Result<Vec<_>, _>>()?;
     let latest = rows.into_iter().find(|(_, step)| step.kind == StepKind::Submitted);
     let Some(((_, number), mut step)) = latest else { return Ok(()) };
-    step.text = texts::truncate(&output, team::NOTE_CHARS_MAX);
+    step.text = texts::shorten(&output, team::NOTE_CHARS_MAX, &long_texts::history_source(task));
     step.evidence = Some(Evidence { output, ..Evidence::default() });
     tables::STEPS.put(state, (task, number), &step)
 }

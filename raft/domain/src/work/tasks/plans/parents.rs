@@ -53,7 +53,7 @@ pub(crate) fn propose(
         context,
         update,
         StepDetail::Plan,
-        texts::truncate(text, team::OUTPUT_CHARS_MAX),
+        texts::shorten(text, team::OUTPUT_CHARS_MAX, ""),
     )?;
     update.enter(Stage::Review);
     let asked = update.workflow.approver.as_ref().unwrap_or(&update.task.created_by);

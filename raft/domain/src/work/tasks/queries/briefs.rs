@@ -11,6 +11,7 @@ use crate::kernel::wording::Text as _;
 use crate::protocol::limits::team;
 use crate::protocol::texts;
 use crate::work::tasks::model::{Stage, Step, StepDetail, StepKind, Task, Workflow};
+use crate::work::tasks::queries::long_texts::history_source;
 use crate::work::tasks::queries::lookup;
 use crate::work::wording::{self, Brief};
 
@@ -100,7 +101,8 @@ fn recent_comments(state: &dyn Read, task: TaskId) -> Result<RecentComments, Fau
 /// Before the first submission only those of people count. Otherwise an agent could add to the
 /// prompt that a person has confirmed.
 pub fn comments_for_owner(state: &dyn Read, task: TaskId) -> Result<Option<String>, Fault> {
-    Ok(comments_for_prompt(state, task)?.map(|it| texts::truncate(&it, team::COMMENTS_CHARS_MAX)))
+    let shorten = |it: String| texts::shorten(&it, team::COMMENTS_CHARS_MAX, &history_source(task));
+    Ok(comments_for_prompt(state, task)?.map(shorten))
 }
 
 /// Like [`comments_for_owner`], without the size limit of a message.

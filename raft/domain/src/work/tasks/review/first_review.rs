@@ -6,6 +6,8 @@
 //! adds a step to the history and asks the approver.
 
 use alloc::format;
+use alloc::string::String;
+use alloc::vec::Vec;
 
 use nexus_ids::{Epoch, TaskId};
 
@@ -21,8 +23,8 @@ use crate::protocol::texts;
 use crate::work::tasks::model::{self, CodeChange, Step, StepKind, Workflow};
 use crate::work::tasks::queries::{briefs, lookup, reviewers};
 use crate::work::tasks::scheduling::scheduler;
-use crate::work::tasks::updates::review_requests;
 use crate::work::tasks::updates::task_update::{self, TaskUpdate};
+use crate::work::tasks::updates::{review_requests, text_parts};
 use crate::work::tasks::validation::settings;
 use crate::work::{consent, repos};
 
@@ -75,14 +77,20 @@ pub(crate) fn report_first_review(
             return Err(update.conflict("it waits for no first review by this machine").into());
         }
     };
-    let text = texts::truncate(result.text.trim_matches(texts::is_blank), team::NOTE_CHARS_MAX);
+    let (comments, text) = divide(context, task, result)?;
+    let text = text_parts::keep(context.state, task, text, team::NOTE_CHARS_MAX)?;
     if result.verdict == Verdict::Failed {
         record_failure(context, &mut update, &name, &text)?;
         ask_approver(context, &mut update)?;
         return update.save(context);
     }
     update.by = profiles::id_of(&name);
-    let has_comments = add_comments(context, &mut update, &result.comments)?;
+    let has_comments = !comments.is_empty();
+    for comment in comments {
+        let step = update.step(context, StepKind::Commented, &comment.text)?;
+        let step = Step { file: comment.file.clone(), line: comment.line, ..step };
+        update.push_step(context.state, &step)?;
+    }
     if result.verdict == Verdict::ChangesRequested && text.is_empty() && !has_comments {
         record_failure(context, &mut update, &name, "it requested changes without naming any")?;
         ask_approver(context, &mut update)?;
@@ -125,22 +133,25 @@ pub(crate) fn expire(context: &mut Context<'_>, update: &mut TaskUpdate) -> Resu
     ask_approver(context, update)
 }
 
-/// Adds the valid comments for which the history has room. Returns whether it added any.
-fn add_comments(
-    context: &mut Context<'_>,
-    update: &mut TaskUpdate,
-    comments: &[Comment],
-) -> Result<bool, Fault> {
-    let room =
-        briefs::comments_left(context.state, update.task.id)?.min(limits::REVIEW_COMMENTS_MAX);
-    let mut has_added = false;
-    for comment in comments.iter().filter(|it| settings::check_comment(it).is_ok()).take(room) {
-        let step = update.step(context, StepKind::Commented, &comment.text)?;
-        let step = Step { file: comment.file.clone(), line: comment.line, ..step };
-        update.push_step(context.state, &step)?;
-        has_added = true;
+/// Returns the valid comments for which the history has room, and the summary with all others.
+fn divide<'a>(
+    context: &Context<'_>,
+    task: TaskId,
+    review: &'a FirstReview,
+) -> Result<(Vec<&'a Comment>, String), Fault> {
+    let room = briefs::comments_left(context.state, task)?.min(limits::REVIEW_COMMENTS_MAX);
+    let mut comments = Vec::new();
+    let mut summary = review.text.clone();
+    for comment in &review.comments {
+        if comments.len() < room && settings::check_comment(comment).is_ok() {
+            comments.push(comment);
+        } else if !comment.text.chars().all(texts::is_blank) {
+            let line = comment.line.map(|line| format!(":{line}")).unwrap_or_default();
+            let place = comment.file.as_ref().map(|file| format!("{file}{line}: "));
+            summary.push_str(&format!("\n{}{}", place.unwrap_or_default(), comment.text));
+        }
     }
-    Ok(has_added)
+    Ok((comments, summary.trim_matches(texts::is_blank).into()))
 }
 
 fn record_failure(

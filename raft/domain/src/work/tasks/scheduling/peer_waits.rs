@@ -12,10 +12,10 @@ use crate::kernel::store::{Fault, Read};
 use crate::protocol::limits::questions::WAITS_MAX;
 use crate::protocol::limits::team;
 use crate::protocol::reply::IdRange;
-use crate::protocol::texts;
 use crate::work::tasks::model::{Hold, PeerWaits, Stage, Step, StepKind, Workflow};
 use crate::work::tasks::scheduling::scheduler;
 use crate::work::tasks::updates::task_update::{TaskUpdate, code_of};
+use crate::work::tasks::updates::text_parts;
 
 /// The reason why a task whose agent keeps waiting needs a person.
 const TOO_MANY_WAITS: &str = "its agent has waited for an answer ten times without finishing";
@@ -102,8 +102,8 @@ pub(crate) fn end(context: &mut Context<'_>, update: &mut TaskUpdate) -> Result<
     let messages = heard_messages(context.state, &update.workflow)?;
     // A step for each would not fit the entry.
     if let Some(Message { envelope, text, .. }) = messages.into_iter().next_back() {
-        let step =
-            update.step(context, StepKind::Heard, &texts::truncate(&text, team::NOTE_CHARS_MAX))?;
+        let text = text_parts::keep(context.state, update.task.id, text, team::NOTE_CHARS_MAX)?;
+        let step = update.step(context, StepKind::Heard, &text)?;
         update.push_step(context.state, &Step { by: envelope.from, machine: None, ..step })?;
     }
     scheduler::give_back(context, update)

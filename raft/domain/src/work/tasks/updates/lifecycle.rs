@@ -17,11 +17,15 @@ use crate::protocol::problem::{Cause, Problem};
 use crate::protocol::texts;
 use crate::work::pauses::Work;
 use crate::work::tasks::model::{Outcome, Phase, Stage, Step, StepDetail, StepKind, Workflow};
+use crate::work::tasks::queries::long_texts::history_source;
 use crate::work::tasks::queries::{lookup, machines, routing, stacks};
 use crate::work::tasks::updates::task_update::TaskUpdate;
 use crate::work::tasks::updates::{notifications, timers};
 use crate::work::wording::ChangeText;
 use crate::work::{repos, wording};
+
+/// The characters of each answer in a list of subtasks, which leaves room beside a note.
+const LISTED_ANSWER_CHARS_MIN: usize = 300;
 
 impl TaskUpdate {
     /// Moves the task to a stage, and clears the state of the previous one.
@@ -240,6 +244,7 @@ pub(crate) fn finish_with_list(
 pub(crate) fn list_answers(state: &dyn Read, parent: &Workflow) -> Result<String, Fault> {
     let all = lookup::subtasks(state, parent)?;
     let chars_max = team::OUTPUT_CHARS_MAX.checked_div(all.len()).unwrap_or_default();
+    let chars_max = chars_max.max(LISTED_ANSWER_CHARS_MIN);
     let mut lines = Vec::new();
     for task in all {
         let is_done = task.stage() == Stage::Done;
@@ -247,7 +252,8 @@ pub(crate) fn list_answers(state: &dyn Read, parent: &Workflow) -> Result<String
         let answer = step.map(|step| {
             step.evidence.map(|it| it.output).filter(|it| !it.is_empty()).unwrap_or(step.text)
         });
-        let answer = texts::truncate(answer.unwrap_or_default().trim(), chars_max);
+        let source = history_source(task.id);
+        let answer = texts::shorten(answer.unwrap_or_default().trim(), chars_max, &source);
         let mark = if is_done { '✓' } else { '✗' };
         let title = task.title.unwrap_or_default();
         let colon = if answer.is_empty() { "" } else { ": " };
@@ -281,7 +287,7 @@ pub(crate) fn add_submission(
     }
     update.workflow.refusals = 0;
     update.workflow.submissions = update.workflow.submissions.saturating_add(1);
-    let text = texts::truncate(&output, team::NOTE_CHARS_MAX);
+    let text = texts::shorten(&output, team::NOTE_CHARS_MAX, &history_source(update.task.id));
     let evidence = Some(Evidence { output, ..Evidence::default() });
     let detail = Some(detail);
     let step = Step { evidence, detail, ..update.step(context, StepKind::Submitted, &text)? };

@@ -11,25 +11,21 @@ use crate::kernel::store::Fault;
 use crate::kernel::wording::Text as _;
 use crate::protocol::command::board::Evidence;
 use crate::protocol::command::repos::Check;
-use crate::protocol::limits::team;
+use crate::protocol::limits::{self, team};
 use crate::protocol::texts;
 use crate::work::tasks::model::{Stage, Step, StepKind};
+use crate::work::tasks::queries::long_texts::history_source;
 use crate::work::tasks::queries::{briefs, lookup, routing};
 use crate::work::tasks::updates::task_update::TaskUpdate;
 use crate::work::wording::{ChangeText, TaskNews, TaskNotification};
 
 /// Like [`briefs::brief`], with as much of the description as fits into a message.
 fn short_brief(context: &Context<'_>, update: &TaskUpdate) -> Result<String, Fault> {
-    let shorten = |text: String| {
-        let mut start = texts::truncate(&text, team::OUTPUT_CHARS_MAX);
-        if start != text {
-            start.push_str("\n[The description continues: call get_task to read all of it.]");
-        }
-        start
-    };
+    let source = history_source(update.task.id);
+    let shorten = |text: String| texts::shorten(&text, team::OUTPUT_CHARS_MAX, &source);
     let description = lookup::text(context.state, update.task.id)?.map(shorten);
     let comments = briefs::comments_with_notes(context.state, update.task.id, &update.workflow)?;
-    let comments = comments.map(|it| texts::truncate(&it, team::COMMENTS_CHARS_MAX));
+    let comments = comments.map(|it| texts::shorten(&it, team::COMMENTS_CHARS_MAX, &source));
     briefs::brief_with(
         context.state,
         &update.task,
@@ -70,6 +66,7 @@ pub(crate) fn send(
     let is_for_token = crate::conversation::tokens::token_of(to).is_some();
     let text =
         TaskNotification { task, workflow: work, is_for_person, is_for_token, news }.render();
+    let text = texts::shorten(&text, limits::TEXT_CHARS_MAX, &history_source(task.id));
     mail::notify(context, to, &subject, &text, wakes)
 }
 

@@ -15,7 +15,7 @@ use crate::work::repos;
 use crate::work::tasks::model::{self, Task};
 use crate::work::tasks::queries::indexes;
 use crate::work::tasks::tables;
-use crate::work::tasks::updates::{activity, keys, schedule_rows, timers};
+use crate::work::tasks::updates::{activity, keys, schedule_rows, text_parts, timers};
 
 /// Writes a task with its index rows and its timer; `before` is the present one.
 pub(crate) fn save(
@@ -73,6 +73,7 @@ pub(crate) fn remove(context: &mut Context<'_>, task: &Task) -> Result<(), Fault
 /// Deletes a finished task, which has no timer.
 pub(crate) fn forget(context: &mut Context<'_>, task: &Task) -> Result<(), Fault> {
     forget_board_rows(context.state, task)?;
+    text_parts::discard(context, task.id)?;
     keys::keep(context.state, task)?;
     crate::work::endings::remove(context.state, task.id)?;
     tables::TASKS.delete(context.state, task.id)?;
