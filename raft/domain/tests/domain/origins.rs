@@ -53,18 +53,20 @@ fn fork_does_not_become_the_origin_when_the_others_leave() {
 }
 
 #[test]
-fn origin_moves_once_every_clone_has_the_new_address() {
+fn origin_moves_only_when_a_person_chooses_the_new_address() {
     let mut owners = pushing();
     add_worker(&mut owners);
     owners.run(GUEST, add(holding()));
     owners.run(TEMPORARY, report_origin("host/fork"));
-    for address in ["host/old", "host/new"] {
-        let before = recorded(&owners);
-        owners.run(ALPHA, report_origin(address));
-        assert_eq!(recorded(&owners), before);
-        owners.run(BETA, report_origin(address));
-        assert_eq!(recorded(&owners), [address]);
+    owners.run(ALPHA, report_origin("host/old"));
+    assert_eq!(recorded(&owners), [""; 0]);
+    owners.run(BETA, report_origin("host/old"));
+    for machine in [ALPHA, BETA] {
+        owners.run(machine, report_origin("host/new"));
     }
+    assert_eq!((recorded(&owners), mergers(&owners)), (vec!["host/old".into()], Vec::new()));
+    owners.run(ANNA, choose_origin("host/new", false));
+    assert_eq!((recorded(&owners), mergers(&owners)), (vec!["host/new".into()], vec![BETA.0]));
 }
 
 #[test]

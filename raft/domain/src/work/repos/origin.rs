@@ -1,8 +1,8 @@
 //! The one origin of a repository.
 //!
-//! Each machine reports the origin of its clone. The address is recorded once all permanent holders
-//! agree, or a person chooses it. A machine with another origin neither follows it nor lands there,
-//! so a task is never done because a fork has it.
+//! Each machine reports the origin of its clone. The first address is recorded once all permanent
+//! holders agree, and a person chooses any later one. A machine with another origin neither follows
+//! it nor lands there, so a task is never done because a fork has it.
 
 use alloc::collections::BTreeSet;
 use alloc::format;
@@ -75,8 +75,8 @@ fn addresses<'a>(holders: &[&'a Holder]) -> BTreeSet<&'a str> {
     holders.iter().filter_map(|it| it.origin.as_deref()).filter(|it| !it.is_empty()).collect()
 }
 
-/// Records a clone's origin. The repository follows once every clone has the same new address, but
-/// not because the machines with the recorded one have left.
+/// Records a clone's origin. Only a person changes an address that is recorded, because another
+/// origin may lack the landed tasks.
 pub(super) fn report(
     context: &mut Context<'_>,
     id: &RepoId,
@@ -88,15 +88,14 @@ pub(super) fn report(
     let mut repo = existing(context.state, id)?;
     check_holder(&repo, context.node)?;
     let holder = repo.holders.iter_mut().find(|holder| holder.node == context.node);
-    let before = holder.and_then(|holder| holder.origin.replace(address.clone()));
-    let has_moved = |recorded: &Vec<String>| {
-        before.is_some_and(|it| recorded.contains(&it)) && !recorded.contains(&address)
-    };
+    if let Some(holder) = holder {
+        holder.origin = Some(address);
+    }
     let holders = permanent_holders(context.state, &repo)?;
     let is_agreed = holders.iter().all(|it| it.origin.is_some())
         && holders.iter().any(|it| it.node == context.node)
         && addresses(&holders).len() == 1;
-    if is_agreed && repo.origin.as_ref().is_none_or(|it| !address.is_empty() && has_moved(it)) {
+    if is_agreed && repo.origin.as_ref().is_none_or(Vec::is_empty) {
         repo.origin = Some(addresses(&holders).into_iter().map(String::from).collect());
     }
     save_and_reroute(context, &repo)
