@@ -235,9 +235,6 @@ pub struct RepoView {
     /// True if this machine cannot read `.nexus.toml`, which may set further commands.
     #[serde(default, skip_serializing_if = "is_false")]
     pub commands_incomplete: bool,
-    /// The keys of `.nexus.toml` that a different setting overrides, each a [`FileKey`].
-    #[serde(default, skip_serializing_if = "Vec::is_empty")]
-    pub overridden: Vec<String>,
     /// The profile that reviews each submission before its approver.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub reviewer: Option<String>,

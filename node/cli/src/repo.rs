@@ -16,7 +16,6 @@ use nexus_node_format::join_names;
 use nexus_node_format::tasks::short_commit;
 use nexus_node_format::time::stale_notice;
 use nexus_rt::boxed;
-use nexus_vendors::install::quoted;
 
 use crate::out::Out;
 use crate::person::CallerArgs;
@@ -86,7 +85,6 @@ pub async fn run(args: RepoArgs, out: &mut Out) -> Result<Exit, Failure> {
         Verb::Add(args) => add::run(*args, &caller, out).await,
         Verb::Check { repository } => {
             let name = name_or_current(repository, &caller).await?;
-            Box::pin(show_overrides_of(&name, &caller, out)).await;
             return check::run(&name, &caller, out).await;
         }
         Verb::Configure { repository } => {
@@ -187,35 +185,7 @@ fn row(repository: &RepoView) -> Vec<String> {
     ]
 }
 
-/// Names each key of `.nexus.toml` that a flag overrides, and says how to use the file again.
-fn show_overrides(repository: &RepoView, out: &mut Out) {
-    let Some(own) = repository.machines.iter().find(|machine| machine.is_local) else { return };
-    let name = &repository.name;
-    let folder = quoted(&own.folder);
-    for key in &repository.overridden {
-        let (flag, reset) = overrides::flag_and_reset(key);
-        out.hint(&format!(
-            "{name}: {flag} overrides a different value in .nexus.toml. To use the file's value, \
-             run `nexus repo add {folder} {reset}`"
-        ));
-    }
-}
-
-/// Like [`show_overrides`], by name. The request that follows reports any error.
-async fn show_overrides_of(name: &str, caller: &CallerArgs, out: &mut Out) {
-    let Some(node) = caller.local.node().ok() else { return };
-    if out.is_json() {
-        return;
-    }
-    let Ok(list) = node.get::<RepoList>(PATH_REPOS).await else { return };
-    if let Some(repository) = list.repositories.iter().find(|it| it.name.eq_ignore_ascii_case(name))
-    {
-        show_overrides(repository, out);
-    }
-}
-
 fn show_problems(repository: &RepoView, out: &mut Out) {
-    show_overrides(repository, out);
     if let Some(PendingSettings { from, waiting_for, change }) = &repository.pending_settings {
         let name = &repository.name;
         let machines = waiting_for.join(", ");

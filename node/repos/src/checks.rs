@@ -15,6 +15,7 @@ mod baseline;
 mod commands;
 mod explanation;
 mod faults;
+mod file_values;
 mod hidden;
 mod leftovers;
 mod memory;
@@ -37,6 +38,7 @@ use std::sync::{Arc, Mutex};
 
 pub use commands::Commands;
 pub(crate) use commands::read_project_file;
+pub(crate) use file_values::file_values;
 use futures::FutureExt as _;
 use memory::Memory;
 use nexus_agents::repos::{Merged, Workspace};

@@ -130,6 +130,7 @@ fn add(args: &mut ArgumentConsumer<'_>) -> Result<AddRepo> {
         approvers: args
             .take_key("approver")
             .map(|name| vec![Approver { person: format!("person:{name}"), node: NodeId(1) }]),
+        ..RepoSettings::default()
     };
     Ok(AddRepo {
         repo: repo(args),

@@ -54,8 +54,8 @@ settings only after their consent. See `nexus help consent`.
 
 Run it again to change a setting, or after you have moved the clone. Settings
 that you leave out stay as they are. --setup, --check, --check-timeout, --cache
-and --serial-checks apply to all machines, and override .nexus.toml on the target
-branch. To return one of them to the file, pass the file's name, as in
+and --serial-checks apply to all machines, until a commit on the target branch
+changes that key in .nexus.toml. To remove one, pass the file's name, as in
 `--check .nexus.toml` or `--serial-checks=.nexus.toml`. --land, the image and its
 limits apply to all machines too.
 

@@ -54,13 +54,3 @@ pub(super) fn caches(patterns: Vec<String>) -> Result<Setting<Vec<String>>, Fail
     }
     Ok(Setting::FromFile)
 }
-
-/// Returns the flag that overrides a key, and the arguments that return that key to the file.
-pub(super) fn flag_and_reset(key: &str) -> (String, String) {
-    let flag =
-        if key == "caches" { "--cache".to_owned() } else { format!("--{}", key.replace('_', "-")) };
-    // A switch takes its value only after `=`.
-    let separator = if key == "serial_checks" { '=' } else { ' ' };
-    let reset = format!("{flag}{separator}{}", FileKey::FROM_FILE);
-    (flag, reset)
-}

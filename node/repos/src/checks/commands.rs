@@ -9,6 +9,7 @@ use nexus_domain::command::repos::{Check, LandMode, RepoSettings};
 use nexus_domain::repos::Target;
 use nexus_domain::{CommitId, labels};
 
+use super::file_values::{file_values, in_force};
 use crate::text::git_command;
 
 /// The default timeout of each command.
@@ -79,17 +80,20 @@ impl Commands {
         Ok(Self::resolve(&RepoSettings::default(), read_project_file(replica, commit)?))
     }
 
-    /// Each setting overrides its key in the file, and a blank setting turns the command off.
+    /// Of a setting and its key in the file, the newer one applies. A blank setting turns the
+    /// command off.
     fn resolve(settings: &RepoSettings, file: Result<ProjectFile, String>) -> Result<Self, String> {
-        let overrides_both = settings.setup.is_some() && settings.check.is_some();
-        let file = if overrides_both { file.unwrap_or_default() } else { file? };
+        let settings = in_force(settings, file_values(&file));
+        let has_both = settings.setup.is_some() && settings.check.is_some();
+        let file =
+            if has_both && settings.replaced.is_invalid { file.unwrap_or_default() } else { file? };
         let is_command = |command: &String| !command.trim().is_empty();
         let seconds = settings.check_timeout_seconds.map(u64::from);
         Ok(Self {
-            setup: settings.setup.clone().or(file.setup).filter(is_command),
-            check: settings.check.clone().or(file.check).filter(is_command),
+            setup: settings.setup.or(file.setup).filter(is_command),
+            check: settings.check.or(file.check).filter(is_command),
             timeout: seconds.map(Duration::from_secs).or(file.check_timeout).unwrap_or(TIMEOUT),
-            caches: settings.caches.clone().or(file.caches),
+            caches: settings.caches.or(file.caches),
             is_serial: settings.has_serial_checks.or(file.has_serial_checks).unwrap_or(false),
             additions: file.additions,
             needs: file.needs,
@@ -150,11 +154,23 @@ mod tests {
     fn settings(setup: Option<&str>, check: Option<&str>) -> RepoSettings {
         let setup = setup.map(str::to_owned);
         let check = check.map(str::to_owned);
-        RepoSettings { setup, check, ..RepoSettings::default() }
+        let replaced = file_values(&ProjectFile::parse(FILE));
+        RepoSettings { setup, check, replaced, ..RepoSettings::default() }
     }
 
     #[test]
-    fn each_setting_overrides_its_key_in_the_file() {
+    fn later_commit_replaces_only_the_setting_of_its_key() {
+        let resolve = |file: &str| {
+            let given = settings(Some("flag setup"), Some("flag check"));
+            let commands = Commands::resolve(&given, ProjectFile::parse(file.as_bytes())).unwrap();
+            [commands.setup.unwrap(), commands.check.unwrap()]
+        };
+        assert_eq!(resolve("setup = 'make deps'\ncheck = 'strict'"), ["flag setup", "strict"]);
+        assert_eq!(resolve(""), ["flag setup", "flag check"]);
+    }
+
+    #[test]
+    fn each_setting_replaces_an_older_key_in_the_file() {
         assert_eq!(
             Commands::resolve(&settings(None, None), ProjectFile::parse(b"")),
             Ok(Commands::default())
@@ -173,7 +189,10 @@ mod tests {
     fn settings_turn_off_the_caches_and_serial_checks_of_the_file() {
         let resolve = |given: &RepoSettings| {
             let file = ProjectFile::parse(b"caches = ['out']\nserial_checks = true");
-            Commands::resolve(given, file).map(|it| (it.caches, it.is_serial)).unwrap()
+            let replaced = file_values(&file);
+            Commands::resolve(&RepoSettings { replaced, ..given.clone() }, file)
+                .map(|it| (it.caches, it.is_serial))
+                .unwrap()
         };
         let mut given = RepoSettings::default();
         assert_eq!(resolve(&given), (Some(vec!["out".to_owned()]), true));
@@ -190,10 +209,12 @@ mod tests {
     }
 
     #[test]
-    fn invalid_file_is_an_error_unless_the_settings_have_both_commands() {
+    fn invalid_file_is_an_error_unless_later_settings_have_both_commands() {
         let broken = || ProjectFile::parse(b"check = ");
-        assert!(Commands::resolve(&settings(None, Some("true")), broken()).is_err());
-        assert!(Commands::resolve(&settings(Some(""), Some("true")), broken()).is_ok());
+        let later = |it| RepoSettings { replaced: file_values(&broken()), ..it };
+        Commands::resolve(&later(settings(None, Some("true"))), broken()).unwrap_err();
+        Commands::resolve(&settings(Some(""), Some("true")), broken()).unwrap_err();
+        Commands::resolve(&later(settings(Some(""), Some("true"))), broken()).unwrap();
     }
 
     #[test]

@@ -11,13 +11,16 @@ use nexus_agents::repos::{OwnerClone, ProjectFile, Replica};
 use nexus_contract::repos::{self as contract, AddRequest, Added};
 use nexus_contract::{ApiError, ErrorCode};
 use nexus_domain::command::landing::Follow;
-use nexus_domain::command::repos::{AddRepo, Approver, LandMode, RepoCommand, RepoSettings};
+use nexus_domain::command::repos::{
+    AddRepo, Approver, FileValues, LandMode, RepoCommand, RepoSettings,
+};
 use nexus_domain::repos::Target;
 use nexus_domain::{CommitId, RepoId, tasks};
 use nexus_node_core::{errors, names};
 use nexus_rt::boxed;
 
 use super::{AgentCheck, Entry, Registry, check_person, choices, proposal, publishing};
+use crate::checks::{file_values, read_project_file};
 use crate::environments::Local;
 use crate::error::{RepoError, blocking};
 use crate::forges::fit_clone;
@@ -106,7 +109,6 @@ impl Registry {
         let moved = holder
             .filter(|holder| holder.folder != folder)
             .map(|holder| format!("nexus uses the clone in {folder} instead of {}", holder.folder));
-        self.choose_settings(request, approvers.clone(), &identity.id, known.map(|it| &it.target))?;
         let login = Box::pin(self.check_forge(request, &identity, &clone)).await?;
 
         let mut current = identity.known.clone();
@@ -129,7 +131,9 @@ impl Registry {
         let remote = self.install_remote(&identity.id).await?;
         // Another machine may have changed the settings during the transfer.
         let target = repository(cluster, &identity.id).ok().and_then(|repo| repo.target);
-        let settings = self.choose_settings(request, approvers, &identity.id, target.as_ref())?;
+        let current = self.current_settings(&identity.id, target.as_ref())?;
+        let file = self.file_values_at(&transfer.replica, &start.head).await?;
+        let settings = choices::settings(request, approvers, &current, file);
         let pause = configs.get(&node).and_then(|config| config.pause_of(&agents.agent));
         let add = AddRepo {
             repo: identity.id.clone(),
@@ -169,20 +173,28 @@ impl Registry {
         Ok(Added { updated: holder.is_some(), ..added.await? })
     }
 
-    /// Returns the shared settings to propose. A request extends this machine's pending change.
-    fn choose_settings(
+    async fn file_values_at(
         &self,
-        request: &AddRequest,
-        approvers: Option<Vec<Approver>>,
+        replica: &Replica,
+        head: &CommitId,
+    ) -> Result<FileValues, RepoError> {
+        let replica = replica.clone();
+        let head = head.clone();
+        let file = blocking(&self.context.jobs, move || read_project_file(&replica, &head)).await?;
+        Ok(file_values(&file))
+    }
+
+    /// Returns the shared settings that a request changes, with this machine's pending change.
+    fn current_settings(
+        &self,
         id: &RepoId,
         target: Option<&Target>,
-    ) -> Result<Option<RepoSettings>, ApiError> {
+    ) -> Result<RepoSettings, ApiError> {
         let cluster = &self.context.cluster;
         let pending = cluster.read_local(|view| nexus_domain::consent::pending_settings(view, id));
         let pending = pending.map_err(errors::read_failed)?;
         let own = pending.filter(|it| it.from == cluster.node()).map(|it| it.settings);
-        let current = own.or_else(|| target.map(|it| it.settings.clone())).unwrap_or_default();
-        Ok(choices::settings(request, approvers, &current))
+        Ok(own.or_else(|| target.map(|it| it.settings.clone())).unwrap_or_default())
     }
 
     /// Fits the clone to its forge for pull requests, and returns notes. Only an explicit

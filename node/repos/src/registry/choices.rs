@@ -1,12 +1,10 @@
 //! Merges a request to add a repository with the current settings: what is left out stays.
 
-use std::time::Duration;
-
 use nexus_agents::repos::ProjectFile;
 use nexus_contract::agents::AgentKind;
 use nexus_contract::repos::{self as contract, AddRequest, FileKey};
 use nexus_contract::{ApiError, Hint, Reason};
-use nexus_domain::command::repos::{Approver, LandMode, RepoSettings};
+use nexus_domain::command::repos::{Approver, FileValues, LandMode, RepoSettings};
 use nexus_domain::tasks::Offer;
 
 use crate::environments::IdleAgent;
@@ -95,11 +93,13 @@ pub(super) fn kept(
     Some(idle)
 }
 
-/// Returns the new shared settings, or `None` if the request changes none.
+/// Returns the new shared settings, or `None` if the request changes none. `file` has the current
+/// values of the project file.
 pub(super) fn settings(
     request: &AddRequest,
     approvers: Option<Vec<Approver>>,
     current: &RepoSettings,
+    file: FileValues,
 ) -> Option<RepoSettings> {
     let mut kept = current.clone();
     for key in request.unset.iter().flatten() {
@@ -115,7 +115,8 @@ pub(super) fn settings(
     if let Some(patterns) = &mut caches {
         patterns.retain(|pattern| !pattern.trim().is_empty());
     }
-    let settings = RepoSettings {
+    let mut settings = RepoSettings {
+        replaced: current.replaced,
         approvers: approvers.or_else(|| current.approvers.clone()).filter(|it| !it.is_empty()),
         caches,
         has_serial_checks: request.serial_checks.or(kept.has_serial_checks),
@@ -130,7 +131,39 @@ pub(super) fn settings(
             Some(contract::LandMode::Branch) => LandMode::Branch,
         },
     };
+    note_replaced(&mut settings, request, file);
     (settings != *current).then_some(settings)
+}
+
+/// Records the values of the project file that the request's settings replace.
+fn note_replaced(settings: &mut RepoSettings, request: &AddRequest, file: FileValues) {
+    let pick =
+        |is_set: bool, is_given: bool, old: Option<u64>, now: Option<u64>| match (is_set, is_given)
+        {
+            (false, _) => None,
+            (true, true) => now,
+            (true, false) => old,
+        };
+    let old = settings.replaced;
+    let has_command = request.setup.is_some() || request.check.is_some();
+    settings.replaced = FileValues {
+        setup: pick(settings.setup.is_some(), request.setup.is_some(), old.setup, file.setup),
+        check: pick(settings.check.is_some(), request.check.is_some(), old.check, file.check),
+        check_timeout: pick(
+            settings.check_timeout_seconds.is_some(),
+            request.check_timeout_seconds.is_some(),
+            old.check_timeout,
+            file.check_timeout,
+        ),
+        caches: pick(settings.caches.is_some(), request.caches.is_some(), old.caches, file.caches),
+        serial_checks: pick(
+            settings.has_serial_checks.is_some(),
+            request.serial_checks.is_some(),
+            old.serial_checks,
+            file.serial_checks,
+        ),
+        is_invalid: if has_command { file.is_invalid } else { old.is_invalid },
+    };
 }
 
 /// Returns the new setting of a command. The project file's name unsets it, so the file applies.
@@ -138,29 +171,13 @@ fn command(given: Option<&str>, current: Option<&str>) -> Option<String> {
     given.or(current).filter(|command| *command != ProjectFile::NAME).map(str::to_owned)
 }
 
-/// Returns the keys of the project file that a different setting overrides.
-pub(super) fn overridden_keys(settings: &RepoSettings, file: &ProjectFile) -> Vec<String> {
-    fn differ<T: PartialEq>(set: Option<&T>, in_file: Option<&T>) -> bool {
-        set.zip(in_file).is_some_and(|(set, in_file)| set != in_file)
-    }
-    let timeout = settings.check_timeout_seconds.map(|it| Duration::from_secs(it.into()));
-    let is_serial = settings.has_serial_checks;
-    [
-        ("setup", differ(settings.setup.as_ref(), file.setup.as_ref())),
-        ("check", differ(settings.check.as_ref(), file.check.as_ref())),
-        ("check_timeout", differ(timeout.as_ref(), file.check_timeout.as_ref())),
-        ("caches", differ(settings.caches.as_ref(), file.caches.as_ref())),
-        ("serial_checks", differ(is_serial.as_ref(), file.has_serial_checks.as_ref())),
-    ]
-    .into_iter()
-    .filter(|(_, is_overridden)| *is_overridden)
-    .map(|(key, _)| key.to_owned())
-    .collect()
-}
-
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    fn settings(request: &AddRequest, current: &RepoSettings) -> Option<RepoSettings> {
+        super::settings(request, None, current, FileValues::default())
+    }
 
     fn only_codex(agent: &str, _full: bool) -> Result<Vec<String>, ApiError> {
         if agent == "codex" { Ok(Vec::new()) } else { Err(ApiError::invalid("not installed")) }
@@ -219,9 +236,9 @@ mod tests {
             land: LandMode::Push,
             ..RepoSettings::default()
         };
-        assert_eq!(settings(&AddRequest::default(), None, &current), None);
+        assert_eq!(settings(&AddRequest::default(), &current), None);
         let request = AddRequest { check: Some(String::new()), ..AddRequest::default() };
-        let changed = settings(&request, None, &current);
+        let changed = settings(&request, &current);
         assert_eq!(changed, Some(RepoSettings { check: Some(String::new()), ..current }));
     }
 
@@ -230,42 +247,23 @@ mod tests {
         let unset = RepoSettings { setup: Some("make".into()), ..RepoSettings::default() };
         let current = RepoSettings { check: Some("true".into()), ..unset.clone() };
         let request = AddRequest { check: Some(ProjectFile::NAME.into()), ..AddRequest::default() };
-        assert_eq!(settings(&request, None, &unset), None);
-        assert_eq!(settings(&request, None, &current), Some(unset));
+        assert_eq!(settings(&request, &unset), None);
+        assert_eq!(settings(&request, &current), Some(unset));
     }
 
     #[test]
-    fn only_the_unset_keys_return_to_the_project_file() {
-        let text = b"setup='a'\ncheck='a'\ncheck_timeout=9\ncaches=['a']\nserial_checks=true";
-        let file = ProjectFile::parse(text).unwrap();
-        let current = RepoSettings {
-            setup: Some("b".into()),
-            check: Some("b".into()),
-            check_timeout_seconds: Some(5),
-            caches: Some(Vec::new()),
-            has_serial_checks: Some(false),
-            ..RepoSettings::default()
-        };
-        let all = overridden_keys(&current, &file);
-        assert_eq!(all, ["setup", "check", "check_timeout", "caches", "serial_checks"]);
-        for name in &all {
-            let key: FileKey = serde_json::from_value(name.as_str().into()).unwrap();
-            let request = AddRequest { unset: Some(vec![key]), ..AddRequest::default() };
-            let changed = settings(&request, None, &current).unwrap();
-            let left = overridden_keys(&changed, &file);
-            assert!(left.len() == 4 && !left.contains(name), "{name}: {left:?}");
-            assert_eq!(settings(&request, None, &changed), None);
-        }
-    }
+    fn repeated_setting_replaces_the_value_that_the_file_has_now() {
+        let file =
+            |check| FileValues { setup: Some(7), check: Some(check), ..FileValues::default() };
+        let request = AddRequest { check: Some("true".into()), ..AddRequest::default() };
+        let first = super::settings(&request, None, &RepoSettings::default(), file(1)).unwrap();
+        assert_eq!(first.replaced, FileValues { check: Some(1), ..FileValues::default() });
+        assert_eq!(super::settings(&request, None, &first, file(1)), None);
+        assert_eq!(super::settings(&AddRequest::default(), None, &first, file(2)), None);
+        let again = super::settings(&request, None, &first, file(2)).unwrap();
+        assert_eq!(again.replaced.check, Some(2));
 
-    #[test]
-    fn only_a_different_setting_counts_as_an_override() {
-        let file = ProjectFile { check: Some("make".into()), ..ProjectFile::default() };
-        for (check, count) in [(None, 0), (Some("make"), 0), (Some("true"), 1), (Some(""), 1)] {
-            let setup = Some("true".to_owned());
-            let check = check.map(str::to_owned);
-            let given = RepoSettings { setup, check, ..RepoSettings::default() };
-            assert_eq!(overridden_keys(&given, &file), vec!["check"; count]);
-        }
+        let unset = AddRequest { unset: Some(vec![FileKey::Check]), ..AddRequest::default() };
+        assert_eq!(super::settings(&unset, None, &again, file(2)), Some(RepoSettings::default()));
     }
 }

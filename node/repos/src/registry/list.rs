@@ -14,7 +14,7 @@ use nexus_node_core::machines::{Machines, temporary_members};
 use nexus_node_core::{Call, errors};
 use nexus_rt::boxed;
 
-use super::{COMMAND, Entry, Registry, approvers, choices, container};
+use super::{COMMAND, Entry, Registry, approvers, container};
 use crate::checks::Commands;
 use crate::error::{RepoError, blocking};
 
@@ -105,10 +105,8 @@ impl Registry {
         }
         // The worker reports the cause of an error as its problem.
         view.environment = self.describe_environment(&view).await.ok();
-        let named = self.file_on_head(&entry).await.and_then(|file| {
-            view.overridden = choices::overridden_keys(&entry.target.settings, &file);
-            file.branch.filter(|named| *named != entry.target.branch)
-        });
+        let named = self.file_on_head(&entry).await.and_then(|file| file.branch);
+        let named = named.filter(|named| *named != entry.target.branch);
         if let Some((environment, named)) = view.environment.as_mut().zip(named) {
             environment.warnings.push(format!(
                 "tasks land on {}, but .nexus.toml names {named}: run `nexus repo add --branch {}`",
@@ -249,7 +247,7 @@ fn branch_view(target: &Target) -> contract::BranchView {
         head: target.head.commit.to_string(),
         queue: target.queue.iter().map(TaskId::to_string).collect(),
         check: target.settings.check.clone().filter(|check| !check.is_empty()),
-        commands_incomplete: target.settings.check.is_none(),
+        commands_incomplete: true,
     }
 }
 
@@ -286,8 +284,7 @@ fn logged_view(state: &dyn Read, entry: &Entry, own: NodeId) -> Result<RepoView,
         head: head.commit.0,
         machines: entry.holders.iter().map(machine).collect(),
         land: nexus_node_format::tasks::land_view(settings.land),
-        commands_incomplete: settings.setup.is_none() || settings.check.is_none(),
-        overridden: Vec::new(),
+        commands_incomplete: true,
         setup: settings.setup.filter(is_command),
         check: settings.check.filter(is_command),
         check_timeout_seconds: settings.check_timeout_seconds.map(u64::from),

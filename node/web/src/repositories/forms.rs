@@ -178,8 +178,8 @@ fn parse(form: &Form, by: &str) -> Result<AddRequest, ApiError> {
         let mode = LandMode::ALL.into_iter().find(|mode| mode.id() == id);
         mode.ok_or_else(|| invalid("land", "use merge, push, pr or branch"))
     });
-    let mut timeout = chosen("timeout");
-    let from_file = timeout.take_if(|time| time.as_str() == FileKey::FROM_FILE);
+    let mut timeout = changed("timeout");
+    let from_file = timeout.take_if(|time| time.is_empty() || time.as_str() == FileKey::FROM_FILE);
     let timeout = timeout.map(|time| value::seconds(&time.to_lowercase()));
     let timeout = timeout.transpose().map_err(|text| invalid("check_timeout_seconds", &text))?;
     Ok(AddRequest {

@@ -51,23 +51,44 @@ async fn add_says_what_it_permits_and_changes_only_the_given_settings() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn overridden_command_of_the_project_file_is_reported_and_can_be_restored() {
+async fn newest_of_a_flag_and_a_committed_check_applies() {
     let desk = Machine::desk().await;
     commit(&desk.shop, ".nexus.toml", "check = 'echo file'\n").await;
-    let way_back = "--check .nexus.toml`";
-    assert_says(&desk.add(&["--check", "echo flag", "--full"]).await, way_back);
-    assert_says(&desk.repo(&["list"]).await, way_back);
+    assert_says(&desk.add(&["--check", "echo flag", "--full"]).await, "Check command: echo flag");
+    let push = async |file: &str| {
+        commit(&desk.shop, ".nexus.toml", file).await;
+        git(&desk.shop, &["push", "nexus", "main"]).await;
+        desk.listed().await["check"].take()
+    };
+    assert_eq!(push("check = 'echo file'\nsetup = 'true'\n").await, "echo flag");
+    assert_eq!(push("check = 'echo strict; false'\n").await, "echo strict; false");
     let tried = desk.repo(&["check", "shop"]).await;
-    assert!(tried.stderr.contains(way_back), "{tried}");
-    assert_eq!(desk.listed().await["overridden"], json!(["check"]));
+    assert!(tried.code() == 1 && tried.to_string().contains("strict"), "{tried}");
 
-    let restored = desk.add(&["--check", ".nexus.toml"]).await;
-    assert_says(&restored, "Check command: echo file");
-    assert!(!restored.stderr.contains(way_back), "{restored}");
+    assert_says(&desk.add(&["--check", "echo flag"]).await, "Check command: echo flag");
+    assert_says(&desk.add(&["--check", ".nexus.toml"]).await, "Check command: echo strict");
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn printed_flags_return_the_other_keys_to_the_project_file() {
+async fn new_url_of_origin_needs_the_flag_on_a_single_machine_too() {
+    let desk = Machine::desk().await;
+    let [old, new] = ["old.git", "new.git"].map(|name| desk.shop.with_file_name(name));
+    for bare in [&old, &new] {
+        git(&desk.shop, &["clone", "--bare", ".", path(bare)]).await;
+    }
+    git(&desk.shop, &["remote", "add", "origin", path(&old)]).await;
+    assert_succeeded(&desk.add(&["--land", "push"]).await);
+
+    git(&desk.shop, &["remote", "set-url", "origin", path(&new)]).await;
+    assert_says(&desk.add(&[]).await, "`nexus repo add --origin replace`");
+    assert_says(&desk.repo(&["list"]).await, "/new instead of");
+    assert_succeeded(&desk.add(&["--origin", "replace"]).await);
+    let listed = desk.repo(&["list"]).await.to_string();
+    assert!(!listed.contains("instead of"), "{listed}");
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn file_name_returns_the_other_keys_to_the_project_file() {
     let desk = Machine::desk().await;
     let file = "check_timeout = 90\ncaches = ['out']\nserial_checks = true\n";
     commit(&desk.shop, ".nexus.toml", file).await;
@@ -75,16 +96,12 @@ async fn printed_flags_return_the_other_keys_to_the_project_file() {
     let mixed = desk.add(&["--cache", ".nexus.toml", "--cache", "dist"]).await;
     assert_refused(&mixed, "cannot be combined with the pattern \"dist\"");
     assert_refused(&desk.add(&["--serial-checks=maybe"]).await, "maybe");
-    let overridden = json!(["check_timeout", "caches", "serial_checks"]);
-    assert_eq!(desk.listed().await["overridden"], overridden);
+    assert_eq!(desk.listed().await["checkTimeoutSeconds"], 300);
 
     for reset in
         ["--check-timeout .nexus.toml", "--cache .nexus.toml", "--serial-checks=.nexus.toml"]
     {
-        assert_says(&desk.repo(&["list"]).await, &format!(" {reset}`"));
-        let restored = desk.add(&reset.split(' ').collect::<Vec<_>>()).await;
-        assert_succeeded(&restored);
-        assert!(!restored.stderr.contains(reset), "{restored}");
+        assert_succeeded(&desk.add(&reset.split(' ').collect::<Vec<_>>()).await);
     }
     let listed = desk.listed().await;
     let values = json!([listed["checkTimeoutSeconds"], listed["caches"], listed["serialChecks"]]);

@@ -13,7 +13,7 @@ use minicbor::{Decode, Encode};
 use nexus_ids::{CommitId, Epoch, NodeId, RepoId, TaskId};
 
 pub use self::settings::{
-    Approver, Container, ContainerChoice, LandMode, NetworkAccess, RepoSettings,
+    Approver, Container, ContainerChoice, FileValues, LandMode, NetworkAccess, RepoSettings,
 };
 use super::board::Evidence;
 use super::landing::{Batch, Change, Follow, PullRequestNews, Verdict};

@@ -78,6 +78,7 @@ impl SharedSettings {
             caches,
             has_serial_checks,
             approvers,
+            replaced,
         } = self.settings.clone();
         let Container { image, millicores, memory_mib, processes, network } =
             self.container.clone().unwrap_or_default();
@@ -99,13 +100,22 @@ impl SharedSettings {
         };
         let has_container = self.container.is_some();
         let image = image.unwrap_or_else(|| "from devcontainer.json".into());
+        // Repeating a setting puts it back in force after a commit, which is a change too.
+        let over_file = |value: Option<String>, hash: Option<u64>| match value.as_ref().zip(hash) {
+            Some((value, hash)) => Some(format!("{value} over .nexus.toml@{hash:016x}")),
+            None => value,
+        };
+        let timeout = check_timeout_seconds.map(|it| format!("{it}s"));
+        let caches = caches.map(|it| format!("[{}]", it.join(", ")));
+        let serial_checks = has_serial_checks.map(|it| it.to_string());
         Ok(Vec::from([
-            ("setup", setup.map(|it| format!("`{it}`"))),
-            ("check", check.map(|it| format!("`{it}`"))),
-            ("check timeout", check_timeout_seconds.map(|it| format!("{it}s"))),
+            ("setup", over_file(setup.map(|it| format!("`{it}`")), replaced.setup)),
+            ("check", over_file(check.map(|it| format!("`{it}`")), replaced.check)),
+            ("check timeout", over_file(timeout, replaced.check_timeout)),
             ("land", Some(String::from(land))),
-            ("caches", caches.map(|it| format!("[{}]", it.join(", ")))),
-            ("serial checks", has_serial_checks.map(|it| it.to_string())),
+            ("caches", over_file(caches, replaced.caches)),
+            ("serial checks", over_file(serial_checks, replaced.serial_checks)),
+            ("ignores an invalid .nexus.toml", replaced.is_invalid.then(|| "true".into())),
             ("approvers", (!names.is_empty()).then(|| names.join(", "))),
             ("container image", has_container.then_some(image)),
             ("network", has_container.then(|| String::from(network))),

@@ -49,6 +49,33 @@ pub struct RepoSettings {
     /// The only people who may approve tasks, unless the list is empty.
     #[n(6)]
     pub approvers: Option<Vec<Approver>>,
+    /// The values of `.nexus.toml` that are older than these settings.
+    #[cbor(n(7), with = "crate::kernel::omitted", has_nil)]
+    pub replaced: FileValues,
+}
+
+/// The hashes of values in `.nexus.toml`. A setting applies only while its key in that file is
+/// absent or has this hash, so a later commit of the key takes effect.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Encode, Decode)]
+pub struct FileValues {
+    /// The hash of `setup`.
+    #[n(0)]
+    pub setup: Option<u64>,
+    /// The hash of `check`.
+    #[n(1)]
+    pub check: Option<u64>,
+    /// The hash of `check_timeout`.
+    #[n(2)]
+    pub check_timeout: Option<u64>,
+    /// The hash of `caches`.
+    #[n(3)]
+    pub caches: Option<u64>,
+    /// The hash of `serial_checks`.
+    #[n(4)]
+    pub serial_checks: Option<u64>,
+    /// True if the file was invalid.
+    #[n(5)]
+    pub is_invalid: bool,
 }
 
 impl RepoSettings {
