@@ -39,7 +39,7 @@ pub struct DecideInput {
     #[serde(default, skip_serializing_if = "Option::is_none")]
     #[schemars(transform = brief, transform = no_description)]
     pub id: Option<u64>,
-    /// The round of a vote. Default: the first.
+    /// The round of a vote. Default: the one that you last read, or else the first.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     #[schemars(range(min = 1, max = 100), transform = brief, transform = no_description)]
     pub round: Option<u32>,
@@ -60,7 +60,7 @@ pub struct DecideInput {
     #[schemars(length(max = limits::OPTIONS_MAX), inner(length(max = limits::LINE_CHARS_MAX)))]
     #[schemars(transform = no_description)]
     pub options: Vec<String>,
-    /// The option that applies if nobody decides. Default: the first.
+    /// The option that applies if nobody decides. Without one, the vote ends undecided.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     #[schemars(length(max = limits::LINE_CHARS_MAX), transform = brief, transform = no_description)]
     pub default: Option<String>,
@@ -98,6 +98,16 @@ pub enum State {
     Escalated,
     /// The decision is made.
     Decided,
+    /// Time ran out, and there is no default.
+    Undecided,
+}
+
+impl State {
+    /// Returns whether the decision has ended.
+    #[must_use]
+    pub fn is_closed(self) -> bool {
+        matches!(self, Self::Decided | Self::Undecided)
+    }
 }
 
 /// A decision.
@@ -115,7 +125,8 @@ pub struct Decision {
     /// The options.
     pub options: Vec<String>,
     /// The option that applies if nobody decides.
-    pub default: String,
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub default: Option<String>,
     /// The state.
     pub state: State,
     /// Its round, from 1.
@@ -128,6 +139,9 @@ pub struct Decision {
     /// The members who were asked and have not voted.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub missing: Vec<Participant>,
+    /// The people who may vote too, but for whom nobody waits.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub may_vote: Vec<Participant>,
     /// The deadline for voting or, after escalation, for people to decide.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub until: Option<String>,
@@ -161,7 +175,7 @@ impl Tool for Decide {
     const NAME: &'static str = "decide";
     const TITLE: &'static str = "Decide";
     const DESCRIPTION: &'static str =
-        "Opens or casts a vote. A timeout asks a person, then uses the default.";
+        "Opens or casts a vote. A timeout asks a person, then uses any default.";
     const HINTS: Hints = Hints::ADDS;
     const PUBLISHES_OUTPUT: bool = false;
     type Input = DecideInput;

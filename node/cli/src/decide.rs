@@ -1,7 +1,6 @@
 //! `nexus decide`: opens votes, and casts and settles them.
 
 use nexus_contract::decisions::{Action, Decide, DecideInput, DecideOutput, Decision, State};
-use nexus_contract::{ApiError, ErrorCode, Hint};
 use nexus_node_format::time::local_times;
 use nexus_rt::boxed;
 
@@ -10,8 +9,8 @@ use crate::person::CallerArgs;
 use crate::{Exit, Failure};
 
 const AFTER_HELP: &str = "\
-A vote asks the other agents and people who are online. If you opened it, you
-cannot vote, but you can settle it.
+A vote asks the other agents and people who are online. You may vote too,
+or settle it.
 
 Examples:
   nexus decide                     list open and finished votes
@@ -19,7 +18,7 @@ Examples:
   nexus decide show 3
   nexus decide settle 3 postgres   choose the result yourself
   nexus decide reopen 3 \"it does not start on the build machine\"
-  nexus decide vote 4 yes          answer a vote that someone else opened";
+  nexus decide vote 4 yes          cast your vote";
 
 /// Arguments of `nexus decide`.
 #[derive(Debug, clap::Args)]
@@ -48,7 +47,7 @@ enum Verb {
         /// The options, from 2 to 10
         #[arg(required = true)]
         options: Vec<String>,
-        /// Choose this option if nobody decides [default: the first]
+        /// Choose this option if nobody decides [default: end undecided]
         #[arg(long, value_name = "OPTION")]
         default: Option<String>,
         /// Ask only the members of this room or meeting [default: everyone]
@@ -68,7 +67,7 @@ enum Verb {
         id: u64,
         /// Your choice
         option: String,
-        /// The round's number from `nexus decide list`, needed for a reopened vote [default: 1]
+        /// The round of a reopened vote [default: the one that `nexus decide show` last showed you]
         #[arg(long)]
         round: Option<u32>,
     },
@@ -120,34 +119,7 @@ pub async fn run(args: DecideArgs, out: &mut Out) -> Result<Exit, Failure> {
             DecideInput { text: Some(evidence), ..of(Action::Reopen, Some(id)) }
         }
     };
-    let result =
-        args.caller.call::<Decide>(&input, out, |found, out| show(&input, found, out)).await;
-    match result {
-        Err(Failure::Refused(error)) if !out.is_json() && error.code == ErrorCode::Conflict => {
-            if input.action != Action::Vote || may_vote(&args.caller, input.id, out).await {
-                return Err(Failure::Refused(error));
-            }
-            let id = input.id.unwrap_or_default();
-            let text =
-                format!("you cannot vote, because you opened vote {id} or were offline then");
-            Err(ApiError::new(error.code, text).with_hint(Hint::text(settle_hint(id))).into())
-        }
-        other => other,
-    }
-}
-
-/// Returns false if a vote is open, and the person is not among its voters.
-async fn may_vote(caller: &CallerArgs, id: Option<u64>, out: &mut Out) -> bool {
-    let person = caller.by();
-    let mut is_excluded = false;
-    let input = DecideInput { action: Action::List, id, ..DecideInput::default() };
-    let inspect = |found: DecideOutput, _: &mut Out| {
-        is_excluded = found.decisions.iter().any(|decision| {
-            let mut voters = decision.votes.iter().map(|vote| &vote.by).chain(&decision.missing);
-            decision.state == State::Voting && voters.all(|voter| voter.id != person)
-        });
-    };
-    caller.call::<Decide>(&input, out, inspect).await.is_err() || !is_excluded
+    args.caller.call::<Decide>(&input, out, |found, out| show(&input, found, out)).await
 }
 
 fn settle_hint(id: u64) -> String {
@@ -163,14 +135,21 @@ fn show(input: &DecideInput, found: DecideOutput, out: &mut Out) {
     if input.action == Action::List {
         show_details(decision, out);
     }
-    if decision.decided.is_none() && decision.missing.is_empty() {
+    if !decision.state.is_closed() && decision.missing.is_empty() {
         out.hint(&settle_hint(decision.id));
     }
 }
 
+fn default_note(decision: &Decision) -> String {
+    decision.default.as_ref().map(|option| format!(" (default: {option})")).unwrap_or_default()
+}
+
 fn show_details(decision: &Decision, out: &mut Out) {
     out.line(&format!("Question: {}", decision.question));
-    out.line(&format!("Options: {} (default: {})", decision.options.join(" | "), decision.default));
+    out.line(&format!("Options: {}{}", decision.options.join(" | "), default_note(decision)));
+    for reopening in &decision.reopened {
+        out.line(&format!("Reopened by {reopening}"));
+    }
     for vote in &decision.votes {
         let colon = if vote.why.is_empty() { "" } else { ": " };
         out.line(&format!("{} chose {}{colon}{}", vote.by.name, vote.option, vote.why));
@@ -192,7 +171,8 @@ fn list(decisions: Vec<Decision>, out: &mut Out) {
 }
 
 fn row(decision: Decision) -> Vec<String> {
-    let Decision { id, question, options, votes, default, round, .. } = decision;
+    let default = default_note(&decision);
+    let Decision { id, question, options, votes, round, .. } = decision;
     let counted = |option: String| {
         format!("{option} ({})", votes.iter().filter(|vote| vote.option == option).count())
     };
@@ -201,7 +181,8 @@ fn row(decision: Decision) -> Vec<String> {
         Some((option, by)) if by == "quorum" => format!("{option}, by vote"),
         Some((option, by)) => format!("{option}, by {by}"),
         None if decision.state == State::Voting => format!("open until {until} (round {round})"),
-        None => format!("needs a person by {until} (default: {default})"),
+        None if decision.state == State::Undecided => "undecided".to_owned(),
+        None => format!("needs a person by {until}{default}"),
     };
     vec![
         id.to_string(),

@@ -11,6 +11,7 @@ use nexus_domain::rejection::EntityKind;
 use nexus_domain::{Command, Fault, Read, Reply, rooms};
 use nexus_node_core::caller::participant;
 use nexus_node_core::names::composed;
+use nexus_node_core::read_revisions::Subject;
 use nexus_node_core::{Call, Context, ToolResult, errors};
 use nexus_node_format::{time, to_u64};
 
@@ -24,7 +25,9 @@ const DECIDED_MAX: usize = 20;
 pub(crate) async fn decide(context: &Context, call: &Call<'_>, input: DecideInput) -> ToolResult {
     let given = input.id;
     let room = input.room.as_deref().map(room_of);
-    let command = command(call, input)?.map(Command::Decision);
+    let read = given.and_then(|id| context.revisions.get(call, Subject::Vote(id)));
+    let round = input.round.or(read.and_then(|round| u32::try_from(round).ok()));
+    let command = command(call, DecideInput { round, ..input })?.map(Command::Decision);
     context
         .write_and_read(call, command, |view, reply| {
             let Some(id) = (if let Reply::Numbered { id } = reply { Some(*id) } else { given })
@@ -36,6 +39,7 @@ pub(crate) async fn decide(context: &Context, call: &Call<'_>, input: DecideInpu
                 return Ok(Err(errors::missing(EntityKind::Decision, id)));
             };
             let shown = to_decision(view, &found)?;
+            context.revisions.note(call, Subject::Vote(id), shown.round.into());
             Ok(Ok(DecideOutput { message: describe(&shown), decisions: vec![shown] }))
         })
         .await
@@ -69,7 +73,7 @@ fn command(call: &Call<'_>, input: DecideInput) -> Result<Option<DecisionCommand
         Action::Vote => {
             DecisionCommand::Vote { decision, round: input.round.unwrap_or(1), option, why: text }
         }
-        Action::Settle => DecisionCommand::Settle { decision, option },
+        Action::Settle => DecisionCommand::Settle { decision, option, round: input.round },
         Action::Reopen => DecisionCommand::Reopen { decision, evidence: text },
     }))
 }
@@ -94,13 +98,18 @@ fn describe(decision: &Decision) -> String {
     if let Some(option) = &decision.decided {
         return format!("Vote {id} is decided: {option}.");
     }
+    if decision.state == State::Undecided {
+        return format!("Vote {id} has ended undecided.");
+    }
     let voted = decision.votes.len();
     let until = decision.until.as_deref().unwrap_or_default();
     let asked = voted.saturating_add(decision.missing.len());
     let then = if decision.state == State::Voting {
         "a person is asked to decide".to_owned()
-    } else {
+    } else if let Some(default) = default {
         format!("the default applies: {default}")
+    } else {
+        "it ends undecided".to_owned()
     };
     let room = decision.room.as_str();
     let votes = if asked > 0 {
@@ -123,6 +132,7 @@ pub fn to_decision(state: &dyn Read, row: &decisions::Decision) -> Result<Decisi
     let (standing, decided, decided_by) = match &row.phase {
         Phase::Voting => (State::Voting, None, None),
         Phase::Escalated => (State::Escalated, None, None),
+        Phase::Decided { by, .. } if by == decisions::BY_NOBODY => (State::Undecided, None, None),
         Phase::Decided { option, by } => {
             (State::Decided, Some(option.clone()), Some(name_of(state, by)?))
         }
@@ -134,19 +144,21 @@ pub fn to_decision(state: &dyn Read, row: &decisions::Decision) -> Result<Decisi
         Ok(format!("{}, against {}: {}", name_of(state, &it.by)?, it.was, it.evidence))
     };
     let missing = row.voters.iter().filter(|voter| row.votes.iter().all(|vote| vote.by != **voter));
+    let optional = row.optional_voters.iter().map(|id| participant(state, id));
     Ok(Decision {
         id: row.id,
         room: rooms::id_of(&room).to_owned(),
         question,
         criterion: Some(criterion).filter(|text| !text.is_empty()),
         options,
-        default,
+        default: Some(default).filter(|option| !option.is_empty()),
         state: standing,
         round: row.round,
         needed: to_u64(row.needed()),
         votes: row.votes.iter().map(vote).collect::<Result<_, Fault>>()?,
         missing: missing.map(|id| participant(state, id)).collect::<Result<_, _>>()?,
-        until: decided.is_none().then(|| time::text(row.at.saturating_add(ticks))),
+        may_vote: optional.collect::<Result<_, _>>()?,
+        until: (!standing.is_closed()).then(|| time::text(row.at.saturating_add(ticks))),
         decided,
         decided_by,
         reopened: row.reopenings.iter().map(reopening).collect::<Result<_, Fault>>()?,

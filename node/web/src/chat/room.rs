@@ -3,7 +3,6 @@
 use maud::{Markup, html};
 use nexus_contract::ApiError;
 use nexus_contract::chat::{Category, GLOBAL, Message, SendMessage, SendMessageInput};
-use nexus_contract::decisions::State;
 use nexus_contract::meetings::{Meeting, MeetingStatus};
 use nexus_contract::rooms::{Action, Rooms, RoomsInput};
 use nexus_domain::chat::CLUSTER;
@@ -205,7 +204,7 @@ fn post<'a>(
     is_earlier: bool,
 ) -> Post<'a> {
     let vote = page.announced_votes.get(&message.id);
-    let vote = vote.filter(|vote| !is_earlier || vote.state == State::Decided);
+    let vote = vote.filter(|vote| !is_earlier || vote.state.is_closed());
     let drafted = as_meeting(page).filter(|meeting| {
         !is_earlier && meeting.proposal.as_ref().is_some_and(|it| it.message_id == message.id)
     });

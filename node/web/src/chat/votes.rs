@@ -62,6 +62,7 @@ pub(super) fn ask_dialog(room: &Markup, back: &str) -> Markup {
             (ui::line_field("question", strings::question(), "", true))
             (ui::text_field("options", strings::options(), "", true))
             p.muted.small { (strings::options_hint()) }
+            (ui::line_field("default", strings::default_field(), "", false))
             (room)
             div.fields {
                 label.field {
@@ -102,11 +103,13 @@ pub(super) fn card(visit: &Visit<'_>, decision: &Decision, key: &str) -> Markup 
 
 fn render(visit: &Visit<'_>, decision: &Decision, key: &str, place: Place) -> Markup {
     let is_asked = decision.missing.iter().any(|who| who.id == visit.person);
+    let may_vote = decision.may_vote.iter().any(|who| who.id == visit.person);
     let (tone, state, action) = match decision.state {
         State::Voting if is_asked => (Tone::Attention, strings::waits_for_you(), Some("vote")),
-        State::Voting => (Tone::Active, strings::voting(), None),
+        State::Voting => (Tone::Active, strings::voting(), may_vote.then_some("vote")),
         State::Escalated => (Tone::Attention, strings::needs_person(), Some("settle")),
         State::Decided => (Tone::Success, strings::decided(), None),
+        State::Undecided => (Tone::Neutral, strings::vote_undecided(), None),
     };
     // An earlier page of a room is only a part of the page that the person is on.
     let back = visit.address.with(&[("before", "")]);
@@ -117,6 +120,7 @@ fn render(visit: &Visit<'_>, decision: &Decision, key: &str, place: Place) -> Ma
             (ui::hidden("do", action)) (ui::hidden("back", &back))
         }
     };
+    let has_settle_dialog = decision.state == State::Voting && !is_asked;
     let dialog = format!("vote-{key}-dialog");
     // The row of the Inbox already says that a vote waits.
     let has_head = place != Place::Inbox || decision.state != State::Voting;
@@ -150,15 +154,15 @@ fn render(visit: &Visit<'_>, decision: &Decision, key: &str, place: Place) -> Ma
                         (strings::open_in(room_label(&decision.room)))
                     }
                 }
-                @if decision.state == State::Decided {
+                @if decision.state.is_closed() {
                     button.small.push type="button" popovertarget=(dialog) { (strings::reopen()) }
-                } @else if action.is_none() {
+                } @else if has_settle_dialog {
                     button.small.push type="button" popovertarget=(dialog) { (strings::settle()) }
                 }
             }
-            @if decision.state == State::Decided {
+            @if decision.state.is_closed() {
                 (reopen_dialog(&dialog, &fields("reopen")))
-            } @else if action.is_none() {
+            } @else if has_settle_dialog {
                 (settle_dialog(&dialog, &fields("settle"), decision))
             }
         }
@@ -177,7 +181,7 @@ fn options(decision: &Decision, are_buttons: bool, has_keys: bool) -> Markup {
                 @if is_chosen { (ui::icon(lucide::LuCheck)) }
                 @if let Some(key) = &key { (ui::key(key)) }
                 (ui::text(option))
-                @if decision.state != State::Decided && decision.default == *option {
+                @if !decision.state.is_closed() && decision.default.as_ref() == Some(option) {
                     span.vote-default title=(strings::default_applies(ui::isolated(option))) {
                         (strings::default_option())
                     }
@@ -206,7 +210,7 @@ fn voters(decision: &Decision) -> Markup {
                     @if !vote.why.is_empty() { span.muted { " · " (ui::text(&vote.why)) } }
                 }
             }
-            @if decision.state != State::Decided && !decision.missing.is_empty() {
+            @if !decision.state.is_closed() && !decision.missing.is_empty() {
                 li {
                     span.muted { (strings::no_vote()) } " "
                     @for (index, who) in decision.missing.iter().enumerate() {
@@ -222,7 +226,11 @@ fn voters(decision: &Decision) -> Markup {
 fn status_line(decision: &Decision) -> String {
     match (decision.state, decision.decided_by.as_deref().unwrap_or_default()) {
         (State::Voting, _) => strings::votes_needed(decision.needed),
-        (State::Escalated, _) => strings::default_applies(ui::isolated(&decision.default)),
+        (State::Escalated, _) => match &decision.default {
+            Some(default) => strings::default_applies(ui::isolated(default)),
+            None => strings::ends_undecided().to_owned(),
+        },
+        (State::Undecided, _) => strings::ended_undecided().to_owned(),
         (State::Decided, "quorum") => strings::decided_by_votes().to_owned(),
         (State::Decided, "default") => strings::decided_by_default().to_owned(),
         (State::Decided, by) => strings::decided_by(ui::isolated(shown_name(by, by))),
@@ -265,7 +273,7 @@ pub(super) async fn submit(visit: &Visit<'_>, form: &Form) -> Result<String, Api
         text: form.optional("text"),
         question: form.optional("question"),
         options: form.lines("options"),
-        default: None,
+        default: form.optional("default"),
         within: form.optional("within"),
         percent: form.number("percent")?,
         room: form.optional("room"),

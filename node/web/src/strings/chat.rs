@@ -59,6 +59,8 @@ catalogue! {
     join = "Join", "加入";
     leave = "Leave", "退出";
     reopen = "Reopen", "重新开启";
+    confirm_reopening = "Reopen this meeting for everyone? Its outcome then no longer stands.",
+        "要为所有人重新开启此会议吗？其结论将不再有效。";
     room_closed = "This room is closed.", "此房间已关闭。";
     members = "Members", "成员";
     member_count(count) = "{count} member", "{count} members", "{count} 名成员";
@@ -141,8 +143,11 @@ catalogue! {
     votes_hint = "Ask agents and people to choose between options.", "请智能体和成员在多个选项中做出选择。";
     question = "Question", "问题";
     options = "Options", "选项";
-    options_hint = "One per line. The first is the default if time runs out.",
-        "每行一个。若超时仍未决定，则采用第一个。";
+    options_hint = "One per line.", "每行一个。";
+    default_field = "Option that applies if time runs out (optional)", "超时后采用的选项（可选）";
+    vote_undecided = "Undecided", "未决定";
+    ends_undecided = "If nobody decides, the vote ends undecided.", "若无人决定，投票将无结果结束。";
+    ended_undecided = "Time ran out without a result.", "已超时，没有结果。";
     time_to_vote = "Time to vote", "投票时限";
     percent = "Percent who must agree", "通过所需的百分比";
     start_vote = "Start the vote", "开始投票";

@@ -1,8 +1,9 @@
 //! Decisions: a question with options, which is settled by votes, by a person, or in the end by its
-//! default.
+//! default. Without a default, it then ends undecided.
 //!
-//! The voters are fixed when a round begins. When its time is up, people are asked and get the same
-//! time again; votes still count meanwhile. A decision does not affect the drafts of its meeting.
+//! Those who may vote are fixed when a round begins. When its time is up, people are asked and get
+//! the same time again; votes still count meanwhile. A decision does not affect the drafts of its
+//! meeting.
 
 mod rounds;
 pub(crate) mod tables;
@@ -35,6 +36,8 @@ pub(crate) use crate::conversation::decisions::rounds::expire;
 pub(crate) const BY_VOTERS: &str = "quorum";
 /// The decider of a decision that ended with its default.
 pub(crate) const BY_DEFAULT: &str = "default";
+/// The decider of a decision that ended without a result. Its option is empty.
+pub const BY_NOBODY: &str = "nobody";
 
 /// A decision.
 #[derive(Clone, Debug, PartialEq, Eq, Encode, Decode)]
@@ -69,6 +72,9 @@ pub struct Decision {
     /// The reasons for the additional rounds.
     #[n(9)]
     pub reopenings: Vec<Reopening>,
+    /// The people who may vote, but for whom nobody waits. Each counts once they have voted.
+    #[cbor(n(10), with = "crate::kernel::omitted", has_nil)]
+    pub optional_voters: Vec<String>,
 }
 
 /// The phase of a decision.
@@ -80,13 +86,13 @@ pub enum Phase {
     /// Their time is up, and people are asked.
     #[n(1)]
     Escalated,
-    /// The decision is made.
+    /// The decision is made, or has ended without a result.
     #[n(2)]
     Decided {
         /// The chosen option.
         #[n(0)]
         option: String,
-        /// `quorum`, `default`, or the id of a person.
+        /// `quorum`, `default`, `nobody`, or the id of a person.
         #[n(1)]
         by: String,
     },
@@ -183,9 +189,10 @@ pub(crate) fn run(
             )?;
             decision
         }
-        DecisionCommand::Settle { decision, option } => {
+        DecisionCommand::Settle { decision, option, round } => {
             people::check_person(context)?;
             let mut decision = undecided(context, *decision)?;
+            round.map_or(Ok(()), |round| rounds::check_round(&decision, round))?;
             let option = resolve_option(&decision.motion.options, "option", option)?;
             rounds::decide(context, &mut decision, option, &by)?;
             decision
@@ -220,6 +227,7 @@ fn create(
         until_tick: 0,
         at: 0,
         reopenings: Vec::new(),
+        optional_voters: Vec::new(),
     };
     rounds::begin(context, &mut decision)?;
     Ok(decision)
@@ -249,7 +257,8 @@ fn reopen(
         let why = "was reopened 10 times, which is the limit; the result is final";
         return Err(Rejection::full(Refusal::Vote { id, why }.render()).into());
     }
-    decision.reopenings.push(Reopening { by: by.clone(), evidence: evidence.into(), was: option });
+    let was = if option.is_empty() { "undecided".into() } else { option };
+    decision.reopenings.push(Reopening { by: by.clone(), evidence: evidence.into(), was });
     decision.by = by;
     rounds::begin(context, &mut decision)?;
     Ok(decision)
@@ -268,8 +277,11 @@ fn validated(given: &Motion) -> Result<Motion, Rejection> {
         }
         options.push(option.into());
     }
-    let first = if given.default.is_empty() { options.first() } else { None };
-    let default = resolve_option(&options, "default", first.unwrap_or(&given.default))?;
+    let default = if given.default.is_empty() {
+        String::new()
+    } else {
+        resolve_option(&options, "default", &given.default)?
+    };
     if !(1_000..=team::TIME_BOX_TICKS_MAX).contains(&given.ticks) {
         return Err(Rejection::invalid("within", "must be between 1 second and 30 days"));
     }
@@ -303,7 +315,11 @@ fn existing(state: &dyn Read, id: u64) -> Result<Decision, CommandError> {
 fn undecided(context: &Context<'_>, id: u64) -> Result<Decision, CommandError> {
     let decision = existing(context.state, id)?;
     if let Phase::Decided { option, .. } = &decision.phase {
-        let why = format!("is already decided ({option:.80}); reopen it if you have new evidence");
+        let why = if option.is_empty() {
+            "has ended undecided; reopen it to vote again".into()
+        } else {
+            format!("is already decided ({option:.80}); reopen it if you have new evidence")
+        };
         let what = Refusal::Vote { id, why: &why }.render();
         return Err(Rejection::conflict(what).into());
     }

@@ -4,7 +4,7 @@ use alloc::format;
 use alloc::string::String;
 use alloc::vec::Vec;
 
-use crate::conversation::decisions::{BY_DEFAULT, BY_VOTERS, Decision};
+use crate::conversation::decisions::{BY_DEFAULT, BY_NOBODY, BY_VOTERS, Decision};
 use crate::kernel::wording::Text;
 use crate::protocol::calendar;
 
@@ -163,6 +163,14 @@ impl Text for VoteText<'_> {
                 }
                 text
             }
+            Self::Escalated { vote } if vote.motion.default.is_empty() => format!(
+                "Vote {} needs a person to settle it: {}\nVotes so far: {}\nIt ends undecided if \
+                 there is no result by {}.",
+                vote.id,
+                vote.motion.question,
+                counts(vote),
+                deadline(vote),
+            ),
             Self::Escalated { vote } => format!(
                 "Vote {} needs a person to settle it: {}\nVotes so far: {}\nThe default ({}) \
                  applies if there is no result by {}.",
@@ -172,6 +180,9 @@ impl Text for VoteText<'_> {
                 vote.motion.default,
                 deadline(vote),
             ),
+            Self::Decided { vote, by: BY_NOBODY, .. } => {
+                format!("Vote {} has ended undecided.\nQuestion: {}", vote.id, vote.motion.question)
+            }
             Self::Decided { vote, option, by, name } => {
                 let how = match by {
                     BY_VOTERS => "has a result".into(),

@@ -97,6 +97,9 @@ fn follows_votes(decision: &Decision) -> bool {
     let winner = motion.options.iter().find(|it| decision.votes_for(it) >= decision.needed());
     let is_right = match &decision.phase {
         Phase::Decided { option, by } if by == "quorum" => winner == Some(option),
+        Phase::Decided { option, by } if by == decisions::BY_NOBODY => {
+            winner.is_none() && option.is_empty() && motion.default.is_empty()
+        }
         Phase::Decided { option, .. } => winner.is_none() && motion.options.contains(option),
         Phase::Voting | Phase::Escalated => winner.is_none(),
     };

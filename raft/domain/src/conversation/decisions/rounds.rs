@@ -1,11 +1,12 @@
 //! A round of a decision: its voters, their votes, and its end.
 
+use alloc::collections::BTreeSet;
 use alloc::format;
 use alloc::string::String;
 use alloc::vec::Vec;
 use core::cmp::Reverse;
 
-use super::{BY_DEFAULT, BY_VOTERS, Decision, Phase, Vote, existing, save};
+use super::{BY_DEFAULT, BY_NOBODY, BY_VOTERS, Decision, Phase, Vote, existing, save};
 use crate::conversation::chat::{self, Post};
 use crate::conversation::conversations::tables::CALLERS;
 use crate::conversation::conversations::{self, node_state};
@@ -17,7 +18,7 @@ use crate::conversation::wording::{Refusal, VoteText};
 use crate::conversation::{meetings, people};
 use crate::kernel::context::{CommandError, Context};
 use crate::kernel::due::Due;
-use crate::kernel::store::{Direction, Read};
+use crate::kernel::store::{Direction, Fault, Read};
 use crate::kernel::tally;
 use crate::kernel::wording::Text as _;
 use crate::protocol::command::presence::NodeState;
@@ -26,14 +27,23 @@ use crate::protocol::limits::team;
 use crate::protocol::rejection::Rejection;
 use crate::protocol::reply::Reply;
 
+/// The number of a room's latest messages whose authors may vote without being members.
+const POSTS_MAX: usize = 200;
+
 /// Begins a round, and asks the members that are present.
 pub(super) fn begin(
     context: &mut Context<'_>,
     decision: &mut Decision,
 ) -> Result<(), CommandError> {
     check_capacity(context.state, &decision.by)?;
+    let room = &decision.motion.room;
+    let mut people = people_of(context.state, room)?;
     decision.voters =
-        present_members(context.state, context.now.tick, &decision.motion.room, &decision.by)?;
+        present_members(context.state, context.now.tick, room, &people, &decision.by)?;
+    people.retain(|id| *id != decision.by && !decision.voters.contains(id));
+    let opener = people::is_person(&decision.by).then(|| decision.by.clone());
+    let places = team::VOTERS_MAX.saturating_sub(decision.voters.len());
+    decision.optional_voters = opener.into_iter().chain(people).take(places).collect();
     if !people::is_person(&decision.by) {
         gates::check_motion(context, &decision.motion.room)?;
     }
@@ -63,19 +73,33 @@ fn check_capacity(state: &dyn Read, by: &str) -> Result<(), CommandError> {
     Ok(())
 }
 
-/// Returns the members of a room that are present: conversations on live machines, people with the
-/// web UI open, and members that were active recently. A person who asks is excluded, and so is an
-/// agent started for a task, which does not wait for mail.
+/// Returns the people who are members of a room, or have posted in it lately.
+fn people_of(state: &dyn Read, room: &Room) -> Result<BTreeSet<String>, Fault> {
+    let posts = chat::latest(state, room, POSTS_MAX)?;
+    let mut ids: BTreeSet<_> = posts.into_iter().map(|post| post.from).collect();
+    if let Room::Meeting(id) = room {
+        ids.extend(rooms::members(state, id)?);
+    }
+    ids.retain(|id| people::is_person(id));
+    Ok(ids)
+}
+
+/// Returns those who are asked to vote: the room's conversations on live machines, and its people
+/// if they have the web UI open or were active recently. A person who asks is excluded, and so is
+/// an agent started for a task, which does not wait for mail.
 fn present_members(
     state: &dyn Read,
     tick: u64,
     room: &Room,
+    its_people: &BTreeSet<String>,
     asker: &str,
 ) -> Result<Vec<String>, CommandError> {
     let mut members = Vec::new();
     if let Room::Meeting(id) = room {
         meetings::active_with_capacity(state, id)?;
-        for member in rooms::members(state, id)? {
+        let mut ids = its_people.clone();
+        ids.extend(rooms::members(state, id)?);
+        for member in ids {
             members.extend(conversations::caller_row(state, &member)?);
         }
     } else {
@@ -107,25 +131,35 @@ fn present_members(
     Ok(voters)
 }
 
+/// Checks that the caller means the current round.
+pub(super) fn check_round(decision: &Decision, round: u32) -> Result<(), Rejection> {
+    let now = decision.round;
+    if round == now {
+        return Ok(());
+    }
+    let why =
+        format!("is in round {now}, not {round}; read the new evidence, then vote in that round");
+    Err(Rejection::conflict(Refusal::Vote { id: decision.id, why: &why }.render()))
+}
+
 pub(super) fn vote(
     context: &mut Context<'_>,
     decision: &mut Decision,
     round: u32,
     vote: Vote,
 ) -> Result<(), CommandError> {
-    let refuse = |why: &str| {
-        Err(Rejection::conflict(Refusal::Vote { id: decision.id, why }.render()).into())
-    };
-    if round != decision.round {
-        let now = decision.round;
-        return refuse(&format!(
-            "is in round {now}, not {round}; read the new evidence, then vote in that round"
-        ));
+    let id = decision.id;
+    let refuse = |why: &str| Err(Rejection::conflict(Refusal::Vote { id, why }.render()).into());
+    check_round(decision, round)?;
+    if decision.optional_voters.contains(&vote.by) {
+        decision.optional_voters.retain(|voter| *voter != vote.by);
+        decision.voters.push(vote.by.clone());
+        decision.voters.sort();
     }
     if !decision.voters.contains(&vote.by) {
         return refuse(if people::is_person(&vote.by) {
-            "you cannot vote, because you opened it or were offline at the time; you can settle it \
-             instead"
+            "you cannot vote, because you had not joined its room or posted there; you can settle \
+             it instead"
         } else {
             "only members who were present when it was opened can vote"
         });
@@ -151,8 +185,12 @@ pub(super) fn decide(
     let name = if people::is_person(by) { people::name_of(context.state, by)? } else { by.into() };
     let text = VoteText::Decided { vote: decision, option: &option, by, name: &name }.render();
     set_phase(context, decision, Phase::Decided { option, by: by.into() });
-    tally::count(context.state, "decisions_made")?;
-    announce(context, decision, &text, Category::Decision)?;
+    if by == BY_NOBODY {
+        announce(context, decision, &text, Category::Update)?;
+    } else {
+        tally::count(context.state, "decisions_made")?;
+        announce(context, decision, &text, Category::Decision)?;
+    }
     if context.caller.is_none_or(|caller| caller.id != decision.by) {
         mail::notify(context, &decision.by, &Subject::Decided(decision.id), &text, true)?;
     }
@@ -165,6 +203,9 @@ pub(crate) fn expire(context: &mut Context<'_>, due: &Due) -> Result<Reply, Comm
     let mut decision = existing(context.state, id)?;
     match decision.phase {
         Phase::Voting => escalate(context, &mut decision)?,
+        Phase::Escalated if decision.motion.default.is_empty() => {
+            decide(context, &mut decision, String::new(), BY_NOBODY)?;
+        }
         Phase::Escalated => {
             tally::count(context.state, "decisions_defaulted")?;
             let default = decision.motion.default.clone();

@@ -19,7 +19,7 @@ pub struct Motion {
     /// 2 to 10 answers.
     #[n(2)]
     pub options: Vec<String>,
-    /// The option that applies if no decision is made; empty for the first.
+    /// The option that applies if no decision is made; empty for none.
     #[n(3)]
     pub default: String,
     /// The time that the members have to vote, and that a person has afterwards.
@@ -64,6 +64,9 @@ pub enum DecisionCommand {
         /// The chosen option.
         #[n(1)]
         option: String,
+        /// The round that the person has read.
+        #[n(2)]
+        round: Option<u32>,
     },
     /// Begins another round of a decided decision.
     #[n(3)]
