@@ -6,6 +6,7 @@ mod colleagues;
 use maud::{Markup, html};
 use nexus_contract::agents::AgentKind;
 use nexus_contract::coding::{AgentMachine, AgentsView};
+use nexus_contract::colleagues::PermissionList;
 use nexus_contract::rights::{Access, AccessRequestView, Grant, RightsRequest, Terms};
 use nexus_contract::{ApiError, CallerId as _, ErrorCode, Reason};
 use nexus_node_coding::{AgentRequest, SessionFilter, WatchTarget};
@@ -73,7 +74,9 @@ pub(crate) async fn view(visit: &Visit<'_>) -> Result<View, ApiError> {
                 ul.rows.boxed.permission-list { @for machine in &others { (machine_row(machine)) } }
             }
         }
-        @if may_grant { (ui::dialog("grant", strings::grant_access(), &grant_form(&others))) }
+        @if may_grant {
+            (ui::dialog("grant", strings::grant_access(), &grant_form(&others, &list)))
+        }
     };
     let actions = html! {
         @if may_grant {
@@ -119,7 +122,11 @@ fn describe(terms: &Terms) -> String {
     parts.join(" · ")
 }
 
-fn grant_row(grant: &Grant) -> Markup {
+/// Renders a grant. `machine` is its grantee, if that is a whole machine.
+fn grant_row(grant: &Grant, machine: Option<&str>) -> Markup {
+    // Revoking a machine's grant also denies that machine.
+    let question = machine.map(|name| strings::confirm_withdrawing(ui::isolated(name)));
+    let label = if machine.is_some() { strings::revoke_and_deny() } else { words::revoke() };
     let id = if grant.in_settings { "configured" } else { "grant" };
     let symbol =
         if grant.who.caller_kind().is_person() { lucide::LuUser } else { lucide::LuServer };
@@ -142,7 +149,7 @@ fn grant_row(grant: &Grant) -> Markup {
             } @else {
                 form.row-meta method="post" action=(PATH) {
                     (ui::hidden("who", &grant.who))
-                    button.small.danger name="do" value="deny" { (words::revoke()) }
+                    button.small.danger name="do" value="deny" data-confirm=[question] { (label) }
                 }
             }
         }
@@ -170,13 +177,18 @@ fn machine_row(machine: &AgentMachine) -> Markup {
     }
 }
 
-fn grant_form(others: &[AgentMachine]) -> Markup {
+fn grant_form(others: &[AgentMachine], list: &PermissionList) -> Markup {
+    let denied = list.machines.iter().filter(|machine| machine.is_denied);
     let names: Vec<&str> = others.iter().map(|it| it.name.as_str()).chain(["all"]).collect();
     html! {
         form.stack method="post" action=(PATH) {
             div.field {
                 (ui::name_field("grantees", "who", strings::grantee(), &names))
                 p.muted.small { (strings::about_grantee()) }
+                @for machine in denied {
+                    @let text = strings::lifts_denial(ui::isolated(&machine.machine));
+                    (ui::callout(Tone::Attention, &html! { (text) }))
+                }
             }
             div.field {
                 (ui::name_field("durations", "for", strings::duration(), &["1h", "8h", "7d"]))

@@ -244,6 +244,11 @@ fn reply_target<'a>(
     received.rfind(|it| wanted.map_or(it.is_open, |wanted| it.id == wanted))
 }
 
+/// Returns whether a peer is a program without hooks.
+fn is_bot(id: &str) -> bool {
+    Program::of(id) != Program::Person && !has_hooks(id)
+}
+
 /// Renders the composer, which replies to `answered` if there is one.
 fn composer(id: &str, name: &str, answered: Option<&DirectMessageView>, names: &[&str]) -> Markup {
     let page = ["chat", "with", id];
@@ -254,8 +259,10 @@ fn composer(id: &str, name: &str, answered: Option<&DirectMessageView>, names: &
             (ui::hidden("message", &message.id))
             span.truncate { (strings::replying_to(ui::isolated(&quote))) }
             a href=(query_link(&page, &[("reply", "none")])) { (words::cancel()) }
-        } @else {
-            label.check {
+        }
+        // A bot that asks back still answers only questions.
+        @if answered.is_none() || is_bot(id) {
+            label.check #expects-reply {
                 input type="checkbox" name="expects_reply"
                     checked[Program::of(id) != Program::Person];
                 (strings::expect_reply())
@@ -328,7 +335,10 @@ pub(super) async fn submit(visit: &Visit<'_>, form: &Form, id: &str) -> Result<S
         }
         "reply" => {
             let message_id = form.get("message").to_owned();
-            let input = ReplyInput::of_person(message_id, text);
+            let mut input = ReplyInput::of_person(message_id, text);
+            if form.is_checked("expects_reply") {
+                input.expects_reply = Some(true);
+            }
             visit.call::<Reply>(form.request_id("reply"), &input).await?;
         }
         "seen" => {

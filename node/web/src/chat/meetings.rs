@@ -229,7 +229,9 @@ pub(super) fn footer(meeting: &Meeting) -> Markup {
                     (strings::meeting_ended())
                     @if let Some(end) = &meeting.end_time { " " (ui::time(end)) }
                 }
-                button name="do" value="reopen" { (strings::reopen()) }
+                button name="do" value="reopen" data-confirm=(strings::confirm_reopening()) {
+                    (strings::reopen())
+                }
                 @if meeting.status == MeetingStatus::Closed {
                     button name="do" value="archive" { (strings::archive()) }
                 }

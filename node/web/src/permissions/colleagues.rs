@@ -14,7 +14,7 @@ pub(super) fn render(list: &PermissionList) -> Markup {
             div.stack #any-machine {
                 h3 { (strings::any_machine()) }
                 ul.rows.boxed.permission-list {
-                    @for grant in &list.unbound { (grant_row(grant)) }
+                    @for grant in &list.unbound { (grant_row(grant, None)) }
                     @if list.trusts_all {
                         li.row #trusts-all {
                             (ui::icon(lucide::LuShieldCheck))
@@ -44,7 +44,9 @@ fn machine_block(machine: &MachinePermissions, has_unbound: bool) -> Markup {
         div.stack id={ "colleague-" (name) } {
             h3 { (title) }
             ul.rows.boxed.permission-list {
-                @for grant in &machine.grants { (grant_row(grant)) }
+                @for grant in &machine.grants {
+                    (grant_row(grant, (grant.who == machine.machine).then_some(&grant.who)))
+                }
                 @if !lines.is_empty() {
                     li.row id={ "consent-" (name) } {
                         (ui::icon(lucide::LuShieldCheck))

@@ -58,6 +58,9 @@ catalogue! {
     person_on(name, machine) = "{name} on {machine}", "{machine} 上的 {name}";
     any_machine = "Any machine", "任何机器";
     withdraw_all = "Withdraw all", "全部撤销";
+    revoke_and_deny = "Revoke and deny", "撤销并拒绝";
+    lifts_denial(machine) = "You have denied {machine}. A grant to it also lifts that denial.",
+        "你已拒绝 {machine}。向它授权也会解除这一拒绝。";
     confirm_withdrawing(machine) =
         "Withdraw all permissions and consent from {machine}? Its tasks here stop, and then need \
          your consent even in a sandbox. It can still read and change shared data, such as tasks, \

@@ -10,10 +10,11 @@ use super::{
     retention, seat,
 };
 use crate::cluster::events;
-use crate::conversation::conversations;
 use crate::conversation::meetings::tables;
+use crate::conversation::{chat, conversations, people};
 use crate::kernel::context::{CommandError, Context};
 use crate::kernel::store::{Fault, Store};
+use crate::protocol::command::Category;
 use crate::protocol::event::Event;
 use crate::protocol::rejection::Rejection;
 use crate::protocol::rejection::parts::MeetingConflict;
@@ -184,7 +185,13 @@ pub(super) fn reopen(context: &mut Context<'_>, id: &str) -> Result<Reply, Comma
     let against = (before.phase == Phase::Active).then_some(MeetingConflict::ActiveAlready);
     refuse(id, against)?;
     activate(context, &before)?;
-    conversations::mark_active(context)?;
+    let by = conversations::mark_active(context)?.id.clone();
+    // Without a line in its log, a decision would seem to stand.
+    if before.agenda.is_some() || before.ending != Ending::Manual {
+        let text = format!("{} reopened the meeting.", people::name_of(context.state, &by)?);
+        let post = chat::Post::by_cluster(&text, Category::Update, chat::CLUSTER);
+        chat::append(context, &before.room(), post)?;
+    }
     Ok(Reply::Meeting { id: id.to_owned() })
 }
 

@@ -71,11 +71,8 @@ fn moderate(context: &mut Context<'_>, id: &str) -> Result<(), CommandError> {
 fn restarted(
     context: &mut Context<'_>,
     meeting: &Meeting,
-    Agenda { question, ticks, until_tick, .. }: Agenda,
+    Agenda { question, ticks, .. }: Agenda,
 ) -> Result<Agenda, CommandError> {
-    if until_tick != 0 {
-        announce(context, meeting, "The meeting was reopened.", Category::Update, CLUSTER)?;
-    }
     let mut agenda = Agenda {
         question,
         ticks,
