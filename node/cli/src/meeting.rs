@@ -212,6 +212,7 @@ pub async fn run(args: MeetingArgs, out: &mut Out) -> Result<Exit, Failure> {
             stance(caller, draft, Opinion::Object, &reason, out).await
         }
         Verb::End { meeting, summary } => {
+            lookup::check_no_further_id(&caller.person, &caller.local, &summary).await?;
             let id = meeting.id(caller).await?;
             let did = if lookup::is_full_id(&id) { "Ended meeting" } else { "Closed room" };
             let done = format!("{did} {}.", lookup::short_id(&id));
@@ -365,6 +366,7 @@ async fn stance(
     note: &[String],
     out: &mut Out,
 ) -> Result<Exit, Failure> {
+    crate::words::check_no_further_id(note, "drafts")?;
     let meeting_id = draft.meeting.id(caller).await?;
     let drafts = Drafts::load(&caller.person, &caller.local, &meeting_id).await;
     let message_id = drafts.resolve(draft.id);

@@ -6,7 +6,7 @@ use std::io::{IsTerminal as _, Read as _};
 use std::time::Duration;
 
 use nexus_contract::CallerId as _;
-use nexus_contract::conversations::Status;
+use nexus_contract::conversations::{Peers, PeersInput, Profile, Status};
 use nexus_contract::mail::{Receipt, Reply, ReplyInput, Send, SendInput, SentOutput};
 use nexus_node_config::value;
 use nexus_node_format::names::shown_name;
@@ -75,7 +75,9 @@ pub async fn run(args: SendArgs, out: &mut Out) -> Result<Exit, Failure> {
         args.person.call::<Reply>(&args.local, &input).await?
     } else {
         let to = words.next().unwrap_or_default();
-        let text = text(words.collect())?;
+        let words: Vec<_> = words.collect();
+        check_one_recipient(&args.person, &args.local, &words).await?;
+        let text = text(words)?;
         let input = SendInput { to, text, notify_when_idle: false, expects_reply, wake: true };
         args.person.call::<Send>(&args.local, &input).await?
     };
@@ -106,6 +108,28 @@ pub async fn run(args: SendArgs, out: &mut Out) -> Result<Exit, Failure> {
     out.line(&describe(&sent));
     call::show_marks(&result, out);
     Ok(Exit::Done)
+}
+
+/// Refuses a line such as `send ann ben "see you"`, whose text begins with another recipient.
+async fn check_one_recipient(
+    person: &PersonArgs,
+    local: &LocalArgs,
+    words: &[String],
+) -> Result<(), Failure> {
+    let [first, .., last] = words else { return Ok(()) };
+    if first.contains(' ') || !last.contains(' ') {
+        return Ok(());
+    }
+    let (found, _) = person.call::<Peers>(local, &PeersInput { include_offline: true }).await?;
+    let name = first.trim_start_matches('@');
+    let is_named = |peer: &Profile| peer.id == name || peer.name.eq_ignore_ascii_case(name);
+    if !found.peers.iter().any(is_named) {
+        return Ok(());
+    }
+    Err(Failure::Usage(format!(
+        "{first:?} may be a second recipient or a part of the message, so nothing was sent: send \
+         one message to each, or put the whole message in quotes"
+    )))
 }
 
 /// Returns the line that says whether a message was sent or queued.

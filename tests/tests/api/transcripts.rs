@@ -102,7 +102,7 @@ async fn likely_mistakes_get_warnings_and_a_schedule_shows_its_last_task() {
         task show 1";
     let text = transcript(session).await;
     assert!(text.contains("Its tasks cannot start yet. No machine has the project shpo"), "{text}");
-    assert!(text.contains("1 is read as the start of the comment"), "{text}");
+    assert!(text.contains("may be an id or a part of the text"), "{text}");
     assert!(text.contains("Last task:\n  2\n"), "{text}");
 }
 

@@ -34,6 +34,23 @@ pub(crate) async fn full_id(
     Ok(find(person, local, given).await?.id)
 }
 
+/// Refuses a text whose first argument is the id of a meeting, and so may not be meant as text.
+pub(super) async fn check_no_further_id(
+    person: &PersonArgs,
+    local: &LocalArgs,
+    text: &[String],
+) -> Result<(), Failure> {
+    let Some(word) = text.first().filter(|word| !word.contains(' ')) else { return Ok(()) };
+    let is_named = |it: Meeting| it.id == *word || short_id(&it.id).eq_ignore_ascii_case(word);
+    if !find(person, local, word).await.is_ok_and(is_named) {
+        return Ok(());
+    }
+    Err(Failure::Usage(format!(
+        "{word:?} is another meeting, so nothing was changed: run one command for each, or put the \
+         whole text in quotes"
+    )))
+}
+
 /// Returns the meeting with this id or short id, or else the only one with this topic.
 pub(super) async fn find(
     person: &PersonArgs,

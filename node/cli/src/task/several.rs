@@ -15,15 +15,7 @@ pub(super) async fn run(
     task: TaskRef,
     out: &mut Out,
 ) -> Result<Exit, Failure> {
-    if let Some(number) = task.number_before_comment()
-        && !out.is_json()
-    {
-        out.warning(&format!(
-            "{number} is read as the start of the comment: for several tasks, give only their ids"
-        ));
-    }
-
-    let mut tasks = task.each();
+    let mut tasks = task.each()?;
     let has_several = tasks.len() > 1;
     if has_several && input.action == Action::Cancel {
         tasks = running_last(caller, tasks).await;
