@@ -20,15 +20,14 @@ async fn documents_of_every_length_round_trip_on_every_role() {
     for (place, node) in nodes.iter().enumerate() {
         let writer = |node: &Node| instance(&format!("writer-{}", node.name()));
         let by = writer(node);
-        // Overwriting another caller's text reports its author.
-        let before = place.checked_sub(1).map(|before| writer(&nodes[before]).id());
-        let before = json!(before);
         for length in lengths {
             let written = long_text(length);
             let id = format!("doc-{length}");
+            if place > 0 {
+                call(node, &by, "get_global_doc", json!({"docId": id})).await;
+            }
             let answer = call(node, &by, "sync_global_doc", document(&id, &written)).await;
             assert_eq!((&answer["ok"], &answer["docId"]), (&json!(true), &json!(id)));
-            assert_eq!(answer["replaced"]["updatedBy"], before);
             let reader = &nodes[(place + 1) % nodes.len()];
             let found = call(reader, &by, "get_global_doc", json!({"docId": id})).await;
             assert!(found["content"] == written.as_str(), "{length} bytes from {}", node.name());
@@ -38,8 +37,8 @@ async fn documents_of_every_length_round_trip_on_every_role() {
         }
         let strategy = format!("{}\n{}", node.name(), long_text(2 * CHUNK));
         let args = json!({"content": strategy});
-        let answer = call(node, &by, "update_global_strategy", args).await;
-        assert_eq!((&answer["ok"], &answer["replaced"]["updatedBy"]), (&json!(true), &before));
+        call(node, &by, "get_global_strategy", json!({})).await;
+        assert_eq!(call(node, &by, "update_global_strategy", args).await["ok"], true);
         for other in &nodes {
             let found = call(other, &Caller::Anonymous, "get_global_strategy", json!({})).await;
             assert!(found["content"] == strategy.as_str(), "on {}", other.name());

@@ -93,7 +93,7 @@ fn write_fields(text: &mut String, prefix: &str, object: &Value) {
     for (name, value) in object.as_object().unwrap() {
         if name == "board" {
             write_fields(text, "board.", value);
-        } else if !value.is_null() {
+        } else if !value.is_null() && name != "revision" {
             writeln!(text, "{prefix}{name}: {value}").unwrap();
         }
     }

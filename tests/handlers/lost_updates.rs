@@ -67,18 +67,21 @@ async fn concurrent_overwrite_is_detected() {
             args["expectedUpdatedAt"] = seen["lastUpdated"].clone();
             args
         };
-        let done = call(&node, &a, write, expecting("by a")).await;
-        assert!(done.get("replaced").is_none(), "{write}: {done}");
+        call(&node, &a, write, expecting("by a")).await;
         let told = refused(&node, &b, write, expecting("by b")).await;
         assert!(told.contains("conflict") && told.contains("codex:a changed it at"), "{told}");
+        // Without the field, neither an outdated reading nor none at all is enough.
+        for by in [&b, &codex("c")] {
+            let told = refused(&node, by, write, args("blind")).await;
+            assert!(told.contains("codex:a changed it at"), "{write}: {told}");
+        }
         let now = call(&node, &b, read, which.clone()).await;
         assert!(now.to_string().contains("by a"), "{write}: {now}");
-        // An unconditional write succeeds, and reports whose text it replaced.
-        let done = call(&node, &b, write, args("by b")).await;
-        assert_eq!(done["replaced"]["updatedBy"], "codex:a", "{write}: {done}");
-        assert_eq!(done["replaced"]["lastUpdated"], now["lastUpdated"], "{write}");
-        let done = call(&node, &b, write, args("by b")).await;
-        assert!(done.get("replaced").is_none(), "{write}: {done}");
+        // A retry succeeds too, although the caller's reading has been used up by then.
+        for _ in 0..2 {
+            node.http().call_as(&b, write, args("by b"), Some(write)).await.unwrap();
+        }
+        call(&node, &b, write, args("by b again")).await;
     }
     let mut update = json!({"projectId": "web_shop", "patch": {"name": "Store"}});
     update["expectedUpdatedAt"] = json!("2020-01-01T00:00:00.000Z");

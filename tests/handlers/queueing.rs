@@ -30,7 +30,7 @@ async fn review_is_queued_from_the_web_ui_and_the_inbox_does_not_ask_again() {
     assert!(has_review(&inbox(&lap, "pat").await));
     lap.disconnect();
     let request_changes = async |request: &str| {
-        let form = format!("do=return&epoch=1&text=More&request={request}");
+        let form = format!("do=return&revision=1&text=More&request={request}");
         let (status, page) = pat.post("/tasks/1/review?submission=1", &form).await;
         assert!(status == 200 && page.contains("Queued. It is applied"), "{status} {page}");
     };

@@ -53,7 +53,13 @@ async fn in_review() -> (Node, Session) {
 }
 
 fn comment<'a>(file: &'a str, line: &'a str) -> [(&'a str, &'a str); 5] {
-    [("do", "comment"), ("epoch", "1"), ("file", file), ("line", line), ("text", "why **this**?")]
+    [
+        ("do", "comment"),
+        ("revision", "1"),
+        ("file", file),
+        ("line", line),
+        ("text", "why **this**?"),
+    ]
 }
 
 #[tokio::test(flavor = "multi_thread")]
@@ -80,7 +86,7 @@ async fn comments_appear_at_their_lines_and_go_to_the_agent() {
     assert_eq!(page.matches("</ins><div class=\"diff-note\">").count(), 1, "{page}");
     assert_eq!(page.matches("</del><div class=\"diff-note\">").count(), 1, "{page}");
 
-    assert_eq!(post(&anna, FIRST, &[("do", "return"), ("epoch", "1")]).await.0, 303);
+    assert_eq!(post(&anna, FIRST, &[("do", "return"), ("revision", "1")]).await.0, 303);
     let caller = nexus_tests::api::codex("owner");
     let mail = nexus_tests::api::call(&node, &caller, "read", json!({})).await.to_string();
     for expected in ["Changes requested", "cart.py:5: why", "cart.py: Removed line 5: why"] {
@@ -107,7 +113,7 @@ async fn author_edits_and_deletes_comments_until_they_are_sent() {
     let page = page_with(&anna, FIRST, &["keep the old line", "id=\"edit-comment-3\""]).await;
     assert!(!page.contains("<strong>this</strong>") && !page.contains("edit-comment-4"), "{page}");
 
-    assert_eq!(post(&anna, FIRST, &[("do", "return"), ("epoch", "1")]).await.0, 303);
+    assert_eq!(post(&anna, FIRST, &[("do", "return"), ("revision", "1")]).await.0, 303);
     assert!(!anna.get(FIRST).await.1.contains("delete-comment"));
     assert_refused(post(&anna, FIRST, &edit("late")).await, 409, "was sent or deleted");
     let caller = nexus_tests::api::codex("owner");
@@ -127,7 +133,7 @@ async fn replaced_submission_stays_on_its_page_and_takes_no_verdict() {
     let page = page_with(&anna, FIRST, &["This is not the latest submission."]).await;
     assert!(!page.contains("till.py") && !page.contains("value=\"accept\""), "{page}");
     let before = board(&node, "show").await;
-    let verdict = |action| [("do", action), ("epoch", "1"), ("text", "late")];
+    let verdict = |action| [("do", action), ("revision", "1"), ("text", "late")];
     for fields in [&verdict("accept")[..], &verdict("return"), &comment("cart.py", "5")] {
         assert_refused(post(&anna, FIRST, fields).await, 409, "a newer submission has replaced");
     }
@@ -145,8 +151,8 @@ async fn replaced_submission_stays_on_its_page_and_takes_no_verdict() {
 async fn only_one_of_two_reviewers_decides() {
     let (node, anna) = in_review().await;
     let bob = sign_in(&node, "bob").await;
-    let approve = [("do", "accept"), ("epoch", "1")];
-    let request_changes = [("do", "return"), ("epoch", "1"), ("text", "no")];
+    let approve = [("do", "accept"), ("revision", "1")];
+    let request_changes = [("do", "return"), ("revision", "1"), ("text", "no")];
     let (approved, returned) =
         tokio::join!(post(&anna, FIRST, &approve), post(&bob, FIRST, &request_changes));
     let stage = board(&node, "show").await["task"]["stage"].take();
@@ -171,7 +177,7 @@ async fn commits_are_compared_with_the_last_review_and_merged() {
     submit(node, "").await;
     page_with(&anna, FIRST, &["first_item", "Check passed", "Approve and merge"]).await;
     assert_eq!(
-        post(&anna, FIRST, &[("do", "return"), ("epoch", "1"), ("text", "no")]).await.0,
+        post(&anna, FIRST, &[("do", "return"), ("revision", "1"), ("text", "no")]).await.0,
         303
     );
 
@@ -184,7 +190,7 @@ async fn commits_are_compared_with_the_last_review_and_merged() {
     let page = page_with(&anna, &since, &["Renamed", "old_item", "new_item"]).await;
     assert!(!page.contains("first_item"), "{page}");
 
-    assert_eq!(post(&anna, SECOND, &[("do", "accept"), ("epoch", "2")]).await.0, 303);
+    assert_eq!(post(&anna, SECOND, &[("do", "accept"), ("revision", "2")]).await.0, 303);
     page_with(&anna, SECOND, &["Approved by anna@desk", "Merged into main"]).await;
     page_with(&anna, "/tasks", &["Check passed"]).await;
 }
@@ -202,7 +208,7 @@ async fn second_review_has_earlier_comments_and_expands_context() {
     submit(node, "").await;
     let first = page_with(&anna, FIRST, &["row_080"]).await;
     assert_eq!(post(&anna, FIRST, &comment("cart.txt", "80")).await.0, 303);
-    let request = [("do", "return"), ("epoch", "1"), ("text", "see my note")];
+    let request = [("do", "return"), ("revision", "1"), ("text", "see my note")];
     assert_eq!(post(&anna, FIRST, &request).await.0, 303);
     shop.push("cart.txt", &rows.replace("row_080", "fixed")).await;
     submit(node, "").await;
@@ -315,7 +321,11 @@ async fn edit_does_not_undo_that_of_another_person() {
     let revision = after.split('"').next().unwrap();
     let edit = |title| [("do", "edit"), ("revision", revision), ("title", title)];
     assert_eq!(post(&bob, "/tasks/1", &edit("A basket")).await.0, 303);
-    assert_refused(post(&anna, "/tasks/1", &edit("A trolley")).await, 409, "was edited while");
+    assert_refused(
+        post(&anna, "/tasks/1", &edit("A trolley")).await,
+        409,
+        "newer submission or edit",
+    );
     assert_eq!(board(&node, "show").await["task"]["title"], "A basket");
 }
 

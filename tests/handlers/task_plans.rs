@@ -15,8 +15,8 @@ async fn one_sentence_creates_a_plan_in_the_only_repository() {
     assert_eq!(task["board"]["project"], "shop");
     for (mut args, cause) in [
         (json!({"action": "claim"}), "only a worker's agent"),
-        (json!({"action": "confirm", "revision": 1}), "no proposed plan"),
-        (json!({"action": "confirm", "subtasks": [{"title": "Part"}]}), "revision: is missing"),
+        (json!({"action": "confirm", "revision": 1}), "revision 0, not 1"),
+        (json!({"action": "confirm", "subtasks": [{"title": "Part"}]}), "no proposed plan"),
     ] {
         args["taskId"] = json!("1");
         let (_, message) = refused(node, &codex("ada"), "board", args).await;

@@ -113,6 +113,9 @@ pub struct Work {
     /// The tasks that must be done first.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub depends_on: Vec<String>,
+    /// Those of them that are cancelled. A retry starts without them.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub cancelled_dependencies: Vec<String>,
     /// The risk.
     pub risk: Risk,
     /// True if a person wrote or confirmed the task. Only then is an agent started for it.
@@ -292,9 +295,9 @@ pub struct BoardInput {
     #[schemars(length(max = limits::ID_CHARS_MAX), transform = brief)]
     #[schemars(transform = listed_as("Due date, or 2h."))]
     pub at: Option<String>,
-    /// For assign or edit: the token budget.
+    /// For assign or edit: the token budget; 0 removes it.
     #[serde(default, skip_serializing_if = "Option::is_none")]
-    #[schemars(range(min = 1), transform = brief)]
+    #[schemars(transform = brief)]
     pub max_tokens: Option<u64>,
     /// For edit: the title.
     #[serde(default, skip_serializing_if = "Option::is_none")]
@@ -365,10 +368,10 @@ pub struct BoardInput {
     #[serde(default, skip_serializing_if = "Option::is_none")]
     #[schemars(length(max = limits::SUBTASKS_MAX))]
     pub subtasks: Option<Vec<Subtask>>,
-    /// For confirm: the revision of the plan that you saw.
+    /// The task's revision that you mean. Default: the one that you last read.
     #[serde(default, skip_serializing_if = "Option::is_none")]
-    #[schemars(range(max = u32::MAX), transform = brief)]
-    pub revision: Option<u32>,
+    #[schemars(transform = brief)]
+    pub revision: Option<u64>,
     /// For edit: the times of a schedule.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     #[schemars(length(min = 1, max = limits::LINE_CHARS_MAX))]
@@ -429,11 +432,8 @@ impl Tool for Board {
     type Output = BoardOutput;
 
     fn check(input: &BoardInput) -> Result<(), Violation> {
-        if input.subtasks.is_some() {
-            if !matches!(input.action, Action::Confirm | Action::Accept) {
-                return Err(Violation::new("subtasks", "needs the action confirm"));
-            }
-            Violation::unless(input.revision.is_some(), "revision")?;
+        if input.subtasks.is_some() && !matches!(input.action, Action::Confirm | Action::Accept) {
+            return Err(Violation::new("subtasks", "needs the action confirm"));
         }
         Violation::unless(input.action == Action::List || input.task_id.is_some(), "taskId")
     }

@@ -22,7 +22,7 @@ pub(crate) const TOOLS: &[fn() -> ToolSpec] = &[
     ToolSpec::of::<SyncGlobalDoc>,
 ];
 
-/// Another author's text or file that a call has replaced.
+/// Another author's file that a call has replaced.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "camelCase")]
 pub struct Replaced {
@@ -66,9 +66,6 @@ pub struct UpdateGlobalStrategyInput {
 pub struct UpdateGlobalStrategyOutput {
     /// Always true. A refusal is an error, not a result.
     pub ok: bool,
-    /// The replaced text, if it had another author and the call had no precondition.
-    #[serde(default, skip_serializing_if = "Option::is_none")]
-    pub replaced: Option<Replaced>,
 }
 
 /// The tool `update_global_strategy`.
@@ -239,9 +236,6 @@ pub struct SyncGlobalDocOutput {
     pub ok: bool,
     /// The document.
     pub doc_id: String,
-    /// The replaced text, if it had another author and the call had no precondition.
-    #[serde(default, skip_serializing_if = "Option::is_none")]
-    pub replaced: Option<Replaced>,
 }
 
 /// The tool `sync_global_doc`.

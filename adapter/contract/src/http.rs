@@ -181,11 +181,15 @@ pub struct ToolCall {
     /// The subagent of the conversation that makes the call, if the client names one.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub subagent: Option<String>,
-    /// True if a new task, a comment, a reply, or an approval with an `epoch` may wait on this
-    /// machine while no majority is reachable. The result then has only `status`, `message` and
-    /// `queuedAction`.
+    /// True if a new task, a comment, a reply, or an approval of a revision that was read may wait
+    /// on this machine while no majority is reachable. The result then has only `status`, `message`
+    /// and `queuedAction`.
     #[serde(default, skip_serializing_if = "is_false")]
     pub queue: bool,
+    /// True if the call neither uses nor changes the revisions that its caller last read, as for a
+    /// poll whose result nobody sees.
+    #[serde(default, skip_serializing_if = "is_false")]
+    pub untracked: bool,
 }
 
 /// The body of a request. It is checked against its own schema, so that errors name the field and

@@ -274,8 +274,11 @@ impl RepositoryAlert {
 pub struct RefusedTask {
     /// The task's id.
     pub id: String,
-    /// The epoch to approve, so that no newer submission is approved unseen.
+    /// The number of its assignments.
     pub epoch: u64,
+    /// The revision to approve, so that no newer submission is approved unseen.
+    #[serde(default)]
+    pub revision: u64,
 }
 
 /// A worker that takes no tasks until a problem of its machine is fixed.

@@ -55,9 +55,6 @@ pub struct ProjectChangedOutput {
     /// A hint for the caller, for example that the id has no known prefix.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub note: Option<String>,
-    /// The replaced text, if it had another author and the call had no precondition.
-    #[serde(default, skip_serializing_if = "Option::is_none")]
-    pub replaced: Option<Replaced>,
 }
 
 /// The tool `sync_project_assets`.

@@ -131,6 +131,9 @@ pub struct Task {
     pub created_by: String,
     /// The time of the last change. No two states of a task have the same time.
     pub updated_at: String,
+    /// Rises with each edit and submission.
+    #[serde(default)]
+    pub revision: u64,
     /// The author of the last change.
     pub updated_by: String,
     /// That author's name at the time; null for an instance.
@@ -179,6 +182,12 @@ impl Task {
     #[must_use]
     pub fn settings(&self) -> Option<&Work> {
         self.board.as_ref().or(self.draft.as_deref())
+    }
+
+    /// Returns the cancelled dependencies, which a retry drops.
+    #[must_use]
+    pub fn cancelled_dependencies(&self) -> &[String] {
+        self.board.as_ref().map_or(&[], |work| &work.cancelled_dependencies)
     }
 
     /// Returns whether an action is possible now.

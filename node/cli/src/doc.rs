@@ -1,7 +1,7 @@
 //! `nexus doc`: lists, shows, writes and deletes the cluster's shared documents.
 //!
-//! A write replaces an existing document only if it names the revision that its author read, or is
-//! forced. A revision is the time of the last write.
+//! A write replaces an existing document only if its author has read that revision, or forces
+//! it. A revision is the time of the last write.
 
 use std::io::IsTerminal as _;
 use std::path::{Path, PathBuf};
@@ -13,7 +13,7 @@ use nexus_contract::documents::{
 };
 use nexus_contract::{ApiError, ErrorCode, Hint, Listing, limits, spelling};
 use nexus_node_format::names::shown_name;
-use nexus_node_format::time::{self, local_text};
+use nexus_node_format::time::local_text;
 use nexus_rt::boxed;
 use serde_json::{Map, Value, json};
 
@@ -24,14 +24,14 @@ use crate::{Exit, Failure, call, percent_encoded};
 
 const AFTER_HELP: &str = "\
 Documents are Markdown texts that all agents and people share. To change one,
-pass the revision that `nexus doc show` prints. The write is refused if someone
-else has changed the document since.
+first read it with `nexus doc show`. The write is refused if someone has changed
+the document since.
 
 Examples:
   nexus doc                           list the documents
   nexus doc write style STYLE.md      create a document
-  nexus doc show style > style.md     save its text, and print its revision
-  nexus doc write style style.md --revision 2027-01-31T09:00:00.000Z
+  nexus doc show style > style.md     save its text
+  nexus doc write style style.md      replace that text
   make report | nexus doc write report --force";
 
 /// Arguments of `nexus doc`.
@@ -73,7 +73,7 @@ struct WriteArgs {
     /// Set the title [default: the current title, else the first heading, else the id]
     #[arg(long)]
     title: Option<String>,
-    /// Replace the document only if it is still at this revision
+    /// Fail unless the document is at this revision [default: the one that you last read]
     #[arg(long, conflicts_with = "force")]
     revision: Option<String>,
     /// Replace the document even if it has changes that you have not read
@@ -138,9 +138,15 @@ async fn all(caller: &CallerArgs) -> Result<(Vec<DocumentEntry>, Map<String, Val
 async fn get(
     caller: &CallerArgs,
     id: &str,
+    is_shown: bool,
 ) -> Result<Option<(GetGlobalDocOutput, Map<String, Value>)>, Failure> {
     let input = GetGlobalDocInput { doc_id: id.to_owned() };
-    match caller.person.call::<GetGlobalDoc>(&caller.local, &input).await {
+    let found = if is_shown {
+        caller.person.call::<GetGlobalDoc>(&caller.local, &input).await
+    } else {
+        caller.person.peek::<GetGlobalDoc>(&caller.local, &input).await
+    };
+    match found {
         Err(Failure::Refused(error)) if error.code == ErrorCode::NotFound => Ok(None),
         other => other.map(Some),
     }
@@ -157,7 +163,7 @@ async fn not_found(caller: &CallerArgs, id: &str) -> Failure {
 }
 
 async fn show(caller: &CallerArgs, id: &str, out: &mut Out) -> Result<Exit, Failure> {
-    let Some((doc, result)) = get(caller, id).await? else {
+    let Some((doc, result)) = get(caller, id, true).await? else {
         return Err(not_found(caller, id).await);
     };
     if out.is_json() {
@@ -174,33 +180,38 @@ async fn show(caller: &CallerArgs, id: &str, out: &mut Out) -> Result<Exit, Fail
 async fn write(caller: &CallerArgs, args: WriteArgs, out: &mut Out) -> Result<Exit, Failure> {
     let WriteArgs { id, file, title, revision, force } = args;
     let content = read_text(file.as_deref())?;
-    let current = get(caller, &id).await?.map(|(doc, _)| doc.entry);
-    match &current {
-        Some(current) if !force => check_revision(current, revision.as_deref())?,
-        None if revision.is_some() => return Err(not_found(caller, &id).await),
-        Some(_) | None => {}
+    let current = get(caller, &id, false).await?.map(|(doc, _)| doc.entry);
+    if current.is_none() && revision.is_some() {
+        return Err(not_found(caller, &id).await);
     }
     let done = format!("{} document {id}.", if current.is_some() { "Updated" } else { "Created" });
     let title = title
-        .or_else(|| current.map(|current| current.title))
+        .or_else(|| current.as_ref().map(|current| current.title.clone()))
         .or_else(|| first_heading(&content))
         .unwrap_or_else(|| id.clone());
-    // The node checks the revision again, atomically with the write.
-    let input = SyncGlobalDocInput { doc_id: id, title, content, expected_updated_at: revision };
-    caller
-        .call::<SyncGlobalDoc>(&input, out, |written, out| {
-            out.line(&done);
-            if let Some(old) = written.replaced {
-                let by = shown_name(&old.updated_by, "");
-                let at = local_text(&old.last_updated);
-                out.warning(&format!("this replaced the text that {by} wrote at {at}"));
-            }
-        })
-        .await
+    let forced = if force { current.as_ref() } else { None };
+    let expected_updated_at = revision.or_else(|| forced.map(|it| it.last_updated.clone()));
+    let input = SyncGlobalDocInput { doc_id: id, title, content, expected_updated_at };
+    let show = |_, out: &mut Out| {
+        out.line(&done);
+        if let Some(old) = forced.filter(|old| old.updated_by != caller.by()) {
+            let by = shown_name(&old.updated_by, "");
+            let at = local_text(&old.last_updated);
+            out.warning(&format!("this replaced the text that {by} wrote at {at}"));
+        }
+    };
+    match (caller.call::<SyncGlobalDoc>(&input, out, show).await, &current) {
+        (Err(Failure::Refused(error)), Some(current))
+            if error.code == ErrorCode::Conflict && error.field() == Some("expectedUpdatedAt") =>
+        {
+            Err(unread(current).into())
+        }
+        (written, _) => written,
+    }
 }
 
 async fn delete(caller: &CallerArgs, id: &str, out: &mut Out) -> Result<Exit, Failure> {
-    if get(caller, id).await?.is_none() {
+    if get(caller, id, false).await?.is_none() {
         return Err(not_found(caller, id).await);
     }
     let by = percent_encoded(&caller.by());
@@ -215,21 +226,18 @@ async fn delete(caller: &CallerArgs, id: &str, out: &mut Out) -> Result<Exit, Fa
     Ok(Exit::Done)
 }
 
-/// Refuses to replace a revision other than the given one. The node rejects a malformed revision.
-fn check_revision(current: &DocumentEntry, revision: Option<&str>) -> Result<(), ApiError> {
-    let DocumentEntry { doc_id: id, last_updated, .. } = current;
-    let problem = match revision.map(time::millis) {
-        None => format!("document {id} already exists"),
-        Some(Some(given)) if Some(given) != time::millis(last_updated) => {
-            format!("document {id} was changed at {}, after you read it", local_text(last_updated))
-        }
-        Some(_) => return Ok(()),
-    };
-    let hint = format!(
-        "merge your changes with the text of `nexus doc show {id}` and pass the --revision that it \
-         prints, or overwrite it with --force"
+/// Returns the refusal to replace a revision that the person has not read.
+fn unread(current: &DocumentEntry) -> ApiError {
+    let id = &current.doc_id;
+    let by = shown_name(&current.updated_by, "");
+    let at = local_text(&current.last_updated);
+    let problem = format!(
+        "document {id} already exists with a text that you have not read: {by} wrote it at {at}"
     );
-    Err(ApiError::new(ErrorCode::Conflict, problem).with_hint(Hint::text(hint)))
+    let hint = format!(
+        "merge your changes with the text of `nexus doc show {id}`, or overwrite it with --force"
+    );
+    ApiError::new(ErrorCode::Conflict, problem).with_hint(Hint::text(hint))
 }
 
 /// Reads a file, or standard input if there is none or it is `-`.

@@ -60,6 +60,25 @@ impl PersonArgs {
         local: &LocalArgs,
         input: &T::Input,
     ) -> Result<(T::Output, Map<String, Value>), Failure> {
+        self.send::<T>(local, input, false).await
+    }
+
+    /// Like [`Self::call`], for a result that the command does not show. The node then does not
+    /// count it as read, so a later approval or edit still applies to what the person saw.
+    pub(super) async fn peek<T: Tool>(
+        &self,
+        local: &LocalArgs,
+        input: &T::Input,
+    ) -> Result<(T::Output, Map<String, Value>), Failure> {
+        self.send::<T>(local, input, true).await
+    }
+
+    async fn send<T: Tool>(
+        &self,
+        local: &LocalArgs,
+        input: &T::Input,
+        untracked: bool,
+    ) -> Result<(T::Output, Map<String, Value>), Failure> {
         let unreadable =
             |error| anyhow::Error::new(error).context("cannot read the node's response");
         let call = ToolCall {
@@ -72,6 +91,7 @@ impl PersonArgs {
                 .then(call::current_folder)
                 .flatten(),
             queue: self.may_queue,
+            untracked,
             ..ToolCall::default()
         };
         placeholders::refuse::<T>(&call.args)?;

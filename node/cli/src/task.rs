@@ -32,7 +32,7 @@ pub(crate) use show::warning_lines;
 use crate::out::Out;
 use crate::outbox::{self, QueueArgs};
 use crate::person::CallerArgs;
-use crate::{Exit, Failure};
+use crate::{Exit, Failure, words};
 
 const AFTER_HELP: &str = "\
 A task with acceptance criteria goes to an agent, and is reviewed. In a
@@ -169,6 +169,9 @@ enum Verb {
         id: String,
         /// The changes that you want; required unless the submission has comments
         text: Vec<String>,
+        /// Fail unless the task is at this revision [default: the one that you last read]
+        #[arg(long, value_name = "N")]
+        revision: Option<u64>,
         #[command(flatten)]
         queue: QueueArgs,
     },
@@ -257,17 +260,27 @@ impl TaskRef {
         !self.text.is_empty() && self.text.iter().all(|word| is_id(word))
     }
 
-    /// Returns the first word of the comment, if it may have been meant as another task.
-    fn number_before_comment(&self) -> Option<&String> {
-        self.text.first().filter(|word| is_id(word) && !self.comment_is_ids())
+    /// Returns the comment, unless a part of it may have been meant as another task.
+    fn comment(&self) -> Result<String, Failure> {
+        words::check_no_further_id(&self.text, "tasks")?;
+        Ok(self.text.join(" "))
     }
 
     /// Returns one task, or several if the comment consists only of further ids.
-    fn each(self) -> Vec<Self> {
-        if !self.comment_is_ids() {
-            return vec![self];
+    fn each(self) -> Result<Vec<Self>, Failure> {
+        if let [word] = self.text.as_slice()
+            && word.contains([',', '#'])
+            && word.split(',').all(|id| is_id(id.trim_start_matches('#')))
+        {
+            let text = format!("{word:?} is no comment: separate ids by spaces, without #");
+            return Err(Failure::Usage(text));
         }
-        std::iter::once(self.id).chain(self.text).map(|id| Self { id, text: Vec::new() }).collect()
+        if !self.comment_is_ids() {
+            self.comment()?;
+            return Ok(vec![self]);
+        }
+        let ids = std::iter::once(self.id).chain(self.text);
+        Ok(ids.map(|id| Self { id, text: Vec::new() }).collect())
     }
 }
 
@@ -309,7 +322,7 @@ struct EditArgs {
     /// Reassign it after this time without progress
     #[arg(long, value_name = "TIME", group = "change")]
     idle_timeout: Option<String>,
-    /// Stop and ask a person after this many tokens, such as 200k
+    /// Stop and ask a person after this many tokens, such as 200k; 0 for no limit
     #[arg(long, value_name = "N", group = "change", value_parser = value::tokens)]
     max_tokens: Option<u64>,
     /// Set the times of a schedule: 1h, "mon-fri 9:00" or a cron expression
@@ -318,6 +331,9 @@ struct EditArgs {
     /// Set the time zone of a schedule, such as Europe/Berlin
     #[arg(long, value_name = "ZONE", group = "change")]
     time_zone: Option<String>,
+    /// Fail unless the task is at this revision [default: the one that you last read]
+    #[arg(long, value_name = "N")]
+    revision: Option<u64>,
 }
 
 /// Runs the command.
@@ -370,9 +386,8 @@ impl Verb {
 
 async fn dispatch(caller: &CallerArgs, verb: Verb, out: &mut Out) -> Result<Exit, Failure> {
     let of = |action, id: String| BoardInput { action, task_id: Some(id), ..BoardInput::default() };
-    let with_comment = |action, task: TaskRef| BoardInput {
-        text: Some(task.text.join(" ")),
-        ..of(action, task.id)
+    let with_comment = |action, task: TaskRef| {
+        task.comment().map(|text| BoardInput { text: Some(text), ..of(action, task.id) })
     };
     let each = async |action, task, out: &mut Out| {
         let input = BoardInput { action, ..BoardInput::default() };
@@ -391,6 +406,9 @@ async fn dispatch(caller: &CallerArgs, verb: Verb, out: &mut Out) -> Result<Exit
             return plan::print(caller, &id, out).await;
         }
         Verb::Show { id, diff, resolution, .. } if (diff || resolution) && !out.is_json() => {
+            // First, so that a submission in between makes an approval fail. The diff reports any
+            // error.
+            approve::read(caller, &id).await.ok();
             return diff::print(&caller.local, &id, resolution, out).await;
         }
         Verb::Show { id, full: true, .. } => {
@@ -409,13 +427,13 @@ async fn dispatch(caller: &CallerArgs, verb: Verb, out: &mut Out) -> Result<Exit
         Verb::Start(wanted) => return start::run(caller, *wanted, out).await,
         Verb::Edit(edit) => edit_input(*edit)?,
         Verb::Comment { id, text, file, line, queue: _ } => {
-            BoardInput { file, line, ..with_comment(Action::Comment, TaskRef { id, text }) }
+            BoardInput { file, line, ..with_comment(Action::Comment, TaskRef { id, text })? }
         }
         Verb::Confirm(tasks) => return plan::confirm(caller, tasks, out).await,
         Verb::Claim(task) => return each(Action::Claim, task, out).await,
         Verb::Release(task) => return each(Action::Release, task, out).await,
-        Verb::RequestChanges { id, text, queue: _ } => {
-            with_comment(Action::Return, TaskRef { id, text })
+        Verb::RequestChanges { id, text, revision, queue: _ } => {
+            BoardInput { revision, ..with_comment(Action::Return, TaskRef { id, text })? }
         }
         Verb::Decline(task) => return each(Action::Decline, task, out).await,
         Verb::Pause(schedules) => return each(Action::Pause, schedules.into(), out).await,
@@ -450,8 +468,8 @@ async fn dispatch(caller: &CallerArgs, verb: Verb, out: &mut Out) -> Result<Exit
 }
 
 async fn reopen(caller: &CallerArgs, task: TaskRef, out: &mut Out) -> Result<Exit, Failure> {
+    let reason = task.comment()?;
     let id = task.id;
-    let reason = task.text.join(" ");
     let lacks_reason = reason.is_empty();
     let action = Action::Reopen;
     let task_id = Some(id.clone());
@@ -512,6 +530,7 @@ fn edit_input(edit: EditArgs) -> Result<BoardInput, Failure> {
         needs: edit.needs,
         lease: edit.idle_timeout,
         max_tokens: edit.max_tokens,
+        revision: edit.revision,
         ..BoardInput::default()
     })
 }

@@ -28,6 +28,7 @@ use crate::errors::{self, WriteError};
 use crate::outbox::{Actions, Outbox};
 use crate::presence::Presence;
 use crate::problems;
+use crate::read_revisions::ReadRevisions;
 use crate::recent_callers::RecentCallers;
 
 /// The node's handles that every handler needs, with reads and writes on behalf of a caller.
@@ -50,6 +51,8 @@ pub struct Context {
     pub actions: Actions,
     /// Recent writes and processes of each caller.
     pub recent: Arc<RecentCallers>,
+    /// The revisions that each caller last read.
+    pub revisions: ReadRevisions,
     /// The tokens of this node's runs, and the state of its listeners for agent tokens.
     pub tokens: Arc<LocalTokens>,
     /// Minutes of silence in a meeting before a draft's approvers are reminded; 0 for never.
@@ -87,6 +90,8 @@ pub struct Call<'a> {
     pub confirmation: Option<Confirmation>,
     /// Set if the caller may have given up its previous `read` in silence.
     pub follows_lost_read: bool,
+    /// Set if the call neither uses nor changes the revisions that its caller last read.
+    pub is_untracked: bool,
     /// The subagent of the caller that makes the call.
     pub subagent: Option<&'a str>,
 }
@@ -106,6 +111,7 @@ impl Call<'_> {
             is_from_instance_peer: false,
             confirmation: None,
             follows_lost_read: false,
+            is_untracked: false,
             subagent: None,
         }
     }
@@ -178,6 +184,7 @@ impl Context {
             outbox: Outbox::open(data, jobs.clone(), config.outbox),
             actions: Actions::open(data, jobs.clone()),
             recent: Arc::default(),
+            revisions: ReadRevisions::open(data, jobs.clone()),
             tokens: Arc::new(LocalTokens::open(data)),
             data: data.into(),
             reminder_minutes: config.stance_reminder_minutes,

@@ -4,7 +4,8 @@
 //! hold the local state that has not reached the log yet.
 //!
 //! Layers: owner, posting, `replica_peers` → context → `agent_tokens` → machines → hook, errors,
-//! gates, names, peer, problems, `recent_callers` → caller → presence, outbox → clients.
+//! gates, names, peer, problems, `read_revisions`, `recent_callers` → caller → presence, outbox →
+//! clients.
 //!
 //! Shared by all layers: `Context`, `Call`.
 
@@ -23,6 +24,7 @@ pub mod peer;
 pub mod posting;
 pub mod presence;
 pub mod problems;
+pub mod read_revisions;
 mod recent_callers;
 pub mod replica_peers;
 

@@ -24,5 +24,5 @@ pub(super) async fn delete(
     if by.caller_kind().person().is_none_or(|name| check_name(name).is_err()) {
         return Err(bad_query("by does not name a person: give by=person:NAME").into());
     }
-    Ok(Json(documents::delete_document(&shared.node.context, &by, id).await?))
+    Ok(Json(documents::delete_document(&shared.node.context, &by, id, None).await?))
 }

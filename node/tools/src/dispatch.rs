@@ -134,6 +134,7 @@ impl Tools {
             may_queue,
             has_agent_token: bearer.is_some(),
             follows_lost_read: request.follows_lost_read,
+            is_untracked: request.untracked,
             subagent: subagent.as_deref(),
             ..Call::new(spec.name, caller)
         };

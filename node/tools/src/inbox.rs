@@ -11,10 +11,11 @@ use nexus_contract::inbox::{Item, ItemKind, PausedWorker, Pending, RefusedTask, 
 use nexus_contract::tasks::Task;
 use nexus_contract::{ApiError, CallerId as _, ErrorCode, Hint};
 use nexus_domain::command::{NotificationCommand, Room};
-use nexus_domain::{Actor, Command, Fault, Read, TaskId, chat, notifications, repos, rooms};
+use nexus_domain::{Actor, Command, Epoch, Fault, Read, TaskId, chat, notifications, repos, rooms};
 use nexus_node_coding::Approver;
+use nexus_node_core::caller::{CallerState, person_caller};
 use nexus_node_core::machines::Machines;
-use nexus_node_core::{Context, errors, problems};
+use nexus_node_core::{Call, Context, errors, problems};
 use nexus_node_format::inbox::{self, Subject, link};
 use nexus_node_format::names::shown_name;
 use nexus_node_format::outbox::answers;
@@ -27,6 +28,7 @@ use crate::consent;
 use crate::messaging::local_mail::answered_id;
 use crate::people::{self, Detail, DirectMessageView};
 use crate::work::decisions;
+use crate::work::tasks::revisions;
 
 /// The Inbox of a person.
 #[derive(Debug, Default)]
@@ -129,6 +131,17 @@ impl Inbox {
         items
     }
 
+    /// Records that the person is shown the agents' answers and questions, which the Inbox has in
+    /// full. It has only the titles of other results.
+    pub fn note_read(&self, context: &Context) {
+        let call = Call::new("inbox", CallerState::Known(person_caller(&self.person)));
+        for task in &self.pending.tasks {
+            if task.outcome().is_some() {
+                revisions::note_read(context, &call, task);
+            }
+        }
+    }
+
     /// Returns the number of items, and of the unread messages that have none.
     pub fn count(&self) -> usize {
         let more = usize::try_from(self.more_messages).unwrap_or_default();
@@ -187,20 +200,22 @@ fn plan_titles(state: &dyn Read, tasks: &[Task]) -> Result<BTreeMap<String, Stri
 
 fn repository_alerts(state: &dyn Read, person: &str) -> Result<Vec<RepositoryAlert>, Fault> {
     let seen = notifications::seen(state, person)?;
-    let alerts = repos::alerts(state)?.into_iter().map(|alert| RepositoryAlert {
-        repository: alert.name,
-        key: alert.key,
-        task: alert.task.map(|task| task.to_string()),
-        is_stuck: alert.is_stuck,
-        text: alert.text,
-        refused: alert
-            .refused
-            .iter()
-            .map(|(id, epoch)| RefusedTask { id: id.to_string(), epoch: epoch.0 })
-            .collect(),
-        is_dismissed: false,
+    let refused = |(id, epoch): &(TaskId, Epoch)| {
+        let revision = nexus_domain::tasks::task(state, *id)?.map_or(0, |task| task.revision());
+        Ok(RefusedTask { id: id.to_string(), epoch: epoch.0, revision })
+    };
+    let alerts = repos::alerts(state)?.into_iter().map(|alert| {
+        Ok(RepositoryAlert {
+            repository: alert.name,
+            key: alert.key,
+            task: alert.task.map(|task| task.to_string()),
+            is_stuck: alert.is_stuck,
+            text: alert.text,
+            refused: alert.refused.iter().map(refused).collect::<Result<_, Fault>>()?,
+            is_dismissed: false,
+        })
     });
-    let mut alerts: Vec<_> = alerts.collect();
+    let mut alerts = alerts.collect::<Result<Vec<_>, Fault>>()?;
     for alert in alerts.iter_mut().filter(|alert| alert.can_be_dismissed()) {
         alert.is_dismissed =
             dismissals::marks(state, alert)?.iter().any(|mark| seen.includes(mark, None));

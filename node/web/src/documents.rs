@@ -7,11 +7,11 @@ mod principles;
 
 use editor::Draft;
 use maud::{Markup, html};
-use nexus_contract::ApiError;
 use nexus_contract::documents::{
     DocumentEntry, GetGlobalDoc, GetGlobalDocInput, GetGlobalStrategy, GetGlobalStrategyInput,
     ListGlobalDocs, ListGlobalDocsInput,
 };
+use nexus_contract::{ApiError, ErrorCode};
 use nexus_node_tools::content::documents::delete_document;
 
 use crate::address::{Form, link, query_link};
@@ -61,7 +61,7 @@ impl<'a> Subject<'a> {
 }
 
 /// The saved revision of a document or the strategy.
-#[derive(Debug)]
+#[derive(Debug, Default)]
 struct Saved {
     title: String,
     content: String,
@@ -72,6 +72,15 @@ struct Saved {
 }
 
 impl Saved {
+    /// Like [`Self::load`], but returns empty fields for a document that does not exist, so that
+    /// its editor keeps a text whose document was deleted.
+    async fn load_for_editor(visit: &Visit<'_>, subject: Subject<'_>) -> Result<Self, ApiError> {
+        match Self::load(visit, subject).await {
+            Err(error) if error.code == ErrorCode::NotFound => Ok(Self::default()),
+            loaded => loaded,
+        }
+    }
+
     async fn load(visit: &Visit<'_>, subject: Subject<'_>) -> Result<Self, ApiError> {
         if let Subject::Document(id) = subject {
             let input = GetGlobalDocInput { doc_id: id.to_owned() };
@@ -114,7 +123,9 @@ pub(crate) async fn submit(
         ([], "pin" | "retire") => Box::pin(principles::submit(visit, form)).await,
         ([id], "save") => Box::pin(editor::save(visit, form, Subject::Document(id))).await,
         ([id], "delete") => {
-            Box::pin(delete_document(&visit.node().context, visit.person, (*id).to_owned()))
+            let context = &visit.node().context;
+            let read_at = form.optional("read_at");
+            Box::pin(delete_document(context, visit.person, (*id).to_owned(), read_at.as_deref()))
                 .await?;
             Ok(Outcome::Redirect(link(&["documents"])))
         }
@@ -225,10 +236,15 @@ fn row(visit: &Visit<'_>, document: &DocumentEntry) -> Markup {
 /// Renders a document or the strategy: its text, the changes of `?revision=`, or with `?edit=` the
 /// editor.
 async fn one(visit: &Visit<'_>, subject: Subject<'_>) -> Result<View, ApiError> {
-    let saved = Saved::load(visit, subject).await?;
+    let is_edit = visit.address.get("edit").is_some();
+    let saved = if is_edit {
+        Saved::load_for_editor(visit, subject).await?
+    } else {
+        Saved::load(visit, subject).await?
+    };
     let history = history::History::load(visit, subject, &saved)?;
     let revision = visit.address.get("revision");
-    if visit.address.get("edit").is_some() {
+    if is_edit {
         let (content, read_at) = match revision {
             // The link names the revision to replace, so a live update cannot move it on.
             Some(at) => (history.text(at)?, visit.address.get("read_at").unwrap_or_default()),
@@ -253,6 +269,7 @@ async fn one(visit: &Visit<'_>, subject: Subject<'_>) -> Result<View, ApiError> 
         html! { div.document { div #document.document-text { (text) } (history.list(visit)) } };
     let delete = html! {
         form method="post" action=(subject.link(&[])) {
+            (ui::hidden("read_at", &saved.at))
             button name="do" value="delete" data-confirm=(strings::confirm_delete()) {
                 (ui::icon(lucide::LuTrash2)) (strings::delete())
             }

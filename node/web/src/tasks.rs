@@ -29,7 +29,7 @@ mod undo;
 
 pub(crate) use board::{WaitingCards, rows_in_project};
 pub(crate) use cards::{detail, inbox_actions, inbox_check, stage_badge};
-pub(crate) use moves::{approve_label, epoch};
+pub(crate) use moves::{approve_label, revision};
 use nexus_contract::ApiError;
 use nexus_node_format::time;
 use nexus_raft::Fresh;

@@ -255,6 +255,8 @@ impl<'a> Visit<'a> {
             conversation: Some(self.person.to_owned()),
             request_id: request,
             request_id_is_optional: true,
+            // Each form names the revision that its page showed.
+            untracked: true,
             ..ToolCall::default()
         })
     }

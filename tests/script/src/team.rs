@@ -94,6 +94,7 @@ pub(super) fn command(
         }),
         "settle" => Command::Decision(DecisionCommand::Settle {
             decision: position(args, "decision")?,
+            round: key(args, "round")?,
             option: words(args),
         }),
         "reconsider" => Command::Decision(DecisionCommand::Reopen {
@@ -178,7 +179,8 @@ fn board(name: &str, args: &mut ArgumentConsumer<'_>) -> Result<Option<BoardComm
             let Some(what) = step(name, args)? else { return Ok(None) };
             let task = position(args, "task")?;
             let epoch = key(args, "epoch")?;
-            BoardCommand::Move { task, epoch, text: words(args), what }
+            let revision = key(args, "revision")?;
+            BoardCommand::Move { task, epoch, text: words(args), what, revision }
         }
     }))
 }
@@ -201,11 +203,12 @@ fn schedule_action(args: &mut ArgumentConsumer<'_>) -> Result<ScheduleAction> {
 fn edit_or_comment(name: &str, args: &mut ArgumentConsumer<'_>) -> Result<BoardCommand> {
     let task = position(args, "task")?;
     let epoch = key(args, "epoch")?;
+    let revision = key(args, "revision")?;
     if name == "comment" {
         let file = args.take_key("file").map(text);
         let line = key(args, "line")?;
         let comment = Comment { text: words(args), file, line };
-        return Ok(BoardCommand::Comment { task, epoch, comment });
+        return Ok(BoardCommand::Comment { task, epoch, comment, revision });
     }
     let split = |lines: &str| lines.split_terminator('|').map(String::from).collect::<Vec<_>>();
     let edit = Edit {
@@ -219,7 +222,7 @@ fn edit_or_comment(name: &str, args: &mut ArgumentConsumer<'_>) -> Result<BoardC
         reason: words(args),
         ..Edit::default()
     };
-    Ok(BoardCommand::Edit { task, epoch, edit: Box::new(edit) })
+    Ok(BoardCommand::Edit { task, epoch, edit: Box::new(edit), revision })
 }
 
 fn step(name: &str, args: &mut ArgumentConsumer<'_>) -> Result<Option<Move>> {

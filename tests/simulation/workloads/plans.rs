@@ -168,15 +168,14 @@ impl Plans {
     async fn advance(&self, host: &Host, row: &Task) -> Result<(), Violation> {
         let task = row.id;
         let Some(work) = &row.workflow else {
-            let start = BoardCommand::Start { task, owner: None, edit: Box::default() };
+            let start =
+                BoardCommand::Start { task, owner: None, edit: Box::default(), revision: None };
             as_person(host, Command::Board(start)).await;
             return Ok(());
         };
         let is_planning = work.phase() == Some(Phase::Planning) && work.stage == Stage::InProgress;
-        if let Some(plan) = work.breakdown.as_ref()
-            && work.has_proposal()
-        {
-            let revision = plan.revision;
+        if work.has_proposal() {
+            let revision = Some(work.revision());
             let subtasks = host.chance(50).then(proposal);
             let confirm = BoardCommand::ConfirmPlan { task, revision, subtasks, note: None };
             if as_person(host, Command::Board(confirm)).await.is_some() {
@@ -191,7 +190,7 @@ impl Plans {
         } else if host.chance(if work.breakdown.is_some() { 10 } else { 60 }) {
             let text = "It is not needed.".to_owned();
             let what = Move::Cancel;
-            let cancel = BoardCommand::Move { task, epoch: None, text, what };
+            let cancel = BoardCommand::Move { task, epoch: None, text, what, revision: None };
             as_person(host, Command::Board(cancel)).await;
         }
         Ok(())

@@ -11,6 +11,7 @@ mod measure;
 mod meetings;
 mod more_pages;
 mod pages;
+mod revisions;
 mod rooms;
 mod terminal;
 mod timers;

@@ -6,6 +6,7 @@
 //! and `line_comments` cover the scripts.
 
 mod chat;
+mod choices;
 mod crawl;
 mod day;
 mod demo;

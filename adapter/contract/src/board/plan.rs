@@ -52,8 +52,8 @@ pub struct Subtask {
 pub struct Plan {
     /// The phase.
     pub phase: PlanPhase,
-    /// The number of proposals so far.
-    pub revision: u32,
+    /// The revision of its task.
+    pub revision: u64,
     /// The subtasks that wait for a confirmation; lists leave them out.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub proposed: Vec<Subtask>,

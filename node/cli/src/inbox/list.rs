@@ -227,7 +227,11 @@ pub(crate) fn next_commands(task: &Task) -> String {
         ),
         NextStep::Retry => {
             let retry = nexus_node_format::tasks::retry_command(task);
-            format!("{show}, then {retry} to retry, or nexus task cancel {id}")
+            let effect = match task.cancelled_dependencies() {
+                [] => "retry".to_owned(),
+                dropped => format!("start without task {}", dropped.join(", ")),
+            };
+            format!("{show}, then {retry} to {effect}, or nexus task cancel {id}")
         }
         NextStep::Cancel => format!("{show}, or nexus task cancel {id}"),
     }

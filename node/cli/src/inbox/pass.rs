@@ -260,7 +260,7 @@ async fn vote(caller: &CallerArgs, decision: &Decision, out: &mut Out) -> Result
         action: if is_voting { decisions::Action::Vote } else { decisions::Action::Settle },
         id: Some(decision.id),
         option: Some(option.clone()),
-        round: is_voting.then_some(decision.round),
+        round: Some(decision.round),
         ..DecideInput::default()
     };
     let show = |_, out: &mut Out| out.line(&format!("You chose {option}."));
@@ -293,8 +293,9 @@ async fn answer_alert(
     }
     for refused in &alert.refused {
         let task_id = Some(refused.id.clone());
-        let epoch = Some(refused.epoch);
-        let input = BoardInput { action: Action::Accept, task_id, epoch, ..BoardInput::default() };
+        let revision = Some(refused.revision);
+        let input =
+            BoardInput { action: Action::Accept, task_id, revision, ..BoardInput::default() };
         caller.person.call::<Board>(&caller.local, &input).await?;
         out.line(&format!("Task {} is in the merge queue again.", refused.id));
     }

@@ -119,14 +119,14 @@ async fn start(
 /// the failed trial, whose advice is to allow more.
 async fn wait_for_start(id: &str, caller: &CallerArgs) {
     let input = GetTaskInput { task_id: id.to_owned(), full: None };
-    while let Ok((task, _)) = caller.person.call::<GetTask>(&caller.local, &input).await
+    while let Ok((task, _)) = caller.person.peek::<GetTask>(&caller.local, &input).await
         && matches!(task.situation(), Situation::Ready | Situation::CannotStart)
     {
         sleep(POLL_INTERVAL).await;
     }
 }
 
-/// Removes the settings that would override the file.
+/// Removes the settings, which would stay in force for a key that the task leaves as it is.
 async fn return_commands_to_file(
     view: &RepoView,
     caller: &CallerArgs,

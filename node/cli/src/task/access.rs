@@ -57,7 +57,7 @@ impl Request {
         let reply = BoardInput {
             action: Action::Return,
             task_id: Some(task.id.clone()),
-            epoch: task.board.as_ref().map(|work| work.epoch),
+            revision: Some(task.revision),
             text: Some(text),
             ..BoardInput::default()
         };

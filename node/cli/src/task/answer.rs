@@ -1,11 +1,9 @@
 //! Shows why a task needs a person, and asks for their answer in a terminal.
 //!
-//! Each answer names the epoch and the revision that were shown, so none applies to a newer result.
-//! An edit changes neither, so a task is read again before its start.
+//! Each answer names the revision that was shown, so none applies to a newer result or edit.
 
-use nexus_contract::board::{
-    Action, Board, BoardInput, BoardOutput, NextStep, Risk, Situation, Work,
-};
+use nexus_contract::ErrorCode;
+use nexus_contract::board::{Action, Board, BoardInput, BoardOutput, NextStep, Risk, Situation};
 use nexus_contract::tasks::Task;
 use nexus_node_config::value;
 use nexus_node_format::names::shown_name;
@@ -13,7 +11,7 @@ use nexus_node_format::plans::file;
 use nexus_node_format::tasks::is_out_of_tokens;
 
 use super::changes::Changes;
-use super::{access, change, diff, own_clone, plan, show};
+use super::{access, approve, change, diff, own_clone, plan, show};
 use crate::out::Out;
 use crate::person::CallerArgs;
 use crate::{Failure, prompt};
@@ -31,11 +29,11 @@ enum Answer {
     Cancel,
 }
 
-/// Reads a task with its result and history.
+/// Returns a task with its result and history, which the command does not show in full.
 pub(super) async fn load(caller: &CallerArgs, id: &str) -> Result<BoardOutput, Failure> {
     let task_id = Some(id.to_owned());
     let input = BoardInput { action: Action::Show, task_id, ..BoardInput::default() };
-    Ok(caller.person.call::<Board>(&caller.local, &input).await?.0)
+    Ok(caller.person.peek::<Board>(&caller.local, &input).await?.0)
 }
 
 /// Shows a task, and applies the person's answer. Returns its action; `None` if they leave the
@@ -48,25 +46,58 @@ pub(crate) async fn ask(
     comment: &mut Option<String>,
     out: &mut Out,
 ) -> Result<Option<Action>, Failure> {
-    let found = load(caller, id).await?;
-    if let Some(task) = &found.task
-        && let Some(request) = access::Request::of(task, caller).await
-    {
+    loop {
+        let task_id = Some(id.to_owned());
+        let show = BoardInput { action: Action::Show, task_id, ..BoardInput::default() };
+        let (found, _) = caller.person.call::<Board>(&caller.local, &show).await?;
+        let Some(task) = &found.task else { return Ok(None) };
         present(caller, task, &found, out).await?;
+
+        let answered = Box::pin(answer(caller, task, comment, out)).await;
+        if let Err(Failure::Refused(error)) = &answered
+            && error.code == ErrorCode::Conflict
+            && is_edited(caller, task).await
+        {
+            out.warning(&format!("task {id} was edited, so nothing was done: here it is again"));
+            continue;
+        }
+        return answered;
+    }
+}
+
+/// Returns whether a task still waits for the same answer, but has a newer edit than was shown.
+async fn is_edited(caller: &CallerArgs, shown: &Task) -> bool {
+    let epoch = |task: &Task| task.board.as_ref().map(|work| work.epoch);
+    approve::get(caller, &shown.id).await.is_ok_and(|now| {
+        now.revision != shown.revision
+            && now.situation() == shown.situation()
+            && epoch(&now) == epoch(shown)
+    })
+}
+
+/// Asks for the answer to a task that was shown, and applies it.
+async fn answer(
+    caller: &CallerArgs,
+    task: &Task,
+    comment: &mut Option<String>,
+    out: &mut Out,
+) -> Result<Option<Action>, Failure> {
+    let id = task.id.as_str();
+    if let Some(request) = access::Request::of(task, caller).await {
         return Ok(Box::pin(request.ask(task, caller, out)).await?.then_some(Action::Return));
     }
 
-    let Some((task, answer)) = Box::pin(choose(caller, id, out)).await? else { return Ok(None) };
+    let Some(answer) = prompt::choose(&choices(task), out)? else { return Ok(None) };
     let shown = |action| BoardInput {
         action,
         task_id: Some(task.id.clone()),
-        epoch: if names_epoch(action) { task.board.as_ref().map(|work| work.epoch) } else { None },
+        revision: Some(task.revision),
         ..BoardInput::default()
     };
     let input = match answer {
         Answer::Plain(action @ (Action::Confirm | Action::Start)) => {
-            let proposal = if task.has_proposal() { task.plan.as_ref() } else { None };
-            BoardInput { revision: proposal.map(|plan| plan.revision), ..shown(action) }
+            own_clone::check_task(&caller.local, task, out).await?;
+            shown(action)
         }
         Answer::Plain(Action::Accept) => {
             BoardInput { text: comment.clone(), ..shown(Action::Accept) }
@@ -77,7 +108,7 @@ pub(crate) async fn ask(
             BoardInput { text: Some(text), ..shown(Action::Return) }
         }
         Answer::EditPlan => return plan::edit(caller, id, out).await.map(|_| Some(Action::Edit)),
-        Answer::Retry if !is_out_of_tokens(&task) => shown(Action::Assign),
+        Answer::Retry if !is_out_of_tokens(task) => shown(Action::Assign),
         Answer::Retry | Answer::RaiseBudget => {
             let Some(budget) = ask_budget(out)? else { return Ok(None) };
             let action = if answer == Answer::Retry { Action::Assign } else { Action::Edit };
@@ -95,64 +126,6 @@ pub(crate) async fn ask(
         *comment = None;
     }
     Ok(Some(input.action))
-}
-
-/// Shows a task until the person has answered for its current instructions. Returns the task as it
-/// was shown, with the answer; `None` if they leave it for later.
-async fn choose(
-    caller: &CallerArgs,
-    id: &str,
-    out: &mut Out,
-) -> Result<Option<(Task, Answer)>, Failure> {
-    loop {
-        let found = load(caller, id).await?;
-        let Some(task) = &found.task else { return Ok(None) };
-        present(caller, task, &found, out).await?;
-        let Some(answer) = prompt::choose(&choices(task), out)? else { return Ok(None) };
-        if let Answer::Plain(action @ (Action::Confirm | Action::Start)) = answer {
-            own_clone::check_task(&caller.local, task, out).await?;
-            // An edit keeps the epoch, so the node would start the edited task. If the action is
-            // no longer possible, the node's refusal says why.
-            let current = load(caller, id).await?.task.filter(|it| it.allows(action));
-            let edited = current.map(|it| edited_parts(task, &it).join(", ")).unwrap_or_default();
-            if !edited.is_empty() {
-                out.warning(&format!(
-                    "task {id} was edited, so it was not started: see its {edited}"
-                ));
-                continue;
-            }
-        }
-        return Ok(found.task.map(|task| (task, answer)));
-    }
-}
-
-/// Returns the names of the instructions and settings that have changed since a task was shown.
-fn edited_parts(shown: &Task, current: &Task) -> Vec<&'static str> {
-    let none = Work::default();
-    let old = shown.settings().unwrap_or(&none);
-    let new = current.settings().unwrap_or(&none);
-    let parts = [
-        ("title", shown.title != current.title),
-        ("description", shown.text != current.text),
-        ("acceptance criteria", old.criteria != new.criteria),
-        ("metadata", shown.metadata != current.metadata),
-        ("priority", shown.priority != current.priority),
-        ("project", old.project != new.project),
-        ("branch", old.branch != new.branch),
-        ("agent and machine", old.placement != new.placement),
-        ("assignee", old.owner != new.owner),
-        ("approver", old.approver != new.approver),
-        ("dependencies", old.depends_on != new.depends_on || old.stack != new.stack),
-        ("issue", old.issue != new.issue),
-        ("risk", old.risk != new.risk),
-        ("token budget", old.max_tokens != new.max_tokens),
-    ];
-    parts.into_iter().filter(|(_, differs)| *differs).map(|(name, _)| name).collect()
-}
-
-/// Returns whether an action is a verdict on what was shown.
-fn names_epoch(action: Action) -> bool {
-    matches!(action, Action::Accept | Action::Return | Action::Confirm)
 }
 
 fn ask_budget(out: &mut Out) -> Result<Option<u64>, Failure> {
@@ -242,8 +215,15 @@ fn choices(task: &Task) -> Vec<(&'static str, &'static str, Answer)> {
             ("c", "ask for another plan", Answer::Words("What should change?")),
         ],
         Some(NextStep::RaiseBudget) => vec![("b", "raise the budget", Answer::RaiseBudget)],
+        Some(NextStep::Requeue) if !task.cancelled_dependencies().is_empty() => vec![
+            plain("y", "queue it without the cancelled tasks", Action::Accept),
+            ("r", "retry without them", Answer::Retry),
+        ],
         Some(NextStep::Requeue) => {
             vec![plain("y", "queue it again", Action::Accept), ("r", "retry", Answer::Retry)]
+        }
+        Some(NextStep::Retry) if !task.cancelled_dependencies().is_empty() => {
+            vec![("r", "start without the cancelled tasks", Answer::Retry)]
         }
         Some(NextStep::Retry) => vec![("r", "retry", Answer::Retry)],
         Some(NextStep::Claim) => vec![
@@ -265,28 +245,4 @@ fn choices(task: &Task) -> Vec<(&'static str, &'static str, Answer)> {
         })
     });
     choices
-}
-
-#[cfg(test)]
-mod tests {
-    use serde_json::json;
-
-    use super::*;
-
-    #[test]
-    fn edits_are_named_and_progress_is_not() {
-        let board = json!({"criteria": [], "risk": "low", "epoch": 0, "seconds": 0});
-        let shown = json!({
-            "id": "7", "status": "pending", "progress": 0, "created_at": "", "created_by": "",
-            "updated_at": "", "updated_by": "", "text": "Add a cart.", "board": board,
-            "stage": "ready",
-        });
-        let shown: Task = serde_json::from_value(shown).unwrap();
-        let mut current = Task { updated_at: "later".to_owned(), ..shown.clone() };
-        current.board.as_mut().unwrap().waiting = Some("Its worker is offline.".to_owned());
-        assert!(edited_parts(&shown, &current).is_empty());
-        current.text = Some("Drop the orders.".to_owned());
-        current.board.as_mut().unwrap().project = Some("blog".to_owned());
-        assert_eq!(edited_parts(&shown, &current), ["description", "project"]);
-    }
 }

@@ -3,9 +3,7 @@
 use std::collections::BTreeSet;
 use std::time::Duration;
 
-use nexus_contract::board::{
-    Action, Board, BoardInput, BoardOutput, Code, Outcome, Stage, StepKind,
-};
+use nexus_contract::board::{Action, Board, BoardInput, BoardOutput, Code, Stage, StepKind};
 use nexus_contract::tasks::{GetTask, GetTaskInput, Task};
 use nexus_contract::{ApiError, ErrorCode, Hint};
 use nexus_node_config::value;
@@ -41,6 +39,9 @@ pub(super) struct ApproveArgs {
     /// Fail unless the submitted commit is this one, which you reviewed
     #[arg(long, value_parser = commit_prefix)]
     commit: Option<String>,
+    /// Fail unless the task is at this revision [default: the one that you last read]
+    #[arg(long, value_name = "N", conflicts_with = "commit")]
+    revision: Option<u64>,
     /// Wait until each task is merged or has a pull request; fail if one comes back
     #[arg(long)]
     wait: bool,
@@ -74,14 +75,16 @@ pub(super) async fn run(
     args: ApproveArgs,
     out: &mut Out,
 ) -> Result<Exit, Failure> {
-    let ApproveArgs { task, commit, wait, timeout, queue: _ } = args;
-    let tasks = task.each();
-    if commit.is_some() && tasks.len() > 1 {
-        return Err(Failure::Usage("--commit names one task's commit: give one id".to_owned()));
+    let ApproveArgs { task, commit, revision, wait, timeout, queue: _ } = args;
+    let tasks = task.each()?;
+    let names_result = commit.is_some() || revision.is_some();
+    if names_result && tasks.len() > 1 {
+        let what = if commit.is_some() { "commit" } else { "revision" };
+        return Err(Failure::Usage(format!("--{what} names one task's {what}: give one id")));
     }
     if let [TaskRef { id, text }] = tasks.as_slice()
         && wait
-        && commit.is_none()
+        && !names_result
         && prompt::is_interactive(out)
         && is_at_work(caller, id).await
     {
@@ -98,13 +101,13 @@ pub(super) async fn run(
             wanted.push((input(Action::Show, &id), id));
             continue;
         }
-        let epoch = match &commit {
-            Some(commit) => Some(epoch_of_commit(&get(caller, &id).await?, commit)?),
-            None => None,
+        let revision = match &commit {
+            Some(commit) => Some(revision_of_commit(&get(caller, &id).await?, commit)?),
+            None => revision,
         };
         if passes_warnings(caller, &id, out).await? {
             let text = Some(text.join(" "));
-            wanted.push((BoardInput { epoch, text, ..input(Action::Accept, &id) }, id));
+            wanted.push((BoardInput { revision, text, ..input(Action::Accept, &id) }, id));
         } else {
             out.note(&format!("Task {id} was not approved."));
             exit = Exit::Failed;
@@ -200,13 +203,7 @@ async fn passes_warnings(caller: &CallerArgs, id: &str, out: &mut Out) -> Result
     // The approval reports a task that cannot be read.
     let task = get(caller, id).await.ok().filter(|task| task.stage() == Stage::Review);
     let Some(code) = task.as_ref().and_then(Task::code) else { return Ok(true) };
-    let unfinished = match code.outcome {
-        Some(Outcome::Question) => Some("Its agent has asked a question, and has no result."),
-        Some(Outcome::GaveUp) => Some("Its agent gave up, and has no result."),
-        Some(Outcome::Answer) | None => None,
-    };
-    let mut warnings: Vec<_> =
-        unfinished.into_iter().chain(code.warnings.iter().map(String::as_str)).collect();
+    let mut warnings = code.warnings.clone();
     // Either this command approves those tasks first, or the node refuses this one.
     warnings.retain(|it| code.approve_after.iter().all(|id| unapproved_base_warning(id) != *it));
     let has_failed = |check: &Check| !check.passed && Some(&check.commit) == code.commit.as_ref();
@@ -218,21 +215,27 @@ async fn passes_warnings(caller: &CallerArgs, id: &str, out: &mut Out) -> Result
     prompt::confirm(&format!("Approve task {id}?"), false, out)
 }
 
+/// Returns a task that the command does not show.
 pub(super) async fn get(caller: &CallerArgs, id: &str) -> Result<Task, Failure> {
+    let input = GetTaskInput { task_id: id.to_owned(), full: None };
+    Ok(caller.person.peek::<GetTask>(&caller.local, &input).await?.0)
+}
+
+/// Returns a task whose result or plan the command shows.
+pub(super) async fn read(caller: &CallerArgs, id: &str) -> Result<Task, Failure> {
     let input = GetTaskInput { task_id: id.to_owned(), full: None };
     Ok(caller.person.call::<GetTask>(&caller.local, &input).await?.0)
 }
 
-/// Returns the epoch in which a commit is in review. Another commit can be submitted only in a
-/// later epoch, so an approval that names this one cannot apply to anything else.
-fn epoch_of_commit(task: &Task, wanted: &str) -> Result<u64, ApiError> {
+/// Returns the revision in which a commit is in review.
+fn revision_of_commit(task: &Task, wanted: &str) -> Result<u64, ApiError> {
     let id = &task.id;
     let work = task.board.clone().unwrap_or_default();
     let problem = match work.code.and_then(|code| code.commit) {
         _ if task.stage() != Stage::Review && !task.allows(Action::Accept) => {
             format!("task {id} is not in review: its stage is \"{}\"", task.situation().label())
         }
-        Some(commit) if commit.starts_with(wanted) => return Ok(work.epoch),
+        Some(commit) if commit.starts_with(wanted) => return Ok(task.revision),
         Some(commit) => format!("task {id} has the commit {}, not {wanted}", short_commit(&commit)),
         None => format!("task {id} has no commit: leave out --commit"),
     };
@@ -268,7 +271,7 @@ async fn follow(
                 continue;
             }
             let request = input(Action::Show, id);
-            let (found, json) = caller.person.call::<Board>(&caller.local, &request).await?;
+            let (found, json) = caller.person.peek::<Board>(&caller.local, &request).await?;
             let is_done = found.task.as_ref().is_some_and(|task| task.stage() == Stage::Done);
             match (out.is_json(), is_done) {
                 (true, _) => {}
@@ -358,21 +361,21 @@ mod tests {
     fn task(stage: &str) -> Task {
         let code = json!({"repository": "shop", "commit": "1a2b3c4d5e"});
         let board = json!({
-            "criteria": [], "risk": "low", "epoch": 3, "seconds": 0, "code": code,
+            "criteria": [], "risk": "low", "epoch": 1, "seconds": 0, "code": code,
         });
         let task = json!({
             "id": "7", "status": "running", "progress": 0, "created_at": "", "created_by": "",
-            "updated_at": "", "updated_by": "", "board": board, "stage": stage,
+            "updated_at": "", "updated_by": "", "board": board, "stage": stage, "revision": 3,
         });
         serde_json::from_value(task).unwrap()
     }
 
     #[test]
     fn only_the_commit_in_review_can_be_approved() {
-        assert_eq!(epoch_of_commit(&task("review"), "1a2b3c4").unwrap(), 3);
-        let other = epoch_of_commit(&task("review"), "fffffff").unwrap_err().to_string();
+        assert_eq!(revision_of_commit(&task("review"), "1a2b3c4").unwrap(), 3);
+        let other = revision_of_commit(&task("review"), "fffffff").unwrap_err().to_string();
         assert!(other.contains("has the commit 1a2b3c4, not fffffff"), "{other}");
-        assert!(epoch_of_commit(&task("in_progress"), "1a2b3c4").is_err());
+        assert!(revision_of_commit(&task("in_progress"), "1a2b3c4").is_err());
     }
 
     #[test]

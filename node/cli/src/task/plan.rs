@@ -6,6 +6,7 @@ use std::process::Command;
 
 use anyhow::{Context as _, anyhow};
 use nexus_contract::board::{Action, BoardInput, Plan, Subtask};
+use nexus_contract::tasks::Task;
 use nexus_node_format::plans::file;
 use nexus_vendors::install::quoted;
 
@@ -32,7 +33,7 @@ pub(super) async fn confirm(
     args: ConfirmArgs,
     out: &mut Out,
 ) -> Result<Exit, Failure> {
-    let tasks = args.task.each();
+    let tasks = args.task.each()?;
     let has_plan = args.edit || args.from.is_some();
     if has_plan && tasks.len() > 1 {
         return Err(Failure::Usage("--edit and --from change one plan: give one id".to_owned()));
@@ -50,11 +51,14 @@ pub(super) async fn confirm(
         let text = Some(text.join(" "));
         let mut input = BoardInput { action, task_id, text, ..BoardInput::default() };
         if has_plan {
-            let plan = proposed(caller, &id).await?;
-            input.revision = Some(plan.revision);
-            let text = match &args.from {
-                Some(path) => read(path)?,
-                None => format!("{}\n{}", file::HELP, file::render(&plan.proposed)),
+            let text = if let Some(path) = &args.from {
+                // The file is based on the revision that the person last read.
+                proposed(approve::get(caller, &id).await?)?;
+                read(path)?
+            } else {
+                let plan = proposed(approve::read(caller, &id).await?)?;
+                input.revision = Some(plan.revision);
+                format!("{}\n{}", file::HELP, file::render(&plan.proposed))
             };
             if args.edit {
                 return Box::pin(edit_and_confirm(caller, input, &text, out)).await;
@@ -79,13 +83,13 @@ pub(super) async fn edit(caller: &CallerArgs, id: &str, out: &mut Out) -> Result
 
 /// Prints a proposed plan, as `--from` reads it.
 pub(super) async fn print(caller: &CallerArgs, id: &str, out: &mut Out) -> Result<Exit, Failure> {
-    let plan = proposed(caller, id).await?;
+    let plan = proposed(approve::read(caller, id).await?)?;
     out.contents(&file::render(&plan.proposed));
     Ok(Exit::Done)
 }
 
-async fn proposed(caller: &CallerArgs, id: &str) -> Result<Plan, Failure> {
-    let task = approve::get(caller, id).await?;
+fn proposed(task: Task) -> Result<Plan, Failure> {
+    let id = task.id.clone();
     let plan = if task.has_proposal() { task.plan } else { None };
     Ok(plan
         .with_context(|| format!("task {id} has no proposed plan: see `nexus task show {id}`"))?)

@@ -210,7 +210,7 @@ impl Follower<'_> {
         out: &mut Out,
     ) -> Result<Option<Exit>, Failure> {
         let input = GetTaskInput { task_id: id.to_owned(), full: None };
-        let (task, json) = self.caller.person.call::<GetTask>(&self.caller.local, &input).await?;
+        let (task, json) = self.caller.person.peek::<GetTask>(&self.caller.local, &input).await?;
         let is_stale = json.get("stale").is_some_and(|stale| stale == true);
         self.timeout_code = if is_stale { ErrorCode::UnknownOutcome } else { ErrorCode::Conflict };
         if is_stale {
@@ -344,7 +344,12 @@ impl Follower<'_> {
         let caller = self.caller;
         let task_id = Some(id.to_owned());
         let input = BoardInput { action: Action::Show, task_id, ..BoardInput::default() };
-        let (found, json) = caller.person.call::<Board>(&caller.local, &input).await?;
+        // A terminal has shown the result before, and a script gets it now.
+        let (found, json) = if self.is_interactive {
+            caller.person.peek::<Board>(&caller.local, &input).await?
+        } else {
+            caller.person.call::<Board>(&caller.local, &input).await?
+        };
         let task = match &found.task {
             Some(task) if !out.is_json() => task,
             Some(_) | None => {

@@ -65,12 +65,13 @@ impl Context {
             }
         }
 
-        // Pin the epoch that this machine knows, so that the move cannot apply to a later
+        // Pin the revision that this machine knows, so that the move cannot apply to a later
         // submission. A command that was tried must not change.
-        if let Command::Board(BoardCommand::Move { task, epoch: epoch @ None, .. }) = &mut command
+        if let Command::Board(BoardCommand::Move { task, revision: revision @ None, .. }) =
+            &mut command
             && last_tick.is_none()
         {
-            *epoch = self.work_of(*task).map(|work| work.epoch);
+            *revision = self.work_of(*task).map(|work| work.revision());
         }
 
         let queued_at = time::text(self.clock.wall_millis());
@@ -113,14 +114,17 @@ impl Context {
             return Some((ActionKind::Comment { task: task.to_string() }, text));
         }
 
-        let BoardCommand::Move { task, epoch, text, what } = command else { return None };
+        let BoardCommand::Move { task, epoch, text, what, revision } = command else { return None };
         if *what == Move::Return {
             return Some((ActionKind::Reply { task: task.to_string() }, text.clone()));
         }
-        // An approval is queued only for the current epoch, which identifies the submitted commit.
-        let work =
-            self.work_of(*task).filter(|it| *what == Move::Accept && Some(it.epoch) == *epoch);
-        let commit = work?.code?.result?.commit.0;
+        // An approval is queued only if its caller means the commit that this machine knows.
+        let work = self.work_of(*task)?;
+        let is_meant = *revision == Some(work.revision()) || *epoch == Some(work.epoch);
+        if *what != Move::Accept || !is_meant {
+            return None;
+        }
+        let commit = work.code?.result?.commit.0;
         Some((ActionKind::Approve { task: task.to_string(), commit }, text.clone()))
     }
 }

@@ -2,7 +2,6 @@
 
 use data_encoding::BASE64;
 use nexus_contract::ErrorCode;
-use nexus_domain::command::BoardCommand;
 use nexus_domain::{Command, Rejection, codec};
 use nexus_raft::ProposeError;
 use nexus_rt::boxed;
@@ -129,11 +128,9 @@ async fn attempt(context: &Context, action: &StoredAction, last_tick: u64) -> Ou
 }
 
 fn explain(context: &Context, command: &Command, rejection: Rejection) -> String {
-    if let Command::Board(
-        BoardCommand::Move { task, epoch: Some(epoch), .. }
-        | BoardCommand::Comment { task, epoch: Some(epoch), .. },
-    ) = command
-        && context.work_of(*task).is_some_and(|work| work.epoch != *epoch)
+    if let Command::Board(command) = command
+        && let Some((task, read)) = command.read_revision()
+        && context.work_of(task).is_some_and(|work| work.revision() != read)
     {
         return format!("task {task} has changed since this machine last saw it: review it again");
     }

@@ -9,8 +9,9 @@ use nexus_contract::http::Done;
 use nexus_contract::{ApiError, Listing, ReadMarks};
 use nexus_domain::command::revisions::Revision;
 use nexus_domain::documents::{self, Document, history};
-use nexus_domain::{Command, DocumentCommand, Reply, limits};
+use nexus_domain::{DocumentCommand, Reply, limits};
 use nexus_node_core::caller::{CallerState, person_caller};
+use nexus_node_core::read_revisions::Subject;
 use nexus_node_core::{Call, Context, ToolResult, errors, write_marks};
 use nexus_node_format::time;
 use nexus_raft::Committed;
@@ -28,29 +29,39 @@ pub(crate) async fn sync_global_doc(
     input: SyncGlobalDocInput,
 ) -> ToolResult {
     let SyncGlobalDocInput { doc_id, title, content, expected_updated_at } = input;
-    let expected = revisions::expected(call, expected_updated_at.as_deref())?;
+    let subject = Subject::Document(&doc_id);
+    let expected = revisions::required(context, call, subject, expected_updated_at.as_deref())?;
     let sync = |content| {
         let id = doc_id.clone();
         let title = title.clone();
         let sync = DocumentCommand::Sync { id, title, content };
-        revisions::command(expected.as_ref(), Revision::Document(sync))
+        revisions::command(Some(&expected), Revision::Document(sync))
     };
     let committed = uploads::propose_text(context, call, "content", content, &sync).await?;
     expect_written(call, &committed)?;
-    let replaced = revisions::replaced(expected.as_ref(), &committed);
-    write_marks(&committed).stamp(&SyncGlobalDocOutput { ok: true, doc_id, replaced })
+    context.revisions.forget(call, subject);
+    write_marks(&committed).stamp(&SyncGlobalDocOutput { ok: true, doc_id })
 }
 
-/// Deletes a document for a person.
+/// Deletes a document for a person: the revision that was written at `read_at`, or else the one
+/// that they last read, if any.
 ///
 /// # Errors
-/// If the document does not exist, or any other error of the log.
+/// If the document does not exist or has changed, or any other error of the log.
 #[boxed]
-pub async fn delete_document(context: &Context, person: &str, id: String) -> ToolResult {
+pub async fn delete_document(
+    context: &Context,
+    person: &str,
+    id: String,
+    read_at: Option<&str>,
+) -> ToolResult {
     let call = Call::new("delete_document", CallerState::Known(person_caller(person)));
     let done = Done::new(format!("Deleted document {id}."));
-    let delete = Command::Document(DocumentCommand::Delete { id });
-    let committed = context.propose(&call, delete).await?;
+    let subject = Subject::Document(&id);
+    let expected = revisions::expected_or_read(context, &call, subject, read_at)?;
+    let delete = Revision::Document(DocumentCommand::Delete { id: id.clone() });
+    let committed = context.propose(&call, revisions::command(expected.as_ref(), delete)).await?;
+    context.revisions.forget(&call, subject);
     write_marks(&committed).stamp(&done)
 }
 
@@ -60,15 +71,16 @@ pub(crate) async fn update_global_strategy(
     call: &Call<'_>,
     input: UpdateGlobalStrategyInput,
 ) -> ToolResult {
-    let expected = revisions::expected(call, input.expected_updated_at.as_deref())?;
+    let given = input.expected_updated_at.as_deref();
+    let expected = revisions::required(context, call, Subject::Strategy, given)?;
     let set = |content| {
         let set = DocumentCommand::SetStrategy { content };
-        revisions::command(expected.as_ref(), Revision::Document(set))
+        revisions::command(Some(&expected), Revision::Document(set))
     };
     let committed = uploads::propose_text(context, call, "content", input.content, &set).await?;
     expect_written(call, &committed)?;
-    let replaced = revisions::replaced(expected.as_ref(), &committed);
-    write_marks(&committed).stamp(&UpdateGlobalStrategyOutput { ok: true, replaced })
+    context.revisions.forget(call, Subject::Strategy);
+    write_marks(&committed).stamp(&UpdateGlobalStrategyOutput { ok: true })
 }
 
 /// `get_global_doc`: a read.
@@ -88,6 +100,8 @@ pub(crate) async fn get_global_doc(
         .await?;
     let marks = context.marks(call, &fresh);
     let found = fresh.value.ok_or_else(|| document_not_found(&marks, "docId", &input.doc_id))?;
+    let subject = Subject::Document(&found.entry.doc_id);
+    revisions::note_read(context, call, subject, &found.entry.last_updated);
     marks.stamp(&found)
 }
 
@@ -108,6 +122,9 @@ pub(crate) async fn get_global_strategy(
             }))
         })
         .await?;
+    if let Some(at) = fresh.value.as_ref().and_then(|found| found.last_updated.as_deref()) {
+        revisions::note_read(context, call, Subject::Strategy, at);
+    }
     let empty =
         GetGlobalStrategyOutput { content: String::new(), last_updated: None, updated_by: None };
     context.marks(call, &fresh).stamp(fresh.value.as_ref().unwrap_or(&empty))

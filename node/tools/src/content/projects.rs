@@ -16,6 +16,7 @@ use nexus_domain::command::projects::Content;
 use nexus_domain::command::revisions::Revision;
 use nexus_domain::command::{Command, ProjectCommand};
 use nexus_domain::projects;
+use nexus_node_core::read_revisions::Subject;
 use nexus_node_core::{Call, Context, ToolResult, errors, names, write_marks};
 use nexus_node_format::time;
 use nexus_raft::Committed;
@@ -35,16 +36,18 @@ pub(crate) async fn sync_project_assets(
 ) -> ToolResult {
     let note = prefix_note(&input.manifest.id);
     let project_id = input.manifest.id.clone();
-    let expected = revisions::expected(call, input.expected_updated_at.as_deref())?;
+    let subject = Subject::Project(&project_id);
+    let expected =
+        revisions::required(context, call, subject, input.expected_updated_at.as_deref())?;
     let manifest = Box::new(manifest::into_command(input.manifest));
     let sync = |docs: Content| {
         let sync = ProjectCommand::Sync { manifest: manifest.clone(), docs };
-        revisions::command(expected.as_ref(), Revision::Project(sync))
+        revisions::command(Some(&expected), Revision::Project(sync))
     };
     let committed =
         uploads::propose_text(context, call, "internalDocs", input.internal_docs, &sync).await?;
-    let replaced = revisions::replaced(expected.as_ref(), &committed);
-    answer_change(call, &committed, ProjectChangedOutput { ok: true, project_id, note, replaced })
+    context.revisions.forget(call, subject);
+    answer_change(call, &committed, ProjectChangedOutput { ok: true, project_id, note })
 }
 
 /// `update_project`.
@@ -54,12 +57,15 @@ pub(crate) async fn update_project(
     input: UpdateProjectInput,
 ) -> ToolResult {
     let UpdateProjectInput { project_id, patch, expected_updated_at } = input;
-    let expected = revisions::expected(call, expected_updated_at.as_deref())?;
+    let subject = Subject::Project(&project_id);
+    let expected =
+        revisions::expected_or_read(context, call, subject, expected_updated_at.as_deref())?;
     let patch = Box::new(manifest::into_patch(patch));
     let update = ProjectCommand::Update { id: project_id.clone(), patch };
     let command = revisions::command(expected.as_ref(), Revision::Project(update));
     let committed = propose(context, call, command, "projectId", &project_id).await?;
-    let changed = ProjectChangedOutput { ok: true, project_id, note: None, replaced: None };
+    context.revisions.forget(call, subject);
+    let changed = ProjectChangedOutput { ok: true, project_id, note: None };
     answer_change(call, &committed, changed)
 }
 
@@ -85,7 +91,7 @@ pub(crate) async fn host_delete_project(
     let HostDeleteProjectInput { project_id } = input;
     let delete = Command::Project(ProjectCommand::Delete { id: project_id.clone() });
     let committed = propose(context, call, delete, "projectId", &project_id).await?;
-    let changed = ProjectChangedOutput { ok: true, project_id, note: None, replaced: None };
+    let changed = ProjectChangedOutput { ok: true, project_id, note: None };
     answer_change(call, &committed, changed)
 }
 
@@ -134,6 +140,9 @@ pub(crate) async fn get_project(
             LISTING,
         ));
     };
+    if input.include_docs {
+        context.revisions.note(call, Subject::Project(id), project.updated_at);
+    }
     marks.stamp(&GetProjectOutput {
         last_updated: time::text(project.updated_at),
         updated_by: project.updated_by,

@@ -1,17 +1,19 @@
 //! Optimistic concurrency for documents, manifests and files.
 //!
-//! A call that names an expected revision is refused if a newer one exists. A call without one
-//! overwrites, and its result names the previous author, unless that was the caller.
+//! A call that names an expected revision is refused if a newer one exists. Without one, it
+//! replaces only a text that its caller knows. It replaces any file, and its result then names the
+//! previous author, unless that was the caller.
 
 use nexus_contract::ApiError;
 use nexus_contract::documents::{Replaced, invalid_expected_time};
 use nexus_domain::command::revisions::{Expected, Revise, Revision};
 use nexus_domain::{Command, Reply};
-use nexus_node_core::Call;
+use nexus_node_core::read_revisions::Subject;
+use nexus_node_core::{Call, Context};
 use nexus_node_format::time;
 use nexus_raft::Committed;
 
-/// The advice for a caller that overwrote a text without naming a revision.
+/// The advice for a caller that overwrote a file without naming a revision.
 const ADVICE: &str = "You overwrote this version. If you had not read it, its changes are lost: \
                       ask its author, and next time give expectedUpdatedAt.";
 
@@ -20,6 +22,34 @@ pub(crate) fn expected(call: &Call<'_>, given: Option<&str>) -> Result<Option<Ex
     let invalid = || ApiError::invalid_arguments(call.tool, invalid_expected_time());
     let written_at = |given| time::millis(given).map(Expected::WrittenAt).ok_or_else(invalid);
     given.map(written_at).transpose()
+}
+
+/// Like [`expected`], but defaults to the revision that the caller last read, if any.
+pub(super) fn expected_or_read(
+    context: &Context,
+    call: &Call<'_>,
+    subject: Subject<'_>,
+    given: Option<&str>,
+) -> Result<Option<Expected>, ApiError> {
+    let read = context.revisions.get(call, subject).map(|at| Expected::LastRead(Some(at)));
+    Ok(expected(call, given)?.or(read))
+}
+
+/// Like [`expected_or_read`], for a call that replaces a whole text, and so must know it.
+pub(super) fn required(
+    context: &Context,
+    call: &Call<'_>,
+    subject: Subject<'_>,
+    given: Option<&str>,
+) -> Result<Expected, ApiError> {
+    Ok(expected_or_read(context, call, subject, given)?.unwrap_or(Expected::LastRead(None)))
+}
+
+/// Records that the caller is shown the text that was written at `at`.
+pub(super) fn note_read(context: &Context, call: &Call<'_>, subject: Subject<'_>, at: &str) {
+    if let Some(at) = time::millis(at) {
+        context.revisions.note(call, subject, at);
+    }
 }
 
 /// Returns the command for a change. With `expected`, only that revision is replaced.
@@ -31,7 +61,7 @@ pub(crate) fn command(expected: Option<&Expected>, change: Revision) -> Command 
     }
 }
 
-/// Returns the author and time of the overwritten revision, unless the caller expected it.
+/// Returns the author and time of the overwritten file, unless the caller expected it.
 pub(super) fn replaced(expected: Option<&Expected>, committed: &Committed) -> Option<Replaced> {
     let Reply::Replaced { at, by } = &committed.reply else { return None };
     expected.is_none().then(|| Replaced {

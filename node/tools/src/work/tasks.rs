@@ -19,6 +19,7 @@ pub mod overview;
 pub mod pending;
 mod plans;
 pub mod reviews;
+pub(crate) mod revisions;
 pub mod standing;
 mod todos;
 pub mod view;
@@ -37,6 +38,7 @@ use nexus_domain::conversations::caller_row;
 use nexus_domain::rejection::EntityKind;
 use nexus_domain::{Command, Fault, Rejection, Reply, TaskId, tasks};
 use nexus_node_core::errors::{self, WriteError};
+use nexus_node_core::read_revisions::Subject;
 use nexus_node_core::{Call, Context, ToolResult, names};
 use nexus_node_format::time;
 use nexus_node_repos::PullRequests;
@@ -178,6 +180,7 @@ pub(crate) async fn get_task(
     let task = fresh.value.ok_or_else(|| {
         errors::not_found_as_of(&marks, "taskId", &format!("task {}", input.task_id), LISTING)
     })?;
+    revisions::note_read(context, call, &task);
     marks.stamp(&task)
 }
 
@@ -216,7 +219,11 @@ pub(crate) async fn update_task(
         status: input.expected_status,
         updated_at: input.expected_updated_at.as_deref(),
     };
-    let expected = expected(call, given)?;
+    let mut expected = expected(call, given)?;
+    let read = context.revisions.get(call, Subject::Task(task));
+    if (input.title.is_some() || input.text.is_some()) && expected.updated_at.is_none() {
+        expected.revision = read;
+    }
     let change = TaskChange {
         status: input.status.map(into_status).into(),
         progress: input.progress.map(Progress::millionths),
@@ -229,7 +236,12 @@ pub(crate) async fn update_task(
     let command = TaskCommand::Update { task, expected, change: change.clone() };
     let confirmed = propose(context, call, command).await;
     let confirmed = confirmed.map_err(|error| explain_error(error, &input.task_id, given))?;
-    changed_output(context, call, &confirmed, &change).await
+    let (changed, marks) = changed_task(context, call, &confirmed, &change).await?;
+    // The result shows the whole task, and so replaces an earlier reading.
+    if read.is_some() {
+        revisions::note_read(context, call, &changed);
+    }
+    marks.stamp(&changed)
 }
 
 /// `cancel_task`: cancels a task that is not finished.
@@ -247,16 +259,17 @@ pub(crate) async fn cancel_task(
     let command = TaskCommand::Cancel { task, expected };
     let confirmed = propose(context, call, command).await;
     let confirmed = confirmed.map_err(|error| explain_error(error, &input.task_id, given))?;
-    changed_output(context, call, &confirmed, &TaskChange::default()).await
+    let (changed, marks) = changed_task(context, call, &confirmed, &TaskChange::default()).await?;
+    marks.stamp(&changed)
 }
 
 /// Returns a task after a change. Its new status is the one that the log returned.
-async fn changed_output(
+async fn changed_task(
     context: &Context,
     call: &Call<'_>,
     confirmed: &ConfirmedChange,
     change: &TaskChange,
-) -> ToolResult {
+) -> Result<(Task, ReadMarks), ApiError> {
     let apply =
         |known: Option<tasks::Task>, by: &Author| Some(apply_change(known?, confirmed, change, by));
     let (task, marks) = read_changed(context, call, confirmed, apply).await?;
@@ -268,7 +281,7 @@ async fn changed_output(
             text.map_err(errors::read_failed)?
         }
     };
-    marks.stamp(&Task { text, ..task })
+    Ok((Task { text, ..task }, marks))
 }
 
 /// A change that the log has confirmed.
@@ -382,6 +395,7 @@ pub fn to_task(state: &BoardView<'_>, row: &tasks::Task) -> Result<Task, Fault> 
         created_at: time::text(row.created_at),
         created_by: row.created_by.clone(),
         updated_at: time::text(row.updated_at),
+        revision: row.revision(),
         updated_by: row.updated_by.clone(),
         updated_by_name: name.cloned(),
         ttl: row.ttl,
@@ -432,7 +446,8 @@ fn expected(call: &Call<'_>, given: Expectation<'_>) -> Result<Expected, ApiErro
         let invalid_time = || ApiError::invalid_arguments(call.tool, invalid_task_time());
         time::millis(given).ok_or_else(invalid_time)
     });
-    Ok(Expected { status: status.map(into_status).into(), updated_at: updated_at.transpose()? })
+    let status = status.map(into_status).into();
+    Ok(Expected { status, updated_at: updated_at.transpose()?, revision: None })
 }
 
 /// Adds the field to an error about a task: the expectation that does not hold, or else the task.

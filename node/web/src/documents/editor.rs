@@ -1,5 +1,6 @@
 //! The editor for documents and the strategy. A save is merged with what others have saved since
-//! the edit began. If the edits overlap, only the button "Overwrite" saves.
+//! the edit began. If the edits overlap, or the document was deleted, only a button that says so
+//! saves.
 
 use maud::{Markup, html};
 use nexus_contract::documents::{
@@ -21,6 +22,8 @@ use crate::visit::Visit;
 
 /// The number of attempts to save while others keep saving between the merge and the write.
 const ATTEMPTS_MAX: usize = 3;
+/// The value of the button that saves the text of a deleted document.
+const DELETED: &str = "deleted";
 
 /// A text that is being edited.
 #[derive(Debug)]
@@ -47,7 +50,12 @@ struct Change {
 
 impl Change {
     async fn load(visit: &Visit<'_>, draft: &Draft<'_>) -> Result<Self, ApiError> {
-        let saved = Saved::load(visit, draft.subject).await?;
+        let saved = Saved::load_for_editor(visit, draft.subject).await?;
+        if saved.at.is_empty() && !draft.read_at.is_empty() {
+            let own = |text: &str| Merged { text: text.to_owned(), overwrites: true };
+            return Ok(Self { saved, title: own(draft.title), content: own(draft.content) });
+        }
+
         let title = merge::title(draft.before_title, draft.title, &saved.title);
         let own = draft.content.to_owned();
         if saved.at == draft.read_at {
@@ -66,6 +74,16 @@ impl Change {
 
     fn overwrites(&self) -> bool {
         self.title.overwrites || self.content.overwrites
+    }
+
+    /// Returns whether the document has been deleted during the edit.
+    fn is_deleted(&self) -> bool {
+        self.overwrites() && self.saved.at.is_empty()
+    }
+
+    /// Returns the value of the button that saves in spite of this conflict.
+    fn confirmation(&self) -> &str {
+        if self.is_deleted() { DELETED } else { &self.saved.at }
     }
 
     /// Returns whether the saved revision has the edit already, as after a repeated request.
@@ -101,8 +119,9 @@ fn render(visit: &Visit<'_>, draft: &Draft<'_>, change: Option<&Change>) -> View
                     a.button href=(subject.link(&[])) { (words::cancel()) }
                     button #save.primary { (words::save()) }
                     @if let Some(change) = conflict {
-                        button #overwrite.danger name="overwrite" value=(change.saved.at) {
-                            (strings::overwrite())
+                        button #overwrite.danger name="overwrite" value=(change.confirmation()) {
+                            @if change.is_deleted() { (strings::save_as_new()) }
+                            @else { (strings::overwrite()) }
                         }
                     }
                 }
@@ -116,6 +135,11 @@ fn render(visit: &Visit<'_>, draft: &Draft<'_>, change: Option<&Change>) -> View
 
 /// Renders who has saved meanwhile, and what overwriting would change.
 fn conflict_notice(visit: &Visit<'_>, subject: Subject<'_>, change: &Change) -> Markup {
+    if change.is_deleted() {
+        let notice = html! { p { b { (strings::deleted()) } } };
+        return html! { div #conflict role="alert" { (ui::callout(Tone::Attention, &notice)) } };
+    }
+
     let Change { saved, title, content } = change;
     let notice = html! {
         p { b { (strings::conflict()) } }
@@ -209,7 +233,7 @@ pub(super) async fn save(
     loop {
         let change = Change::load(visit, &draft).await?;
         // The button names the revision that it showed, and overwrites no later one.
-        let is_refused = change.overwrites() && form.get("overwrite") != change.saved.at;
+        let is_refused = change.overwrites() && form.get("overwrite") != change.confirmation();
         if is_refused || form.is_checked("check") {
             return Ok(Outcome::Page(Box::new(render(visit, &draft, Some(&change)))));
         }

@@ -1,7 +1,7 @@
 //! The forms that approve several tasks at once: their results, or their start.
 //!
-//! Each checkbox is named `approve-TASK-EPOCH`. A newer submission has another epoch, so a live
-//! update clears its checkbox, and the log refuses an approval of the older one.
+//! Each checkbox is named `approve-TASK-REVISION`. So a live update clears the checkbox of a task
+//! that has changed, and the log refuses an approval of the older revision.
 
 use std::sync::atomic::Ordering;
 
@@ -44,8 +44,7 @@ pub(super) fn dialog(candidates: &[&Task]) -> Markup {
         form.stack method="post" action="/" {
             p.muted { (strings::approve_several_text()) }
             @for task in candidates {
-                @let epoch = task.board.as_ref().map_or(0, |work| work.epoch);
-                @let name = format!("approve-{}-{epoch}", task.id);
+                @let name = format!("approve-{}-{}", task.id, task.revision);
                 label.check id={ (name) "-label" } {
                     input type="checkbox" id=(name) name=(name);
                     span { "#" (task.id) " " (ui::text(&reasons::title(task))) }
@@ -66,7 +65,7 @@ pub(super) fn retry_form(refused: &[RefusedTask]) -> Markup {
         p { @for task in refused { a href=(link(&["tasks", &task.id])) { "#" (task.id) } " " } }
         form method="post" action="/" {
             @for task in refused {
-                input type="hidden" name={ "approve-" (task.id) "-" (task.epoch) } value="on";
+                input type="hidden" name={ "approve-" (task.id) "-" (task.revision) } value="on";
             }
             button.primary name="do" value="approve_tasks" { (strings::retry_all()) }
         }
@@ -84,7 +83,7 @@ pub(super) fn start_form(visit: &Visit<'_>, ids: &[String], all: &[Task]) -> Mar
             }
             @for (task, work) in &shown {
                 div {
-                    (ui::hidden(&format!("approve-{}-{}", task.id, work.epoch), "on"))
+                    (ui::hidden(&format!("approve-{}-{}", task.id, task.revision), "on"))
                     div.task-facts {
                         a href=(link(&["tasks", &task.id])) {
                             "#" (task.id) " " (ui::text(&reasons::title(task)))
@@ -112,17 +111,17 @@ pub(super) async fn approve(
     form: &Form,
     action: Action,
 ) -> Result<(), ApiError> {
-    let mut selected: Vec<_> = form.names().filter_map(task_and_epoch).collect();
+    let mut selected: Vec<_> = form.names().filter_map(task_and_revision).collect();
     if selected.is_empty() {
         return Err(ApiError::new(ErrorCode::BadRequest, strings::none_selected()));
     }
     selected.sort_unstable();
     let mut refused = Vec::new();
     let mut queued = None;
-    for (id, epoch) in selected {
+    for (id, revision) in selected {
         let task_id = Some(id.to_string());
-        let epoch = Some(epoch);
-        let input = BoardInput { action, task_id, epoch, ..BoardInput::default() };
+        let revision = Some(revision);
+        let input = BoardInput { action, task_id, revision, ..BoardInput::default() };
         let request = form.request_id(&format!("accept-{id}"));
         match visit.call_or_queue::<Board>(request, &input).await {
             Ok(_) => {}
@@ -141,7 +140,7 @@ pub(super) async fn approve(
     Err(ApiError::new(ErrorCode::Conflict, strings::not_approved(refused.join(", "))))
 }
 
-fn task_and_epoch(name: &str) -> Option<(u64, u64)> {
-    let (task, epoch) = name.strip_prefix("approve-")?.split_once('-')?;
-    task.parse().ok().zip(epoch.parse().ok())
+fn task_and_revision(name: &str) -> Option<(u64, u64)> {
+    let (task, revision) = name.strip_prefix("approve-")?.split_once('-')?;
+    task.parse().ok().zip(revision.parse().ok())
 }

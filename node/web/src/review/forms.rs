@@ -1,7 +1,7 @@
 //! The forms of a review, and their handlers.
 //!
-//! Every form carries the epoch of the assignment that made the submission. Each new submission has
-//! a new epoch, so the log refuses a comment or a verdict on one that has been replaced.
+//! Every form carries the revision of its task, so the log refuses a comment or a verdict after a
+//! newer submission or an edit.
 
 use maud::{Markup, html};
 use nexus_contract::board::{Action, Board, BoardInput, Situation, Stage, Step};
@@ -78,7 +78,7 @@ pub(super) fn comment_actions(page: &Page, comment: &Step) -> Markup {
 
 fn hidden_fields(page: &Page) -> Markup {
     html! {
-        (tasks::epoch(&page.review.task))
+        (tasks::revision(&page.review.task))
         @if page.is_embedded { (ui::hidden("back", &page.url(&[]))) }
     }
 }
@@ -87,10 +87,10 @@ fn hidden_fields(page: &Page) -> Markup {
 pub(super) fn comment_template(page: &Page) -> Markup {
     // The parser keeps a template's children apart from the document, where updates do not reach
     // them. A new id replaces the whole element.
-    let epoch = page.review.task.board.as_ref().map_or(0, |work| work.epoch);
+    let revision = page.review.task.revision;
     html! {
         @if page.is_open {
-            template id={ "comment-template-" (epoch) } data-comment-form
+            template id={ "comment-template-" (revision) } data-comment-form
                 data-unsent=(strings::unsent_comments()) {
                 (comment(page, &File::default(), Anchor::File))
             }
@@ -278,12 +278,12 @@ pub(crate) async fn decide(
     call(visit, form, id, input).await
 }
 
-/// Sends an action to the log with the form's epoch. Only the log decides whether it is too late,
-/// so that a retry gets the answer of the first attempt.
+/// Sends an action to the log with the form's revision. Only the log decides whether it is too
+/// late, so that a retry gets the answer of the first attempt.
 async fn call(visit: &Visit<'_>, form: &Form, id: &str, input: BoardInput) -> Result<(), ApiError> {
     let incomplete = || ApiError::new(ErrorCode::BadRequest, strings::form_incomplete());
-    let epoch: u64 = form.number("epoch")?.ok_or_else(incomplete)?;
-    let input = BoardInput { task_id: Some(id.to_owned()), epoch: Some(epoch), ..input };
+    let revision: u64 = form.number("revision")?.ok_or_else(incomplete)?;
+    let input = BoardInput { task_id: Some(id.to_owned()), revision: Some(revision), ..input };
     let error = match visit.call_or_queue::<Board>(form.request_id("move"), &input).await {
         Ok(_) => return Ok(()),
         Err(error) if error.code == ErrorCode::Conflict => error,
@@ -295,7 +295,7 @@ async fn call(visit: &Visit<'_>, form: &Form, id: &str, input: BoardInput) -> Re
     };
     let task = &fresh.value.task;
     let is_late =
-        task.board.as_ref().is_some_and(|work| task.stage != Stage::Review || work.epoch != epoch);
+        task.board.is_some() && (task.stage != Stage::Review || task.revision != revision);
     Err(if is_late { refusal(&fresh.value) } else { error })
 }
 

@@ -175,6 +175,8 @@ catalogue! {
     approve_and_propose = "Approve and open PR", "批准并创建 PR";
     approve_and_update = "Approve and update PR", "批准并更新 PR";
     retry = "Try again", "重试";
+    start_without(ids) = "Start without task {ids}", "不等任务 {ids}，直接开始";
+    approve_without(ids) = "Approve without task {ids}", "不等任务 {ids}，直接批准";
     claim = "Claim", "认领";
     submit = "Submit", "提交";
     finish = "Finish", "完成";
@@ -251,8 +253,6 @@ catalogue! {
     reopen_field = "What is wrong?", "存在什么问题？";
     reason_field = "Reason (optional)", "原因（可选）";
     new_token_limit = "New token limit", "新的 Token 上限";
-    edited_meanwhile = "nothing was saved, because the task was edited while this form was open: \
-        copy your changes and reload the page", "未保存：表单打开期间任务已被编辑，请复制你的修改后刷新页面";
 
     history = "History", "历史";
     show_full_history = "Show all texts in full", "显示全部完整文本";

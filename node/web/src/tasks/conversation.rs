@@ -158,12 +158,13 @@ fn has_comments(visit: &Visit<'_>, task: &Task) -> bool {
     matches!(visit.node().cluster.read_local(|view| comments_for_owner(view, id)), Ok(Some(_)))
 }
 
-/// Renders the box. Its foot follows the task's stage even while the person types. The epoch is in
-/// the button's value, because a restored draft would bring an old hidden field back.
+/// Renders the box. Its foot follows the task's stage even while the person types. The revision is
+/// in the button's value, because a restored draft would bring an old hidden field back.
 pub(super) fn composer(visit: &Visit<'_>, task: &Task, choices: &Choices) -> Markup {
     let names: Vec<_> = choices.participants.iter().map(|it| it.name.as_str()).collect();
     let Delivery { effect, prompt, button, explanation } = delivery(task);
-    let epoch = task.board.as_ref().map_or(0, |work| work.epoch);
+    let dropping = if effect == "retry" { super::moves::start_without(task) } else { None };
+    let button = dropping.as_deref().unwrap_or(button);
     let may_be_empty = effect == "return" && has_comments(visit, task);
     let is_in_turn = task.stage() == Stage::InProgress && cards::agent_path(task).is_some();
     html! {
@@ -185,7 +186,7 @@ pub(super) fn composer(visit: &Visit<'_>, task: &Task, choices: &Choices) -> Mar
                             (strings::comment_only())
                         }
                     }
-                    button.primary #send name="effect" value={ (effect) ":" (epoch) }
+                    button.primary #send name="effect" value={ (effect) ":" (task.revision) }
                         formnovalidate[may_be_empty] { (button) }
                 }
             }
@@ -196,23 +197,23 @@ pub(super) fn composer(visit: &Visit<'_>, task: &Task, choices: &Choices) -> Mar
 /// Sends a message, with the effect that its button announced.
 pub(super) async fn say(visit: &Visit<'_>, form: &Form, id: &str) -> Result<(), ApiError> {
     let pressed = form.get("effect");
-    let (effect, epoch) = pressed.split_once(':').unwrap_or((pressed, ""));
+    let (effect, revision) = pressed.split_once(':').unwrap_or((pressed, ""));
     let mut parts = vec![form.get("text"), form.get("attachments")];
     parts.retain(|part| !part.is_empty());
     let message_text = parts.join("\n");
     let text = message_text.as_str();
-    let epoch = epoch.parse::<u64>().ok();
-    let input = |action, epoch, text: Option<&str>| BoardInput {
+    let revision = revision.parse::<u64>().ok();
+    let input = |action, revision, text: Option<&str>| BoardInput {
         action,
         task_id: Some(id.to_owned()),
-        epoch,
+        revision,
         text: text.filter(|text| !text.is_empty()).map(str::to_owned),
         ..BoardInput::default()
     };
     let message = match effect {
         "comment" | "send" => input(Action::Comment, None, Some(text)),
-        "retry" if epoch.is_some() => input(Action::Comment, epoch, Some(text)),
-        "return" if epoch.is_some() => input(Action::Return, epoch, Some(text)),
+        "retry" if revision.is_some() => input(Action::Comment, revision, Some(text)),
+        "return" if revision.is_some() => input(Action::Return, revision, Some(text)),
         _ => return Err(pages::unknown_action(pressed)),
     };
     Box::pin(images::check_count(visit, id, text)).await?;
@@ -223,12 +224,14 @@ pub(super) async fn say(visit: &Visit<'_>, form: &Form, id: &str) -> Result<(), 
             visit.query::<GetTask>(&GetTaskInput { task_id: id.to_owned(), full: None }).await?;
         visit.keep_own_actions(&mut task)?;
         if task.allows(Action::Return) && has_comments(visit, &task) {
-            let request = input(Action::Return, task.board.map(|work| work.epoch), None);
+            let request = input(Action::Return, Some(task.revision), None);
             visit.call::<Board>(form.request_id("return"), &request).await?;
         }
     }
     if effect == "retry" {
-        visit.call::<Board>(form.request_id("retry"), &input(Action::Assign, epoch, None)).await?;
+        visit
+            .call::<Board>(form.request_id("retry"), &input(Action::Assign, revision, None))
+            .await?;
     }
     Ok(())
 }

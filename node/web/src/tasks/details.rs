@@ -168,7 +168,7 @@ fn state(visit: &Visit<'_>, task: &Task, work: &Work, has_review: bool) -> Marku
     let question = |text: &Markup, buttons: &[(&str, &str)]| {
         let body = html! {
             form.actions method="post" action=(path(&task.id)) {
-                (moves::epoch(task))
+                (moves::revision(task))
                 span.task-question { (text) }
                 @for (action, label) in buttons { button name="do" value=(action) { (label) } }
             }

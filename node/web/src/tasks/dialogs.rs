@@ -7,7 +7,7 @@ use nexus_contract::schedules::Schedule;
 use nexus_contract::tasks::Task;
 use nexus_node_tools::work::tasks::overview::Choices;
 
-use super::{cards, forms, moves, path, preview};
+use super::{cards, moves, path, preview};
 use crate::strings::tasks::{page, plans};
 use crate::strings::{tasks as strings, ui as words};
 use crate::ui;
@@ -57,7 +57,11 @@ pub(super) fn of_task(visit: &Visit<'_>, id: &str, task: &Task, choices: &Choice
             ("cancel", moves::cancel_label(task), moves::cancel_label(task), fields)
         }
         "stop-agent" => {
-            ("stop", page::stop_title(), page::stop(), html! { p { (page::stop_effect()) } })
+            let fields = html! {
+                (ui::hidden("epoch", &work.epoch.to_string()))
+                p { (page::stop_effect()) }
+            };
+            ("stop", page::stop_title(), page::stop(), fields)
         }
         "revert" => {
             let target = task.code().and_then(|code| code.target.as_deref()).unwrap_or_default();
@@ -66,9 +70,11 @@ pub(super) fn of_task(visit: &Visit<'_>, id: &str, task: &Task, choices: &Choice
         }
         _ => return html! {},
     };
+    let dropping = if id == "assign" { moves::start_without(task) } else { None };
+    let button = dropping.as_deref().unwrap_or(button);
     let form = html! {
         form.stack method="post" action=(path(&task.id)) {
-            (moves::epoch(task))
+            (moves::revision(task))
             (fields)
             div.actions.end {
                 @if id == "submit" && may_fail {
@@ -92,13 +98,12 @@ fn edit_fields(visit: &Visit<'_>, task: &Task, choices: &Choices) -> Markup {
         ui::hidden("project", project)
     };
     let limit = work.max_tokens.map(|limit| limit.to_string()).unwrap_or_default();
-    let has_criteria = !work.criteria.is_empty();
-    let label = if has_criteria { strings::criteria_field() } else { plans::criteria_field() };
+    let is_started = task.board.is_some();
+    let label = if is_started { strings::criteria_field() } else { plans::criteria_field() };
     // A confirmed plan fixes the goal, and its agent cannot change while it combines the answers.
     let is_parent = cards::has_subtasks(task);
     let is_combining = task.situation() == Situation::Summarizing;
     html! {
-        (ui::hidden("revision", &forms::revision(task)))
         @if is_parent {
             p.muted { (plans::edit_subtasks_instead()) }
         } @else {
@@ -106,7 +111,7 @@ fn edit_fields(visit: &Visit<'_>, task: &Task, choices: &Choices) -> Markup {
             (ui::text_field("details", strings::description(), description, false))
         }
         @if !is_parent {
-            (ui::text_field("criteria", label, &work.criteria.join("\n"), has_criteria))
+            (ui::text_field("criteria", label, &work.criteria.join("\n"), is_started))
         }
         @if !is_combining { (placement(choices, &project, work.placement.as_ref())) }
         div.fields {

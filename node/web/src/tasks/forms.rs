@@ -2,17 +2,14 @@
 
 use nexus_contract::board::{Action, Board, BoardInput, Priority};
 use nexus_contract::repos::WorkerRules;
-use nexus_contract::tasks::{GetTask, GetTaskInput, Task, TaskStatus, UpdateTask, UpdateTaskInput};
+use nexus_contract::tasks::{TaskStatus, UpdateTask, UpdateTaskInput};
 use nexus_contract::{ApiError, ErrorCode};
-use serde_json::json;
-use sha2::{Digest as _, Sha256};
 
 use crate::address::Form;
-use crate::strings::tasks as strings;
+use crate::review;
 use crate::visit::Visit;
-use crate::{layout, review};
 
-/// Applies an action to a task, at the epoch that the page showed.
+/// Applies an action to a task, at the revision that the page showed.
 pub(super) async fn submit(visit: &Visit<'_>, form: &Form, id: &str) -> Result<(), ApiError> {
     if form.get("do") == "allow_host" {
         visit.check_may_grant()?;
@@ -36,9 +33,7 @@ pub(super) async fn submit(visit: &Visit<'_>, form: &Form, id: &str) -> Result<(
         return Box::pin(review::decide(visit, form, id, action)).await;
     }
     let is_edit = action == Action::Edit;
-    if is_edit {
-        check_revision(visit, form, id).await?;
-    }
+    let is_edited = |name: &str| is_edit && form.names().any(|it| it == name);
     // In an edit, an empty field deletes the value.
     let placed =
         |name: &str| form.is_checked("has_placement").then(|| form.get(name).trim().to_owned());
@@ -48,16 +43,16 @@ pub(super) async fn submit(visit: &Visit<'_>, form: &Form, id: &str) -> Result<(
     let input = BoardInput {
         action,
         task_id: Some(id.to_owned()),
-        epoch: form.number("epoch")?,
+        revision: form.number("revision")?,
         text: form.optional("text"),
         output: form.optional("output"),
         owner: form.optional("owner"),
         depends_on: numbers(form, "depends_on"),
         at: form.optional("at"),
-        max_tokens: form.number("tokens")?,
+        max_tokens: form.number("tokens")?.or(is_edited("tokens").then_some(0)),
         title: form.optional("title"),
         details: (is_edit && has_goal(form)).then(|| form.get("details").to_owned()),
-        criteria: Some(form.lines("criteria")).filter(|lines| !lines.is_empty()),
+        criteria: is_edited("criteria").then(|| form.lines("criteria")),
         priority: priority(form)?,
         every: changed("every"),
         time_zone: changed("time_zone"),
@@ -75,27 +70,6 @@ pub(super) async fn submit(visit: &Visit<'_>, form: &Form, id: &str) -> Result<(
 /// Returns whether an edit has the title and description, which that of a confirmed plan lacks.
 fn has_goal(form: &Form) -> bool {
     form.names().any(|name| name == "title" || name == "details")
-}
-
-/// Returns a hash of the fields that the form for editing replaces.
-pub(super) fn revision(task: &Task) -> String {
-    let work = task.settings().map(|it| (&it.criteria, &it.project, &it.placement, it.max_tokens));
-    let fields = json!([task.title, task.text, task.priority, work]);
-    layout::short_hash(Sha256::new_with_prefix(fields.to_string()))
-}
-
-/// Refuses an edit that would undo another person's. The person's own change may be the first
-/// attempt of this request, so it does not count.
-async fn check_revision(visit: &Visit<'_>, form: &Form, id: &str) -> Result<(), ApiError> {
-    let Some(shown) = form.optional("revision") else { return Ok(()) };
-    let task = visit.query::<GetTask>(&GetTaskInput { task_id: id.to_owned(), full: None }).await?;
-    let is_same_goal = task.display_title() == form.get("title").trim()
-        && task.text.as_deref().unwrap_or_default() == form.get("details");
-    let is_applied = task.updated_by == visit.person && (is_same_goal || !has_goal(form));
-    if revision(&task) == shown || is_applied {
-        return Ok(());
-    }
-    Err(ApiError::new(ErrorCode::Conflict, strings::edited_meanwhile()))
 }
 
 /// Returns the form's priority, if it has one.

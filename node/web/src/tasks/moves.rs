@@ -54,9 +54,15 @@ pub(crate) fn approve_label(task: &Task) -> &'static str {
     }
 }
 
-/// Renders the field that ties a form to the assignment that the page shows.
-pub(crate) fn epoch(task: &Task) -> Markup {
-    html! { @if let Some(work) = &task.board { (ui::hidden("epoch", &work.epoch.to_string())) } }
+/// Renders the field that ties a form to the revision that the page shows.
+pub(crate) fn revision(task: &Task) -> Markup {
+    ui::hidden("revision", &task.revision.to_string())
+}
+
+/// Returns the label of a button that drops the task's cancelled dependencies, if it has any.
+pub(super) fn start_without(task: &Task) -> Option<String> {
+    let dropped = task.cancelled_dependencies();
+    (!dropped.is_empty()).then(|| strings::start_without(dropped.join(", ")))
 }
 
 /// Returns the action that a task needs next from a person, if any, and all other actions.
@@ -146,12 +152,26 @@ pub(super) fn cancel_label(task: &Task) -> &'static str {
 }
 
 impl Move {
+    /// Returns the label, which names the dependencies that the action drops.
+    fn label(self, task: &Task) -> String {
+        let dropped = task.cancelled_dependencies().join(", ");
+        let is_requeue = task.next_step() == Some(NextStep::Requeue);
+        match self.control {
+            _ if dropped.is_empty() => self.label.to_owned(),
+            Control::Post("assign") => strings::start_without(dropped),
+            Control::Post("accept") if is_requeue => strings::approve_without(dropped),
+            Control::Post(_) | Control::Dialog(_) | Control::Review(_) | Control::Reply => {
+                self.label.to_owned()
+            }
+        }
+    }
+
     /// Renders the control with a class, or without one for a menu. `back` is the page that it is
     /// on, unless that is the task's own.
     pub(super) fn render(self, task: &Task, class: Option<&str>, back: Option<&str>) -> Markup {
         let page = path(&task.id);
         let key = if class.is_some() { self.key } else { None };
-        let label = html! { (self.label) @if let Some(key) = key { (ui::key(key)) } };
+        let label = html! { (self.label(task)) @if let Some(key) = key { (ui::key(key)) } };
         let link = |url: String| {
             html! { a class=[class] href=(url) data-to=[self.column] data-key=[key] { (label) } }
         };
@@ -163,7 +183,7 @@ impl Move {
             Control::Post(action) => html! {
                 form method="post" action=(page) {
                     @if let Some(back) = back { (ui::hidden("back", back)) }
-                    (epoch(task))
+                    (revision(task))
                     button class=[class] name="do" value=(action) data-to=[self.column]
                         data-key=[key] data-confirm=[question] { (label) }
                 }

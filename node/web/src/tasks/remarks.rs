@@ -31,7 +31,7 @@ fn may_accept_answer(task: &Task) -> bool {
 }
 
 fn hidden_fields(visit: &Visit<'_>, task: &Task) -> Markup {
-    html! { (moves::epoch(task)) (ui::hidden("back", &visit.address.path())) }
+    html! { (moves::revision(task)) (ui::hidden("back", &visit.address.path())) }
 }
 
 /// Renders the warnings of a task that waits for a person.
@@ -57,7 +57,7 @@ pub(super) fn answer(task: &Task) -> Markup {
             (markdown::render(text))
             @if may_accept_answer(task) {
                 form.actions method="post" action=(path(&task.id)) {
-                    (moves::epoch(task))
+                    (moves::revision(task))
                     button.primary name="do" value="accept" { (strings::accept_answer()) }
                 }
             }

@@ -191,8 +191,7 @@ fn sync(
     tables::DOCUMENTS.put(context.state, id, &document)?;
     events::record(context, "doc.sync", Some(id.into()), Some(title.into()))?;
     context.events.push(Event::Document { id: id.into() });
-    let before = before.map(Document::written);
-    Ok(revisions::answer(before, &document.updated_by, Reply::Done))
+    Ok(Reply::Done)
 }
 
 fn delete(context: &mut Context<'_>, id: &str) -> Result<Reply, CommandError> {
@@ -225,6 +224,5 @@ fn set_strategy(context: &mut Context<'_>, content: &Content) -> Result<Reply, C
     tables::STRATEGY.put(context.state, (), &strategy)?;
     events::record(context, "strategy.update", None, None)?;
     context.events.push(Event::Strategy);
-    let before = before.map(Strategy::written);
-    Ok(revisions::answer(before, &strategy.updated_by, Reply::Done))
+    Ok(Reply::Done)
 }

@@ -2,12 +2,13 @@
 //!
 //! Two callers that read the same text and both write it back must not lose the first one's work
 //! unnoticed. So a change can state what it expects to replace, and is refused if that is not what
-//! is there. A change that states nothing replaces anything, and its answer says whose text that
-//! was, unless it was the caller's own.
+//! is there. A change of a file that states nothing replaces anything, and its answer says whose
+//! file that was, unless it was the caller's own.
 
 use alloc::string::String;
 
 use crate::content::{documents, projects};
+use crate::conversation::people;
 use crate::kernel::context::{CommandError, Context};
 use crate::protocol::command::revisions::{Expected, Revise, Revision};
 use crate::protocol::rejection::Rejection;
@@ -32,7 +33,13 @@ pub(crate) fn run(context: &mut Context<'_>, command: &Revise) -> Result<Reply, 
     };
     let is_expected = match (&command.expected, &current) {
         (Expected::Nothing, current) => current.is_none(),
+        (Expected::LastRead(_), None) => true,
         (_, None) => false,
+        // A person also writes through the web UI, so their own text may be newer than their copy.
+        (Expected::LastRead(at), Some(current)) => {
+            *at == Some(current.at)
+                || (current.by == context.caller()?.id && !people::is_person(&current.by))
+        }
         (Expected::Something, Some(_)) => true,
         (Expected::WrittenAt(at), Some(current)) => current.at == *at,
         (Expected::Hash(hash), Some(current)) => {

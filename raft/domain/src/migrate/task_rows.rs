@@ -45,7 +45,8 @@ fn complete_task(store: &mut dyn Store, key: &[u8], value: &[u8]) -> Result<(), 
         mark_plan_steps(store, task.id, work)?;
     }
 
-    if task == before {
+    // An old row may also have fields that no longer exist.
+    if encode_value(&task) == value {
         return Ok(());
     }
     tasks::reindex(store, &before, &task)?;

@@ -211,7 +211,20 @@ impl Command {
                 Cow::Owned(given)
             }
             Self::Board(command) => {
-                command.without_next_time().map(Self::Board).map_or(Cow::Borrowed(self), Cow::Owned)
+                command.as_given().map(Self::Board).map_or(Cow::Borrowed(self), Cow::Owned)
+            }
+            Self::Task(TaskCommand::Update { task, expected, change })
+                if expected.revision.is_some() =>
+            {
+                let expected = tasks::Expected { revision: None, ..*expected };
+                let update = TaskCommand::Update { task: *task, expected, change: change.clone() };
+                Cow::Owned(Self::Task(update))
+            }
+            Self::Revise(Revise { expected: revisions::Expected::LastRead(_), change }) => {
+                Cow::Owned(match change.clone() {
+                    revisions::Revision::Project(change) => Self::Project(change),
+                    revisions::Revision::Document(change) => Self::Document(change),
+                })
             }
             Self::System(_)
             | Self::Cluster(_)

@@ -212,7 +212,8 @@ fn move_task(
     text: &str,
     what: &Move,
 ) -> Result<Reply, CommandError> {
-    let command = BoardCommand::Move { task, epoch, text: text.into(), what: what.clone() };
+    let command =
+        BoardCommand::Move { task, epoch, text: text.into(), what: what.clone(), revision: None };
     let reply = tasks::run_board(context, &command)?;
     if let (Move::Submit(_), Reply::Moved { stage: Stage::InProgress, epoch }) = (what, &reply) {
         // An agent does not read the reply to its response, and works only on request.

@@ -78,8 +78,8 @@ pub use queries::lists::{
 pub use queries::long_texts::{history_source, split_text, whole_text};
 pub(crate) use queries::lookup::awaits_pull_request;
 pub use queries::lookup::{
-    deleted_with_key, is_awaited_to_do, is_cost_incomplete, last_check, last_submission, proposal,
-    revert_of, step, steps, subtasks, task, text,
+    cancelled_needs, deleted_with_key, is_awaited_to_do, is_cost_incomplete, last_check,
+    last_submission, proposal, revert_of, step, steps, subtasks, task, text,
 };
 pub use queries::machines::worker_configs;
 pub(crate) use queries::mergers::mergers;

@@ -51,7 +51,13 @@ impl Moment<'_> {
     /// Applies an action to an overlay, and discards that.
     fn attempt(&self, task: &Task, by: &str, node: NodeId, what: Move) -> Result<(), Rejection> {
         let text = "for a good reason".into();
-        let command = Command::Board(BoardCommand::Move { task: task.id, epoch: None, text, what });
+        let command = Command::Board(BoardCommand::Move {
+            task: task.id,
+            epoch: None,
+            text,
+            what,
+            revision: None,
+        });
         let mut entry = self.last.clone();
         entry.index += 1;
         entry.stamp.node = node;

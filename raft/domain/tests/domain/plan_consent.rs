@@ -60,7 +60,7 @@ fn proposed(author: Sender) -> Owners {
 fn confirm() -> Command {
     Command::Board(BoardCommand::ConfirmPlan {
         task: PARENT,
-        revision: 1,
+        revision: Some(1),
         subtasks: None,
         note: None,
     })
@@ -94,7 +94,7 @@ fn combining_needs_consent_after_a_colleague_edits_a_subtask() {
         let mut owners = proposed(ANNA);
         run(&mut owners, ANNA, confirm());
         let edit = Box::new(Edit { title: Some("Another part".into()), ..Edit::default() });
-        let edit = BoardCommand::Edit { task: SUBTASK, epoch: None, edit };
+        let edit = BoardCommand::Edit { task: SUBTASK, epoch: None, edit, revision: None };
         run(&mut owners, BEN, Command::Board(edit));
         run(&mut owners, BEN, step(SUBTASK, Move::Cancel));
         answer(&mut owners, PARENT, given);
@@ -107,7 +107,7 @@ fn colleagues_comment_on_the_parent_is_a_source_of_its_subtasks() {
     let mut owners = proposed(ANNA);
     run(&mut owners, ANNA, confirm());
     let comment = Comment { text: "Use cents".into(), ..Comment::default() };
-    let comment = BoardCommand::Comment { task: PARENT, epoch: None, comment };
+    let comment = BoardCommand::Comment { task: PARENT, epoch: None, comment, revision: None };
     run(&mut owners, BEN, Command::Board(comment));
     let missing = consent::missing(&owners.store, ALPHA.0, &Subject::Task(SUBTASK), false);
     assert_eq!(missing.unwrap(), [BETA.0]);

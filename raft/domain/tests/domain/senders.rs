@@ -163,7 +163,12 @@ fn temporary_machine_changes_only_its_own_tasks() {
     owners.run(GUEST, plan(None));
     let changes = |task| {
         let edit = Edit { title: Some("Basket".into()), ..Edit::default() };
-        let edit = Command::Board(BoardCommand::Edit { task, epoch: None, edit: Box::new(edit) });
+        let edit = Command::Board(BoardCommand::Edit {
+            task,
+            epoch: None,
+            edit: Box::new(edit),
+            revision: None,
+        });
         [edit, step(task, Move::Cancel)]
     };
     let as_author = (TEMPORARY.0, ANNA.1);

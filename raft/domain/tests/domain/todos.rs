@@ -26,7 +26,12 @@ fn create(plan: Plan) -> Command {
 }
 
 fn start(id: u64) -> Command {
-    Command::Board(BoardCommand::Start { task: TaskId(id), owner: None, edit: Box::default() })
+    Command::Board(BoardCommand::Start {
+        task: TaskId(id),
+        owner: None,
+        edit: Box::default(),
+        revision: None,
+    })
 }
 
 fn update(id: u64, change: TaskChange) -> Command {
@@ -56,7 +61,7 @@ fn to_do_starts_with_its_title_comments_and_every_source() {
     owners.run(GUEST, to_do());
     owners.run(BEN, update(1, TaskChange { text: Some("By May".into()), ..TaskChange::default() }));
     let comment = Comment { text: "take .org".into(), ..Comment::default() };
-    let comment = BoardCommand::Comment { task: TaskId(1), epoch: None, comment };
+    let comment = BoardCommand::Comment { task: TaskId(1), epoch: None, comment, revision: None };
     owners.run(ANNA, Command::Board(comment));
     assert_eq!(task(&owners, 1).workflow, None);
 
@@ -119,7 +124,10 @@ fn scheduler_takes_higher_priority_first_and_then_older() {
     }
     let edit = Box::new(Edit { priority: Some(Urgent), ..Edit::default() });
     // Another machine's change of the priority needs no consent.
-    owners.run(BEN, Command::Board(BoardCommand::Edit { task: TaskId(5), epoch: None, edit }));
+    owners.run(
+        BEN,
+        Command::Board(BoardCommand::Edit { task: TaskId(5), epoch: None, edit, revision: None }),
+    );
     owners.run(ANNA, add(AddRepo { max_agents: 1, ..holding() }));
     for id in [5, 3, 4, 2, 1] {
         run_scheduler(&mut owners);

@@ -61,6 +61,7 @@ fn reopened_task_counts_once_and_only_while_it_is_done() {
         epoch: None,
         text: "it does not sum".into(),
         what: Move::Reopen,
+        revision: None,
     };
     owners.run(ANNA, Command::Board(reopen));
     assert_eq!(finished(&owners, BEN.1, u64::MAX), (1, vec![second]));

@@ -161,7 +161,8 @@ async fn handle(
     };
     let epoch = Some(work.epoch);
     let text = "I have read it.".to_owned();
-    propose(machine, Command::Board(BoardCommand::Move { task, epoch, text, what })).await
+    propose(machine, Command::Board(BoardCommand::Move { task, epoch, text, what, revision: None }))
+        .await
 }
 
 fn add_repository(machine: &Machine) -> Command {

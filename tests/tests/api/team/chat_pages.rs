@@ -146,6 +146,7 @@ async fn document_keeps_its_revisions_until_it_is_deleted() {
     let editor = page(&session, &format!("{path}?edit=save")).await;
     let first = between(&editor, "name=\"read_at\" value=\"", "\"");
     let theirs = json!({"docId": "rounding-rules", "title": "Rounding rules", "content": "Even"});
+    Agent(&node, "one").call("get_global_doc", json!({"docId": "rounding-rules"})).await;
     Agent(&node, "one").call("sync_global_doc", theirs).await;
     let stale = format!("do=save&title=Rounding+rules&text=Mine&read_at={first}");
     let (_, conflict) = session.post(path, &stale).await;
@@ -175,6 +176,7 @@ async fn edit_concurrently(
     [base, own, theirs]: [(&str, &str); 3],
 ) -> (String, (u16, String)) {
     let document = |(title, text)| json!({"docId": "plan", "title": title, "content": text});
+    Agent(node, "one").try_call("get_global_doc", json!({"docId": "plan"})).await.ok();
     Agent(node, "one").call("sync_global_doc", document(base)).await;
     let editor = page(session, "/documents/plan?edit=save").await;
     let hidden = |name: &str| between(&editor, &format!("name=\"{name}\" value=\""), "\"");

@@ -39,7 +39,7 @@ async fn write_does_not_replace_unread_changes_unless_forced() {
     let revision = shown.stderr.split_whitespace().next_back().unwrap();
     let _updated = write(&node, "two", &["--revision", revision, "--as", "ben"]).await.success();
     for (flags, says) in
-        [(&[][..], "already exists"), (&["--revision", revision][..], "after you read it")]
+        [(&[][..], "have not read"), (&["--revision", revision][..], "ben wrote it")]
     {
         let refused = write(&node, "three", flags).await;
         assert!(refused.code() == 1 && refused.stderr.contains(says), "{refused}");
@@ -48,6 +48,13 @@ async fn write_does_not_replace_unread_changes_unless_forced() {
     let forced = write(&node, "three", &["--force", "--as", "anna"]).await.success();
     assert_has(&forced.stderr, "replaced the text that ben wrote");
     assert_eq!(anna(&node, &["doc", "show", "style"]).await, "three");
+
+    // Having read it is enough, until someone else writes.
+    let _updated = write(&node, "four", &["--as", "anna"]).await.success();
+    assert_eq!(anna(&node, &["doc", "show", "style"]).await, "four");
+    let _updated = write(&node, "five", &["--force", "--as", "ben"]).await.success();
+    assert_eq!(node.nexus(&["doc", "delete", "style", "--as", "anna"]).await.code(), 1);
+    assert_eq!(anna(&node, &["doc", "show", "style"]).await, "five");
 }
 
 #[tokio::test(flavor = "multi_thread")]

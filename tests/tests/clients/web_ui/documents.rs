@@ -10,6 +10,9 @@ use super::{fill, link, submit};
 
 async fn save_as_agent(node: &Node, content: &str) {
     let document = json!({"docId": "rounding", "title": "Rounding", "content": content});
+    // The document may not exist yet.
+    let id = json!({"docId": "rounding"});
+    node.http().call_as(&codex("other"), "get_global_doc", id, None).await.ok();
     call(node, &codex("other"), "sync_global_doc", document).await;
 }
 

@@ -378,6 +378,8 @@ impl<'a> Client<'a> {
         let args = json!({"docId": key, "title": key, "content": value.to_string()});
         pending.end(match self.call("sync_global_doc", args, Some(value)).await {
             Reply::Result(..) => Outcome::Done(Returned::None),
+            // Another client has written since this one last read the document.
+            Reply::Refused(error) if error.code() == "conflict" => Outcome::NoEffect,
             Reply::Refused(error) => panic!("write {value} to {key}: {error}"),
             Reply::Failed(outcome) => outcome,
         });

@@ -23,6 +23,8 @@ pub(super) struct Request {
     pub(super) task: TaskId,
     /// The assignment that the caller means. A task without criteria has none.
     pub(super) epoch: Option<Epoch>,
+    /// The revision that the caller has read.
+    pub(super) revision: Option<u64>,
     /// The caller's comment.
     pub(super) text: String,
     /// The action, with its arguments.
@@ -117,7 +119,7 @@ pub(super) fn drops_text(request: &Request) -> bool {
 }
 
 fn board_command(request: &Request, is_person: bool) -> Command {
-    let Request { task, epoch, text, what } = request;
+    let Request { task, epoch, revision, text, what } = request;
     // The state machine requires a reason of some length. Only agents have to write one.
     let reason = text.trim();
     let is_short = reason.chars().count() < limits::team::REASON_CHARS_MIN;
@@ -128,7 +130,13 @@ fn board_command(request: &Request, is_person: bool) -> Command {
     } else {
         format!("reason given: {reason}")
     };
-    Command::Board(BoardCommand::Move { task: *task, epoch: *epoch, text, what: what.clone() })
+    Command::Board(BoardCommand::Move {
+        task: *task,
+        epoch: *epoch,
+        text,
+        what: what.clone(),
+        revision: *revision,
+    })
 }
 
 /// Returns the update for a task without criteria.
@@ -144,7 +152,8 @@ fn update_command(
     // Assigning replaces all of the metadata, so it must not overwrite a concurrent change.
     let updated_at = change.metadata.is_some().then_some(task.updated_at);
     let update = |from: &Stage| {
-        let expected = Expected { status: Some(from.status()).into(), updated_at };
+        let status = Some(from.status()).into();
+        let expected = Expected { status, updated_at, revision: request.revision };
         Command::Task(TaskCommand::Update { task: task.id, expected, change: change.clone() })
     };
     let allowed = action.stages(false);

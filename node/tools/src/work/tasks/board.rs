@@ -17,7 +17,7 @@ use nexus_raft::View;
 use super::actions::{self, Request};
 use super::{
     BoardView, LISTING, checked_metadata, diffs, duplicate_note, edits, issues, parse_task_id,
-    task_with_text, to_task, to_tasks, todos, view, waiting,
+    revisions, task_with_text, to_task, to_tasks, todos, view, waiting,
 };
 use crate::deadlines::{parse_at, parse_duration};
 use crate::messaging::rooms;
@@ -156,7 +156,7 @@ pub(crate) async fn board(
     context: &Context,
     worker: &Worker,
     call: &Call<'_>,
-    input: BoardInput,
+    mut input: BoardInput,
 ) -> ToolResult {
     if input.action == Action::List {
         let query = |view: &View<'_>, _: &Reply| {
@@ -170,11 +170,17 @@ pub(crate) async fn board(
     if matches!(input.action, Action::Pause | Action::Resume) {
         return Box::pin(schedules::pause_or_resume(context, call, task, input.action)).await;
     }
+    if !call.known_caller().is_some_and(|caller| people::is_person(&caller.id)) {
+        // Some gateways of models put 0 into every optional number.
+        input.revision = input.revision.filter(|revision| *revision > 0);
+        input.max_tokens = input.max_tokens.filter(|tokens| *tokens > 0);
+    }
+    let revision = revisions::meant(context, call, task, &input);
+    input.revision = revision;
     if matches!(input.action, Action::Edit | Action::Comment | Action::Start) {
         return edits::run(context, call, task, input).await;
     }
-    if let (Action::Confirm | Action::Accept, Some(revision)) = (input.action, input.revision) {
-        let edited = input.subtasks;
+    if let Some(edited) = input.subtasks.take() {
         let note = input.text;
         return Box::pin(super::plans::confirm(context, call, task, revision, edited, note)).await;
     }
@@ -196,13 +202,15 @@ pub(crate) async fn board(
         // The state machine requires a text, and the owner gets the comments with it.
         text.push_str("see the comments");
     }
-    let request = Request { task, epoch: epoch.map(Epoch), text, what };
+    let request = Request { task, epoch: epoch.map(Epoch), revision, text, what };
     let Some(command) = actions::command(context, call, &request).await? else {
         return show(context, worker, call, task).await;
     };
     let committed = context.propose(call, command).await;
     let committed = committed.map_err(|failed| {
-        actions::with_retry_hint(context, &request, actions::explain_error(&request, failed))
+        let error = actions::explain_error(&request, failed);
+        let error = actions::with_retry_hint(context, &request, error);
+        revisions::with_hint(context, task, revision, error)
     })?;
     if matches!(request.what, Move::Submit(_))
         && matches!(committed.reply, Reply::Moved { stage: Stage::InProgress, .. })
@@ -219,7 +227,15 @@ pub(crate) async fn board(
                     again later";
         return Err(errors::done_but_not_visible(text, call.request_id));
     }
-    after.marks.stamp(&after.value.ok_or_else(|| errors::missing(EntityKind::Task, task))?)
+    let output = after.value.ok_or_else(|| errors::missing(EntityKind::Task, task))?;
+    if let Some(changed) = &output.task {
+        if request.what == Move::Claim {
+            revisions::note_read(context, call, changed);
+        } else if matches!(request.what, Move::Assign { .. } | Move::Depend(_)) {
+            revisions::note_edit(context, call, task, revision, changed.revision);
+        }
+    }
+    after.marks.stamp(&output)
 }
 
 async fn show(context: &Context, worker: &Worker, call: &Call<'_>, id: TaskId) -> ToolResult {
@@ -249,6 +265,9 @@ async fn show(context: &Context, worker: &Worker, call: &Call<'_>, id: TaskId) -
         output.message = view::describe(task);
     }
     diffs::mark_incomplete(&mut output, call.bytes_max);
+    if let Some(task) = &output.task {
+        revisions::note_read(context, call, task);
+    }
     marks.stamp(&output)
 }
 

@@ -12,7 +12,7 @@ use nexus_domain::{Command, Epoch, Fault, Read, Reply, TaskId, limits, people};
 use nexus_node_core::{Call, Context, ToolResult, errors};
 use nexus_raft::View;
 
-use super::{BoardView, board, standing, to_task, todos};
+use super::{BoardView, board, revisions, standing, to_task, todos};
 use crate::deadlines::parse_duration;
 use crate::work::schedules;
 
@@ -32,11 +32,15 @@ pub(super) async fn run(
     }
     let repeat = schedules::edited(context, known.as_ref(), &input)?;
     let has_times = repeat.is_some();
+    let revision = input.revision;
+    let is_comment = input.action == Action::Comment;
     let command = match known.filter(|known| known.workflow.is_none()) {
         Some(to_do) if !is_start && is_plain_update(call, &input)? => to_do_command(&to_do, input)?,
         Some(_) | None => Command::Board(board_command(call, task, input, repeat)?),
     };
-    let committed = context.propose(call, command).await.map_err(errors::explain_missing)?;
+    let committed = context.propose(call, command).await.map_err(errors::explain_missing);
+    let committed =
+        committed.map_err(|error| revisions::with_hint(context, task, revision, error))?;
     // Starting a schedule creates another task.
     let task = if let Reply::Numbered { id } = committed.reply { TaskId(id) } else { task };
     let query = |view: &View<'_>| -> Result<_, Fault> {
@@ -58,6 +62,9 @@ pub(super) async fn run(
     }
     let (changed, mut message) =
         after.value.ok_or_else(|| errors::missing(EntityKind::Task, task))?;
+    if !is_comment {
+        revisions::note_edit(context, call, task, revision, changed.revision);
+    }
     // The comment is stored, so a failed read must not fail the call.
     if let Some(file) = file
         && context.cluster.read_local(|view| is_unsubmitted(view, task, &file)).unwrap_or(false)
@@ -82,11 +89,12 @@ fn board_command(
     repeat: Option<Repeat>,
 ) -> Result<BoardCommand, ApiError> {
     let placement = placement(&input);
-    let epoch = input.epoch;
+    let epoch = input.epoch.map(Epoch);
+    let revision = input.revision;
     let text = input.text.unwrap_or_default();
     if input.action == Action::Comment {
         let comment = Comment { text, file: input.file, line: input.line };
-        return Ok(BoardCommand::Comment { task, epoch: epoch.map(Epoch), comment });
+        return Ok(BoardCommand::Comment { task, epoch, comment, revision });
     }
     let edit = Edit {
         title: input.title,
@@ -101,9 +109,14 @@ fn board_command(
         priority: input.priority.map(todos::into_priority),
     };
     if input.action == Action::Start {
-        return Ok(BoardCommand::Start { task, owner: input.owner, edit: Box::new(edit) });
+        return Ok(BoardCommand::Start {
+            task,
+            owner: input.owner,
+            edit: Box::new(edit),
+            revision,
+        });
     }
-    Ok(BoardCommand::Edit { task, epoch: epoch.map(Epoch), edit: Box::new(edit) })
+    Ok(BoardCommand::Edit { task, epoch, edit: Box::new(edit), revision })
 }
 
 fn placement(input: &BoardInput) -> Option<Placement> {
@@ -124,7 +137,8 @@ fn is_plain_update(call: &Call<'_>, input: &BoardInput) -> Result<bool, ApiError
 }
 
 fn edits_only_texts(input: &BoardInput) -> bool {
-    let mut rest = BoardInput { task_id: None, epoch: None, text: None, ..input.clone() };
+    let mut rest =
+        BoardInput { task_id: None, epoch: None, revision: None, text: None, ..input.clone() };
     let has_text = rest.title.take().or(rest.details.take()).is_some();
     has_text && rest == BoardInput { action: Action::Edit, ..BoardInput::default() }
 }
@@ -136,5 +150,6 @@ fn to_do_command(task: &Task, input: BoardInput) -> Result<Command, ApiError> {
         return Err(ApiError::new(ErrorCode::Conflict, text));
     }
     let change = TaskChange { title: input.title, text: input.details, ..TaskChange::default() };
-    Ok(Command::Task(TaskCommand::Update { task: task.id, expected: Expected::default(), change }))
+    let expected = Expected { revision: input.revision, ..Expected::default() };
+    Ok(Command::Task(TaskCommand::Update { task: task.id, expected, change }))
 }

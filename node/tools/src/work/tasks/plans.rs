@@ -7,7 +7,7 @@ use nexus_domain::tasks::{self, Phase, Stage, Workflow};
 use nexus_domain::{Command, Fault, Read, TaskId};
 use nexus_node_core::{Call, Context, ToolResult, errors, names};
 
-use super::{BoardView, to_task, view};
+use super::{BoardView, revisions, to_task, view};
 
 /// Converts a parent's plan, without its long texts.
 pub(super) fn plan(work: &Workflow) -> Option<Plan> {
@@ -19,7 +19,7 @@ pub(super) fn plan(work: &Workflow) -> Option<Plan> {
             Phase::Running => PlanPhase::Running,
             Phase::Combining => PlanPhase::Combining,
         },
-        revision: row.revision,
+        revision: work.revision(),
         proposed: Vec::new(),
         subtasks: row.subtasks.iter().map(TaskId::to_string).collect(),
         done: row.done,
@@ -46,20 +46,20 @@ pub(super) fn add_texts(state: &dyn Read, row: &tasks::Task, plan: &mut Plan) ->
     Ok(())
 }
 
-/// Confirms a revision of a plan, with a person's edits if there are any.
+/// Confirms a revision of a plan with a person's edits.
 pub(super) async fn confirm(
     context: &Context,
     call: &Call<'_>,
     task: TaskId,
-    revision: u32,
-    edited: Option<Vec<Subtask>>,
+    revision: Option<u64>,
+    edited: Vec<Subtask>,
     note: Option<String>,
 ) -> ToolResult {
     let convert = |given: Subtask| {
         let Subtask { title, text, criteria, project, after } = given;
         board::Subtask { title, text, criteria, project: names::composed(&project), after }
     };
-    let subtasks = edited.map(|all| all.into_iter().map(convert).collect());
+    let subtasks = Some(edited.into_iter().map(convert).collect());
     let command = Command::Board(BoardCommand::ConfirmPlan { task, revision, subtasks, note });
     context
         .write_and_read(call, Some(command), |state, _| {
@@ -71,4 +71,5 @@ pub(super) async fn confirm(
             Ok(Ok(BoardOutput { message, task: Some(parent), ..BoardOutput::default() }))
         })
         .await
+        .map_err(|error| revisions::with_hint(context, task, revision, error))
 }

@@ -37,6 +37,8 @@ pub(super) fn work(
     };
     let change = row.change.clone().unwrap_or_default();
     let wait = state.wait_of(task, row)?;
+    let is_finished = task.status.is_finished();
+    let cancelled = if is_finished { Vec::new() } else { tasks::cancelled_needs(state, row)? };
     Ok(Work {
         criteria: row.criteria.clone(),
         owner: named(&row.owner)?,
@@ -47,6 +49,7 @@ pub(super) fn work(
             &row.approver
         })?,
         depends_on: row.needs.iter().map(TaskId::to_string).collect(),
+        cancelled_dependencies: cancelled.iter().map(TaskId::to_string).collect(),
         risk: if row.is_risky { Risk::High } else { Risk::Low },
         confirmed: row.is_confirmed && row.stage != tasks::Stage::Unconfirmed,
         project: Some(row.project.clone()).filter(|project| !project.is_empty()),
@@ -227,10 +230,19 @@ fn next_step(task: &Task) -> String {
         Some(NextStep::RaiseBudget) => {
             format!(" To resume its subtasks, run `nexus task edit {id} --max-tokens NUMBER`.")
         }
+        Some(NextStep::Requeue) if !task.cancelled_dependencies().is_empty() => format!(
+            " To queue the same change again without task {}, run `nexus task approve {id}`.",
+            task.cancelled_dependencies().join(", ")
+        ),
         Some(NextStep::Requeue) if task.allows(Action::Assign) => format!(
             " To queue the same change again, run `nexus task approve {id}`. To have it changed, \
              {}.",
             waiting::retry(id)
+        ),
+        Some(NextStep::Retry) if !task.cancelled_dependencies().is_empty() => format!(
+            " To start it without task {}, run `{}`.",
+            task.cancelled_dependencies().join(", "),
+            retry_command(task)
         ),
         Some(NextStep::Retry) => format!(
             " To retry, run `{}`; its `--comment` gives the agent instructions.",

@@ -35,6 +35,8 @@ catalogue! {
         "有人保存的更改与你的更改冲突，因此未保存。";
     conflict_hint = "Take their lines into your text and save again, or overwrite them.",
         "请将对方的内容并入你的文本后重新保存，或覆盖对方的更改。";
+    deleted = "Someone has deleted this document, so nothing was saved.", "有人删除了此文档，因此未保存。";
+    save_as_new = "Save as a new document", "另存为新文档";
     overwritten = "Changes that overwriting would make", "覆盖后将产生的更改";
     renames(old, new) = "The title “{old}” becomes “{new}”.", "标题“{old}”将改为“{new}”。";
     overwrite = "Overwrite their change", "覆盖对方的更改";

@@ -122,8 +122,7 @@ fn sync(
     write(context, before.as_ref(), manifest, docs, &by)?;
     events::record(context, "project.sync", Some(manifest.id.clone()), detail)?;
     context.events.push(Event::Project { id: manifest.id.clone() });
-    let before = before.map(|before| before.written());
-    Ok(revisions::answer(before, &by, Reply::Done))
+    Ok(Reply::Done)
 }
 
 /// Writes a project's rows; `before` is the present project.

@@ -132,13 +132,13 @@ pub struct Edit {
     /// The description; an empty one deletes it.
     #[n(1)]
     pub details: Option<String>,
-    /// All acceptance criteria.
+    /// All acceptance criteria. Only a to-do may have none.
     #[n(2)]
     pub criteria: Option<Vec<String>>,
     /// The maximum time without progress from the owner, from the next renewal on.
     #[n(3)]
     pub lease_ticks: Option<u64>,
-    /// The token budget. Only a person may change it.
+    /// The token budget; 0 removes it. Only a person may change it.
     #[n(4)]
     pub tokens_max: Option<u64>,
     /// The reason for the change; may be empty.
@@ -216,7 +216,7 @@ pub enum Move {
         /// The new owner, by name or id. If absent, the scheduler assigns the task.
         #[n(0)]
         owner: Option<String>,
-        /// The new token budget.
+        /// The new token budget; 0 removes it.
         #[n(1)]
         tokens_max: Option<u64>,
     },
@@ -311,6 +311,9 @@ pub enum BoardCommand {
         /// The action.
         #[n(3)]
         what: Move,
+        /// The revision of the task that the caller has read.
+        #[n(4)]
+        revision: Option<u64>,
     },
     /// Reports an observation of a task; from the node on which the work is done.
     #[n(2)]
@@ -349,6 +352,9 @@ pub enum BoardCommand {
         /// The change.
         #[n(2)]
         edit: Box<Edit>,
+        /// The revision of the task that the caller has read.
+        #[n(3)]
+        revision: Option<u64>,
     },
     /// Adds a comment to a task's history.
     #[n(7)]
@@ -362,6 +368,9 @@ pub enum BoardCommand {
         /// The comment.
         #[n(2)]
         comment: Comment,
+        /// The revision of the task that the caller has read.
+        #[n(3)]
+        revision: Option<u64>,
     },
     /// Gives a to-do to an agent.
     #[n(8)]
@@ -375,6 +384,9 @@ pub enum BoardCommand {
         /// A change to make first; may be empty.
         #[n(2)]
         edit: Box<Edit>,
+        /// The revision of the task that the caller has read.
+        #[n(3)]
+        revision: Option<u64>,
     },
     /// Creates the subtasks of a proposed plan. Only a person may do so.
     #[n(9)]
@@ -382,9 +394,9 @@ pub enum BoardCommand {
         /// The parent's number.
         #[n(0)]
         task: TaskId,
-        /// The revision of the plan that the person saw.
+        /// The revision of the task that the caller has read.
         #[n(1)]
-        revision: u32,
+        revision: Option<u64>,
         /// The edited subtasks; `None` for those that were proposed.
         #[n(2)]
         subtasks: Option<Vec<Subtask>>,
@@ -445,6 +457,40 @@ impl BoardCommand {
             }
             Self::Schedule { what, .. } => what.origin(),
         }
+    }
+
+    /// Returns the task and the revision that the caller has read, if the command names one.
+    #[must_use]
+    pub fn read_revision(&self) -> Option<(TaskId, u64)> {
+        let (Self::Move { task, revision, .. }
+        | Self::Edit { task, revision, .. }
+        | Self::Comment { task, revision, .. }
+        | Self::Start { task, revision, .. }
+        | Self::ConfirmPlan { task, revision, .. }) = self
+        else {
+            return None;
+        };
+        Some((*task, (*revision)?))
+    }
+
+    /// Returns the command without the values that its node may have filled in, which differ
+    /// between retries of one call; `None` if it has none.
+    pub(super) fn as_given(&self) -> Option<Self> {
+        let timeless = self.without_next_time();
+        if self.read_revision().is_none() {
+            return timeless;
+        }
+
+        let mut given = timeless.unwrap_or_else(|| self.clone());
+        if let Self::Move { revision, .. }
+        | Self::Edit { revision, .. }
+        | Self::Comment { revision, .. }
+        | Self::Start { revision, .. }
+        | Self::ConfirmPlan { revision, .. } = &mut given
+        {
+            *revision = None;
+        }
+        Some(given)
     }
 
     /// Returns the command's name for logs, without its contents.

@@ -32,6 +32,10 @@ pub enum Expected {
     /// A file with this SHA-256.
     #[n(3)]
     Hash(#[cbor(n(0), with = "minicbor::bytes")] Vec<u8>),
+    /// Nothing that the caller does not know: no content, the content that it last read, which was
+    /// written at this time, or an agent's own.
+    #[n(4)]
+    LastRead(#[n(0)] Option<u64>),
 }
 
 /// A change that replaces or deletes one text or file.

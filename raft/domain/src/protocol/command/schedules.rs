@@ -82,11 +82,11 @@ impl BoardCommand {
                 plan.repeat = repeat;
                 Some(Self::Create(plan))
             }
-            Self::Edit { task, epoch, edit } => {
+            Self::Edit { task, epoch, edit, revision } => {
                 let repeat = cleared(edit.repeat.as_ref()?);
                 let mut edit = edit.clone();
                 edit.repeat = repeat;
-                Some(Self::Edit { task: *task, epoch: *epoch, edit })
+                Some(Self::Edit { task: *task, epoch: *epoch, edit, revision: *revision })
             }
             Self::Schedule { task, what: ScheduleAction::Resume { .. } } => {
                 Some(Self::Schedule { task: *task, what: ScheduleAction::Resume { next: 0 } })

@@ -112,6 +112,9 @@ pub struct Expected {
     /// The time of the last change, in milliseconds since 1970.
     #[n(1)]
     pub updated_at: Option<u64>,
+    /// The revision that the caller has read.
+    #[n(2)]
+    pub revision: Option<u64>,
 }
 
 /// A task's metadata as given, and the part of it that is compared between tasks.

@@ -18,7 +18,7 @@ impl Sequence {
         task: TaskId,
         work: &Workflow,
     ) -> Option<(NodeId, Proposal)> {
-        let plan = work.breakdown.as_ref()?;
+        work.breakdown.as_ref()?;
         if work.stage == Stage::InProgress {
             let text = "Here is the result.".into();
             let what = Observation::Proposed { text, subtasks: self.some_subtasks() };
@@ -33,11 +33,22 @@ impl Sequence {
         }
         let command = if work.has_proposal() {
             let subtasks = self.random.chance(50).then(|| self.some_subtasks());
-            BoardCommand::ConfirmPlan { task, revision: plan.revision, subtasks, note: None }
+            BoardCommand::ConfirmPlan {
+                task,
+                revision: Some(work.revision()),
+                subtasks,
+                note: None,
+            }
         } else {
             let tokens_max = work.total_tokens().map(|used| used.saturating_add(15));
             let what = Move::Assign { owner: None, tokens_max };
-            BoardCommand::Move { task, epoch: None, text: "for good reasons".into(), what }
+            BoardCommand::Move {
+                task,
+                epoch: None,
+                text: "for good reasons".into(),
+                what,
+                revision: None,
+            }
         };
         self.as_person(Command::Board(command))
     }

@@ -199,7 +199,13 @@ impl Sequence {
             return self.as_node(holder, node_change(holder, NodeState::Up));
         };
         let text = "for good reasons".into();
-        self.as_person(Command::Board(BoardCommand::Move { task, epoch: None, text, what }))
+        self.as_person(Command::Board(BoardCommand::Move {
+            task,
+            epoch: None,
+            text,
+            what,
+            revision: None,
+        }))
     }
 
     fn work_report(&mut self, repo: &Repository) -> Report {

@@ -157,7 +157,7 @@ impl Sequence {
                 percent: if self.random.chance(50) { 10 } else { 51 },
                 criterion: String::new(),
             }),
-            (1, _) => DecisionCommand::Settle { decision, option },
+            (1, _) => DecisionCommand::Settle { decision, option, round: None },
             (2, _) => DecisionCommand::Reopen { decision, evidence: option },
             (_, Some(known)) => {
                 *by = self.random.one(&known.voters).unwrap_or(by).clone();
@@ -239,12 +239,14 @@ impl Sequence {
         let newest = tasks::list(&self.state, None, None, 4).ok()?.tasks;
         let task = self.random.one(&newest).map_or(TaskId(1), |task| task.id);
         Some(match self.random.below(9) {
-            0..=2 => BoardCommand::Start { task, owner: self.maybe_teammate(), edit },
-            3 => BoardCommand::Edit { task, epoch: None, edit },
+            0..=2 => {
+                BoardCommand::Start { task, owner: self.maybe_teammate(), edit, revision: None }
+            }
+            3 => BoardCommand::Edit { task, epoch: None, edit, revision: None },
             4 => self.edit_or_comment(task),
             5 => {
                 let what = Move::Depend(self.needs());
-                BoardCommand::Move { task, epoch: None, text: String::new(), what }
+                BoardCommand::Move { task, epoch: None, text: String::new(), what, revision: None }
             }
             _ => BoardCommand::Create(Box::new(Plan {
                 title: "Buy it".into(),
@@ -286,7 +288,7 @@ impl Sequence {
             let text = "look here".into();
             let file = Some("cart.rs".into());
             let comment = Comment { text, file, line: Some(number) };
-            return BoardCommand::Comment { task, epoch: None, comment };
+            return BoardCommand::Comment { task, epoch: None, comment, revision: None };
         }
         let edit = Edit {
             title: Some(format!("Build part {number}")),
@@ -296,7 +298,7 @@ impl Sequence {
             tokens_max: self.random.chance(10).then_some(200),
             ..Edit::default()
         };
-        BoardCommand::Edit { task, epoch: None, edit: Box::new(edit) }
+        BoardCommand::Edit { task, epoch: None, edit: Box::new(edit), revision: None }
     }
 
     fn task_command(&mut self, task: TaskId, work: &Workflow, by: &mut String) -> Command {
@@ -335,6 +337,12 @@ impl Sequence {
             }
         };
         let epoch = Some(Epoch(work.epoch.0.saturating_sub(self.random.chance(5).into())));
-        Command::Board(BoardCommand::Move { task, epoch, text: "for good reasons".into(), what })
+        Command::Board(BoardCommand::Move {
+            task,
+            epoch,
+            text: "for good reasons".into(),
+            what,
+            revision: None,
+        })
     }
 }

@@ -11,24 +11,54 @@ use crate::protocol::command::repos::Check;
 
 /// A text about a task's change.
 pub(crate) enum ChangeText<'a> {
-    RedBase { check: &'a Check, base: &'a str },
-    StillRedBase { check: &'a Check, base: &'a str },
+    RedBase {
+        check: &'a Check,
+        base: &'a str,
+    },
+    StillRedBase {
+        check: &'a Check,
+        base: &'a str,
+    },
     BehindConflict(TaskId),
     DependencyCancelled(TaskId),
-    StillApproved { branch: &'a str, by: &'a str },
-    LandedDespiteCancel { branch: &'a str, commit: &'a str },
-    Updated { branch: &'a str, commit: &'a str, is_rebase: bool },
+    /// A retry has removed a cancelled task from the dependencies.
+    DependencyDropped(TaskId),
+    StillApproved {
+        branch: &'a str,
+        by: &'a str,
+    },
+    LandedDespiteCancel {
+        branch: &'a str,
+        commit: &'a str,
+    },
+    Updated {
+        branch: &'a str,
+        commit: &'a str,
+        is_rebase: bool,
+    },
     ResolutionDropped,
     MovedToFollowUp(TaskId),
     CancelledWorkKept(&'a str),
-    FollowUpTitle { task: TaskId, title: &'a str },
-    FollowUpText { task: TaskId, url: Option<&'a str> },
+    FollowUpTitle {
+        task: TaskId,
+        title: &'a str,
+    },
+    FollowUpText {
+        task: TaskId,
+        url: Option<&'a str>,
+    },
     FollowUpCriterion(TaskId),
     TooMuchFeedback(TaskId),
     RevertCriterion(TaskId),
-    Dropped { branch: &'a str, commit: &'a str },
+    Dropped {
+        branch: &'a str,
+        commit: &'a str,
+    },
     RevertsDropped(TaskId),
-    UnrecordedBranch { task: TaskId, branch: &'a str },
+    UnrecordedBranch {
+        task: TaskId,
+        branch: &'a str,
+    },
     WithdrawBranch(&'a str),
     Purged,
 }
@@ -50,6 +80,9 @@ impl Text for ChangeText<'_> {
             }
             Self::DependencyCancelled(task) => {
                 format!("it depends on task {task}, which is cancelled")
+            }
+            Self::DependencyDropped(task) => {
+                format!("removed the dependency on task {task}, which will not be done")
             }
             Self::StillApproved { branch, by } => {
                 format!("for {branch}, unchanged since {by} approved it")

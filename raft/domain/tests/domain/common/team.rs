@@ -162,7 +162,12 @@ fn edit() -> BoxedStrategy<BoardCommand> {
                 placement,
                 ..Edit::default()
             };
-            BoardCommand::Edit { task: TaskId(task), epoch: None, edit: Box::new(edit) }
+            BoardCommand::Edit {
+                task: TaskId(task),
+                epoch: None,
+                edit: Box::new(edit),
+                revision: None,
+            }
         })
         .boxed()
 }
@@ -173,6 +178,7 @@ fn comment() -> BoxedStrategy<BoardCommand> {
             task: TaskId(task),
             epoch: epoch.map(Epoch),
             comment: Comment { text, file, line },
+            revision: None,
         })
         .boxed()
 }
@@ -187,7 +193,13 @@ fn board() -> BoxedStrategy<BoardCommand> {
     ];
     let moves =
         (number(), maybe(number()), text(), step()).prop_map(|(task, epoch, text, what)| {
-            BoardCommand::Move { task: TaskId(task), epoch: epoch.map(Epoch), text, what }
+            BoardCommand::Move {
+                task: TaskId(task),
+                epoch: epoch.map(Epoch),
+                text,
+                what,
+                revision: None,
+            }
         });
     let observe = (number(), 0..3u64, maybe(number()), observation).prop_map(
         |(task, epoch, tokens, what)| BoardCommand::Observe {
@@ -226,8 +238,11 @@ fn decision() -> BoxedStrategy<DecisionCommand> {
         (number(), small(), text(), text()).prop_map(|(decision, round, option, why)| {
             DecisionCommand::Vote { decision, round, option, why }
         }),
-        (number(), text())
-            .prop_map(|(decision, option)| DecisionCommand::Settle { decision, option }),
+        (number(), text()).prop_map(|(decision, option)| DecisionCommand::Settle {
+            decision,
+            option,
+            round: None
+        }),
         (number(), text())
             .prop_map(|(decision, evidence)| DecisionCommand::Reopen { decision, evidence }),
     ]

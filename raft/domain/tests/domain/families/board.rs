@@ -21,7 +21,13 @@ fn plan(project: &str, needs: &[TaskId]) -> Command {
 }
 
 fn step(task: TaskId, what: Move) -> Command {
-    Command::Board(BoardCommand::Move { task, epoch: None, text: "for good reasons".into(), what })
+    Command::Board(BoardCommand::Move {
+        task,
+        epoch: None,
+        text: "for good reasons".into(),
+        what,
+        revision: None,
+    })
 }
 
 fn listen() -> Command {

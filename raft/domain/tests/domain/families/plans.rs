@@ -77,14 +77,20 @@ fn stages<const N: usize>(cluster: &Cluster) -> [Stage; N] {
 fn step(task: u64, what: Move) -> Command {
     let task = TaskId(task);
     let text = "for good reasons".into();
-    Command::Board(BoardCommand::Move { task, epoch: None, text, what })
+    Command::Board(BoardCommand::Move { task, epoch: None, text, what, revision: None })
 }
 
 fn edit(edit: Edit) -> Command {
-    Command::Board(BoardCommand::Edit { task: TaskId(1), epoch: None, edit: Box::new(edit) })
+    Command::Board(BoardCommand::Edit {
+        task: TaskId(1),
+        epoch: None,
+        edit: Box::new(edit),
+        revision: None,
+    })
 }
 
-fn confirm(revision: u32, subtasks: Option<Vec<Subtask>>) -> Command {
+fn confirm(revision: u64, subtasks: Option<Vec<Subtask>>) -> Command {
+    let revision = Some(revision);
     Command::Board(BoardCommand::ConfirmPlan { task: TaskId(1), revision, subtasks, note: None })
 }
 
@@ -357,7 +363,11 @@ fn comments_during_an_assignment_get_one_more_turn_before_the_review() {
     let say = |cluster: &mut Cluster, task, text: &str| {
         let task = TaskId(task);
         let comment = Comment { text: text.into(), file: None, line: None };
-        run(cluster, PIA, Command::Board(BoardCommand::Comment { task, epoch: None, comment }));
+        run(
+            cluster,
+            PIA,
+            Command::Board(BoardCommand::Comment { task, epoch: None, comment, revision: None }),
+        );
     };
     let mut cluster = with_repositories();
     run(&mut cluster, PIA, create(goal()));
@@ -384,12 +394,16 @@ fn comments_and_notes_on_the_parent_reach_each_subtask_once() {
     let task = TaskId(1);
     let say = |cluster: &mut Cluster, text: &str| {
         let comment = Comment { text: text.into(), file: None, line: None };
-        run(cluster, PIA, Command::Board(BoardCommand::Comment { task, epoch: None, comment }));
+        run(
+            cluster,
+            PIA,
+            Command::Board(BoardCommand::Comment { task, epoch: None, comment, revision: None }),
+        );
     };
     let mut cluster = proposed(goal(), vec![part(&[]); 50]);
     say(&mut cluster, "Keep it small");
     let note = Some("Use cents".into());
-    let noted = BoardCommand::ConfirmPlan { task, revision: 1, subtasks: None, note };
+    let noted = BoardCommand::ConfirmPlan { task, revision: None, subtasks: None, note };
     run(&mut cluster, PIA, Command::Board(noted));
     say(&mut cluster, "Round down");
     for id in [2, 51] {

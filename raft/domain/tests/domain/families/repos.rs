@@ -55,7 +55,13 @@ fn report(cluster: &Cluster, task: TaskId, report: Report) -> Command {
 }
 
 fn step(task: TaskId, what: Move) -> Command {
-    Command::Board(BoardCommand::Move { task, epoch: None, text: "for good reasons".into(), what })
+    Command::Board(BoardCommand::Move {
+        task,
+        epoch: None,
+        text: "for good reasons".into(),
+        what,
+        revision: None,
+    })
 }
 
 /// Creates the next task, and starts its agent.

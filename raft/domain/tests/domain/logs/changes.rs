@@ -171,7 +171,16 @@ fn submit(task: u64, epoch: u64) -> Call {
 fn accept(task: u64) -> Call {
     let task = TaskId(task);
     let text = String::new();
-    (ANNA, Command::Board(BoardCommand::Move { task, epoch: None, text, what: Move::Accept }))
+    (
+        ANNA,
+        Command::Board(BoardCommand::Move {
+            task,
+            epoch: None,
+            text,
+            what: Move::Accept,
+            revision: None,
+        }),
+    )
 }
 
 fn decide(task: u64, epoch: u64, verdict: Verdict) -> Call {

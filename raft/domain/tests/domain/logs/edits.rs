@@ -33,16 +33,31 @@ fn task() -> Vec<Call> {
     let comment =
         Comment { text: "it overflows".into(), file: Some("till.rs".into()), line: Some(12) };
     let evidence = Evidence { files: vec!["till.rs".into()], ..Evidence::default() };
-    let step =
-        |what| BoardCommand::Move { task: TaskId(1), epoch: None, text: "see above".into(), what };
+    let step = |what| BoardCommand::Move {
+        task: TaskId(1),
+        epoch: None,
+        text: "see above".into(),
+        what,
+        revision: None,
+    };
     let anna = |command| ("person:anna", Command::Board(command));
     let ada = |command| ("claude:ada", Command::Board(command));
     vec![
         ("claude:ada", Command::Conversation(register)),
         anna(BoardCommand::Create(Box::new(plan))),
-        anna(BoardCommand::Edit { task: TaskId(1), epoch: Some(Epoch(1)), edit: Box::new(edit) }),
+        anna(BoardCommand::Edit {
+            task: TaskId(1),
+            epoch: Some(Epoch(1)),
+            edit: Box::new(edit),
+            revision: None,
+        }),
         ada(step(Move::Submit(evidence.clone()))),
-        anna(BoardCommand::Comment { task: TaskId(1), epoch: Some(Epoch(1)), comment }),
+        anna(BoardCommand::Comment {
+            task: TaskId(1),
+            epoch: Some(Epoch(1)),
+            comment,
+            revision: None,
+        }),
         anna(step(Move::Return)),
         ada(step(Move::Submit(evidence))),
         anna(step(Move::Accept)),

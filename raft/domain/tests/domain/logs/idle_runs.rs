@@ -89,7 +89,10 @@ pub(crate) fn submit(owners: &mut Owners, task: TaskId, submission: Submission) 
 /// Adds Anna's comment on a line, and returns the number of its step.
 pub(crate) fn comment(owners: &mut Owners, task: TaskId, text: &str) -> u64 {
     let comment = Comment { text: text.into(), file: Some("cart.rs".into()), line: Some(3) };
-    owners.run(ANNA, Command::Board(BoardCommand::Comment { task, epoch: None, comment }));
+    owners.run(
+        ANNA,
+        Command::Board(BoardCommand::Comment { task, epoch: None, comment, revision: None }),
+    );
     load(owners, task).settings().unwrap().steps
 }
 

@@ -218,5 +218,11 @@ pub(crate) fn plan(approver: Option<Sender>) -> Command {
 }
 
 pub(crate) fn step(task: TaskId, what: Move) -> Command {
-    Command::Board(BoardCommand::Move { task, epoch: None, text: "it was checked".into(), what })
+    Command::Board(BoardCommand::Move {
+        task,
+        epoch: None,
+        text: "it was checked".into(),
+        what,
+        revision: None,
+    })
 }

@@ -60,7 +60,7 @@ fn finished_plan(owners: &mut Owners) {
     edited.first_mut().unwrap().title = "Store coupons and their expiry".into();
     let confirm = BoardCommand::ConfirmPlan {
         task,
-        revision: 1,
+        revision: Some(1),
         subtasks: Some(edited),
         note: Some("Use cents".into()),
     };
@@ -88,7 +88,7 @@ fn comments_during_turns(owners: &mut Owners) {
 fn unfinished_plans(owners: &mut Owners) {
     propose(owners);
     let task = propose(owners);
-    let confirm = BoardCommand::ConfirmPlan { task, revision: 1, subtasks: None, note: None };
+    let confirm = BoardCommand::ConfirmPlan { task, revision: Some(1), subtasks: None, note: None };
     owners.run(ANNA, Command::Board(confirm));
     owners.run(ANNA, step(task, Move::Cancel));
 }
@@ -96,7 +96,7 @@ fn unfinished_plans(owners: &mut Owners) {
 fn to_dos(owners: &mut Owners, old: TaskId) {
     owners.run(BEN, comment(old));
     let edit = Box::new(Edit { priority: Some(Priority::High), ..Edit::default() });
-    let start = BoardCommand::Start { task: old, owner: Some(BEN.1.into()), edit };
+    let start = BoardCommand::Start { task: old, owner: Some(BEN.1.into()), edit, revision: None };
     owners.run(ANNA, Command::Board(start));
     for priority in [Priority::Urgent, Priority::High, Priority::Normal, Priority::Low] {
         let plan = Plan { priority: Some(priority), is_to_do: Some(true), ..titled("Cart") };
@@ -114,7 +114,8 @@ fn running_schedule(owners: &mut Owners) {
     let next = next_hour(owners);
     let repeat = Some(Repeat { every, time_zone, next });
     let edit = Box::new(Edit { repeat, priority: Some(Priority::Low), ..Edit::default() });
-    owners.run(ANNA, Command::Board(BoardCommand::Edit { task, epoch: None, edit }));
+    owners
+        .run(ANNA, Command::Board(BoardCommand::Edit { task, epoch: None, edit, revision: None }));
     owners.run(ANNA, act(task, ScheduleAction::Pause));
     owners.run(ANNA, act(task, ScheduleAction::Resume { next }));
     owners.skip(HOUR_MILLIS);
@@ -208,7 +209,7 @@ fn add_to_do(owners: &mut Owners) -> TaskId {
 
 #[track_caller]
 pub(super) fn start_as_it_is(owners: &mut Owners, task: TaskId) {
-    let start = BoardCommand::Start { task, owner: None, edit: Box::default() };
+    let start = BoardCommand::Start { task, owner: None, edit: Box::default(), revision: None };
     owners.run(ANNA, Command::Board(start));
 }
 
@@ -223,7 +224,7 @@ pub(super) fn add_schedule(owners: &mut Owners, plan: Plan) -> TaskId {
 
 fn comment(task: TaskId) -> Command {
     let comment = Comment { text: "Keep it short".into(), file: None, line: None };
-    Command::Board(BoardCommand::Comment { task, epoch: None, comment })
+    Command::Board(BoardCommand::Comment { task, epoch: None, comment, revision: None })
 }
 
 pub(crate) fn act(task: TaskId, what: ScheduleAction) -> Command {

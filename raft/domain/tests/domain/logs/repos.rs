@@ -160,7 +160,16 @@ pub(super) fn report(task: TaskId, epoch: Epoch, report: Report) -> Call {
 }
 
 fn step(by: &'static str, task: TaskId, what: Move) -> Call {
-    (by, Command::Board(BoardCommand::Move { task, epoch: None, text: "checked".into(), what }))
+    (
+        by,
+        Command::Board(BoardCommand::Move {
+            task,
+            epoch: None,
+            text: "checked".into(),
+            what,
+            revision: None,
+        }),
+    )
 }
 
 fn plan(plan: Plan) -> Call {

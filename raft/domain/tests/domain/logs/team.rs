@@ -178,6 +178,7 @@ fn step(by: &'static str, task: TaskId, what: Move) -> Call {
             epoch: epoch.map(Epoch),
             text: "for a reason".into(),
             what,
+            revision: None,
         }),
     )
 }
@@ -304,7 +305,7 @@ fn decisions() -> Vec<Call> {
     };
     let calls = [
         (ANNA, open(70_000)),
-        (ANNA, DecisionCommand::Settle { decision: 1, option: "red".into() }),
+        (ANNA, DecisionCommand::Settle { decision: 1, option: "red".into(), round: None }),
         (ANNA, DecisionCommand::Reopen { decision: 1, evidence: "it fades".into() }),
         (
             ADA,

@@ -30,7 +30,7 @@ fn tasks() -> Vec<Call> {
     };
     let claim = TaskCommand::Update {
         task: TaskId(1),
-        expected: Expected { status: GivenStatus::Pending, updated_at: None },
+        expected: Expected { status: GivenStatus::Pending, updated_at: None, revision: None },
         change: TaskChange {
             status: GivenStatus::Running,
             progress: Some(250_000),
@@ -52,7 +52,7 @@ fn tasks() -> Vec<Call> {
     };
     let cancel = |task| TaskCommand::Cancel {
         task,
-        expected: Expected { status: GivenStatus::None, updated_at: Some(7) },
+        expected: Expected { status: GivenStatus::None, updated_at: Some(7), revision: None },
     };
     let elsewhere = TaskCommand::Create {
         source_meeting: Some("20260101000000-plan-abcd".into()),

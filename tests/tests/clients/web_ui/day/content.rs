@@ -175,6 +175,8 @@ async fn add_documents(node: &Node) {
         (&ben, "checkout-design", "Checkout design", retried.as_str()),
     ] {
         let document = json!({"docId": id, "title": title, "content": content});
+        // Only an existing document has to be read first.
+        node.http().call_as(by, "get_global_doc", json!({"docId": id}), None).await.ok();
         call(node, by, "sync_global_doc", document).await;
     }
     call(node, &anna, "update_global_strategy", json!({"content": STRATEGY})).await;

@@ -44,6 +44,7 @@ pub(super) fn work() -> Work {
     let work = json!({
         "criteria": ["it shuts"], "owner": anna(), "started_on": "desk",
         "approver": anna(), "depends_on": ["6"], "risk": "high", "confirmed": true,
+        "cancelled_dependencies": ["6"],
         "project": "app", "epoch": 2, "until": TIME, "trouble": "late", "reason": "it shuts",
         "promise": {"by": anna(), "at": TIME, "state": "kept"}, "tokens": 5, "max_tokens": 9,
         "tokens_incomplete": true,
@@ -93,7 +94,7 @@ pub(super) fn others(coverage: &mut Coverage) {
         "id": 1, "room": "dev", "question": "Which?", "criterion": "speed", "options": ["a", "b"],
         "default": "a", "state": "decided", "round": 2, "needed": 1, "missing": [anna()],
         "votes": [{"by": anna(), "option": "a", "why": ""}], "until": TIME, "decided": "a",
-        "decided_by": "quorum", "reopened": ["it was slow"],
+        "may_vote": [anna()], "decided_by": "quorum", "reopened": ["it was slow"],
     });
     coverage.fit::<Decide>(both(json!({"message": "done", "decisions": [decision]})));
     let reminder = json!({"id": 1, "at": TIME, "to": anna(), "text": "the lid"});

@@ -39,6 +39,7 @@ pub(super) fn tasks(coverage: &mut Coverage) {
         created_at: TIME.into(),
         created_by: "mcp-x".into(),
         updated_at: TIME.into(),
+        revision: 2,
         updated_by: "mcp-x".into(),
         updated_by_name: None,
         ttl: None,
@@ -100,15 +101,11 @@ fn replaced() -> Replaced {
 }
 
 pub(super) fn projects(coverage: &mut Coverage) {
-    let changed = ProjectChangedOutput {
-        ok: true,
-        project_id: "web_shop".into(),
-        note: Some("n".into()),
-        replaced: Some(replaced()),
-    };
+    let changed =
+        ProjectChangedOutput { ok: true, project_id: "web_shop".into(), note: Some("n".into()) };
     coverage.fit::<SyncProjectAssets>(vec![
         changed.clone(),
-        ProjectChangedOutput { note: None, replaced: None, ..changed.clone() },
+        ProjectChangedOutput { note: None, ..changed.clone() },
     ]);
     coverage.fit::<UpdateProject>(vec![changed.clone()]);
     coverage.fit::<HostDeleteProject>(vec![changed]);
@@ -227,15 +224,8 @@ pub(super) fn documents(coverage: &mut Coverage) {
         ListGlobalDocsOutput { count: 1, docs: vec![entry.clone()], more: true },
     ]);
     coverage.fit::<GetGlobalDoc>(vec![GetGlobalDocOutput { entry, content: String::new() }]);
-    coverage.fit::<SyncGlobalDoc>(vec![SyncGlobalDocOutput {
-        ok: true,
-        doc_id: "rules".into(),
-        replaced: Some(replaced()),
-    }]);
-    coverage.fit::<UpdateGlobalStrategy>(vec![
-        UpdateGlobalStrategyOutput { ok: true, replaced: None },
-        UpdateGlobalStrategyOutput { ok: true, replaced: Some(replaced()) },
-    ]);
+    coverage.fit::<SyncGlobalDoc>(vec![SyncGlobalDocOutput { ok: true, doc_id: "rules".into() }]);
+    coverage.fit::<UpdateGlobalStrategy>(vec![UpdateGlobalStrategyOutput { ok: true }]);
     coverage.fit::<GetGlobalStrategy>(vec![
         GetGlobalStrategyOutput { content: String::new(), last_updated: None, updated_by: None },
         GetGlobalStrategyOutput {

@@ -33,6 +33,11 @@ pub(super) fn edit(
     let mut update = TaskUpdate::load_any(context, task)?;
     epoch.map_or(Ok(()), |epoch| task_update::check_epoch(&update, epoch))?;
     check_editor(context, &update, &edit)?;
+    if let Some(criteria) = edit.criteria.as_deref().filter(|it| it.is_empty())
+        && !update.is_to_do()
+    {
+        settings::criteria(criteria)?;
+    }
     let mut changed = Vec::from_iter(set_project(&mut update, edit.project)?);
     if !changed.is_empty() {
         settings::check_plan_settings(context.state, &mut update.workflow)?;
@@ -59,12 +64,13 @@ pub(super) fn edit(
         update.workflow.withdraw_approval();
     }
     let priority = edit.priority.map(priorities::stored);
+    let tokens_max = edit.tokens_max.map(|tokens| (tokens > 0).then_some(tokens));
     let changes = [
         ("title", replace(&mut update.task.title, edit.title.map(Some))),
         ("description", details.is_some()),
         ("acceptance criteria", replace(&mut update.workflow.criteria, edit.criteria)),
         ("idle timeout", replace(&mut update.workflow.lease_ticks, edit.lease_ticks)),
-        ("token budget", replace(&mut update.workflow.tokens_max, edit.tokens_max.map(Some))),
+        ("token budget", replace(&mut update.workflow.tokens_max, tokens_max)),
         ("priority", replace(&mut update.workflow.priority, priority)),
     ];
     changed.extend(changed_names(changes));
@@ -79,6 +85,7 @@ pub(super) fn edit(
     if !edit.reason.is_empty() {
         summary.push_str(&format!(" ({})", edit.reason));
     }
+    update.workflow.count_edit();
     update.add_step(context, StepKind::Edited, &summary, None)?;
     if changed.contains(&"priority") {
         // The task may have moved ahead of a scheduler run that is under way.
@@ -104,7 +111,10 @@ fn validated(given: &Edit) -> Result<Edit, Rejection> {
     let title = title.transpose()?.map(String::from);
     let details = given.details.as_deref().unwrap_or_default();
     texts::check_length("details", details, TASK_TEXT_CHARS_MAX)?;
-    let criteria = given.criteria.as_deref().map(settings::criteria).transpose()?;
+    let checked = |lines: &[String]| {
+        if lines.is_empty() { Ok(Vec::new()) } else { settings::criteria(lines) }
+    };
+    let criteria = given.criteria.as_deref().map(checked).transpose()?;
     given.lease_ticks.map_or(Ok(()), settings::check_lease)?;
     texts::check_length("text", &given.reason, team::NOTE_CHARS_MAX)?;
     let reason = given.reason.trim_matches(texts::is_blank).into();

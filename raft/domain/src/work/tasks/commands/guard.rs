@@ -175,11 +175,12 @@ fn permit_approval(
         comment.require("must say why the criteria are met")?;
     }
     let code = update.workflow.code.as_ref();
-    let checkpoint = code.and_then(|code| code.checkpoint.as_ref());
-    if matches!(update.workflow.outcome(), Outcome::Question | Outcome::GaveUp)
-        && checkpoint.is_some_and(|checkpoint| !checkpoint.changed.is_empty())
-    {
-        let why = "its agent has unfinished changes, so reply to it or cancel the task";
+    let unfinished = match update.workflow.outcome() {
+        Outcome::Question => Some("its agent has asked a question, so reply or cancel the task"),
+        Outcome::GaveUp => Some("its agent gave up, so reply to it or cancel the task"),
+        Outcome::Result | Outcome::Answer => None,
+    };
+    if let Some(why) = unfinished {
         return Err(update.conflict(why).into());
     }
     if code.is_some_and(CodeChange::has_closed_pull_request)

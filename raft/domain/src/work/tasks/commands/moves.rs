@@ -48,6 +48,9 @@ pub(super) fn run(
     ) {
         consent::record_instructions(context, &mut update.workflow)?;
     }
+    if matches!(what, Move::Assign { .. } | Move::Depend(_)) {
+        update.workflow.count_edit();
+    }
     match what {
         Move::Confirm | Move::Accept if update.workflow.has_proposal() => {
             parents::confirm(context, &mut update, text, None)?;
@@ -155,7 +158,7 @@ fn assign(
         owner.map(|name| people::resolve(context.state, EntityKind::Owner, name)).transpose()?;
     settings::check_owner(&update.workflow, owner.as_deref())?;
     settings::check_plan_owner(&update.workflow, owner.as_deref())?;
-    update.workflow.tokens_max = tokens_max.or(update.workflow.tokens_max);
+    update.workflow.tokens_max = tokens_max.or(update.workflow.tokens_max).filter(|it| *it > 0);
     if let Some(why) = model::over_limit(&update.workflow) {
         return Err(Rejection::invalid("max_tokens", format!("{why}; give a higher limit")).into());
     }
@@ -168,7 +171,7 @@ fn assign(
         update.workflow.is_confirmed = true;
         update.workflow.former.clear();
     }
-    lifecycle::drop_cancelled_needs(context.state, &mut update.workflow)?;
+    lifecycle::drop_cancelled_needs(context, update)?;
     if owner.is_none() && matches!(update.workflow.hold(), Some(Hold::RedBase(_))) {
         return holds::resume(context, update);
     }

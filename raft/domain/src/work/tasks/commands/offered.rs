@@ -162,5 +162,11 @@ fn command(task: &Task, action: Action) -> Command {
         Action::Decline => Move::Decline,
         Action::Cancel => Move::Cancel,
     };
-    Command::Board(BoardCommand::Move { task: task.id, epoch: None, text: String::new(), what })
+    Command::Board(BoardCommand::Move {
+        task: task.id,
+        epoch: None,
+        text: String::new(),
+        what,
+        revision: None,
+    })
 }

@@ -7,9 +7,9 @@ use nexus_ids::TaskId;
 
 use crate::conversation::{conversations, people};
 use crate::kernel::context::{CommandError, Context};
-use crate::kernel::store::Read;
+use crate::kernel::store::{Fault, Read};
 use crate::protocol::command::board::Edit;
-use crate::protocol::command::tasks::{Expected, TaskChange, TaskCommand};
+use crate::protocol::command::tasks::{Expected, TaskChange, TaskCommand, TaskStatus};
 use crate::protocol::limits;
 use crate::protocol::rejection::{EntityKind, Rejection};
 use crate::protocol::reply::Reply;
@@ -19,7 +19,7 @@ use crate::work::tasks::model::{Stage, StepKind, Task};
 use crate::work::tasks::queries::lookup;
 use crate::work::tasks::schedules;
 use crate::work::tasks::updates::new_tasks::{self, NewTask};
-use crate::work::tasks::updates::task_update::TaskUpdate;
+use crate::work::tasks::updates::task_update::{self, TaskUpdate};
 use crate::work::tasks::updates::{drafts, rows, saving};
 use crate::work::tasks::validation::settings;
 
@@ -78,6 +78,11 @@ fn update(
     let before = moves::follow_update(context, before, change)?;
     let mut after = before.clone();
     drafts::record_update(context, &mut after, change)?;
+    if changes_instructions(context.state, &before, change)?
+        && let Some(work) = after.workflow.as_mut().or(after.draft.as_deref_mut())
+    {
+        work.count_edit();
+    }
     // With criteria, `follow_update` has already set the stage.
     if let Some(status) = change.status.status()
         && after.workflow.is_none()
@@ -106,6 +111,19 @@ fn update(
     rows::save_text(context.state, id, change.text.as_deref())?;
     saving::update_dependents(context, &before, &after)?;
     Ok(lookup::answer(context.state, &after)?)
+}
+
+/// Returns whether an update is an edit. Once work has begun, owners use the metadata for progress.
+fn changes_instructions(state: &dyn Read, task: &Task, change: &TaskChange) -> Result<bool, Fault> {
+    let metadata = change.metadata.as_ref().map(|metadata| &metadata.json);
+    let has_new_metadata = metadata.is_some() && metadata != task.metadata.as_ref();
+    if (change.title.is_some() && change.title != task.title)
+        || (has_new_metadata && task.status == TaskStatus::Pending)
+    {
+        return Ok(true);
+    }
+    let Some(text) = &change.text else { return Ok(false) };
+    Ok(*text != lookup::text(state, task.id)?.unwrap_or_default())
 }
 
 fn cancel(
@@ -161,6 +179,7 @@ fn as_expected(state: &dyn Read, id: TaskId, expected: &Expected) -> Result<Task
     let Some(task) = lookup::task(state, id)? else {
         return Err(Rejection::not_found(EntityKind::Task, id).into());
     };
+    expected.revision.map_or(Ok(()), |read| task_update::check_revision(state, id, read))?;
     let status = expected.status.status().is_none_or(|status| status == task.status);
     let same = expected.updated_at.is_none_or(|at| at == task.updated_at);
     if status && same { Ok(task) } else { Err(changed(&task).into()) }

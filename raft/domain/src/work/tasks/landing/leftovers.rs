@@ -100,6 +100,8 @@ impl Leftover {
         let taken = steps.iter().filter(|step| step.commits.is_some()).count();
         let taken = u32::try_from(taken).unwrap_or(u32::MAX);
         update.workflow.submissions = work.submissions.saturating_sub(taken);
+        // The revision must never return to an earlier value.
+        update.workflow.edits = work.edits.saturating_add(taken.into());
 
         let own = code_of(update)?;
         own.checkpoint = None;

@@ -37,9 +37,6 @@ pub struct Breakdown {
     /// The phase.
     #[n(0)]
     pub phase: Phase,
-    /// The number of proposals so far.
-    #[n(1)]
-    pub revision: u32,
     /// The confirmed subtasks, in the order of the plan.
     #[n(2)]
     pub subtasks: Vec<TaskId>,

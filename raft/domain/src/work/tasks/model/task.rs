@@ -44,8 +44,7 @@ pub struct Task {
     /// The id of the conversation or instance that created the task.
     #[n(9)]
     pub created_by: String,
-    /// The time of the last change, in milliseconds since 1970. It rises with every change, so it
-    /// identifies the task's revision.
+    /// The time of the last change, in milliseconds since 1970. It rises with every change.
     #[n(10)]
     pub updated_at: u64,
     /// The author of the last change.
@@ -95,6 +94,12 @@ impl Task {
     #[must_use]
     pub fn settings(&self) -> Option<&Workflow> {
         self.workflow.as_ref().or(self.draft.as_deref())
+    }
+
+    /// Returns the [revision](Workflow::revision), whether or not the task was started.
+    #[must_use]
+    pub fn revision(&self) -> u64 {
+        self.settings().map_or(0, Workflow::revision)
     }
 
     /// Moves the task to a stage. This is the only function that changes the status.

@@ -150,6 +150,9 @@ pub struct Workflow {
     /// True if the tokens of an assignment will never be known.
     #[cbor(n(44), with = "crate::kernel::omitted", has_nil)]
     pub has_unknown_tokens: bool,
+    /// The number of changes to its instructions, settings, dependencies and designated owner.
+    #[cbor(n(45), with = "crate::kernel::omitted", has_nil)]
+    pub edits: u64,
 }
 
 /// The waits of a task's agent for other agents or people.
@@ -186,6 +189,18 @@ impl Workflow {
             breakdown: self.breakdown.as_ref().map(|_| Breakdown::default()),
             ..Self::default()
         }
+    }
+
+    /// Counts a change that a caller must have read before it approves or edits the task.
+    pub(crate) fn count_edit(&mut self) {
+        self.edits = self.edits.saturating_add(1);
+    }
+
+    /// Returns the revision, which rises with each edit and each submission. Progress, comments and
+    /// automatic assignments leave it as it is.
+    #[must_use]
+    pub fn revision(&self) -> u64 {
+        self.edits.saturating_add(self.submissions.into())
     }
 
     /// Returns the agent that runs the task under an offer.

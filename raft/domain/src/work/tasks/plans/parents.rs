@@ -3,7 +3,6 @@
 //! The parent's agent only reads, so the parent never lands anything.
 
 use alloc::collections::BTreeMap;
-use alloc::format;
 use alloc::string::String;
 use alloc::vec::Vec;
 
@@ -42,7 +41,6 @@ pub(crate) fn propose(
     };
     let checked = plan_checks::check_plan(context.state, &update.workflow.project, given)??;
     plan.phase = Phase::Proposed;
-    plan.revision = plan.revision.saturating_add(1);
     plan.total = count(&checked);
     PROPOSED_PLANS.put(context.state, update.task.id, &checked)?;
     consent::record_instructions(context, &mut update.workflow)?;
@@ -74,21 +72,14 @@ fn count(plan: &[Subtask]) -> u32 {
 pub(crate) fn confirm_plan(
     context: &mut Context<'_>,
     task: TaskId,
-    revision: u32,
     edited: Option<&[Subtask]>,
     note: Option<&str>,
 ) -> Result<Reply, CommandError> {
     let note = note.unwrap_or_default();
     texts::check_length("text", note, team::NOTE_CHARS_MAX)?;
     let mut update = TaskUpdate::load(context, task)?;
-    let plan = match &update.workflow.breakdown {
-        Some(plan) if update.workflow.has_proposal() => plan,
-        Some(_) | None => return Err(update.conflict("it has no proposed plan to confirm").into()),
-    };
-    if plan.revision != revision {
-        let now = plan.revision;
-        let why = format!("its plan has changed (revision {now}, not {revision}): read it again");
-        return Err(update.conflict(&why).into());
+    if !update.workflow.has_proposal() {
+        return Err(update.conflict("it has no proposed plan to confirm").into());
     }
     conversations::mark_active(context)?;
     confirm(context, &mut update, note.trim_matches(texts::is_blank), edited)?;

@@ -166,3 +166,17 @@ pub(crate) fn answer(state: &dyn Read, task: &Task) -> Result<Reply, Fault> {
     };
     Ok(Reply::Task { id: task.id, status: task.status, updated_at: task.updated_at, same_target })
 }
+
+/// Returns the dependencies of a task that are cancelled. A retry drops them.
+///
+/// # Errors
+/// A fault if the state cannot be read.
+pub fn cancelled_needs(state: &dyn Read, work: &Workflow) -> Result<Vec<TaskId>, Fault> {
+    let mut cancelled = Vec::new();
+    for needed in &work.needs {
+        if stage_of(state, *needed)? == Some(Stage::Cancelled) {
+            cancelled.push(*needed);
+        }
+    }
+    Ok(cancelled)
+}

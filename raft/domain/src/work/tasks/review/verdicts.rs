@@ -34,7 +34,7 @@ pub(crate) fn accept(
         return Ok(lifecycle::finish(context, update, approval)?);
     };
     if update.workflow.stage == Stage::Escalated {
-        lifecycle::drop_cancelled_needs(context.state, &mut update.workflow)?;
+        lifecycle::drop_cancelled_needs(context, update)?;
     }
     let by = people::name_of(context.state, &update.by)?;
     let reason = approval.clone();

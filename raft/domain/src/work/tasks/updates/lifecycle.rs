@@ -327,12 +327,15 @@ pub(crate) fn inherited_project(
     Ok(None)
 }
 
-/// Removes the cancelled tasks from a task's dependencies.
-pub(crate) fn drop_cancelled_needs(state: &dyn Read, work: &mut Workflow) -> Result<(), Fault> {
-    for needed in core::mem::take(&mut work.needs) {
-        if lookup::stage_of(state, needed)? != Some(Stage::Cancelled) {
-            work.needs.push(needed);
-        }
+/// Removes the cancelled tasks from a task's dependencies, and records each in its history.
+pub(crate) fn drop_cancelled_needs(
+    context: &mut Context<'_>,
+    update: &mut TaskUpdate,
+) -> Result<(), Fault> {
+    for cancelled in lookup::cancelled_needs(context.state, &update.workflow)? {
+        update.workflow.needs.retain(|needed| *needed != cancelled);
+        let text = ChangeText::DependencyDropped(cancelled).render();
+        update.add_step(context, StepKind::Edited, &text, None)?;
     }
     Ok(())
 }

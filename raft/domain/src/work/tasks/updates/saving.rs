@@ -71,6 +71,12 @@ impl TaskUpdate {
                 {
                     notifications::notify_escalated(context, &other, why)?;
                 }
+            } else if other.workflow.stage == Stage::Escalated
+                && lookup::stage_of(context.state, task)? == Some(Stage::Cancelled)
+            {
+                // A retry would now drop this dependency too, which its caller has to know.
+                other.workflow.count_edit();
+                other.write(context)?;
             }
         }
         Ok(())

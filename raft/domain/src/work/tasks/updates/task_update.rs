@@ -199,6 +199,20 @@ pub(crate) fn check_epoch(update: &TaskUpdate, epoch: Epoch) -> Result<(), Rejec
     )))
 }
 
+/// Checks that a task is as its caller has read it. The command itself refuses a missing task.
+pub(crate) fn check_revision(state: &dyn Read, id: TaskId, read: u64) -> Result<(), CommandError> {
+    let Some(task) = lookup::task(state, id)? else { return Ok(()) };
+    let now = task.revision();
+    if now == read {
+        return Ok(());
+    }
+    Err(Rejection::conflict(format!(
+        "task {id} has a newer submission or edit than you have read (revision {now}, not \
+         {read}): read its result and history again"
+    ))
+    .into())
+}
+
 /// Checks that a task's goal may change. The prompts of subtasks quote their parent's goal, and
 /// their sources would not include its editor.
 pub(crate) fn check_goal_is_editable(update: &TaskUpdate) -> Result<(), Rejection> {

@@ -1,0 +1,180 @@
+//! The revision of each task, vote and text that each caller last read through this node.
+//!
+//! A change that names no revision applies to this one, so it fails if there is a newer one. Reads
+//! must not write to the log, so the records are local. A file keeps them across restarts.
+
+use std::collections::BTreeMap;
+use std::fmt;
+use std::path::Path;
+use std::sync::{Arc, Mutex};
+use std::time::Duration;
+
+use nexus_domain::{TaskId, people};
+use nexus_rt::{Jobs, JsonFile, lock};
+use serde::{Deserialize, Serialize};
+
+use crate::context::Call;
+
+const FILE: &str = "read-revisions.json";
+/// The maximum number of records. Those of agents are evicted first, oldest first.
+const RECORDS_MAX: usize = 10_000;
+/// The pause after each write of the file, in which further changes are collected.
+const SAVE_INTERVAL: Duration = Duration::from_secs(1);
+
+/// A thing that has revisions.
+#[derive(Debug, Clone, Copy)]
+pub enum Subject<'a> {
+    /// A task.
+    Task(TaskId),
+    /// A vote. Its revision is its round.
+    Vote(u64),
+    /// A document. The revision of a text is the time of its last write.
+    Document(&'a str),
+    /// The strategy.
+    Strategy,
+    /// The manifest and notes of a project.
+    Project(&'a str),
+}
+
+impl fmt::Display for Subject<'_> {
+    fn fmt(&self, out: &mut fmt::Formatter<'_>) -> fmt::Result {
+        match self {
+            Self::Task(id) => write!(out, "task {id}"),
+            Self::Vote(id) => write!(out, "vote {id}"),
+            Self::Document(id) => write!(out, "document {id}"),
+            Self::Strategy => write!(out, "strategy"),
+            Self::Project(id) => write!(out, "project {id}"),
+        }
+    }
+}
+
+#[derive(Debug, Clone, Copy, Serialize, Deserialize)]
+struct Record {
+    revision: u64,
+    /// The value of [`Records::reads`] when it was last read.
+    order: u64,
+}
+
+#[derive(Debug, Clone, Default, Serialize, Deserialize)]
+struct Records {
+    /// The number of reads so far.
+    reads: u64,
+    /// The records, by the caller's id followed by the subject.
+    all: BTreeMap<String, Record>,
+}
+
+impl Records {
+    /// Stores a read, and returns whether its revision is new.
+    fn insert(&mut self, key: String, revision: u64) -> bool {
+        if self.all.len() >= RECORDS_MAX && !self.all.contains_key(&key) {
+            let evicted =
+                self.all.iter().min_by_key(|(key, it)| (people::is_person(key), it.order));
+            if let Some(evicted) = evicted.map(|(key, _)| key.clone()) {
+                self.all.remove(&evicted);
+            }
+        }
+
+        self.reads = self.reads.saturating_add(1);
+        let old = self.all.insert(key, Record { revision, order: self.reads });
+        old.is_none_or(|old| old.revision != revision)
+    }
+}
+
+#[derive(Debug, Default)]
+struct State {
+    records: Records,
+    /// True if the file lacks a change.
+    is_unsaved: bool,
+    /// True while the job that writes the file runs.
+    is_saving: bool,
+}
+
+/// The revisions that this node's callers have read. Clones share the same state.
+#[derive(Debug, Clone)]
+pub struct ReadRevisions {
+    jobs: Jobs,
+    file: Arc<JsonFile<Records>>,
+    state: Arc<Mutex<State>>,
+}
+
+impl ReadRevisions {
+    /// Reads the records of a data folder.
+    pub(crate) fn open(data: &Path, jobs: Jobs) -> Self {
+        let file = Arc::new(JsonFile::new(data.join(FILE)));
+        let state = State { records: file.load().unwrap_or_default(), ..State::default() };
+        Self { jobs, file, state: Arc::new(Mutex::new(state)) }
+    }
+
+    /// Returns the revision that the caller last read, if any.
+    pub fn get(&self, call: &Call<'_>, subject: Subject<'_>) -> Option<u64> {
+        lock(&self.state).records.all.get(&key(call, subject)?).map(|record| record.revision)
+    }
+
+    /// Records that the caller is shown a revision.
+    pub fn note(&self, call: &Call<'_>, subject: Subject<'_>, revision: u64) {
+        let Some(key) = key(call, subject) else { return };
+        self.change(|records| records.insert(key, revision));
+    }
+
+    /// Deletes a record, because the caller has replaced that revision.
+    pub fn forget(&self, call: &Call<'_>, subject: Subject<'_>) {
+        let Some(key) = key(call, subject) else { return };
+        self.change(|records| records.all.remove(&key).is_some());
+    }
+
+    /// Applies a change, which returns whether the file needs it.
+    fn change(&self, change: impl FnOnce(&mut Records) -> bool) {
+        let mut state = lock(&self.state);
+        state.is_unsaved |= change(&mut state.records);
+        if state.is_unsaved && !state.is_saving {
+            state.is_saving = true;
+            drop(state);
+            self.jobs.spawn("save read revisions", self.clone().save());
+        }
+    }
+
+    /// Writes the file until it has every change.
+    async fn save(self) {
+        while let Some(records) = self.take_unsaved() {
+            let file = Arc::clone(&self.file);
+            let saved = self.jobs.blocking("write read revisions", move || file.save(&records));
+            if let Ok(Err(error)) = saved.await {
+                tracing::warn!(%error, "cannot write {FILE}");
+            }
+            self.jobs.token().run_until_cancelled(tokio::time::sleep(SAVE_INTERVAL)).await;
+        }
+    }
+
+    /// Returns the records to write; `None` ends the job that writes them.
+    fn take_unsaved(&self) -> Option<Records> {
+        let mut state = lock(&self.state);
+        state.is_saving = std::mem::take(&mut state.is_unsaved);
+        state.is_saving.then(|| state.records.clone())
+    }
+}
+
+/// Returns the key of a record; `None` if the call has none.
+fn key(call: &Call<'_>, subject: Subject<'_>) -> Option<String> {
+    if call.is_untracked {
+        return None;
+    }
+    Some(format!("{} {subject}", call.known_caller()?.id))
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn reads_of_agents_evict_no_record_of_a_person() {
+        let mut records = Records::default();
+        assert!(records.insert("person:ann task 1".to_owned(), 1));
+        assert!(!records.insert("person:ann task 1".to_owned(), 1));
+        for id in 0..RECORDS_MAX {
+            records.insert(format!("codex:a task {id}"), 1);
+        }
+        assert_eq!(records.all.len(), RECORDS_MAX);
+        assert!(records.all.contains_key("person:ann task 1"));
+        assert!(!records.all.contains_key("codex:a task 0"));
+    }
+}

@@ -1,0 +1,87 @@
+//! Ties an approval, a reply or an edit to the revision of the task that its caller has read.
+
+use nexus_contract::board::{Action, BoardInput};
+use nexus_contract::tasks::Task;
+use nexus_contract::{ApiError, ErrorCode, Hint};
+use nexus_domain::{TaskId, tasks};
+use nexus_node_core::read_revisions::Subject;
+use nexus_node_core::{Call, Context};
+
+/// Records that the caller is shown a task with its text and its result.
+pub(crate) fn note_read(context: &Context, call: &Call<'_>, task: &Task) {
+    if let Ok(id) = task.id.parse() {
+        context.revisions.note(call, Subject::Task(id), task.revision);
+    }
+}
+
+/// Returns the revision to which a call applies: the one that it names, or else the one that its
+/// caller last read. A call that names an epoch has said what it means.
+pub(super) fn meant(
+    context: &Context,
+    call: &Call<'_>,
+    task: TaskId,
+    input: &BoardInput,
+) -> Option<u64> {
+    if input.revision.is_some() || input.epoch.is_some() || !depends_on_reading(input.action) {
+        return input.revision;
+    }
+    context.revisions.get(call, Subject::Task(task))
+}
+
+/// Returns whether an action judges or replaces what its caller has read.
+fn depends_on_reading(action: Action) -> bool {
+    match action {
+        Action::Accept
+        | Action::Return
+        | Action::Confirm
+        | Action::Reopen
+        | Action::Start
+        | Action::Edit
+        | Action::Assign
+        | Action::Depend => true,
+        Action::List
+        | Action::Show
+        | Action::Claim
+        | Action::Renew
+        | Action::Release
+        | Action::HandIn
+        | Action::Cancel
+        | Action::Promise
+        | Action::Decline
+        | Action::Comment
+        | Action::Pause
+        | Action::Resume => false,
+    }
+}
+
+/// Counts the caller's own edit of the revision `read` as read. `now` is the revision after it,
+/// which may include later changes of others.
+pub(super) fn note_edit(
+    context: &Context,
+    call: &Call<'_>,
+    id: TaskId,
+    read: Option<u64>,
+    now: u64,
+) {
+    let subject = Subject::Task(id);
+    if let Some(read) = read
+        && context.revisions.get(call, subject) == Some(read)
+    {
+        context.revisions.note(call, subject, now.min(read.saturating_add(1)));
+    }
+}
+
+/// Adds the next step to a refusal, if the task has a newer revision than `read`.
+pub(super) fn with_hint(
+    context: &Context,
+    id: TaskId,
+    read: Option<u64>,
+    error: ApiError,
+) -> ApiError {
+    let known = context.cluster.read_local(|view| tasks::task(view, id)).ok().flatten();
+    let is_outdated = known.zip(read).is_some_and(|(task, read)| task.revision() != read);
+    if error.code != ErrorCode::Conflict || !is_outdated {
+        return error;
+    }
+    error.with_hint(Hint::text(format!("`nexus task show {id}` shows the details")))
+}
