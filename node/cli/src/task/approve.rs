@@ -206,8 +206,10 @@ async fn passes_warnings(caller: &CallerArgs, id: &str, out: &mut Out) -> Result
     let mut warnings = code.warnings.clone();
     // Either this command approves those tasks first, or the node refuses this one.
     warnings.retain(|it| code.approve_after.iter().all(|id| unapproved_base_warning(id) != *it));
-    let has_failed = |check: &Check| !check.passed && Some(&check.commit) == code.commit.as_ref();
-    warnings.extend(code.check.as_ref().is_some_and(has_failed).then_some("Its check has failed."));
+    let check = code.check.as_ref().filter(|check| Some(&check.commit) == code.commit.as_ref());
+    if check.is_some_and(|check| !check.passed) {
+        warnings.push("Its check has failed.".to_owned());
+    }
     warnings.iter().for_each(|warning| out.warning(&format!("task {id}: {warning}")));
     if warnings.is_empty() || !prompt::is_interactive(out) {
         return Ok(true);

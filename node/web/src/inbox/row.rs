@@ -12,7 +12,7 @@ use crate::address::link;
 use crate::strings::inbox as strings;
 use crate::ui::{self, Tone, lucide};
 use crate::visit::Visit;
-use crate::{markdown, reasons, review, tasks};
+use crate::{markdown, review, tasks};
 
 /// The length of a row's preview.
 const PREVIEW_CHARS: usize = 160;

@@ -157,7 +157,6 @@ catalogue! {
     confirm_start(title, author) = "Start the task “{title}”, written by {author}?",
         "开始由 {author} 创建的任务“{title}”？";
     has_answer = "Answered", "已回答";
-    has_question = "Question", "有提问";
     gave_up = "Gave up", "已放弃";
     partly_done = "Partly done", "部分完成";
     maybe_unfinished = "Maybe unfinished", "可能未完成";

@@ -151,7 +151,6 @@ fn cancel(
     Ok(lookup::answer(context.state, &after)?)
 }
 
-/// Returns a task, or a refusal if it does not have the expected state.
 /// Adds the reopening of a to-do, or the removal of a schedule, to its history.
 fn record_status(
     context: &mut Context<'_>,
@@ -175,6 +174,7 @@ fn record_status(
     Ok(())
 }
 
+/// Returns a task, or a refusal if it does not have the expected state.
 fn as_expected(state: &dyn Read, id: TaskId, expected: &Expected) -> Result<Task, CommandError> {
     let Some(task) = lookup::task(state, id)? else {
         return Err(Rejection::not_found(EntityKind::Task, id).into());
