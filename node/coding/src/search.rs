@@ -140,12 +140,13 @@ impl ClusterSearch {
     /// # Errors
     /// If the state cannot be read, or the index cannot be built.
     #[boxed]
-    pub async fn search_messages(&self, request: MessageSearch<'_>) -> Result<Results, ApiError> {
+    pub async fn search_messages(&self, request: &MessageSearch<'_>) -> Result<Results, ApiError> {
         let wait = index_wait(request.is_quick);
         // Waits until the local state has every acknowledged write, if a majority answers.
         timeout(wait, self.context.read(|_| Ok(()))).await.ok().transpose()?;
         let limit = request.limit;
-        let matches = self.mail.search(MessageSearch { limit: limit + 1, ..request }, wait).await?;
+        let request = MessageSearch { limit: limit + 1, ..*request };
+        let matches = self.mail.search(&request, wait).await?;
         let mut gaps = Vec::new();
         let mut hits = take_hits(&self.peers.own_name(), Ok(matches), &mut gaps);
         let more = hits.len() > limit;

@@ -64,7 +64,7 @@ pub(super) async fn list(
     State(shared): State<Arc<Shared>>,
     Query(query): Query<MessagesQuery>,
 ) -> Result<Json<EarlierMessages>, ErrorResponse> {
-    let scope = query.scope()?;
+    let scope = &query.scope()?;
     let node = &shared.node;
     let limit = query.limit.unwrap_or(MESSAGES_LISTED_MAX);
     let Some(words) = &query.words else {
@@ -84,5 +84,5 @@ pub(super) async fn delete(
     if query.with.is_none() || query.words.is_some() || query.limit.is_some() {
         return Err(bad_query("give by=person:NAME and with=NAME, and optionally before").into());
     }
-    Ok(Json(earlier::delete(&shared.node.context, query.scope()?).await?))
+    Ok(Json(earlier::delete(&shared.node.context, &query.scope()?).await?))
 }

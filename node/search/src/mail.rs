@@ -69,10 +69,10 @@ impl MailIndex {
     #[boxed]
     pub async fn search(
         &self,
-        request: MessageSearch<'_>,
+        request: &MessageSearch<'_>,
         wait: Duration,
     ) -> Result<Matches, ApiError> {
-        let MessageSearch { person, with, words, limit, .. } = request;
+        let MessageSearch { person, with, words, limit, .. } = *request;
         let Some(query) = Query::parse(words) else { return Ok(Matches::default()) };
         let Some(updater) = self.updater(person)? else { return Ok(Matches::default()) };
         let keys = if with.is_empty() { vec![NO_NOTIFICATION.to_owned()] } else { with.to_vec() };

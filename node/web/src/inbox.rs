@@ -334,7 +334,7 @@ async fn mark_read(visit: &Visit<'_>, form: &Form) -> Result<(), ApiError> {
         return read_marks::mark_one(context, visit.person, &id).await;
     }
     let shown = Selection { with: None, upto: Some(form.get("upto")), keeps_questions: false };
-    read_marks::mark_selected(context, visit.person, shown).await
+    read_marks::mark_selected(context, visit.person, &shown).await
 }
 
 #[cfg(test)]

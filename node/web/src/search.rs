@@ -44,8 +44,13 @@ impl Search<'_> {
         let kind = self.kind.map_or("", Kind::as_str);
         let limit = if self.limit == PAGE_HITS { String::new() } else { self.limit.to_string() };
         let with = self.with.unwrap_or_default();
-        let query =
-            [("q", self.words), ("in", kind), ("with", with), ("limit", &limit), ("view", view)];
+        let query = [
+            ("q", self.words),
+            ("in", kind),
+            ("with", with),
+            ("limit", limit.as_str()),
+            ("view", view),
+        ];
         query_link(&["search"], &query)
     }
 

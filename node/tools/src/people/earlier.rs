@@ -51,10 +51,10 @@ pub fn parse_id(given: &str) -> Option<u64> {
 #[boxed]
 pub async fn list(
     context: &Context,
-    scope: Scope<'_>,
+    scope: &Scope<'_>,
     limit: usize,
 ) -> Result<EarlierMessages, ApiError> {
-    let Scope { person, with, before } = scope;
+    let Scope { person, with, before } = *scope;
     let query = |view: &View<'_>| {
         let mut found = find(view, person, with)?;
         found.sort_by_key(|thread| Reverse(thread.newest));
@@ -100,11 +100,11 @@ pub async fn list(
 pub async fn search(
     context: &Context,
     index: &ClusterSearch,
-    scope: Scope<'_>,
+    scope: &Scope<'_>,
     words: &str,
     limit: usize,
 ) -> Result<EarlierMessages, ApiError> {
-    let Scope { person, with, .. } = scope;
+    let Scope { person, with, .. } = *scope;
     let mut others = Vec::new();
     if with.is_some() {
         let found = context.read(|view| find(view, person, with)).await?.value;
@@ -114,7 +114,7 @@ pub async fn search(
         }
     }
     let request = MessageSearch { person, with: &others, words, limit, is_quick: false };
-    let mut results = index.search_messages(request).await?;
+    let mut results = index.search_messages(&request).await?;
     results.hits.sort_by_key(|hit| hit.place);
 
     let load = |view: &View<'_>| {
@@ -139,8 +139,8 @@ pub async fn search(
 /// # Errors
 /// If the name fits several agents, or the log refuses.
 #[boxed]
-pub async fn delete(context: &Context, scope: Scope<'_>) -> Result<DeletedMessages, ApiError> {
-    let Scope { person, with, before } = scope;
+pub async fn delete(context: &Context, scope: &Scope<'_>) -> Result<DeletedMessages, ApiError> {
+    let Scope { person, with, before } = *scope;
     let found = context.read(|view| find(view, person, Some(with.unwrap_or_default()))).await?;
     let others = found.value.iter().map(|thread| &thread.other);
     let names: BTreeSet<&str> = others.map(|other| other.name.as_str()).collect();

@@ -52,9 +52,9 @@ pub async fn mark_one(context: &Context, person: &str, id: &str) -> Result<(), A
 pub async fn mark_selected(
     context: &Context,
     person: &str,
-    selection: Selection<'_>,
+    selection: &Selection<'_>,
 ) -> Result<(), ApiError> {
-    let Selection { with, upto, keeps_questions } = selection;
+    let Selection { with, upto, keeps_questions } = *selection;
     let bound = |parse: fn(&str) -> Option<u64>| {
         upto.map_or(u64::MAX, |ids| ids.split(' ').find_map(parse).unwrap_or(0))
     };

@@ -343,19 +343,19 @@ pub(super) async fn submit(visit: &Visit<'_>, form: &Form, id: &str) -> Result<S
         }
         "seen" => {
             let shown = Selection { upto: Some(form.get("upto")), keeps_questions: true, ..all };
-            read_marks::mark_selected(context, visit.person, shown).await?;
+            read_marks::mark_selected(context, visit.person, &shown).await?;
             return Ok(visit.address.path());
         }
         "delete" => {
             let newest: u64 = form.number("newest")?.unwrap_or(0);
             let before = newest.saturating_add(1);
             let scope = Scope { person: visit.person, with: Some(id), before };
-            while earlier::delete(context, scope).await?.more {}
+            while earlier::delete(context, &scope).await?.more {}
             return Ok("/chat?view=list".to_owned());
         }
         action => return Err(pages::unknown_action(action)),
     }
-    after_sending(visit, read_marks::mark_selected(context, visit.person, all)).await;
+    after_sending(visit, read_marks::mark_selected(context, visit.person, &all)).await;
     Ok(visit.address.path())
 }
 

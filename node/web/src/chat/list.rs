@@ -186,7 +186,7 @@ impl ChatList {
             written.map(|it| (it.with.as_str(), it.name.as_str(), it.unread)).collect();
         for peer in self.peers.iter().filter(|peer| peer.client == Program::Person) {
             if all.len() < CONVERSATIONS_MAX && all.iter().all(|(id, ..)| *id != peer.id) {
-                all.push((&peer.id, &peer.name, 0));
+                all.push((peer.id.as_str(), peer.name.as_str(), 0));
             }
         }
         all.retain(|(id, ..)| *id != visit.person);

@@ -26,7 +26,7 @@ const PAGE: usize = 100;
 /// Returns the URL of a thread, with further parameters.
 pub(super) fn url(thread: &Thread, more: &[(&str, &str)]) -> String {
     let [one, other] = &thread.ids;
-    query_link(&["chat", "threads", one], &[&[("with", other.as_str())], more].concat())
+    query_link(&["chat", "threads", one], &[[("with", other.as_str())].as_slice(), more].concat())
 }
 
 /// Returns the names of a thread's agents, as one phrase.

@@ -24,7 +24,7 @@ pub(super) async fn find(
     }
     let with = Vec::from_iter(with.map(str::to_owned));
     let request = MessageSearch { person: visit.person, with: &with, words, limit, is_quick };
-    visit.node().agents.search.search_messages(request).await
+    visit.node().agents.search.search_messages(&request).await
 }
 
 pub(super) fn row(hit: &Hit) -> Markup {

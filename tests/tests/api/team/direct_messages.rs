@@ -126,7 +126,7 @@ async fn exported_text_cannot_pose_as_another_message() {
     tell(Agent::start(&node, "one").await, forged).await;
     let folder = tempfile::tempdir().unwrap();
     let export = folder.path().join("export");
-    node.nexus(&["export", export.to_str().unwrap()]).await.success();
+    assert!(node.nexus(&["export", export.to_str().unwrap()]).await.status.success());
     for name in ["chat.md", "direct-messages.md"] {
         let written = std::fs::read_to_string(export.join(name)).unwrap();
         assert_has(&written, &format!("\n````\n{forged}\n````\n"));

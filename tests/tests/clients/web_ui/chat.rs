@@ -34,7 +34,7 @@ fn is_visible(selector: &str, words: &str) -> String {
 
 /// Signs anna in, and makes her known to the cluster.
 async fn sign_in(browser: &mut Browser, node: &Node) {
-    node.nexus(&["room", "join", "dev", "--as", "anna"]).await.success();
+    assert!(node.nexus(&["room", "join", "dev", "--as", "anna"]).await.status.success());
     browser.open(&link(node, "anna").await);
     browser.wait_for("document.querySelector('main h1')");
 }
@@ -153,7 +153,7 @@ async fn banners_and_queued_messages_are_visible_at_the_end_of_a_long_chat() {
     post(&node, 1..=90).await;
     open(&mut browser, &node, "/chat");
     browser.wait_for(&is_visible(".chat-text", "Post 90."));
-    node.nexus(&["pause", "--as", "anna"]).await.success();
+    assert!(node.nexus(&["pause", "--as", "anna"]).await.status.success());
     browser.wait_for(&is_visible("#resume-work b", "paused"));
     browser.click("#resume-work button");
     browser.wait_for("!document.querySelector('#resume-work')");
