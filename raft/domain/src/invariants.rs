@@ -6,6 +6,7 @@
 
 mod agents;
 mod board;
+mod capacity;
 mod consent;
 mod inboxes;
 mod meetings;
@@ -30,7 +31,7 @@ use nexus_ids::NodeId;
 use crate::apply::membership;
 use crate::cluster::events::tables::{EVENT_ACTIONS, EVENT_WINDOW, EVENTS};
 use crate::cluster::tables::MEMBERS;
-use crate::cluster::{self, InviteState, events};
+use crate::cluster::{self, InviteState};
 use crate::conversation::chat::tables::{CURSORS, MESSAGES, ROOMS};
 use crate::conversation::conversations;
 use crate::conversation::conversations::tables::{
@@ -77,6 +78,7 @@ pub fn check(state: &dyn Read) -> Result<Vec<String>, Fault> {
     profiles::check(state, &mut found)?;
     questions::check(state, &mut found)?;
     tokens::check(state, &mut found)?;
+    capacity::check(state, &mut found)?;
     Ok(found)
 }
 
@@ -407,17 +409,6 @@ fn events(state: &dyn Read, found: &mut Vec<String>) -> Result<(), Fault> {
     }
     if expected != window.last {
         found.push(format!("events: the last is {expected}, the window says {}", window.last));
-    }
-    let oldest = EVENTS.get(state, window.before.saturating_add(1))?;
-    let wanted = oldest.as_ref().map(events::timer);
-    let armed = timers(state, DueKind::Events)?;
-    let in_time = match (armed.as_slice(), &wanted) {
-        ([], None) => true,
-        ([timer], Some(wanted)) => timer.due <= wanted.due,
-        _ => false,
-    };
-    if !in_time {
-        found.push(format!("events: want the timer {wanted:?}, have {armed:?}"));
     }
     Ok(())
 }

@@ -3,6 +3,7 @@
 
 pub(crate) mod alarms;
 pub(crate) mod callers;
+pub(crate) mod capacity;
 pub mod clock;
 pub mod codec;
 pub(crate) mod context;

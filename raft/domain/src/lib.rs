@@ -71,7 +71,8 @@
 //! 3. Give it storage, if it needs any. Add an unused number above `0x10` to `TableId` in
 //!    `kernel/tables.rs`, and declare the table in the family's `tables.rs`, or at the top of the
 //!    family's only file. Everything that can grow needs a bound with its reason, in
-//!    `protocol/limits.rs` or `protocol/limits/`.
+//!    `protocol/limits.rs` or `protocol/limits/`. At its bound, a store of users' data refuses; it
+//!    warns before that (`kernel/capacity.rs`), and only `work/retention.rs` deletes by age.
 //! 4. Implement it. Add a match arm to its family's `run` function; `dispatch` in `apply.rs` lists
 //!    these functions. The arm calls a function on the lowest floor that has everything it needs.
 //!    That function first makes all checks in a fixed order, then all writes, and then adds the
@@ -151,6 +152,12 @@ pub use kernel::store::{Direction, Fault, KeyRange, Overlay, Read, Rows, Store};
 pub use kernel::tables::is_write_once;
 
 // A higher floor adds a few queries to each of these families.
+
+/// The sizes of stores, for warnings before they are full.
+pub mod capacity {
+    pub use crate::kernel::capacity::{Fill, StoreKind};
+    pub use crate::work::capacity::nearly_full;
+}
 
 /// The list of events for people: actor, action and target.
 pub mod events {

@@ -13,7 +13,10 @@
 
 mod causes;
 mod completion;
+mod counters;
 mod entries;
+mod expiry;
+mod histories;
 mod instances;
 mod mail;
 mod offers;
@@ -136,11 +139,14 @@ impl Migration {
         }
 
         // A row keeps its shape through later versions, so every state needs every pass.
-        let mut passes = rows::passes();
+        let mut passes = histories::passes();
+        passes.extend(rows::passes());
         passes.extend(mail::passes());
         passes.extend(instances::passes());
         passes.push(offers::pass());
         passes.extend(task_rows::passes());
+        passes.push(expiry::pass());
+        passes.extend(counters::passes());
         passes.reverse();
         Ok(Self { from, to, passes })
     }

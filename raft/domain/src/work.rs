@@ -4,6 +4,7 @@
 pub mod agents;
 pub mod audit;
 pub(crate) mod bus_commands;
+pub(crate) mod capacity;
 pub mod consent;
 pub mod endings;
 pub(crate) mod meeting_views;

@@ -81,7 +81,6 @@ fn due_kind(word: Option<&str>) -> DueKind {
         Some("turns") => DueKind::Turns,
         Some("chat") => DueKind::Chat,
         Some("closed") => DueKind::Closed,
-        Some("events") => DueKind::Events,
         Some("node-down") => DueKind::NodeDown,
         Some("approval") => DueKind::Approval,
         Some("hand-out") => DueKind::AssignTasks,

@@ -1,8 +1,8 @@
 //! Queries of what the state remembers: the audit log, earlier texts, finished work and so on.
 
 use goldenscript::ArgumentConsumer;
-use nexus_domain::documents::history;
-use nexus_domain::{MemoryStore, NodeId, audit, clock, cluster, tasks, visits};
+use nexus_domain::documents::{self, history};
+use nexus_domain::{MemoryStore, NodeId, audit, clock, cluster, repos, tasks, visits};
 
 use super::team::{id_of, words};
 use super::{Result, position};
@@ -22,8 +22,10 @@ pub(super) fn query(
             }
         }
         "revisions" => {
-            for revision in history::list(state, &words(args))? {
-                lines.push(format!("{:?} by {}", revision.text, revision.by));
+            for revision in history::before(state, Some(&words(args)), u64::MAX)? {
+                let revision = revision?;
+                let text = revision.body.map(|body| documents::content(state, body)).transpose()?;
+                lines.push(format!("{text:?} by {}", revision.by));
             }
         }
         "work-done" => {
@@ -39,10 +41,14 @@ pub(super) fn query(
             }
         }
         "schedule-pauses" => {
-            let task = tasks::task(state, position(args, "task")?)?;
-            let schedule = task.and_then(|task| task.schedule).ok_or("the task is no schedule")?;
-            for change in schedule.pause_changes {
+            for change in tasks::pause_changes(state, position(args, "task")?)? {
                 lines.push(format!("{:?} by {}", change.cause, change.by));
+            }
+        }
+        "followed" => {
+            for repo in repos::all(state)? {
+                let all = tasks::followed_pull_requests(state, &repo.id)?;
+                lines.extend(all.iter().map(|task| task.id.to_string()));
             }
         }
         "who-has-voted" => {

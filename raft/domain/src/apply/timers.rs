@@ -3,7 +3,7 @@
 use nexus_ids::{NodeId, TaskId};
 
 use super::membership;
-use crate::cluster::{self, events};
+use crate::cluster;
 use crate::content::bodies;
 use crate::conversation::{
     chat, conversations, decisions, mail, meetings, profiles, questions, reminders, tokens,
@@ -29,7 +29,6 @@ pub(super) fn fire(context: &mut Context<'_>, due: &Due) -> Result<Reply, Comman
         DueKind::Upload => bodies::expire_upload(context, due),
         DueKind::Sweep => bodies::sweep(context, due),
         DueKind::Reminder => meetings::remind(context, due),
-        DueKind::Meeting => meetings::expire(context, due),
         DueKind::MeetingCleanup => meetings::sweep(context, due),
         DueKind::Task => tasks::expire(context, due),
         DueKind::Unread => mail::report_unread(context, due),
@@ -38,7 +37,6 @@ pub(super) fn fire(context: &mut Context<'_>, due: &Due) -> Result<Reply, Comman
         DueKind::Turns => conversations::turns::notify_watchers(context, due),
         DueKind::Chat => chat::sweep(context, due),
         DueKind::Closed => conversations::remove_inactive(context, due),
-        DueKind::Events => events::prune(context, due),
         DueKind::NodeDown => conversations::turns::end_turns_of_node(context, due),
         DueKind::Approval => agents::expire(context, due),
         DueKind::AssignTasks => tasks::assign_ready(context, due),

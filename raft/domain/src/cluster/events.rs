@@ -1,8 +1,7 @@
 //! The audit log for people, as `list_events` shows it: actor, action and target.
 //!
 //! Not to be confused with [`crate::protocol::event`], which only wakes waiters. Events here are
-//! part of the state: the newest 10,000 of the last 90 days. New events push out the oldest, and
-//! one timer deletes those that are too old.
+//! part of the state: the newest 10,000. New events push out the oldest.
 
 pub(crate) mod tables;
 
@@ -13,13 +12,10 @@ use minicbor::{Decode, Encode};
 use nexus_ids::NodeId;
 
 use crate::cluster;
-use crate::kernel::context::{CommandError, Context};
-use crate::kernel::due::{self, Due};
+use crate::kernel::context::Context;
 use crate::kernel::store::{Direction, Fault, Read, Store};
-use crate::protocol::command::DueKind;
 use crate::protocol::entry::Actor;
 use crate::protocol::limits;
-use crate::protocol::reply::Reply;
 use crate::protocol::texts;
 
 /// One event.
@@ -152,9 +148,6 @@ pub(crate) fn record(
         node: context.node,
     };
     let mut window = tables::EVENT_WINDOW.get(context.state, ())?.unwrap_or_default();
-    if window.before == window.last {
-        due::arm_quietly(context.state, &timer(&event))?;
-    }
     window.last = window.last.saturating_add(1);
     tables::EVENTS.put(context.state, window.last, &event)?;
     tables::EVENT_ACTIONS.put(context.state, (action, window.last), &())?;
@@ -166,20 +159,6 @@ pub(crate) fn record(
     tables::EVENT_WINDOW.put(context.state, (), &window)
 }
 
-/// Returns the timer that deletes old events, given the oldest one: at the end of the day in which
-/// that one gets too old. If newer events push it out earlier, the timer finds nothing to do and is
-/// set again.
-pub(crate) fn timer(oldest: &EventRow) -> Due {
-    let days = end_of(oldest).div_ceil(limits::DAY_TICKS);
-    let due = days.saturating_mul(limits::DAY_TICKS);
-    Due { due, kind: DueKind::Events, id: "events".into(), generation: 1 }
-}
-
-/// Returns the tick from which an event is too old.
-fn end_of(event: &EventRow) -> u64 {
-    event.tick.saturating_add(limits::EVENT_TICKS)
-}
-
 fn forget_oldest(state: &mut dyn Store, window: &mut Window) -> Result<(), Fault> {
     let oldest = window.before.saturating_add(1);
     let event = tables::EVENTS.require(state, oldest)?;
@@ -189,35 +168,11 @@ fn forget_oldest(state: &mut dyn Store, window: &mut Window) -> Result<(), Fault
     Ok(())
 }
 
-/// Deletes events that are older than 90 days, and schedules another step if any are left.
-pub(crate) fn prune(context: &mut Context<'_>, due: &Due) -> Result<Reply, CommandError> {
-    let mut window = tables::EVENT_WINDOW.get(context.state, ())?.unwrap_or_default();
-    let mut removed: usize = 0;
-    while window.before < window.last {
-        let oldest = tables::EVENTS.require(context.state, window.before.saturating_add(1))?;
-        let stays = end_of(&oldest) > context.now.tick;
-        if stays || removed >= limits::EVENTS_SWEPT_MAX {
-            let next = if stays { timer(&oldest) } else { due.again() };
-            context.arm(&next)?;
-            break;
-        }
-        forget_oldest(context.state, &mut window)?;
-        removed = removed.saturating_add(1);
-    }
-    if removed > 0 {
-        tables::EVENT_WINDOW.put(context.state, (), &window)?;
-    }
-    Ok(Reply::fired(removed))
-}
-
-/// Returns the number of events up to a tick, at most `most`. The newest event is never counted, so
-/// that the timer of the list always has an event to delete.
+/// Returns the number of events up to a tick, at most `most`.
 pub(crate) fn count_until(state: &dyn Read, tick: u64, most: usize) -> Result<usize, Fault> {
-    let window = tables::EVENT_WINDOW.get(state, ())?.unwrap_or_default();
     let mut count: usize = 0;
-    for row in tables::EVENTS.rows(state, tables::EVENTS.all(), Direction::Forward).take(most) {
-        let (number, event) = row?;
-        if number >= window.last || event.tick > tick {
+    for event in all(state).take(most) {
+        if event?.tick > tick {
             break;
         }
         count = count.saturating_add(1);

@@ -22,7 +22,7 @@ use minicbor::{Decode, Encode};
 
 #[cfg(feature = "testing")]
 pub(crate) use crate::content::bodies::sweeps::Sweep;
-pub(crate) use crate::content::bodies::sweeps::{discard, sweep, sweep_project};
+pub(crate) use crate::content::bodies::sweeps::{discard, sweep, sweep_history, sweep_project};
 pub(crate) use crate::content::bodies::uploads::{
     NewUpload, abandon, asset_full, begin, chunk, close, complete, expire_upload,
 };
@@ -83,6 +83,9 @@ pub struct Storage {
     /// Bytes reserved for open uploads of texts.
     #[n(6)]
     pub text_bytes_reserved: u64,
+    /// Bytes of the earlier revisions of documents, including their rows.
+    #[cbor(n(7), with = "crate::kernel::omitted", has_nil)]
+    pub revision_bytes: u64,
 }
 
 impl Default for Storage {
@@ -95,6 +98,7 @@ impl Default for Storage {
             asset_bytes_reserved: 0,
             text_bytes: 0,
             text_bytes_reserved: 0,
+            revision_bytes: 0,
         }
     }
 }
@@ -245,16 +249,16 @@ pub(crate) fn drop_text(context: &mut Context<'_>, body: Body) -> Result<(), Fau
     discard(context, body)
 }
 
-/// Stores a new body that fits one chunk.
+/// Stores a new body that needs no upload.
 pub(crate) fn put(
     state: &mut dyn Store,
     storage: &mut Storage,
     bytes: &[u8],
 ) -> Result<Body, Fault> {
     let body = Body { number: storage.next(), size: length(bytes) };
-    if !bytes.is_empty() {
-        let chunk = Chunk { bytes: bytes.to_owned() };
-        tables::CHUNKS.put(state, (body.number, 0), &chunk)?;
+    let chunk_bytes = usize::try_from(limits::CHUNK_BYTES).unwrap_or(usize::MAX);
+    for (index, part) in (0..).zip(bytes.chunks(chunk_bytes)) {
+        tables::CHUNKS.put(state, (body.number, index), &Chunk { bytes: part.to_owned() })?;
     }
     Ok(body)
 }

@@ -13,6 +13,7 @@ use minicbor::{Decode, Encode};
 
 use crate::cluster::events;
 use crate::content::bodies::{self, Body};
+use crate::content::documents::history::Revision;
 use crate::content::projects::check_id;
 use crate::content::revisions::{self, Written};
 use crate::conversation::conversations;
@@ -49,6 +50,9 @@ pub struct Document {
     /// The creation time.
     #[n(6)]
     pub created_at: u64,
+    /// The number of its history, once it has been replaced.
+    #[n(7)]
+    pub(crate) history: Option<u64>,
 }
 
 /// The strategy.
@@ -166,14 +170,12 @@ fn sync(
     let count = count(context.state)?;
     if before.is_none() && count >= limits::DOCUMENTS_MAX {
         let what = "docId: the cluster has 5,000 documents, which is the limit; overwrite an \
-            existing one (list_global_docs)";
+            existing one (list_global_docs), or delete some in the web UI";
         return Err(Rejection::full(what).into());
     }
     let by = conversations::mark_active(context)?.id.clone();
-    if let Some(before) = &before {
-        history::keep(context, id, before.body, before.updated_at, &before.updated_by)?;
-    }
-    let body = bodies::store_text(context, text, replaced)?;
+    let history = before.as_ref().map(|before| keep_revision(context, before)).transpose()?;
+    let body = bodies::store_text(context, text, None)?;
     match &before {
         Some(before) => tables::DOCUMENT_ORDER.delete(context.state, (before.order, id))?,
         None => tables::DOCUMENT_TOTALS.put(context.state, (), &count.saturating_add(1))?,
@@ -186,12 +188,27 @@ fn sync(
         updated_by: by,
         order: context.index,
         created_at: before.as_ref().map_or(context.now.at, |before| before.created_at),
+        history,
     };
     tables::DOCUMENT_ORDER.put(context.state, (document.order, id), &())?;
     tables::DOCUMENTS.put(context.state, id, &document)?;
     events::record(context, "doc.sync", Some(id.into()), Some(title.into()))?;
     context.events.push(Event::Document { id: id.into() });
     Ok(Reply::Done)
+}
+
+/// Keeps the text of a document that is being replaced, and returns the number of its history.
+fn keep_revision(context: &mut Context<'_>, document: &Document) -> Result<u64, CommandError> {
+    let number = document.history.unwrap_or(document.body.number);
+    let revision = Revision {
+        at: document.updated_at,
+        by: document.updated_by.clone(),
+        title: Some(document.title.clone()),
+        body: Some(document.body),
+        replaced_tick: context.now.tick,
+    };
+    history::keep(context, number, &revision)?;
+    Ok(number)
 }
 
 fn delete(context: &mut Context<'_>, id: &str) -> Result<Reply, CommandError> {
@@ -203,7 +220,9 @@ fn delete(context: &mut Context<'_>, id: &str) -> Result<Reply, CommandError> {
     tables::DOCUMENT_TOTALS.put(context.state, (), &left)?;
     tables::DOCUMENT_ORDER.delete(context.state, (before.order, id))?;
     tables::DOCUMENTS.delete(context.state, id)?;
-    tables::REVISIONS.delete_if_present(context.state, id)?;
+    if let Some(number) = before.history {
+        bodies::sweep_history(context, number)?;
+    }
     bodies::drop_text(context, before.body)?;
     events::record(context, "doc.delete", Some(id.into()), Some(before.title))?;
     context.events.push(Event::Document { id: id.into() });
@@ -215,10 +234,13 @@ fn set_strategy(context: &mut Context<'_>, content: &Content) -> Result<Reply, C
     let replaced = before.as_ref().map(|before| before.body);
     let text = bodies::check_text(context, "content", content, replaced)?;
     let by = conversations::mark_active(context)?.id.clone();
-    if let Some(Strategy { body, updated_at, updated_by }) = &before {
-        history::keep(context, history::STRATEGY, *body, *updated_at, updated_by)?;
+    if let Some(Strategy { body, updated_at: at, updated_by }) = before.clone() {
+        let replaced_tick = context.now.tick;
+        let revision =
+            Revision { at, by: updated_by, title: None, body: Some(body), replaced_tick };
+        history::keep(context, history::STRATEGY, &revision)?;
     }
-    let body = bodies::store_text(context, text, replaced)?;
+    let body = bodies::store_text(context, text, None)?;
     let updated_at = revisions::time(context, before.as_ref().map(|before| before.updated_at));
     let strategy = Strategy { body, updated_at, updated_by: by };
     tables::STRATEGY.put(context.state, (), &strategy)?;

@@ -20,6 +20,7 @@ use alloc::vec::Vec;
 use minicbor::{Decode, Encode};
 
 use crate::content::bodies::Body;
+pub(crate) use crate::content::projects::assets::track_count;
 pub use crate::content::projects::assets::{Asset, asset, assets, clean_name, name_collision};
 pub(crate) use crate::content::projects::commands::{run, run_unconditional, written};
 pub use crate::content::projects::queries::{Found, Project, ids, internal_docs, project, search};

@@ -8,22 +8,24 @@
 mod rounds;
 pub(crate) mod tables;
 
+use alloc::boxed::Box;
 use alloc::format;
 use alloc::string::{String, ToString};
 use alloc::vec::Vec;
 
 use minicbor::{Decode, Encode};
 
-use crate::conversation::decisions::tables::{DECISIONS, OPEN_DECISIONS};
+use crate::conversation::decisions::tables::{DECISIONS, OPEN_DECISIONS, ROOM_DECISIONS};
 use crate::conversation::wording::Refusal;
-use crate::conversation::{conversations, people};
+use crate::conversation::{conversations, people, rooms};
+use crate::kernel::capacity::{self, StoreKind};
 use crate::kernel::context::{CommandError, Context};
 use crate::kernel::due::{self, Due};
-use crate::kernel::store::{Direction, Fault, Read};
+use crate::kernel::store::{Direction, Fault, KeyRange, Read};
 use crate::kernel::tally;
 use crate::kernel::wording::Text as _;
 use crate::protocol::command::decisions::Motion;
-use crate::protocol::command::{DecisionCommand, DueKind};
+use crate::protocol::command::{DecisionCommand, DueKind, Room};
 use crate::protocol::event::Event;
 use crate::protocol::limits::team;
 use crate::protocol::rejection::{EntityKind, Rejection};
@@ -63,7 +65,7 @@ pub struct Decision {
     /// The current phase.
     #[n(6)]
     pub phase: Phase,
-    /// The end of the phase. A decided decision is deleted then.
+    /// The end of the phase; once the decision is made, the tick at which that happened.
     #[n(7)]
     pub until_tick: u64,
     /// The start of the phase, in milliseconds since 1970.
@@ -124,6 +126,9 @@ pub struct Reopening {
     /// The previous result.
     #[n(2)]
     pub was: String,
+    /// The votes of the previous round.
+    #[cbor(n(3), with = "crate::kernel::omitted", has_nil)]
+    pub votes: Vec<Vote>,
 }
 
 impl Decision {
@@ -140,14 +145,18 @@ impl Decision {
         self.votes.iter().filter(|vote| vote.option == option).count()
     }
 
-    /// Returns the decision's timer.
-    pub(crate) fn timer(&self) -> Due {
-        Due {
-            due: self.until_tick,
-            kind: DueKind::Decision,
-            id: self.id.to_string(),
-            generation: 1,
+    /// Returns the timer that ends the phase, unless the decision is made.
+    pub(crate) fn timer(&self) -> Option<Due> {
+        if matches!(self.phase, Phase::Decided { .. }) {
+            return None;
         }
+        let id = self.id.to_string();
+        Some(Due { due: self.until_tick, kind: DueKind::Decision, id, generation: 1 })
+    }
+
+    /// Returns its key in the index of rooms.
+    pub(crate) fn room_key(&self) -> (&str, u64) {
+        (rooms::id_of(&self.motion.room), self.id)
     }
 }
 
@@ -162,6 +171,22 @@ pub fn decision(state: &dyn Read, id: u64) -> Result<Option<Decision>, Fault> {
 /// Returns all decisions, newest first.
 pub fn newest(state: &dyn Read) -> impl Iterator<Item = Result<Decision, Fault>> {
     DECISIONS.rows(state, DECISIONS.all(), Direction::Reverse).map(|row| Ok(row?.1))
+}
+
+/// Returns the decisions whose numbers are below `before`, newest first: all, or those of one room.
+pub fn older<'a>(
+    state: &'a dyn Read,
+    room: Option<&Room>,
+    before: u64,
+) -> Box<dyn Iterator<Item = Result<Decision, Fault>> + 'a> {
+    let Some(room) = room.map(rooms::id_of) else {
+        let range = KeyRange { end: Some(DECISIONS.key(before)), ..DECISIONS.all() };
+        return Box::new(DECISIONS.rows(state, range, Direction::Reverse).map(|row| Ok(row?.1)));
+    };
+    let end = Some(ROOM_DECISIONS.key((room, before)));
+    let range = KeyRange { end, ..ROOM_DECISIONS.prefix_range::<String>(room) };
+    let keys = ROOM_DECISIONS.keys(state, range, Direction::Reverse);
+    Box::new(keys.map(move |key| DECISIONS.require(state, key?.1)))
 }
 
 /// Returns the undecided decisions, newest first.
@@ -209,13 +234,12 @@ fn create(
     by: String,
 ) -> Result<Decision, CommandError> {
     let motion = validated(motion)?;
-    let id = tally::count(context.state, "decisions_opened")?;
-    if let Some(old) = decision(context.state, id.saturating_sub(team::DECISIONS_MAX))?
-        && matches!(old.phase, Phase::Decided { .. })
-    {
-        due::disarm(context.state, &old.timer())?;
-        DECISIONS.delete(context.state, old.id)?;
+    if capacity::count(context.state, StoreKind::Votes)? >= team::DECISIONS_MAX {
+        let what = "decisions: the cluster has 100,000 votes, which is the limit; a person can \
+            delete finished ones with `nexus retention --vote-days DAYS`";
+        return Err(Rejection::full(what).into());
     }
+    let id = tally::count(context.state, "decisions_opened")?;
     let mut decision = Decision {
         id,
         motion,
@@ -230,6 +254,8 @@ fn create(
         optional_voters: Vec::new(),
     };
     rounds::begin(context, &mut decision)?;
+    capacity::add(context.state, StoreKind::Votes)?;
+    ROOM_DECISIONS.put(context.state, decision.room_key(), &())?;
     Ok(decision)
 }
 
@@ -258,7 +284,8 @@ fn reopen(
         return Err(Rejection::full(Refusal::Vote { id, why }.render()).into());
     }
     let was = if option.is_empty() { "undecided".into() } else { option };
-    decision.reopenings.push(Reopening { by: by.clone(), evidence: evidence.into(), was });
+    let votes = core::mem::take(&mut decision.votes);
+    decision.reopenings.push(Reopening { by: by.clone(), evidence: evidence.into(), was, votes });
     decision.by = by;
     rounds::begin(context, &mut decision)?;
     Ok(decision)
@@ -328,10 +355,12 @@ fn undecided(context: &Context<'_>, id: u64) -> Result<Decision, CommandError> {
 
 /// Writes a decision with its index row and its timer.
 fn save(context: &mut Context<'_>, after: &Decision) -> Result<(), Fault> {
-    if let Some(before) = decision(context.state, after.id)? {
-        due::disarm(context.state, &before.timer())?;
+    if let Some(timer) = decision(context.state, after.id)?.and_then(|before| before.timer()) {
+        due::disarm(context.state, &timer)?;
     }
-    context.arm(&after.timer())?;
+    if let Some(timer) = after.timer() {
+        context.arm(&timer)?;
+    }
     if matches!(after.phase, Phase::Decided { .. }) {
         OPEN_DECISIONS.delete(context.state, after.id)?;
     } else {
@@ -339,4 +368,12 @@ fn save(context: &mut Context<'_>, after: &Decision) -> Result<(), Fault> {
     }
     context.events.push(Event::Team);
     DECISIONS.put(context.state, after.id, after)
+}
+
+/// Deletes a decision that is made.
+pub(crate) fn remove(context: &mut Context<'_>, decision: &Decision) -> Result<(), Fault> {
+    context.events.push(Event::Team);
+    capacity::subtract(context.state, StoreKind::Votes)?;
+    ROOM_DECISIONS.delete(context.state, decision.room_key())?;
+    DECISIONS.delete(context.state, decision.id)
 }

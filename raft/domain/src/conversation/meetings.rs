@@ -59,7 +59,7 @@ pub(crate) use crate::conversation::meetings::members::release;
 pub(crate) use crate::conversation::meetings::moderator::{check_time, moderate_changed};
 pub use crate::conversation::meetings::news::{News, listeners, news};
 pub(crate) use crate::conversation::meetings::pausing::{check_pauses, schedule_pause_check};
-pub(crate) use crate::conversation::meetings::retention::{expire, remove, sweep};
+pub(crate) use crate::conversation::meetings::retention::{remove, sweep};
 pub(crate) use crate::conversation::meetings::successors::replace_member;
 pub use crate::conversation::meetings::turns::{
     Turn, host_of, is_in_moderated, owed_by, profile_of, turn_of, turns,
@@ -170,9 +170,6 @@ pub struct Meeting {
     /// Its current draft.
     #[n(14)]
     pub draft: Option<Draft>,
-    /// The tick until which it is kept; 0 if it is not archived.
-    #[n(15)]
-    pub kept_until: u64,
     /// The member that holds the user's seat, and so decides drafts.
     #[n(16)]
     pub seat: Option<String>,

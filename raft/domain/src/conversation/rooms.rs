@@ -16,6 +16,7 @@ use alloc::vec::Vec;
 use crate::conversation::meetings::tables::{MEETING_MEMBERS, MEETINGS};
 use crate::conversation::meetings::{self, Meeting, Phase};
 use crate::conversation::people;
+use crate::kernel::capacity::{self, StoreKind};
 use crate::kernel::context::{CommandError, Context};
 use crate::kernel::store::{Direction, Fault, KeyRange, Read};
 use crate::protocol::command::meetings::{Approver, MeetingCommand, Mode, Since};
@@ -99,11 +100,12 @@ pub(crate) fn open(context: &mut Context<'_>, name: &str, topic: &str) -> Result
         Some(room) if room.phase == Phase::Active => Ok(()),
         Some(room) => meetings::activate(context, &room),
         None => {
-            if MEETINGS.count(context.state, named(), team::ROOMS_MAX)? >= team::ROOMS_MAX {
+            if capacity::count(context.state, StoreKind::Rooms)? >= team::ROOMS_MAX {
                 let what = "rooms: there are 256, which is the limit; use an existing room, or \
-                    start a meeting";
+                    archive some and delete them with `nexus retention --room-days DAYS`";
                 return Err(Rejection::full(what).into());
             }
+            capacity::add(context.state, StoreKind::Rooms)?;
             meetings::create(context, name, if topic.is_empty() { name } else { topic })
         }
     }

@@ -12,11 +12,12 @@ use crate::cluster::tables::MEMBERS;
 use crate::conversation::assignments::{HISTORIES, IN_PROGRESS};
 use crate::conversation::conversations::tables::CALLERS;
 use crate::conversation::people;
-use crate::kernel::store::{Direction, Fault, Read};
+use crate::kernel::store::{Direction, Fault, KeyRange, Read};
 use crate::protocol::command::DueKind;
 use crate::protocol::limits::team;
 use crate::work::tasks::tables::{
-    DEPENDENTS, PROFILE_TASKS, REPO_TASKS, STAGES, STEPS, TASK_SOURCES, TASKS,
+    DEPENDENTS, FINISHED_TASKS, PAUSE_CHANGES, PROFILE_TASKS, REPO_TASKS, STAGES, STEPS,
+    TASK_SOURCES, TASKS,
 };
 use crate::work::tasks::{self, PromiseStatus, Stage, Workflow};
 
@@ -27,15 +28,29 @@ pub(super) fn check(state: &dyn Read, found: &mut Vec<String>) -> Result<(), Fau
         let (id, task) = row?;
         wanted.extend(tasks::index_keys(&task));
         let steps = task.settings().map_or(0, |work| work.steps);
-        let gone = steps.saturating_sub(team::STEPS_MAX);
-        wanted.extend((gone..=steps).skip(1).map(|step| STEPS.key((id, step))));
+        // Releases up to 0.28 kept only the last 40 steps.
+        let first = STEPS.keys(state, STEPS.prefix_range::<TaskId>(id), Direction::Forward).next();
+        let first = first.transpose()?.map_or(1, |(_, number)| number);
+        let first = first.min(steps.saturating_sub(39).max(1));
+        wanted.extend((first..=steps).map(|step| STEPS.key((id, step))));
+        wanted.extend(task.finished_key().map(|key| FINISHED_TASKS.key(key)));
+        if task.schedule.is_some() {
+            wanted.extend(keys_in(state, PAUSE_CHANGES.prefix_range::<TaskId>(id))?);
+        }
         let Some(work) = task.workflow else { continue };
         if task.ttl.is_some() || task.draft.is_some() {
             found.push(format!("task {id}: was started, and has a time to live or a draft"));
         }
         all.insert(id, work);
     }
+    for due in timers(state, DueKind::Failover)?.iter().filter(|due| due.id == "history") {
+        let deleted = TaskId(due.generation);
+        wanted.extend(keys_in(state, STEPS.prefix_range::<TaskId>(deleted))?);
+        wanted.extend(keys_in(state, PAUSE_CHANGES.prefix_range::<TaskId>(deleted))?);
+    }
     for range in [
+        FINISHED_TASKS.all(),
+        PAUSE_CHANGES.all(),
         STAGES.all(),
         IN_PROGRESS.all(),
         DEPENDENTS.all(),
@@ -58,6 +73,10 @@ pub(super) fn check(state: &dyn Read, found: &mut Vec<String>) -> Result<(), Fau
     readiness(state, &all, found)?;
     dependencies(&all, found);
     assignments(state, found)
+}
+
+fn keys_in(state: &dyn Read, range: KeyRange) -> Result<Vec<Vec<u8>>, Fault> {
+    state.scan(range, Direction::Forward).map(|row| Ok(row?.0)).collect()
 }
 
 fn broken_rules(work: &Workflow) -> impl Iterator<Item = &'static str> {

@@ -68,7 +68,7 @@ fn lifecycle(state: &dyn Read, meeting: &Meeting, found: &mut Vec<String>) -> Re
     let open = meeting.phase == Phase::Active;
     let ends =
         [meeting.ending == Ending::Open, meeting.ended_at.is_none(), meeting.ended_by.is_none()];
-    if ends != [open; 3] || (meeting.phase == Phase::Archived) != (meeting.kept_until != 0) {
+    if ends != [open; 3] {
         found.push(format!("meeting {id}: {:?} and {ends:?}", meeting.phase));
     }
     if let Ending::Consensus { decision } = meeting.ending {
@@ -78,13 +78,6 @@ fn lifecycle(state: &dyn Read, meeting: &Meeting, found: &mut Vec<String>) -> Re
         });
         if !ours {
             found.push(format!("meeting {id}: its decision is {message:?}"));
-        }
-    }
-    if meeting.phase == Phase::Archived {
-        let due = meeting.kept_until;
-        let name = id.clone();
-        if !due::is_armed(state, &Due { due, kind: DueKind::Meeting, id: name, generation: 1 })? {
-            found.push(format!("meeting {id}: is kept for ever"));
         }
     }
     Ok(())
@@ -180,13 +173,12 @@ fn joined_index(state: &dyn Read, found: &mut Vec<String>) -> Result<(), Fault> 
 
 /// Every timer of a meeting must belong to an existing one.
 fn check_timers(state: &dyn Read, found: &mut Vec<String>) -> Result<(), Fault> {
-    for kind in [DueKind::Reminder, DueKind::Meeting, DueKind::MeetingCleanup] {
+    for kind in [DueKind::Reminder, DueKind::MeetingCleanup] {
         for timer in timers(state, kind)? {
             let meeting = meetings::meeting(state, &timer.id)?;
             let stands = match (kind, meeting) {
                 (DueKind::MeetingCleanup, meeting) => meeting.is_none(),
                 (_, None) => false,
-                (DueKind::Meeting, Some(meeting)) => meeting.kept_until == timer.due,
                 (_, Some(meeting)) => {
                     let due = meeting.draft.as_ref().map_or(0, |draft| draft.timer);
                     (due, meeting.draft_number()) == (timer.due, timer.generation)

@@ -8,6 +8,7 @@ use alloc::vec::Vec;
 use super::{count, rows, timers};
 use crate::content::bodies::tables::{CHUNKS, UPLOADS};
 use crate::content::bodies::{Storage, Sweep, UploadFor};
+use crate::content::documents::history;
 use crate::content::documents::tables::{
     DOCUMENT_ORDER, DOCUMENT_TOTALS, DOCUMENTS, REVISIONS, STRATEGY,
 };
@@ -39,6 +40,8 @@ struct Bodies {
     storage: Storage,
     /// Numbers of projects that a timer sweeps.
     swept: BTreeSet<u64>,
+    /// Numbers of the histories that belong to a document, or that a timer sweeps.
+    histories: BTreeSet<u64>,
 }
 
 impl Bodies {
@@ -184,6 +187,7 @@ fn assets(state: &dyn Read, bodies: &mut Bodies, found: &mut Vec<String>) -> Res
     for timer in timers(state, DueKind::Sweep)? {
         match Sweep::parse(&timer.id) {
             Some(Sweep::Project(number)) => drop(bodies.swept.insert(number)),
+            Some(Sweep::History(number)) => drop(bodies.histories.insert(number)),
             Some(Sweep::Body { .. }) => {}
             None => found.push(format!("timer of a sweep: {} is no name", timer.id)),
         }
@@ -211,6 +215,9 @@ fn documents(state: &dyn Read, bodies: &mut Bodies, found: &mut Vec<String>) -> 
         let (id, document) = row?;
         all = all.saturating_add(1);
         bodies.text(document.body, found);
+        if document.history.is_some_and(|number| !bodies.histories.insert(number)) {
+            found.push(format!("document {id}: shares its history"));
+        }
         if document.id != id || !DOCUMENT_ORDER.has(state, (document.order, &id))? {
             found.push(format!("document {id}: {document:?} is not where it should be"));
         }
@@ -219,9 +226,14 @@ fn documents(state: &dyn Read, bodies: &mut Bodies, found: &mut Vec<String>) -> 
         bodies.text(strategy.body, found);
     }
     for row in rows!(REVISIONS, state) {
-        let (id, _) = row?;
-        if !id.is_empty() && !DOCUMENTS.has(state, &id)? {
-            found.push(format!("document {id}: is deleted, but has revisions"));
+        let ((number, at), revision) = row?;
+        if let Some(body) = revision.body {
+            bodies.expect(body.number, body.size, found);
+        }
+        let bytes = &mut bodies.storage.revision_bytes;
+        *bytes = bytes.saturating_add(revision.bytes());
+        if number != history::STRATEGY && !bodies.histories.contains(&number) {
+            found.push(format!("revision {at} of history {number}: belongs to no document"));
         }
     }
     let counted = DOCUMENT_TOTALS.get(state, ())?.unwrap_or_default();

@@ -10,7 +10,7 @@ use nexus_ids::CallerId as _;
 use super::{is_being_deleted, rows, timers};
 use crate::conversation::bus::tables::{BROADCAST_ORDER, BROADCASTS};
 use crate::conversation::conversations::tables::CALLERS;
-use crate::conversation::decisions::tables::OPEN_DECISIONS;
+use crate::conversation::decisions::tables::{DECISIONS, OPEN_DECISIONS, ROOM_DECISIONS};
 use crate::conversation::decisions::{self, Decision, Phase};
 use crate::conversation::meetings::tables::MEETINGS;
 use crate::conversation::profiles::tables::PROFILES;
@@ -74,7 +74,10 @@ fn decisions(state: &dyn Read, found: &mut Vec<String>) -> Result<(), Fault> {
         if !follows_votes(&decision) {
             found.push(format!("decision {}: does not fit its votes: {decision:?}", decision.id));
         }
-        wanted.insert(decision.timer());
+        wanted.extend(decision.timer());
+        if !ROOM_DECISIONS.has(state, decision.room_key())? {
+            found.push(format!("decision {}: is not in the index of rooms", decision.id));
+        }
         if !matches!(decision.phase, Phase::Decided { .. }) {
             open.insert(decision.id, decision.by);
         }
@@ -82,6 +85,9 @@ fn decisions(state: &dyn Read, found: &mut Vec<String>) -> Result<(), Fault> {
     let indexed: BTreeMap<_, _> = rows!(OPEN_DECISIONS, state).collect::<Result<_, _>>()?;
     if open != indexed || open.len() > team::OPEN_DECISIONS_MAX {
         found.push(format!("decisions: {open:?} are open, the index has {indexed:?}"));
+    }
+    if super::count(state, &ROOM_DECISIONS)? != super::count(state, &DECISIONS)? {
+        found.push("decisions: the index of rooms has others".into());
     }
     let armed = timers(state, DueKind::Decision)?;
     if !wanted.iter().eq(&armed) {
@@ -154,7 +160,9 @@ fn lessons(state: &dyn Read, found: &mut Vec<String>) -> Result<(), Fault> {
             found.push(format!("lesson {}: comes from {:?}", lesson.id, lesson.tasks));
         }
     }
-    if all.len() > team::LESSONS_MAX || held.values().any(|count| *count > team::PRINCIPLES_MAX) {
+    if u64::try_from(all.len()).unwrap_or(u64::MAX) > team::LESSONS_MAX
+        || held.values().any(|count| *count > team::PRINCIPLES_MAX)
+    {
         found.push(format!("lessons: {} are kept, with the principles {held:?}", all.len()));
     }
     Ok(())

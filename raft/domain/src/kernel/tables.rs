@@ -132,8 +132,8 @@ pub(crate) enum TableId {
     MeetingReaders = 0x4a,
     JoinedMeetings = 0x4b,
 
-    // content/documents
-    Revisions = 0x4f,
+    // migrate
+    RevisionLists = 0x4f,
 
     // work/tasks
     Tasks = 0x50,
@@ -276,6 +276,20 @@ pub(crate) enum TableId {
     UnreadByThread = 0xd4,
     Evictable = 0xd5,
     NearlyFullInboxes = 0xd6,
+
+    // kernel/capacity
+    Counts = 0xf0,
+    NearlyFull = 0xf1,
+
+    // work/tasks
+    FinishedTasks = 0xf2,
+    PauseChanges = 0xf3,
+
+    // conversation/decisions
+    RoomDecisions = 0xf4,
+
+    // content/documents
+    Revisions = 0xf5,
 }
 
 /// The large tables whose rows are never overwritten, and whose keys no single command deletes and

@@ -136,7 +136,8 @@ fn apply_to_pending(store: &mut dyn Store, index: u64, bytes: &[u8]) -> Result<(
         Retired::Board(Board::Observe { what: Observation::Ended {} }) => {
             save(store, "board_saw", NO_OFFERS)?;
         }
-        Retired::Board(Board::Observe { what: Observation::Prepared {} }) => {}
+        Retired::Board(Board::Observe { what: Observation::Prepared {} })
+        | Retired::System(System::Fire { .. }) => {}
         Retired::Repo(report) => {
             if let Some(command) = report.translate(store)?
                 && run(store, &mut pending, &translated(command), bytes)?

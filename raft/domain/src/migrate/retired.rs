@@ -42,6 +42,21 @@ pub(super) enum System {
         #[n(0)]
         to: u32,
     },
+    /// Fired a timer that deleted data by its age.
+    #[n(3)]
+    Fire {
+        #[n(1)]
+        _kind: Expiry,
+    },
+}
+
+#[derive(Debug, Decode)]
+#[cbor(index_only)]
+pub(super) enum Expiry {
+    #[n(6)]
+    Meeting,
+    #[n(15)]
+    Events,
 }
 
 #[derive(Debug, Decode)]

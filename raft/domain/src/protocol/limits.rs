@@ -218,12 +218,8 @@ pub const CHAT_SWEPT_MAX: usize = 240;
 /// ([`SWEEP_CHUNKS_MAX`]).
 pub const SWEPT_BYTES_MAX: usize = 2 * 1024 * 1024;
 
-/// Events that are kept; beyond that the oldest are deleted.
+/// Events that are kept; beyond that the oldest are deleted. They only point to other data.
 pub const EVENTS_MAX: u64 = 10_000;
-
-/// The minimum retention of an event, in ticks. Those of one day are deleted together, so that an
-/// idle cluster writes one entry a day for them rather than one for each.
-pub const EVENT_TICKS: u64 = 90 * DAY_TICKS;
 
 /// Events that a new one deletes if there are too many. Two, so that a later version with a lower
 /// bound gets down to it.
@@ -232,13 +228,7 @@ pub const EVENTS_PRUNED_MAX: usize = 2;
 /// Old events that one `Fire` deletes: two rows each.
 pub const EVENTS_SWEPT_MAX: usize = 120;
 
-/// The longest retention of tasks and events that can be set, in days: none is kept longer anyway.
-pub const RETENTION_DAYS_MAX: u32 = 90;
-
-/// The longest retention of ended meetings that can be set, in days: that of an archived one.
-pub const MEETING_RETENTION_DAYS_MAX: u32 = 365;
-
-/// Tasks or meetings that one step of a cleanup reads.
+/// Rows that one step of a cleanup reads.
 pub const CLEANUP_SCAN_ROWS_MAX: usize = 1_024;
 
 /// Events in one list (n2n-nexus `list_events`).
@@ -351,12 +341,12 @@ pub const DOCUMENTS_MAX: u64 = 5_000;
 /// Documents in one list; the next call continues after them.
 pub const DOCUMENTS_LIST_MAX: usize = 1_000;
 
-/// Earlier revisions that are kept of one document.
-pub const REVISIONS_MAX: usize = 10;
+/// Bytes of the earlier revisions of all documents; beyond that an edit is refused. Every node
+/// holds all of them.
+pub const REVISIONS_QUOTA: u64 = 1024 * 1024 * 1024;
 
-/// Bytes of text in the earlier revisions of one document. They are one row, which each save
-/// rewrites.
-pub const REVISIONS_BYTES_MAX: u64 = 128 * 1024;
+/// Bytes that a revision counts besides its text, so that the quota bounds empty ones too.
+pub const REVISION_ROW_BYTES: u64 = 256;
 
 /// Characters of a document's title.
 pub const DOCUMENT_TITLE_CHARS_MAX: usize = 200;
@@ -377,13 +367,8 @@ pub const SUMMARY_CHARS_MAX: usize = 8_000;
 /// Characters of a note with a stance: it is posted, and shown with the proposal.
 pub const STANCE_NOTE_CHARS_MAX: usize = 2_000;
 
-/// Meetings that are kept. Beyond that a new one replaces the archived one that started first, or
-/// is refused if none is archived.
+/// Meetings that are kept; beyond that a new one is refused.
 pub const MEETINGS_MAX: u64 = 10_000;
-
-/// The retention of an archived meeting, in ticks: a year, which leaves time to copy anything
-/// important.
-pub const MEETING_KEPT_TICKS: u64 = 365 * DAY_TICKS;
 
 /// Messages of one meeting, not counting the cluster's own; after that it is time for another
 /// meeting.
@@ -457,9 +442,6 @@ pub const TASK_ERROR_BYTES_MAX: usize = 8 * 1024;
 
 /// The longest time to live of a task, in ticks.
 pub const TASK_TTL_TICKS_MAX: u64 = 366 * DAY_TICKS;
-
-/// The retention of a finished task, in ticks: 7 days, as in n2n-nexus.
-pub const TASK_KEPT_TICKS: u64 = 7 * DAY_TICKS;
 
 /// The progress of a task that is done, in millionths.
 pub const PROGRESS_MAX: u32 = 1_000_000;

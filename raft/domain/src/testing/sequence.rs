@@ -13,6 +13,7 @@ mod profiles;
 mod projects;
 mod questions;
 mod repos;
+mod retention;
 mod schedules;
 mod team;
 mod tokens;
@@ -212,6 +213,9 @@ impl Sequence {
             let member = self.some_member();
             let command = self.fire();
             return self.wrap(member, Actor::Node, command);
+        }
+        if let Some(proposal) = self.retention_proposal() {
+            return proposal;
         }
         if let Some(proposal) = self.consent_proposal().or_else(|| self.schedule_proposal()) {
             return proposal;

@@ -10,6 +10,7 @@ use nexus_ids::TaskId;
 
 use crate::cluster::events;
 use crate::conversation::{conversations, people};
+use crate::kernel::capacity::{self, StoreKind};
 use crate::kernel::context::{CommandError, Context};
 use crate::kernel::store::{Direction, Fault, Read};
 use crate::kernel::tables::{Table, TableId};
@@ -100,6 +101,12 @@ pub(crate) fn run(
         let project = Some(lesson.project.clone()).filter(|project| !project.is_empty());
         events::record(context, action, project, Some(lesson.text.clone()))?;
     }
+    let was_counted = all.iter().any(|it| it.id == lesson.id && it.rank != Rank::Retired);
+    match (was_counted, lesson.rank != Rank::Retired) {
+        (false, true) => capacity::add(context.state, StoreKind::Lessons)?,
+        (true, false) => capacity::subtract(context.state, StoreKind::Lessons)?,
+        (false, false) | (true, true) => {}
+    }
     LESSONS.put(context.state, lesson.id, &lesson)?;
     context.events.push(Event::Team);
     Ok(Reply::Numbered { id: lesson.id })
@@ -132,11 +139,9 @@ fn learn(
     let known =
         all.iter().find(|it| it.project == work.project.clone() && words(&it.text).eq(words(text)));
     let Some(mut lesson) = known.cloned() else {
-        if all.len() >= team::LESSONS_MAX {
-            // Lessons that a person has withdrawn are evicted last, since they could then be
-            // learned again.
-            let oldest_of = |rank| all.iter().rfind(|lesson| lesson.rank == rank);
-            let oldest = oldest_of(Rank::Lesson).or_else(|| oldest_of(Rank::Retired));
+        if u64::try_from(all.len()).unwrap_or(u64::MAX) >= team::LESSONS_MAX {
+            // A retired lesson stays as long as possible, since it could then be learned again.
+            let oldest = all.iter().rfind(|lesson| lesson.rank == Rank::Retired);
             let full = || {
                 Rejection::full(
                     "principles: there are 1,000, which is the limit; ask a person to retire some",

@@ -248,6 +248,15 @@ pub fn tasks_of<'a>(
     REPO_TASKS.keys(state, range, Direction::Forward).map(move |key| TASKS.require(state, key?.2))
 }
 
+/// Returns the unfinished tasks that were assigned in an added repository. Unlike [`tasks_of`],
+/// this does not get slower as finished tasks pile up.
+pub fn unfinished_tasks_of<'a>(
+    state: &'a dyn Read,
+    repo: &RepoId,
+) -> impl Iterator<Item = Result<Task, Fault>> + use<'a> {
+    active_tasks(state, repo).map(move |id| TASKS.require(state, id?))
+}
+
 /// Returns the numbers of the unfinished tasks that were assigned in an added repository.
 pub(crate) fn active_tasks<'a>(
     state: &'a dyn Read,

@@ -1,9 +1,9 @@
 //! Retention periods that a person sets, and the daily cleanup that applies them.
 //!
-//! They are off by default, and only shorten the periods in [`limits`]. A cleanup walks through
-//! tasks, meetings and events in bounded steps, and deletes them as their own timers would. It
-//! keeps everything that is not finished, named rooms, tasks that an unfinished task depends on,
-//! and failed or cancelled tasks of a repository, whose commits may exist nowhere else.
+//! This is the only code that deletes tasks, meetings, rooms, votes or revisions by their age, and
+//! all periods are off by default. A cleanup walks through each kind in bounded steps. It keeps
+//! everything that is not finished, tasks that an unfinished task depends on, and failed or
+//! cancelled tasks of a repository, whose commits may exist nowhere else.
 
 use alloc::format;
 use alloc::vec::Vec;
@@ -12,8 +12,12 @@ use minicbor::{Decode, Encode};
 use nexus_ids::TaskId;
 
 use crate::cluster::events;
+use crate::content::documents::history;
+use crate::content::documents::tables::REVISIONS;
+use crate::conversation::decisions::tables::DECISIONS;
+use crate::conversation::decisions::{self, Decision};
 use crate::conversation::meetings::tables::{MEETINGS, MEETINGS_STARTED};
-use crate::conversation::meetings::{self, Meeting};
+use crate::conversation::meetings::{self, Meeting, Phase};
 use crate::conversation::{conversations, people, rooms};
 use crate::kernel::clock::Clock;
 use crate::kernel::context::{CommandError, Context};
@@ -29,7 +33,7 @@ use crate::protocol::reply::Reply;
 use crate::work::tasks::tables::{DEPENDENTS, TASKS};
 use crate::work::tasks::{self, Task};
 
-/// The retention periods and the position of their cleanup; one row, missing if both are off.
+/// The retention periods and the position of their cleanup; one row, missing if all are off.
 pub(crate) const RETENTION: Table<(), Schedule> = Table::new(TableId::Retention);
 
 /// The periods, and the next step of their cleanup.
@@ -65,6 +69,28 @@ enum Position {
     /// At the oldest event.
     #[n(2)]
     Events,
+    /// At the decision with this number.
+    #[n(3)]
+    Votes(#[n(0)] u64),
+    /// At the revision with this key.
+    #[n(4)]
+    Revisions(#[n(0)] u64, #[n(1)] u64),
+}
+
+impl Position {
+    /// Returns this place, or else the first later one whose period is on.
+    fn or_later(self, periods: Periods) -> Option<Self> {
+        let (days, later) = match self {
+            Self::Tasks(_) => (periods.days, Some(Self::Meetings(0))),
+            Self::Meetings(_) => {
+                (periods.meeting_days.max(periods.room_days), Some(Self::Votes(0)))
+            }
+            Self::Votes(_) => (periods.vote_days, Some(Self::Revisions(0, 0))),
+            Self::Revisions(..) => (periods.revision_days, Some(Self::Events)),
+            Self::Events => (periods.days, None),
+        };
+        if days > 0 { Some(self) } else { later?.or_later(periods) }
+    }
 }
 
 /// The place at which a cleanup starts.
@@ -77,7 +103,11 @@ pub struct Expired {
     pub tasks: usize,
     /// The number of events.
     pub events: usize,
-    /// The meetings, oldest first.
+    /// The number of votes.
+    pub votes: usize,
+    /// The number of earlier revisions.
+    pub revisions: usize,
+    /// The meetings and rooms, oldest first.
     pub meetings: Vec<Meeting>,
 }
 
@@ -95,19 +125,32 @@ pub fn periods(state: &dyn Read) -> Result<Periods, Fault> {
 /// A fault if the state cannot be read.
 pub fn expired(state: &dyn Read, periods: Periods, now: Clock) -> Result<Expired, Fault> {
     let mut found = Expired::default();
-    if let Some(tick) = cutoff(now.tick, periods.days) {
-        for row in TASKS.rows(state, TASKS.all(), Direction::Forward) {
-            if is_expired_task(state, &row?.1, tick)? {
+    if periods.days > 0 {
+        for task in old_tasks(state, TaskId(0), periods.days, now) {
+            if is_expired_task(state, &task?, periods.days, now)? {
                 found.tasks = found.tasks.saturating_add(1);
             }
         }
+    }
+    if let Some(tick) = cutoff(now.tick, periods.days) {
         found.events = events::count_until(state, tick, usize::MAX)?;
     }
-    if periods.meeting_days > 0 {
+    if periods.meeting_days > 0 || periods.room_days > 0 {
         for meeting in meetings::rows(state) {
-            let meeting = meeting?;
-            if is_expired_meeting(&meeting, periods.meeting_days, now) {
-                found.meetings.push(meeting);
+            found.meetings.extend(Some(meeting?).filter(|it| is_expired_meeting(it, periods, now)));
+        }
+    }
+    if periods.vote_days > 0 {
+        for decision in decisions::newest(state) {
+            if is_expired_vote(&decision?, periods.vote_days, now) {
+                found.votes = found.votes.saturating_add(1);
+            }
+        }
+    }
+    if let Some(tick) = cutoff(now.tick, periods.revision_days) {
+        for row in REVISIONS.rows(state, REVISIONS.all(), Direction::Forward) {
+            if row?.1.replaced_tick <= tick {
+                found.revisions = found.revisions.saturating_add(1);
             }
         }
     }
@@ -120,10 +163,33 @@ fn cutoff(now: u64, days: u32) -> Option<u64> {
     if days > 0 { now.checked_sub(u64::from(days).saturating_mul(limits::DAY_TICKS)) } else { None }
 }
 
-fn is_expired_task(state: &dyn Read, task: &Task, cutoff: u64) -> Result<bool, Fault> {
-    let has_code = task.workflow.as_ref().is_some_and(|work| work.code.is_some());
-    if task.finished_tick.is_none_or(|tick| tick > cutoff)
-        || (has_code && task.status != TaskStatus::Completed)
+/// Returns whether a period is on, and is over for something that ended at a tick.
+fn is_over(days: u32, ended_tick: u64, now: Clock) -> bool {
+    cutoff(now.tick, days).is_some_and(|cutoff| ended_tick <= cutoff)
+}
+
+/// Returns the tasks from `first` on that were created at least `days` ago. Ticks pass no faster
+/// than time, so no newer task has expired.
+fn old_tasks(
+    state: &dyn Read,
+    first: TaskId,
+    days: u32,
+    now: Clock,
+) -> impl Iterator<Item = Result<Task, Fault>> {
+    let latest = cutoff(now.at, days);
+    let range = KeyRange { start: TASKS.key(first), ..TASKS.all() };
+    let tasks = TASKS.rows(state, range, Direction::Forward).map(|row| row.map(|(_, task)| task));
+    tasks.take_while(move |task| !task.as_ref().is_ok_and(|task| Some(task.created_at) > latest))
+}
+
+fn is_expired_task(state: &dyn Read, task: &Task, days: u32, now: Clock) -> Result<bool, Fault> {
+    let Some(finished) = task.finished_tick else { return Ok(false) };
+    let code = task.workflow.as_ref().and_then(|work| work.code.as_ref());
+    // A purged task has no commits, but a machine that is away learns of the purge from its row.
+    let is_erased = code.is_some_and(|code| code.purged_at.is_some())
+        && now.tick.saturating_sub(finished) >= limits::GONE_TICKS;
+    if !is_over(days, finished, now)
+        || (code.is_some() && task.status != TaskStatus::Completed && !is_erased)
         || tasks::awaits_pull_request(state, task)?
     {
         return Ok(false);
@@ -137,9 +203,17 @@ fn is_expired_task(state: &dyn Read, task: &Task, cutoff: u64) -> Result<bool, F
     Ok(true)
 }
 
-fn is_expired_meeting(meeting: &Meeting, days: u32, now: Clock) -> bool {
+fn is_expired_meeting(meeting: &Meeting, periods: Periods, now: Clock) -> bool {
     let Some(ended) = meeting.ended_tick else { return false };
-    !rooms::is_named(&meeting.id) && cutoff(now.tick, days).is_some_and(|cutoff| ended <= cutoff)
+    if rooms::is_named(&meeting.id) {
+        meeting.phase == Phase::Archived && is_over(periods.room_days, ended, now)
+    } else {
+        is_over(periods.meeting_days, ended, now)
+    }
+}
+
+fn is_expired_vote(decision: &Decision, days: u32, now: Clock) -> bool {
+    decision.timer().is_none() && is_over(days, decision.until_tick, now)
 }
 
 pub(crate) fn run(
@@ -154,20 +228,18 @@ pub(crate) fn run(
 }
 
 fn set(context: &mut Context<'_>, periods: Periods) -> Result<Reply, CommandError> {
-    if periods.days > limits::RETENTION_DAYS_MAX {
-        return Err(Rejection::invalid("retentionDays", "must be at most 90").into());
-    }
-    if periods.meeting_days > limits::MEETING_RETENTION_DAYS_MAX {
-        return Err(Rejection::invalid("meetingRetentionDays", "must be at most 365").into());
-    }
     conversations::mark_active(context)?;
     if periods != self::periods(context.state)? {
         let due = context.now.tick.saturating_add(limits::DAY_TICKS);
         save(context, &Schedule { periods, due, position: START })?;
+        let Periods { days, meeting_days, room_days, vote_days, revision_days } = periods;
         let shown = |days: u32| if days == 0 { "off".into() } else { format!("{days}d") };
-        let days = shown(periods.days);
-        let meeting_days = shown(periods.meeting_days);
-        let detail = format!("tasks and events: {days}, meetings: {meeting_days}");
+        let [days, meetings, rooms, votes, revisions] =
+            [days, meeting_days, room_days, vote_days, revision_days].map(shown);
+        let detail = format!(
+            "tasks and events: {days}, meetings: {meetings}, rooms: {rooms}, votes: {votes}, \
+             revisions: {revisions}"
+        );
         events::record(context, "maintenance.retention", None, Some(detail))?;
     }
     Ok(Reply::Done)
@@ -196,21 +268,21 @@ fn save(context: &mut Context<'_>, schedule: &Schedule) -> Result<(), Fault> {
     RETENTION.put(context.state, (), schedule)
 }
 
-/// Handles the timer: deletes one task, one meeting or a batch of events, and schedules the next
-/// step. After the last step, the next cleanup is a day later.
+/// Handles the timer: deletes one task, meeting or vote, or a batch of revisions or events, and
+/// schedules the next step. After the last step, the next cleanup is a day later.
 pub(crate) fn step(context: &mut Context<'_>) -> Result<Reply, CommandError> {
     let Schedule { periods, position, .. } = RETENTION.require(context.state, ())?;
-    let tick = context.now.tick;
-    let (removed, next) = match (position, cutoff(tick, periods.days)) {
-        (Position::Tasks(from), Some(cutoff)) => remove_task(context, TaskId(from), cutoff)?,
-        (Position::Tasks(_), None) => remove_meeting(context, 0, periods.meeting_days)?,
-        (Position::Meetings(from), _) => remove_meeting(context, from, periods.meeting_days)?,
-        (Position::Events, Some(cutoff)) => {
-            let removed = events::remove_until(context.state, cutoff)?;
-            (removed, (removed > 0).then_some(Position::Events))
+    let (removed, next) = match position.or_later(periods) {
+        Some(Position::Tasks(from)) => remove_task(context, TaskId(from), periods.days)?,
+        Some(Position::Meetings(from)) => remove_meeting(context, from, periods)?,
+        Some(Position::Votes(from)) => remove_vote(context, from, periods.vote_days)?,
+        Some(Position::Revisions(history, at)) => {
+            remove_revisions(context, (history, at), periods.revision_days)?
         }
-        (Position::Events, None) => (0, None),
+        Some(Position::Events) | None => remove_events(context, periods.days)?,
     };
+    let next = next.and_then(|next| next.or_later(periods));
+    let tick = context.now.tick;
     let due = if next.is_some() { tick } else { tick.saturating_add(limits::DAY_TICKS) };
     save(context, &Schedule { periods, due, position: next.unwrap_or(START) })?;
     Ok(Reply::fired(removed))
@@ -219,16 +291,14 @@ pub(crate) fn step(context: &mut Context<'_>) -> Result<Reply, CommandError> {
 /// The number of things that a step deleted, and the place of the next step, if there is one.
 type Progress = (usize, Option<Position>);
 
-fn remove_task(context: &mut Context<'_>, from: TaskId, cutoff: u64) -> Result<Progress, Fault> {
+fn remove_task(context: &mut Context<'_>, from: TaskId, days: u32) -> Result<Progress, Fault> {
     let mut found = None;
     let mut next = Position::Meetings(0);
     let state = &*context.state;
-    let range = KeyRange { start: TASKS.key(from), ..TASKS.all() };
-    let rows = TASKS.rows(state, range, Direction::Forward);
-    for row in rows.take(limits::CLEANUP_SCAN_ROWS_MAX) {
-        let (id, task) = row?;
-        next = Position::Tasks(id.0.saturating_add(1));
-        if is_expired_task(state, &task, cutoff)? {
+    for task in old_tasks(state, from, days, context.now).take(limits::CLEANUP_SCAN_ROWS_MAX) {
+        let task = task?;
+        next = Position::Tasks(task.id.0.saturating_add(1));
+        if is_expired_task(state, &task, days, context.now)? {
             found = Some(task);
             break;
         }
@@ -241,19 +311,18 @@ fn remove_task(context: &mut Context<'_>, from: TaskId, cutoff: u64) -> Result<P
 fn remove_meeting(
     context: &mut Context<'_>,
     from: u64,
-    days: u32,
+    periods: Periods,
 ) -> Result<Progress, CommandError> {
     let mut found = None;
-    let mut next = Position::Events;
+    let mut next = Position::Votes(0);
     let state = &*context.state;
     let started = &MEETINGS_STARTED;
     let range = KeyRange { start: started.key(from), ..started.all() };
-    let most = if days == 0 { 0 } else { limits::CLEANUP_SCAN_ROWS_MAX };
-    for row in started.rows(state, range, Direction::Forward).take(most) {
+    for row in started.rows(state, range, Direction::Forward).take(limits::CLEANUP_SCAN_ROWS_MAX) {
         let (position, id) = row?;
         next = Position::Meetings(position.saturating_add(1));
         let meeting = MEETINGS.require(state, &id)?;
-        if is_expired_meeting(&meeting, days, context.now) {
+        if is_expired_meeting(&meeting, periods, context.now) {
             found = Some(meeting);
             break;
         }
@@ -261,4 +330,40 @@ fn remove_meeting(
     let Some(meeting) = found else { return Ok((0, Some(next))) };
     meetings::remove(context, meeting)?;
     Ok((1, Some(next)))
+}
+
+fn remove_vote(context: &mut Context<'_>, from: u64, days: u32) -> Result<Progress, Fault> {
+    let mut found = None;
+    let mut next = Position::Revisions(0, 0);
+    let range = KeyRange { start: DECISIONS.key(from), ..DECISIONS.all() };
+    let rows = DECISIONS.rows(&*context.state, range, Direction::Forward);
+    for row in rows.take(limits::CLEANUP_SCAN_ROWS_MAX) {
+        let (id, decision) = row?;
+        next = Position::Votes(id.saturating_add(1));
+        if is_expired_vote(&decision, days, context.now) {
+            found = Some(decision);
+            break;
+        }
+    }
+    let Some(decision) = found else { return Ok((0, Some(next))) };
+    decisions::remove(context, &decision)?;
+    Ok((1, Some(next)))
+}
+
+fn remove_revisions(
+    context: &mut Context<'_>,
+    from: (u64, u64),
+    days: u32,
+) -> Result<Progress, Fault> {
+    let Some(tick) = cutoff(context.now.tick, days) else { return Ok((0, Some(Position::Events))) };
+    let range = KeyRange { start: REVISIONS.key(from), ..REVISIONS.all() };
+    let (removed, next) = history::remove_some(context, range, tick)?;
+    let next = next.map_or(Position::Events, |(history, at)| Position::Revisions(history, at));
+    Ok((removed, Some(next)))
+}
+
+fn remove_events(context: &mut Context<'_>, days: u32) -> Result<Progress, Fault> {
+    let Some(tick) = cutoff(context.now.tick, days) else { return Ok((0, None)) };
+    let removed = events::remove_until(context.state, tick)?;
+    Ok((removed, (removed > 0).then_some(Position::Events)))
 }

@@ -69,17 +69,16 @@ pub use queries::briefs::{
     brief, comments_for_owner, comments_for_prompt, pending_comments, plan_notes,
 };
 pub use queries::fitness::has_labels;
-#[cfg(feature = "testing")]
 pub(crate) use queries::indexes::{index_keys, timer};
 pub use queries::lists::{
-    Page, followed_pull_requests, held, in_stage, list, list_stage, overlaps, uncounted,
-    with_profile, worked_on_since,
+    Counts, Page, changed_since, counts, followed_pull_requests, held, in_stage, list, list_stage,
+    overlaps, purged, uncounted, with_profile, worked_on_since,
 };
 pub use queries::long_texts::{history_source, split_text, whole_text};
 pub(crate) use queries::lookup::awaits_pull_request;
 pub use queries::lookup::{
     cancelled_needs, deleted_with_key, is_awaited_to_do, is_cost_incomplete, last_check,
-    last_submission, proposal, revert_of, step, steps, subtasks, task, text,
+    last_submission, pause_changes, proposal, revert_of, step, steps, subtasks, task, text,
 };
 pub use queries::machines::worker_configs;
 pub(crate) use queries::mergers::mergers;

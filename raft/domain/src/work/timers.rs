@@ -1,5 +1,6 @@
 //! Timers that share one [`DueKind`].
 
+use alloc::format;
 use alloc::string::ToString;
 
 use nexus_ids::TaskId;
@@ -22,6 +23,10 @@ pub(crate) enum Timer {
     Settings,
     /// Deletes the long texts of this task, which was deleted or purged.
     Texts(TaskId),
+    /// Erases the steps of a purged task, from this one back to the first.
+    Erase(TaskId, u64),
+    /// Deletes the rest of a deleted task's history.
+    History(TaskId),
 }
 
 impl Timer {
@@ -34,13 +39,19 @@ impl Timer {
             Self::Plan(parent) => ("plan".into(), parent.0),
             Self::Settings => ("settings".into(), 1),
             Self::Texts(task) => ("texts".into(), task.0),
+            Self::Erase(task, newest) => (format!("erase/{task}"), newest),
+            Self::History(task) => ("history".into(), task.0),
         };
         Due { due: 0, kind: DueKind::Failover, id, generation }
     }
 
     /// Reads the stored form.
     pub(crate) fn of(due: &Due) -> Self {
+        if let Some(task) = due.id.strip_prefix("erase/").and_then(|id| id.parse().ok()) {
+            return Self::Erase(task, due.generation);
+        }
         match due.id.as_str() {
+            "history" => Self::History(TaskId(due.generation)),
             "repos" => Self::Failover,
             "plan" => Self::Plan(TaskId(due.generation)),
             "settings" => Self::Settings,

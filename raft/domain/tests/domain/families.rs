@@ -6,6 +6,7 @@
 mod board;
 mod callers;
 mod cluster;
+mod kept;
 mod mail;
 mod meetings;
 mod plans;

@@ -14,8 +14,8 @@ use nexus_domain::tasks::{self, Stage, StepDetail, StepKind, Workflow};
 use nexus_domain::testing::{self, Sequence};
 use nexus_domain::{
     Actor, Answered, Cause, MemoryStore, NodeId, Overlay, RequestId, STATE_VERSION, Stamp, Store,
-    TaskId, cluster, conversations, digest, due, events, invariants, mail, meetings, questions,
-    repos, requests, saved_entries,
+    TaskId, cluster, conversations, decisions, digest, documents, due, events, invariants, mail,
+    meetings, questions, repos, requests, saved_entries,
 };
 
 use crate::logs::owners::{ALPHA, Owners};
@@ -444,4 +444,86 @@ fn client_keeps_the_inbox_that_it_had_under_its_host_name() {
     let stored = |id| conversations::stored_instance(&state, id).unwrap();
     assert_eq!(stored("mcp-8a5edab2-cursor-n1").as_deref(), Some(later));
     assert_eq!(stored("mcp-8a5edab2-cursor-n2"), None);
+}
+
+#[test]
+fn old_expiry_timers_are_removed_and_their_data_stays() {
+    // A timer's key has its table, its tick, and then its kind.
+    let timers = |state: &MemoryStore, kind: u8| {
+        state.rows().filter(|(key, _)| key[0] == 0x08 && key[9] == kind).count()
+    };
+    let rows = |state: &MemoryStore, table: u8| state.rows().filter(|it| it.0[0] == table).count();
+    let [meeting, task, events, decision] = [6, 8, 15, 19];
+    let mut removed = std::collections::BTreeSet::new();
+    for fixture in FIXTURES.iter() {
+        let old = fixture.state();
+        let new = fixture.pending();
+        for table in [0x28, 0x40, 0x50, 0x6b, 0x73] {
+            assert!(rows(&new, table) >= rows(&old, table), "{}: {table:02x}", fixture.name);
+        }
+        assert_eq!(timers(&new, meeting) + timers(&new, events), 0, "{}", fixture.name);
+        assert_eq!(timers(&new, decision), decisions::open(&new).count(), "{}", fixture.name);
+        let kinds = [meeting, task, events, decision].into_iter();
+        removed.extend(kinds.filter(|kind| timers(&new, *kind) < timers(&old, *kind)));
+
+        // A vote's age counts from its result.
+        let now = nexus_domain::clock::clock(&new).unwrap().tick;
+        for vote in decisions::newest(&new).map(Result::unwrap) {
+            let is_made = matches!(vote.phase, decisions::Phase::Decided { .. });
+            assert!(!is_made || vote.until_tick <= now, "{}: {vote:?}", fixture.name);
+        }
+    }
+    assert_eq!(Vec::from_iter(removed), [meeting, task, events, decision]);
+}
+
+#[test]
+fn old_entry_that_fired_an_expiry_changes_nothing() {
+    let fixture = case("refused");
+    let (index, entry, _) = &fixture.tail[0];
+    let stamp: Stamp = minicbor::decode(&entry[1..]).unwrap();
+    let request = RequestId::Client("fire".into());
+    let header = (1, request, Actor::Node, Answered { boot: 0, below: 0 }, u64::MAX);
+    let header = minicbor::to_vec(header).unwrap();
+    let start = [&entry[..1], &minicbor::to_vec(stamp).unwrap(), &[0x86], &header[1..]].concat();
+
+    // The timers of meetings and of events, and a kind that never existed.
+    for (kind, is_known) in [(6_u8, true), (15, true), (200, false)] {
+        let fire = minicbor::to_vec((0, [(3, (1, kind, "events", 1))])).unwrap();
+        let mut state = fixture.pending();
+        let before = digest::read(&state).unwrap().content;
+        let entry = [&start[..], &fire].concat();
+        let applied = sealed(&mut state, |store| migrate::apply_old(store, *index, &entry));
+        assert_eq!(applied.is_ok(), is_known, "{kind}: {applied:?}");
+        assert_eq!(digest::read(&state).unwrap().content, before);
+    }
+}
+
+#[test]
+fn old_revisions_and_pauses_keep_their_contents() {
+    let mut revision_count = 0;
+    let mut pause_count = 0;
+    for fixture in FIXTURES.iter() {
+        let new = fixture.pending();
+        for (key, value) in fixture.state().rows().filter(|(key, _)| key[0] == 0x4f) {
+            #[derive(Debug, PartialEq, minicbor::Decode)]
+            struct Old(#[n(0)] u64, #[n(1)] String, #[n(2)] Option<String>);
+
+            let id = std::str::from_utf8(&key[1..key.len() - 2]).unwrap();
+            let document = Some(id).filter(|id| !id.is_empty());
+            let revisions = documents::history::before(&new, document, u64::MAX).unwrap();
+            let as_old = |it: documents::history::Revision| {
+                Old(it.at, it.by, it.body.map(|body| documents::content(&new, body).unwrap()))
+            };
+            let found: Vec<_> = revisions.map(|it| as_old(it.unwrap())).collect();
+            assert_eq!(found, minicbor::decode::<Vec<Old>>(&value[1..]).unwrap());
+            revision_count += found.len();
+        }
+        for schedule in tasks::schedules(&new).map(Result::unwrap) {
+            let changes = tasks::pause_changes(&new, schedule.id).unwrap();
+            let is_paused = schedule.schedule.unwrap().pause.is_some();
+            assert!(changes.last().is_none_or(|last| last.cause.is_some() == is_paused));
+            pause_count += changes.len();
+        }
+    }
+    assert!(revision_count > 0 && pause_count > 0, "{revision_count} and {pause_count}");
 }

@@ -115,7 +115,7 @@ fn wrong_clock_postpones_no_time() {
 }
 
 #[test]
-fn history_keeps_the_latest_pauses_with_their_actors() {
+fn history_keeps_all_pauses_with_their_actors() {
     let mut owners = scheduled();
     for _ in 0..20 {
         owners.run(ANNA, act(ScheduleAction::Pause));
@@ -125,8 +125,9 @@ fn history_keeps_the_latest_pauses_with_their_actors() {
     for _ in 0..3 {
         fail_next(&mut owners);
     }
-    let changes = schedule(&owners).pause_changes;
-    let latest: Vec<_> = changes[7..].iter().map(|it| (it.by.as_str(), it.cause.clone())).collect();
+    let changes = tasks::pause_changes(&owners.store, ID).unwrap();
+    let latest: Vec<_> =
+        changes[38..].iter().map(|it| (it.by.as_str(), it.cause.clone())).collect();
     let by_person = Some(PauseCause::Person);
     let by_failures = Some(PauseCause::Failures);
     assert_eq!(latest, [(ANNA.1, by_person), (BEN.1, None), (chat::CLUSTER, by_failures)]);

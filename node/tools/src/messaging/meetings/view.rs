@@ -261,7 +261,6 @@ mod tests {
                 delivered_missing: false,
                 is_agreed: false,
             }),
-            kept_until: 0,
             ended_tick: None,
             agenda: None,
             person_message: None,

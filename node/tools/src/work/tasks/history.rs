@@ -99,7 +99,7 @@ fn convert(
     steps.reverse();
     if let Some(row) = tasks::task(state, task)? {
         mark_forge_merges(&row, &mut steps);
-        add_pauses(state, row, &mut steps)?;
+        add_pauses(state, task, &mut steps)?;
     }
     Ok((steps, last))
 }
@@ -127,9 +127,8 @@ fn mark_forge_merges(task: &tasks::Task, steps: &mut [Step]) {
 }
 
 /// Adds the starts and ends of a schedule's pauses to its steps, in the order of their times.
-fn add_pauses(state: &dyn Read, task: tasks::Task, steps: &mut Vec<Step>) -> Result<(), Fault> {
-    let changes = task.schedule.map(|schedule| schedule.pause_changes);
-    for PauseChange { at, by, cause, machine } in changes.unwrap_or_default() {
+fn add_pauses(state: &dyn Read, task: TaskId, steps: &mut Vec<Step>) -> Result<(), Fault> {
+    for PauseChange { at, by, cause, machine } in tasks::pause_changes(state, task)? {
         let did = if cause.is_some() { StepKind::Paused } else { StepKind::Resumed };
         let text = match cause {
             Some(PauseCause::Failures) => "three of its tasks failed in a row".to_owned(),

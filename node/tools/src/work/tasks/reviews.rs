@@ -258,7 +258,7 @@ fn git(work: &Workflow, Commits { base, result }: Commits) -> Option<Changes> {
     Some(Changes::Git { repo: code.repo.clone(), base, result: Stored { commit: result, copies } })
 }
 
-/// Returns the submissions that a task's history still has, newest first.
+/// Returns a task's submissions, newest first.
 fn submissions(state: &dyn Read, id: TaskId, work: &Workflow) -> Result<Vec<Submission>, Fault> {
     let (converted, _evidence) = super::history::history(state, id)?;
     let mut all = Vec::new();

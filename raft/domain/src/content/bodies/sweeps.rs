@@ -9,6 +9,8 @@ use alloc::vec::Vec;
 
 use super::Body;
 use crate::content::bodies::tables;
+use crate::content::documents::history;
+use crate::content::documents::tables::REVISIONS;
 use crate::content::projects::tables::ASSETS;
 use crate::kernel::context::{CommandError, Context};
 use crate::kernel::due::Due;
@@ -29,6 +31,8 @@ pub(crate) enum Sweep {
     },
     /// The assets of a deleted project, by its number.
     Project(u64),
+    /// The revisions of a deleted document, by the number of its history.
+    History(u64),
 }
 
 impl Sweep {
@@ -40,6 +44,7 @@ impl Sweep {
                 Some(Self::Body { number: number.parse().ok()?, left: left.parse().ok()? })
             }
             ("project", number) => Some(Self::Project(number.parse().ok()?)),
+            ("history", number) => Some(Self::History(number.parse().ok()?)),
             _ => None,
         }
     }
@@ -48,6 +53,7 @@ impl Sweep {
         match self {
             Self::Body { number, left } => format!("body/{number}/{left}"),
             Self::Project(number) => format!("project/{number}"),
+            Self::History(number) => format!("history/{number}"),
         }
     }
 
@@ -69,6 +75,11 @@ pub(crate) fn discard(context: &mut Context<'_>, body: Body) -> Result<(), Fault
 /// Starts deleting the assets of a deleted project.
 pub(crate) fn sweep_project(context: &mut Context<'_>, number: u64) -> Result<(), Fault> {
     context.arm(&Sweep::Project(number).timer(context.now.tick, 1))
+}
+
+/// Starts deleting the revisions of a deleted document.
+pub(crate) fn sweep_history(context: &mut Context<'_>, number: u64) -> Result<(), Fault> {
+    context.arm(&Sweep::History(number).timer(context.now.tick, 1))
 }
 
 fn remove(state: &mut dyn Store, number: u64, from: u64, to: u64) -> Result<(), Fault> {
@@ -93,6 +104,11 @@ pub(crate) fn sweep(context: &mut Context<'_>, due: &Due) -> Result<Reply, Comma
         Some(Sweep::Project(number)) => {
             let (changed, more) = sweep_assets(context, number)?;
             (changed, more.then_some(Sweep::Project(number)))
+        }
+        Some(Sweep::History(number)) => {
+            let range = REVISIONS.prefix_range::<u64>(number);
+            let (removed, next) = history::remove_some(context, range, u64::MAX)?;
+            (u64::try_from(removed).unwrap_or(u64::MAX), next.map(|_| Sweep::History(number)))
         }
         None => {
             return Err(due.misnamed("a sweep").into());

@@ -1,7 +1,6 @@
 //! The tables of documents.
 
 use alloc::string::String;
-use alloc::vec::Vec;
 
 use crate::content::documents::history::Revision;
 use crate::content::documents::{Document, Strategy};
@@ -15,5 +14,5 @@ pub(crate) const DOCUMENT_ORDER: Table<(u64, String), ()> = Table::new(TableId::
 pub(crate) const DOCUMENT_TOTALS: Table<(), u64> = Table::new(TableId::DocumentTotals);
 /// The strategy, one row.
 pub(crate) const STRATEGY: Table<(), Strategy> = Table::new(TableId::Strategy);
-/// The earlier revisions of each document by its id, and those of the strategy by the empty id.
-pub(crate) const REVISIONS: Table<String, Vec<Revision>> = Table::new(TableId::Revisions);
+/// The earlier revisions of texts: the number of the history, the time of the write.
+pub(crate) const REVISIONS: Table<(u64, u64), Revision> = Table::new(TableId::Revisions);

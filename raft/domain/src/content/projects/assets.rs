@@ -17,8 +17,9 @@ use crate::content::bodies::{self, Body, Storage, UploadFor};
 use crate::content::projects::tables;
 use crate::content::revisions::{self, Written};
 use crate::conversation::conversations;
+use crate::kernel::capacity::{self, StoreKind};
 use crate::kernel::context::{CommandError, Context};
-use crate::kernel::store::{Direction, Fault, Read};
+use crate::kernel::store::{Direction, Fault, Read, Store};
 use crate::protocol::event::Event;
 use crate::protocol::limits;
 use crate::protocol::rejection::{EntityKind, Rejection};
@@ -330,6 +331,7 @@ fn save(
     let id = tables::PROJECT_NUMBERS.require(context.state, head.number)?;
     STORAGE.put(context.state, (), storage)?;
     tables::PROJECTS.put(context.state, &id, head)?;
+    track_count(context.state, &id, head.assets)?;
     events::record(context, action, Some(id.clone()), Some(name.into()))?;
     context.events.push(Event::Project { id });
     Ok(())
@@ -356,6 +358,11 @@ pub(super) fn delete(
     bodies::discard(context, asset.body)?;
     save(context, &head, &storage, "project.asset_delete", name)?;
     Ok(Reply::Done)
+}
+
+/// Records the number of a project's assets, for the warning before it has too many.
+pub(crate) fn track_count(state: &mut dyn Store, project: &str, count: u64) -> Result<(), Fault> {
+    capacity::track(state, StoreKind::ProjectFiles, project, count, limits::ASSETS_PER_PROJECT_MAX)
 }
 
 /// Removes the assets of a deleted project. They disappear at once, and timers delete their rows.

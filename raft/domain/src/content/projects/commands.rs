@@ -215,6 +215,8 @@ fn rename(context: &mut Context<'_>, from: &str, to: &str) -> Result<Reply, Comm
     head.updated_by = by;
     tables::PROJECTS.delete(context.state, from)?;
     tables::PROJECTS.put(context.state, to, &head)?;
+    assets::track_count(context.state, from, 0)?;
+    assets::track_count(context.state, to, head.assets)?;
     tables::PROJECT_NUMBERS.put(context.state, head.number, &to.into())?;
     let detail = format!("from {from}");
     events::record(context, "project.rename", Some(to.into()), Some(detail))?;
@@ -234,6 +236,7 @@ fn delete(context: &mut Context<'_>, id: &str) -> Result<Reply, CommandError> {
     tables::MANIFESTS.delete(context.state, head.number)?;
     bodies::drop_text(context, details.docs)?;
     assets::delete_all(context, &head)?;
+    assets::track_count(context.state, id, 0)?;
     events::record(context, "project.delete", Some(id.into()), None)?;
     context.events.push(Event::Project { id: id.into() });
     Ok(Reply::Done)

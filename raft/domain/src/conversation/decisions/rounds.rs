@@ -10,7 +10,7 @@ use super::{BY_DEFAULT, BY_NOBODY, BY_VOTERS, Decision, Phase, Vote, existing, s
 use crate::conversation::chat::{self, Post};
 use crate::conversation::conversations::tables::CALLERS;
 use crate::conversation::conversations::{self, node_state};
-use crate::conversation::decisions::tables::{self, OPEN_DECISIONS};
+use crate::conversation::decisions::tables::OPEN_DECISIONS;
 use crate::conversation::mail::{self, Subject};
 use crate::conversation::meetings::tables::MEETINGS;
 use crate::conversation::rooms::{self, gates};
@@ -48,7 +48,6 @@ pub(super) fn begin(
         gates::check_motion(context, &decision.motion.room)?;
     }
     decision.round = decision.round.saturating_add(1);
-    decision.votes.clear();
     set_phase(context, decision, Phase::Voting);
     let Decision { id, round, .. } = &*decision;
     let text = VoteText::Opened { vote: decision, is_for_agent: false }.render();
@@ -211,10 +210,7 @@ pub(crate) fn expire(context: &mut Context<'_>, due: &Due) -> Result<Reply, Comm
             let default = decision.motion.default.clone();
             decide(context, &mut decision, default, BY_DEFAULT)?;
         }
-        Phase::Decided { .. } => {
-            tables::DECISIONS.delete(context.state, id)?;
-            return Ok(Reply::fired(1));
-        }
+        Phase::Decided { .. } => return Ok(Reply::fired(0)),
     }
     save(context, &decision)?;
     Ok(Reply::fired(1))
@@ -239,7 +235,7 @@ fn escalate(context: &mut Context<'_>, decision: &mut Decision) -> Result<(), Co
 
 fn set_phase(context: &Context<'_>, decision: &mut Decision, phase: Phase) {
     let is_made = matches!(phase, Phase::Decided { .. });
-    let ticks = if is_made { team::KEPT_TICKS } else { decision.motion.ticks };
+    let ticks = if is_made { 0 } else { decision.motion.ticks };
     decision.phase = phase;
     decision.at = context.now.at;
     decision.until_tick = context.now.tick.saturating_add(ticks);

@@ -28,11 +28,11 @@ pub(super) fn start(context: &mut Context<'_>, topic: &str) -> Result<String, Co
     if super::exists(context.state, &id)? {
         return Err(Rejection::Impossible { what: format!("a second meeting {id}") }.into());
     }
-    let oldest = retention::oldest_to_remove(context.state)?;
+    retention::check_capacity(context.state)?;
     let displaced = members::plan_join(context.state, &id, &context.caller()?.id)?;
     let caller = conversations::mark_active(context)?;
     members::drop_news(context.state, &caller.id, &displaced)?;
-    let meeting = begin(context, &id, topic, oldest)?;
+    let meeting = begin(context, &id, topic)?;
     let member = members::new(context, &caller.id, !caller.is_peer(), 0);
     members::add(context.state, &meeting, &member)?;
     Ok(id)
@@ -50,21 +50,12 @@ pub(crate) fn create(
             format!("room {name}: an old room with this name is still being deleted; try again");
         return Err(Rejection::busy(what).into());
     }
-    let oldest = retention::oldest_to_remove(context.state)?;
-    begin(context, name, topic, oldest).map(drop)
+    retention::check_capacity(context.state)?;
+    begin(context, name, topic).map(drop)
 }
 
-/// Writes a new meeting, and evicts `oldest` if it is given.
-fn begin(
-    context: &mut Context<'_>,
-    id: &str,
-    topic: &str,
-    oldest: Option<Meeting>,
-) -> Result<Meeting, CommandError> {
-    if let Some(oldest) = oldest {
-        retention::remove(context, oldest)?;
-    }
-
+/// Writes a new meeting.
+fn begin(context: &mut Context<'_>, id: &str, topic: &str) -> Result<Meeting, CommandError> {
     let position = next_position(context.state, 1)?;
     let meeting = Meeting {
         id: id.to_owned(),
@@ -82,7 +73,6 @@ fn begin(
         decisions: 0,
         wakes: 0,
         draft: None,
-        kept_until: 0,
         seat: None,
         ended_tick: None,
         agenda: None,
@@ -173,8 +163,6 @@ pub(super) fn archive(context: &mut Context<'_>, id: &str) -> Result<Reply, Comm
     conversations::mark_active(context)?;
     let mut meeting = before.clone();
     meeting.phase = Phase::Archived;
-    meeting.kept_until = context.now.tick.saturating_add(limits::MEETING_KEPT_TICKS);
-    retention::arm_expiry(context, &meeting)?;
     write(context.state, Some(&before), &meeting)?;
     record(context, "meeting.archive", &meeting, None)?;
     Ok(Reply::Meeting { id: id.to_owned() })
@@ -203,7 +191,6 @@ pub(crate) fn activate(context: &mut Context<'_>, before: &Meeting) -> Result<()
     for (member, meetings) in &displaced {
         members::drop_news(context.state, member, meetings)?;
     }
-    retention::disarm_expiry(context.state, before)?;
 
     let mut meeting = before.clone();
     meeting.phase = Phase::Active;
@@ -213,7 +200,6 @@ pub(crate) fn activate(context: &mut Context<'_>, before: &Meeting) -> Result<()
     meeting.ended_tick = None;
     meeting.ended_by = None;
     meeting.ending = Ending::Open;
-    meeting.kept_until = 0;
     if let Some(draft) = meeting.draft.take() {
         members::release_non_member(context.state, id, &draft.author)?;
     }

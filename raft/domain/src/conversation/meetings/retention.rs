@@ -1,61 +1,37 @@
-//! Expiry of archived meetings: after a year they disappear for all readers at once, and their rows
-//! are deleted in bounded steps.
+//! The deletion of ended meetings: they disappear for all readers at once, and their rows are
+//! deleted in bounded steps.
 
-use alloc::format;
 use alloc::string::String;
 use alloc::vec::Vec;
 
-use super::{Meeting, Phase, members};
+use super::{Meeting, members};
 use crate::cluster::events;
-use crate::conversation::chat;
 use crate::conversation::chat::tables::{CURSORS, MESSAGES, ROOMS, RoomKey};
 use crate::conversation::meetings::tables;
 use crate::conversation::rooms::tables::{ROUNDS, SPEAKER_STATES};
+use crate::conversation::{chat, rooms};
+use crate::kernel::capacity::{self, StoreKind};
 use crate::kernel::context::{CommandError, Context};
-use crate::kernel::due::{self, Due};
-use crate::kernel::store::{Direction, Fault, Read, Store};
+use crate::kernel::due::Due;
+use crate::kernel::store::{Direction, Fault, Read};
 use crate::protocol::command::{DueKind, Room};
 use crate::protocol::event::Event;
 use crate::protocol::limits;
 use crate::protocol::rejection::Rejection;
 use crate::protocol::reply::Reply;
 
-fn expiry(meeting: &Meeting) -> Due {
-    let due = meeting.kept_until;
-    let id = meeting.id.clone();
-    Due { due, kind: DueKind::Meeting, id, generation: 1 }
-}
-
-/// Sets the timer at which an archived meeting expires.
-pub(super) fn arm_expiry(context: &mut Context<'_>, meeting: &Meeting) -> Result<(), Fault> {
-    context.arm(&expiry(meeting))
-}
-
-/// Cancels the expiry timer, if the meeting is archived.
-pub(super) fn disarm_expiry(state: &mut dyn Store, meeting: &Meeting) -> Result<(), Fault> {
-    if meeting.phase == Phase::Archived { due::disarm(state, &expiry(meeting)) } else { Ok(()) }
-}
-
-/// Returns the meeting that has to be removed for a new one, if any.
-pub(super) fn oldest_to_remove(state: &dyn Read) -> Result<Option<Meeting>, CommandError> {
-    let totals = tables::MEETING_TOTALS.get(state, ())?.unwrap_or_default();
-    if totals.kept < limits::MEETINGS_MAX {
-        return Ok(None);
+/// Checks that the cluster has room for another meeting.
+pub(super) fn check_capacity(state: &dyn Read) -> Result<(), CommandError> {
+    if tables::MEETING_TOTALS.get(state, ())?.unwrap_or_default().kept < limits::MEETINGS_MAX {
+        return Ok(());
     }
-    let range = tables::MEETINGS_IN_PHASE.prefix_range::<u8>(Phase::Archived.number());
-    let first = tables::MEETINGS_IN_PHASE.rows(state, range, Direction::Forward).next();
-    let Some(oldest) = first.transpose()? else {
-        let what = "meetings: the cluster has 10,000, which is the limit; archive old ones \
-            (archive_meeting) first";
-        return Err(Rejection::full(what).into());
-    };
-    let (_, id) = oldest;
-    Ok(super::meeting(state, &id)?)
+    let what = "meetings: the cluster has 10,000, which is the limit; a person can delete ended \
+        ones with `nexus retention --meeting-days DAYS`";
+    Err(Rejection::full(what).into())
 }
 
 /// Removes an ended meeting from all queries, and schedules the deletion of its rows.
 pub(crate) fn remove(context: &mut Context<'_>, meeting: Meeting) -> Result<(), CommandError> {
-    disarm_expiry(context.state, &meeting)?;
     if let Some(draft) = &meeting.draft {
         members::release_non_member(context.state, &meeting.id, &draft.author)?;
     }
@@ -69,6 +45,9 @@ pub(crate) fn remove(context: &mut Context<'_>, meeting: Meeting) -> Result<(), 
     let mut totals = tables::MEETING_TOTALS.get(context.state, ())?.unwrap_or_default();
     totals.kept = totals.kept.saturating_sub(1);
     tables::MEETING_TOTALS.put(context.state, (), &totals)?;
+    if rooms::is_named(&meeting.id) {
+        capacity::subtract(context.state, StoreKind::Rooms)?;
+    }
 
     let due = context.now.tick;
     let id = meeting.id.clone();
@@ -79,18 +58,7 @@ pub(crate) fn remove(context: &mut Context<'_>, meeting: Meeting) -> Result<(), 
     Ok(())
 }
 
-/// Handles the timer of an archived meeting that was kept for long enough: removes it.
-pub(crate) fn expire(context: &mut Context<'_>, due: &Due) -> Result<Reply, CommandError> {
-    let meeting = super::meeting(context.state, &due.id)?;
-    let Some(meeting) = meeting.filter(|meeting| meeting.kept_until == due.due) else {
-        let what = format!("a timer of meeting {}", due.id);
-        return Err(Rejection::Impossible { what }.into());
-    };
-    remove(context, meeting)?;
-    Ok(Reply::fired(1))
-}
-
-/// Deletes a batch of an expired meeting's rows, and schedules another step if any are left.
+/// Deletes a batch of a deleted meeting's rows, and schedules another step if any are left.
 pub(crate) fn sweep(context: &mut Context<'_>, due: &Due) -> Result<Reply, CommandError> {
     // If the deleted room had no rows left, a new room may have taken its name. Keep that one's
     // rows.
@@ -108,12 +76,12 @@ pub(crate) fn sweep(context: &mut Context<'_>, due: &Due) -> Result<Reply, Comma
     Ok(Reply::fired(keys.len()))
 }
 
-/// Returns whether rows of an expired meeting are left.
+/// Returns whether rows of a deleted meeting are left.
 pub(super) fn has_leftover_rows(state: &dyn Read, id: &str) -> Result<bool, Fault> {
     Ok(!leftover_keys(state, id, 1)?.0.is_empty())
 }
 
-/// Returns keys of an expired meeting's rows, as many as one step may delete, and whether those are
+/// Returns keys of a deleted meeting's rows, as many as one step may delete, and whether those are
 /// all. The rows in `NEWS_INDEX` come before the members that lead to them, and messages from the
 /// newest to the oldest.
 fn leftover_keys(

@@ -5,12 +5,21 @@ use minicbor::{Decode, Encode};
 /// The periods after which finished work is deleted, in days; 0 for off.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Encode, Decode)]
 pub struct Periods {
-    /// The period of finished tasks and of events, at most 90.
+    /// The period of finished tasks and of events.
     #[n(0)]
     pub days: u32,
-    /// The period of ended meetings, at most 365.
+    /// The period of ended meetings.
     #[n(1)]
     pub meeting_days: u32,
+    /// The period of archived rooms.
+    #[cbor(n(2), with = "crate::kernel::omitted", has_nil)]
+    pub room_days: u32,
+    /// The period of finished votes.
+    #[cbor(n(3), with = "crate::kernel::omitted", has_nil)]
+    pub vote_days: u32,
+    /// The period of the earlier revisions of documents.
+    #[cbor(n(4), with = "crate::kernel::omitted", has_nil)]
+    pub revision_days: u32,
 }
 
 /// Commands about retention.

@@ -72,13 +72,10 @@ pub enum DueKind {
     /// A meeting with a draft has been quiet for long enough to remind its approvers.
     #[n(5)]
     Reminder,
-    /// An archived meeting expires.
-    #[n(6)]
-    Meeting,
-    /// Deletes the remaining rows of an expired meeting.
+    /// Deletes the remaining rows of a deleted meeting.
     #[n(7)]
     MeetingCleanup,
-    /// An open task's time to live is over, or a finished task has been kept for long enough.
+    /// An open task's time to live or lease is over, or a finished task becomes dormant.
     #[n(8)]
     Task,
     /// Messages stayed unread for a day in which their reader's node was up.
@@ -99,9 +96,6 @@ pub enum DueKind {
     /// Removes conversations that were unused for 30 days.
     #[n(14)]
     Closed,
-    /// Deletes events that are more than 90 days old.
-    #[n(15)]
-    Events,
     /// Notifies the watchers of turns on a node that is down.
     #[n(16)]
     NodeDown,

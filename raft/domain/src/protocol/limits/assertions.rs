@@ -116,8 +116,8 @@ const _: () = {
             <= COMMAND_ROWS_MAX
     );
 };
-// A task is deleted with all its steps.
-const _: () = assert!(team::STEPS_MAX + team::DEPENDENCIES_MAX as u64 + 12 <= FIRE_ROWS_MAX as u64);
+// A task is deleted with its newest steps, and as many pauses.
+const _: () = assert!(2 * team::STEPS_CHANGED_MAX + team::DEPENDENCIES_MAX + 20 <= FIRE_ROWS_MAX);
 // The name of a room is the id of a meeting, and that fits the answer of a gate.
 const _: () = assert!(NAME_CHARS_MAX <= MEETING_ID_BYTES_MAX);
 const _: () = assert!(MEETING_ID_BYTES_MAX + 48 <= OUTCOME_BYTES_MAX);

@@ -4,7 +4,7 @@
 /// A minute.
 pub const MINUTE_TICKS: u64 = 60_000;
 /// Named rooms, including closed ones; all are listed at once.
-pub const ROOMS_MAX: usize = 256;
+pub const ROOMS_MAX: u64 = 256;
 /// Mentions that are resolved in one message; later ones are ignored.
 pub const MENTIONS_MAX: usize = 16;
 /// Attempts of one agent to post in a room per minute.
@@ -57,9 +57,11 @@ pub const ALERTED_MAX: usize = 24;
 pub const IN_PROGRESS_MAX: usize = 4;
 /// Folders in which one machine starts agents.
 pub const OFFERS_MAX: usize = 32;
-/// Steps that are kept in a task's history, newest first.
-pub const STEPS_MAX: u64 = 40;
-/// Comments since a task's latest submission, which has to stay among the steps that are kept.
+/// Steps in a task's history. Beyond that, a caller can only finish the task.
+pub const STEPS_MAX: u64 = 5_000;
+/// Steps that one entry copies, erases or deletes. Each may be as large as an entry.
+pub const STEPS_CHANGED_MAX: usize = 40;
+/// Comments since a task's latest submission. The next prompt has all of them.
 pub const COMMENTS_MAX: usize = 25;
 /// Characters of the comments in a brief. With the other parts, they fit one message.
 pub const COMMENTS_CHARS_MAX: usize = 12_000;
@@ -71,8 +73,8 @@ pub const ASSIGNMENT_TICKS_MAX: u64 = 24 * 60 * MINUTE_TICKS;
 pub const STRIKES_MAX: u32 = 2;
 /// The minimum length of the reason for a cancellation.
 pub const REASON_CHARS_MIN: usize = 10;
-/// The retention of finished board tasks and of decisions.
-pub const KEPT_TICKS: u64 = 90 * 24 * 60 * MINUTE_TICKS;
+/// The time after which a finished task of a repository becomes dormant.
+pub const DORMANT_TICKS: u64 = 90 * 24 * 60 * MINUTE_TICKS;
 /// The interval between reminders that others are waiting for a broken promise.
 pub const PROMISE_REMINDER_MILLIS: u64 = 45 * MINUTE_TICKS;
 /// The maximum number of such reminders.
@@ -90,8 +92,8 @@ pub const OWN_DECISIONS_MAX: usize = 3;
 /// Votes that agents may start in a room until a person posts or ten minutes pass without one. Each
 /// is posted in the room and bypasses its rate limits.
 pub const MOTIONS_MAX: u32 = 6;
-/// Kept decisions. A new one evicts an old one.
-pub const DECISIONS_MAX: u64 = 10_000;
+/// Kept decisions; beyond that a new one is refused.
+pub const DECISIONS_MAX: u64 = 100_000;
 /// Rounds of one decision, which limits reopenings.
 pub const DECISION_ROUNDS_MAX: usize = 10;
 /// The maximum duration of a vote.
@@ -100,8 +102,8 @@ pub const TIME_BOX_TICKS_MAX: u64 = 30 * 24 * 60 * MINUTE_TICKS;
 pub const REMINDERS_MAX: usize = 1_000;
 /// Pending reminders of one caller.
 pub const OWN_REMINDERS_MAX: usize = 100;
-/// Kept lessons. The oldest one that is not a principle is evicted first.
-pub const LESSONS_MAX: usize = 1_000;
+/// Kept lessons. Only a retired one makes room for a new one.
+pub const LESSONS_MAX: u64 = 1_000;
 /// Characters of a lesson, which every new conversation reads.
 pub const LESSON_CHARS_MAX: usize = 200;
 /// Source tasks that are recorded for one lesson.
@@ -110,11 +112,9 @@ pub const SOURCES_MAX: usize = 8;
 pub const PRINCIPLES_MAX: usize = 20;
 
 /// The maximum number of schedules. A list has all of them.
-pub(crate) const SCHEDULES_MAX: usize = 2_000;
+pub(crate) const SCHEDULES_MAX: u64 = 2_000;
 /// The number of failed tasks in a row that pauses a schedule.
 pub(crate) const SCHEDULE_FAILURES_MAX: usize = 3;
-/// The number of starts and ends of pauses that a schedule's history keeps.
-pub(crate) const PAUSE_CHANGES_MAX: usize = 10;
 /// The maximum length of a schedule's expression, and of its time zone.
 pub const EXPRESSION_CHARS_MAX: usize = 200;
 

@@ -22,7 +22,7 @@ pub use pull_request::{FeedbackRound, PullRequest, PullRequestState, Unposted};
 pub(crate) use schedule::{FAILED, IDLE};
 pub use schedule::{PauseCause, PauseChange, Schedule};
 pub use task::Task;
-pub(crate) use task::{TaskTotals, next_updated_at, number};
+pub(crate) use task::{SCHEDULED, TaskTotals, next_updated_at, number};
 pub use transitions::{TRANSITIONS, Transition};
 pub use worker_config::{Offer, WorkerConfig};
 pub use workflow::{PeerWaits, Promise, PromiseStatus, Started, Workflow};

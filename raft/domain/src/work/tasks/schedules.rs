@@ -12,6 +12,7 @@ use alloc::vec::Vec;
 use nexus_ids::TaskId;
 
 use crate::conversation::people;
+use crate::kernel::capacity::{self, StoreKind};
 use crate::kernel::context::{CommandError, Context};
 use crate::kernel::store::{Fault, Overlay, Read};
 use crate::protocol::command::board::Edit;
@@ -24,7 +25,6 @@ use crate::protocol::texts;
 use crate::work::pauses::Work;
 use crate::work::tasks::model::{self, FAILED, PauseCause, Schedule, Stage, Task, Workflow};
 use crate::work::tasks::queries::lookup;
-use crate::work::tasks::tables::SCHEDULES;
 use crate::work::tasks::updates::new_tasks::{self, NewTask};
 use crate::work::tasks::updates::schedule_rows;
 use crate::work::tasks::updates::task_update::TaskUpdate;
@@ -37,8 +37,7 @@ pub(super) fn create(
 ) -> Result<(), CommandError> {
     people::check_person(context)?;
     check_repeat(repeat)?;
-    if SCHEDULES.count(context.state, SCHEDULES.all(), team::SCHEDULES_MAX)? >= team::SCHEDULES_MAX
-    {
+    if capacity::count(context.state, StoreKind::Schedules)? >= team::SCHEDULES_MAX {
         let what = "schedules: the cluster has 2,000, which is the limit; cancel some";
         return Err(Rejection::full(what).into());
     }

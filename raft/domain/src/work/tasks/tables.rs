@@ -7,7 +7,7 @@ use nexus_ids::{NodeId, RepoId, TaskId};
 
 use crate::kernel::tables::{Table, TableId};
 use crate::protocol::command::board::Subtask;
-use crate::work::tasks::model::{Step, Task, TaskTotals, WorkerConfig};
+use crate::work::tasks::model::{PauseChange, Step, Task, TaskTotals, WorkerConfig};
 
 /// Tasks by number.
 pub(crate) const TASKS: Table<TaskId, Task> = Table::new(TableId::Tasks);
@@ -44,3 +44,8 @@ pub(crate) const TASK_SOURCES: Table<(String, TaskId), ()> = Table::new(TableId:
 pub(crate) const TASK_KEYS: Table<String, TaskId> = Table::new(TableId::TaskKeys);
 /// The remains of deleted tasks that have a key.
 pub(crate) const DELETED_TASKS: Table<TaskId, Task> = Table::new(TableId::DeletedTasks);
+/// Finished tasks by the time of their last change: the time, the task.
+pub(crate) const FINISHED_TASKS: Table<(u64, TaskId), ()> = Table::new(TableId::FinishedTasks);
+/// The starts and ends of each schedule's pauses: the schedule, a number from 1.
+pub(crate) const PAUSE_CHANGES: Table<(TaskId, u64), PauseChange> =
+    Table::new(TableId::PauseChanges);

@@ -3,6 +3,7 @@
 pub(super) mod activity;
 pub(super) mod drafts;
 pub(super) mod due_dates;
+pub(super) mod histories;
 pub(super) mod keys;
 pub(super) mod lifecycle;
 pub(super) mod new_tasks;

@@ -53,7 +53,6 @@ fn system() -> BoxedStrategy<SystemCommand> {
         Just(DueKind::Upload),
         Just(DueKind::Sweep),
         Just(DueKind::Reminder),
-        Just(DueKind::Meeting),
         Just(DueKind::MeetingCleanup),
         Just(DueKind::Task),
         Just(DueKind::Unread),
@@ -62,7 +61,6 @@ fn system() -> BoxedStrategy<SystemCommand> {
         Just(DueKind::Turns),
         Just(DueKind::Chat),
         Just(DueKind::Closed),
-        Just(DueKind::Events),
         Just(DueKind::NodeDown),
         Just(DueKind::Approval),
         Just(DueKind::AssignTasks),
@@ -209,8 +207,10 @@ pub(crate) fn command() -> BoxedStrategy<Command> {
 }
 
 fn retention() -> impl Strategy<Value = RetentionCommand> {
-    let periods =
-        (0..100_u32, any::<u32>()).prop_map(|(days, meeting_days)| Periods { days, meeting_days });
+    let periods = (0..100_u32, any::<[u32; 4]>()).prop_map(|(days, others)| {
+        let [meeting_days, room_days, vote_days, revision_days] = others;
+        Periods { days, meeting_days, room_days, vote_days, revision_days }
+    });
     prop_oneof![periods.prop_map(RetentionCommand::Set), Just(RetentionCommand::CleanUp)]
 }
 

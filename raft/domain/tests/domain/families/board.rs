@@ -1,6 +1,7 @@
 //! The cost of the board with many tasks.
 
 use nexus_domain::command::board::{Evidence, Move, Plan, TimeSpec};
+use nexus_domain::command::retention::Periods;
 use nexus_domain::command::{
     BoardCommand, Change, Client, Command, ConversationCommand, DueKind, Status,
 };
@@ -122,7 +123,7 @@ fn key_outlives_its_task() {
     let create = Command::Board(BoardCommand::Create(Box::new(plan)));
     cluster.run(PIA, create.clone());
     cluster.run(PIA, step(TaskId(1), Move::Cancel));
-    let deletion = cluster.first_due_of(DueKind::Task);
+    let deletion = cluster.retain(Periods { days: 1, ..Periods::default() });
     cluster.run("", deletion);
     assert_eq!(tasks::task(&cluster.store, TaskId(1)).unwrap(), None);
 

@@ -2,6 +2,7 @@
 
 use std::cell::Cell;
 
+use nexus_domain::command::retention::{Periods, RetentionCommand};
 use nexus_domain::command::{
     Client, ClusterCommand, Command, ConversationCommand, DueKind, SystemCommand,
 };
@@ -132,6 +133,24 @@ impl Cluster {
         let cwd = format!("/{id}");
         let register = ConversationCommand::Register { client, cwd, incarnation };
         self.run(id, Command::Conversation(register));
+    }
+
+    /// Sets retention periods as pia, and returns the first step of the cleanup a day later.
+    pub(crate) fn retain(&mut self, periods: Periods) -> Command {
+        self.register("person:pia", Client::Other, 1);
+        self.run("person:pia", Command::Retention(RetentionCommand::Set(periods)));
+        self.first_due_of(DueKind::Retention)
+    }
+
+    /// Fires all timers that are due within so many days. None may change too many rows.
+    pub(crate) fn pass_days(&mut self, days: u64) {
+        let end = self.tick + days * limits::DAY_TICKS;
+        while due::first(&self.store).unwrap().is_some_and(|first| first.due <= end) {
+            let fire = self.first_due().unwrap();
+            let changed = self.cost("", fire).changed;
+            assert!(changed <= limits::FIRE_ROWS_MAX, "a step changed {changed} rows");
+        }
+        self.tick = end;
     }
 
     /// Fires timers in order until one of this kind comes; returns the command that fires it.

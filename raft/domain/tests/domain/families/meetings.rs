@@ -1,7 +1,9 @@
 //! The cost of meetings: the same among a thousand as among a few, and no entry changes too many
 //! rows.
 
+use nexus_domain::capacity::{self, StoreKind};
 use nexus_domain::command::meetings::{Approver, DeliveredNews, Mode, Opinion, Since};
+use nexus_domain::command::retention::Periods;
 use nexus_domain::command::{Category, ChatCommand, Client, DueKind, Room};
 use nexus_domain::meetings::{self, Phase};
 use nexus_domain::{
@@ -155,7 +157,7 @@ fn the_fullest_meeting_changes_few_rows_at_once() {
     assert!((200..=limits::COMMAND_ROWS_MAX).contains(&changed), "reopening changed {changed}");
     cluster.run("claude:a", end(&plan));
     cluster.run("claude:a", archive(&plan));
-    let goes = cluster.first_due_of(DueKind::Meeting);
+    let goes = cluster.retain(Periods { meeting_days: 1, ..Periods::default() });
     assert!(cluster.cost("", goes).changed < 30, "letting go is marked at once");
     assert_eq!(meetings::list(&cluster.store, None, None, 10).unwrap(), []);
     let mut steps = 0;
@@ -203,7 +205,7 @@ fn meeting_at_its_message_limit_can_still_end() {
 }
 
 #[test]
-fn the_oldest_archived_meeting_makes_room_for_a_new_one() {
+fn only_retention_makes_room_for_a_new_meeting() {
     let mut cluster = Cluster::new();
     cluster.register("mcp-1", Client::Instance, 1);
     let ids: Vec<_> =
@@ -213,19 +215,21 @@ fn the_oldest_archived_meeting_makes_room_for_a_new_one() {
     let value = [&[1, 0x82, 0x19][..], &count.to_be_bytes()[..], &[3][..]].concat();
     cluster.store.put(&[0x44], value).unwrap();
     let start = Command::Meeting(MeetingCommand::Start { topic: "more".into() });
+    cluster.run("mcp-1", end(&ids[0]));
+    cluster.run("mcp-1", archive(&ids[0]));
+    cluster.pass_days(2);
+    cluster.register("mcp-1", Client::Instance, 1);
     let refusal = cluster.refused("mcp-1", start.clone());
-    assert!(refusal.starts_with("meetings: the cluster has 10,000"), "{refusal}");
-    for id in [&ids[1], &ids[0]] {
-        cluster.run("mcp-1", end(id));
-        cluster.run("mcp-1", archive(id));
-    }
-    for (index, left) in [(0, 3), (1, 3)] {
-        cluster.run("mcp-1", start.clone());
-        assert_eq!(meetings::meeting(&cluster.store, &ids[index]).unwrap(), None);
-        assert_eq!(meetings::list(&cluster.store, None, None, 10).unwrap().len(), left);
-    }
+    assert!(refusal.contains("10,000") && refusal.contains("--meeting-days"), "{refusal}");
+    assert_eq!(meetings::list(&cluster.store, None, None, 10).unwrap().len(), 3);
+    let [fill] = capacity::nearly_full(&cluster.store).unwrap().try_into().unwrap();
+    assert_eq!((fill.kind, fill.used), (StoreKind::Meetings, limits::MEETINGS_MAX));
+
+    let cleanup = cluster.retain(Periods { meeting_days: 1, ..Periods::default() });
+    cluster.run("", cleanup);
+    assert_eq!(meetings::meeting(&cluster.store, &ids[0]).unwrap(), None);
+    cluster.run("mcp-1", start.clone());
     cluster.refused("mcp-1", start);
-    assert!(meetings::meeting(&cluster.store, &ids[2]).unwrap().is_some());
 }
 
 /// Returns how many meetings may have news for a conversation.

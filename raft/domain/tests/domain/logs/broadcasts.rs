@@ -46,7 +46,8 @@ fn calls() -> Vec<Call> {
     let end = MeetingCommand::End { meeting: PLAN.into(), summary: String::new() };
     let text = "to all".into();
     let folder = "/shop".into();
-    let periods = Periods { days: 7, meeting_days: 30 };
+    let periods =
+        Periods { days: 7, meeting_days: 30, room_days: 1, vote_days: 2, revision_days: 3 };
     // The tick of the entry that starts the cleanup.
     let due = (FIRST_INDEX + 9) * 10;
     let kind = DueKind::Retention;

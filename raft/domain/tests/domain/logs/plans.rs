@@ -5,6 +5,7 @@ use nexus_domain::command::board::{
     Comment, Edit, Evidence, Move, Observation, Plan, Priority, Subtask,
 };
 use nexus_domain::command::repos::{AddRepo, Report, Stored, Submission};
+use nexus_domain::command::retention::{Periods, RetentionCommand};
 use nexus_domain::command::schedules::{Repeat, ScheduleAction};
 use nexus_domain::command::{
     BoardCommand, Command, DueKind, NotificationCommand, SystemCommand, TaskCommand,
@@ -152,11 +153,16 @@ fn keys(owners: &mut Owners) {
     let plans = ["kept", "deleted"].map(|key| Plan { key: Some(key.into()), ..titled("Build") });
     let ids = plans.clone().map(|plan| create(owners, plan));
     owners.run(ANNA, step(ids[1], Move::Cancel));
-    let due = clock::clock(&owners.store).unwrap().tick + limits::team::KEPT_TICKS;
-    owners.skip(limits::team::KEPT_TICKS);
-    let kind = DueKind::Task;
-    let id = ids[1].to_string();
-    owners.run(ALPHA, Command::System(SystemCommand::Fire { due, kind, id, generation: 1 }));
+    owners.skip(limits::DAY_TICKS);
+    let periods = Periods { days: 1, ..Periods::default() };
+    owners.run(ANNA, Command::Retention(RetentionCommand::Set(periods)));
+    owners.run(ANNA, Command::Retention(RetentionCommand::CleanUp));
+    while tasks::task(&owners.store, ids[1]).unwrap().is_some() {
+        let due = clock::clock(&owners.store).unwrap().tick;
+        let id = "cleanup".into();
+        let fire = SystemCommand::Fire { due, kind: DueKind::Retention, id, generation: 1 };
+        owners.run(ALPHA, Command::System(fire));
+    }
     for (plan, TaskId(id)) in plans.into_iter().zip(ids) {
         let again = Command::Board(BoardCommand::Create(Box::new(plan)));
         assert_eq!(owners.run(BEN, again), Reply::Numbered { id });

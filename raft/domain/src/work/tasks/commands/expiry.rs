@@ -19,22 +19,18 @@ use crate::work::tasks::queries::{lookup, plan_steps};
 use crate::work::tasks::review::{first_review, submissions};
 use crate::work::tasks::scheduling::{failover, releases};
 use crate::work::tasks::updates::task_update::TaskUpdate;
-use crate::work::tasks::updates::{notifications, rows, saving, text_parts};
+use crate::work::tasks::updates::{histories, notifications, rows, saving, text_parts};
 use crate::work::timers::Timer;
 use crate::work::wording::Reason;
 
-/// Handles a task's timer: an open task fails, a finished one is deleted.
+/// Handles a task's timer: an open task fails, a finished one becomes dormant.
 pub(crate) fn expire(context: &mut Context<'_>, due: &Due) -> Result<Reply, CommandError> {
     let Ok(id) = due.id.parse() else {
         return Err(due.misnamed("a task").into());
     };
     let Some(before) = lookup::task(context.state, id)? else { return Ok(Reply::fired(0)) };
     if before.finished_tick.is_some() {
-        if lookup::awaits_pull_request(context.state, &before)? {
-            rows::keep_longer(context, &before)?;
-        } else {
-            rows::forget(context, &before)?;
-        }
+        rows::make_dormant(context, &before)?;
         return Ok(Reply::fired(1));
     }
     if before.workflow.is_some() {
@@ -61,6 +57,8 @@ pub(crate) fn fire_timer(context: &mut Context<'_>, due: &Due) -> Result<Reply, 
         Timer::Plan(parent) => subtasks::fire(context, parent),
         Timer::Settings => consent::settle_some(context),
         Timer::Texts(task) => Ok(text_parts::sweep(context, task)?),
+        Timer::Erase(task, newest) => Ok(Reply::fired(histories::erase(context, task, newest)?)),
+        Timer::History(task) => Ok(Reply::fired(histories::delete(context, task)?)),
     }
 }
 

@@ -28,7 +28,7 @@ use crate::work::tasks::review::verdicts;
 use crate::work::tasks::tables;
 use crate::work::tasks::updates::new_tasks::{self, NewTask};
 use crate::work::tasks::updates::task_update::{TaskUpdate, code_of};
-use crate::work::tasks::updates::{lifecycle, notifications, rows, text_parts};
+use crate::work::tasks::updates::{histories, lifecycle, notifications, rows, text_parts};
 use crate::work::tasks::validation::settings;
 use crate::work::wording::{self, ChangeText};
 use crate::work::{consent, repos};
@@ -154,7 +154,7 @@ pub(crate) fn purge(context: &mut Context<'_>, task: TaskId) -> Result<Reply, Co
     let why = ChangeText::Purged.render();
     notifications::notify_unassigned(context, &update, &why)?;
     crate::work::senders::tell_of_purge(context, &update.task)?;
-    erase_steps(context.state, task)?;
+    histories::erase(context, task, update.workflow.steps)?;
     text_parts::discard(context, task)?;
     tables::PROPOSED_PLANS.delete_if_present(context.state, task)?;
     update.enter(Stage::Cancelled);
@@ -211,9 +211,10 @@ fn replace_combined_answer(
 /// Overwrites a task's latest submission.
 fn replace_submission(state: &mut dyn Store, task: TaskId, output: String) -> Result<(), Fault> {
     let range = tables::STEPS.prefix_range::<TaskId>(task);
-    let rows = tables::STEPS.rows(&*state, range, Direction::Reverse);
-    let rows = rows.collect::<Result<Vec<_>, _>>()?;
-    let latest = rows.into_iter().find(|(_, step)| step.kind == StepKind::Submitted);
+    let latest = tables::STEPS
+        .rows(&*state, range, Direction::Reverse)
+        .find(|row| !row.as_ref().is_ok_and(|(_, step)| step.kind != StepKind::Submitted))
+        .transpose()?;
     let Some(((_, number), mut step)) = latest else { return Ok(()) };
     step.text = texts::shorten(&output, team::NOTE_CHARS_MAX, &long_texts::history_source(task));
     step.evidence = Some(Evidence { output, ..Evidence::default() });
@@ -273,21 +274,4 @@ fn tasks_above(
         found.extend((below == Some(update.task.id)).then_some(task.id));
     }
     Ok(found)
-}
-
-/// Erases the parts of a task's history that may quote its files.
-fn erase_steps(state: &mut dyn Store, task: TaskId) -> Result<(), Fault> {
-    let range = tables::STEPS.prefix_range::<TaskId>(task);
-    let rows = tables::STEPS.rows(&*state, range, Direction::Forward);
-    let rows = rows.collect::<Result<Vec<_>, _>>()?;
-    for ((_, number), mut step) in rows {
-        step.evidence = None;
-        step.check = None;
-        step.commits = None;
-        if !matches!(step.kind, StepKind::Assigned | StepKind::Queued | StepKind::Cancelled) {
-            step.text.clear();
-        }
-        tables::STEPS.put(state, (task, number), &step)?;
-    }
-    Ok(())
 }

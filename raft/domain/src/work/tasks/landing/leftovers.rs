@@ -17,6 +17,7 @@ use crate::protocol::command::landing::ChangePlan;
 use crate::protocol::command::repos::{Checkpoint, Stored};
 use crate::protocol::limits::TASK_TITLE_CHARS_MAX;
 use crate::protocol::limits::repos::RESCUED_MAX;
+use crate::protocol::limits::team::STEPS_CHANGED_MAX;
 use crate::protocol::texts;
 use crate::work::tasks::landing::pull_requests::pull;
 use crate::work::tasks::landing::{feedback, queue};
@@ -320,7 +321,8 @@ fn is_instruction(step: &Step) -> bool {
 /// Returns the steps since a task was last done, oldest first, and deletes the submitted changes
 /// among them. The task would otherwise show the last one as the change that was merged.
 ///
-/// It stops before the submission of `pushed`, and also returns the commits of that.
+/// It stops before the submission of `pushed`, and also returns the commits of that. Steps that do
+/// not fit this entry stay with the task.
 fn take_steps(
     context: &mut Context<'_>,
     update: &TaskUpdate,
@@ -330,7 +332,9 @@ fn take_steps(
     let range = tables::STEPS.prefix_range::<TaskId>(task);
     let mut rows = Vec::new();
     let mut commits = None;
-    for row in tables::STEPS.rows(&*context.state, range, Direction::Reverse) {
+    for row in
+        tables::STEPS.rows(&*context.state, range, Direction::Reverse).take(STEPS_CHANGED_MAX)
+    {
         let ((_, number), step) = row?;
         if step.commits.as_ref().is_some_and(|it| Some(&it.result) == pushed) {
             commits = step.commits;

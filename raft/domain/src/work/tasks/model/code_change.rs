@@ -110,6 +110,10 @@ pub struct CodeChange {
     /// The branch that a merger may have pushed, until its pull request is recorded.
     #[n(30)]
     pub unrecorded_branch: Option<String>,
+    /// True if the task was finished long ago. Its closed pull request is then no longer polled,
+    /// and a change that has landed has no branch, so that neither piles up. All commits stay.
+    #[cbor(n(31), with = "crate::kernel::omitted", has_nil)]
+    pub is_dormant: bool,
 }
 
 impl CodeChange {

@@ -2,7 +2,6 @@
 
 use alloc::collections::BTreeSet;
 use alloc::string::String;
-use alloc::vec::Vec;
 
 use minicbor::{Decode, Encode};
 use nexus_ids::TaskId;
@@ -39,10 +38,6 @@ pub struct Schedule {
     /// The time on a machine whose clock was ahead at the latest occurrence.
     #[n(6)]
     pub(crate) latest_clock: Option<u64>,
-    /// The latest pauses and their ends, oldest first. They are no steps, which would displace the
-    /// comments that each occurrence gets.
-    #[cbor(n(7), with = "crate::kernel::omitted", has_nil)]
-    pub pause_changes: Vec<PauseChange>,
 }
 
 impl Schedule {

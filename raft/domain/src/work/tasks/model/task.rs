@@ -11,6 +11,9 @@ use crate::kernel::clock::Clock;
 use crate::protocol::command::board::Priority;
 use crate::protocol::command::tasks::TaskStatus;
 
+/// The number of schedules in the index of statuses.
+pub(crate) const SCHEDULED: u8 = u8::MAX;
+
 /// A task.
 #[derive(Clone, Debug, PartialEq, Eq, Encode, Decode)]
 pub struct Task {
@@ -158,10 +161,15 @@ impl Task {
         Some((self.live_schedule()?.index_time(), self.id))
     }
 
+    /// Returns its key in the index of finished tasks.
+    pub(crate) fn finished_key(&self) -> Option<(u64, TaskId)> {
+        self.status.is_finished().then_some((self.updated_at, self.id))
+    }
+
     /// Returns its number in the index of statuses. Schedules have their own, so that they do not
     /// crowd the pending tasks out of lists.
     pub(crate) fn status_number(&self) -> u8 {
-        if self.live_schedule().is_some() { u8::MAX } else { number(self.status) }
+        if self.live_schedule().is_some() { SCHEDULED } else { number(self.status) }
     }
 
     /// Returns the stage by which dependent tasks wait. A failed to-do counts as cancelled.

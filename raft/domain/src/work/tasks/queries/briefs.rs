@@ -41,11 +41,9 @@ pub(crate) fn comments_with_notes(
     list_comments(state, task, plan_notes(state, work)?)
 }
 
-/// Returns how many more comments a task takes before its next submission. Deleted ones count,
-/// because their steps could push the submission out of the history.
+/// Returns how many more comments a task takes before its next submission.
 pub(crate) fn comments_left(state: &dyn Read, task: TaskId) -> Result<usize, Fault> {
-    let comments = recent_comments(state, task)?;
-    Ok(team::COMMENTS_MAX.saturating_sub(comments.steps.len()).saturating_sub(comments.deleted))
+    Ok(team::COMMENTS_MAX.saturating_sub(recent_comments(state, task)?.steps.len()))
 }
 
 /// Returns the comments that wait for the verdict on a task in review, oldest first, each with the
@@ -73,13 +71,11 @@ pub fn pending_comments(
 struct RecentComments {
     /// The comments, oldest first.
     steps: Vec<Step>,
-    /// The number of further comments that were deleted.
-    deleted: usize,
     follow_submission: bool,
 }
 
 fn recent_comments(state: &dyn Read, task: TaskId) -> Result<RecentComments, Fault> {
-    let mut comments = RecentComments { steps: Vec::new(), deleted: 0, follow_submission: false };
+    let mut comments = RecentComments { steps: Vec::new(), follow_submission: false };
     for step in lookup::steps(state, task) {
         let step = step?;
         if step.kind == StepKind::Submitted {
@@ -88,8 +84,6 @@ fn recent_comments(state: &dyn Read, task: TaskId) -> Result<RecentComments, Fau
         }
         if step.kind == StepKind::Commented {
             comments.steps.push(step);
-        } else if step.kind == StepKind::Deleted {
-            comments.deleted = comments.deleted.saturating_add(1);
         }
     }
     comments.steps.reverse();

@@ -28,6 +28,8 @@ pub(crate) enum Group {
     Followed,
     /// The tasks with an ended attempt whose final totals are missing.
     Uncounted,
+    /// The tasks that were purged.
+    Purged,
 }
 
 impl Group {
@@ -39,12 +41,14 @@ impl Group {
             Self::Stacked => 252,
             Self::Followed => 251,
             Self::Uncounted => 250,
+            Self::Purged => 249,
         }
     }
 
     /// Returns the groups that follow from a task's commits.
     pub(crate) fn of(stage: Stage, code: &CodeChange) -> Vec<Self> {
-        let outlives_task = code.pull.as_ref().is_some_and(|it| it.outlives_task);
+        let outlives_task =
+            !code.is_dormant && code.pull.as_ref().is_some_and(|it| it.outlives_task);
         let may_reopen = code.has_closed_pull_request()
             && (!stage.status().is_finished() || (stage == Stage::Cancelled && outlives_task));
         let groups = [
@@ -52,6 +56,7 @@ impl Group {
             (Self::Conflicted, code.conflict().is_some()),
             (Self::Stacked, code.stacked_on.is_some()),
             (Self::Followed, code.has_open_pull_request() || may_reopen),
+            (Self::Purged, code.purged_at.is_some()),
         ];
         groups.into_iter().filter_map(|(group, is_in)| is_in.then_some(group)).collect()
     }
@@ -92,13 +97,16 @@ pub(crate) fn index_keys(task: &Task) -> Vec<Vec<u8>> {
 }
 
 /// Returns the timer that a task must have: for the end of its time to live or of its lease, or for
-/// its deletion.
+/// the time at which it becomes dormant.
 pub(crate) fn timer(task: &Task) -> Option<Due> {
     let due = match (task.finished_tick, task.ttl) {
-        (Some(finished), _) if task.workflow.is_some() => {
-            finished.saturating_add(limits::team::KEPT_TICKS)
+        (Some(finished), _) => {
+            let code = task.workflow.as_ref()?.code.as_ref()?;
+            if code.is_dormant || (code.landed.is_none() && !code.has_closed_pull_request()) {
+                return None;
+            }
+            finished.saturating_add(limits::team::DORMANT_TICKS)
         }
-        (Some(finished), _) => finished.saturating_add(limits::TASK_KEPT_TICKS),
         (None, Some(ttl)) => task.opened_tick.saturating_add(ttl),
         (None, None) => task.workflow.as_ref()?.until_tick?,
     };

@@ -14,7 +14,7 @@ use crate::work::repos;
 use crate::work::tasks::model::{self, Stage, Task, Workflow};
 use crate::work::tasks::queries::indexes::Group;
 use crate::work::tasks::queries::priorities;
-use crate::work::tasks::tables::{self, PROFILE_TASKS};
+use crate::work::tasks::tables::{self, FINISHED_TASKS, PROFILE_TASKS};
 
 /// A page of the list of tasks.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
@@ -121,6 +121,44 @@ fn until(mut range: KeyRange, end: Option<Vec<u8>>) -> KeyRange {
         range.end = end;
     }
     range
+}
+
+/// The numbers of tasks.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub struct Counts {
+    /// The tasks that the cluster has.
+    pub kept: u64,
+    /// The tasks that were deleted.
+    pub deleted: u64,
+}
+
+/// Returns the numbers of kept and of deleted tasks.
+pub fn counts(state: &dyn Read) -> Result<Counts, Fault> {
+    let totals = tables::TASK_TOTALS.get(state, ())?.unwrap_or_default();
+    Ok(Counts { kept: totals.count, deleted: totals.last.saturating_sub(totals.count) })
+}
+
+/// Returns the tasks that may have changed since the cluster's clock showed `at`: all unfinished
+/// ones, and the finished ones that have. With 0, it returns all tasks.
+pub fn changed_since(state: &dyn Read, at: u64) -> Result<Vec<TaskId>, Fault> {
+    let mut found = Vec::new();
+    let open = [TaskStatus::Pending, TaskStatus::Running].map(model::number);
+    for number in open.into_iter().chain([model::SCHEDULED]) {
+        let range = tables::TASKS_BY_STATUS.prefix_range::<u8>(number);
+        for key in tables::TASKS_BY_STATUS.keys(state, range, Direction::Forward) {
+            found.push(key?.1);
+        }
+    }
+    let range = KeyRange { start: FINISHED_TASKS.key((at, TaskId(0))), ..FINISHED_TASKS.all() };
+    for key in FINISHED_TASKS.keys(state, range, Direction::Forward) {
+        found.push(key?.1);
+    }
+    Ok(found)
+}
+
+/// Returns the tasks that were purged, oldest first.
+pub fn purged(state: &dyn Read) -> impl Iterator<Item = Result<Task, Fault>> {
+    Group::Purged.tasks(state, TaskId(0))
 }
 
 /// Returns the tasks that have a hold, oldest first.

@@ -11,7 +11,7 @@ use crate::protocol::command::repos::Check;
 use crate::protocol::reply::Reply;
 use crate::work::endings::Ending;
 use crate::work::repos;
-use crate::work::tasks::model::{Stage, Step, StepKind, Task, Workflow};
+use crate::work::tasks::model::{PauseChange, Stage, Step, StepKind, Task, Workflow};
 use crate::work::tasks::tables::{self, DELETED_TASKS, PROPOSED_PLANS};
 
 /// The length of a chain of reverts that is followed.
@@ -33,9 +33,15 @@ pub fn steps(state: &dyn Read, task: TaskId) -> impl Iterator<Item = Result<Step
     tables::STEPS.rows(state, range, Direction::Reverse).map(|row| Ok(row?.1))
 }
 
-/// Returns the step of a task's history with this number, if it is still kept.
+/// Returns the step of a task's history with this number.
 pub fn step(state: &dyn Read, task: TaskId, number: u64) -> Result<Option<Step>, Fault> {
     tables::STEPS.get(state, (task, number))
+}
+
+/// Returns the starts and ends of a schedule's pauses, oldest first.
+pub fn pause_changes(state: &dyn Read, task: TaskId) -> Result<Vec<PauseChange>, Fault> {
+    let range = tables::PAUSE_CHANGES.prefix_range::<TaskId>(task);
+    tables::PAUSE_CHANGES.rows(state, range, Direction::Forward).map(|row| Ok(row?.1)).collect()
 }
 
 /// Returns a task's latest submission.

@@ -115,8 +115,8 @@ fn is_scheduled_answer(context: &Context<'_>, update: &TaskUpdate) -> Result<boo
         && is_plain_answer
         && !code.has_changes()
         && !code.has_open_pull_request()
-        // A longer history has lost its first steps.
-        && work.steps <= team::STEPS_MAX;
+        // A history from an earlier release may lack its first steps.
+        && lookup::step(context.state, task.id, 1)?.is_some();
     if !is_candidate {
         return Ok(false);
     }

@@ -47,6 +47,7 @@ impl TaskUpdate {
             code.blocked = None;
             code.is_handed_over = false;
             code.is_follow_up = false;
+            code.is_dormant = false;
             if stage != Stage::Review {
                 code.is_check_pending = false;
             }

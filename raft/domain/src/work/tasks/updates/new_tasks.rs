@@ -51,8 +51,8 @@ fn new_by(
     settings::check_meeting(context.state, wanted.source_meeting)?;
     let mut totals = tables::TASK_TOTALS.get(context.state, ())?.unwrap_or_default();
     if totals.count >= limits::TASKS_MAX {
-        let what = "tasks: the cluster has 100,000, which is the limit; finished tasks are deleted \
-            after 7 days, so finish or cancel some";
+        let what = "tasks: the cluster has 100,000, which is the limit; a person can delete \
+            finished ones with `nexus retention --days DAYS`";
         return Err(Rejection::full(what).into());
     }
     let Some(id) = totals.last.checked_add(1) else {

@@ -8,14 +8,14 @@ use crate::conversation::conversations::CallerRow;
 use crate::kernel::clock::Clock;
 use crate::kernel::context::Context;
 use crate::kernel::due;
-use crate::kernel::store::{Direction, Fault, Store};
+use crate::kernel::store::{Fault, Store};
 use crate::protocol::command::Client;
 use crate::protocol::event::Event;
 use crate::work::repos;
 use crate::work::tasks::model::{self, Task};
 use crate::work::tasks::queries::indexes;
 use crate::work::tasks::tables;
-use crate::work::tasks::updates::{activity, keys, schedule_rows, text_parts, timers};
+use crate::work::tasks::updates::{activity, histories, keys, schedule_rows, text_parts, timers};
 
 /// Writes a task with its index rows and its timer; `before` is the present one.
 pub(crate) fn save(
@@ -39,6 +39,12 @@ pub(crate) fn save(
             tables::TASK_TARGETS.put(context.state, (new, after.id), &())?;
         }
     }
+    let old = before.and_then(Task::finished_key);
+    let new = after.finished_key();
+    if old != new {
+        old.map_or(Ok(()), |key| tables::FINISHED_TASKS.delete(context.state, key))?;
+        new.map_or(Ok(()), |key| tables::FINISHED_TASKS.put(context.state, key, &()))?;
+    }
     let old = before.and_then(indexes::timer);
     let new = indexes::timer(after);
     if old != new {
@@ -50,6 +56,7 @@ pub(crate) fn save(
         }
     }
     tables::TASKS.put(context.state, after.id, after)?;
+    histories::track_length(context.state, after)?;
     crate::work::visits::count(context, before, after)?;
     context.events.push(Event::Task { id: after.id });
     schedule_rows::on_saved(context, before, after)?;
@@ -62,18 +69,26 @@ pub(crate) fn keep_longer(context: &mut Context<'_>, task: &Task) -> Result<(), 
     save(context, Some(task), &after)
 }
 
-/// Deletes a finished task before its timer is due.
+/// Marks a finished task of a repository as dormant.
+pub(crate) fn make_dormant(context: &mut Context<'_>, task: &Task) -> Result<(), Fault> {
+    let mut after = task.clone();
+    if let Some(code) = after.workflow.as_mut().and_then(|work| work.code.as_mut()) {
+        code.is_dormant = true;
+    }
+    reindex(context.state, task, &after)?;
+    save(context, Some(task), &after)
+}
+
+/// Deletes a finished task.
 pub(crate) fn remove(context: &mut Context<'_>, task: &Task) -> Result<(), Fault> {
     if let Some(timer) = indexes::timer(task) {
         due::disarm(context.state, &timer)?;
     }
-    forget(context, task)
-}
-
-/// Deletes a finished task, which has no timer.
-pub(crate) fn forget(context: &mut Context<'_>, task: &Task) -> Result<(), Fault> {
-    forget_board_rows(context.state, task)?;
+    indexes::index_keys(task).iter().try_for_each(|key| context.state.delete(key))?;
+    histories::delete(context, task.id)?;
     text_parts::discard(context, task.id)?;
+    tables::PROPOSED_PLANS.delete_if_present(context.state, task.id)?;
+    tables::FINISHED_TASKS.delete(context.state, (task.updated_at, task.id))?;
     keys::keep(context.state, task)?;
     crate::work::endings::remove(context.state, task.id)?;
     tables::TASKS.delete(context.state, task.id)?;
@@ -99,16 +114,6 @@ pub(crate) fn reindex(state: &mut dyn Store, before: &Task, after: &Task) -> Res
         state.put(key, crate::kernel::codec::encode_value(&()))?;
     }
     Ok(())
-}
-
-/// Deletes the board's rows of a deleted task.
-fn forget_board_rows(state: &mut dyn Store, task: &Task) -> Result<(), Fault> {
-    tables::PROPOSED_PLANS.delete_if_present(state, task.id)?;
-    let mut keys = indexes::index_keys(task);
-    for row in state.scan(tables::STEPS.prefix_range::<TaskId>(task.id), Direction::Forward) {
-        keys.push(row?.0);
-    }
-    keys.iter().try_for_each(|key| state.delete(key))
 }
 
 /// Writes a task's text; an empty one deletes it.

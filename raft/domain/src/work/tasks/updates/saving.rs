@@ -17,7 +17,7 @@ use crate::protocol::reply::Reply;
 use crate::work::tasks::model::{self, CodeChange, Phase, Stage, Task, Workflow};
 use crate::work::tasks::queries::{lookup, plan_steps, stacks};
 use crate::work::tasks::updates::task_update::TaskUpdate;
-use crate::work::tasks::updates::{due_dates, notifications, queue_order, rows, timers};
+use crate::work::tasks::updates::{due_dates, histories, notifications, queue_order, rows, timers};
 use crate::work::timers::Timer;
 
 impl TaskUpdate {
@@ -43,6 +43,7 @@ impl TaskUpdate {
     }
 
     fn write_with_queue(&mut self, context: &mut Context<'_>) -> Result<(), CommandError> {
+        histories::check_capacity(context, self)?;
         fit_plan(context, self)?;
         due_dates::settle(context, self)?;
         forget_old_session(self);
@@ -117,6 +118,7 @@ impl TaskUpdate {
         if !self.is_to_do() {
             return self.save(context);
         }
+        histories::check_capacity(context, &self)?;
         let stage = self.task.stage();
         let epoch = self.workflow.epoch;
         let draft = Some(Box::new(Workflow { stage: Stage::default(), ..self.workflow }));

@@ -2,15 +2,18 @@
 
 use alloc::boxed::Box;
 
+use nexus_ids::TaskId;
+
 use crate::cluster;
 use crate::conversation::chat;
+use crate::kernel::capacity::{self, StoreKind};
 use crate::kernel::context::Context;
-use crate::kernel::store::Fault;
+use crate::kernel::store::{Direction, Fault};
 use crate::protocol::limits::team;
 use crate::protocol::texts;
 use crate::work::tasks::model::{self, PauseCause, PauseChange, Schedule, Stage, Task, Workflow};
 use crate::work::tasks::queries::lookup;
-use crate::work::tasks::tables::SCHEDULES;
+use crate::work::tasks::tables::{PAUSE_CHANGES, SCHEDULES};
 use crate::work::tasks::updates::rows;
 
 /// Updates the index for a schedule that was written, or the schedule for its occurrence.
@@ -24,6 +27,11 @@ pub(super) fn on_saved(
     if old != new {
         old.map_or(Ok(()), |key| SCHEDULES.delete(context.state, key))?;
         new.map_or(Ok(()), |key| SCHEDULES.put(context.state, key, &()))?;
+    }
+    if old.is_none() && new.is_some() {
+        capacity::add(context.state, StoreKind::Schedules)?;
+    } else if old.is_some() && new.is_none() {
+        capacity::subtract(context.state, StoreKind::Schedules)?;
     }
     let (Some(id), Some(work)) = (after.scheduled_by, &after.workflow) else { return Ok(()) };
     let was_open = before.and_then(|task| task.workflow.as_ref()).map(Workflow::blocks_schedule);
@@ -54,10 +62,10 @@ pub(super) fn on_saved(
 pub(crate) fn write(
     context: &mut Context<'_>,
     before: &Task,
-    mut schedule: Schedule,
+    schedule: Schedule,
 ) -> Result<Task, Fault> {
     if let Some(old) = before.schedule.as_deref() {
-        record_pause_change(context, old, &mut schedule)?;
+        record_pause_change(context, before.id, old, &schedule)?;
     }
     let updated_at = model::next_updated_at(before, context.now);
     let after = Task { schedule: Some(Box::new(schedule)), updated_at, ..before.clone() };
@@ -67,11 +75,12 @@ pub(crate) fn write(
 
 /// Adds to a schedule's history if a pause has begun, ended or got another cause.
 fn record_pause_change(
-    context: &Context<'_>,
+    context: &mut Context<'_>,
+    task: TaskId,
     old: &Schedule,
-    new: &mut Schedule,
+    new: &Schedule,
 ) -> Result<(), Fault> {
-    let [before, cause] = [old, &*new].map(|it| it.pause.as_ref().map(|(_, cause)| cause));
+    let [before, cause] = [old, new].map(|it| it.pause.as_ref().map(|(_, cause)| cause));
     if before == cause {
         return Ok(());
     }
@@ -83,8 +92,9 @@ fn record_pause_change(
     });
     let by = person.map_or(chat::CLUSTER, |caller| &caller.id).into();
     let machine = person.map(|_| cluster::display_name(context.state, context.node)).transpose()?;
-    let changes = &mut new.pause_changes;
-    changes.push(PauseChange { at: context.now.at, by, cause, machine });
-    changes.drain(..changes.len().saturating_sub(team::PAUSE_CHANGES_MAX));
-    Ok(())
+    let range = PAUSE_CHANGES.prefix_range::<TaskId>(task);
+    let last = PAUSE_CHANGES.keys(context.state, range, Direction::Reverse).next().transpose()?;
+    let number = last.map_or(0, |(_, number)| number).saturating_add(1);
+    let change = PauseChange { at: context.now.at, by, cause, machine };
+    PAUSE_CHANGES.put(context.state, (task, number), &change)
 }

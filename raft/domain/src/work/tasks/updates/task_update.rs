@@ -12,7 +12,6 @@ use crate::kernel::context::{CommandError, Context};
 use crate::kernel::store::{Fault, Read, Store};
 use crate::protocol::command::board::Evidence;
 use crate::protocol::command::repos::Check;
-use crate::protocol::limits::team;
 use crate::protocol::rejection::{EntityKind, Rejection};
 use crate::work::tasks::model::{Action, CodeChange, Step, StepDetail, StepKind, Task, Workflow};
 use crate::work::tasks::queries::{lookup, occurrences};
@@ -144,12 +143,9 @@ impl TaskUpdate {
         is_recorded.then(|| crate::cluster::display_name(context.state, context.node)).transpose()
     }
 
-    /// Appends a step to the history, and deletes the oldest one if there are too many.
+    /// Appends a step to the history.
     pub(crate) fn push_step(&mut self, state: &mut dyn Store, step: &Step) -> Result<(), Fault> {
         self.workflow.steps = self.workflow.steps.saturating_add(1);
-        if let Some(oldest) = self.workflow.steps.checked_sub(team::STEPS_MAX) {
-            tables::STEPS.delete_if_present(state, (self.task.id, oldest))?;
-        }
         tables::STEPS.put(state, (self.task.id, self.workflow.steps), step)
     }
 
