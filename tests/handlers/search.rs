@@ -188,3 +188,22 @@ async fn agent_finds_decisions_tasks_and_documents_but_no_sessions() {
     assert!(text(&found["note"]).contains("partial matches"), "{found}");
     assert!(!node.data().join("search/sessions").exists());
 }
+
+#[tokio::test(flavor = "multi_thread")]
+async fn change_of_an_old_finished_task_is_found() {
+    let node = &Node::bootstrap("desk").await;
+    for number in 1..=70 {
+        let task = json!({"title": format!("Chore number{number}x"), "criteria": ["it is done"]});
+        person_call(node, "create_task", task).await;
+    }
+    let cancel = json!({"action": "cancel", "taskId": "1", "text": "no longer needed"});
+    person_call(node, "board", cancel).await;
+    assert_eq!(found(node, "number70x").await, ["task 70"]);
+    write_document(node, "Rules", "none").await;
+    assert!(found(node, "afterthought").await.is_empty());
+
+    let comment = json!({"action": "comment", "taskId": "1", "text": "an afterthought"});
+    person_call(node, "board", comment).await;
+    assert_eq!(found(node, "afterthought").await, ["task 1"]);
+    assert_eq!(found(node, "number2x").await, ["task 2"]);
+}

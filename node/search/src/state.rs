@@ -6,6 +6,7 @@
 //! texts: each hit is read from the current state, so deleted content is never shown.
 
 mod items;
+mod task_blocks;
 
 use std::sync::{Arc, Mutex};
 use std::time::Duration;
@@ -20,6 +21,7 @@ use nexus_node_core::{Context, errors};
 use nexus_node_format::time;
 use nexus_raft::{Cluster, View};
 use nexus_rt::boxed;
+use task_blocks::TaskBlocks;
 
 use crate::index::{Batch, Cursors, Entry, Error, hash};
 use crate::query::Query;
@@ -31,7 +33,8 @@ use crate::{FOLDER, Matches};
 /// The number of consecutive messages that form one source. A new message indexes its block again.
 const BLOCK_MESSAGES: u64 = 256;
 
-/// The revision of each source. A key is `KIND/ID`, or `chat/ROOM/BLOCK` for messages.
+/// The revision of each source. A key is `KIND/ID`, `chat/ROOM/BLOCK` for messages, or
+/// `task/all/BLOCK`.
 type Revisions = Cursors<u64>;
 
 /// The kinds of content that a search returns, and their language.
@@ -53,7 +56,8 @@ impl StateIndex {
     /// Creates the index of a node, without touching any file.
     #[must_use]
     pub fn new(context: &Context) -> Self {
-        let state = State { cluster: context.cluster.clone(), listed: Mutex::default() };
+        let cluster = context.cluster.clone();
+        let state = State { cluster, listed: Mutex::default(), tasks: Mutex::default() };
         Self(Updater::new(state, context.data.join(FOLDER).join("state"), &context.jobs))
     }
 
@@ -86,6 +90,7 @@ struct State {
     cluster: Cluster,
     /// The state's digest at the last listing, and the hash of that listing.
     listed: Mutex<Option<([u8; 32], u64)>>,
+    tasks: Mutex<TaskBlocks>,
 }
 
 impl State {
@@ -132,17 +137,7 @@ impl State {
 
     fn list(&self) -> Result<Revisions, Error> {
         let mut revisions = Revisions::new();
-        let mut before = None;
-        loop {
-            let page = self.read(|view| tasks::list(view, None, before, usize::MAX))?;
-            for task in &page.tasks {
-                revisions.insert(key(Kind::Task, task.id), hash(&(task.updated_at, &task.title)));
-            }
-            before = if page.more { page.tasks.last().map(|task| task.id) } else { None };
-            if before.is_none() {
-                break;
-            }
-        }
+        self.list_tasks(&mut revisions)?;
         self.read(|view| list_documents(view, &mut revisions))?;
         self.read(|view| list_projects(view, &mut revisions))?;
         self.read(|view| list_messages(view, &Room::Global, &mut revisions))?;
@@ -152,6 +147,30 @@ impl State {
             self.read(|view| list_messages(view, &meeting.room(), &mut revisions))?;
         }
         Ok(revisions)
+    }
+
+    fn list_tasks(&self, revisions: &mut Revisions) -> Result<(), Error> {
+        let mut blocks = nexus_rt::lock(&self.tasks);
+        let outdated = self.read(|view| blocks.begin(view))?;
+        for &id in &outdated.tasks {
+            if let Some(task) = self.read(|view| tasks::task(view, id))? {
+                blocks.record(&task);
+            }
+        }
+        for (block, revision) in blocks.finish(&outdated) {
+            revisions.insert(key(Kind::Task, format!("all/{block}")), *revision);
+        }
+        Ok(())
+    }
+
+    /// Adds a task, a meeting, a document or a project, if it exists.
+    fn add_item(&self, key: &str, kind: Kind, id: &str, batch: &mut Batch) -> Result<(), Error> {
+        let item = self.read(|view| items::load(view, kind, id, None, untranslated))?;
+        let Some(Item { title, text, at, .. }) = item else { return Ok(()) };
+        // The id of a meeting is a time and a part of its topic.
+        let titles = [title.as_str(), if kind == Kind::Chat { "" } else { id }];
+        batch.add(&[key], Entry { kind, id, place: None, titles: &titles, text: &text, at })?;
+        Ok(())
     }
 
     /// Adds the messages of one block. A decision is also found by its meeting's topic or question.
@@ -226,15 +245,14 @@ impl Content for State {
         let mut parts = key.split('/');
         let kind = parts.next().and_then(|kind| kind.parse::<Kind>().ok());
         let Some((kind, id)) = kind.zip(parts.next()) else { return Ok(None) };
-        if let Some(block) = parts.next().and_then(|block| block.parse().ok()) {
-            self.add_messages(key, id, block, batch)?;
-        } else if let Some(item) =
-            self.read(|view| items::load(view, kind, id, None, untranslated))?
-        {
-            let Item { title, text, at, .. } = item;
-            // The id of a meeting is a time and a part of its topic.
-            let titles = [title.as_str(), if kind == Kind::Chat { "" } else { id }];
-            batch.add(&[key], Entry { kind, id, place: None, titles: &titles, text: &text, at })?;
+        match parts.next().and_then(|block| block.parse().ok()) {
+            Some(block) if kind == Kind::Task => {
+                for task in task_blocks::ids(block) {
+                    self.add_item(key, kind, &task.to_string(), batch)?;
+                }
+            }
+            Some(block) => self.add_messages(key, id, block, batch)?,
+            None => self.add_item(key, kind, id, batch)?,
         }
         Ok(Some(*revision))
     }
