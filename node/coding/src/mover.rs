@@ -392,14 +392,9 @@ impl Move<'_> {
 /// Returns the unfinished task of an added repository for which an agent was started.
 fn repository_task_of(state: &dyn Read, agent: &str) -> Result<Option<TaskId>, Fault> {
     for repo in repos::all(state)? {
-        for task in repos::tasks_of(state, &repo.id) {
+        for task in repos::unfinished_tasks_of(state, &repo.id) {
             let task = task?;
-            let active = task.workflow.as_ref().filter(|work| work.repo().is_some());
-            // Those tasks come first.
-            let Some(work) = active else { break };
-            if task.status.is_finished() {
-                break;
-            }
+            let Some(work) = &task.workflow else { continue };
             if work.started.is_some() && work.owner.as_deref() == Some(agent) {
                 return Ok(Some(task.id));
             }

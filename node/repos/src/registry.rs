@@ -160,7 +160,7 @@ impl Registry {
     #[boxed]
     pub async fn sync(&self, name: &str) -> Result<(), ApiError> {
         let entry = self.current_entry(name).await?;
-        Ok(self.replicas.sync(&entry.id).await?)
+        Ok(self.replicas.catch_up(&entry.id).await?)
     }
 
     /// Fetches a repository, so that git can clone the replica. This makes the machine no holder.

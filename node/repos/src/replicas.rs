@@ -90,6 +90,8 @@ struct Locks {
     /// Held from reading the log's refs until the replica has them. Its value is the head that the
     /// owner's clone has last received.
     sync: Arc<AsyncMutex<Option<CommitId>>>,
+    /// The cluster's time before the last `sync` that left no ref behind, and its basis.
+    caught_up: Arc<Mutex<Option<(u64, sync::Basis)>>>,
     /// Held while an empty replica is filled, so that the history is transferred once.
     first_copy: Arc<AsyncMutex<()>>,
     /// Shared while commits that the log does not name yet are copied. A purge waits for them.

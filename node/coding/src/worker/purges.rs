@@ -78,12 +78,15 @@ impl Purges {
 
     fn pending(&self, state: &dyn Read) -> Result<BTreeMap<RepoId, Vec<Task>>, Fault> {
         let mut pending = BTreeMap::<RepoId, Vec<Task>>::new();
-        for repo in repos::all(state)? {
-            for task in repos::tasks_of(state, &repo.id) {
-                let task = task?;
-                if self.marker(&task).is_some_and(|marker| !marker.exists()) {
-                    pending.entry(repo.id.clone()).or_default().push(task);
-                }
+        for task in tasks::purged(state) {
+            let task = task?;
+            let Some(code) = task.workflow.as_ref().and_then(|it| it.code.as_ref()) else {
+                continue;
+            };
+            if self.marker(&task).is_some_and(|marker| !marker.exists())
+                && repos::repository(state, &code.repo)?.is_some()
+            {
+                pending.entry(code.repo.clone()).or_default().push(task);
             }
         }
         Ok(pending)

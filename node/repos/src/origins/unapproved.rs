@@ -77,22 +77,36 @@ impl Origins {
         target: &Target,
         known: Vec<CommitId>,
     ) -> Result<Vec<UnapprovedCommit>, RepoError> {
-        let cluster = &self.context.cluster;
-        let tasks: Vec<Task> = cluster.read_local(|view| repos::tasks_of(view, repo).collect())?;
+        let cluster = self.context.cluster.clone();
+        let id = repo.clone();
         let replica = self.replicas.open(repo).await?;
         let owner = self.replicas.owner_clone(repo).await?;
         let head = target.head.commit.clone();
+        let copy = replica.clone();
+        let find_own = move || owner.commits_beyond(&copy, &head, &known);
+        let own = blocking(&self.context.jobs, find_own).await?;
+        if own.is_empty() {
+            return Ok(Vec::new());
+        }
+
+        let read = move || cluster.read_local(|view| repos::tasks_of(view, &id).collect());
+        let tasks = self.context.jobs.blocking("landed tasks", read).await;
+        let tasks: Vec<Task> =
+            tasks.map_err(|error| RepoError::Unavailable(error.to_string()))??;
         let find = move || {
-            let own = owner.commits_beyond(&replica, &head, &known)?;
-            if own.is_empty() {
-                return Ok(Vec::new());
-            }
-            let approved = approved_changes(&replica, &tasks)?;
-            let mut found = Vec::new();
+            let mut changes = Vec::new();
             for (commit, parents) in own {
                 let change =
                     parents.first().map(|it| replica.change_id(it, &commit)).transpose()?;
-                if change.is_none_or(|change| !approved.contains(&change)) {
+                changes.push((commit, change));
+            }
+            let mut unapproved: BTreeSet<_> =
+                changes.iter().filter_map(|(_, change)| change.clone()).collect();
+            remove_approved(&replica, &tasks, &mut unapproved)?;
+
+            let mut found = Vec::new();
+            for (commit, change) in changes {
+                if change.is_none_or(|change| unapproved.contains(&change)) {
                     let subject = replica.log(None, &commit, 1)?.pop().map(|it| it.subject);
                     let subject = subject.unwrap_or_default();
                     found.push(UnapprovedCommit { commit: commit.0, subject });
@@ -104,21 +118,30 @@ impl Origins {
     }
 }
 
-/// Returns the ids of the landed tasks' changes, both as they were approved and as they landed.
+/// Removes the ids of the landed tasks' changes, both as they were approved and as they landed.
 /// Only the diff counts, because an amended commit keeps its author and its message.
-fn approved_changes(replica: &Replica, tasks: &[Task]) -> Result<BTreeSet<String>, GitError> {
-    let mut approved = BTreeSet::new();
-    for task in tasks {
+fn remove_approved(
+    replica: &Replica,
+    tasks: &[Task],
+    changes: &mut BTreeSet<String>,
+) -> Result<(), GitError> {
+    // Each task costs runs of git, and the newest ones usually account for all changes.
+    for task in tasks.iter().rev() {
+        if changes.is_empty() {
+            break;
+        }
         let code = task.workflow.as_ref().and_then(|work| work.code.as_ref());
         let Some(code) = code.filter(|it| it.landed.is_some() && !it.is_dropped()) else {
             continue;
         };
-        approved.extend(code.change.as_ref().map(|change| change.id.clone()));
+        if let Some(change) = &code.change {
+            changes.remove(&change.id);
+        }
         let title = task.title.as_deref().unwrap_or_default();
         let Some(own) = (Landed { replica, code, title }).own_commit()? else { continue };
         for change in change_of(&own).into_iter().chain(code.commits()) {
-            approved.insert(replica.change_id(&change.base, &change.result)?);
+            changes.remove(&replica.change_id(&change.base, &change.result)?);
         }
     }
-    Ok(approved)
+    Ok(())
 }

@@ -110,12 +110,8 @@ fn turn(state: &dyn Read, repo: &RepoId, name: &str, node: NodeId) -> Result<Opt
 /// Returns whether a task waits for a fix of this branch.
 fn has_red_base(state: &dyn Read, repo: &Repository, name: &str) -> Result<bool, Fault> {
     let own = repo.target.as_ref().map(|target| target.branch.as_str());
-    for task in repos::tasks_of(state, &repo.id) {
-        let task = task?;
-        if task.status.is_finished() {
-            break;
-        }
-        let work = task.workflow.filter(|work| work.branch().or(own) == Some(name));
+    for task in repos::unfinished_tasks_of(state, &repo.id) {
+        let work = task?.workflow.filter(|work| work.branch().or(own) == Some(name));
         if matches!(work.and_then(|work| work.code?.hold), Some(Hold::RedBase(_))) {
             return Ok(true);
         }

@@ -230,7 +230,7 @@ fn holders_problem(holders: &[Holder], temporary: &BTreeSet<NodeId>) -> Option<P
 /// Returns the errors and delays that hold tasks up.
 fn blocked_tasks(state: &dyn Read, repo: &RepoId) -> Result<Vec<Problem>, Fault> {
     let mut problems = Vec::new();
-    for task in repos::tasks_of(state, repo) {
+    for task in repos::unfinished_tasks_of(state, repo) {
         let task = task?;
         let is_active = |work: &Workflow| matches!(work.stage, Stage::InProgress | Stage::Merging);
         if let Some(why) = task.workflow.filter(is_active).and_then(|work| work.code?.blocked) {

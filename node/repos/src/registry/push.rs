@@ -74,7 +74,7 @@ impl Registry {
             }
             result => result?,
         }
-        if let Err(error) = self.replicas.sync(&entry.id).await {
+        if let Err(error) = self.replicas.catch_up(&entry.id).await {
             tracing::warn!(%error, "a push was accepted, but the replica does not show it yet");
         }
         Ok(())

@@ -12,7 +12,7 @@ use nexus_domain::repos::{self, Repository};
 use nexus_domain::{CommitId, Fault, NodeId, Read, RepoId, tasks};
 use nexus_raft::Cluster;
 
-use super::plan::{logged_code, task_refs};
+use super::plan::{current_code, logged_code, task_refs};
 use super::protocol::Request;
 use super::sessions::{Reader, Share};
 use crate::error::RepoError;
@@ -86,10 +86,11 @@ pub(super) fn check(
     };
     let Some(replica) = replica else { return Ok(Vec::new()) };
 
-    let logged = cluster.read_local(|view| logged_code(view, &row))?;
+    let current = cluster.read_local(|view| current_code(view, &row))?;
+    let mut logged = None;
     let mut served = None;
     let mut withheld = Vec::new();
-    for commit in commits.into_iter().filter(|commit| !logged.contains(commit)) {
+    for commit in commits.into_iter().filter(|commit| !current.contains(commit)) {
         // The repository's id is its root commit, from which no session descends.
         if !replica.has(&commit)?
             || matches!(replica.is_ancestor(&repo.as_str().into(), &commit), Ok(true))
@@ -109,7 +110,14 @@ pub(super) fn check(
             // A worker also checks the commits of a target branch that has another root.
             Err(_) => access == Access::Work && is_on_a_target(replica, &row, &commit),
         };
-        if !is_allowed {
+        if is_allowed {
+            continue;
+        }
+        // This reads every finished task, so it comes last.
+        if logged.is_none() {
+            logged = Some(cluster.read_local(|view| logged_code(view, &row))?);
+        }
+        if logged.as_ref().is_none_or(|logged| !logged.contains(&commit)) {
             withheld.push(commit);
         }
     }
@@ -131,7 +139,7 @@ fn served_sessions(
     reader: &Reader,
 ) -> Result<BTreeSet<String>, Fault> {
     let mut served = BTreeSet::new();
-    for task in repos::tasks_of(state, repo) {
+    for task in repos::unfinished_tasks_of(state, repo) {
         let task = task?;
         if reader.share_of(&task) == Share::Served {
             served.extend(task.workflow.and_then(|work| work.owner));

@@ -111,6 +111,10 @@ impl Plan {
             refs.is_withheld = true;
             refs.others.extend(refs.rescued.drain(..).map(|(_, commit)| commit));
         }
+        if code.is_dormant && code.landed.is_some() && !code.is_dropped() {
+            // The target has its change, and the hidden refs keep its commits.
+            refs.tip = None;
+        }
         if let Some((session, checkpoint)) = refs.session.as_ref().zip(code.checkpoint.as_ref()) {
             self.copies.insert(session.clone(), checkpoint.files.copies.clone());
         }
@@ -126,6 +130,17 @@ impl Plan {
     pub(super) fn copies_of(&self, commits: &[CommitId]) -> Vec<NodeId> {
         commits.iter().filter_map(|commit| self.copies.get(commit)).flatten().copied().collect()
     }
+}
+
+/// The times at which targets last dropped a task, and their rescued heads.
+pub(super) type Drops = Vec<(u64, Vec<CommitId>)>;
+
+/// Returns the part of a repository's row whose change can hide the branch of any finished task.
+pub(super) fn drops_of(row: &Repository) -> Drops {
+    let targets = row.targets();
+    let heads = targets.iter().flat_map(|target| target.rescued.iter());
+    let rescued: Vec<CommitId> = heads.map(|it| it.head.commit.clone()).collect();
+    targets.iter().filter_map(|target| Some((target.dropped_at?, rescued.clone()))).collect()
 }
 
 /// Returns whether a finished task existed when its target branch last dropped a task. An approved
@@ -173,8 +188,23 @@ pub(super) fn task_refs(code: &CodeChange) -> TaskRefs {
 
 /// Returns the commits that the log records for a repository, without the sessions.
 pub(crate) fn logged_code(state: &dyn Read, row: &Repository) -> Result<BTreeSet<CommitId>, Fault> {
+    code_of(row, &mut repos::tasks_of(state, &row.id))
+}
+
+/// Like [`logged_code`], without the commits of finished tasks.
+pub(super) fn current_code(
+    state: &dyn Read,
+    row: &Repository,
+) -> Result<BTreeSet<CommitId>, Fault> {
+    code_of(row, &mut repos::unfinished_tasks_of(state, &row.id))
+}
+
+fn code_of(
+    row: &Repository,
+    tasks: &mut dyn Iterator<Item = Result<Task, Fault>>,
+) -> Result<BTreeSet<CommitId>, Fault> {
     let mut commits: BTreeSet<_> = target_commits(row).map(|it| it.commit.clone()).collect();
-    for task in repos::tasks_of(state, &row.id) {
+    for task in tasks {
         if let Some(code) = code_in(task?, &row.id).filter(|code| code.purged_at.is_none()) {
             commits.extend(commits_of(&code).map(|stored| stored.commit.clone()));
             commits.extend(approved_commits(&code));

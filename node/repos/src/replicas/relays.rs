@@ -133,7 +133,7 @@ fn is_needed(state: &dyn Read, repo: &RepoId, node: NodeId) -> Result<bool, Faul
     if row.holder(node).is_some() || (row.target.is_some() && row.holders.is_empty()) {
         return Ok(true);
     }
-    for task in repos::tasks_of(state, repo) {
+    for task in repos::unfinished_tasks_of(state, repo) {
         if needs_copy(&task?, node) {
             return Ok(true);
         }

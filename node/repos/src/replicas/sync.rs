@@ -10,16 +10,16 @@ use std::time::Duration;
 use futures::StreamExt as _;
 use futures::stream::FuturesUnordered;
 use nexus_agents::repos::Replica;
-use nexus_domain::{CommitId, Event, RepoId, TaskId, repos, tasks};
+use nexus_domain::{CommitId, Event, RepoId, TaskId, clock, repos, tasks};
 use nexus_raft::Hint;
-use nexus_rt::{Backoff, boxed};
+use nexus_rt::{Backoff, boxed, lock};
 use tokio::sync::Notify;
 use tokio::sync::broadcast::Receiver;
 use tokio::sync::broadcast::error::RecvError;
 use tokio::time::{Instant, sleep, sleep_until};
 
 use super::Replicas;
-use super::plan::{Plan, Scope, code_in};
+use super::plan::{Drops, Plan, Scope, code_in, drops_of};
 use super::sessions::Reader;
 use crate::error::{RepoError, blocking};
 use crate::log::{repository, wait_for_event};
@@ -32,6 +32,9 @@ const RETRY_DELAY_MAX: Duration = Duration::from_secs(300);
 const MAINTENANCE_DELAY: Duration = Duration::from_secs(10);
 /// The pause after maintenance has failed.
 const MAINTENANCE_RETRY_DELAY: Duration = Duration::from_secs(600);
+
+/// The facts that concern the refs of all tasks: a machine's permissions, and dropped commits.
+pub(super) type Basis = (Reader, Drops);
 
 /// The reason for the next pass.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -78,9 +81,39 @@ impl Replicas {
     /// only stays as it is.
     #[boxed]
     pub async fn sync(&self, repo: &RepoId) -> Result<(), RepoError> {
-        self.context.cluster.read(|_| Ok(())).await?;
-        repository(&self.context.cluster, repo)?;
-        self.reconcile(repo, Scope::all()).await.map(drop)
+        self.sync_since(repo, None).await
+    }
+
+    /// Like [`Self::sync`], but leaves out the finished tasks that have not changed since the last
+    /// call of either.
+    #[boxed]
+    pub(crate) async fn catch_up(&self, repo: &RepoId) -> Result<(), RepoError> {
+        let last = lock(&self.locks(repo).caught_up).clone();
+        self.sync_since(repo, last).await
+    }
+
+    async fn sync_since(&self, repo: &RepoId, last: Option<(u64, Basis)>) -> Result<(), RepoError> {
+        let cluster = &self.context.cluster;
+        cluster.read(|_| Ok(())).await?;
+        let now = cluster.read_local(|view| clock::clock(view))?.at;
+        let basis = self.basis(repo)?;
+
+        let mut scope = Scope::all();
+        if let Some((since, _)) = last.filter(|(_, known)| *known == basis) {
+            let changed = cluster.read_local(|view| tasks::changed_since(view, since))?;
+            let tasks = changed.into_iter().filter(|id| self.concerns(*id, repo)).collect();
+            scope = Scope { has_all_tasks: false, tasks };
+        }
+        if self.reconcile(repo, scope).await?.is_none() {
+            *lock(&self.locks(repo).caught_up) = Some((now, basis));
+        }
+        Ok(())
+    }
+
+    fn basis(&self, repo: &RepoId) -> Result<Basis, RepoError> {
+        let cluster = &self.context.cluster;
+        let drops = drops_of(&repository(cluster, repo)?);
+        Ok((self.reader(repo, cluster.node())?, drops))
     }
 
     fn held(&self) -> Vec<RepoId> {
@@ -106,12 +139,13 @@ impl Replicas {
         // Failed tasks wait here, so that events of other tasks do not repeat their transfers.
         let mut retry: Option<(Instant, Scope)> = None;
         let mut is_reported = false;
-        let mut reader = None;
+        let mut basis = None;
         while self.held().iter().any(|held| held == repo) {
-            // A grant or a revocation can change the session refs of any task.
-            let current = self.reader(repo, self.context.cluster.node()).ok();
-            scope.has_all_tasks |= current != reader;
-            reader = current;
+            // A grant or a revocation can change the session refs of any task, and deleting a
+            // rescued head can hide its branch.
+            let current = self.basis(repo).ok();
+            scope.has_all_tasks |= current != basis;
+            basis = current;
 
             let outcome = self.reconcile(repo, scope.clone()).await;
             changed.notify_one();
@@ -127,8 +161,8 @@ impl Replicas {
                 is_reported = false;
             }
             let due = retry.as_ref().map(|(due, _)| *due);
-            let change =
-                self.next_change(repo, reader.as_ref(), &mut hints, &mut scope, due.is_some());
+            let reader = basis.as_ref().map(|(reader, _)| reader);
+            let change = self.next_change(repo, reader, &mut hints, &mut scope, due.is_some());
             let wake = tokio::select! {
                 wake = change => wake,
                 () = sleep_until(due.unwrap_or_else(Instant::now)), if due.is_some() => Wake::Retry,
@@ -165,13 +199,9 @@ impl Replicas {
             for event in events.iter() {
                 if has_failed && matches!(event, Event::Members { .. }) {
                     wake = Some(Wake::Retry);
-                } else if matches!(event, Event::Repo { id } if id == repo) {
-                    // Deleting a rescued head can hide the branch of any finished task.
-                    scope.has_all_tasks |= repository(&self.context.cluster, repo)
-                        .is_ok_and(|row| row.targets().iter().any(|it| it.dropped_at.is_some()));
-                    wake.get_or_insert(Wake::Change);
-                } else if matches!(event, Event::Agents { .. })
-                    && self.reader(repo, self.context.cluster.node()).ok().as_ref() != reader
+                } else if matches!(event, Event::Repo { id } if id == repo)
+                    || (matches!(event, Event::Agents { .. })
+                        && self.reader(repo, self.context.cluster.node()).ok().as_ref() != reader)
                 {
                     wake.get_or_insert(Wake::Change);
                 } else if let Event::Task { id } = event
@@ -190,7 +220,7 @@ impl Replicas {
         }
     }
 
-    /// Returns whether a task belongs to a repository, or may have before it expired.
+    /// Returns whether a task belongs to a repository, or may have before it was deleted.
     fn concerns(&self, task: TaskId, repo: &RepoId) -> bool {
         let task = self.context.cluster.read_local(|view| tasks::task(view, task));
         task.ok().flatten().is_none_or(|task| code_in(task, repo).is_some())
