@@ -2,6 +2,7 @@
 //! unchanged.
 
 pub mod difference;
+mod histories;
 
 use std::collections::BTreeSet;
 use std::fmt::Write as _;
@@ -11,8 +12,7 @@ use std::path::{Path, PathBuf};
 
 use nexus_domain::command::Room;
 use nexus_domain::{
-    Fault, Read, bodies, conversations, decisions, documents, events, limits, mail, meetings,
-    projects, tasks,
+    Fault, Read, bodies, conversations, documents, events, limits, mail, meetings, projects, tasks,
 };
 use nexus_node_core::machines::Machines;
 use nexus_node_format::{time, to_u64};
@@ -86,7 +86,8 @@ const README: &str = "\
 - `direct-messages.md`, `direct-messages.json` — direct messages between agents and people
 - `projects/ID/` — `project.json`, notes in `notes.md`, files in `files/`, listed in `files.json`
 - `documents/`, `documents.json`, `strategy.md` — the documents of the whole cluster
-- `tasks.md`, `tasks.json` — tasks; `board.json` — their history, with each submission and check
+- `revisions/`, `revisions.json` — the earlier texts of the documents and the strategy
+- `tasks.md`, `tasks.json` — tasks; `board.json` — their history, with every submission and check
 - `decisions.json`, `principles.json`, `reminders.json`
 - `conversations.json`, `events.json` — the agents, and the event log
 
@@ -110,9 +111,7 @@ pub fn write(state: &dyn Read, folder: &Path) -> Result<ExportCounts, ExportErro
     write_projects(state, &mut root, &mut counts)?;
     write_documents(state, &mut root, &mut counts)?;
     write_tasks(state, &mut root, &mut counts)?;
-    let decision_list = decisions::newest(state)
-        .map(|row| nexus_node_tools::work::decisions::to_decision(state, &row?));
-    root.json("decisions.json", &decision_list.collect::<Result<Vec<_>, _>>()?)?;
+    root.json("decisions.json", &histories::votes(state)?)?;
     root.json("principles.json", &nexus_node_tools::work::principles::list(state)?)?;
     root.json("reminders.json", &nexus_node_tools::work::reminders::list(state, None)?)?;
     let machines = Machines::load(state)?;
@@ -233,6 +232,8 @@ fn write_documents(
     counts: &mut ExportCounts,
 ) -> Result<(), ExportError> {
     let mut folder = root.folder("documents")?;
+    let mut earlier = root.folder("revisions")?;
+    let mut revisions = histories::write_revisions(state, &mut earlier, None)?;
     let mut list = Vec::new();
     let mut before = None;
     loop {
@@ -243,10 +244,12 @@ fn write_documents(
             let file = format!("{}.md", folder.unique_name(&document.id));
             folder.text(&file, &documents::content(state, document.body)?)?;
             list.push(json!({"file": file, "document": document_entry(document)}));
+            revisions.extend(histories::write_revisions(state, &mut earlier, Some(&document.id))?);
         }
     }
     counts.documents = count(&list);
     root.json("documents.json", &list)?;
+    root.json("revisions.json", &revisions)?;
     if let Some(strategy) = documents::strategy(state)? {
         root.text("strategy.md", &documents::content(state, strategy.body)?)?;
     }
@@ -261,7 +264,7 @@ fn write_tasks(
     let mut list = Vec::new();
     let mut text = "# Tasks\n\n".to_owned();
     let mut before = None;
-    let mut histories = Vec::new();
+    let mut board_list = Vec::new();
     let board = BoardView::at(state, nexus_domain::clock::clock(state)?.at);
     loop {
         let page = tasks::list(state, None, before, limits::TASKS_LIST_MAX)?;
@@ -283,10 +286,8 @@ fn write_tasks(
                     write!(text, "Acceptance criteria:\n\n- {criteria}\n\n").ok();
                 }
                 text.extend(work.reason.iter().map(|reason| format!("{reason}\n\n")));
-                let steps = nexus_node_tools::work::tasks::history::full_history(state, row.id)?;
-                let evidence = steps.iter().rev().find_map(|step| step.evidence.as_ref());
-                histories.push(json!({"task": task.id, "steps": steps, "evidence": evidence}));
             }
+            board_list.extend(histories::of_task(state, row)?);
             before = Some(row.id);
             list.push(task);
         }
@@ -295,7 +296,7 @@ fn write_tasks(
         }
     }
     counts.tasks = count(&list);
-    root.json("board.json", &histories)?;
+    root.json("board.json", &board_list)?;
     root.text("tasks.md", &text)?;
     root.json("tasks.json", &list)
 }
