@@ -142,6 +142,9 @@ pub struct Pending {
     /// The problems of repositories.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub repository_alerts: Vec<RepositoryAlert>,
+    /// The stores that are nearly full, except those whose warning the person has dismissed.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub storage_warnings: Vec<StorageWarning>,
     /// The requests for the consent of this machine's owner.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub consent_requests: Vec<ConsentRequest>,
@@ -151,6 +154,22 @@ pub struct Pending {
     /// The work since the person last looked.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub summary: Option<Summary>,
+}
+
+/// A store that has reached 90% of its limit, at which it refuses further writes.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+pub struct StorageWarning {
+    /// The kind of store, such as `tasks` or `project_files`.
+    pub store: String,
+    /// The project or task that has this store; empty for the whole cluster.
+    #[serde(default, skip_serializing_if = "String::is_empty")]
+    pub subject: String,
+    /// The number of items or bytes in the store.
+    pub used: u64,
+    /// The limit.
+    pub limit: u64,
+    /// The warning, and how to make room.
+    pub text: String,
 }
 
 /// A change that was made just before an upgrade, and that the new version refused.
@@ -360,7 +379,10 @@ pub struct Item {
     /// For an escalation: true if it is about the repository `from`.
     #[serde(default, skip_serializing_if = "crate::marks::is_false")]
     pub is_repository: bool,
-    /// For a repository: true if no task depends on the fix.
+    /// For an escalation: true if it is about a store that is nearly full.
+    #[serde(default, skip_serializing_if = "crate::marks::is_false")]
+    pub is_storage: bool,
+    /// For a repository or a store: true if no work depends on the fix yet.
     #[serde(default, skip_serializing_if = "crate::marks::is_false")]
     pub is_warning: bool,
     /// For a confirmation: true if it is about a proposed plan.
@@ -402,6 +424,7 @@ pub enum Headline {
     ChangeWasSaved,
     WorkerCannotStartTasks,
     RepositoryNeedsAttention,
+    StorageIsNearlyFull,
     ScheduleIsPaused,
     ScheduleMissedTime,
     TaskNeedsPerson,
@@ -433,6 +456,7 @@ impl Item {
             ItemKind::Escalation if self.is_saved_change => Headline::ChangeWasSaved,
             ItemKind::Escalation if self.is_worker => Headline::WorkerCannotStartTasks,
             ItemKind::Escalation if self.is_repository => Headline::RepositoryNeedsAttention,
+            ItemKind::Escalation if self.is_storage => Headline::StorageIsNearlyFull,
             ItemKind::Escalation if self.is_paused => Headline::ScheduleIsPaused,
             ItemKind::Escalation if self.is_schedule => Headline::ScheduleMissedTime,
             ItemKind::Escalation => Headline::TaskNeedsPerson,

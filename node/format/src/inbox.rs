@@ -10,6 +10,7 @@ use nexus_contract::consent::ConsentRequest;
 use nexus_contract::decisions::{Decision, State};
 use nexus_contract::inbox::{
     Headline, Item, ItemKind, PausedWorker, Pending, PlanOfItem, RepositoryAlert, SavedChange,
+    StorageWarning,
 };
 use nexus_contract::meetings::Meeting;
 use nexus_contract::outbox::QueuedAction;
@@ -53,6 +54,8 @@ pub enum Subject<'a> {
     Action(&'a QueuedAction),
     /// A change that an upgrade could not apply.
     Saved(&'a SavedChange),
+    /// A store that is nearly full.
+    Storage(&'a StorageWarning),
 }
 
 /// Returns the items that wait for `person`, worst first.
@@ -76,6 +79,7 @@ pub fn entries<'a>(pending: &'a Pending, person: &str) -> Vec<(Item, Subject<'a>
     all.extend(pending.cluster_problems.iter().map(|it| (cluster_item(it), Subject::Cluster(it))));
     all.extend(pending.refused_actions.iter().map(|it| (action_item(it), Subject::Action(it))));
     all.extend(pending.saved_changes.iter().map(|it| (saved_item(it), Subject::Saved(it))));
+    all.extend(pending.storage_warnings.iter().map(|it| (storage_item(it), Subject::Storage(it))));
     all.extend(pending.consent_requests.iter().map(|it| (consent_item(it), Subject::Consent(it))));
     sort(&mut all, |(item, _)| item);
     all
@@ -187,6 +191,7 @@ pub fn headline(item: &Item) -> String {
         Headline::ChangeWasSaved => format!("The upgrade could not apply a change from {from}"),
         Headline::WorkerCannotStartTasks => format!("{from} cannot start tasks"),
         Headline::RepositoryNeedsAttention => format!("Repository {from} needs attention"),
+        Headline::StorageIsNearlyFull => "Storage is nearly full".to_owned(),
         Headline::ScheduleIsPaused | Headline::ScheduleMissedTime => {
             "A schedule creates no tasks".to_owned()
         }
@@ -233,6 +238,7 @@ pub fn item(kind: ItemKind, key: String, title: &str) -> Item {
         is_refused_action: false,
         is_saved_change: false,
         is_repository: false,
+        is_storage: false,
         is_warning: false,
         is_plan: false,
         is_schedule: false,
@@ -420,6 +426,13 @@ fn alert_item(alert: &RepositoryAlert) -> Item {
     let base = item(ItemKind::Escalation, key, &alert.text);
     let is_warning = alert.can_be_dismissed();
     Item { from: one_line(&alert.repository), is_repository: true, is_warning, ..base }
+}
+
+/// Returns the item of a warning. A store that has become full notifies people again.
+pub fn storage_item(warning: &StorageWarning) -> Item {
+    let is_warning = warning.used < warning.limit;
+    let key = key("storage", &hash(&format!("{} {} {is_warning}", warning.store, warning.subject)));
+    Item { is_storage: true, is_warning, ..item(ItemKind::Escalation, key, &warning.text) }
 }
 
 fn vote_item(decision: &Decision) -> Item {

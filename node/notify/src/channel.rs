@@ -303,6 +303,7 @@ fn own_items(state: &dyn Read, inbox: &Inbox) -> Result<BTreeSet<String>, Fault>
             | Subject::Cluster(_)
             | Subject::Action(_)
             | Subject::Saved(_)
+            | Subject::Storage(_)
             | Subject::Worker(_) => false,
         };
         if is_own {

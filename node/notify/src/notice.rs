@@ -148,6 +148,7 @@ pub(crate) mod tests {
             is_saved_change: false,
             may_be_unfinished: false,
             is_repository: false,
+            is_storage: false,
             is_warning: false,
             is_plan: false,
             is_schedule: false,

@@ -2,6 +2,7 @@
 
 mod dismissals;
 mod saved_changes;
+mod storage;
 mod summary;
 
 use std::collections::{BTreeMap, BTreeSet};
@@ -102,6 +103,10 @@ impl Inbox {
                 .cluster
                 .read_local(|view| saved_changes::list(view, person))
                 .map_err(errors::read_failed)?,
+            storage_warnings: context
+                .cluster
+                .read_local(|view| storage::warnings(view, person))
+                .map_err(errors::read_failed)?,
             paused_since: context
                 .cluster
                 .read_local(|view| nexus_domain::pauses::since(view, person))
@@ -149,7 +154,7 @@ impl Inbox {
     }
 }
 
-/// Hides a repository's warning or a saved change from a person, or denies an access request.
+/// Hides a warning or a saved change from a person, or denies an access request.
 ///
 /// # Errors
 /// If the person has no such item, or it is of a kind that needs an answer or a fix.
@@ -171,6 +176,7 @@ pub async fn dismiss(
             let marks = context.cluster.read_local(|view| saved_changes::marks(view, change));
             marks.map_err(errors::read_failed)?
         }
+        Some(Subject::Storage(warning)) => vec![storage::dismissal_key(warning)],
         Some(Subject::AccessRequest(request)) => {
             approver.deny_access_request(request);
             return Ok(());
@@ -273,6 +279,7 @@ fn load_times(
             | Subject::Cluster(_)
             | Subject::Action(_)
             | Subject::Saved(_)
+            | Subject::Storage(_)
             | Subject::Worker(_) => None,
         };
         if let Some(at) = at {

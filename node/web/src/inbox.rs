@@ -166,6 +166,7 @@ pub(crate) fn headline(item: &Item) -> String {
         Headline::ChangeWasSaved => strings::change_saved(from),
         Headline::WorkerCannotStartTasks => strings::worker_paused(from),
         Headline::RepositoryNeedsAttention => strings::repository_alert(from),
+        Headline::StorageIsNearlyFull => strings::storage_nearly_full().to_owned(),
         Headline::ScheduleIsPaused => plans::schedule_headline().to_owned(),
         Headline::ScheduleMissedTime => plans::stalled_headline().to_owned(),
         Headline::TaskNeedsPerson => strings::escalation().to_owned(),
@@ -216,6 +217,7 @@ fn title(item: &Item, content: &Content<'_>) -> String {
         Content::Pending(Subject::Worker(worker)) => one_line(&reasons::sentence(&worker.why)),
         Content::Pending(Subject::Repository(alert)) => one_line(&reasons::sentence(&alert.text)),
         Content::Pending(Subject::Cluster(problem)) => one_line(&reasons::sentence(problem)),
+        Content::Pending(Subject::Storage(warning)) => one_line(&reasons::sentence(&warning.text)),
         Content::Pending(Subject::Action(action)) => outbox::summary(action),
         Content::Pending(_) => item.title.clone(),
         Content::Message(message) => one_line(&reasons::message(message).unwrap_or_default()),
@@ -253,6 +255,10 @@ async fn contents(
             p { code { (ui::text(&change.kind)) } " " (reasons::render(&change.refusal)) }
             @if !change.text.is_empty() { (ui::output(&change.text)) }
             p.muted.small { (strings::change_saved_hint()) }
+            (dismiss_form(item))
+        },
+        Content::Pending(Subject::Storage(warning)) => html! {
+            p { (reasons::render(&warning.text)) }
             (dismiss_form(item))
         },
         Content::Pending(Subject::Worker(worker)) => html! {

@@ -97,6 +97,10 @@ pub(super) fn with_commands(entries: &[(Item, Subject<'_>)], tasks: &[Task], out
                 out.hint("it resumes by itself once that is fixed");
             }
             Subject::Cluster(problem) => out.line(&format!("{}: {problem}", inbox::headline(item))),
+            Subject::Storage(warning) => {
+                out.line(&format!("{}: {}", inbox::headline(item), warning.text));
+                out.hint(&format!("to hide it, run `nexus inbox --dismiss {}`", item.key));
+            }
             Subject::Action(action) => outbox::show_refused(action, out),
             Subject::Saved(change) => {
                 show_saved(item, change, out);

@@ -92,6 +92,12 @@ async fn ask(
                 super::dismiss(caller, &item.key, out).await?;
             }
         }
+        Subject::Storage(warning) => {
+            out.line(&format!("{}: {}", inbox::headline(item), warning.text));
+            if prompt::choose(&[("d", "dismiss", ())], out)?.is_some() {
+                super::dismiss(caller, &item.key, out).await?;
+            }
+        }
         Subject::Worker(worker) => {
             out.line(&format!("{}: {}", inbox::headline(item), worker.why));
             out.note("It resumes by itself once that is fixed.");

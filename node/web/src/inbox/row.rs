@@ -41,6 +41,7 @@ fn style(headline: Headline) -> (icondata_core::Icon, Tone) {
         | Headline::ChangeWasSaved
         | Headline::WorkerCannotStartTasks
         | Headline::RepositoryNeedsAttention
+        | Headline::StorageIsNearlyFull
         | Headline::ScheduleIsPaused
         | Headline::ScheduleMissedTime
         | Headline::TaskNeedsPerson => (lucide::LuTriangleAlert, Tone::Attention),
@@ -83,6 +84,7 @@ pub(super) fn render(
             | Subject::Vote(_)
             | Subject::Cluster(_)
             | Subject::Saved(_)
+            | Subject::Storage(_)
             | Subject::Worker(_)
             | Subject::Repository(_),
         )

@@ -10,7 +10,7 @@
 
 use std::sync::LazyLock;
 
-const FILES: [(Group, &str); 20] = [
+const FILES: [(Group, &str); 21] = [
     (Group::Reason, include_str!("../strings/reasons/plans.txt")),
     (Group::Reason, include_str!("../strings/reasons/pull_requests.txt")),
     (Group::Reason, include_str!("../strings/reasons/repositories.txt")),
@@ -26,6 +26,7 @@ const FILES: [(Group, &str); 20] = [
     (Group::Error, include_str!("../strings/reasons/runs.txt")),
     (Group::Error, include_str!("../strings/reasons/task_errors.txt")),
     (Group::Error, include_str!("../strings/reasons/workspaces.txt")),
+    (Group::Error, include_str!("../strings/reasons/storage.txt")),
     (Group::Event, include_str!("../strings/reasons/events.txt")),
     (Group::Line, include_str!("../strings/reasons/lines.txt")),
     (Group::Notice, include_str!("../strings/reasons/notices.txt")),

@@ -40,6 +40,7 @@ catalogue! {
     cluster_problem = "The machines have different data", "各机器的数据不一致";
     worker_resumes = "It resumes by itself once this is fixed.", "问题解决后会自动恢复。";
     repository_alert(name) = "Repository {name} needs attention", "仓库 {name} 需要处理";
+    storage_nearly_full = "Storage is nearly full", "存储空间即将用尽";
     dismiss = "Dismiss", "忽略";
     open_repositories = "Open the repositories", "查看仓库";
     approve_several = "Approve several", "批量批准";
