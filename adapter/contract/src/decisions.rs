@@ -76,6 +76,10 @@ pub struct DecideInput {
     #[serde(default, skip_serializing_if = "Option::is_none")]
     #[schemars(with = "Option<KnownId>", transform = no_description)]
     pub room: Option<String>,
+    /// With list: only the finished votes with a lower id.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    #[schemars(transform = brief, transform = no_description)]
+    pub before: Option<u64>,
 }
 
 /// Result of `decide`.
@@ -85,6 +89,9 @@ pub struct DecideOutput {
     pub message: String,
     /// The decisions.
     pub decisions: Vec<Decision>,
+    /// True if there are older ones, which `before` with the last id lists.
+    #[serde(default, skip_serializing_if = "crate::marks::is_false")]
+    pub more: bool,
 }
 
 /// The state of a decision.

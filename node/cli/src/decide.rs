@@ -34,7 +34,11 @@ pub struct DecideArgs {
 #[derive(Debug, clap::Subcommand)]
 enum Verb {
     /// List open and finished votes
-    List,
+    List {
+        /// List the finished votes before the one with this id
+        #[arg(long, value_name = "ID")]
+        before: Option<u64>,
+    },
     /// Show a vote, and who chose which option
     Show {
         /// The vote's id
@@ -94,8 +98,8 @@ enum Verb {
 #[boxed]
 pub async fn run(args: DecideArgs, out: &mut Out) -> Result<Exit, Failure> {
     let of = |action, id| DecideInput { action, id, ..DecideInput::default() };
-    let input = match args.verb.unwrap_or(Verb::List) {
-        Verb::List => of(Action::List, None),
+    let input = match args.verb.unwrap_or(Verb::List { before: None }) {
+        Verb::List { before } => DecideInput { before, ..of(Action::List, None) },
         Verb::Show { id } => of(Action::List, Some(id)),
         Verb::Open { question, options, default, room, within, percent } => {
             let question = Some(question);
@@ -128,7 +132,7 @@ fn settle_hint(id: u64) -> String {
 
 fn show(input: &DecideInput, found: DecideOutput, out: &mut Out) {
     if input.action == Action::List && input.id.is_none() {
-        return list(found.decisions, out);
+        return list(found, out);
     }
     out.line(&local_times(&found.message));
     let Some(decision) = found.decisions.first() else { return };
@@ -159,15 +163,19 @@ fn show_details(decision: &Decision, out: &mut Out) {
     }
 }
 
-fn list(decisions: Vec<Decision>, out: &mut Out) {
+fn list(DecideOutput { decisions, more, .. }: DecideOutput, out: &mut Out) {
     if decisions.is_empty() {
         out.line("No votes yet.");
         return out.hint("open one with `nexus decide open QUESTION OPTION OPTION`");
     }
+    let last = decisions.last().map(|decision| decision.id).unwrap_or_default();
     out.wrapped_table(
         &["ID", "QUESTION", "VOTES", "STATE"],
         decisions.into_iter().map(row).collect(),
     );
+    if more {
+        out.hint(&format!("for older votes, run `nexus decide list --before {last}`"));
+    }
 }
 
 fn row(decision: Decision) -> Vec<String> {

@@ -242,12 +242,13 @@ async fn one(visit: &Visit<'_>, subject: Subject<'_>) -> Result<View, ApiError> 
     } else {
         Saved::load(visit, subject).await?
     };
-    let history = history::History::load(visit, subject, &saved)?;
+    let history = history::History::new(subject, &saved);
     let revision = visit.address.get("revision");
     if is_edit {
-        let (content, read_at) = match revision {
+        let restored = revision.map(|at| history.text(visit, at)).transpose()?;
+        let (content, read_at) = match &restored {
             // The link names the revision to replace, so a live update cannot move it on.
-            Some(at) => (history.text(at)?, visit.address.get("read_at").unwrap_or_default()),
+            Some(text) => (text.as_str(), visit.address.get("read_at").unwrap_or_default()),
             None => (saved.content.as_str(), saved.at.as_str()),
         };
         let title = saved.title.as_str();
@@ -266,7 +267,7 @@ async fn one(visit: &Visit<'_>, subject: Subject<'_>) -> Result<View, ApiError> 
         None => markdown::document(&saved.content),
     };
     let body =
-        html! { div.document { div #document.document-text { (text) } (history.list(visit)) } };
+        html! { div.document { div #document.document-text { (text) } (history.list(visit)?) } };
     let delete = html! {
         form method="post" action=(subject.link(&[])) {
             (ui::hidden("read_at", &saved.at))

@@ -8,7 +8,7 @@ use nexus_contract::documents::{
 use nexus_contract::http::Done;
 use nexus_contract::{ApiError, Listing, ReadMarks};
 use nexus_domain::command::revisions::Revision;
-use nexus_domain::documents::{self, Document, history};
+use nexus_domain::documents::{self, Document};
 use nexus_domain::{DocumentCommand, Reply, limits};
 use nexus_node_core::caller::{CallerState, person_caller};
 use nexus_node_core::read_revisions::Subject;
@@ -158,19 +158,6 @@ pub(crate) async fn list_global_docs(
     let docs: Vec<DocumentEntry> = page.iter().map(entry).collect();
     let count = u32::try_from(docs.len()).unwrap_or(u32::MAX);
     marks.stamp(&ListGlobalDocsOutput { count, docs, more })
-}
-
-/// Returns the earlier revisions of a document, or with `None` of the strategy, newest first, as
-/// this node knows them.
-///
-/// # Errors
-/// If the local state cannot be read.
-pub fn earlier_revisions(
-    context: &Context,
-    id: Option<&str>,
-) -> Result<Vec<history::Revision>, ApiError> {
-    let id = id.unwrap_or(history::STRATEGY);
-    context.cluster.read_local(|view| history::list(view, id)).map_err(errors::read_failed)
 }
 
 /// Converts a document for a list.

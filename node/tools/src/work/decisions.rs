@@ -24,6 +24,7 @@ const DECIDED_MAX: usize = 20;
 /// `decide`.
 pub(crate) async fn decide(context: &Context, call: &Call<'_>, input: DecideInput) -> ToolResult {
     let given = input.id;
+    let before = input.before;
     let room = input.room.as_deref().map(room_of);
     let read = given.and_then(|id| context.revisions.get(call, Subject::Vote(id)));
     let round = input.round.or(read.and_then(|round| u32::try_from(round).ok()));
@@ -32,15 +33,14 @@ pub(crate) async fn decide(context: &Context, call: &Call<'_>, input: DecideInpu
         .write_and_read(call, command, |view, reply| {
             let Some(id) = (if let Reply::Numbered { id } = reply { Some(*id) } else { given })
             else {
-                let message = "Open votes, then recently closed ones.".to_owned();
-                return Ok(Ok(DecideOutput { message, decisions: list(view, room.as_ref())? }));
+                return Ok(Ok(list(view, room.as_ref(), before)?));
             };
             let Some(found) = decisions::decision(view, id)? else {
                 return Ok(Err(errors::missing(EntityKind::Decision, id)));
             };
             let shown = to_decision(view, &found)?;
             context.revisions.note(call, Subject::Vote(id), shown.round.into());
-            Ok(Ok(DecideOutput { message: describe(&shown), decisions: vec![shown] }))
+            Ok(Ok(DecideOutput { message: describe(&shown), decisions: vec![shown], more: false }))
         })
         .await
 }
@@ -78,19 +78,29 @@ fn command(call: &Call<'_>, input: DecideInput) -> Result<Option<DecisionCommand
     }))
 }
 
-fn list(state: &dyn Read, room: Option<&Room>) -> Result<Vec<Decision>, Fault> {
-    type Found = Result<decisions::Decision, Fault>;
-    let is_in_room =
-        |it: &Found| !it.as_ref().is_ok_and(|it| room.is_some_and(|room| *room != it.motion.room));
-    let is_closed = |it: &Found| {
+/// Lists the open decisions and the newest closed ones, or with `before` older closed ones.
+fn list(state: &dyn Read, room: Option<&Room>, before: Option<u64>) -> Result<DecideOutput, Fault> {
+    let mut rows = Vec::new();
+    if before.is_none() {
+        rows = decisions::open(state).collect::<Result<Vec<_>, _>>()?;
+        rows.retain(|it| room.is_none_or(|room| *room == it.motion.room));
+    }
+    let mut closed = decisions::older(state, room, before.unwrap_or(u64::MAX)).filter(|it| {
         !it.as_ref().is_ok_and(|it| matches!(it.phase, Phase::Voting | Phase::Escalated))
+    });
+    for row in closed.by_ref().take(DECIDED_MAX) {
+        rows.push(row?);
+    }
+
+    let more = closed.next().is_some();
+    let message = match rows.last() {
+        Some(last) if more => {
+            format!("Open votes, then closed ones. Older ones: before={}.", last.id)
+        }
+        Some(_) | None => "Open votes, then recently closed ones.".to_owned(),
     };
-    let closed = decisions::newest(state).filter(is_in_room).filter(is_closed).take(DECIDED_MAX);
-    decisions::open(state)
-        .filter(is_in_room)
-        .chain(closed)
-        .map(|it| to_decision(state, &it?))
-        .collect()
+    let decisions = rows.iter().map(|it| to_decision(state, it)).collect::<Result<_, _>>()?;
+    Ok(DecideOutput { message, decisions, more })
 }
 
 fn describe(decision: &Decision) -> String {

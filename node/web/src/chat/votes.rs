@@ -23,7 +23,8 @@ const KEYS_MAX: usize = 9;
 
 /// `/chat?view=votes`
 pub(super) async fn list(visit: &Visit<'_>) -> Result<View, ApiError> {
-    let all = DecideInput::default();
+    let before = visit.address.get("before").and_then(|id| id.parse().ok());
+    let all = DecideInput { before, ..DecideInput::default() };
     let (found, list) =
         tokio::try_join!(visit.query::<Decide>(&all), Box::pin(ChatList::load(visit)))?;
     let rooms = list.rooms.iter().map(|room| match room.id.as_str() {
@@ -42,6 +43,10 @@ pub(super) async fn list(visit: &Visit<'_>) -> Result<View, ApiError> {
             }
             @for decision in &found.decisions {
                 (render(visit, decision, &decision.id.to_string(), Place::List))
+            }
+            @if found.more {
+                @let last = found.decisions.last().map(|it| it.id).unwrap_or_default();
+                a.button #older-votes href=(format!("{PATH}&before={last}")) { (strings::older_votes()) }
             }
         }
         (ask_dialog(&ui::select_field("room", strings::room(), GLOBAL, &rooms), PATH))
@@ -277,6 +282,7 @@ pub(super) async fn submit(visit: &Visit<'_>, form: &Form) -> Result<String, Api
         within: form.optional("within"),
         percent: form.number("percent")?,
         room: form.optional("room"),
+        before: None,
     };
     visit.call::<Decide>(form.request_id("decide"), &input).await?;
     Ok(PATH.to_owned())

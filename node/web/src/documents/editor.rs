@@ -63,8 +63,7 @@ impl Change {
             return Ok(Self { saved, title, content: Merged { text: own, overwrites: false } });
         }
 
-        let history = History::load(visit, draft.subject, &saved)?;
-        let base = history.text(draft.read_at).ok().map(str::to_owned);
+        let base = History::new(draft.subject, &saved).text(visit, draft.read_at).ok();
         let other = saved.content.clone();
         let work = move || merge::lines(base.as_deref(), &own, &other);
         let content = visit.node().context.jobs.blocking("merge edits", work).await;

@@ -2,9 +2,10 @@
 
 use maud::{Markup, html};
 use nexus_contract::{ApiError, ErrorCode};
+use nexus_domain::documents::{self, history};
 use nexus_node_core::caller::display_name;
+use nexus_node_core::errors;
 use nexus_node_format::time;
-use nexus_node_tools::content::documents::earlier_revisions;
 
 use super::{Saved, Subject};
 use crate::strings::chat::documents as strings;
@@ -12,11 +13,14 @@ use crate::ui::{self, Tone, lucide};
 use crate::visit::Visit;
 use crate::{markdown, review};
 
-/// The revisions of a text, newest first.
+/// The number of revisions that one page lists.
+const LISTED_MAX: usize = 12;
+
+/// The revisions of a text, up to the saved one.
 #[derive(Debug)]
 pub(super) struct History<'a> {
     subject: Subject<'a>,
-    revisions: Vec<Revision>,
+    saved: &'a Saved,
 }
 
 #[derive(Debug)]
@@ -24,51 +28,69 @@ struct Revision {
     /// The time of the write, which identifies the revision.
     at: String,
     by: String,
-    /// The text, if it is still kept.
-    text: Option<String>,
+    /// False if an earlier release has dropped the text.
+    has_text: bool,
 }
 
 impl<'a> History<'a> {
-    /// Loads the revisions up to the saved one.
-    pub(super) fn load(
-        visit: &Visit<'_>,
-        subject: Subject<'a>,
-        saved: &Saved,
-    ) -> Result<Self, ApiError> {
-        let Some(saved_at) = time::millis(&saved.at) else {
-            return Ok(Self { subject, revisions: Vec::new() });
-        };
-        let text = Some(saved.content.clone());
-        let mut revisions = vec![Revision { at: saved.at.clone(), by: saved.by.clone(), text }];
-        let earlier = earlier_revisions(&visit.node().context, subject.id())?.into_iter();
-        revisions.extend(earlier.filter(|it| it.at < saved_at).map(|it| Revision {
-            at: time::text(it.at),
-            by: it.by,
-            text: it.text,
-        }));
-        Ok(Self { subject, revisions })
+    pub(super) fn new(subject: Subject<'a>, saved: &'a Saved) -> Self {
+        Self { subject, saved }
+    }
+
+    /// Returns up to `count` revisions that were written before a time, newest first.
+    fn before(&self, visit: &Visit<'_>, end: u64, count: usize) -> Result<Vec<Revision>, ApiError> {
+        let Some(saved_at) = time::millis(&self.saved.at) else { return Ok(Vec::new()) };
+        let mut found = Vec::new();
+        if saved_at < end {
+            let Saved { at, by, .. } = self.saved;
+            found.push(Revision { at: at.clone(), by: by.clone(), has_text: true });
+        }
+        let earlier = visit.node().cluster.read_local(|view| {
+            let all = history::before(view, self.subject.id(), end.min(saved_at))?;
+            all.take(count).collect::<Result<Vec<_>, _>>()
+        });
+        for history::Revision { at, by, body, .. } in earlier.map_err(errors::read_failed)? {
+            found.push(Revision { at: time::text(at), by, has_text: body.is_some() });
+        }
+        found.truncate(count);
+        Ok(found)
     }
 
     /// Returns the text of the revision that was written at `at`.
-    pub(super) fn text(&self, at: &str) -> Result<&str, ApiError> {
-        let found = self.revisions.iter().find(|revision| revision.at == at);
-        found.and_then(|revision| revision.text.as_deref()).ok_or_else(not_kept)
+    pub(super) fn text(&self, visit: &Visit<'_>, at: &str) -> Result<String, ApiError> {
+        let millis = time::millis(at).ok_or_else(not_kept)?;
+        if at == self.saved.at {
+            return Ok(self.saved.content.clone());
+        }
+        let text = visit.node().cluster.read_local(|view| {
+            let mut earlier = history::before(view, self.subject.id(), millis.saturating_add(1))?;
+            let found = earlier.next().transpose()?.filter(|revision| revision.at == millis);
+            found.and_then(|it| it.body).map(|body| documents::content(view, body)).transpose()
+        });
+        text.map_err(errors::read_failed)?.ok_or_else(not_kept)
     }
 
-    /// Renders the list of revisions.
-    pub(super) fn list(&self, visit: &Visit<'_>) -> Markup {
+    /// Renders the list of revisions: the newest ones, or those before `?before=`.
+    pub(super) fn list(&self, visit: &Visit<'_>) -> Result<Markup, ApiError> {
         let current = visit.address.get("revision");
-        html! {
-            @if !self.revisions.is_empty() {
+        let before = visit.address.get("before");
+        let end = before.and_then(time::millis).unwrap_or(u64::MAX);
+        let mut revisions = self.before(visit, end, LISTED_MAX + 1)?;
+        let has_more = revisions.len() > LISTED_MAX;
+        revisions.truncate(LISTED_MAX);
+        let page: Vec<_> = before.map(|before| ("before", before)).into_iter().collect();
+        Ok(html! {
+            @if let Some(last) = revisions.last() {
                 aside #history.document-history {
                     h2 { (ui::icon(lucide::LuHistory)) (strings::history()) }
                     ul {
-                        @for Revision { at, by, text } in &self.revisions {
+                        @for Revision { at, by, has_text } in &revisions {
                             li {
                                 (ui::avatar(by, &display_name(&visit.node().context, by)))
                                 span.truncate { (visit.name_of(by)) }
-                                @if text.is_some() {
-                                    @let url = self.subject.link(&[("revision", at.as_str())]);
+                                @if *has_text {
+                                    @let query = [&[("revision", at.as_str())][..], &page[..]].concat();
+                                    @let url = self.subject.link(&query);
                                     @let is_current = current == Some(at.as_str());
                                     a.document-revision href=(url)
                                         aria-current=[is_current.then_some("true")]
@@ -79,22 +101,27 @@ impl<'a> History<'a> {
                             }
                         }
                     }
+                    @if has_more {
+                        @let url = self.subject.link(&[("before", last.at.as_str())]);
+                        a.button.small #older-revisions href=(url) { (strings::older_revisions()) }
+                    }
                     @if let Some(id) = self.subject.id() {
                         p.muted { (strings::known_as(ui::isolated(id))) }
                     }
                 }
             }
-        }
+        })
     }
 
     /// Renders the changes of the revision that was written at `at`, or its text if the one before
     /// it is not kept.
     pub(super) fn changes(&self, visit: &Visit<'_>, at: &str) -> Result<Markup, ApiError> {
-        let text = self.text(at)?;
-        let mut older = self.revisions.iter().skip_while(|revision| revision.at != at);
-        let by = older.next().ok_or_else(not_kept)?.by.as_str();
-        let before = older.next().and_then(|revision| revision.text.as_deref());
-        let newest = self.revisions.first().ok_or_else(not_kept)?.at.as_str();
+        let text = self.text(visit, at)?;
+        let end = time::millis(at).unwrap_or_default().saturating_add(1);
+        let revisions = self.before(visit, end, 2)?;
+        let by = revisions.first().ok_or_else(not_kept)?.by.as_str();
+        let before = revisions.get(1).and_then(|revision| self.text(visit, &revision.at).ok());
+        let newest = self.saved.at.as_str();
         let is_current = newest == at;
         let action = self.subject.action();
         let restore = self.subject.link(&[("edit", action), ("revision", at), ("read_at", newest)]);
@@ -109,8 +136,8 @@ impl<'a> History<'a> {
         Ok(html! {
             div.stack {
                 (ui::callout(Tone::Neutral, &notice))
-                @if let Some(before) = before { (review::edit(&file, before, text)) }
-                @else { (markdown::document(text)) }
+                @if let Some(before) = before { (review::edit(&file, &before, &text)) }
+                @else { (markdown::document(&text)) }
             }
         })
     }

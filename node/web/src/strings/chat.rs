@@ -139,6 +139,7 @@ catalogue! {
     no_response = "No response yet", "尚未表态";
 
     ask_vote = "Ask for a vote", "发起投票";
+    older_votes = "Older votes", "更早的投票";
     no_votes = "No votes yet", "还没有投票";
     votes_hint = "Ask agents and people to choose between options.", "请智能体和成员在多个选项中做出选择。";
     question = "Question", "问题";

@@ -45,6 +45,7 @@ catalogue! {
     revision = "Edited by", "编辑者：";
     known_as(id) = "ID for agents: {id}", "供智能体使用的标识：{id}";
     not_kept = "the text of this revision is not kept", "此修订的文本未保留";
+    older_revisions = "Older revisions", "更早的修订";
     show_current = "Show current", "查看当前版本";
     restore_revision = "Restore…", "恢复…";
 

@@ -96,7 +96,7 @@ pub(super) fn others(coverage: &mut Coverage) {
         "votes": [{"by": anna(), "option": "a", "why": ""}], "until": TIME, "decided": "a",
         "may_vote": [anna()], "decided_by": "quorum", "reopened": ["it was slow"],
     });
-    coverage.fit::<Decide>(both(json!({"message": "done", "decisions": [decision]})));
+    coverage.fit::<Decide>(both(json!({"message": "done", "decisions": [decision], "more": true})));
     let reminder = json!({"id": 1, "at": TIME, "to": anna(), "text": "the lid"});
     coverage.fit::<Remind>(both(json!({"message": "done", "reminders": [reminder]})));
     let lesson =
