@@ -160,7 +160,7 @@ enum Verb {
     Export(export::ExportArgs),
     /// Show or set the total size limit for project files
     Quota(quota::QuotaArgs),
-    /// Show or set how long finished tasks and meetings are kept
+    /// Show or set how long data is kept
     Retention(retention::RetentionArgs),
     /// Measure writes, start-up and memory on this machine
     #[command(hide = true)]

@@ -127,7 +127,7 @@ async fn retention_is_off_until_a_person_sets_it() {
     assert_eq!(periods().await, [0, 0]);
     for dry_run in [true, false] {
         let done = cleanup(dry_run).await;
-        let counts = json!({"tasks": 0, "events": 0, "meetings": 0});
+        let counts = json!({"tasks": 0, "events": 0, "meetings": 0, "votes": 0, "revisions": 0});
         assert_eq!(done["cleanup"], json!({"dryRun": dry_run, "counts": counts, "meetings": []}));
         assert!(text(&done["message"]).contains("nexus retention"), "{done}");
     }
@@ -135,7 +135,7 @@ async fn retention_is_off_until_a_person_sets_it() {
     let by = "person:anna";
     for wrong in [
         json!({"by": "codex:a", "retentionDays": 7}),
-        json!({"by": by, "retentionDays": 91}),
+        json!({"by": by, "retentionDays": -1}),
         json!({"by": by, "retentionDay": 7}),
     ] {
         let error = set_retention(&node, wrong).await.unwrap_err();

@@ -23,10 +23,8 @@ pub const CLIENT_PATIENCE_MIN: std::time::Duration = std::time::Duration::from_m
 pub const READ_WAIT_SECONDS_ADVISED: u32 = 45;
 /// Events that one `list_events` returns at most (`EVENTS_LIST_MAX`).
 pub const EVENTS_MAX: u32 = 500;
-/// The longest retention of finished tasks and events that can be set, in days.
-pub const RETENTION_DAYS_MAX: u32 = 90;
-/// The longest retention of ended meetings that can be set, in days.
-pub const MEETING_RETENTION_DAYS_MAX: u32 = 365;
+/// The number of ended runs that a machine keeps.
+pub const ENDED_RUNS_MAX: usize = 50;
 /// Events that one `list_events` returns by default.
 pub const EVENTS_DEFAULT: u32 = 20;
 /// Bytes of one result for a model, as JSON; a single item may have half as many again. Codex shows

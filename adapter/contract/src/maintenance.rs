@@ -7,7 +7,6 @@ use serde::{Deserialize, Serialize};
 use serde_json::{Map, Value};
 
 use crate::http::Body;
-use crate::limits;
 use crate::marks::is_false;
 use crate::schema::{self, KnownId, no_description};
 use crate::tool::{Hints, Tool, ToolSpec};
@@ -101,8 +100,14 @@ pub struct CleanupCounts {
     pub tasks: u64,
     /// The number of events.
     pub events: u64,
-    /// The number of ended meetings.
+    /// The number of ended meetings and archived rooms.
     pub meetings: u64,
+    /// The number of finished votes.
+    #[serde(default)]
+    pub votes: u64,
+    /// The number of earlier revisions of documents.
+    #[serde(default)]
+    pub revisions: u64,
 }
 
 /// A meeting that a cleanup deletes.
@@ -158,13 +163,20 @@ pub struct RetentionRequest {
     /// The person who makes the change: `person:NAME`.
     pub by: String,
     /// The days for which finished tasks and events are kept; 0 turns this off.
-    #[schemars(range(max = limits::RETENTION_DAYS_MAX))]
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub retention_days: Option<u32>,
     /// The days for which ended meetings are kept; 0 turns this off.
-    #[schemars(range(max = limits::MEETING_RETENTION_DAYS_MAX))]
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub meeting_retention_days: Option<u32>,
+    /// The days for which archived rooms are kept; 0 turns this off.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub room_retention_days: Option<u32>,
+    /// The days for which finished votes are kept; 0 turns this off.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub vote_retention_days: Option<u32>,
+    /// The days for which earlier revisions of documents are kept; 0 turns this off.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub revision_retention_days: Option<u32>,
     /// True to change nothing, and only return what these periods would delete.
     #[serde(default, skip_serializing_if = "is_false")]
     pub dry_run: bool,
@@ -189,9 +201,37 @@ pub struct RetentionView {
     pub retention_days: u32,
     /// The days for which ended meetings are kept; 0 if this is off.
     pub meeting_retention_days: u32,
+    /// The days for which archived rooms are kept; 0 if this is off.
+    pub room_retention_days: u32,
+    /// The days for which finished votes are kept; 0 if this is off.
+    pub vote_retention_days: u32,
+    /// The days for which earlier revisions of documents are kept; 0 if this is off.
+    pub revision_retention_days: u32,
+    /// Every rule by which nexus deletes data, including the fixed ones.
+    pub rules: Vec<RetentionRule>,
     /// A preview of the next cleanup.
     pub cleanup: Cleanup,
     /// True if no majority was reachable, so that this may be out of date.
     #[serde(default, skip_serializing_if = "is_false")]
     pub stale: bool,
+}
+
+/// The rule by which one kind of data is deleted.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+pub struct RetentionRule {
+    /// The id of the kind, such as `tasks`.
+    pub id: String,
+    /// The kind in words.
+    pub data: String,
+    /// The rule in words.
+    pub kept: String,
+    /// The age at which the data is deleted, if it is deleted by age.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub days: Option<u64>,
+    /// The number of items beyond which the oldest is deleted, if there is one.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub newest: Option<u64>,
+    /// The flag of `nexus retention` that sets its period, if there is one.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub flag: Option<String>,
 }

@@ -1,9 +1,8 @@
 //! `nexus retention`: the periods after which the cluster deletes finished work.
 
-use nexus_contract::limits::{MEETING_RETENTION_DAYS_MAX, RETENTION_DAYS_MAX};
 use nexus_contract::maintenance::{
     CleanupCounts, HostMaintenance, HostMaintenanceInput, MaintenanceAction, PATH_RETENTION,
-    RetentionRequest, RetentionView,
+    RetentionRequest, RetentionRule, RetentionView,
 };
 use nexus_rt::boxed;
 
@@ -12,31 +11,39 @@ use crate::person::CallerArgs;
 use crate::{Exit, Failure, prompt};
 
 const AFTER_HELP: &str = "\
-Retention is off by default. Once you set it, a daily cleanup deletes finished
-work on every machine, for good. The first cleanup is a day after the change.
-Days count only while the cluster runs. Use `nexus export` to keep a copy.
+By default, nexus deletes none of your work. Once you set a period, a daily
+cleanup deletes older data on every machine, for good. The first cleanup is a
+day after the change. Days count only while the cluster runs. Use `nexus export`
+to keep a copy.
 
-A cleanup keeps active meetings, rooms, the global chat, documents, projects,
-unfinished tasks and the tasks they depend on, and failed or cancelled tasks of
-a repository. Whatever you set, finished tasks are deleted after 7 days (90 with
-acceptance criteria), events after 90, and archived meetings after 365.
+A cleanup keeps unfinished tasks and the tasks they depend on. It keeps a failed
+or cancelled task of a repository until 30 days after `nexus task purge`.
 
 Examples:
-  nexus retention                              show the periods
+  nexus retention                              show every rule in force
   nexus retention --meeting-days 30 --dry-run  preview a period
-  nexus retention --days 7 --meeting-days 30
-  nexus retention --days off --meeting-days off";
+  nexus retention --days 365 --revision-days 90
+  nexus retention --days off";
 
 /// Arguments of `nexus retention`.
 #[derive(Debug, clap::Args)]
 #[command(after_help = AFTER_HELP)]
 pub struct RetentionArgs {
-    /// Keep finished tasks and events for 1 to 90 days, or off
-    #[arg(long, value_name = "DAYS", value_parser = days::<RETENTION_DAYS_MAX>)]
+    /// Keep finished tasks and events for this many days, or off
+    #[arg(long, value_name = "DAYS", value_parser = days, conflicts_with = "now")]
     days: Option<u32>,
-    /// Keep ended meetings, with their decisions, for 1 to 365 days, or off
-    #[arg(long, value_name = "DAYS", value_parser = days::<MEETING_RETENTION_DAYS_MAX>)]
+    /// Keep ended meetings for this many days, or off
+    #[arg(long, value_name = "DAYS", value_parser = days, conflicts_with = "now")]
     meeting_days: Option<u32>,
+    /// Keep archived rooms for this many days, or off
+    #[arg(long, value_name = "DAYS", value_parser = days, conflicts_with = "now")]
+    room_days: Option<u32>,
+    /// Keep finished votes for this many days, or off
+    #[arg(long, value_name = "DAYS", value_parser = days, conflicts_with = "now")]
+    vote_days: Option<u32>,
+    /// Keep earlier revisions of documents for this many days, or off
+    #[arg(long, value_name = "DAYS", value_parser = days, conflicts_with = "now")]
+    revision_days: Option<u32>,
     /// Show what would be deleted, and change nothing
     #[arg(long)]
     dry_run: bool,
@@ -44,7 +51,7 @@ pub struct RetentionArgs {
     #[arg(long, short)]
     yes: bool,
     /// Run the daily cleanup now
-    #[arg(long, conflicts_with_all = ["days", "meeting_days"])]
+    #[arg(long)]
     now: bool,
     /// The acting person and the output format.
     #[command(flatten)]
@@ -52,12 +59,12 @@ pub struct RetentionArgs {
 }
 
 /// Parses a period; `off` is 0. The number 0 is refused, because it could mean "at once".
-fn days<const MAX: u32>(text: &str) -> Result<u32, String> {
+fn days(text: &str) -> Result<u32, String> {
     if text.eq_ignore_ascii_case("off") {
         return Ok(0);
     }
-    let days = text.parse::<u32>().ok().filter(|days| (1..=MAX).contains(days));
-    days.ok_or_else(|| format!("give 1 to {MAX} days, or off"))
+    let days = text.parse::<u32>().ok().filter(|days| *days > 0);
+    days.ok_or_else(|| "give a number of days from 1, or off".to_owned())
 }
 
 /// Runs the command.
@@ -82,16 +89,20 @@ pub async fn run(args: RetentionArgs, out: &mut Out) -> Result<Exit, Failure> {
             .await;
     }
     let node = args.caller.local.node()?;
-    let view: RetentionView = if args.days.is_none() && args.meeting_days.is_none() {
+    let given = [args.days, args.meeting_days, args.room_days, args.vote_days, args.revision_days];
+    let view: RetentionView = if given.iter().all(Option::is_none) {
         node.get(PATH_RETENTION).await?
     } else {
         let request = |dry_run| RetentionRequest {
             by: args.caller.by(),
             retention_days: args.days,
             meeting_retention_days: args.meeting_days,
+            room_retention_days: args.room_days,
+            vote_retention_days: args.vote_days,
+            revision_retention_days: args.revision_days,
             dry_run,
         };
-        let deletes = [args.days, args.meeting_days].into_iter().flatten().any(|days| days > 0);
+        let deletes = given.into_iter().flatten().any(|days| days > 0);
         if deletes && !args.dry_run && !args.yes {
             let preview: RetentionView = node.put(PATH_RETENTION, &request(true)).await?;
             confirm(&preview, out)?;
@@ -123,16 +134,16 @@ fn confirm(preview: &RetentionView, out: &mut Out) -> Result<(), Failure> {
 }
 
 fn show(view: &RetentionView, out: &mut Out) {
-    let period = |days: u32| match days {
-        0 => "off".to_owned(),
-        1 => "1 day".to_owned(),
-        days => format!("{days} days"),
+    let row = |rule: &RetentionRule| {
+        vec![rule.data.clone(), rule.kept.clone(), rule.flag.clone().unwrap_or_default()]
     };
-    out.line(&format!("Retention of finished tasks and events: {}", period(view.retention_days)));
-    out.line(&format!("Retention of ended meetings: {}", period(view.meeting_retention_days)));
+    out.wrapped_table(&["DATA", "KEPT", "SET WITH"], view.rules.iter().map(row).collect());
     if view.cleanup.counts != CleanupCounts::default() {
-        let CleanupCounts { tasks, events, meetings } = view.cleanup.counts;
-        out.line(&format!("Expired now: tasks {tasks}, events {events}, meetings {meetings}"));
+        let CleanupCounts { tasks, events, meetings, votes, revisions } = view.cleanup.counts;
+        out.line(&format!(
+            "Expired now: tasks {tasks}, events {events}, meetings and rooms {meetings}, votes \
+             {votes}, revisions {revisions}"
+        ));
     }
     for meeting in &view.cleanup.meetings {
         out.line(&format!("  {}  {}", meeting.id, meeting.topic));
@@ -148,9 +159,13 @@ mod tests {
 
     #[test]
     fn a_period_is_off_or_a_positive_number_of_days() {
-        assert_eq!((days::<90>("off"), days::<90>("90")), (Ok(0), Ok(90)));
-        for text in ["0", "91", "-1", "7d", ""] {
-            assert_eq!(days::<90>(text), Err("give 1 to 90 days, or off".to_owned()), "{text}");
+        assert_eq!((days("off"), days("3650")), (Ok(0), Ok(3650)));
+        for text in ["0", "-1", "7d", ""] {
+            assert_eq!(
+                days(text),
+                Err("give a number of days from 1, or off".to_owned()),
+                "{text}"
+            );
         }
     }
 }

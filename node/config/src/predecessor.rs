@@ -2,8 +2,6 @@
 
 use std::path::Path;
 
-use nexus_contract::limits;
-
 /// The database file of n2n-nexus.
 pub(super) const DATABASE: &str = "nexus.db";
 /// The project index of n2n-nexus 0.4 and older, which keeps projects and documents as files.
@@ -28,15 +26,12 @@ pub(super) fn data_warning(folder: &Path) -> Option<String> {
 /// Returns the end of a warning, with the command that replaces the retention settings; empty if
 /// there are none. One machine's file must not delete the data of all machines.
 pub(crate) fn retention_advice(days_of: impl Fn(&str) -> Option<u32>) -> String {
-    let settings = [
-        ("retentionDays", "--days", limits::RETENTION_DAYS_MAX),
-        ("meetingRetentionDays", "--meeting-days", limits::MEETING_RETENTION_DAYS_MAX),
-    ];
+    let settings = [("retentionDays", "--days"), ("meetingRetentionDays", "--meeting-days")];
     let flags: Vec<String> = settings
         .into_iter()
-        .filter_map(|(key, flag, max)| {
+        .filter_map(|(key, flag)| {
             let days = days_of(key).filter(|days| *days > 0)?;
-            Some(format!("{flag} {}", days.min(max)))
+            Some(format!("{flag} {days}"))
         })
         .collect();
     if flags.is_empty() {

@@ -12,6 +12,7 @@ pub(crate) mod mail;
 pub mod maintenance;
 pub mod meetings;
 pub mod receipts;
+mod retention_rules;
 pub(crate) mod rooms;
 pub mod transcripts;
 mod unread;

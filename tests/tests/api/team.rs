@@ -6,6 +6,7 @@ mod board;
 mod chat_pages;
 mod direct_messages;
 mod documents;
+mod kept;
 mod life_cycle;
 mod measure;
 mod meetings;

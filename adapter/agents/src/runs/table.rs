@@ -4,6 +4,7 @@ use std::path::{Path, PathBuf};
 use std::sync::Arc;
 
 use nexus_contract::agents::{AgentKind, Run, RunStatus};
+use nexus_contract::limits::ENDED_RUNS_MAX;
 use nexus_rt::CancellationToken;
 use tokio::sync::{mpsc, watch};
 
@@ -12,8 +13,6 @@ use super::fence::Fence;
 use super::record::{Outcome, Record};
 use super::{PriorSession, RunError, RunRequest};
 
-/// Number of ended runs that are kept.
-const RUNS_MAX: usize = 50;
 const ACTIVE_MAX: usize = 4;
 const QUEUED_MAX: usize = 20;
 
@@ -270,7 +269,7 @@ impl RunTable {
 
     fn forget_oldest(&mut self) {
         let is_ended = |entry: &Entry| matches!(entry.state, State::Ended);
-        let mut excess = self.entries.len().saturating_sub(RUNS_MAX);
+        let mut excess = self.entries.len().saturating_sub(ENDED_RUNS_MAX);
         self.entries.retain(|entry| {
             let is_dropped = excess > 0 && is_ended(entry);
             excess -= usize::from(is_dropped);

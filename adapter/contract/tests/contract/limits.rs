@@ -12,8 +12,6 @@ fn limits_match_the_state_machine() {
     same("message", ours::MESSAGE_CHARS_MAX, theirs::TEXT_CHARS_MAX);
     assert_eq!(ours::MESSAGES_MAX, theirs::READ_MESSAGES_MAX);
     assert_eq!(ours::MAIL_MAX, theirs::MAIL_READ_MAX);
-    assert_eq!(ours::RETENTION_DAYS_MAX, theirs::RETENTION_DAYS_MAX);
-    assert_eq!(ours::MEETING_RETENTION_DAYS_MAX, theirs::MEETING_RETENTION_DAYS_MAX);
     same("events", ours::EVENTS_MAX, theirs::EVENTS_LIST_MAX);
     same("receipts", ours::RECEIPTS_MAX, theirs::RECEIPTS_LIST_MAX);
     same("name", ours::NAME_CHARS_MAX, theirs::NAME_CHARS_MAX);

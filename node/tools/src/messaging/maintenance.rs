@@ -19,6 +19,7 @@ use nexus_node_format::to_u64;
 use nexus_rt::boxed;
 
 use super::meetings::{LISTING, view};
+use super::retention_rules;
 use super::transcripts::{meeting_transcript, room_messages};
 
 /// The maximum number of meetings that a cleanup names.
@@ -96,11 +97,14 @@ async fn clean_up(context: &Context, call: &Call<'_>, dry_run: bool) -> ToolResu
     let tick = context.cluster.tick();
     let fresh = context.read(|state| preview(state, tick, retention::periods(state)?)).await?;
     let mut marks = context.marks(call, &fresh);
-    let RetentionView { retention_days, meeting_retention_days, cleanup, .. } = fresh.value;
-    let CleanupCounts { tasks, events, meetings } = cleanup.counts;
-    let amounts = format!("finished tasks: {tasks}, events: {events}, ended meetings: {meetings}");
+    let RetentionView { rules, cleanup, .. } = fresh.value;
+    let CleanupCounts { tasks, events, meetings, votes, revisions } = cleanup.counts;
+    let amounts = format!(
+        "finished tasks: {tasks}, events: {events}, ended meetings: {meetings}, votes: {votes}, \
+         revisions: {revisions}"
+    );
 
-    let message = if retention_days == 0 && meeting_retention_days == 0 {
+    let message = if rules.iter().all(|rule| rule.flag.is_none() || rule.days.is_none()) {
         "Retention is off, so there is nothing to delete. A person can set it with `nexus \
          retention`."
             .to_owned()
@@ -151,16 +155,20 @@ pub async fn set_retention(
     let tick = context.cluster.tick();
     let query = |state: &nexus_raft::View<'_>| {
         let before = retention::periods(state)?;
-        let days = request.retention_days.unwrap_or(before.days);
-        let meeting_days = request.meeting_retention_days.unwrap_or(before.meeting_days);
-        preview(state, tick, Periods { days, meeting_days })
+        let periods = Periods {
+            days: request.retention_days.unwrap_or(before.days),
+            meeting_days: request.meeting_retention_days.unwrap_or(before.meeting_days),
+            room_days: request.room_retention_days.unwrap_or(before.room_days),
+            vote_days: request.vote_retention_days.unwrap_or(before.vote_days),
+            revision_days: request.revision_retention_days.unwrap_or(before.revision_days),
+        };
+        Ok((periods, preview(state, tick, periods)?))
     };
     let fresh = context.read(query).await?;
-    let shown = RetentionView { stale: fresh.stale.is_some(), ..fresh.value };
+    let (periods, view) = fresh.value;
+    let shown = RetentionView { stale: fresh.stale.is_some(), ..view };
 
     if !request.dry_run {
-        let periods =
-            Periods { days: shown.retention_days, meeting_days: shown.meeting_retention_days };
         let call = Call::new("retention", CallerState::Known(person_caller(&request.by)));
         context.propose(&call, Command::Retention(RetentionCommand::Set(periods))).await?;
     }
@@ -179,6 +187,8 @@ fn preview(state: &dyn Read, tick: u64, periods: Periods) -> Result<RetentionVie
         tasks: to_u64(found.tasks),
         events: to_u64(found.events),
         meetings: to_u64(found.meetings.len()),
+        votes: to_u64(found.votes),
+        revisions: to_u64(found.revisions),
     };
     let listed = found.meetings.into_iter().take(MEETINGS_LISTED_MAX);
     let meetings = listed
@@ -187,6 +197,10 @@ fn preview(state: &dyn Read, tick: u64, periods: Periods) -> Result<RetentionVie
     Ok(RetentionView {
         retention_days: periods.days,
         meeting_retention_days: periods.meeting_days,
+        room_retention_days: periods.room_days,
+        vote_retention_days: periods.vote_days,
+        revision_retention_days: periods.revision_days,
+        rules: retention_rules::list(periods),
         cleanup: Cleanup { dry_run: true, counts, meetings },
         stale: false,
     })
