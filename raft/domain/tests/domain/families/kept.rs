@@ -25,12 +25,18 @@ fn create() -> Command {
 }
 
 fn step(task: TaskId, what: Move) -> Command {
-    Command::Board(BoardCommand::Move { task, epoch: None, text: "for good reasons".into(), what })
+    Command::Board(BoardCommand::Move {
+        task,
+        epoch: None,
+        text: "for good reasons".into(),
+        what,
+        revision: None,
+    })
 }
 
 fn comment(text: &str) -> Command {
     let comment = Comment { text: text.into(), file: None, line: None };
-    Command::Board(BoardCommand::Comment { task: FIRST, epoch: None, comment })
+    Command::Board(BoardCommand::Comment { task: FIRST, epoch: None, comment, revision: None })
 }
 
 fn write(text: &str) -> Command {
@@ -106,8 +112,14 @@ fn cost_beside_finished(count: u64) -> [usize; 5] {
         };
         let opened = cluster.run(PIA, Command::Decision(DecisionCommand::Open(motion)));
         let Reply::Numbered { id: decision } = opened else { panic!("{opened:?}") };
-        cluster
-            .run(PIA, Command::Decision(DecisionCommand::Settle { decision, option: "a".into() }));
+        cluster.run(
+            PIA,
+            Command::Decision(DecisionCommand::Settle {
+                decision,
+                option: "a".into(),
+                round: None,
+            }),
+        );
     }
     cluster.pass_days(1);
     cluster.run(PIA, create());
