@@ -75,7 +75,7 @@ pub fn meeting_transcript(meeting: &Meeting, messages: &[ExportedMessage]) -> St
     let start = &meeting.start_time;
     let participants = meeting.participants.join(", ");
     write!(text, "From {start}{ended}, with {participants}\n\n").ok();
-    if let Some(summary) = meeting.outcome() {
+    if let Some(summary) = &meeting.summary {
         write!(text, "## Outcome\n\n{}\n", fenced(summary)).ok();
     }
     text
