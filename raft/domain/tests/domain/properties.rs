@@ -170,7 +170,7 @@ const REFUSED: [&str; 8] = [
 ];
 
 /// The timers that must find something to do in them.
-const FIRED: [DueKind; 21] = [
+const FIRED: [DueKind; 20] = [
     DueKind::Invite,
     DueKind::Requests,
     DueKind::Removal,
