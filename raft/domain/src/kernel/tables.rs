@@ -294,7 +294,7 @@ pub(crate) enum TableId {
 
 /// The large tables whose rows are never overwritten, and whose keys no single command deletes and
 /// writes again. The digests rely on that, and `invariants` would find them wrong otherwise.
-const WRITE_ONCE: [u8; 7] = [
+const WRITE_ONCE: [u8; 8] = [
     TableId::NodeRecords as u8,
     TableId::ClientRecords as u8,
     TableId::ClientHours as u8,
@@ -302,6 +302,7 @@ const WRITE_ONCE: [u8; 7] = [
     TableId::Texts as u8,
     TableId::MailIds as u8,
     TableId::Sent as u8,
+    TableId::ThreadMessages as u8,
 ];
 
 /// Returns whether a key belongs to a table whose rows are written once, and rarely read by key.

@@ -160,7 +160,9 @@ fn every_old_state_converts_and_continues() {
 
 #[test]
 fn pending_state_keeps_its_old_version_and_its_messages() {
-    let is_message = |(key, _): &(&Vec<u8>, &Vec<u8>)| nexus_domain::is_write_once(key);
+    // The migration adds the index of the messages by thread.
+    let is_message =
+        |(key, _): &(&Vec<u8>, &Vec<u8>)| nexus_domain::is_write_once(key) && key[0] != 0xd1;
     for fixture in FIXTURES.iter() {
         let old = fixture.state();
         let pending = fixture.pending();
