@@ -2,12 +2,22 @@
 
 use nexus_contract::inbox::StorageWarning;
 use nexus_domain::capacity::{self, Fill, StoreKind};
+use nexus_domain::people::is_person;
 use nexus_domain::{Fault, Read, notifications};
 use nexus_node_format::inbox::storage_item;
 
+/// The way to make room for direct messages.
+const DELETE_MESSAGES: &str =
+    "let agents read theirs, and delete yours with `nexus chat --with NAME --delete`";
+
 /// Returns the warnings that a person has not dismissed.
 pub(super) fn warnings(state: &dyn Read, person: &str) -> Result<Vec<StorageWarning>, Fault> {
-    let mut all: Vec<_> = capacity::nearly_full(state)?.into_iter().map(describe).collect();
+    let mut full = capacity::nearly_full(state)?;
+    // Only its owner can make room in a person's inbox.
+    full.retain(|it| {
+        it.kind != StoreKind::Inbox || !is_person(&it.subject) || it.subject == person
+    });
+    let mut all: Vec<_> = full.into_iter().map(describe).collect();
     if !all.is_empty() {
         let seen = notifications::seen(state, person)?;
         all.retain(|warning| !seen.includes(&dismissal_key(warning), None));
@@ -103,6 +113,14 @@ fn describe(Fill { kind, subject, used, limit }: Fill) -> StorageWarning {
             format!("the cluster has {used} of at most {limit} agents"),
             "start fewer new ones until inactive ones are removed",
         ),
+        StoreKind::Inbox => (
+            "inbox",
+            format!("the messages to {subject} use {percent}% of their space"),
+            DELETE_MESSAGES,
+        ),
+        StoreKind::Messages => {
+            ("messages", format!("direct messages use {percent}% of their space"), DELETE_MESSAGES)
+        }
     };
     let text = format!("{problem}; to make room, {fix}");
     StorageWarning { store: store.to_owned(), subject, used, limit, text }

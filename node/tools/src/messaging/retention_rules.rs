@@ -28,7 +28,7 @@ pub(super) fn list(periods: Periods) -> Vec<RetentionRule> {
             "direct_messages",
             "Direct messages",
             "messages between agents that were read are deleted, oldest first, only when their \
-             inbox needs the space; all others stay",
+             space is needed; all others stay",
         ),
         rule("chat", "Global chat", "until it is pruned"),
         rule("lessons", "Retired lessons", "until a new lesson needs the space"),

@@ -5,7 +5,7 @@
 //!
 //! 1. Add a [`StoreKind`].
 //! 2. If the cluster has one such store, list its counter in `work/capacity.rs`. `add` and
-//!    `subtract` keep a counter for a store that has none. If each project, task or inbox has one,
+//!    `subtract` keep a counter for a store that has none. If each project or task has one,
 //!    call `track` wherever its size changes. In both cases, let `migrate` count the old rows.
 //! 3. Write its warning in `node/tools/src/inbox/storage.rs`, and translate that.
 
@@ -17,7 +17,7 @@ use crate::kernel::store::{Fault, Read, Store};
 use crate::kernel::tables::{Table, TableId};
 
 /// The share of its limit from which a store is nearly full.
-const NEARLY_FULL_PERCENT: u64 = 90;
+pub(crate) const NEARLY_FULL_PERCENT: u64 = 90;
 
 /// The sizes of the stores that have no counter of their own, by kind. Zero has no row.
 pub(crate) const COUNTS: Table<u8, u64> = Table::new(TableId::Counts);
@@ -74,6 +74,12 @@ pub enum StoreKind {
     /// All agents and people.
     #[n(14)]
     Agents = 14,
+    /// The direct messages to one agent or person, in percent of the nearer limit.
+    #[n(15)]
+    Inbox = 15,
+    /// All direct messages, likewise.
+    #[n(16)]
+    Messages = 16,
 }
 
 /// The size and the limit of a store.
@@ -82,7 +88,7 @@ pub struct Fill {
     /// The kind of store.
     #[n(0)]
     pub kind: StoreKind,
-    /// The id of the project or task that has this store; empty for the whole cluster.
+    /// The id of the project, task or reader that has this store; empty for the whole cluster.
     #[n(1)]
     pub subject: String,
     /// The number of items or bytes in the store.

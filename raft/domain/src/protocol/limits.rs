@@ -476,9 +476,6 @@ pub const MAIL_KEPT_MAX: u64 = 2_000_000;
 /// Bytes of text in all inboxes; beyond that new messages are refused.
 pub const MAIL_BYTES_MAX: u64 = 1024 * 1024 * 1024;
 
-/// The share of one of those limits from which messages that agents have read are evicted.
-pub const MAIL_NEARLY_FULL_PERCENT: u64 = 90;
-
 /// Messages that a person marks as read with one command: three rows each.
 pub const MAIL_SEEN_MAX: usize = 250;
 

@@ -5,7 +5,8 @@ use alloc::vec::Vec;
 
 use super::{cluster, is_full, run};
 use crate::conversation::mail::tables::{INBOXES, MAIL_TOTALS};
-use crate::conversation::mail::{self, MailTotals, Usage};
+use crate::conversation::mail::{self, MailTotals};
+use crate::kernel::capacity::{Fill, StoreKind};
 use crate::kernel::due::{self, DUE};
 use crate::kernel::store::{Direction, MemoryStore};
 use crate::protocol::command::mail::MailCommand;
@@ -13,6 +14,7 @@ use crate::protocol::command::{Client, Command, ConversationCommand, DueKind, Sy
 use crate::protocol::limits;
 use crate::protocol::rejection::Rejection;
 use crate::protocol::reply::Reply;
+use crate::work::capacity::nearly_full;
 
 const A: &str = "claude:a";
 const B: &str = "claude:b";
@@ -132,11 +134,11 @@ fn eviction_spares_unread_messages_and_those_of_people() {
 
     log.fill(B, 190_000, 100);
     log.send(A, B, "newest").unwrap();
-    assert_eq!(mail::nearly_full(&log.state).unwrap(), []);
+    assert_eq!(nearly_full(&log.state).unwrap(), []);
     assert_eq!(log.evict(), 1);
     assert_eq!(log.texts(), ["of a person", "in another inbox", "unread", "newest"]);
-    let usage = Usage { owner: Some(B.into()), percent: 95 };
-    assert_eq!(mail::nearly_full(&log.state).unwrap(), [usage]);
+    let usage = Fill { kind: StoreKind::Inbox, subject: B.into(), used: 95, limit: 100 };
+    assert_eq!(nearly_full(&log.state).unwrap(), [usage]);
 }
 
 #[test]
@@ -153,7 +155,7 @@ fn nearly_full_store_evicts_the_oldest_of_all_inboxes_until_it_has_room() {
     log.send(A, PIA, "newest").unwrap();
     assert_eq!(log.evict(), 1);
     assert_eq!(log.texts(), ["11", "11", "12", "12", "13", "13", "14", "14", "15", "15", "newest"]);
-    assert_eq!(mail::nearly_full(&log.state).unwrap(), []);
+    assert_eq!(nearly_full(&log.state).unwrap(), []);
 }
 
 #[test]
@@ -163,8 +165,8 @@ fn full_inbox_of_a_person_refuses_until_they_delete() {
     log.fill(PIA, limits::INBOX_MESSAGES_MAX, 5);
     log.read(PIA);
     assert_eq!(log.evict(), 0);
-    let usage = Usage { owner: Some(PIA.into()), percent: 100 };
-    assert_eq!(mail::nearly_full(&log.state).unwrap(), [usage]);
+    let usage = Fill { kind: StoreKind::Inbox, subject: PIA.into(), used: 100, limit: 100 };
+    assert_eq!(nearly_full(&log.state).unwrap(), [usage]);
     let refusal = log.send(A, PIA, "hello").unwrap_err().to_string();
     assert!(refusal.contains("make room with `nexus chat --with NAME --delete`"), "{refusal}");
 
@@ -186,6 +188,6 @@ fn total_mail_count_and_size_are_limited() {
         let outcome = log.send(A, B, "hello");
         assert_eq!(outcome.is_ok(), fits, "{outcome:?}");
         assert!(fits || is_full(&outcome, "mail: the cluster has reached"), "{outcome:?}");
-        assert_eq!(mail::nearly_full(&log.state).unwrap().pop().unwrap().owner, None);
+        assert_eq!(nearly_full(&log.state).unwrap().pop().unwrap().kind, StoreKind::Messages);
     }
 }

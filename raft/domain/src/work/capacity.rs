@@ -6,6 +6,7 @@ use alloc::vec::Vec;
 use crate::content::projects::tables::PROJECT_TOTALS;
 use crate::content::{bodies, documents};
 use crate::conversation::conversations::tables::TOTALS;
+use crate::conversation::mail;
 use crate::conversation::meetings::tables::MEETING_TOTALS;
 use crate::kernel::capacity::{self, Fill, NEARLY_FULL, StoreKind};
 use crate::kernel::store::{Direction, Fault, Read};
@@ -50,5 +51,6 @@ pub fn nearly_full(state: &dyn Read) -> Result<Vec<Fill>, Fault> {
     for row in NEARLY_FULL.rows(state, NEARLY_FULL.all(), Direction::Forward).take(LISTED_MAX) {
         found.push(row?.1);
     }
+    found.extend(mail::nearly_full(state)?);
     Ok(found)
 }

@@ -12,21 +12,13 @@ use super::inbox::{Owner, save};
 use super::{Inbox, MailTotals, threads};
 use crate::conversation::mail::tables::{self, EVICTABLE, NEARLY_FULL};
 use crate::conversation::people;
+use crate::kernel::capacity::{Fill, NEARLY_FULL_PERCENT, StoreKind};
 use crate::kernel::context::{CommandError, Context};
 use crate::kernel::due::Due;
 use crate::kernel::store::{Direction, Fault, Read, Store};
 use crate::protocol::command::DueKind;
 use crate::protocol::limits;
 use crate::protocol::reply::Reply;
-
-/// The use of an inbox, or of the store of all messages.
-#[derive(Clone, Debug, PartialEq, Eq)]
-pub struct Usage {
-    /// The owner of the inbox; `None` for the store.
-    pub owner: Option<String>,
-    /// The used share of the limit that is nearer: that of messages, or that of bytes.
-    pub percent: u64,
-}
 
 impl Inbox {
     fn percent(&self) -> u64 {
@@ -41,7 +33,7 @@ impl MailTotals {
     }
 
     fn is_nearly_full(&self) -> bool {
-        self.percent() >= limits::MAIL_NEARLY_FULL_PERCENT
+        self.percent() >= NEARLY_FULL_PERCENT
     }
 }
 
@@ -51,19 +43,17 @@ fn percent(used: u64, limit: u64) -> u64 {
 
 /// Returns the inboxes that are at least 90% full, and the store if it is. Those in which eviction
 /// is still making room are left out. It reads only the rows of nearly full inboxes.
-///
-/// # Errors
-/// A fault if the state cannot be read.
-pub fn nearly_full(state: &dyn Read) -> Result<Vec<Usage>, Fault> {
+pub(crate) fn nearly_full(state: &dyn Read) -> Result<Vec<Fill>, Fault> {
+    let fill = |kind, subject, used| Fill { kind, subject, used, limit: 100 };
     let mut found = Vec::new();
     for (owner, inbox) in nearly_full_inboxes(state)? {
         if inbox.evictable.is_none() {
-            found.push(Usage { owner: Some(owner), percent: inbox.percent() });
+            found.push(fill(StoreKind::Inbox, owner, inbox.percent()));
         }
     }
     let totals = tables::MAIL_TOTALS.get(state, ())?.unwrap_or_default();
     if totals.is_nearly_full() && oldest_evictable(state)?.is_none() {
-        found.push(Usage { owner: None, percent: totals.percent() });
+        found.push(fill(StoreKind::Messages, String::new(), totals.percent()));
     }
     Ok(found)
 }
@@ -98,7 +88,7 @@ pub(crate) fn index(state: &mut dyn Store, owner: &str, inbox: &mut Inbox) -> Re
         inbox.evictable = evictable;
     }
 
-    let is_nearly_full = inbox.percent() >= limits::MAIL_NEARLY_FULL_PERCENT;
+    let is_nearly_full = inbox.percent() >= NEARLY_FULL_PERCENT;
     if is_nearly_full && !inbox.is_nearly_full {
         NEARLY_FULL.put(state, owner, &())?;
     } else if !is_nearly_full && inbox.is_nearly_full {
