@@ -92,7 +92,7 @@ async fn every_revision_is_listed_and_exported() {
     for number in 1..=20 {
         let content = format!("Rule {number}.");
         let document = json!({"docId": "rules", "title": "Rules", "content": content});
-        person_call(&node, "sync_global_doc", document).await;
+        Agent(&node, "one").call("sync_global_doc", document).await;
     }
 
     let session = sign_in(&node).await;
