@@ -135,9 +135,9 @@ fn confirm(preview: &RetentionView, out: &mut Out) -> Result<(), Failure> {
 
 fn show(view: &RetentionView, out: &mut Out) {
     let row = |rule: &RetentionRule| {
-        vec![rule.data.clone(), rule.kept.clone(), rule.flag.clone().unwrap_or_default()]
+        vec![rule.data.clone(), rule.flag.clone().unwrap_or_default(), rule.kept.clone()]
     };
-    out.wrapped_table(&["DATA", "KEPT", "SET WITH"], view.rules.iter().map(row).collect());
+    out.wrapped_table(&["DATA", "SET WITH", "KEPT"], view.rules.iter().map(row).collect());
     if view.cleanup.counts != CleanupCounts::default() {
         let CleanupCounts { tasks, events, meetings, votes, revisions } = view.cleanup.counts;
         out.line(&format!(

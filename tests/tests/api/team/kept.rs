@@ -36,19 +36,19 @@ fn exported(folder: &tempfile::TempDir, name: &str) -> String {
 async fn retention_prints_every_rule_in_force() {
     let node = desk().await;
     let row = |shown: &str, data: &str| {
-        let line = shown.lines().find(|line| line.starts_with(data)).unwrap_or_default();
+        let line = shown.lines().find(|line| line.trim_start().starts_with(data)).unwrap_or_default();
         line.split_whitespace().collect::<Vec<_>>().join(" ")
     };
     let shown = anna(&node, &["retention"]).await;
-    assert_eq!(row(&shown, "Finished tasks"), "Finished tasks forever --days", "{shown}");
-    assert_eq!(row(&shown, "Events"), "Events the newest 10000 --days");
+    assert_eq!(row(&shown, "Finished tasks"), "Finished tasks --days forever", "{shown}");
+    assert_eq!(row(&shown, "Events"), "Events --days the newest 10000");
     assert_eq!(row(&shown, "Finished runs"), "Finished runs the newest 50 per machine");
     assert_has(&shown, "messages between agents that were read");
 
     let unconfirmed = node.nexus(&["retention", "--vote-days", "400", "--as", "anna"]).await;
     assert_eq!(unconfirmed.code(), 2, "{unconfirmed}");
     let shown = anna(&node, &["retention", "--days", "3650", "--yes"]).await;
-    assert_eq!(row(&shown, "Finished tasks"), "Finished tasks 3650 days --days");
+    assert_eq!(row(&shown, "Finished tasks"), "Finished tasks --days 3650 days");
     let view: Value = anna(&node, &["retention", "--json"]).await.parse().unwrap();
     let by_age = view["rules"].as_array().unwrap().iter().filter(|rule| rule["days"].is_u64());
     let by_age: Vec<_> = by_age.map(|rule| text(&rule["id"])).collect();
@@ -64,7 +64,7 @@ async fn every_comment_and_submission_is_shown_and_exported() {
     one.call("board", json!({"action": "claim", "taskId": "1"})).await;
     for round in 1..=3 {
         let output = format!("report of round {round}");
-        one.call("board", json!({"action": "submit", "taskId": "1", "output": output})).await;
+        one.call("board", json!({"action": "hand_in", "taskId": "1", "output": output})).await;
         for number in 1..=20 {
             let text = format!("remark {round}.{number}!");
             person_call(&node, "board", json!({"action": "comment", "taskId": "1", "text": text}))
@@ -145,7 +145,7 @@ async fn every_vote_is_listed_and_exported() {
 async fn nearly_full_store_warns_in_the_inbox_until_it_is_dismissed_or_has_room() {
     let node = start().await;
     create_project(&node, &manifest("web_shop")).await;
-    drop(node.nexus(&["quota", "3000"]).await.success());
+    drop(node.nexus(&["quota", "3000B"]).await.success());
     let add = async |name: &str, bytes: usize| {
         let content = "AAAA".repeat(bytes / 3);
         let file = json!({"projectId": "web_shop", "fileName": name, "base64Content": content});
@@ -169,6 +169,6 @@ async fn nearly_full_store_warns_in_the_inbox_until_it_is_dismissed_or_has_room(
     add("c.bin", 150).await.unwrap();
     assert_eq!(keys().await.len(), 1);
     assert_has(&add("d.bin", 153).await.unwrap_err(), "nexus quota");
-    drop(node.nexus(&["quota", "6000"]).await.success());
+    drop(node.nexus(&["quota", "6000B"]).await.success());
     assert_eq!(keys().await, [""; 0]);
 }
