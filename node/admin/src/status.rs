@@ -38,7 +38,11 @@ pub async fn view(context: &Context) -> ClusterView {
     let is_current =
         view.catching_up.is_none() && handle.wait_applied(status.applied, Duration::ZERO).await;
     view.as_of = status.stale.then(|| nexus_node_core::as_of(handle, status.as_of));
-    view.electing = (status.stale && handle.is_electing()).then_some(true);
+    if status.stale && handle.is_electing() {
+        view.electing = Some(true);
+        // If a leader is heard but never answers, only failing reads show that it is an outage.
+        handle.probe_leader();
+    }
     view.time_ahead_millis = handle.time_ahead_millis();
     let rows = handle.read_local(|view| cluster::members(view)).unwrap_or_default();
     for member in &mut view.members {

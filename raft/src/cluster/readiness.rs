@@ -29,8 +29,8 @@ impl Cluster {
         Some(core.outage_reason())
     }
 
-    /// Returns whether a missing leader may mean only an election, which needs nobody's help. It
-    /// uses only local knowledge, and makes no calls.
+    /// Given that no leader has answered, returns whether the cause may be an election, which needs
+    /// nobody's help. It uses only local knowledge, and makes no calls.
     #[must_use]
     pub fn is_electing(&self) -> bool {
         let core = &self.core;
@@ -42,16 +42,13 @@ impl Cluster {
             return false;
         }
 
-        let timeout = core.profile().quorum_timeout();
         if core.has_leader_contact() {
-            // Calls from before an election may still fail just after it.
-            let election = self.pauses().into_iter().find(|pause| pause.new_leader.is_some());
-            let age = election.map(|it| core.clock.wall_millis().saturating_sub(it.ended_at));
-            return core.has_live_quorum()
-                && age.is_some_and(|age| Duration::from_millis(age) < timeout);
+            // A leader whose port is closed is replaced at once, long before it counts as silent.
+            return core.has_live_quorum() && !core.quorum_lost();
         }
 
         // A follower asks the other voters only once it misses its leader.
+        let timeout = core.profile().quorum_timeout();
         let silence = core.reach.leader_silent_for();
         let answers =
             |voter: &&_| **voter == core.node || core.reach.has_answered(**voter, timeout);

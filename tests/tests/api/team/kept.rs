@@ -36,7 +36,8 @@ fn exported(folder: &tempfile::TempDir, name: &str) -> String {
 async fn retention_prints_every_rule_in_force() {
     let node = desk().await;
     let row = |shown: &str, data: &str| {
-        let line = shown.lines().find(|line| line.trim_start().starts_with(data)).unwrap_or_default();
+        let line =
+            shown.lines().find(|line| line.trim_start().starts_with(data)).unwrap_or_default();
         line.split_whitespace().collect::<Vec<_>>().join(" ")
     };
     let shown = anna(&node, &["retention"]).await;

@@ -148,7 +148,7 @@ async fn unfinished_and_reverted_work_is_labelled_and_can_be_reached_from_the_in
     team.available().nexus(&["task", "revert", &merged, "--wait"]).await;
     browser.open(&link(node, "anna").await);
     visit(&mut browser, node, &format!("/tasks/{merged}"));
-    sees(&mut browser, "#page-status", "Reverted");
+    sees(&mut browser, "main dd", "Reverted");
     sees(&mut browser, "#landing", "reverts this change");
     assert_eq!(browser.run("document.querySelector('[popovertarget=revert]') === null"), true);
     visit(&mut browser, node, "/usage?per=task");

@@ -69,12 +69,12 @@ async fn page_that_cannot_be_updated_says_so_until_it_can() {
     let run = text(&desk.http().get("/api/coding").await.unwrap()["runs"][0]["id"]);
     browser.open(&link(&sofa, "anna").await);
     browser.open(&format!("{}/agents/{run}@desk", sofa.http().url()));
-    sees(&mut browser, ".turn-running", "Working");
+    sees(&mut browser, "#page-status", "Working");
     assert_unseen(&mut browser, "#outdated", "");
 
     let _denied = desk.nexus(&["access", "deny", "sofa"]).await.success();
     sees(&mut browser, "#outdated", "This page is out of date");
-    assert_unseen(&mut browser, ":is(.turn-running, #page-status)", "Working");
+    assert_unseen(&mut browser, ":is(.turn-running, #page-status)", "");
 
     let _allowed = desk.nexus(&["access", "allow", "sofa", "steer"]).await.success();
     sees(&mut browser, ".turn-status", "Stopped");
