@@ -77,7 +77,8 @@ async fn machine_that_is_behind_and_cut_off_reports_the_outage() {
 
     lap.disconnect();
 
-    let view = wait_for_view(&lap, |view| view.stale.is_some()).await;
+    // At first, a follower cannot tell this from an election.
+    let view = wait_for_view(&lap, |view| view.stale.is_some() && view.electing.is_none()).await;
     assert!(summary(&view).1.starts_with("Writes are blocked"), "{view:?}");
     let read = read_latest(&lap).await;
     assert_eq!((&read["stale"], &read["catchingUp"]), (&json!(true), &Value::Null), "{read}");

@@ -75,7 +75,7 @@ pub(super) fn work(
         tokens: row.tokens(),
         tokens_incomplete: row.total_tokens().is_some() && tasks::is_cost_incomplete(state, row)?,
         max_tokens: row.tokens_max,
-        seconds: row.worked_millis() / 1_000,
+        seconds: row.worked_millis().div_ceil(1_000),
     })
 }
 
