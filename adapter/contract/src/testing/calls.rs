@@ -171,7 +171,7 @@ fn team() -> Vec<(&'static str, Value)> {
     let decide = json!({
         "action": "open", "id": 3, "round": 2, "option": "tabs", "text": "what is there",
         "question": "Which?", "options": ["tabs", "blanks"], "default": "tabs", "within": "5m",
-        "percent": 60, "room": "dev",
+        "percent": 60, "room": "dev", "before": 4,
     });
     let subtask = json!({
         "title": "Lid", "text": "Oil", "criteria": ["quiet"], "project": "box", "after": [2]
