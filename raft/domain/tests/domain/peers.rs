@@ -230,7 +230,7 @@ fn node_replaces_only_its_own_agents_by_their_like() {
 }
 
 #[test]
-fn texts_outlast_a_day_only_in_an_inbox_with_a_persons_messages() {
+fn texts_that_were_read_outlast_a_year() {
     let mut owners = start();
     for (from, to) in [(ANNA, WORKER), (WORKER, PEER)] {
         let id = send(&mut owners, from, to, "Which fee?");
@@ -238,11 +238,8 @@ fn texts_outlast_a_day_only_in_an_inbox_with_a_persons_messages() {
         owners.run((from.0, ""), mark_shown(from, &[answer]));
     }
 
-    pass_days(&mut owners, 3);
+    pass_days(&mut owners, 366);
     assert_eq!(texts_of(&owners, ANNA).last().unwrap(), "200");
     assert_eq!(texts_of(&owners, WORKER), ["Which fee?", "200"]);
-    assert_eq!(texts_of(&owners, PEER), [""; 0]);
-
-    pass_days(&mut owners, 28);
-    assert_eq!(texts_of(&owners, WORKER), [""; 0]);
+    assert_eq!(texts_of(&owners, PEER), ["Which fee?"]);
 }
