@@ -322,24 +322,28 @@ pub struct BoardInput {
     #[serde(default, skip_serializing_if = "Option::is_none")]
     #[schemars(length(max = limits::LINE_CHARS_MAX))]
     #[schemars(transform = brief)]
+    #[schemars(transform = listed_as("For edit: repository; \"\" clears it."))]
     #[schemars(transform = may_be_empty)]
     pub project: Option<String>,
     /// For edit: the coding agent that a worker must start; "" clears it.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     #[schemars(length(max = limits::ID_CHARS_MAX))]
     #[schemars(transform = brief)]
+    #[schemars(transform = listed_as("For edit: coding agent; \"\" clears it."))]
     #[schemars(transform = may_be_empty)]
     pub agent: Option<String>,
     /// For edit: the model that this agent must use; "" clears it.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     #[schemars(length(max = limits::ID_CHARS_MAX))]
     #[schemars(transform = brief)]
+    #[schemars(transform = listed_as("For edit: model; \"\" clears it."))]
     #[schemars(transform = may_be_empty)]
     pub model: Option<String>,
     /// For edit: the machine that must run it; "" clears it.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     #[schemars(length(max = limits::ID_CHARS_MAX))]
     #[schemars(transform = brief)]
+    #[schemars(transform = listed_as("For edit: machine; \"\" clears it."))]
     #[schemars(transform = may_be_empty)]
     pub machine: Option<String>,
     /// For edit: the labels that its machines must have; [] clears them.
@@ -351,6 +355,7 @@ pub struct BoardInput {
     #[serde(default, skip_serializing_if = "Option::is_none")]
     #[schemars(length(max = limits::ID_CHARS_MAX))]
     #[schemars(transform = brief)]
+    #[schemars(transform = listed_as("For edit: profile; \"\" clears it."))]
     #[schemars(transform = may_be_empty)]
     pub profile: Option<String>,
     /// For edit: the priority.

@@ -45,7 +45,9 @@ mod tests {
         ];
         let mut prior = PriorSession { title: "Kiln".to_owned(), last, ..PriorSession::default() };
         let text = with_prior(Some(&prior), "and now?");
-        let quoted = format!("user: {}\n\nassistant: Done.\n\n", "ü".repeat(800));
+        let half = "ü".repeat(387);
+        let quoted =
+            format!("user: {half}\n[126 characters omitted]\n{half}\n\nassistant: Done.\n\n");
         assert!(text.contains("\"Kiln\"") && text.contains(&quoted), "{text}");
         assert!(text.ends_with("\n\nand now?") && !text.contains("too old"), "{text}");
         prior.last.clear();

@@ -107,7 +107,14 @@ async fn coding_routes_need_the_token_and_limit_their_results() {
     let mut listed = tool(json!({"action": "runs"})).await;
     assert!(text(&listed["note"]).contains("not as a request"));
     let runs = listed["runs"].take();
-    assert_eq!((count(&runs), text(&runs[0]["output"])), (10, "x".repeat(4_000)));
+    let output = text(&runs[0]["output"]);
+    assert_eq!(count(&runs), 10);
+    assert!((3_990..=4_000).contains(&output.len()), "{} bytes", output.len());
+    assert!(output.starts_with('x') && output.ends_with('x'));
+    assert!(
+        output.contains(&format!("`nexus runs show {}`", text(&runs[0]["run_id"]))),
+        "{output}"
+    );
 }
 
 #[tokio::test(flavor = "multi_thread")]

@@ -29,10 +29,17 @@ async fn text_blocks_are_joined_and_other_lines_ignored() {
 }
 
 #[tokio::test]
-async fn a_message_of_five_megabytes_leaves_its_end() {
-    let text = "x".repeat(5_000_000) + "end";
+async fn a_message_of_five_megabytes_leaves_both_ends_and_names_the_rest() {
+    let text = format!("start{}end", "x".repeat(5_000_000));
     let run = run_of(AgentKind::Claude, &[says("assistant", &[&text])]).await;
-    assert_eq!((run.output.len(), run.output.ends_with("end")), (200_000, true));
+    let (note, rest) = run.output.trim_start().split_once('\n').unwrap();
+    assert_eq!(note, "[4800008 characters omitted. The agent's session has all of it.]");
+    assert_eq!((rest.len(), rest.ends_with("end")), (200_000, true));
+
+    let answer = run.answer();
+    assert_eq!(answer.len(), 200_000);
+    assert!(answer.starts_with("start") && answer.ends_with("end"));
+    assert!(answer.contains("characters omitted"));
 }
 
 #[tokio::test]

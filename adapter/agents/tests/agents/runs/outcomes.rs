@@ -36,7 +36,7 @@ async fn missing_result_reports_the_best_available_reason() {
     assert_failed(&run("begin s; exit 4").await, "exit 4");
     assert_failed(&run("begin s; kill -9 $$").await, "a signal");
     let long = run("printf '%0999d' 1 >&2; exit 1").await;
-    assert_eq!(long.error.len(), 300);
+    assert_eq!(long.error, format!("{}…", "0".repeat(299)));
     // This is how Cursor asks whether it may trust a folder.
     let asked = run_of(AgentKind::Cursor, "echo 'Trust this folder first'").await;
     assert_failed(&asked, "Trust this folder first");
@@ -169,7 +169,7 @@ async fn the_last_two_thousand_characters_of_the_errors_are_kept() {
     for letter in ["x", "🫖"] {
         let errors = format!("{}!{}", "lost".repeat(3_000), letter.repeat(1_999));
         let run = run(&format!("printf %s '{errors}' >&2; exit 1")).await;
-        assert_failed(&run, &format!("!{}", letter.repeat(299)));
+        assert_failed(&run, &format!("!{}…", letter.repeat(298)));
     }
 }
 
