@@ -106,7 +106,7 @@ async fn emptied_fields_are_removed_or_refused() {
 
     // A started task needs criteria.
     empty(&mut browser, "2");
-    wait_until_seen(&mut browser, "#notice .toast", "1 to 20 acceptance criteria");
+    wait_until_seen(&mut browser, "#edit", "1 to 20 acceptance criteria");
     assert_eq!(task(&node, "2").await["board"]["max_tokens"], 900);
 }
 
@@ -191,6 +191,7 @@ async fn reopening_a_decided_meeting_asks_first_and_names_its_author() {
     let draft = json!({"meetingId": id, "message": "Net.", "draft": true});
     let draft = call(&node, &one, "send_message", draft).await["messageId"].take();
     let stance = json!({"meetingId": id, "messageId": draft, "stance": "endorse"});
+    call(&node, &one, "stance", stance.clone()).await;
     assert_eq!(call(&node, &two, "stance", stance).await["decided"], true);
 
     visit(&mut browser, &node, &format!("/chat/meetings/{id}"));
