@@ -51,9 +51,9 @@ fn of(id: &str) -> Value {
     manifest
 }
 
-/// The whole call with one field of the manifest set to something else.
+/// The whole call for a new project, with one field of the manifest set to something else.
 fn with(field: &str, value: Value) -> Value {
-    let mut manifest = manifest();
+    let mut manifest = of("web_new");
     manifest[field] = value;
     json!({"manifest": manifest, "internalDocs": ""})
 }
