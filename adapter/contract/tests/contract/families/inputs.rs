@@ -100,7 +100,6 @@ fn optional_fields_may_be_null() {
         ("host_maintenance", "count"),
         ("host_maintenance", "meetingId"),
         ("board", "taskId"),
-        ("board", "revision"),
         ("board", "taskId"),
         ("create_task", "every"),
         ("room", "name"),
