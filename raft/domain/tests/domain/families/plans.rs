@@ -188,10 +188,10 @@ fn reply_plans_again_and_outdates_the_first_revision() {
     let mut cluster = proposed(goal(), vec![part(&[])]);
     run(&mut cluster, PIA, step(1, Move::Return));
     submit(&mut cluster, 1, Outcome::Question);
-    assert!(cluster.refused(PIA, confirm(1, None)).contains("no proposed plan"));
+    assert!(cluster.refused(PIA, confirm(2, None)).contains("no proposed plan"));
     run(&mut cluster, PIA, step(1, Move::Return));
     propose(&mut cluster, vec![part(&[]); 2]);
-    assert!(cluster.refused(PIA, confirm(1, None)).contains("revision 2, not 1"));
+    assert!(cluster.refused(PIA, confirm(1, None)).contains("revision 3, not 1"));
     run(&mut cluster, PIA, step(1, Move::Accept));
     assert_eq!(stages(&cluster), [Stage::Waiting, Stage::InProgress, Stage::InProgress]);
 }
