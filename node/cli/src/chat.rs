@@ -48,10 +48,12 @@ pub struct ChatArgs {
     #[arg(long, value_name = "NAME", conflicts_with_all = ["room", "words", "literal"])]
     with: Option<String>,
     /// Show this many messages
-    #[arg(long, short = 'n', default_value_t = 20, value_parser = clap::value_parser!(u32).range(1..))]
+    #[arg(long, short = 'n', default_value_t = 20)]
+    #[arg(value_parser = clap::value_parser!(u32).range(1..))]
     count: u32,
     /// Show or delete only the messages before this one
-    #[arg(long, value_name = "ID", value_parser = parse_id, conflicts_with_all = ["words", "literal"])]
+    #[arg(long, value_name = "ID", value_parser = parse_id)]
+    #[arg(conflicts_with_all = ["words", "literal"])]
     before: Option<u64>,
     /// Delete your direct messages with the agent or person of --with
     #[arg(long, requires = "with", conflicts_with = "count")]

@@ -4,8 +4,9 @@
 //! person's direct messages, and [`SessionIndex`] this machine's sessions.
 //!
 //! Start with `updater.rs`, which brings an index up to date with its source (`state.rs`,
-//! `mail.rs` or `sessions.rs`). `words.rs` splits texts, `query.rs` parses what users type, `ranking.rs` orders
-//! the matches, and `snippet.rs` marks them. `index.rs` has the files and the schema.
+//! `mail.rs` or `sessions.rs`). `words.rs` splits texts, `query.rs` parses what users type,
+//! `ranking.rs` orders the matches, and `snippet.rs` marks them. `index.rs` has the files and the
+//! schema.
 //!
 //! # Rationale (decision 159)
 //!
