@@ -79,9 +79,9 @@ const _: () = assert!(
         <= ENTRY_BYTES_MAX
 );
 // A notification of the cluster has four rows, and changes six of its inbox, and of an agent's
-// node or a person's thread. Assigning a board task changes its row, five index rows, and two each for its
-// timer, its alarm and two steps; it may send two notifications. A dependent task changes its row,
-// two index rows, two for a step, and its timer.
+// node or a person's thread. Assigning a board task changes its row, five index rows, and two each
+// for its timer, its alarm and two steps; it may send two notifications. A dependent task changes
+// its row, two index rows, two for a step, and its timer.
 const _: () = {
     let notification = 10;
     let card = 14;
