@@ -1,18 +1,16 @@
 //! `nexus inbox`: shows a person's new messages, and everything else that waits for them.
 
 mod list;
+mod messages;
 pub(crate) mod pass;
 
 pub(crate) use list::next_commands;
 use nexus_adapter::environment::has_agent_token;
 use nexus_contract::http::Done;
 use nexus_contract::inbox::{Dismissal, Failover, Item, PATH_INBOX, Pending, Summary};
-use nexus_contract::limits;
-use nexus_contract::mail::{DirectMessage, Read, ReadInput};
 use nexus_contract::outbox::PATH_OUTBOX;
 use nexus_contract::usage::clock_time;
 use nexus_node_format::inbox;
-use nexus_node_format::names::shown_name;
 use nexus_node_format::time::local_text;
 use nexus_rt::boxed;
 use serde_json::{Value, json};
@@ -63,19 +61,13 @@ pub async fn run(args: InboxArgs, out: &mut Out) -> Result<Exit, Failure> {
         return dismiss(&caller, key, out).await.map(|()| Exit::Done);
     }
     let asks = !args.list && prompt::is_interactive(out);
-    // First, so that a failure here leaves the messages unread.
     let pending = pending(&args, out).await?;
-    let input = ReadInput { count: limits::MAIL_MAX, ..ReadInput::default() };
-    let (mut read, mut result) = args.person.call::<Read>(&args.local, &input).await?;
+    let (mut read, mut result, unconfirmed) = messages::fetch(&caller).await?;
     if out.is_json() {
         result.extend(pending.map(|pending| ("pending".to_owned(), json!(pending))));
         out.value(&result);
-        rescue_unprinted(&read.messages, out);
+        unconfirmed.confirm(&caller, out).await;
         return Ok(Exit::Done);
-    }
-    // Without a majority, the messages stay unread, and another run would show the same ones.
-    if result.get("stale").is_some_and(|stale| stale == true) {
-        read.remaining = 0;
     }
     let mut entries = Vec::new();
     if let Some(pending) = &pending {
@@ -111,14 +103,9 @@ pub async fn run(args: InboxArgs, out: &mut Out) -> Result<Exit, Failure> {
     }
     for message in &mut read.messages {
         Box::pin(rename_in_outcome(&args.person, &args.local, message)).await;
-        let is_answered = pending.iter().any(|it| it.queued_replies.contains(&message.message_id));
-        message.expects_reply &= !is_answered;
-        show(message, out);
-        if is_answered {
-            out.line("  Answered: your reply is queued on this machine.");
-        }
+        messages::show(message, out);
     }
-    rescue_unprinted(&read.messages, out);
+    unconfirmed.confirm(&caller, out).await;
     if let Some(last) = read.messages.iter().rfind(|message| message.expects_reply && !asks) {
         out.hint(&format!("reply with `nexus send --answer {} TEXT`", last.message_id));
     }
@@ -202,27 +189,6 @@ fn summary_lines(summary: &Summary, waiting: usize) -> Vec<String> {
     if summary.more_failovers {
         lines.push("  Activity in the web UI has the earlier interruptions".to_owned());
     }
-    lines
-}
-
-fn show(message: &DirectMessage, out: &mut Out) {
-    lines(message).iter().for_each(|line| out.line(line));
-}
-
-/// Writes messages to standard error if standard output has failed, because they count as read.
-fn rescue_unprinted(messages: &[DirectMessage], out: &mut Out) {
-    if out.has_lost_data() && !messages.is_empty() {
-        out.warning("standard output did not take these messages, which now count as read:");
-        messages.iter().flat_map(lines).for_each(|line| out.note(&line));
-    }
-}
-
-fn lines(message: &DirectMessage) -> Vec<String> {
-    let from = shown_name(&message.from.id, &message.from.name);
-    let wants = if message.is_question { ", expects a reply" } else { "" };
-    let at = local_text(&message.created_at);
-    let mut lines = vec![format!("{from}, {at} ({}{wants})", message.message_id)];
-    lines.extend(message.text.lines().map(|line| format!("  {line}")));
     lines
 }
 

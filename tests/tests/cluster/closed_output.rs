@@ -108,20 +108,46 @@ async fn no_output_is_lost_when_a_full_pipe_drains() {
 
 #[cfg(target_os = "linux")]
 #[tokio::test(flavor = "multi_thread")]
-async fn inbox_on_a_full_disk_fails_and_still_shows_its_messages() {
+async fn inbox_on_a_full_disk_fails_and_leaves_its_messages_unread() {
     let node = Node::bootstrap("desk").await;
-    drop(node.nexus(&["inbox", "--as", "ben"]).await.success());
+    let inbox = async || node.nexus(&["inbox", "--as", "ben"]).await.success().stdout;
+    drop(inbox().await);
     for format in ["--list", "--json"] {
         drop(node.nexus(&["send", "ben", "Do not deploy.", "--as", "ann"]).await.success());
-        let full = std::fs::File::options().write(true).open("/dev/full").unwrap();
-        let mut inbox = node.command(&["inbox", "--as", "ben", format]);
-        let ended = inbox.stdout(full).stderr(Stdio::piped()).output().unwrap();
+        fail_on_a_full_disk(&mut node.command(&["inbox", "--as", "ben", format]));
 
-        let said = String::from_utf8(ended.stderr).unwrap();
-        assert_eq!(ended.status.code(), Some(1), "{said}");
-        assert!(said.contains("  Do not deploy.\n"), "{said}");
-        assert!(said.contains("cannot write to standard output"), "{said}");
+        assert!(inbox().await.contains("  Do not deploy.\n"));
+        assert!(inbox().await.contains("No new messages"));
     }
+}
+
+#[cfg(target_os = "linux")]
+#[tokio::test(flavor = "multi_thread")]
+async fn send_on_a_full_disk_fails_and_leaves_the_answer_unread() {
+    let node = Node::bootstrap("desk").await;
+    let inbox = async |name| node.nexus(&["inbox", "--as", name]).await.success().stdout;
+    drop(inbox("ben").await);
+    let mut ask = node.command(&["send", "ben", "Deploy?", "--wait", "--as", "ann"]);
+    let asking = tokio::task::spawn_blocking(move || fail_on_a_full_disk(&mut ask));
+
+    wait::until("the question", TIMEOUT, async || {
+        let shown = inbox("ben").await;
+        if shown.contains("Deploy?") { Ok(()) } else { Err(shown) }
+    })
+    .await;
+    drop(node.nexus(&["send", "ann", "Not today.", "--as", "ben"]).await.success());
+
+    asking.await.unwrap();
+    assert!(inbox("ann").await.contains("  Not today.\n"));
+}
+
+#[cfg(target_os = "linux")]
+fn fail_on_a_full_disk(command: &mut Command) {
+    let full = std::fs::File::options().write(true).open("/dev/full").unwrap();
+    let ended = command.stdout(full).stderr(Stdio::piped()).output().unwrap();
+    let said = String::from_utf8(ended.stderr).unwrap();
+    assert_eq!(ended.status.code(), Some(1), "{said}");
+    assert!(said.contains("cannot write to standard output"), "{said}");
 }
 
 #[tokio::test(flavor = "multi_thread")]

@@ -10,8 +10,7 @@ use nexus_contract::consent::{Answer, ConsentList, ConsentRequest, PATH_CONSENT}
 use nexus_contract::decisions::{self, Decide, DecideInput, Decision, State};
 use nexus_contract::http::Done;
 use nexus_contract::inbox::{Item, RepositoryAlert};
-use nexus_contract::limits::MAIL_MAX;
-use nexus_contract::mail::{DirectMessage, Read, ReadInput, Reply, ReplyInput};
+use nexus_contract::mail::{DirectMessage, Reply, ReplyInput};
 use nexus_contract::rights::{AccessRequestView, GrantList, PATH_ACCESS, RightsRequest};
 use nexus_contract::tasks::Task;
 use nexus_node_format::inbox::{self, Subject};
@@ -19,7 +18,7 @@ use nexus_node_format::names::shown_name;
 use nexus_node_format::time::local_text;
 use serde_json::Value;
 
-use super::list;
+use super::{list, messages};
 use crate::machine::MachineArgs;
 use crate::out::Out;
 use crate::person::CallerArgs;
@@ -144,9 +143,9 @@ pub(crate) async fn consent_for(
 
 /// Shows the unread messages, and asks for the replies that they expect.
 pub(crate) async fn new_messages(caller: &CallerArgs, out: &mut Out) -> Result<(), Failure> {
-    let input = ReadInput { count: MAIL_MAX, ..ReadInput::default() };
-    let (read, _) = caller.person.call::<Read>(&caller.local, &input).await?;
-    read.messages.iter().for_each(|message| super::show(message, out));
+    let (read, _, unconfirmed) = messages::fetch(caller).await?;
+    read.messages.iter().for_each(|message| messages::show(message, out));
+    unconfirmed.confirm(caller, out).await;
     reply_to(caller, &read.messages, out).await
 }
 

@@ -181,6 +181,11 @@ impl QueuedMessage {
         format!("{ID_PREFIX}{number}")
     }
 
+    /// Returns the number in an id such as `queued-12`.
+    pub fn parse_id(id: &str) -> Option<u64> {
+        id.strip_prefix(ID_PREFIX)?.parse().ok()
+    }
+
     /// Returns whether the message is still queued.
     pub fn is_queued(&self) -> bool {
         self.end.is_none()

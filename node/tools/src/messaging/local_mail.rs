@@ -39,7 +39,7 @@ pub(crate) struct Entry {
 
 impl Entry {
     /// Returns whether only the outbox can deliver the message.
-    fn is_pending(&self) -> bool {
+    pub(super) fn is_pending(&self) -> bool {
         self.logged.is_none() && self.queued.is_queued()
     }
 

@@ -2,6 +2,7 @@
 //!
 //! A message id is a number from the log, formatted so that ids sort as strings.
 
+pub(crate) mod by_people;
 mod confirming;
 mod questions;
 pub(crate) mod reading;

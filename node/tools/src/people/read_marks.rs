@@ -1,16 +1,15 @@
 //! Marks a person's direct messages as read, in any order.
 
-use nexus_contract::{ApiError, ErrorCode};
-use nexus_domain::command::MailCommand;
-use nexus_domain::{Command, Fault, Read, limits, mail};
-use nexus_node_core::caller::{CallerState, person_caller};
-use nexus_node_core::outbox::{LocalRead, QueuedMessage};
-use nexus_node_core::{Call, Context, errors};
+use nexus_contract::ApiError;
+use nexus_domain::{Fault, Read, limits, mail};
+use nexus_node_core::outbox::QueuedMessage;
+use nexus_node_core::{Context, errors};
 use nexus_rt::boxed;
 
 use super::DirectMessageView;
 use super::direct::UNREAD_CONVERSATIONS_MAX;
-use crate::messaging::local_mail::{Entry, LocalInbox};
+use crate::messaging::local_mail::Entry;
+use crate::messaging::mail::by_people::{mark_in_log, mark_in_outbox};
 use crate::messaging::mail::parse_message_id;
 
 /// The unread messages to mark.
@@ -58,7 +57,7 @@ pub async fn mark_selected(
     let bound = |parse: fn(&str) -> Option<u64>| {
         upto.map_or(u64::MAX, |ids| ids.split(' ').find_map(parse).unwrap_or(0))
     };
-    let last_queued = bound(queued_number);
+    let last_queued = bound(QueuedMessage::parse_id);
     let is_selected = |entry: &Entry| {
         entry.queued.number <= last_queued
             && with.is_none_or(|with| entry.queued.from.id == with)
@@ -86,12 +85,6 @@ pub async fn mark_selected(
     Ok(())
 }
 
-/// Returns the number in an id such as `queued-12`.
-fn queued_number(id: &str) -> Option<u64> {
-    let number = id.rsplit('-').next()?.parse().ok()?;
-    (QueuedMessage::format_id(number) == id).then_some(number)
-}
-
 fn without_questions(state: &dyn Read, ids: Vec<u64>) -> Result<Vec<u64>, Fault> {
     let mut others = Vec::new();
     for id in ids {
@@ -101,34 +94,4 @@ fn without_questions(state: &dyn Read, ids: Vec<u64>) -> Result<Vec<u64>, Fault>
         }
     }
     Ok(others)
-}
-
-async fn mark_in_log(context: &Context, person: &str, messages: Vec<u64>) -> Result<(), ApiError> {
-    if !messages.is_empty() {
-        let call = Call::new("read", CallerState::Known(person_caller(person)));
-        context.propose(&call, Command::Mail(MailCommand::MarkSeen { messages })).await?;
-    }
-    Ok(())
-}
-
-/// Marks messages that were queued on this machine. The node reports that to the log later.
-async fn mark_in_outbox(
-    context: &Context,
-    person: &str,
-    is_selected: impl Fn(&Entry) -> bool,
-) -> Result<(), ApiError> {
-    for entry in LocalInbox::current(context, person)?.entries {
-        let is_unread = entry.logged.is_none() || entry.is_unread_in_log();
-        if !is_unread || entry.queued.was_read() || !is_selected(&entry) {
-            continue;
-        }
-        let read =
-            LocalRead { request_id: None, incarnation: 0, is_confirmed: true, is_repeated: false };
-        if let Err(error) = context.outbox.set_read(entry.queued.number, read).await {
-            tracing::warn!("outbox: {}", nexus_rt::error_chain(&error));
-            let text = "cannot mark a queued message as read: check this machine's disk";
-            return Err(ApiError::new(ErrorCode::Busy, text));
-        }
-    }
-    Ok(())
 }

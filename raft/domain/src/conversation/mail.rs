@@ -61,7 +61,9 @@ pub use crate::conversation::mail::loops::is_in_streak;
 pub(crate) use crate::conversation::mail::overdue::report_unread;
 pub(crate) use crate::conversation::mail::owners::tell_owners;
 pub use crate::conversation::mail::reading::{ReadPosition, next, number_of, read_position};
-pub use crate::conversation::mail::unread_by_people::{unread_in, unread_threads};
+pub use crate::conversation::mail::unread_by_people::{
+    oldest_unread, unread_ids_upto, unread_in, unread_threads,
+};
 use crate::conversation::questions::Silence;
 use crate::conversation::{conversations, people};
 use crate::kernel::store::{Direction, Fault, KeyRange, Read};

@@ -39,7 +39,7 @@ pub(super) fn with_confirmation<'a>(
         return Err(ApiError::invalid_arguments(call.tool, Violation::new("confirm", rule)));
     };
 
-    // Hooks confirm for their agent.
+    // Hooks confirm for their agent, and `by_people` has the rule for people.
     if call.confirmation.is_none() {
         return Ok(call.clone());
     }
@@ -50,10 +50,7 @@ pub(super) fn with_confirmation<'a>(
 
 /// Returns the number in an id such as `queued-12`; 0 if the reader has no such message here.
 fn queued_number(context: &Context, reader: &str, given: &str) -> Option<u64> {
-    let number = given.rsplit('-').next()?.parse().ok()?;
-    if QueuedMessage::format_id(number) != given {
-        return None;
-    }
+    let number = QueuedMessage::parse_id(given)?;
     let is_own = context.outbox.addressed_to(reader).iter().any(|it| it.number == number);
     Some(if is_own { number } else { 0 })
 }

@@ -10,7 +10,7 @@ use nexus_contract::{ApiError, ErrorCode, Hint, ReadMarks};
 use nexus_domain::command::{Confirmation, MailCommand};
 use nexus_domain::conversations::caller_row;
 use nexus_domain::reply::IdRange;
-use nexus_domain::{Command, Fault, Reply, limits, mail};
+use nexus_domain::{Command, Fault, Reply, limits, mail, people};
 use nexus_node_core::caller::Caller;
 use nexus_node_core::outbox::Outbox;
 use nexus_node_core::{Call, Context, ToolOutput, ToolResult, errors, with_note};
@@ -18,7 +18,7 @@ use nexus_node_format::time;
 use nexus_raft::View;
 use tokio::time::Instant;
 
-use super::{broadcast_id, confirming, message_id, message_to_caller, parse_message_id};
+use super::{broadcast_id, by_people, confirming, message_id, message_to_caller, parse_message_id};
 use crate::messaging::conversations::require_peer;
 use crate::messaging::delivery::Delivery;
 use crate::messaging::local_mail::{self, LocalInbox};
@@ -59,7 +59,13 @@ pub(crate) async fn read(
     }
 
     let call = &confirming::with_confirmation(context, delivery, call, input.confirm.as_deref())?;
-    local_mail::confirm_reads(context, call);
+    match &input.confirm {
+        Some(id) if people::is_person(&caller.id) => {
+            Box::pin(by_people::confirm(context, &caller.id, id)).await?;
+        }
+        Some(_) | None => local_mail::confirm_reads(context, call),
+    }
+
     let mut output = if input.wait().is_zero() {
         delivery.begin_read(&caller.id);
         read_unread(context, call, &input, Waited::default()).await?
@@ -123,6 +129,10 @@ async fn read_unread(
     waited: Waited,
 ) -> ToolResult {
     let caller = call.require_caller()?;
+    if input.confirm.is_some() && people::is_person(&caller.id) {
+        return Box::pin(by_people::unread(context, call, input.count)).await;
+    }
+
     // Load the outbox before the log is read, or a message sent in between could be missed.
     let inbox = LocalInbox::current(context, &caller.id)?;
     let mut request_id = call.request_id.map(str::to_owned);

@@ -8,7 +8,7 @@ use alloc::vec::Vec;
 
 use super::inbox::save;
 use super::threads::{Pair, Thread};
-use super::{Envelope, Inbox, number_of, numbers};
+use super::{Envelope, Inbox, Message, load, number_of, numbers};
 use crate::conversation::mail::tables::{self, THREADS, UNREAD_BY_NUMBER, UNREAD_BY_THREAD};
 use crate::conversation::{conversations, people};
 use crate::kernel::context::{CommandError, Context};
@@ -153,6 +153,34 @@ pub(super) fn mark_seen(
     save(context, (&*reader).into(), Some(&before), after)?;
     context.events.push(Event::Inbox { conversation: person.into() });
     Ok(Reply::Done)
+}
+
+/// Returns a person's oldest unread messages, at most `limit`.
+///
+/// # Errors
+/// A fault if the state cannot be read.
+pub fn oldest_unread(state: &dyn Read, person: &str, limit: usize) -> Result<Vec<Message>, Fault> {
+    let mut found = Vec::new();
+    for number in unread_numbers(state, person, IdRange { after: 0, upto: u64::MAX }, limit)? {
+        let only = IdRange { after: number.saturating_sub(1), upto: number };
+        found.extend(load(state, person, only, 1)?);
+    }
+    Ok(found)
+}
+
+/// Returns the ids of a person's unread messages up to an inbox number, at most `limit`.
+///
+/// # Errors
+/// A fault if the state cannot be read.
+pub fn unread_ids_upto(
+    state: &dyn Read,
+    person: &str,
+    upto: u64,
+    limit: usize,
+) -> Result<Vec<u64>, Fault> {
+    let numbers = unread_numbers(state, person, IdRange { after: 0, upto }, limit)?;
+    let id_of = |number| Ok(tables::ENVELOPES.require(state, (person, number))?.id);
+    numbers.into_iter().map(id_of).collect()
 }
 
 /// Returns at most `limit` of a person's threads that have unread messages.
