@@ -101,7 +101,7 @@ async fn users_seat_decides_drafts_and_ends_the_meeting() {
     let export = json!({"action": "export", "meetingId": id});
     let exported = call(&node, &instance("admin"), "host_maintenance", export).await;
     let markdown = text(&exported["markdown"]);
-    for part in ["# Plan\n", "DECISION\n\nuse redis\n", "rejected draft", "redis it is"] {
+    for part in ["# Plan\n", "DECISION\n\n```\nuse redis\n```", "rejected draft", "redis it is"] {
         assert!(markdown.contains(part), "{part}: {markdown}");
     }
 }

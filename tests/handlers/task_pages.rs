@@ -232,8 +232,9 @@ async fn second_review_has_earlier_comments_and_expands_context() {
     page_with(&anna, &format!("{since}&file=0&from={}&old=0", u64::MAX), &["End of file"]).await;
     // An unchanged line takes a comment, unless the file is shorter.
     assert!(page.contains("data-comment=\"47\""), "{page}");
-    let on_line =
-        |line| comment("cart.txt", line).map(|it| if it.0 == "epoch" { (it.0, "2") } else { it });
+    let on_line = |line| {
+        comment("cart.txt", line).map(|it| if it.0 == "revision" { (it.0, "2") } else { it })
+    };
     assert_eq!(post(&anna, &since, &on_line("47")).await.0, 303);
     page_with(&anna, &since, &["cart.txt:47"]).await;
     assert_refused(post(&anna, &since, &on_line("101")).await, 400, "not have that line");

@@ -85,6 +85,7 @@ async fn a_task_is_handed_out_promised_reworked_and_accepted() {
     assert_eq!(bob.reply(&rework, submit("the sum is 0")).await.0, 404, "it was not asked");
     ok_body(ann.reply(&rework, json!({"action": "failed", "error": "no engine"})).await);
     ok_body(bob.reply(&bob.next().await, submit("the sum is 42")).await);
+    assert_eq!(show().await["evidence"]["output"], "the sum is 42");
     let done = board(json!({"action": "accept", "text": "that is the sum"})).await;
     assert_eq!(done["task"]["stage"], "done");
 }

@@ -77,6 +77,10 @@ async fn scenario(node: &Node, all: &[Node]) -> Vec<Value> {
     let (code, _) = refused(node, "host_delete_project", json!({"projectId": renamed})).await;
     assert_eq!(code, "not_found");
     seen.push(events(node).await);
+    // Only the first node creates it. The others must read it before they replace it.
+    if node.name() != all[0].name() {
+        get(node, "web_last").await;
+    }
     create_project(node, &manifest("web_last")).await;
     seen.into_iter().map(|value| without_names(&value, node)).collect()
 }
@@ -239,7 +243,7 @@ async fn without_a_majority_projects_are_shown_as_stale_and_not_changed() {
     let failed = put(&one, ("web_shop", "b"), file, None).await.unwrap_err();
     assert!(failed.code() == "no_quorum" && failed.to_string().contains("uploads are refused"));
     let long = json!({"manifest": manifest("web_shop"), "internalDocs": "x".repeat(100_000)});
-    let who = CallOptions { instance: "writer", request: Some("r-2") };
+    let who = CallOptions { instance: "worker-one", request: Some("r-2") };
     let failed = one.http().call("sync_project_assets", long.clone(), who).await.unwrap_err();
     assert!(matches!(failed.code(), "no_quorum" | "unknown_outcome"), "{failed}");
     one.reconnect_all();

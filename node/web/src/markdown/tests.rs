@@ -100,12 +100,12 @@ fn mention_begins_a_word() {
 }
 
 #[test]
-fn long_text_is_folded_and_cut_with_a_note() {
+fn long_text_is_folded_and_keeps_its_end() {
     assert!(!shown("short").contains("<details"));
     let long = shown(&"ü".repeat(FOLD_BYTES));
     assert!(long.contains("<details") && long.matches('ü').count() == FOLD_BYTES);
     let huge = shown(&"x".repeat(TEXT_BYTES_MAX + 1_000_000));
-    assert!(huge.len() < 2 * TEXT_BYTES_MAX && huge.contains("1000000 more characters"));
+    assert!(huge.contains("1000000 more characters") && huge.contains(&"x".repeat(1_000_000)));
 }
 
 #[test]

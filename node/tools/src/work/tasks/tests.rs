@@ -46,7 +46,7 @@ fn task_converts_all_fields() {
         "metadata": {"target": "issue 7"}, "result_uri": null, "error_message": "before",
         "created_at": "1970-01-01T00:00:01.000Z", "created_by": "codex:a",
         "updated_at": "1970-01-01T00:00:02.000Z", "updated_by": "codex:a",
-        "updated_by_name": "codex@app", "ttl": 60_000,
+        "updated_by_name": "codex@app", "ttl": 60_000, "revision": 0,
         "stage": "ready", "situation": "to_do",
         "actions": ["claim", "hand_in", "assign", "depend", "cancel", "start"],
     });
