@@ -13,7 +13,7 @@ use nexus_domain::{TaskId, people};
 use nexus_rt::{Jobs, JsonFile, lock};
 use serde::{Deserialize, Serialize};
 
-use crate::context::Call;
+use crate::Call;
 
 const FILE: &str = "read-revisions.json";
 /// The maximum number of records. Those of agents are evicted first, oldest first.

@@ -133,16 +133,16 @@ pub struct Member {
     pub owner: Option<String>,
     /// True if it must not claim another machine's owner. Only a machine that is older than owners
     /// may, because its login name was its person.
-    #[cbor(n(15), with = "crate::kernel::omitted", has_nil)]
+    #[cbor(n(15), with = "crate::protocol::omitted", has_nil)]
     pub needs_new_owner: bool,
     /// Set while it keeps the only vote for a trip: the time before which only a person can end it.
     #[n(17)]
     pub trip_until: Option<u64>,
     /// True if it has been one of several voters.
-    #[cbor(n(18), with = "crate::kernel::omitted", has_nil)]
+    #[cbor(n(18), with = "crate::protocol::omitted", has_nil)]
     pub has_voted: bool,
     /// True if a person has chosen it to have the only vote whenever it is online.
-    #[cbor(n(19), with = "crate::kernel::omitted", has_nil)]
+    #[cbor(n(19), with = "crate::protocol::omitted", has_nil)]
     pub is_always_on: bool,
 }
 

@@ -11,7 +11,6 @@ pub mod digest;
 pub mod due;
 pub(crate) mod keys;
 pub mod names;
-pub(crate) mod omitted;
 pub mod requests;
 pub mod store;
 pub(crate) mod tables;

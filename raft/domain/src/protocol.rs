@@ -7,6 +7,7 @@ pub mod entry;
 pub mod event;
 pub mod labels;
 pub mod limits;
+pub(crate) mod omitted;
 pub mod problem;
 pub mod rejection;
 pub mod reply;

@@ -73,11 +73,11 @@ pub struct Invite {
     #[n(9)]
     pub reusable: Option<Reusable>,
     /// True if its machine gets the owner of the inviting one.
-    #[cbor(n(10), with = "crate::kernel::omitted", has_nil)]
+    #[cbor(n(10), with = "crate::protocol::omitted", has_nil)]
     pub shares_owner: bool,
     /// The generation of the cluster's authority at its creation. Releases up to 0.28 recorded
     /// none, so their invites count as being from the first.
-    #[cbor(n(11), with = "crate::kernel::omitted", has_nil)]
+    #[cbor(n(11), with = "crate::protocol::omitted", has_nil)]
     pub generation: u32,
 }
 

@@ -34,7 +34,7 @@ pub(crate) struct NodeRow {
     #[n(3)]
     pub(crate) due: Option<u64>,
     /// Set if its own limit of automatic turns replaces loop protection.
-    #[cbor(n(4), with = "crate::kernel::omitted", has_nil)]
+    #[cbor(n(4), with = "crate::protocol::omitted", has_nil)]
     pub(crate) has_turn_limit: bool,
 }
 

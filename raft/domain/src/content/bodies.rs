@@ -84,7 +84,7 @@ pub struct Storage {
     #[n(6)]
     pub text_bytes_reserved: u64,
     /// Bytes of the earlier revisions of documents, including their rows.
-    #[cbor(n(7), with = "crate::kernel::omitted", has_nil)]
+    #[cbor(n(7), with = "crate::protocol::omitted", has_nil)]
     pub revision_bytes: u64,
 }
 

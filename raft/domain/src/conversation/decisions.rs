@@ -75,7 +75,7 @@ pub struct Decision {
     #[n(9)]
     pub reopenings: Vec<Reopening>,
     /// The people who may vote, but for whom nobody waits. Each counts once they have voted.
-    #[cbor(n(10), with = "crate::kernel::omitted", has_nil)]
+    #[cbor(n(10), with = "crate::protocol::omitted", has_nil)]
     pub optional_voters: Vec<String>,
 }
 
@@ -127,7 +127,7 @@ pub struct Reopening {
     #[n(2)]
     pub was: String,
     /// The votes of the previous round.
-    #[cbor(n(3), with = "crate::kernel::omitted", has_nil)]
+    #[cbor(n(3), with = "crate::protocol::omitted", has_nil)]
     pub votes: Vec<Vote>,
 }
 

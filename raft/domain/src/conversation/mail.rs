@@ -133,7 +133,7 @@ pub struct Envelope {
     #[n(18)]
     pub answer_to: Option<String>,
     /// True if it asks something, so that its sender waits for an answer.
-    #[cbor(n(19), with = "crate::kernel::omitted", has_nil)]
+    #[cbor(n(19), with = "crate::protocol::omitted", has_nil)]
     pub is_question: bool,
     /// The reason that its sender was given for the lack of an answer.
     #[n(20)]
@@ -232,7 +232,7 @@ pub(crate) struct MailTotals {
     #[n(2)]
     pub(crate) bytes: u64,
     /// Set while the timer of the eviction is set.
-    #[cbor(n(3), with = "crate::kernel::omitted", has_nil)]
+    #[cbor(n(3), with = "crate::protocol::omitted", has_nil)]
     pub(crate) is_evicting: bool,
 }
 

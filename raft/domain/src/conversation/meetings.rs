@@ -247,7 +247,7 @@ pub struct Draft {
     #[n(8)]
     pub delivered_missing: bool,
     /// True if the user's seat was told that the required approvers agree; `None` means false.
-    #[cbor(n(9), with = "crate::kernel::omitted", has_nil)]
+    #[cbor(n(9), with = "crate::protocol::omitted", has_nil)]
     pub is_agreed: bool,
 }
 

@@ -51,7 +51,7 @@ pub struct CallerRow {
     #[n(12)]
     pub last_active_tick: u64,
     /// True if the conversation waits for messages at the end of its turns; `None` means false.
-    #[cbor(n(13), with = "crate::kernel::omitted", has_nil)]
+    #[cbor(n(13), with = "crate::protocol::omitted", has_nil)]
     pub listens: bool,
     /// For a person who has moved: the first permanent member that was their home.
     #[n(14)]

@@ -77,7 +77,7 @@ pub struct Repository {
     #[n(4)]
     pub container: Option<Container>,
     /// The other target branches, without settings or a reviewer.
-    #[cbor(n(5), with = "crate::kernel::omitted", has_nil)]
+    #[cbor(n(5), with = "crate::protocol::omitted", has_nil)]
     pub branches: Vec<Target>,
     /// The reason why pull requests cannot be followed.
     #[n(6)]
@@ -149,10 +149,10 @@ pub struct Target {
     #[n(6)]
     pub reviewer: Option<String>,
     /// The batches whose push has begun, and has no known outcome.
-    #[cbor(n(7), with = "crate::kernel::omitted", has_nil)]
+    #[cbor(n(7), with = "crate::protocol::omitted", has_nil)]
     pub pushes: Vec<Batch>,
     /// The earlier heads with work that this branch lacks.
-    #[cbor(n(8), with = "crate::kernel::omitted", has_nil)]
+    #[cbor(n(8), with = "crate::protocol::omitted", has_nil)]
     pub rescued: Vec<RescuedHead>,
     /// The log index at which its latest problem began.
     #[n(9)]
@@ -193,20 +193,20 @@ pub struct Holder {
     pub problem: Option<WorkerProblem>,
     /// True if the machine's owner has agreed only to containers; `None` means false. No other
     /// machine can change this.
-    #[cbor(n(5), with = "crate::kernel::omitted", has_nil)]
+    #[cbor(n(5), with = "crate::protocol::omitted", has_nil)]
     pub needs_container: bool,
     /// True if the machine only keeps a copy, without a clone.
-    #[cbor(n(6), with = "crate::kernel::omitted", has_nil)]
+    #[cbor(n(6), with = "crate::protocol::omitted", has_nil)]
     pub is_copy: bool,
     /// True if all commands run in a sandbox or container without credentials, as the machine last
     /// reported.
-    #[cbor(n(7), with = "crate::kernel::omitted", has_nil)]
+    #[cbor(n(7), with = "crate::protocol::omitted", has_nil)]
     pub is_confined: bool,
     /// The changes of settings that are in force without the machine's consent.
     #[n(8)]
     pub unaccepted_settings: Option<Box<Backlog<SharedSettings>>>,
     /// The moves of each target branch that lack the machine's consent.
-    #[cbor(n(9), with = "crate::kernel::omitted", has_nil)]
+    #[cbor(n(9), with = "crate::protocol::omitted", has_nil)]
     pub unaccepted_heads: BTreeMap<String, Backlog<CommitId>>,
     /// The address of its clone's origin, as the machine last reported; empty if the clone has
     /// none.

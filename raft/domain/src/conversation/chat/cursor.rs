@@ -34,7 +34,7 @@ pub struct Cursor {
     #[n(4)]
     pub repeated: Option<u64>,
     /// Set if the latest read has named a message. Nothing else then confirms one.
-    #[cbor(n(5), with = "crate::kernel::omitted", has_nil)]
+    #[cbor(n(5), with = "crate::protocol::omitted", has_nil)]
     pub confirms_by_name: bool,
 }
 

@@ -60,22 +60,22 @@ pub(crate) struct Inbox {
     #[n(16)]
     pub(crate) unconfirmed_after: Option<u64>,
     /// Set if the latest read was late, or its reader confirms every result that it gets.
-    #[cbor(n(17), with = "crate::kernel::omitted", has_nil)]
+    #[cbor(n(17), with = "crate::protocol::omitted", has_nil)]
     pub(crate) is_last_read_in_doubt: bool,
     /// The last message that eviction has deleted or passed.
-    #[cbor(n(18), with = "crate::kernel::omitted", has_nil)]
+    #[cbor(n(18), with = "crate::protocol::omitted", has_nil)]
     pub(crate) examined: u64,
     /// The number of messages that count towards its limit.
-    #[cbor(n(19), with = "crate::kernel::omitted", has_nil)]
+    #[cbor(n(19), with = "crate::protocol::omitted", has_nil)]
     pub(crate) count: u64,
     /// The number of unread messages, if the reader is a person.
-    #[cbor(n(20), with = "crate::kernel::omitted", has_nil)]
+    #[cbor(n(20), with = "crate::protocol::omitted", has_nil)]
     pub(crate) unread: u64,
     /// Its entry in the index of inboxes with evictable messages.
     #[n(21)]
     pub(crate) evictable: Option<u64>,
     /// Set while it is in the index of nearly full inboxes.
-    #[cbor(n(22), with = "crate::kernel::omitted", has_nil)]
+    #[cbor(n(22), with = "crate::protocol::omitted", has_nil)]
     pub(crate) is_nearly_full: bool,
 }
 

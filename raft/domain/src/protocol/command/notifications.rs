@@ -85,7 +85,7 @@ pub struct WorkTotals {
     #[n(3)]
     pub worked_millis: u64,
     /// The number of tasks with an attempt whose tokens will never be known.
-    #[cbor(n(4), with = "crate::kernel::omitted", has_nil)]
+    #[cbor(n(4), with = "crate::protocol::omitted", has_nil)]
     pub with_unknown_tokens: u64,
 }
 

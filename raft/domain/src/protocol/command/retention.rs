@@ -12,13 +12,13 @@ pub struct Periods {
     #[n(1)]
     pub meeting_days: u32,
     /// The period of archived rooms.
-    #[cbor(n(2), with = "crate::kernel::omitted", has_nil)]
+    #[cbor(n(2), with = "crate::protocol::omitted", has_nil)]
     pub room_days: u32,
     /// The period of finished votes.
-    #[cbor(n(3), with = "crate::kernel::omitted", has_nil)]
+    #[cbor(n(3), with = "crate::protocol::omitted", has_nil)]
     pub vote_days: u32,
     /// The period of the earlier revisions of documents.
-    #[cbor(n(4), with = "crate::kernel::omitted", has_nil)]
+    #[cbor(n(4), with = "crate::protocol::omitted", has_nil)]
     pub revision_days: u32,
 }
 

@@ -99,7 +99,7 @@ pub struct Ledger {
     #[n(8)]
     pub(crate) created_on: Option<NodeId>,
     /// True if the task is older than consent and has not changed since, so that it needs none.
-    #[cbor(n(9), with = "crate::kernel::omitted", has_nil)]
+    #[cbor(n(9), with = "crate::protocol::omitted", has_nil)]
     is_exempt: bool,
 }
 

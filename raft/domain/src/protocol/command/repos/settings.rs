@@ -50,7 +50,7 @@ pub struct RepoSettings {
     #[n(6)]
     pub approvers: Option<Vec<Approver>>,
     /// The values of `.nexus.toml` that are older than these settings.
-    #[cbor(n(7), with = "crate::kernel::omitted", has_nil)]
+    #[cbor(n(7), with = "crate::protocol::omitted", has_nil)]
     pub replaced: FileValues,
 }
 

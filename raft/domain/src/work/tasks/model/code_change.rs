@@ -71,7 +71,7 @@ pub struct CodeChange {
     #[n(17)]
     pub is_checkpoint_newer: bool,
     /// In review: true until a pushed result has been checked.
-    #[cbor(n(18), with = "crate::kernel::omitted", has_nil)]
+    #[cbor(n(18), with = "crate::protocol::omitted", has_nil)]
     pub is_check_pending: bool,
     /// The machine from which the result was pushed.
     #[n(19)]
@@ -81,7 +81,7 @@ pub struct CodeChange {
     pub remarks: Option<Remarks>,
     /// In progress: true if a person directs the work, so that the worker only waits for its end
     /// and submits it.
-    #[cbor(n(21), with = "crate::kernel::omitted", has_nil)]
+    #[cbor(n(21), with = "crate::protocol::omitted", has_nil)]
     pub is_follow_up: bool,
     /// The change that a worker submitted last.
     #[n(22)]
@@ -96,7 +96,7 @@ pub struct CodeChange {
     #[n(25)]
     pub stacked_on: Option<TaskId>,
     /// In progress: true if the agent is needed only for conflicts.
-    #[cbor(n(26), with = "crate::kernel::omitted", has_nil)]
+    #[cbor(n(26), with = "crate::protocol::omitted", has_nil)]
     pub is_recheck: bool,
     /// The state of the pull request.
     #[n(27)]
@@ -112,7 +112,7 @@ pub struct CodeChange {
     pub unrecorded_branch: Option<String>,
     /// True if the task was finished long ago. Its closed pull request is then no longer polled,
     /// and a change that has landed has no branch, so that neither piles up. All commits stay.
-    #[cbor(n(31), with = "crate::kernel::omitted", has_nil)]
+    #[cbor(n(31), with = "crate::protocol::omitted", has_nil)]
     pub is_dormant: bool,
 }
 

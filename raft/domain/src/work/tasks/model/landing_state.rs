@@ -80,7 +80,7 @@ pub struct LandingNotes {
     #[n(6)]
     pub(crate) landed_part: Option<CommitId>,
     /// True if the target branch has dropped the task's commit.
-    #[cbor(n(7), with = "crate::kernel::omitted", has_nil)]
+    #[cbor(n(7), with = "crate::protocol::omitted", has_nil)]
     pub(crate) is_dropped: bool,
 }
 

@@ -67,13 +67,13 @@ pub struct PullRequest {
     #[n(11)]
     pub approved_step: Option<u64>,
     /// The approved answers that the forge may lack, oldest first.
-    #[cbor(n(12), with = "crate::kernel::omitted", has_nil)]
+    #[cbor(n(12), with = "crate::protocol::omitted", has_nil)]
     pub unposted: Vec<Unposted>,
     /// The number of turns that have published nothing.
-    #[cbor(n(13), with = "crate::kernel::omitted", has_nil)]
+    #[cbor(n(13), with = "crate::protocol::omitted", has_nil)]
     pub idle_turns: u32,
     /// True if it is followed while it is closed, even if its task is cancelled.
-    #[cbor(n(14), with = "crate::kernel::omitted", has_nil)]
+    #[cbor(n(14), with = "crate::protocol::omitted", has_nil)]
     pub outlives_task: bool,
 }
 

@@ -58,10 +58,10 @@ pub struct WorkerConfig {
     #[n(3)]
     pub is_over_budget: bool,
     /// The agents that the machine does not start for now, if there are any.
-    #[cbor(n(4), with = "crate::kernel::omitted", has_nil)]
+    #[cbor(n(4), with = "crate::protocol::omitted", has_nil)]
     pub pauses: Vec<Pause>,
     /// The labels that the owner has added, if there are any.
-    #[cbor(n(5), with = "crate::kernel::omitted", has_nil)]
+    #[cbor(n(5), with = "crate::protocol::omitted", has_nil)]
     pub added_labels: Vec<String>,
     /// The hardware, as the machine last reported.
     #[n(6)]

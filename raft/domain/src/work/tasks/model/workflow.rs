@@ -109,13 +109,13 @@ pub struct Workflow {
     #[n(30)]
     pub placement: Option<Placement>,
     /// The number of consecutive checks or commits that have failed.
-    #[cbor(n(31), with = "crate::kernel::omitted", has_nil)]
+    #[cbor(n(31), with = "crate::protocol::omitted", has_nil)]
     pub check_failures: u32,
     /// In review: the profile whose first review is pending.
     #[n(32)]
     pub first_reviewer: Option<String>,
     /// The number of change requests by first reviewers.
-    #[cbor(n(33), with = "crate::kernel::omitted", has_nil)]
+    #[cbor(n(33), with = "crate::protocol::omitted", has_nil)]
     pub first_review_returns: u32,
     /// The choices about the task's change.
     #[n(34)]
@@ -133,7 +133,7 @@ pub struct Workflow {
     #[n(38)]
     pub parent: Option<TaskId>,
     /// True if a person has commented since the agent's latest turn was assigned.
-    #[cbor(n(39), with = "crate::kernel::omitted", has_nil)]
+    #[cbor(n(39), with = "crate::protocol::omitted", has_nil)]
     pub has_new_comment: bool,
     /// The waits of its started agent for answers, since the last submission.
     #[n(40)]
@@ -142,16 +142,16 @@ pub struct Workflow {
     #[n(41)]
     pub person: Option<String>,
     /// The duration of the agent's turns in the latest assignment.
-    #[cbor(n(42), with = "crate::kernel::omitted", has_nil)]
+    #[cbor(n(42), with = "crate::protocol::omitted", has_nil)]
     pub latest_millis: u64,
     /// The assignments whose worker has not reported its final totals, oldest first.
-    #[cbor(n(43), with = "crate::kernel::omitted", has_nil)]
+    #[cbor(n(43), with = "crate::protocol::omitted", has_nil)]
     pub open_counts: Vec<OpenCount>,
     /// True if the tokens of an assignment will never be known.
-    #[cbor(n(44), with = "crate::kernel::omitted", has_nil)]
+    #[cbor(n(44), with = "crate::protocol::omitted", has_nil)]
     pub has_unknown_tokens: bool,
     /// The number of changes to its instructions, settings, dependencies and designated owner.
-    #[cbor(n(45), with = "crate::kernel::omitted", has_nil)]
+    #[cbor(n(45), with = "crate::protocol::omitted", has_nil)]
     pub edits: u64,
 }
 
