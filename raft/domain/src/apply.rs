@@ -41,9 +41,10 @@ use crate::protocol::event::Event;
 use crate::protocol::limits;
 use crate::protocol::rejection::Rejection;
 use crate::protocol::reply::Reply;
+use crate::storage::retention;
 use crate::work::{
     agents, audit, bus_commands, consent, notifications, pauses, principles, profile_commands,
-    reactions, repos, retention, senders, tasks, token_access,
+    reactions, repos, senders, tasks, token_access,
 };
 
 /// Applies one entry to the state.

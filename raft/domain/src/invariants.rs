@@ -46,7 +46,7 @@ use crate::kernel::store::{Direction, Fault, KeyRange, Read};
 use crate::kernel::tables::{self, Table};
 use crate::protocol::command::presence::NodeState;
 use crate::protocol::command::{DueKind, Role};
-use crate::work::retention::RETENTION;
+use crate::storage::retention::RETENTION;
 
 /// Returns the violated invariants, one sentence each.
 ///

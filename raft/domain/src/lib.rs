@@ -14,13 +14,14 @@
 //!
 //! # Floors
 //!
-//! The code is in eight folders, and each uses only those below it. tidy checks that. A floor holds
+//! The code is in nine folders, and each uses only those below it. tidy checks that. A floor holds
 //! *families*: modules with the tables, commands and queries of one subject.
 //!
 //! | Floor | Has |
 //! | --- | --- |
 //! | `migrate` | the conversion of old states and entries; no other floor uses it |
 //! | `apply` | the order of checks, timers, and changes of membership |
+//! | `storage` | retention, and warnings of stores that are nearly full |
 //! | `work` | tasks, repositories, runs, permissions, consent, webhooks, the audit log |
 //! | `content` | documents, projects and their files; it stands beside `work` |
 //! | `conversation` | agents, people, tokens, profiles; mail, chat, rooms, meetings, questions |
@@ -28,8 +29,8 @@
 //! | `kernel` | store, tables, encoding, clock, timers, request ids, digests, `Context` |
 //! | `protocol` | entries, commands, replies, refusals, limits, the state version |
 //!
-//! Layers: tests → testing → invariants → migrate → apply → content, work → conversation → cluster
-//! → kernel → protocol.
+//! Layers: tests → testing → invariants → migrate → apply → storage → content, work →
+//! conversation → cluster → kernel → protocol.
 //!
 //! A command that concerns two floors is implemented on the higher one, which calls down. There are
 //! two exceptions, both between conversations and tasks. A `Trigger` (`kernel/context.rs`) lets
@@ -72,7 +73,7 @@
 //!    `kernel/tables.rs`, and declare the table in the family's `tables.rs`, or at the top of the
 //!    family's only file. Everything that can grow needs a bound with its reason, in
 //!    `protocol/limits.rs` or `protocol/limits/`. At its bound, a store of users' data refuses; it
-//!    warns before that (`kernel/capacity.rs`), and only `work/retention.rs` deletes by age.
+//!    warns before that (`kernel/capacity.rs`), and only `storage/retention.rs` deletes by age.
 //! 4. Implement it. Add a match arm to its family's `run` function; `dispatch` in `apply.rs` lists
 //!    these functions. The arm calls a function on the lowest floor that has everything it needs.
 //!    That function first makes all checks in a fixed order, then all writes, and then adds the
@@ -113,6 +114,7 @@ pub mod invariants;
 mod kernel;
 pub mod migrate;
 mod protocol;
+mod storage;
 #[cfg(feature = "testing")]
 pub mod testing;
 #[cfg(test)]
@@ -127,9 +129,10 @@ pub use conversation::{
 };
 pub use kernel::{clock, codec, digest, due, names, requests, store, tally};
 pub use protocol::{command, entry, event, labels, limits, problem, rejection, reply};
+pub use storage::retention;
 pub use work::{
-    agents, audit, consent, endings, notifications, pauses, principles, repos, retention,
-    saved_entries, senders, tasks, visits,
+    agents, audit, consent, endings, notifications, pauses, principles, repos, saved_entries,
+    senders, tasks, visits,
 };
 
 pub use apply::apply;
@@ -156,7 +159,7 @@ pub use kernel::tables::is_write_once;
 /// The sizes of stores, for warnings before they are full.
 pub mod capacity {
     pub use crate::kernel::capacity::{Fill, StoreKind};
-    pub use crate::work::capacity::nearly_full;
+    pub use crate::storage::capacity::nearly_full;
 }
 
 /// The list of events for people: actor, action and target.

@@ -4,7 +4,6 @@
 pub mod agents;
 pub mod audit;
 pub(crate) mod bus_commands;
-pub(crate) mod capacity;
 pub mod consent;
 pub mod endings;
 pub(crate) mod meeting_views;
@@ -14,7 +13,6 @@ pub mod principles;
 pub(crate) mod profile_commands;
 pub(crate) mod reactions;
 pub mod repos;
-pub mod retention;
 pub mod saved_entries;
 pub mod senders;
 pub mod tasks;

@@ -15,7 +15,8 @@ use crate::kernel::requests;
 use crate::protocol::command::DueKind;
 use crate::protocol::event::Event;
 use crate::protocol::reply::Reply;
-use crate::work::{agents, retention, tasks};
+use crate::storage::retention;
+use crate::work::{agents, tasks};
 
 /// Deletes a timer that is due, and calls the family that has set it.
 pub(super) fn fire(context: &mut Context<'_>, due: &Due) -> Result<Reply, CommandError> {

@@ -4,7 +4,7 @@
 //! To add a store:
 //!
 //! 1. Add a [`StoreKind`].
-//! 2. If the cluster has one such store, list its counter in `work/capacity.rs`. `add` and
+//! 2. If the cluster has one such store, list its counter in `storage/capacity.rs`. `add` and
 //!    `subtract` keep a counter for a store that has none. If each project or task has one,
 //!    call `track` wherever its size changes. In both cases, let `migrate` count the old rows.
 //! 3. Write its warning in `node/tools/src/inbox/storage.rs`, and translate that.

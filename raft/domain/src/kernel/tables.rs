@@ -230,7 +230,7 @@ pub(crate) enum TableId {
     // work/tasks
     ProfileTasks = 0x92,
 
-    // work/retention
+    // storage/retention
     Retention = 0x98,
 
     // work/audit

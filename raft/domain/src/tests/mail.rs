@@ -14,7 +14,7 @@ use crate::protocol::command::{Client, Command, ConversationCommand, DueKind, Sy
 use crate::protocol::limits;
 use crate::protocol::rejection::Rejection;
 use crate::protocol::reply::Reply;
-use crate::work::capacity::nearly_full;
+use crate::storage::capacity::nearly_full;
 
 const A: &str = "claude:a";
 const B: &str = "claude:b";
