@@ -209,7 +209,7 @@ pub(crate) fn request_entry(request: &AgentRequest) -> Option<AuditEntry> {
     let entry = |action: &str| AuditEntry { action: action.to_owned(), ..AuditEntry::default() };
     let session_entry = |action, agent: &str, session: &str| AuditEntry {
         agent: truncated(agent, NAME_CHARS_MAX),
-        session: truncated(session, SESSION_CHARS_MAX),
+        session: short_id(session),
         ..entry(action)
     };
     Some(match request {
@@ -297,7 +297,7 @@ pub(crate) fn run_end_entry(run: &Run) -> AuditEntry {
         by: run.by.clone(),
         action: ACTION_END.to_owned(),
         agent: run.endpoint.as_deref().unwrap_or(run.agent.id()).to_owned(),
-        session: truncated(&run.session_id, SESSION_CHARS_MAX),
+        session: short_id(&run.session_id),
         workspace: run.workspace.clone(),
         run: run.id.clone(),
         outcome: run.status.as_str().to_owned(),
@@ -307,6 +307,11 @@ pub(crate) fn run_end_entry(run: &Run) -> AuditEntry {
 
 fn folder_chars_max() -> usize {
     FOLDER_CHARS_MAX.try_into().unwrap_or(usize::MAX)
+}
+
+/// Returns the start of a session's id, which commands accept in its place.
+fn short_id(session: &str) -> String {
+    session.chars().take(SESSION_CHARS_MAX).collect()
 }
 
 fn truncated(text: &str, characters: usize) -> String {
@@ -338,7 +343,8 @@ mod tests {
     fn audit_records_the_start_and_hash_of_a_prompt() {
         let run = Ok(json!({"id": "run_1", "workspace": "/srv", "output": "private"}));
         let entry = send_entry(&"ü".repeat(101), &run);
-        assert_eq!((&entry.text, &*entry.session), (&"ü".repeat(100), "0123456789ab"));
+        assert_eq!(entry.text, format!("{}…", "ü".repeat(99)));
+        assert_eq!(entry.session, "0123456789ab");
         assert_eq!((&*entry.run, &*entry.workspace, &*entry.outcome), ("run_1", "/srv", "ok"));
         assert!(!serde_json::to_string(&entry).unwrap().contains("private"));
         assert!(send_entry("abc", &run).text_sha256.starts_with("ba7816bf8f01cfea"));
