@@ -46,7 +46,8 @@ pub(super) async fn list(visit: &Visit<'_>) -> Result<View, ApiError> {
             }
             @if found.more {
                 @let last = found.decisions.last().map(|it| it.id).unwrap_or_default();
-                a.button #older-votes href=(format!("{PATH}&before={last}")) { (strings::older_votes()) }
+                @let older = format!("{PATH}&before={last}");
+                a.button #older-votes href=(older) { (strings::older_votes()) }
             }
         }
         (ask_dialog(&ui::select_field("room", strings::room(), GLOBAL, &rooms), PATH))

@@ -89,7 +89,8 @@ impl<'a> History<'a> {
                                 (ui::avatar(by, &display_name(&visit.node().context, by)))
                                 span.truncate { (visit.name_of(by)) }
                                 @if *has_text {
-                                    @let query = [&[("revision", at.as_str())][..], &page[..]].concat();
+                                    @let revision = [("revision", at.as_str())];
+                                    @let query = [&revision[..], &page[..]].concat();
                                     @let url = self.subject.link(&query);
                                     @let is_current = current == Some(at.as_str());
                                     a.document-revision href=(url)

@@ -83,5 +83,5 @@ pub(super) fn with_hint(
     if error.code != ErrorCode::Conflict || !is_outdated {
         return error;
     }
-    error.with_hint(Hint::text(format!("`nexus task show {id}` shows the details")))
+    error.with_hint(Hint::text(format!("`nexus task show {id}` shows its state and history")))
 }
