@@ -71,6 +71,11 @@ pub(super) fn plan() -> Plan {
     serde_json::from_value(plan).unwrap()
 }
 
+pub(super) fn step() -> nexus_contract::board::Step {
+    let step = json!({"at": TIME, "by": anna(), "did": "commented", "text": "Why?"});
+    serde_json::from_value(step).unwrap()
+}
+
 pub(super) fn board(coverage: &mut Coverage, task: &Task) {
     coverage.fit::<Board>(both(json!({
         "message": "done", "task": task, "tasks": [task], "digest": ["dev, anna: hello"],

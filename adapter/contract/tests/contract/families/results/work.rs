@@ -76,7 +76,7 @@ pub(super) fn tasks(coverage: &mut Coverage) {
         key: Some("nightly".into()),
         schedule: Some(schedule()),
         scheduled_by: Some("3".into()),
-        history: Vec::new(),
+        history: vec![super::team::step()],
         ..task.clone()
     };
     coverage.fit::<CreateTask>(vec![CreateTaskOutput {
