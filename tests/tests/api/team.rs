@@ -17,6 +17,7 @@ mod rooms;
 mod terminal;
 mod timers;
 mod workers;
+mod year;
 
 use nexus_tests::call::{CallError, Caller};
 use nexus_tests::process::{Node, TIMEOUT, text};
