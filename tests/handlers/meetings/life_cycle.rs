@@ -74,6 +74,23 @@ async fn a_meeting_is_active_then_closed_then_archived_and_can_be_reopened() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
+async fn reopening_keeps_each_summary_once_as_a_post() {
+    let node = Node::bootstrap("sole").await;
+    let a = codex("a");
+    let id = start(&node, &a, "plan").await;
+    for summary in ["do not ship", "", "ship on Monday"] {
+        call(&node, &a, "end_meeting", json!({"meetingId": id, "summary": summary})).await;
+        call(&node, &a, "reopen_meeting", json!({"meetingId": id})).await;
+    }
+    call(&node, &a, "end_meeting", json!({"meetingId": id, "summary": "shipped"})).await;
+
+    let posts: Vec<_> = history(&node, &id).await.iter().map(|it| text(&it["text"])).collect();
+    let kept = |summary: &str| format!("Summary of the earlier end:\n\n{summary}");
+    assert_eq!(posts, [kept("do not ship"), kept("ship on Monday")]);
+    assert_eq!(get_meeting(&node, &id).await["summary"], "shipped");
+}
+
+#[tokio::test(flavor = "multi_thread")]
 async fn ended_meeting_is_read_only() {
     let node = Node::bootstrap("sole").await;
     let a = codex("a");

@@ -344,8 +344,7 @@ pub(super) fn close_if_agreed(
     let draft = proposal(context.state, meeting, found.message_id)?;
     let decision = announce(context, meeting, &draft.text, Category::Decision, by)?;
     meeting.decisions = meeting.decisions.saturating_add(1);
-    // A reopened meeting still has the summary of its last end, which this decision replaces.
-    meeting.summary = None;
+    lifecycle::move_summary_to_log(context, meeting)?;
     lifecycle::close(context, meeting, Ending::Consensus { decision }, by)?;
     Ok(Some(decision))
 }

@@ -116,6 +116,7 @@ pub(crate) fn end(
     let mut meeting = active(context.state, &id)?;
     seat::check_closer(&meeting, &context.caller()?.id)?;
     let caller = conversations::mark_active(context)?;
+    move_summary_to_log(context, &mut meeting)?;
     meeting.summary = (!summary.is_empty()).then(|| summary.to_owned());
     close(context, &mut meeting, Ending::Manual, &caller.id)?;
     Ok(Reply::Meeting { id })
@@ -193,6 +194,11 @@ pub(crate) fn activate(context: &mut Context<'_>, before: &Meeting) -> Result<()
     }
 
     let mut meeting = before.clone();
+    if before.ending != Ending::Manual || before.ended_by.as_deref() == Some(chat::CLUSTER) {
+        // nexus has composed this summary from the meeting's posts and stances, which stay.
+        meeting.summary = None;
+    }
+    move_summary_to_log(context, &mut meeting)?;
     meeting.phase = Phase::Active;
     meeting.activated = next_position(context.state, 0)?;
     meeting.ended = 0;
@@ -211,6 +217,18 @@ pub(crate) fn activate(context: &mut Context<'_>, before: &Meeting) -> Result<()
         }
     }
     record(context, "meeting.reopen", &meeting, None)
+}
+
+/// Turns the summary of an earlier end into a post, so that the next end does not overwrite it.
+/// Each end calls this too, because a release up to 0.28 reopened meetings without it.
+pub(super) fn move_summary_to_log(
+    context: &mut Context<'_>,
+    meeting: &mut Meeting,
+) -> Result<(), CommandError> {
+    let Some(summary) = meeting.summary.take() else { return Ok(()) };
+    let text = format!("Summary of the earlier end:\n\n{summary}");
+    let post = chat::Post::by_cluster(&text, Category::Update, chat::CLUSTER);
+    chat::append(context, &meeting.room(), post).map(drop)
 }
 
 fn refuse(id: &str, against: Option<MeetingConflict>) -> Result<(), Rejection> {

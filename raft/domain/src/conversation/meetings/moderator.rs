@@ -48,7 +48,7 @@ fn moderate(context: &mut Context<'_>, id: &str) -> Result<(), CommandError> {
         pausing::follow_pause(context, &meeting, &mut agenda)?;
         advance(context, &meeting, &mut agenda)?;
         if agenda.limit != Limit::None {
-            meeting.summary = None;
+            lifecycle::move_summary_to_log(context, &mut meeting)?;
             lifecycle::close(context, &mut meeting, Ending::Manual, CLUSTER)?;
         }
     }
