@@ -68,6 +68,11 @@ fn describe(Fill { kind, subject, used, limit }: Fill) -> StorageWarning {
             format!("the cluster has {used} of at most {limit} rooms"),
             "archive some, and delete them with `nexus retention --room-days DAYS`",
         ),
+        StoreKind::Posts => (
+            "posts",
+            format!("room or meeting {subject} has {used} of at most {limit} messages"),
+            "end it, and continue in a new one",
+        ),
         StoreKind::Votes => (
             "votes",
             format!("the cluster has {used} of at most {limit} votes"),

@@ -23,6 +23,7 @@ use nexus_ids::NodeId;
 
 use crate::conversation::rooms::tables::SPEAKER_STATES;
 use crate::conversation::{conversations, meetings, people};
+use crate::kernel::capacity::{self, StoreKind};
 use crate::kernel::codec;
 use crate::kernel::store::{Direction, Fault, KeyRange, Read, Store};
 use crate::protocol::command::{Category, Confirmation, Room};
@@ -176,6 +177,18 @@ pub fn count(state: &dyn Read, room: &Room) -> Result<u64, Fault> {
 pub(crate) fn forget_reader(state: &mut dyn Store, reader: &str) -> Result<(), Fault> {
     SPEAKER_STATES.delete_if_present(state, (room_key(&Room::Global), reader))?;
     tables::CURSORS.delete(state, (room_key(&Room::Global), reader))
+}
+
+/// Records that a room or meeting with `count` messages is nearly full, if it is. The global chat
+/// has no limit, and the count of another room never falls.
+pub(crate) fn track_count(state: &mut dyn Store, room: &Room, count: u64) -> Result<(), Fault> {
+    let limit = limits::MEETING_MESSAGES_MAX;
+    match room {
+        Room::Meeting(id) if capacity::is_nearly_full(count, limit) => {
+            capacity::track(state, StoreKind::Posts, id, count, limit)
+        }
+        Room::Meeting(_) | Room::Global => Ok(()),
+    }
 }
 
 fn room_state(state: &dyn Read, room: &Room) -> Result<RoomState, Fault> {

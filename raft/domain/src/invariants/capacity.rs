@@ -8,7 +8,7 @@ use super::{count, rows};
 use crate::content::projects::tables::PROJECTS;
 use crate::conversation::decisions::tables::DECISIONS;
 use crate::conversation::meetings::tables::MEETINGS;
-use crate::conversation::rooms;
+use crate::conversation::{chat, rooms};
 use crate::kernel::capacity::{self, NEARLY_FULL, StoreKind};
 use crate::kernel::store::{Direction, Fault, Read};
 use crate::protocol::limits::{self, team};
@@ -38,7 +38,7 @@ pub(super) fn check(state: &dyn Read, found: &mut Vec<String>) -> Result<(), Fau
     tracked(state, found)
 }
 
-/// Checks that exactly the nearly full stores of tasks and projects have a row.
+/// Checks that exactly the nearly full stores of tasks, projects and rooms have a row.
 fn tracked(state: &dyn Read, found: &mut Vec<String>) -> Result<(), Fault> {
     let mut wanted = Vec::new();
     for row in rows!(TASKS, state) {
@@ -52,6 +52,13 @@ fn tracked(state: &dyn Read, found: &mut Vec<String>) -> Result<(), Fault> {
         let (id, head) = row?;
         if capacity::is_nearly_full(head.assets, limits::ASSETS_PER_PROJECT_MAX) {
             wanted.push((StoreKind::ProjectFiles, id, head.assets));
+        }
+    }
+    for row in rows!(MEETINGS, state) {
+        let (id, meeting) = row?;
+        let posts = chat::last_id(state, &meeting.room())?;
+        if capacity::is_nearly_full(posts, limits::MEETING_MESSAGES_MAX) {
+            wanted.push((StoreKind::Posts, id, posts));
         }
     }
     wanted.sort();

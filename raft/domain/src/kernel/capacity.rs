@@ -80,6 +80,9 @@ pub enum StoreKind {
     /// All direct messages, likewise.
     #[n(16)]
     Messages = 16,
+    /// The posts of one room or meeting.
+    #[n(17)]
+    Posts = 17,
 }
 
 /// The size and the limit of a store.
@@ -88,7 +91,7 @@ pub struct Fill {
     /// The kind of store.
     #[n(0)]
     pub kind: StoreKind,
-    /// The id of the project, task or reader that has this store; empty for the whole cluster.
+    /// The id of the project, task, room or reader that has this store; empty for the cluster.
     #[n(1)]
     pub subject: String,
     /// The number of items or bytes in the store.

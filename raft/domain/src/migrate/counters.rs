@@ -9,10 +9,11 @@ use crate::content::projects::{self, Head};
 use crate::conversation::decisions::Decision;
 use crate::conversation::decisions::tables::{DECISIONS, ROOM_DECISIONS};
 use crate::conversation::meetings::tables::MEETINGS;
-use crate::conversation::rooms;
+use crate::conversation::{chat, rooms};
 use crate::kernel::capacity::{self, COUNTS, StoreKind};
 use crate::kernel::codec::{decode_value, encode_value};
 use crate::kernel::store::{Fault, Store};
+use crate::protocol::command::Room;
 use crate::work::principles::{LESSONS, Lesson, Rank};
 use crate::work::tasks::tables::{FINISHED_TASKS, TASKS};
 use crate::work::tasks::{self, Task};
@@ -44,7 +45,10 @@ fn index_task(store: &mut dyn Store, key: &[u8], value: &[u8]) -> Result<(), Fau
 }
 
 fn count_room(store: &mut dyn Store, key: &[u8], _value: &[u8]) -> Result<(), Fault> {
-    if !rooms::is_named(&MEETINGS.parse(key)?) {
+    let room = Room::Meeting(MEETINGS.parse(key)?);
+    let posts = chat::last_id(store, &room)?;
+    chat::track_count(store, &room, posts)?;
+    if !rooms::is_named(rooms::id_of(&room)) {
         return Ok(());
     }
     capacity::add(store, StoreKind::Rooms)

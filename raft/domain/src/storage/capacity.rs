@@ -7,6 +7,7 @@ use crate::content::projects::tables::PROJECT_TOTALS;
 use crate::content::{bodies, documents};
 use crate::conversation::conversations::tables::TOTALS;
 use crate::conversation::mail;
+use crate::conversation::meetings::is_active;
 use crate::conversation::meetings::tables::MEETING_TOTALS;
 use crate::kernel::capacity::{self, Fill, NEARLY_FULL, StoreKind};
 use crate::kernel::store::{Direction, Fault, Read};
@@ -48,8 +49,16 @@ pub fn nearly_full(state: &dyn Read) -> Result<Vec<Fill>, Fault> {
             found.push(Fill { kind, subject: String::new(), used, limit });
         }
     }
-    for row in NEARLY_FULL.rows(state, NEARLY_FULL.all(), Direction::Forward).take(LISTED_MAX) {
-        found.push(row?.1);
+    let listed_max = found.len().saturating_add(LISTED_MAX);
+    for row in NEARLY_FULL.rows(state, NEARLY_FULL.all(), Direction::Forward) {
+        let (_, fill) = row?;
+        if found.len() >= listed_max {
+            break;
+        }
+        // An ended meeting takes no posts, until it is reopened.
+        if fill.kind != StoreKind::Posts || is_active(state, &fill.subject)? {
+            found.push(fill);
+        }
     }
     found.extend(mail::nearly_full(state)?);
     Ok(found)

@@ -5,7 +5,7 @@ use alloc::string::String;
 
 use super::{
     CLUSTER, Cursor, Message, MessageView, RoomState, Scan, cursor, last_id, last_pruning,
-    maintenance, pruned, room_key, room_state, visible_after,
+    maintenance, pruned, room_key, room_state, track_count, visible_after,
 };
 use crate::conversation::chat::tables;
 use crate::conversation::conversations::{self, CallerRow};
@@ -112,6 +112,7 @@ pub(crate) fn append(
     };
     tables::ROOMS.put(context.state, room_key(room), &RoomState { last: id, ..before })?;
     tables::MESSAGES.put(context.state, (room_key(room), id), &message)?;
+    track_count(context.state, room, id)?;
     context.events.push(Event::Posted { room: room.clone(), id });
     Ok(id)
 }

@@ -41,6 +41,7 @@ pub(crate) fn remove(context: &mut Context<'_>, meeting: Meeting) -> Result<(), 
     tables::MEETINGS_IN_PHASE.delete(context.state, (meeting.phase.number(), meeting.started))?;
     ROOMS.delete(context.state, chat::room_key(&meeting.room()))?;
     ROUNDS.delete_if_present(context.state, chat::room_key(&meeting.room()))?;
+    capacity::track(context.state, StoreKind::Posts, &meeting.id, 0, limits::MEETING_MESSAGES_MAX)?;
     tables::MEETING_READERS.delete(context.state, &meeting.id)?;
     let mut totals = tables::MEETING_TOTALS.get(context.state, ())?.unwrap_or_default();
     totals.kept = totals.kept.saturating_sub(1);

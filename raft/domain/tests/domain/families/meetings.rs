@@ -205,6 +205,32 @@ fn meeting_at_its_message_limit_can_still_end() {
 }
 
 #[test]
+fn nearly_full_meeting_has_a_warning_while_it_is_active() {
+    let mut cluster = Cluster::new();
+    cluster.register("mcp-1", Client::Instance, 1);
+    let plan = start(&mut cluster, "mcp-1", "plan");
+    cluster.run("mcp-1", send(&plan));
+    // Ninety thousand messages would take minutes; only their number counts here.
+    let (key, _) =
+        cluster.store.scan(KeyRange::prefix(&[0x20]), Direction::Forward).next().unwrap().unwrap();
+    let value = [&[1, 0x81, 0x1a][..], &89_998_u32.to_be_bytes()[..]].concat();
+    cluster.store.put(&key, value).unwrap();
+    let warnings = |cluster: &Cluster| -> Vec<_> {
+        let all = capacity::nearly_full(&cluster.store).unwrap();
+        all.into_iter().map(|fill| (fill.kind, fill.subject, fill.used)).collect()
+    };
+
+    cluster.run("mcp-1", send(&plan));
+    assert!(warnings(&cluster).is_empty());
+    cluster.run("mcp-1", send(&plan));
+    assert_eq!(warnings(&cluster), [(StoreKind::Posts, plan.clone(), 90_000)]);
+    cluster.run("mcp-1", end(&plan));
+    assert!(warnings(&cluster).is_empty());
+    cluster.run("mcp-1", reopen(&plan));
+    assert_eq!(warnings(&cluster).len(), 1);
+}
+
+#[test]
 fn only_retention_makes_room_for_a_new_meeting() {
     let mut cluster = Cluster::new();
     cluster.register("mcp-1", Client::Instance, 1);
