@@ -204,7 +204,7 @@ fn notices(news: &News, lines: &mut Vec<String>) {
     let more = all.notices.len().saturating_sub(LISTED_MAX);
     let omitted = all.omitted.saturating_add(u64::try_from(more).unwrap_or(u64::MAX));
     if omitted > 0 {
-        lines.push(format!("{omitted} more notices are not listed."));
+        lines.push(format!("{omitted} more notices are not listed: call receipts and peers."));
     }
 }
 
