@@ -46,6 +46,7 @@ pub struct ChatArgs {
     room: Option<String>,
     /// Show your direct messages with this agent or person
     #[arg(long, value_name = "NAME", conflicts_with_all = ["room", "words", "literal"])]
+    #[arg(group = "target")]
     with: Option<String>,
     /// Show this many messages
     #[arg(long, short = 'n', default_value_t = 20)]
@@ -56,8 +57,12 @@ pub struct ChatArgs {
     #[arg(conflicts_with_all = ["words", "literal"])]
     before: Option<u64>,
     /// Delete your direct messages with the agent or person of --with
-    #[arg(long, requires = "with", conflicts_with = "count")]
+    #[arg(long, requires = "target", conflicts_with = "count")]
     delete: bool,
+    /// With --delete: delete the unread messages of agents that have been gone for 30 days
+    #[arg(long, group = "target", requires = "delete")]
+    #[arg(conflicts_with_all = ["room", "words", "literal", "before"])]
+    abandoned: bool,
     /// Delete without asking
     #[arg(long, short = 'y', requires = "delete")]
     yes: bool,
@@ -76,6 +81,9 @@ pub struct ChatArgs {
 /// If the node is unreachable or refuses the request.
 #[boxed]
 pub async fn run(mut args: ChatArgs, out: &mut Out) -> Result<Exit, Failure> {
+    if args.abandoned {
+        return delete_abandoned(&args, out).await;
+    }
     if args.delete {
         return delete(&args, out).await;
     }
@@ -157,11 +165,7 @@ async fn delete(args: &ChatArgs, out: &mut Out) -> Result<Exit, Failure> {
     };
 
     let what = format!("your direct messages with {name}, up to {}", local_text(&last.at));
-    if !args.yes && !prompt::is_interactive(out) {
-        return Err(Failure::Usage(format!("this deletes {what}: add --yes to confirm")));
-    }
-    if !args.yes && !prompt::confirm(&format!("Delete {what}?"), false, out)? {
-        out.line("Nothing was deleted.");
+    if !confirm_deletion(args, &what, out)? {
         return Ok(Exit::Done);
     }
 
@@ -172,6 +176,41 @@ async fn delete(args: &ChatArgs, out: &mut Out) -> Result<Exit, Failure> {
         out.line(&format!("Deleted {deleted} of your direct messages with {name}."));
     }
     Ok(Exit::Done)
+}
+
+/// Deletes the messages that wait for agents which the cluster has removed.
+async fn delete_abandoned(args: &ChatArgs, out: &mut Out) -> Result<Exit, Failure> {
+    let what = "the unread messages of all agents that have been gone for 30 days";
+    if !confirm_deletion(args, what, out)? {
+        return Ok(Exit::Done);
+    }
+
+    let mailbox = Mailbox { person: &args.person, local: &args.local, with: None };
+    let deleted = mailbox.delete_abandoned().await?;
+    if out.is_json() {
+        out.value(&serde_json::json!({"deleted": deleted}));
+    } else {
+        out.line(&format!("Deleted {deleted} of their unread messages."));
+        out.hint(
+            "a person's message and the later ones to that agent stay, until the person runs \
+             `nexus chat --with NAME --delete`",
+        );
+    }
+    Ok(Exit::Done)
+}
+
+fn confirm_deletion(args: &ChatArgs, what: &str, out: &mut Out) -> Result<bool, Failure> {
+    if args.yes {
+        return Ok(true);
+    }
+    if !prompt::is_interactive(out) {
+        return Err(Failure::Usage(format!("this deletes {what}: add --yes to confirm")));
+    }
+    let is_confirmed = prompt::confirm(&format!("Delete {what}?"), false, out)?;
+    if !is_confirmed {
+        out.line("Nothing was deleted.");
+    }
+    Ok(is_confirmed)
 }
 
 /// Parses the number of a post, or the id of a direct message.

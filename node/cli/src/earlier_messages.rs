@@ -54,8 +54,17 @@ impl Mailbox<'_> {
 
     /// Deletes all messages before one, and returns their number.
     pub(crate) async fn delete(self, before: &str) -> Result<u64, Failure> {
+        self.delete_all(&[("before", Some(before))]).await
+    }
+
+    /// Deletes the unread messages of agents that were removed, and returns their number.
+    pub(crate) async fn delete_abandoned(self) -> Result<u64, Failure> {
+        self.delete_all(&[("abandoned", Some("true"))]).await
+    }
+
+    async fn delete_all(self, query: &[(&str, Option<&str>)]) -> Result<u64, Failure> {
         let node = self.local.node()?;
-        let path = self.path(&[("before", Some(before))]);
+        let path = self.path(query);
         let mut deleted = 0;
         loop {
             let step: DeletedMessages = node.delete(&path).await?;

@@ -19,6 +19,7 @@ pub(super) struct MessagesQuery {
     before: Option<u64>,
     limit: Option<usize>,
     words: Option<String>,
+    is_abandoned: bool,
 }
 
 impl QueryParams for MessagesQuery {
@@ -29,6 +30,7 @@ impl QueryParams for MessagesQuery {
             "by" => self.by = value,
             "with" => self.with = Some(value),
             "words" => self.words = Some(value),
+            "abandoned" if value == "true" => self.is_abandoned = true,
             "before" => {
                 self.before = earlier::parse_id(&value);
                 if self.before.is_none() {
@@ -64,6 +66,9 @@ pub(super) async fn list(
     State(shared): State<Arc<Shared>>,
     Query(query): Query<MessagesQuery>,
 ) -> Result<Json<EarlierMessages>, ErrorResponse> {
+    if query.is_abandoned {
+        return Err(bad_query(MessagesQuery::USAGE).into());
+    }
     let scope = &query.scope()?;
     let node = &shared.node;
     let limit = query.limit.unwrap_or(MESSAGES_LISTED_MAX);
@@ -81,8 +86,20 @@ pub(super) async fn delete(
     State(shared): State<Arc<Shared>>,
     Query(query): Query<MessagesQuery>,
 ) -> Result<Json<DeletedMessages>, ErrorResponse> {
-    if query.with.is_none() || query.words.is_some() || query.limit.is_some() {
-        return Err(bad_query("give by=person:NAME and with=NAME, and optionally before").into());
+    let has_target = if query.is_abandoned {
+        query.with.is_none() && query.before.is_none()
+    } else {
+        query.with.is_some()
+    };
+    if !has_target || query.words.is_some() || query.limit.is_some() {
+        let text = "give by=person:NAME and with=NAME, and optionally before; or by and \
+            abandoned=true";
+        return Err(bad_query(text).into());
     }
-    Ok(Json(earlier::delete(&shared.node.context, &query.scope()?).await?))
+    let context = &shared.node.context;
+    let scope = query.scope()?;
+    if query.is_abandoned {
+        return Ok(Json(earlier::delete_abandoned(context, scope.person).await?));
+    }
+    Ok(Json(earlier::delete(context, &scope).await?))
 }

@@ -7,8 +7,9 @@ use nexus_domain::{Fault, Read, notifications};
 use nexus_node_format::inbox::storage_item;
 
 /// The way to make room for direct messages.
-const DELETE_MESSAGES: &str =
-    "let agents read theirs, and delete yours with `nexus chat --with NAME --delete`";
+const DELETE_MESSAGES: &str = "let agents read theirs, delete yours with \
+    `nexus chat --with NAME --delete`, and delete those of removed agents with \
+    `nexus chat --delete --abandoned`";
 
 /// Returns the warnings that a person has not dismissed.
 pub(super) fn warnings(state: &dyn Read, person: &str) -> Result<Vec<StorageWarning>, Fault> {

@@ -10,6 +10,7 @@ use nexus_contract::{ApiError, ErrorCode};
 use nexus_domain::chat::CLUSTER;
 use nexus_domain::command::MailCommand;
 use nexus_domain::conversations::by_address;
+use nexus_domain::mail::abandoned_inboxes;
 use nexus_domain::mail::threads::{self, POINTERS, Thread};
 use nexus_domain::{Command, Fault, Read, Reply};
 use nexus_node_coding::{ClusterSearch, MessageSearch};
@@ -163,7 +164,8 @@ pub async fn delete(context: &Context, scope: &Scope<'_>) -> Result<DeletedMessa
                 return Ok(DeletedMessages { deleted, more: true });
             }
             entries += 1;
-            let command = MailCommand::Delete { with: thread.other.id.clone(), upto };
+            let with = thread.other.id.clone();
+            let command = MailCommand::Delete { with, upto, is_abandoned: None };
             let committed = context.propose(&call, Command::Mail(command)).await?;
             let Reply::Pruned { removed, remaining } = committed.reply else {
                 return Err(errors::unexpected_reply(call.tool));
@@ -173,6 +175,29 @@ pub async fn delete(context: &Context, scope: &Scope<'_>) -> Result<DeletedMessa
         }
     }
     Ok(DeletedMessages { deleted, more: false })
+}
+
+/// Deletes the oldest unread messages of agents that were removed: at most 5,000 in one call.
+///
+/// # Errors
+/// If the log refuses.
+#[boxed]
+pub async fn delete_abandoned(
+    context: &Context,
+    person: &str,
+) -> Result<DeletedMessages, ApiError> {
+    let agents = context.read(|view| abandoned_inboxes(view)).await?.value;
+    let call = Call::new("read", CallerState::Known(person_caller(person)));
+    let mut deleted = 0;
+    for with in agents.into_iter().take(DELETIONS_MAX) {
+        let command = MailCommand::Delete { with, upto: u64::MAX, is_abandoned: Some(true) };
+        let committed = context.propose(&call, Command::Mail(command)).await?;
+        let Reply::Pruned { removed, .. } = committed.reply else {
+            return Err(errors::unexpected_reply(call.tool));
+        };
+        deleted += removed;
+    }
+    Ok(DeletedMessages { deleted, more: deleted > 0 })
 }
 
 /// Returns a person's threads with an address. Several sessions may have had one name. The threads

@@ -45,6 +45,7 @@ use nexus_ids::{Epoch, NodeId, TaskId};
 use crate::conversation::chat::Cursor;
 pub(crate) use crate::conversation::mail::answers::record_silence;
 pub(crate) use crate::conversation::mail::commands::{forward_unread, inform, notify, run, tell};
+pub use crate::conversation::mail::deletion::abandoned_inboxes;
 pub(crate) use crate::conversation::mail::eviction::{evict, nearly_full};
 pub(crate) use crate::conversation::mail::forwarding::{forward_waiting, redirect_replies};
 pub use crate::conversation::mail::heard::{has_reached, unshown};

@@ -4,6 +4,7 @@ use alloc::string::{String, ToString};
 use alloc::vec::Vec;
 
 use super::{cluster, is_full, run};
+use crate::conversation::conversations::tables::CALLERS;
 use crate::conversation::mail::tables::{INBOXES, MAIL_TOTALS};
 use crate::conversation::mail::{self, MailTotals};
 use crate::kernel::capacity::{Fill, StoreKind};
@@ -100,6 +101,33 @@ impl Log {
     }
 }
 
+fn delete(with: &str, is_abandoned: bool) -> Command {
+    let is_abandoned = Some(is_abandoned);
+    Command::Mail(MailCommand::Delete { with: with.into(), upto: u64::MAX, is_abandoned })
+}
+
+#[test]
+fn person_deletes_the_unread_messages_of_a_removed_agent() {
+    let mut log = Log::new();
+    log.send(A, B, "first").unwrap();
+    log.send(PIA, B, "of a person").unwrap();
+    log.send(A, B, "last").unwrap();
+    assert_eq!(log.run(PIA, delete(B, true)), Ok(Reply::Pruned { removed: 0, remaining: 3 }));
+
+    // The rows that matter here change as they do after 30 days without activity.
+    CALLERS.delete(&mut log.state, B).unwrap();
+    mail::forget(&mut log.state, B).unwrap();
+    assert_eq!(mail::abandoned_inboxes(&log.state).unwrap(), [B]);
+    assert!(log.run(A, delete(B, true)).is_err());
+    log.run(PIA, delete(B, true)).unwrap();
+    assert_eq!(log.texts(), ["of a person", "last"]);
+    assert!(mail::abandoned_inboxes(&log.state).unwrap().is_empty());
+
+    log.run(PIA, delete(B, false)).unwrap();
+    assert_eq!(log.run(PIA, delete(B, true)), Ok(Reply::Pruned { removed: 2, remaining: 0 }));
+    assert!(log.texts().is_empty() && !INBOXES.has(&log.state, B).unwrap());
+}
+
 #[test]
 fn full_inbox_refuses_until_its_agent_has_read() {
     for (count, bytes) in [(limits::INBOX_MESSAGES_MAX, 5), (1, limits::INBOX_BYTES_MAX - 4)] {
@@ -170,7 +198,7 @@ fn full_inbox_of_a_person_refuses_until_they_delete() {
     let refusal = log.send(A, PIA, "hello").unwrap_err().to_string();
     assert!(refusal.contains("make room with `nexus chat --with NAME --delete`"), "{refusal}");
 
-    log.run(PIA, Command::Mail(MailCommand::Delete { with: A.into(), upto: 1 })).unwrap();
+    log.run(PIA, delete(A, false)).unwrap();
     log.send(A, PIA, "hello").unwrap();
     assert_eq!(log.texts(), ["hello"]);
 }

@@ -104,6 +104,19 @@ async fn deletion_refuses_a_name_of_several_agents() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
+async fn deleting_abandoned_messages_spares_an_agent_that_exists() {
+    let node = desk().await;
+    anna(&node, &["room", "join", "dev"]).await;
+    let reader = Agent::start(&node, "reader").await;
+    let writer = Agent::start(&node, "writer").await;
+    writer.call("send", json!({"to": "reader", "text": "still wanted"})).await;
+    let unconfirmed = node.nexus(&["chat", "--delete", "--abandoned", "--as", "anna"]).await;
+    assert_has(&unconfirmed.stderr, "add --yes");
+    assert_eq!(json_of(&node, &["chat", "--delete", "--abandoned", "--yes"]).await["deleted"], 0);
+    assert_eq!(texts(&reader.call("read", json!({})).await["messages"]), ["still wanted"]);
+}
+
+#[tokio::test(flavor = "multi_thread")]
 async fn command_pages_through_a_long_chat() {
     let node = desk().await;
     let one = Agent::start(&node, "one").await;

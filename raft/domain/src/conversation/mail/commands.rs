@@ -52,7 +52,9 @@ pub(crate) fn run(context: &mut Context<'_>, command: &MailCommand) -> Result<Re
         MailCommand::MarkShown { reader, messages } => shown::report(context, reader, messages),
         MailCommand::Prompted { agent } => loops::note_prompt(context, agent),
         MailCommand::MarkSeen { messages } => unread_by_people::mark_seen(context, messages),
-        MailCommand::Delete { with, upto } => deletion::delete(context, with, *upto),
+        MailCommand::Delete { with, upto, is_abandoned } => {
+            deletion::delete(context, with, *upto, is_abandoned.unwrap_or_default())
+        }
         MailCommand::Broadcast { text, folder, expects_reply } => {
             // A broadcast expects no reply unless its sender says so.
             let outgoing = Outgoing::new(text, *expects_reply, false).asking(Some(true));

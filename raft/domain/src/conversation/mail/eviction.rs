@@ -7,9 +7,9 @@
 use alloc::string::String;
 use alloc::vec::Vec;
 
-use super::deletion::{erase, is_kept_for_a_person, stored_bytes};
+use super::deletion::{erase_for_agents, is_kept_for_a_person};
 use super::inbox::{Owner, save};
-use super::{Inbox, MailTotals, threads};
+use super::{Inbox, MailTotals};
 use crate::conversation::mail::tables::{self, EVICTABLE, NEARLY_FULL};
 use crate::conversation::people;
 use crate::kernel::capacity::{Fill, NEARLY_FULL_PERCENT, StoreKind};
@@ -164,14 +164,7 @@ fn examine_next(context: &mut Context<'_>, owner: &str) -> Result<bool, Fault> {
     if let Some(envelope) = tables::ENVELOPES.get(context.state, key)?
         && !is_kept_for_a_person(context.state, owner, &envelope)?
     {
-        for pair @ (own, _) in threads::of_message(owner, &envelope) {
-            if !people::is_person(own) {
-                threads::remove(context.state, pair, envelope.id)?;
-            }
-        }
-        let bytes = stored_bytes(context.state, key, &envelope)?;
-        erase(context.state, key, &envelope, bytes)?;
-        after.release(bytes);
+        erase_for_agents(context.state, key, &envelope, &mut after)?;
     }
 
     let owner = Owner::load(context.state, owner)?;

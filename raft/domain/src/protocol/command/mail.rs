@@ -135,6 +135,10 @@ pub enum MailCommand {
         /// The id after which no message is deleted.
         #[n(1)]
         upto: u64,
+        /// True to delete the unread messages of the removed agent `with` instead, whoever sent
+        /// them. It stops at one that a person's thread has.
+        #[n(2)]
+        is_abandoned: Option<bool>,
     },
 }
 

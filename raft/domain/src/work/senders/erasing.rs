@@ -27,7 +27,7 @@ use crate::work::tasks::{self, Task};
 #[rustfmt::skip]
 const SHARED: &[&str] = &[
     "set_quota", "retention_set", "retention_clean_up", "chat_prune", "chat_clear",
-    "repo_drop_rescued", "repo_choose_origin",
+    "repo_drop_rescued", "repo_choose_origin", "mail_delete",
 ];
 
 /// Returns the refusal of a command that erases or removes what is not its sender's.
@@ -46,7 +46,9 @@ pub(super) fn refusal(
         })
     } else if let Command::Repo(RepoCommand::Purge { task }) = command {
         refuse_purge(state, *task, sender)?
-    } else if let Command::Mail(MailCommand::Delete { .. }) = command {
+    } else if let Command::Mail(MailCommand::Delete { is_abandoned, .. }) = command
+        && *is_abandoned != Some(true)
+    {
         refuse_mail_deletion(context)?
     } else if SHARED.contains(&command.kind()) {
         denier_of(state, sender)?.map(|name| {

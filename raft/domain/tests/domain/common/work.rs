@@ -95,7 +95,9 @@ pub(super) fn mail() -> BoxedStrategy<MailCommand> {
             .prop_map(|(reader, messages)| MailCommand::MarkShown { reader, messages }),
         text().prop_map(|agent| MailCommand::Prompted { agent }),
         vec(number(), 0..60).prop_map(|messages| MailCommand::MarkSeen { messages }),
-        (text(), number()).prop_map(|(with, upto)| MailCommand::Delete { with, upto }),
+        (text(), number(), any::<Option<bool>>()).prop_map(|(with, upto, is_abandoned)| {
+            MailCommand::Delete { with, upto, is_abandoned }
+        }),
     ]
     .boxed()
 }

@@ -96,7 +96,7 @@ pub(crate) fn mark_seen(messages: &[u64]) -> Command {
 }
 
 pub(crate) fn delete((_, with): Sender, upto: u64) -> Command {
-    Command::Mail(MailCommand::Delete { with: with.into(), upto })
+    Command::Mail(MailCommand::Delete { with: with.into(), upto, is_abandoned: None })
 }
 
 pub(crate) fn prompted((_, agent): Sender) -> Command {
