@@ -101,6 +101,24 @@ async fn replaced_deleted_and_pruned_content_is_not_found() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
+async fn search_is_narrowed_to_one_room_or_meeting() {
+    let node = Node::bootstrap("sole").await;
+    let writer = instance("writer");
+    write_document(&node, "Rules", "feed the walrus").await;
+    call(&node, &writer, "send_message", json!({"message": "a walrus and an otter"})).await;
+    let started = call(&node, &writer, "start_meeting", json!({"topic": "Zoo"})).await;
+    let id = text(&started["meetingId"]);
+    call(&node, &writer, "send_message", json!({"message": "walrus", "meetingId": id})).await;
+
+    assert_eq!(found(&node, "walrus").await.len(), 3);
+    assert_eq!(found(&node, &format!("walrus&room={id}")).await, [format!("chat {id}")]);
+    assert_eq!(found(&node, "walrus&room=global").await, ["chat global"]);
+    assert!(found(&node, &format!("otter&room={id}")).await.is_empty());
+    let refused = node.http().get("/api/search?words=walrus&room=zoo").await.unwrap_err();
+    assert_eq!(refused.code(), "not_found");
+}
+
+#[tokio::test(flavor = "multi_thread")]
 async fn direct_messages_of_others_are_not_searchable() {
     let node = Node::bootstrap("sole").await;
     call(&node, &codex("reader"), "set_profile", json!({"name": "ada"})).await;

@@ -16,7 +16,7 @@ use crate::tool::{Hints, Tool, ToolSpec};
 /// The tool of this family.
 pub(crate) const TOOLS: &[fn() -> ToolSpec] = &[ToolSpec::of::<Search>];
 
-/// `GET` the [`Results`] for `words=`, with `in=` and `limit=`.
+/// `GET` the [`Results`] for `words=`, with `in=`, `room=` and `limit=`.
 pub const PATH_SEARCH_ALL: &str = "/api/search";
 /// The default number of hits.
 pub const HITS_DEFAULT: usize = 20;

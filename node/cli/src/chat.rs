@@ -97,11 +97,7 @@ pub async fn run(mut args: ChatArgs, out: &mut Out) -> Result<Exit, Failure> {
     let words = message_words(take(&mut args.words), take(&mut args.literal))?;
     let room = match args.room.take() {
         None => GLOBAL.to_owned(),
-        // The name of a room starts with a letter, so this is a meeting.
-        Some(id) if id.starts_with(|first: char| first.is_ascii_digit()) => {
-            lookup::full_id(&args.person, &args.local, &id).await?
-        }
-        Some(room) => room,
+        Some(given) => lookup::room_id(&args.person, &args.local, &given).await?,
     };
     if words.is_empty() {
         return read(&args, &room, out).await;

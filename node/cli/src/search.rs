@@ -9,7 +9,7 @@ use nexus_node_format::time;
 use nexus_rt::boxed;
 
 use crate::earlier_messages::Mailbox;
-use crate::meeting::lookup::short_id;
+use crate::meeting::lookup::{room_id, short_id};
 use crate::out::{Out, age_cell};
 use crate::person::PersonArgs;
 use crate::{Exit, Failure, LocalArgs, earlier_messages, percent_encoded};
@@ -24,6 +24,7 @@ Examples:
   nexus search coupon expiry
   nexus search '\"staging is slow\"' --in chat
   nexus search refund --with codex@api
+  nexus search deploy --room backend
   nexus search cart api --in decisions
   nexus search src/cart.py --in sessions";
 
@@ -40,6 +41,9 @@ pub struct SearchArgs {
     /// Search only your direct messages with this agent or person
     #[arg(long, value_name = "NAME", conflicts_with = "kind")]
     with: Option<String>,
+    /// Search only the messages of this room or meeting, or `global` for the global chat
+    #[arg(long, visible_alias = "meeting", value_name = "NAME", conflicts_with = "with")]
+    room: Option<String>,
     /// The maximum number of results, up to 200
     #[arg(short = 'n', long, value_name = "COUNT", default_value_t = HITS_DEFAULT)]
     #[arg(value_parser = parse_limit)]
@@ -123,7 +127,7 @@ struct Found {
 
 /// Returns the person's direct messages that match.
 async fn own_messages(args: &SearchArgs, words: &str) -> Result<EarlierMessages, Failure> {
-    if args.kind.is_some_and(|kind| kind != Kind::Chat) {
+    if args.room.is_some() || args.kind.is_some_and(|kind| kind != Kind::Chat) {
         return Ok(EarlierMessages::default());
     }
     let with = args.with.as_deref().map(|name| name.trim_start_matches('@'));
@@ -138,7 +142,11 @@ async fn other_hits(args: &SearchArgs, words: &str) -> Result<Results, Failure> 
     let words = percent_encoded(words);
     let by = percent_encoded(&args.person.id(&args.local));
     let kind = args.kind.map(|kind| format!("&in={}", kind.as_str())).unwrap_or_default();
-    let path = format!("{PATH_SEARCH_ALL}?words={words}&limit={}&by={by}{kind}", args.limit);
+    let mut path = format!("{PATH_SEARCH_ALL}?words={words}&limit={}&by={by}{kind}", args.limit);
+    if let Some(given) = &args.room {
+        let room = room_id(&args.person, &args.local, given).await?;
+        path = format!("{path}&room={}", percent_encoded(&room));
+    }
     Ok(args.local.node()?.get(&path).await?)
 }
 

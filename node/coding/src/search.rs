@@ -32,6 +32,8 @@ pub struct SearchRequest<'a> {
     pub words: &'a str,
     /// The only kind to find.
     pub kind: Option<Kind>,
+    /// The id of the only room or meeting whose messages to find.
+    pub room: Option<&'a str>,
     /// Maximum number of hits. At most [`HITS_MAX`] are returned.
     pub limit: usize,
     /// Set while a person types: slow machines and unfinished indexes are not waited for.
@@ -78,7 +80,8 @@ impl ClusterSearch {
         let limit = request.limit.min(HITS_MAX);
         // One more hit shows that there are more.
         let request = SearchRequest { words: &words, limit: limit + 1, ..*request };
-        let wants_sessions = request.kind.is_none_or(|kind| kind == Kind::Session);
+        let wants_sessions =
+            request.room.is_none() && request.kind.is_none_or(|kind| kind == Kind::Session);
         let machines = if wants_sessions { self.peers.machines() } else { Vec::new() };
         let sessions = join_all(machines.iter().map(|it| self.search_sessions(by, it, request)));
         let ((mut state, as_of), mut sessions) =
@@ -161,7 +164,7 @@ impl ClusterSearch {
         hidden: &'static [Kind],
         translate: Translate,
     ) -> (Result<Matches, ApiError>, Option<String>) {
-        let SearchRequest { words, kind, limit, is_quick } = request;
+        let SearchRequest { words, kind, room, limit, is_quick } = request;
         if kind == Some(Kind::Session) {
             return (Ok(Matches::default()), None);
         }
@@ -174,7 +177,7 @@ impl ClusterSearch {
         };
         let now = self.context.clock.wall_millis();
         let filter = Filter { kind, hidden, translate };
-        let matches = self.state.search(words, limit, filter, now, wait).await;
+        let matches = self.state.search(words, room, limit, filter, now, wait).await;
         (matches, stale.map(|known| as_of(&self.context.cluster, known)))
     }
 

@@ -169,7 +169,7 @@ fn api_routes() -> Routes<Arc<Shared>> {
         .get(
             PATH_SEARCH_ALL,
             search::get,
-            "Search tasks, chat, documents, projects and sessions (`words`, `in`, `limit`)",
+            "Search tasks, chat, documents, projects and sessions (`words`, `in`, `room`, `limit`)",
         )
         .get(PATH_PAUSE, pause::view, "List a person's work, and whether it is paused (`by`)")
         .post(PATH_PAUSE, pause::set, "Pause or resume all of a person's work (`by`, `paused`)")

@@ -62,7 +62,8 @@ impl StateIndex {
     }
 
     /// Returns the best `limit` hits in the local state. It waits at most `wait` for the index to
-    /// catch up. `now` is in milliseconds since 1970.
+    /// catch up. `now` is in milliseconds since 1970. With the id of a `room` or meeting, it finds
+    /// only the messages there.
     ///
     /// # Errors
     /// If the state cannot be read, or the index cannot be built.
@@ -70,6 +71,7 @@ impl StateIndex {
     pub async fn search(
         &self,
         words: &str,
+        room: Option<&str>,
         limit: usize,
         filter: Filter,
         now: u64,
@@ -78,8 +80,11 @@ impl StateIndex {
         let Some(query) = Query::parse(words) else { return Ok(Matches::default()) };
         let Filter { kind, hidden, .. } = filter;
         let ranking = Ranking { kind, now, uses_rarity: hidden.is_empty() };
+        let keys: Vec<String> = room.into_iter().map(room_key).collect();
         let search = move |state: &State, index: Searchable<State>| {
-            Matches::find(&query, |query| state.search(&index, query, limit, ranking, filter))
+            Matches::find(&query, |query| {
+                state.search(&index, query, &keys, limit, ranking, filter)
+            })
         };
         self.0.search(wait, search).await
     }
@@ -103,12 +108,13 @@ impl State {
         &self,
         index: &Searchable<Self>,
         query: &Query,
+        keys: &[String],
         limit: usize,
         ranking: Ranking,
         Filter { hidden, translate, .. }: Filter,
     ) -> Result<Vec<Hit>, Error> {
         let mut hits = Vec::new();
-        for found in ranking.find(&index.snapshot.searcher, query, &[])? {
+        for found in ranking.find(&index.snapshot.searcher, query, keys)? {
             if hits.len() >= limit {
                 break;
             }
@@ -182,6 +188,7 @@ impl State {
         batch: &mut Batch,
     ) -> Result<(), Error> {
         let room = items::room(id);
+        let of_room = room_key(id);
         let end = (block + 1) * BLOCK_MESSAGES;
         let meeting = self.read(|view| items::load(view, Kind::Chat, id, None, untranslated))?;
         let agenda = self.read(|view| meetings::meeting(view, id))?.and_then(|it| it.agenda);
@@ -201,7 +208,7 @@ impl State {
                     entry.kind = Kind::Decision;
                     entry.titles = topic.as_slice();
                 }
-                batch.add(&[key], entry)?;
+                batch.add(&[key, of_room.as_str()], entry)?;
             }
         }
         Ok(())
@@ -260,6 +267,11 @@ impl Content for State {
 
 fn key(kind: Kind, id: impl std::fmt::Display) -> String {
     format!("{}/{id}", kind.as_str())
+}
+
+/// Returns the key that all messages of a room or meeting have.
+fn room_key(id: &str) -> String {
+    format!("room/{id}")
 }
 
 fn list_documents(state: &dyn Read, revisions: &mut Revisions) -> Result<(), Fault> {

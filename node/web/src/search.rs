@@ -36,6 +36,8 @@ struct Search<'a> {
     limit: usize,
     /// The other side of the only conversation to search.
     with: Option<&'a str>,
+    /// The id of the only room or meeting to search.
+    room: Option<&'a str>,
 }
 
 impl Search<'_> {
@@ -48,6 +50,7 @@ impl Search<'_> {
             ("q", self.words),
             ("in", kind),
             ("with", with),
+            ("room", self.room.unwrap_or_default()),
             ("limit", limit.as_str()),
             ("view", view),
         ];
@@ -58,8 +61,8 @@ impl Search<'_> {
         if self.words.is_empty() || self.with.is_some() {
             return Results::default();
         }
-        let Self { words, kind, limit, .. } = self;
-        let request = SearchRequest { words, kind, limit, is_quick };
+        let Self { words, kind, room, limit, .. } = self;
+        let request = SearchRequest { words, kind, room, limit, is_quick };
         let search = &visit.node().agents.search;
         match Language::current() {
             Language::English => Box::pin(search.search(visit.person, request)).await,
@@ -91,6 +94,7 @@ pub(crate) async fn view(visit: &Visit<'_>) -> Result<View, ApiError> {
         kind: address.get("in").and_then(|kind| kind.parse().ok()),
         limit: limit.map_or(PAGE_HITS, |limit| limit.clamp(1, HITS_MAX)),
         with: address.get("with"),
+        room: address.get("room"),
     };
     let body = match address.get("view") {
         Some("palette") => {
@@ -156,12 +160,18 @@ fn toolbar(visit: &Visit<'_>, search: Search<'_>) -> Markup {
                     aria-label=(strings::prompt()) placeholder=(strings::prompt());
                 @if search.kind.is_some() { (ui::hidden("in", current)) }
                 @if let Some(with) = search.with { (ui::hidden("with", with)) }
+                @if let Some(room) = search.room { (ui::hidden("room", room)) }
             }
             @if let Some(with) = search.with {
                 @let name = nexus_node_core::caller::display_name(&visit.node().context, with);
                 p.muted.small {
                     (strings::only_with(ui::isolated(shown_name(with, &name)))) " "
                     a href=(Search { with: None, ..search }.url("")) { (strings::start_title()) }
+                }
+            } @else if search.room.is_some() {
+                p.muted.small {
+                    (strings::only_room()) " "
+                    a href=(Search { room: None, ..search }.url("")) { (strings::start_title()) }
                 }
             } @else {
                 (ui::tabs(strings::filters(), current, &tabs))

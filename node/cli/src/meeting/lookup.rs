@@ -34,6 +34,18 @@ pub(crate) async fn full_id(
     Ok(find(person, local, given).await?.id)
 }
 
+/// Returns the id that the tools take for a room or a meeting. A room's name starts with a letter.
+pub(crate) async fn room_id(
+    person: &PersonArgs,
+    local: &LocalArgs,
+    given: &str,
+) -> Result<String, Failure> {
+    if given.starts_with(|first: char| first.is_ascii_digit()) {
+        return full_id(person, local, given).await;
+    }
+    Ok(given.to_owned())
+}
+
 /// Refuses a text whose first argument is the id of a meeting, and so may not be meant as text.
 pub(super) async fn check_no_further_id(
     person: &PersonArgs,

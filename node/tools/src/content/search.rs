@@ -23,7 +23,7 @@ pub(crate) async fn search(
         ));
     }
     let limit = usize::try_from(limit).unwrap_or(usize::MAX);
-    let request = SearchRequest { words: &query, kind, limit, is_quick: false };
+    let request = SearchRequest { words: &query, kind, room: None, limit, is_quick: false };
     let results = index.search_replicated(&request, hidden).await?;
     let note = note(&results, call.has_agent_token && kind.is_none());
     let Results { hits, more, partial, gaps, as_of } = results;

@@ -19,7 +19,7 @@ use super::stream::{self, Post};
 use super::{
     direct, drafts, meetings, moderation, note_marks, room_label, room_path, settings, votes,
 };
-use crate::address::Form;
+use crate::address::{Form, query_link};
 use crate::strings::chat as strings;
 use crate::ui::{self, Load, Tone, lucide};
 use crate::view::View;
@@ -127,6 +127,9 @@ fn actions(visit: &Visit<'_>, page: &RoomPage, has_newer: bool) -> Markup {
             button.phone-only type="button" popovertarget="new-vote" {
                 (ui::icon(lucide::LuVote)) (strings::ask_vote())
             }
+        }
+        a href=(query_link(&["search"], &[("room", page.id.as_str())])) {
+            (ui::icon(lucide::LuSearch)) (strings::search_conversation())
         }
         button type="button" popovertarget="room-settings" {
             (ui::icon(lucide::LuShieldCheck)) (strings::loop_protection())

@@ -18,8 +18,8 @@ pub(super) async fn find(
     search: Search<'_>,
     is_quick: bool,
 ) -> Result<Results, ApiError> {
-    let Search { words, kind, limit, with } = search;
-    if kind.is_some_and(|kind| kind != Kind::Chat) {
+    let Search { words, kind, limit, with, room } = search;
+    if room.is_some() || kind.is_some_and(|kind| kind != Kind::Chat) {
         return Ok(Results::default());
     }
     let with = Vec::from_iter(with.map(str::to_owned));

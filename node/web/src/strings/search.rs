@@ -4,6 +4,7 @@ catalogue! {
     title = "Search", "搜索";
     prompt = "Search tasks, chat, docs and sessions", "搜索任务、聊天、文档和会话";
     only_with(name) = "Only your direct messages with {name}.", "仅限你与 {name} 的私信。";
+    only_room = "Only the messages of this conversation.", "仅限此对话中的消息。";
     filters = "Kinds of results", "结果类型";
     all = "All", "全部";
     tasks = "Tasks", "任务";
