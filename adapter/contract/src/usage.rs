@@ -164,10 +164,16 @@ pub struct Spent {
     pub conversation: Option<u64>,
 }
 
+/// Returns the seconds that every interface shows for a time of work.
+#[must_use]
+pub fn whole_seconds(millis: u64) -> u64 {
+    millis / 1_000
+}
+
 /// Formats a duration as hours, minutes and seconds: `1:02:03`.
 #[must_use]
 pub fn clock_time(millis: u64) -> String {
-    let seconds = millis / 1_000;
+    let seconds = whole_seconds(millis);
     format!("{}:{:02}:{:02}", seconds / 3_600, seconds / 60 % 60, seconds % 60)
 }
 

@@ -1,7 +1,9 @@
 //! The Usage page: the tokens and the time of the agents on all machines.
 
 use maud::{Markup, html};
-use nexus_contract::usage::{Cost, DAYS, Grouping, UNKNOWN_MODEL, UsageReport, UsageRow};
+use nexus_contract::usage::{
+    Cost, DAYS, Grouping, UNKNOWN_MODEL, UsageReport, UsageRow, whole_seconds,
+};
 use nexus_contract::{ApiError, CallerId as _};
 use nexus_node_coding::WatchTarget;
 
@@ -130,7 +132,7 @@ fn cells(cost: &Cost, per: Grouping) -> Markup {
             cost.usage.map(|it| it.cached_input_tokens),
         ]
     };
-    let time = cost.duration_ms.map(|millis| duration(millis / 1_000));
+    let time = cost.duration_ms.map(|millis| duration(whole_seconds(millis)));
     let count = |count: u64| tokens(count, cost.incomplete);
     html! {
         @for cell in counts.into_iter().map(|it| it.map(count)).chain([time]) {

@@ -2,6 +2,7 @@
 
 use maud::{Markup, html};
 use nexus_contract::inbox::Summary;
+use nexus_contract::usage::whole_seconds;
 
 use crate::address::link;
 use crate::reasons::stored_title;
@@ -12,7 +13,7 @@ use crate::usage::tokens;
 /// Renders the figures on one line, and the failovers.
 pub(super) fn figures(summary: &Summary) -> Markup {
     let figure = |label: &str, value: String| html! { div { dt { (label) } dd { (value) } } };
-    let seconds = summary.duration_ms / 1_000;
+    let seconds = whole_seconds(summary.duration_ms);
     html! {
         section.inbox-summary #inbox-summary aria-labelledby="inbox-summary-title" {
             h2 #inbox-summary-title {

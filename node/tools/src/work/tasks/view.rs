@@ -6,6 +6,7 @@ use nexus_contract::board::{
 };
 use nexus_contract::repos::LandMode;
 use nexus_contract::tasks::Task;
+use nexus_contract::usage::whole_seconds;
 use nexus_domain::command::Room;
 use nexus_domain::reply::IdRange;
 use nexus_domain::tasks::{self, PromiseStatus, StepKind};
@@ -75,7 +76,7 @@ pub(super) fn work(
         tokens: row.tokens(),
         tokens_incomplete: row.total_tokens().is_some() && tasks::is_cost_incomplete(state, row)?,
         max_tokens: row.tokens_max,
-        seconds: row.worked_millis().div_ceil(1_000),
+        seconds: whole_seconds(row.worked_millis()),
     })
 }
 
