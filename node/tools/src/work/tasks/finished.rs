@@ -1,14 +1,15 @@
 //! Finished tasks in the order of their finishing times, latest first.
 //!
-//! This module sorts the newest 500 tasks of a status, together with those that the Inbox's summary
-//! lists as done last.
+//! The order is that of the index of endings, which the Inbox and Activity use too. It covers the
+//! 500 tasks that ended last. Older ones follow by number.
 
-use std::cmp::Reverse;
+use std::collections::BTreeMap;
 
 use nexus_domain::command::tasks::TaskStatus;
+use nexus_domain::endings::{self, Ending, Since};
 use nexus_domain::limits::TASKS_LIST_MAX;
 use nexus_domain::tasks::{self, Page, Stage, Task};
-use nexus_domain::{Fault, Read, TaskId, visits};
+use nexus_domain::{Fault, Read, TaskId};
 
 /// The recently finished tasks of one status.
 #[derive(Default)]
@@ -23,11 +24,25 @@ pub(super) struct Recent {
 pub(super) fn recent(state: &dyn Read, status: TaskStatus) -> Result<Recent, Fault> {
     let Page { mut tasks, more } = tasks::list(state, Some(status), None, TASKS_LIST_MAX)?;
     let rest_before = if more { tasks.last().map(|task| task.id) } else { None };
-    if more && status == TaskStatus::Completed {
-        // No person has an empty id, so this summary leaves out nothing.
-        tasks.extend(visits::summary(state, "", 0)?.tasks);
+    let ending = match status {
+        TaskStatus::Completed => Ending::Done,
+        TaskStatus::Failed => Ending::Failed,
+        TaskStatus::Cancelled => Ending::Cancelled,
+        TaskStatus::Pending | TaskStatus::Running => return Ok(Recent { tasks, rest_before }),
+    };
+
+    let mut places = BTreeMap::new();
+    for id in endings::since(state, ending, Since::time(0)).take(TASKS_LIST_MAX) {
+        let id = id?;
+        places.insert(id, places.len());
+        if rest_before.is_some_and(|oldest| id < oldest) {
+            tasks.extend(tasks::task(state, id)?);
+        }
     }
-    sort(&mut tasks);
+    // A task with an open pull request has not ended, and comes first.
+    tasks.sort_by_key(|task| {
+        Ending::of(task).map(|_| places.get(&task.id).copied().unwrap_or(usize::MAX))
+    });
     Ok(Recent { tasks, rest_before })
 }
 
@@ -37,9 +52,11 @@ pub(super) fn last_done(state: &dyn Read, limit: usize) -> Result<Page, Fault> {
     if rest_before.is_some() {
         // Many newer to-dos must not hide all tasks with criteria.
         for task in tasks::in_stage(state, Stage::Done).take(limit) {
-            tasks.push(task?);
+            let task = task?;
+            if tasks.iter().all(|listed| listed.id != task.id) {
+                tasks.push(task);
+            }
         }
-        sort(&mut tasks);
     }
     let count = tasks.len();
     let mut with_criteria = 0..limit;
@@ -52,9 +69,4 @@ pub(super) fn last_done(state: &dyn Read, limit: usize) -> Result<Page, Fault> {
         }
     });
     Ok(Page { more: rest_before.is_some() || tasks.len() < count, tasks })
-}
-
-fn sort(tasks: &mut Vec<Task>) {
-    tasks.sort_by_key(|task| Reverse((task.finished_tick, task.id)));
-    tasks.dedup_by_key(|task| task.id);
 }

@@ -44,7 +44,8 @@ pub(crate) const TASK_SOURCES: Table<(String, TaskId), ()> = Table::new(TableId:
 pub(crate) const TASK_KEYS: Table<String, TaskId> = Table::new(TableId::TaskKeys);
 /// The remains of deleted tasks that have a key.
 pub(crate) const DELETED_TASKS: Table<TaskId, Task> = Table::new(TableId::DeletedTasks);
-/// Finished tasks by the time of their last change: the time, the task.
+/// Finished tasks by the time of their last change: the time, the task. It tells search and
+/// replicas what to read again. Counts and lists come from `work/endings.rs`.
 pub(crate) const FINISHED_TASKS: Table<(u64, TaskId), ()> = Table::new(TableId::FinishedTasks);
 /// The starts and ends of each schedule's pauses: the schedule, a number from 1.
 pub(crate) const PAUSE_CHANGES: Table<(TaskId, u64), PauseChange> =
