@@ -115,11 +115,46 @@ async fn file_writes_honour_http_preconditions() {
     let found = call(&node, &a, "get_project", json!({"projectId": "web_shop"})).await;
     let mut upload =
         json!({"projectId": "web_shop", "fileName": "a.txt", "base64Content": "dGhyZWU="});
-    let done = call(&node, &a, "upload_project_asset", upload.clone()).await;
-    assert_eq!(done["replaced"]["updatedBy"], "b", "{done}");
+    call(&node, &a, "upload_project_asset", upload.clone()).await;
     upload["expectedUpdatedAt"] = found["assets"][0]["lastUpdated"].clone();
     let told = self::refused(&node, &a, "upload_project_asset", upload).await;
     assert!(told.contains("expectedUpdatedAt: codex:a changed it at"), "{told}");
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn file_of_another_author_is_replaced_only_after_reading_it() {
+    const UPLOAD: &str = "upload_project_asset";
+    let node = Node::bootstrap("sole").await;
+    let a = codex("a");
+    let b = codex("b");
+    let shop = json!({"projectId": "web_shop"});
+    call(&node, &a, "sync_project_assets", project("web_shop", "")).await;
+    // The larger file is stored in chunks.
+    for (name, repeats) in [("small", 1), ("large", 30_000)] {
+        let upload = |data: &str| {
+            let data = data.repeat(repeats);
+            json!({"projectId": "web_shop", "fileName": name, "base64Content": data})
+        };
+        call(&node, &a, UPLOAD, upload("AAAA")).await;
+        let unread = refused(&node, &b, UPLOAD, upload("BBBB")).await;
+        assert!(unread.contains("codex:a changed it at"), "{unread}");
+
+        call(&node, &b, "get_project", shop.clone()).await;
+        call(&node, &a, UPLOAD, upload("CCCC")).await;
+        let outdated = refused(&node, &b, UPLOAD, upload("BBBB")).await;
+        assert!(outdated.contains("codex:a changed it at"), "{outdated}");
+
+        call(&node, &b, "get_project", shop.clone()).await;
+        call(&node, &b, UPLOAD, upload("BBBB")).await;
+        // The same bytes lose nothing.
+        call(&node, &codex("c"), UPLOAD, upload("BBBB")).await;
+
+        let blind = file(&node, Method::PUT, name, ("", ""), "blind").await;
+        assert_eq!(blind.status(), 409);
+        let told: Value = blind.json().await.unwrap();
+        assert!(text(&told["error"]).starts_with("If-Match: codex:c changed it at"), "{told}");
+        assert_eq!(file(&node, Method::PUT, name, ("if-match", "*"), "any").await.status(), 200);
+    }
 }
 
 #[tokio::test(flavor = "multi_thread")]

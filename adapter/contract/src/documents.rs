@@ -22,18 +22,6 @@ pub(crate) const TOOLS: &[fn() -> ToolSpec] = &[
     ToolSpec::of::<SyncGlobalDoc>,
 ];
 
-/// Another author's file that a call has replaced.
-#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
-#[serde(rename_all = "camelCase")]
-pub struct Replaced {
-    /// The time at which it was written (RFC 3339, UTC, milliseconds).
-    pub last_updated: String,
-    /// The author's session id or instance id.
-    pub updated_by: String,
-    /// An explanation for the caller.
-    pub note: String,
-}
-
 /// Checks the `expectedUpdatedAt` of a call that replaces a text or file.
 pub(crate) fn check_expected(given: Option<&str>) -> Result<(), Violation> {
     if given.is_none_or(text::is_time) { Ok(()) } else { Err(invalid_expected_time()) }

@@ -15,7 +15,6 @@ use serde::de::DeserializeOwned;
 use serde::{Deserialize, Serialize};
 use serde_json::{Map, Value};
 
-use crate::documents::Replaced;
 pub use crate::http::cluster::{
     ClusterView, ConflictView, DifferenceView, DigestPoint, DigestView, IfOffline, LinkView,
     MemberState, MemberView, OfflineOutcome, OutageView, PauseView, RenameRequest, Role, TaskFate,
@@ -403,9 +402,6 @@ pub struct StoredAsset {
     pub size: u64,
     /// The SHA-256 of its content, in hex.
     pub sha256: String,
-    /// The replaced file, if it was another caller's and the request had no precondition.
-    #[serde(default, skip_serializing_if = "Option::is_none")]
-    pub replaced: Option<Replaced>,
 }
 
 /// An acknowledgement in words.

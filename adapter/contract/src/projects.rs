@@ -7,7 +7,7 @@ use std::collections::BTreeMap;
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 
-use crate::documents::{Replaced, check_expected};
+use crate::documents::check_expected;
 pub use crate::projects::manifest::{
     Billing, Endpoint, FeatureTier, Manifest, ManifestPatch, Operation, Relation, RelationKind,
 };
@@ -112,9 +112,6 @@ pub struct UploadProjectAssetOutput {
     pub project_id: String,
     /// The name under which the file is stored. Characters that are unsafe in a path are replaced.
     pub file_name: String,
-    /// The replaced file, if it had another author and the call had no precondition.
-    #[serde(default, skip_serializing_if = "Option::is_none")]
-    pub replaced: Option<Replaced>,
 }
 
 /// The tool `upload_project_asset`.

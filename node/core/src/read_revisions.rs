@@ -34,6 +34,9 @@ pub enum Subject<'a> {
     Strategy,
     /// The manifest and notes of a project.
     Project(&'a str),
+    /// The files of a project. The revision is the time of the newest one, because a record for
+    /// each of 1,000 files would evict those of tasks.
+    Files(&'a str),
 }
 
 impl fmt::Display for Subject<'_> {
@@ -44,6 +47,7 @@ impl fmt::Display for Subject<'_> {
             Self::Document(id) => write!(out, "document {id}"),
             Self::Strategy => write!(out, "strategy"),
             Self::Project(id) => write!(out, "project {id}"),
+            Self::Files(id) => write!(out, "files {id}"),
         }
     }
 }

@@ -67,6 +67,10 @@ pub(super) fn respond(
     if error.field() != Some(TOOL_FIELD) {
         return Err(error.into());
     }
+    if !headers.contains_key(IF_MATCH) && !headers.contains_key(IF_NONE_MATCH) {
+        // No condition has failed: the caller has not read the file, and needs that header.
+        return Err(error.with_field("If-Match").into());
+    }
     let name = if headers.contains_key(IF_MATCH) { "If-Match" } else { "If-None-Match" };
     let mut response = ErrorResponse(error.with_field(name)).into_response();
     *response.status_mut() = StatusCode::PRECONDITION_FAILED;

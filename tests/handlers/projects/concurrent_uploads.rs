@@ -2,7 +2,7 @@
 
 use std::time::Duration;
 
-use nexus_tests::api::projects::{bytes, call, create_project, fetch, manifest, put, request};
+use nexus_tests::api::projects::{bytes, call, create_project, fetch, get, manifest, put, request};
 use nexus_tests::process::TIMEOUT;
 use nexus_tests::wait;
 use reqwest::Method;
@@ -26,6 +26,7 @@ async fn upload_with_one_request_id_is_stored_once() {
     let first = first.unwrap();
     let second = second.unwrap();
     assert_eq!(first, second);
+    get(&three, "web_shop").await;
     put(&three, ("web_shop", "a"), other.clone(), None).await.unwrap();
     for node in [&one, &two, &three] {
         assert_eq!(send(node, "a", &file).await.unwrap(), first);

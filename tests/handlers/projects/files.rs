@@ -50,6 +50,7 @@ async fn a_file_follows_its_project_and_is_replaced_and_deleted() {
     // Names are cleaned, and found as they were given.
     let stored = put(&two, ("web_shop", "dir%2Fa%20%C3%BC.txt"), old, None).await.unwrap();
     assert_eq!(stored["fileName"], "dir_a ü.txt");
+    get(&three, "web_shop").await;
     let again = put(&three, ("web_shop", "dir%2Fa%20%C3%BC.txt"), new.clone(), None).await.unwrap();
     assert_eq!(again["fileName"], "dir_a ü.txt");
     let rename = json!({"oldId": "web_shop", "newId": "api_shop"});

@@ -4,7 +4,6 @@
 //! state in parts, which bounds memory use and keeps views of the state short-lived.
 
 use data_encoding::{BASE64, HEXLOWER};
-use nexus_contract::documents::Replaced;
 use nexus_contract::http::{Done, StoredAsset};
 use nexus_contract::projects::{
     UploadProjectAssetInput, UploadProjectAssetOutput, check_file_name,
@@ -16,6 +15,7 @@ use nexus_domain::command::revisions::{Expected, Revision};
 use nexus_domain::rejection::EntityKind;
 use nexus_domain::{Fault, Reply, bodies, limits, projects};
 use nexus_node_core::caller::{Caller, CallerState};
+use nexus_node_core::read_revisions::Subject;
 use nexus_node_core::{Call, Context, ToolResult, errors, names, write_marks};
 use nexus_node_format::to_u64;
 use nexus_raft::{Committed, ProposeError, View};
@@ -102,7 +102,6 @@ pub(crate) async fn upload_project_asset(
         ok: true,
         project_id: path.project,
         file_name: stored.name,
-        replaced: stored.replaced,
     })
 }
 
@@ -111,7 +110,6 @@ struct Stored {
     committed: Committed,
     /// The name under which it is kept.
     name: String,
-    replaced: Option<Replaced>,
 }
 
 /// The options of the route by which a file arrived: the field name for errors, and timeouts.
@@ -120,7 +118,7 @@ struct StoreOptions {
     timeouts: Timeouts,
 }
 
-/// Stores a file. With `expected`, only that revision is replaced.
+/// Stores a file. It replaces only the `expected` revision, or else one that the caller knows.
 async fn store(
     context: &Context,
     call: &Call<'_>,
@@ -130,20 +128,23 @@ async fn store(
     StoreOptions { field, timeouts }: StoreOptions,
 ) -> Result<Stored, ApiError> {
     let AssetPath { project, name } = normalize_path(context, path)?;
-    if expected.is_none() {
+    let expected = if let Some(given) = expected {
+        given.clone()
+    } else {
         check_same_file(context, call, (&project, &name)).await?;
-    }
+        Expected::LastRead(last_read(context, call, (&project, &name))?)
+    };
     let outcome = if file.size <= limits::CHUNK_BYTES {
         let bytes = file.source.read(0, file.size).await?;
         let put = ProjectCommand::PutAsset { project, name: name.clone(), bytes };
-        let command = revisions::command(expected, Revision::Project(put));
+        let command = revisions::command(Some(&expected), Revision::Project(put));
         context.propose(call, command).await.map_err(ApiError::from)
     } else {
         let target = UploadTarget::Asset { project, name: name.clone() };
         let payload = Payload::new(field, target, file.size, file.sha256, file.source);
         let commit = |upload| {
             let commit = ProjectCommand::CommitAsset { upload };
-            revisions::command(expected, Revision::Project(commit))
+            revisions::command(Some(&expected), Revision::Project(commit))
         };
         uploads::upload(context, call, payload, timeouts, &commit).await
     };
@@ -163,8 +164,21 @@ async fn store(
         None
     };
     let name = name.ok_or_else(|| errors::unexpected_reply(call.tool))?;
-    let replaced = revisions::replaced(expected, &committed);
-    Ok(Stored { committed, name, replaced })
+    Ok(Stored { committed, name })
+}
+
+/// Returns the revision of a file, if `get_project` has listed that revision to the caller.
+fn last_read(
+    context: &Context,
+    call: &Call<'_>,
+    (project, name): (&str, &str),
+) -> Result<Option<u64>, ApiError> {
+    let Some(listed) = context.revisions.get(call, Subject::Files(project)) else {
+        return Ok(None);
+    };
+    let found = context.cluster.read_local(|view| projects::asset(view, project, name));
+    let written = found.map_err(errors::read_failed)?.map(|asset| asset.updated_at);
+    Ok(written.filter(|at| *at <= listed))
 }
 
 /// Refuses to replace a file that was uploaded under another name, such as `x|y.csv` by `x_y.csv`.
@@ -191,7 +205,7 @@ pub struct AssetRequest {
     pub caller: Caller,
     /// Its request id, if one was given.
     pub request_id: Option<String>,
-    /// The revision that may be replaced or deleted; `None` for any.
+    /// The revision that may be replaced or deleted, if the request names one.
     pub expected: Option<Expected>,
 }
 
@@ -240,7 +254,6 @@ pub async fn put_asset(
         file_name: stored.name,
         size,
         sha256,
-        replaced: stored.replaced,
     })
 }
 

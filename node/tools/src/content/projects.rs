@@ -143,6 +143,9 @@ pub(crate) async fn get_project(
     if input.include_docs {
         context.revisions.note(call, Subject::Project(id), project.updated_at);
     }
+    if let Some(newest) = assets.iter().flatten().map(|asset| asset.updated_at).max() {
+        context.revisions.note(call, Subject::Files(id), newest);
+    }
     marks.stamp(&GetProjectOutput {
         last_updated: time::text(project.updated_at),
         updated_by: project.updated_by,

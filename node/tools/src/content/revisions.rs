@@ -1,21 +1,15 @@
 //! Optimistic concurrency for documents, manifests and files.
 //!
 //! A call that names an expected revision is refused if a newer one exists. Without one, it
-//! replaces only a text that its caller knows. It replaces any file, and its result then names the
-//! previous author, unless that was the caller.
+//! replaces only a text or file that its caller knows.
 
 use nexus_contract::ApiError;
-use nexus_contract::documents::{Replaced, invalid_expected_time};
+use nexus_contract::documents::invalid_expected_time;
+use nexus_domain::Command;
 use nexus_domain::command::revisions::{Expected, Revise, Revision};
-use nexus_domain::{Command, Reply};
 use nexus_node_core::read_revisions::Subject;
 use nexus_node_core::{Call, Context};
 use nexus_node_format::time;
-use nexus_raft::Committed;
-
-/// The advice for a caller that overwrote a file without naming a revision.
-const ADVICE: &str = "You overwrote this version. If you had not read it, its changes are lost: \
-                      ask its author, and next time give expectedUpdatedAt.";
 
 /// Parses the `expectedUpdatedAt` of a call.
 pub(crate) fn expected(call: &Call<'_>, given: Option<&str>) -> Result<Option<Expected>, ApiError> {
@@ -59,14 +53,4 @@ pub(crate) fn command(expected: Option<&Expected>, change: Revision) -> Command 
         (None, Revision::Project(change)) => Command::Project(change),
         (None, Revision::Document(change)) => Command::Document(change),
     }
-}
-
-/// Returns the author and time of the overwritten file, unless the caller expected it.
-pub(super) fn replaced(expected: Option<&Expected>, committed: &Committed) -> Option<Replaced> {
-    let Reply::Replaced { at, by } = &committed.reply else { return None };
-    expected.is_none().then(|| Replaced {
-        last_updated: time::text(*at),
-        updated_by: by.clone(),
-        note: ADVICE.to_owned(),
-    })
 }

@@ -2,14 +2,15 @@
 //!
 //! Two callers that read the same text and both write it back must not lose the first one's work
 //! unnoticed. So a change can state what it expects to replace, and is refused if that is not what
-//! is there. A change of a file that states nothing replaces anything, and its answer says whose
-//! file that was, unless it was the caller's own.
+//! is there.
 
 use alloc::string::String;
 
-use crate::content::{documents, projects};
+use crate::content::{bodies, documents, projects};
 use crate::conversation::people;
+use crate::kernel::codec;
 use crate::kernel::context::{CommandError, Context};
+use crate::protocol::command::ProjectCommand;
 use crate::protocol::command::revisions::{Expected, Revise, Revision};
 use crate::protocol::rejection::Rejection;
 use crate::protocol::reply::Reply;
@@ -39,6 +40,7 @@ pub(crate) fn run(context: &mut Context<'_>, command: &Revise) -> Result<Reply, 
         (Expected::LastRead(at), Some(current)) => {
             *at == Some(current.at)
                 || (current.by == context.caller()?.id && !people::is_person(&current.by))
+                || has_same_bytes(context, &command.change, current)?
         }
         (Expected::Something, Some(_)) => true,
         (Expected::WrittenAt(at), Some(current)) => current.at == *at,
@@ -50,9 +52,30 @@ pub(crate) fn run(context: &mut Context<'_>, command: &Revise) -> Result<Reply, 
         return Err(changed(current).into());
     }
     match &command.change {
+        // Only a revision that the caller has named shows which of two similar names it means.
+        Revision::Project(change) if matches!(command.expected, Expected::LastRead(_)) => {
+            projects::run_unconditional(context, change)
+        }
         Revision::Project(change) => projects::run(context, change),
         Revision::Document(change) => documents::run(context, change),
     }
+}
+
+/// Returns whether a change stores the bytes that a file already has, and so loses nothing. Two
+/// people may attach the same file to their tasks.
+fn has_same_bytes(
+    context: &Context<'_>,
+    change: &Revision,
+    current: &Written,
+) -> Result<bool, CommandError> {
+    let sha256 = if let Revision::Project(ProjectCommand::PutAsset { bytes, .. }) = change {
+        codec::sha256(bytes)
+    } else if let Revision::Project(ProjectCommand::CommitAsset { upload }) = change {
+        bodies::complete(context, *upload)?.sha256
+    } else {
+        return Ok(false);
+    };
+    Ok(current.sha256 == Some(sha256))
 }
 
 /// Returns the refusal that describes the current revision.

@@ -33,7 +33,7 @@ pub enum Expected {
     #[n(3)]
     Hash(#[cbor(n(0), with = "minicbor::bytes")] Vec<u8>),
     /// Nothing that the caller does not know: no content, the content that it last read, which was
-    /// written at this time, or an agent's own.
+    /// written at this time, an agent's own, or a file with the bytes that the change stores.
     #[n(4)]
     LastRead(#[n(0)] Option<u64>),
 }

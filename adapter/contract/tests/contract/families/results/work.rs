@@ -3,8 +3,8 @@
 use nexus_contract::board::{Action, Situation, Stage};
 use nexus_contract::documents::{
     DocumentEntry, GetGlobalDoc, GetGlobalDocOutput, GetGlobalStrategy, GetGlobalStrategyOutput,
-    ListGlobalDocs, ListGlobalDocsOutput, Replaced, SyncGlobalDoc, SyncGlobalDocOutput,
-    UpdateGlobalStrategy, UpdateGlobalStrategyOutput,
+    ListGlobalDocs, ListGlobalDocsOutput, SyncGlobalDoc, SyncGlobalDocOutput, UpdateGlobalStrategy,
+    UpdateGlobalStrategyOutput,
 };
 use nexus_contract::projects::{
     AssetEntry, GetGlobalTopology, GetGlobalTopologyOutput, GetProject, GetProjectOutput,
@@ -96,10 +96,6 @@ pub(super) fn tasks(coverage: &mut Coverage) {
     ]);
 }
 
-fn replaced() -> Replaced {
-    Replaced { last_updated: TIME.into(), updated_by: "codex:1".into(), note: "ask them".into() }
-}
-
 pub(super) fn projects(coverage: &mut Coverage) {
     let changed =
         ProjectChangedOutput { ok: true, project_id: "web_shop".into(), note: Some("n".into()) };
@@ -113,7 +109,6 @@ pub(super) fn projects(coverage: &mut Coverage) {
         ok: true,
         project_id: "web_shop".into(),
         file_name: "a_b.png".into(),
-        replaced: Some(replaced()),
     }]);
     let renamed = RenameProjectOutput {
         ok: true,
