@@ -5,6 +5,7 @@ use nexus_tests::process::text;
 use serde_json::json;
 
 use super::single_node;
+use crate::search::search_as_agent;
 
 #[tokio::test(flavor = "multi_thread")]
 async fn long_empty_and_coloured_answers_reach_the_asker_as_text() {
@@ -42,4 +43,21 @@ async fn a_long_response_to_another_agent_is_cut() {
         got.starts_with("a line\n")
             && got.contains("characters omitted. nexus keeps at most 32,000")
     );
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn middle_of_a_long_submission_is_found_by_search() {
+    let (node, bus) = single_node().await;
+    let ann = bus.connect("ann", "team").await;
+    person_call(&node, "create_task", json!({"title": "Count", "criteria": ["a sum"]})).await;
+    let filler = "one more row\n".repeat(1_000);
+    let evidence = format!("{filler}a walrus is missing\n{filler}");
+    let submit = json!({"kind": "task", "action": "submit", "evidence": evidence});
+    ok_body(ann.reply(&ann.next().await, submit).await);
+
+    let found = search_as_agent(node.http(), &json!({"query": "walrus", "kind": "task"})).await;
+    assert!(found["hits"][0].to_string().contains("walrus is missing"), "{found}");
+    // The note that stands for the middle is not indexed.
+    let found = search_as_agent(node.http(), &json!({"query": "omitted", "kind": "task"})).await;
+    assert_eq!(found["hits"], json!([]));
 }

@@ -8,13 +8,15 @@ use nexus_node_format::drafts;
 use nexus_node_format::names::shown_name;
 
 /// The steps of a task whose text a person or an agent wrote.
-const WRITTEN_STEPS: [StepKind; 6] = [
+const WRITTEN_STEPS: [StepKind; 8] = [
     StepKind::Commented,
     StepKind::Submitted,
     StepKind::Returned,
     StepKind::Reopened,
     StepKind::Accepted,
     StepKind::Cancelled,
+    StepKind::Reviewed,
+    StepKind::Waited,
 ];
 
 /// A place in which nexus, too, writes texts.
@@ -94,7 +96,10 @@ fn task(state: &dyn Read, id: TaskId, translate: Translate) -> Result<Option<Ite
             texts.extend(step.file);
             let is_of_worker = has_worker && step.kind == StepKind::Submitted;
             let kind = if is_of_worker { TextKind::Submission } else { TextKind::Remark };
-            texts.push(translate(kind, &step.text));
+            texts.push(translate(kind, &tasks::whole_text(state, &step.text)?));
+        }
+        if let Some(evidence) = step.evidence.filter(|it| !it.output.is_empty()) {
+            texts.push(translate(TextKind::Remark, &tasks::whole_text(state, &evidence.output)?));
         }
     }
     // A task without a title is described by its metadata.
