@@ -243,6 +243,7 @@ pub fn step_text(step: &Step) -> String {
         Happened::PreparedWorkspace => return format!("prepared {text}"),
         Happened::WaitedForAnswer => "waited for an answer",
         Happened::MessagedAgent => "wrote to the agent",
+        Happened::AnsweredBeforeComment => "answered before reading a comment",
         Happened::RescuedWork if text.is_empty() => "rescued unsaved work",
         Happened::RescuedWork => return format!("rescued {text}"),
         Happened::Published if text.is_empty() => "published it",

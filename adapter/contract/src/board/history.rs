@@ -102,6 +102,7 @@ pub enum StepKind {
     Waited,
     Heard,
     Finished,
+    Superseded,
     Paused,
     Resumed,
     /// An action from a newer version.
@@ -146,6 +147,7 @@ pub enum Happened<'a> {
     RescuedWork,
     WaitedForAnswer,
     MessagedAgent,
+    AnsweredBeforeComment,
     Escalated,
     Cancelled,
     Reopened,
@@ -217,6 +219,7 @@ impl Step {
             StepKind::Rescued => Happened::RescuedWork,
             StepKind::Waited => Happened::WaitedForAnswer,
             StepKind::Heard => Happened::MessagedAgent,
+            StepKind::Superseded => Happened::AnsweredBeforeComment,
             StepKind::Reviewed => Happened::ReviewedFirst,
             StepKind::Paused => Happened::PausedSchedule,
             StepKind::Resumed => Happened::ResumedSchedule,

@@ -1,6 +1,7 @@
 //! The parts of an export that commands show only in their latest form: the submissions of tasks,
 //! the rounds of votes, and the revisions of documents.
 
+use nexus_contract::board::StepKind;
 use nexus_domain::documents::{self, history};
 use nexus_domain::{Fault, Read, decisions, tasks};
 use nexus_node_format::time;
@@ -18,7 +19,8 @@ pub(super) fn of_task(state: &dyn Read, task: &tasks::Task) -> Result<Option<Val
         return Ok(None);
     }
 
-    let evidence = steps.iter().rev().find_map(|step| step.evidence.as_ref());
+    let submissions = steps.iter().filter(|step| step.did == StepKind::Submitted);
+    let evidence = submissions.rev().find_map(|step| step.evidence.as_ref());
     let mut proposed = Vec::new();
     for it in tasks::proposal(state, task.id)? {
         proposed.push(json!({

@@ -204,7 +204,7 @@ impl RepositoryTasks {
             let evidence = tasks::last_submission(view, id)?.and_then(|step| step.evidence);
             evidence.map(|it| tasks::whole_text(view, &it.output)).transpose()
         })?;
-        // The log has no answer of a turn whose check has failed.
+        // A turn whose check has failed is no submission.
         let last = self.agents.latest_in(&attempt.folder).map(|run| Ending::of(&run).words);
         let words = last.filter(|words| !words.is_empty());
         let words = words.or(submitted).unwrap_or_default();

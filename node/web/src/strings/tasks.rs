@@ -288,6 +288,7 @@ catalogue! {
     step_saw_merge = "saw it merged", "发现改动已合并";
     step_published = "published it", "发布了改动";
     step_finished = "finished it without a review", "未经评审完成了任务";
+    step_superseded = "answered before reading a comment", "在读到评论之前作了回答";
     step_waited = "waited for an answer", "等待回答";
     step_messaged_agent = "wrote to the agent", "给智能体发了消息";
     step_rescued = "rescued unsaved work", "找回了未保存的改动";

@@ -52,14 +52,13 @@ pub(super) fn render(visit: &Visit<'_>, task: &Task, steps: &[Step]) -> Markup {
     }
 }
 
-/// Returns whether a task's page may lack a part of a text, or of an earlier check's output.
+/// Returns whether a task's page may lack a part of a text, or the answer before a failed check.
 fn is_shortened(task: &Task, steps: &[Step]) -> bool {
     let check = task.code().and_then(|code| code.check.as_ref());
     let outputs = check.into_iter().flat_map(|check| check.flake.iter().chain([&check.output]));
     let texts = steps.iter().flat_map(|step| step.quote.iter().chain([&step.text]));
-    let mut earlier = steps.iter().rev().skip_while(|it| it.did != StepKind::Submitted).skip(1);
     texts.chain(outputs).any(|text| nexus_text::notes(text).next().is_some())
-        || earlier.any(|step| step.did == StepKind::CheckFailed)
+        || steps.iter().any(|step| step.did == StepKind::CheckFailed)
 }
 
 /// Returns whether `updated_by` changed a task after its creation. The creation can itself advance
@@ -187,6 +186,7 @@ fn describe(step: &Step) -> (String, Text) {
         Happened::Published => (strings::step_published(), Generated),
         Happened::WaitedForAnswer => (strings::step_waited(), Written),
         Happened::MessagedAgent => (strings::step_messaged_agent(), Written),
+        Happened::AnsweredBeforeComment => (strings::step_superseded(), Written),
         Happened::RescuedWork => (strings::step_rescued(), Generated),
     };
     (description.to_owned(), text)

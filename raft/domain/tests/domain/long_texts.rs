@@ -5,15 +5,15 @@ use nexus_domain::command::landing::Change;
 use nexus_domain::command::repos::{Check, RepoCommand, Report, Submission, TextPart};
 use nexus_domain::command::retention::{Periods, RetentionCommand};
 use nexus_domain::limits::{DAY_TICKS, ENTRY_BYTES_MAX, team};
-use nexus_domain::tasks::{self, Remarks, Step};
+use nexus_domain::tasks::{self, Remarks, Step, StepKind};
 use nexus_domain::{Command, TaskId, codec, invariants};
 
-use crate::logs::idle_runs::{answer, result, start, unscheduled};
+use crate::logs::idle_runs::{answer, comment, result, start, unscheduled};
 use crate::logs::owners::{ALPHA, ANNA, Owners, commit, step};
 use crate::logs::plans::fire_timers;
 
-/// Submits as a worker does, and returns the step.
-fn submit(owners: &mut Owners, task: TaskId, submission: Submission) -> Step {
+/// Reports the end of a turn as a worker does.
+fn end_turn(owners: &mut Owners, task: TaskId, submission: Submission) {
     let Command::Repo(mut report) = owners.report(task, Report::Submitted(Box::new(submission)))
     else {
         unreachable!("a report is a command about a repository");
@@ -23,6 +23,11 @@ fn submit(owners: &mut Owners, task: TaskId, submission: Submission) -> Step {
         assert!(codec::encode_value(&command).len() < ENTRY_BYTES_MAX);
         owners.run(ALPHA, Command::Repo(command));
     }
+}
+
+/// Submits as a worker does, and returns the step.
+fn submit(owners: &mut Owners, task: TaskId, submission: Submission) -> Step {
+    end_turn(owners, task, submission);
     tasks::last_submission(&owners.store, task).unwrap().unwrap()
 }
 
@@ -50,6 +55,28 @@ fn answer_of_any_length_up_to_the_limit_comes_back_whole() {
         assert!(stored.chars().count() <= team::OUTPUT_CHARS_MAX);
         assert_eq!(stored.contains("nexus task show 1 --full"), length > team::OUTPUT_CHARS_MAX);
         assert!(whole(&owners, &stored) == output, "{length} characters");
+    }
+}
+
+#[test]
+fn answer_is_kept_if_its_turn_fails_the_check_or_misses_a_comment() {
+    for kind in [StepKind::CheckFailed, StepKind::Superseded] {
+        let mut owners = start();
+        let task = unscheduled(&mut owners);
+        let output = "Do not ship. ".repeat(2_000);
+        let evidence = Evidence { output: output.clone(), ..Evidence::default() };
+        let mut submission = Submission { evidence, ..result() };
+        if kind == StepKind::CheckFailed {
+            let check = Check { commit: commit("2"), exit_code: Some(1), ..Check::default() };
+            submission.check = Some(check);
+        } else {
+            comment(&mut owners, task, "Add a total");
+        }
+        end_turn(&mut owners, task, submission);
+
+        let kept = tasks::steps(&owners.store, task).flatten().find(|it| it.kind == kind).unwrap();
+        assert!(whole(&owners, &kept.evidence.unwrap().output) == output, "{kind:?}");
+        assert_eq!(tasks::last_submission(&owners.store, task).unwrap(), None);
     }
 }
 

@@ -96,8 +96,8 @@ async fn failure_in_the_middle_of_a_long_check_reaches_the_agent_and_the_export(
     let script = "test -e bug || exit 0; seq 20000; echo FAILED test_total; seq 20000; exit 1";
     let team = Team::with_project(&[("check.sh", script)], &["--check", "sh check.sh"]).await;
     let work = format!(
-        "{ADD_CART}; touch bug; [ $turn = 1 ] || {{ grep -q 'FAILED test_total' \
-         .git/attachments/unshortened-feedback.txt && rm bug; }}"
+        "{ADD_CART}; touch bug; answer='Added the cart.'; [ $turn = 1 ] || {{ grep -q \
+         'FAILED test_total' .git/attachments/unshortened-feedback.txt && rm bug; }}"
     );
     let id = team.add_task("Add a cart", &work, &["--on", "desk"]).await;
     let prompt = team.agent.wait_for_turn(&id, 2).await.prompt;
@@ -108,7 +108,9 @@ async fn failure_in_the_middle_of_a_long_check_reaches_the_agent_and_the_export(
 
     let numbers: String = (1..=20_000).map(|number| format!("{number}\n")).collect();
     let whole = format!("{numbers}FAILED test_total\n{numbers}");
-    assert!(exported_steps(&team).await.iter().any(|step| step["check"]["output"] == whole));
+    let steps = exported_steps(&team).await;
+    let failed = steps.iter().find(|step| step["check"]["output"] == whole).unwrap();
+    assert_has(&text(&failed["evidence"]["output"]), "Added the cart.");
     let show = ["task", "show", &id, "--full"];
     let desk = &team.machines[DESK];
     assert!(desk.nexus(&show).await.contains("FAILED test_total"));

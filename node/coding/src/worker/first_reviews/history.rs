@@ -40,6 +40,7 @@ fn line(state: &dyn Read, step: &Step) -> Result<Option<String>, Fault> {
         StepKind::CheckFailed => "found a failing check",
         StepKind::Waited => "waited for an answer",
         StepKind::Heard => "answered the agent",
+        StepKind::Superseded => "answered before reading a comment",
         StepKind::Assigned
         | StepKind::Released
         | StepKind::Refused
@@ -58,7 +59,9 @@ fn line(state: &dyn Read, step: &Step) -> Result<Option<String>, Fault> {
         | StepKind::Rescued => return Ok(None),
     };
     let summary = step.evidence.as_ref().map(|it| &it.output).filter(|it| !it.is_empty());
-    let text = summary.unwrap_or(&step.text);
+    // The answer in the step of a failed check is not the check's finding.
+    let is_check = step.kind == StepKind::CheckFailed;
+    let text = if is_check { &step.text } else { summary.unwrap_or(&step.text) };
     if text.is_empty() {
         return Ok(None);
     }

@@ -80,7 +80,10 @@ fn convert(
             diff_incomplete: false,
         });
         if !is_full {
-            last = last.or(evidence.take());
+            let taken = evidence.take();
+            if kind == tasks::StepKind::Submitted {
+                last = last.or(taken);
+            }
         }
         steps.push(Step {
             at: time::text(at),
@@ -104,11 +107,13 @@ fn convert(
     Ok((steps, last))
 }
 
-/// Returns the agent's words in a submission that has nothing else.
+/// Returns the agent's words in a step that has nothing else.
 fn quote(task: TaskId, step: &tasks::Step) -> Option<String> {
     use tasks::StepDetail::{Answer, GaveUp, Question};
     let words = step.evidence.as_ref()?.output.trim();
-    if words.is_empty() || !matches!(step.detail, Some(Answer | GaveUp | Question)) {
+    let has_only_words = step.kind == tasks::StepKind::Superseded
+        || matches!(step.detail, Some(Answer | GaveUp | Question));
+    if words.is_empty() || !has_only_words {
         return None;
     }
     Some(shorten(words, QUOTE_CHARS_MAX, &tasks::history_source(task)))
@@ -183,5 +188,6 @@ fn step_kind(kind: tasks::StepKind) -> StepKind {
         tasks::StepKind::Waited => StepKind::Waited,
         tasks::StepKind::Heard => StepKind::Heard,
         tasks::StepKind::Finished => StepKind::Finished,
+        tasks::StepKind::Superseded => StepKind::Superseded,
     }
 }

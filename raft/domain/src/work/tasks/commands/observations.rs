@@ -52,7 +52,7 @@ pub(super) fn observe(
             update.workflow.owner = Some(conversation.clone());
         }
         Observation::Proposed { text, subtasks } => {
-            if !result_checks::deliver_comments(context, &mut update)? {
+            if !result_checks::deliver_comments(context, &mut update, text)? {
                 parents::propose(context, &mut update, text, subtasks)?;
             }
         }

@@ -207,7 +207,7 @@ fn submit(
         code.change.clone_from(change);
     }
     if let Some(check) = check.as_ref().filter(|check| !check.passed()) {
-        return result_checks::fail(context, update, check);
+        return result_checks::fail_turn(context, update, check, &evidence.output);
     }
     update.workflow.check_failures = 0;
     if let Some(owner) = &update.workflow.owner {

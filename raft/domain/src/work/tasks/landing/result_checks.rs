@@ -8,12 +8,13 @@ use crate::kernel::context::{CommandError, Context};
 use crate::kernel::store::{Direction, Fault, Read, Store};
 use crate::kernel::tally;
 use crate::kernel::wording::Text as _;
+use crate::protocol::command::board::Evidence;
 use crate::protocol::command::repos::{Check, Report, Submission};
 use crate::protocol::limits::repos::CHECK_FAILURES_MAX;
 use crate::protocol::rejection::Rejection;
 use crate::work::repos;
 use crate::work::tasks::landing::holds;
-use crate::work::tasks::model::{self, Commits, Stage, StepKind, Workflow};
+use crate::work::tasks::model::{self, Commits, Stage, Step, StepKind, Workflow};
 use crate::work::tasks::queries::{lookup, reviewers};
 use crate::work::tasks::scheduling::scheduler;
 use crate::work::tasks::tables;
@@ -95,8 +96,26 @@ pub(crate) fn add_to_submission(
     tables::STEPS.put(state, (task, number), &step)
 }
 
+/// Like [`fail`], for a worker's turn. The step of the check also keeps the agent's answer.
+pub(crate) fn fail_turn(
+    context: &mut Context<'_>,
+    update: &mut TaskUpdate,
+    check: &Check,
+    answer: &str,
+) -> Result<(), CommandError> {
+    let key = (update.task.id, update.workflow.steps.saturating_add(1));
+    fail(context, update, check)?;
+    let step = tables::STEPS.require(context.state, key)?;
+    Ok(tables::STEPS.put(context.state, key, &Step { evidence: as_evidence(answer), ..step })?)
+}
+
+/// Returns an answer in the form in which steps keep it; `None` if it is empty.
+fn as_evidence(answer: &str) -> Option<Evidence> {
+    (!answer.trim().is_empty()).then(|| Evidence { output: answer.into(), ..Evidence::default() })
+}
+
 /// Records a failed check, and returns the task to its owner.
-pub(crate) fn fail(
+fn fail(
     context: &mut Context<'_>,
     update: &mut TaskUpdate,
     check: &Check,
@@ -159,13 +178,20 @@ pub(crate) fn try_again(
 }
 
 /// Gives a started agent another turn instead of a review, if a person has commented during its
-/// assignment. Only a prompt is sure to reach the agent. Returns whether the review has to wait.
+/// assignment. Only a prompt is sure to reach the agent. Returns whether the review has to wait,
+/// in which case the history keeps the agent's answer.
 pub(crate) fn deliver_comments(
     context: &mut Context<'_>,
     update: &mut TaskUpdate,
+    answer: &str,
 ) -> Result<bool, CommandError> {
     if !core::mem::take(&mut update.workflow.has_new_comment) || update.workflow.started.is_none() {
         return Ok(false);
+    }
+    if let Some(evidence) = as_evidence(answer) {
+        let step = update.step(context, StepKind::Superseded, "")?;
+        let by = update.workflow.owner.as_ref().unwrap_or(&update.by).clone();
+        update.push_step(context.state, &Step { by, evidence: Some(evidence), ..step })?;
     }
     if let Some(code) = &mut update.workflow.code {
         code.remarks = None;

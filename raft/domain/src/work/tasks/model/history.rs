@@ -23,7 +23,7 @@ pub struct Step {
     /// The accompanying comment.
     #[n(3)]
     pub text: String,
-    /// The submitted evidence.
+    /// The submitted evidence, or only the answer of a turn that went to no review.
     #[n(4)]
     pub evidence: Option<Evidence>,
     /// The file that a comment is about.
@@ -177,6 +177,9 @@ pub enum StepKind {
     /// A comment was deleted. Its empty step keeps the numbers of the others.
     #[n(49)]
     Deleted,
+    /// The agent's answer went to no review, because a person had commented during its turn.
+    #[n(50)]
+    Superseded,
 }
 
 impl StepKind {

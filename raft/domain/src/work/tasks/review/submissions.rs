@@ -32,7 +32,7 @@ pub(crate) fn submit(
 ) -> Result<(), CommandError> {
     evidence::check(evidence)?;
     if parents::take_answer(context, update, text, evidence)?
-        || result_checks::deliver_comments(context, update)?
+        || result_checks::deliver_comments(context, update, &evidence.output)?
     {
         return Ok(());
     }

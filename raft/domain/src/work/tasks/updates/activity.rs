@@ -93,6 +93,7 @@ fn action_of_step(kind: StepKind) -> Option<&'static str> {
         | StepKind::Heard
         | StepKind::Finished
         | StepKind::Deleted
+        | StepKind::Superseded
         | StepKind::Rescued => return None,
     })
 }
