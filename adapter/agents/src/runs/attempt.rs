@@ -68,7 +68,6 @@ pub(super) async fn run(shared: &Shared, task: &mut Task) -> Outcome {
         }
         return work.start(driver, Some(parent), &request.text).await.outcome();
     }
-    let continued = || with_prior(request.prior.as_ref(), &request.text);
     let restart = |remark: &str| shared.change(&task.run, |record| record.restart(remark));
     let Some(session) = request.session_id.as_deref() else {
         return work.attempt(None, &request.text).await.outcome();
@@ -81,6 +80,7 @@ pub(super) async fn run(shared: &Shared, task: &mut Task) -> Outcome {
         drop(work.inputs);
         return background.run(task, work.until).await;
     }
+    let continued = || with_prior(session, request.prior.as_ref(), &request.text);
     let is_known = work.driver().rejects_unknown_sessions();
     if !request.prior.as_ref().map_or(is_known, |prior| prior.resumable) {
         restart("the session cannot be resumed here, so a new one was started");

@@ -10,7 +10,7 @@
 use std::ops::Range;
 
 use nexus_contract::agents::{Role, SessionMessage};
-use nexus_vendors::sessions::text::{NOTICE, one_line, prompt_title, truncate_bytes};
+use nexus_vendors::sessions::text::{NOTICE, one_line, prompt_title};
 use nexus_vendors::sessions::{Position, Record};
 
 /// Maximum length of a title.
@@ -19,6 +19,8 @@ pub(super) const TITLE_CHARS: usize = 80;
 const MESSAGE_CHARS: usize = 160;
 /// Maximum size of a message in a transcript.
 pub(super) const TEXT_BYTES_MAX: usize = 512 * 1024;
+/// The source of the part of a text that exceeds the limit of a transcript.
+pub(super) const IN_FILE: &str = "The session's file, on the agent's machine, has them.";
 /// Maximum number of steps per message; the last ones are kept.
 const STEPS_MAX: usize = 100;
 
@@ -191,6 +193,8 @@ impl Outline {
 pub(super) struct Messages {
     /// The latest message, which may continue.
     pub(super) last: Option<SessionMessage>,
+    /// The number of characters that did not fit in that message.
+    omitted: usize,
     /// The steps for the next assistant message.
     steps: Vec<String>,
 }
@@ -204,9 +208,7 @@ impl Messages {
         };
         if let Some(last) = self.last.as_mut().filter(is_continuation) {
             if !is_step {
-                let room = TEXT_BYTES_MAX.saturating_sub(last.text.len() + 1);
-                last.text.push('\n');
-                last.text.push_str(truncate_bytes(&record.text, room));
+                self.omitted = append(&mut last.text, self.omitted, &format!("\n{}", record.text));
             }
             add(&mut last.steps, record.steps);
             return None;
@@ -220,7 +222,8 @@ impl Messages {
             steps.clear();
         }
         add(&mut steps, record.steps);
-        let text = truncate_bytes(&record.text, TEXT_BYTES_MAX).to_owned();
+        let mut text = String::new();
+        self.omitted = append(&mut text, 0, &record.text);
         self.last.replace(SessionMessage { role: record.role, text, steps })
     }
 
@@ -228,6 +231,24 @@ impl Messages {
     pub(super) fn skip(&mut self) {
         self.steps.clear();
     }
+}
+
+/// Appends to a message that lacks `omitted` characters, and returns how many it lacks afterwards.
+/// A full message ends with a note of that number.
+fn append(text: &mut String, omitted: usize, more: &str) -> usize {
+    let room = if omitted == 0 {
+        TEXT_BYTES_MAX.saturating_sub(text.len())
+    } else {
+        text.truncate(text.len() - nexus_text::note(omitted, IN_FILE).len());
+        0
+    };
+    let (start, rest) = more.split_at(more.floor_char_boundary(room));
+    text.push_str(start);
+    let omitted = omitted + rest.chars().count();
+    if omitted > 0 {
+        text.push_str(&nexus_text::note(omitted, IN_FILE));
+    }
+    omitted
 }
 
 fn add(steps: &mut Vec<String>, more: Vec<String>) {

@@ -10,12 +10,11 @@ use std::ops::Range;
 
 use nexus_contract::agents::SessionMessage;
 use nexus_contract::timeline::{Anchor, Content, Entry, FileEdit, ToolStatus, ToolUse};
-use nexus_vendors::sessions::text::truncate_bytes;
 use nexus_vendors::sessions::{Metadata, ToolEvent};
 
 use super::cache::Scanned;
 use super::lines::{next, objects, repaired};
-use super::outline::TEXT_BYTES_MAX;
+use super::outline::{IN_FILE, TEXT_BYTES_MAX};
 
 /// The usual number of messages in a page. The last page has up to twice as many.
 const PAGE_MESSAGES: u32 = 24;
@@ -30,6 +29,8 @@ const ENTRY_LOOKAHEAD_BYTES: u64 = 32 << 20;
 /// Maximum size of each of a tool call's input, output and edits: in a page, and on its own.
 const PREVIEW_BYTES: usize = 2 * 1024;
 const DETAIL_BYTES: usize = 160 * 1024;
+/// The source of the part of a tool call that a page leaves out.
+const IN_DETAILS: &str = "Open this call in the web UI to see more.";
 
 /// A page, with the positions of its neighbours.
 #[derive(Debug, Default)]
@@ -54,7 +55,9 @@ pub(super) fn read(scanned: &Scanned, anchor: Anchor) -> io::Result<Page> {
             let range = position.min(end)..position.saturating_add(1).min(end);
             let mut entries = collect(scanned, range, ENTRY_LOOKAHEAD_BYTES)?;
             entries.retain(|entry| entry.index == index);
-            entries.iter_mut().for_each(|entry| shorten(entry, DETAIL_BYTES, DETAIL_BYTES));
+            entries
+                .iter_mut()
+                .for_each(|entry| shorten(entry, DETAIL_BYTES, DETAIL_BYTES, IN_FILE));
             return Ok(Page { entries, ..Page::default() });
         }
     };
@@ -125,25 +128,20 @@ fn first_excess<'a>(entries: impl Iterator<Item = &'a Entry>) -> Option<u64> {
 
 fn previews(scanned: &Scanned, range: Range<u64>) -> io::Result<Vec<Entry>> {
     let mut entries = collect(scanned, range, PAGE_LOOKAHEAD_BYTES)?;
-    entries.iter_mut().for_each(|entry| shorten(entry, PREVIEW_BYTES, 0));
+    entries.iter_mut().for_each(|entry| shorten(entry, PREVIEW_BYTES, 0, IN_DETAILS));
     Ok(entries)
 }
 
-fn shorten(entry: &mut Entry, text_bytes: usize, edit_bytes: usize) {
+fn shorten(entry: &mut Entry, text_bytes: usize, edit_bytes: usize, source: &str) {
     let call = match &mut entry.content {
         Content::User(text) | Content::Notice(text) | Content::Agent(text) => {
-            text.truncate(text.floor_char_boundary(TEXT_BYTES_MAX));
+            omit_middle(text, TEXT_BYTES_MAX, IN_FILE);
             return;
         }
         Content::Tool(call) => call.as_mut(),
     };
     for text in [&mut call.input, &mut call.output] {
-        if text.len() > text_bytes {
-            let tail = text.get(text.floor_char_boundary(text.len() - text_bytes / 2)..);
-            let head = truncate_bytes(text, text_bytes / 2);
-            *text = format!("{head}\n…\n{}", tail.unwrap_or_default());
-            call.is_partial = true;
-        }
+        call.is_partial |= omit_middle(text, text_bytes, source);
     }
     let count = call.edits.len();
     let mut bytes = 0;
@@ -155,6 +153,18 @@ fn shorten(entry: &mut Entry, text_bytes: usize, edit_bytes: usize) {
         bytes < edit_bytes
     });
     call.is_partial |= call.edits.len() < count;
+}
+
+/// Replaces the middle of a text with a note if it exceeds a size, and returns whether it did.
+fn omit_middle(text: &mut String, bytes_max: usize, source: &str) -> bool {
+    if text.len() <= bytes_max {
+        return false;
+    }
+    let from = text.floor_char_boundary(bytes_max / 2);
+    let to = text.floor_char_boundary(text.len() - bytes_max / 2);
+    let count = text.get(from..to).unwrap_or_default().chars().count();
+    text.replace_range(from..to, &nexus_text::note(count, source));
+    true
 }
 
 /// Returns the entries of the lines that start in a range.

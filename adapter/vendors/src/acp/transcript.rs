@@ -16,7 +16,6 @@ use serde::{Deserialize, Serialize};
 use crate::VendorRef;
 use crate::driver::RunContext;
 use crate::sessions::files::{Entry, SessionFile, entries, is_id};
-use crate::sessions::text::truncate_bytes;
 use crate::sessions::{
     Ledger, Metadata, Record, SessionReader, ToolEvent, ToolLine, ToolResult, UsageParser,
 };
@@ -167,7 +166,12 @@ impl Recorder {
 }
 
 fn cut(text: &str) -> String {
-    truncate_bytes(text, DETAIL_BYTES_MAX).to_owned()
+    let (start, rest) = text.split_at(text.floor_char_boundary(DETAIL_BYTES_MAX));
+    if rest.is_empty() {
+        return start.to_owned();
+    }
+    let source = "nexus records at most 64 KiB of a tool's input or output for this agent.";
+    format!("{start}{}", nexus_text::note(rest.chars().count(), source))
 }
 
 fn within_limit(mut edits: Vec<FileEdit>) -> Vec<FileEdit> {

@@ -8,8 +8,8 @@ use crate::Failure;
 use crate::machine::MachineArgs;
 use crate::out::Out;
 
-/// The number of lines that are printed from the end of a command's output.
-const OUTPUT_LINES: usize = 5;
+/// The number of characters that are printed of a command's output.
+const OUTPUT_CHARS_MAX: usize = 400;
 
 /// Fetches the entries from the message with the index `first` on.
 pub(super) async fn read(
@@ -60,12 +60,9 @@ fn describe(call: &ToolUse) -> String {
     let separator = if call.summary.is_empty() { "" } else { ": " };
     let mut lines = vec![format!("> {}{separator}{}{outcome}", call.name, call.summary)];
     if has_failed || call.kind == ToolKind::Command {
-        let output = call.output.trim_end().lines();
-        let skipped = output.clone().count().saturating_sub(OUTPUT_LINES);
-        lines.extend(
-            (skipped > 0).then(|| format!("    [{skipped} earlier lines omitted: see the web UI]")),
-        );
-        lines.extend(output.skip(skipped).map(|line| format!("    {line}")));
+        let source = "Open this call in the web UI to see more.";
+        let output = nexus_text::shorten(call.output.trim_end(), OUTPUT_CHARS_MAX, source);
+        lines.extend(output.lines().map(|line| format!("    {line}")));
     }
     lines.join("\n")
 }

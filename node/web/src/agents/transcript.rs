@@ -91,7 +91,7 @@ pub(super) fn prompt(id: &str, text: &str, caption: &Markup) -> Markup {
                 (ui::icon(lucide::LuBell))
                 span.truncate { (crate::strings::tasks::page::task_prompt()) }
             }
-            (ui::output(truncate_bytes(text, MESSAGE_BYTES_MAX)))
+            (ui::output(text))
             div.turn-caption { (caption) }
         }
     }
@@ -99,7 +99,7 @@ pub(super) fn prompt(id: &str, text: &str, caption: &Markup) -> Markup {
 
 /// Renders a prompt or a note. `caption` stands below it.
 pub(super) fn bubble(id: &str, text: &str, caption: &Markup) -> Markup {
-    let (start, rest) = split_prompt(truncate_bytes(text, MESSAGE_BYTES_MAX));
+    let (start, rest) = split_prompt(text);
     html! {
         article.turn-own id=(id) {
             div.turn-bubble dir="auto" {
@@ -169,9 +169,10 @@ fn speaker(page: &Page<'_>, entry: &Entry) -> Markup {
 fn render_entry(page: &Page<'_>, entry: &Entry, notes: &[DirectMessageView]) -> Markup {
     let id = id(entry);
     let rest = |text: &str| {
+        let omitted = text.split_at(text.floor_char_boundary(MESSAGE_BYTES_MAX)).1.chars().count();
         html! {
-            @if text.len() > MESSAGE_BYTES_MAX {
-                a.small href=(entry_link(page, entry, "")) { (strings::whole_message()) }
+            @if omitted > 0 {
+                a.small href=(entry_link(page, entry, "")) { (strings::whole_message(omitted)) }
             }
         }
     };
@@ -186,7 +187,7 @@ fn render_entry(page: &Page<'_>, entry: &Entry, notes: &[DirectMessageView]) -> 
                 }
                 (time_of(entry))
             };
-            prompt(&id, text, &caption)
+            prompt(&id, truncate_bytes(text, MESSAGE_BYTES_MAX), &caption)
         }
         Content::Notice(text) => {
             let start = truncate_bytes(text, MESSAGE_BYTES_MAX);

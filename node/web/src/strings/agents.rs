@@ -74,7 +74,8 @@ catalogue! {
     earlier = "Show earlier turns", "显示更早的内容";
     later = "Show later turns", "显示之后的内容";
     latest = "Go to the latest turn", "跳到最新内容";
-    whole_message = "Show the whole message", "显示完整消息";
+    whole_message(count) = "Show the whole message ({count} more character)",
+        "Show the whole message ({count} more characters)", "显示完整消息（另有 {count} 个字符）";
     rest_of_prompt = "Show more", "显示更多";
     note_sent = "Note, not read yet", "留言，未读";
     note_read = "Note, read", "留言，已读";

@@ -71,6 +71,7 @@ async fn failed_command_is_visible_and_its_output_loads_on_demand() {
     assert!(session.get(&format!("/agents/{details}")).await.1.contains("xmiddle"));
     let printed = desk.node.nexus(&["sessions", SESSION]).await.success().stdout;
     assert!(printed.contains("make test (failed with exit code 2)"), "{printed}");
+    assert_eq!(printed.matches("characters omitted. Open this call").count(), 1, "{printed}");
 
     // The details need the same permission as the transcript.
     let other = sofa(&desk.node).await;

@@ -198,6 +198,11 @@ fn pages_go_back_through_a_session_without_gaps() {
     home.write(&path("a"), lines(&long), 1);
     let (first, messages) = page(None, 400);
     assert_eq!((first, messages.len()), (7, 2), "about 512 KiB");
+
+    home.write(&path("a"), lines(&[claude("user", "#".repeat(600_000))]), 2);
+    let cut = page(None, 400).1.remove(0).text;
+    let omitted = nexus_text::notes(&cut).next().unwrap().count;
+    assert_eq!(omitted + cut.matches('#').count(), 600_000);
 }
 
 #[test]

@@ -109,6 +109,18 @@ fn huge_and_damaged_output_is_shortened_and_repaired() {
     let shown = tool(entries.last().unwrap());
     assert!(shown.is_partial && shown.output.len() < 3_000, "{shown:?}");
     assert!(shown.output.starts_with("first") && shown.output.ends_with("last"));
+    assert!(shown.output.contains("characters omitted. Open this call"), "{shown:?}");
+}
+
+#[test]
+fn huge_message_says_how_much_is_missing() {
+    let home = Home::new();
+    home.write(CLAUDE_FILE, lines(&[claude("user", "#".repeat(600_000))]), 0);
+    let entries = read(&home, Anchor::Latest).entries;
+    let Content::User(text) = &entries[0].content else { panic!("the entry is no prompt") };
+    let note = nexus_text::notes(text).next().unwrap();
+    assert_eq!(note.count + text.matches('#').count(), 600_000);
+    assert!(note.source.contains("The session's file"), "{note:?}");
 }
 
 #[test]
