@@ -375,7 +375,7 @@ fn report(
 }
 
 /// Returns whether a room takes another message.
-fn is_open(state: &dyn Read, room: &Room) -> Result<bool, Fault> {
+pub(crate) fn is_open(state: &dyn Read, room: &Room) -> Result<bool, Fault> {
     let Room::Meeting(id) = room else { return Ok(true) };
     match meetings::active_with_capacity(state, id) {
         Ok(_) => Ok(true),

@@ -4,11 +4,12 @@
 use alloc::collections::{BTreeMap, BTreeSet};
 use alloc::format;
 use alloc::string::String;
+use alloc::vec::Vec;
 
 use nexus_ids::CallerId as _;
 
 use super::gates;
-use crate::conversation::chat::{self, room_key};
+use crate::conversation::chat::{self, CLUSTER, Post, room_key};
 use crate::conversation::conversations::CallerRow;
 use crate::conversation::mail::{self, Subject};
 use crate::conversation::profiles::{self, Profile, Sender};
@@ -34,6 +35,8 @@ struct Mentioned {
     members: BTreeSet<String>,
     /// The profiles that are started for the post, by name.
     profiles: BTreeMap<String, Profile>,
+    /// The names that exceed a limit, and so reach nobody.
+    skipped: Vec<String>,
 }
 
 impl Mentioned {
@@ -46,16 +49,35 @@ impl Mentioned {
     ) -> Result<Self, Fault> {
         let state = &*context.state;
         let mut found = Self::default();
-        for name in names_in(text).take(team::MENTIONS_MAX) {
+        let mut seen = BTreeSet::new();
+        let mut known = 0_usize;
+        for name in names_in(text) {
+            if !seen.insert(name.to_ascii_lowercase()) {
+                continue;
+            }
+            if seen.len() > team::NAMES_LOOKED_UP_MAX {
+                found.skipped.push(name.into());
+                continue;
+            }
             let member = profiles::id_of(&name.to_lowercase());
             let profile = profiles::profile(state, name)?;
             let is_member = is_member(state, room, name)?;
+            let caller = find(state, name)?;
+            // Pasted code has many words after an `@`, which must not use up the limit.
+            if !is_member && profile.is_none() && caller.is_none() {
+                continue;
+            }
+            known = known.saturating_add(1);
+            if known > team::MENTIONS_MAX {
+                found.skipped.push(name.into());
+                continue;
+            }
             if is_member && profile.is_none() {
                 // In its meeting, the name of an installed agent means that member.
                 found.members.insert(member);
                 continue;
             }
-            found.callers.extend(find(state, name)?.map(|row| row.id));
+            found.callers.extend(caller.map(|row| row.id));
             let Some(profile) = profile.filter(|it| profiles::id_of(&it.name) != from) else {
                 continue;
             };
@@ -69,6 +91,8 @@ impl Mentioned {
                 found.members.insert(member);
             } else if found.profiles.len() < MENTIONED_MAX {
                 found.profiles.insert(profile.name.clone(), profile);
+            } else {
+                found.skipped.push(name.into());
             }
         }
         found.callers.remove(from);
@@ -100,8 +124,9 @@ pub(crate) fn notify(
     text: &str,
 ) -> Result<(), CommandError> {
     let from = sender.id;
-    let Mentioned { mut callers, members, profiles: to_start } =
+    let Mentioned { mut callers, members, profiles: to_start, skipped } =
         Mentioned::find(context, from, room, id, text)?;
+    report_skipped(context, room, id, &skipped)?;
 
     // A post answers the questions that were asked in its room. If it mentions a caller, it also
     // answers that caller's only question from another room. A direct question needs a direct
@@ -165,6 +190,25 @@ pub(crate) fn notify(
         }
     }
     Ok(())
+}
+
+/// Tells a room which mentions of a post have exceeded a limit. A refusal would lose the answer of
+/// a profile or a queued post, whose authors cannot send them again.
+fn report_skipped(
+    context: &mut Context<'_>,
+    room: &Room,
+    id: u64,
+    names: &[String],
+) -> Result<(), CommandError> {
+    if names.is_empty() || !profiles::mentions::is_open(context.state, room)? {
+        return Ok(());
+    }
+    let names = texts::truncate(&names.join(", "), team::NOTE_CHARS_MAX);
+    let text = format!(
+        "Post #{id} exceeds the limit of 16 mentions, 3 profiles or 200 words that begin with @. \
+         To notify these, mention them in another post: {names}"
+    );
+    chat::append(context, room, Post::by_cluster(&text, Category::Chat, CLUSTER)).map(drop)
 }
 
 /// Finds the caller that a mention names. A bare number, as in "deploy @3", is not a task.

@@ -5,8 +5,10 @@
 pub const MINUTE_TICKS: u64 = 60_000;
 /// Named rooms, including closed ones; all are listed at once.
 pub const ROOMS_MAX: u64 = 256;
-/// Mentions that are resolved in one message; later ones are ignored.
+/// Different names that one message notifies. The room is told of further ones.
 pub const MENTIONS_MAX: usize = 16;
+/// Different words after an `@` that are looked up in one message, with the same effect.
+pub const NAMES_LOOKED_UP_MAX: usize = 200;
 /// Attempts of one agent to post in a room per minute.
 pub const ATTEMPTS_MAX: u32 = 30;
 /// The time for which a person counts as present after posting.
