@@ -112,7 +112,27 @@ fn largest_submission_keeps_all_its_texts() {
     let Step { text, evidence, check, .. } = submit(&mut owners, task, submission);
     let Check { output, flake, .. } = check.unwrap();
     let stored = [output, flake.unwrap(), text, evidence.unwrap().output];
-    assert!(stored.map(|text| whole(&owners, &text)) == ["😀", "😁", "😂", "😃"].map(long));
+    let text =
+        format!("{}\n\nAll warnings:{}", long("😂"), format!("\n- {}", long("🙂")).repeat(10));
+    let expected = [long("😀"), long("😁"), text, long("😃")];
+    assert!(stored.map(|text| whole(&owners, &text)) == expected);
+}
+
+#[test]
+fn warnings_beyond_the_limit_are_counted_and_kept_in_the_history() {
+    for count in [10, 12] {
+        let mut owners = start();
+        let task = unscheduled(&mut owners);
+        let warnings = (1..=count).map(|number| format!("Test {number} is gone.")).collect();
+        let remarks = Some(Remarks { warnings, ..Remarks::default() });
+        let Step { text, .. } = submit(&mut owners, task, Submission { remarks, ..result() });
+        assert_eq!(text.ends_with(&format!("- Test {count} is gone.")), count > 10);
+
+        let work = tasks::task(&owners.store, task).unwrap().unwrap().workflow.unwrap();
+        let last = work.code.unwrap().remarks.unwrap().warnings.pop().unwrap();
+        let expected = if count > 10 { "There are 3 more warnings." } else { "Test 10 is gone." };
+        assert!(last.starts_with(expected), "{last}");
+    }
 }
 
 #[test]

@@ -22,7 +22,7 @@ pub const PROCESSES_MIN: u32 = 16;
 pub const AGENTS_MAX: usize = 32;
 /// Tasks in one merge queue, which is part of its repository's row.
 pub const QUEUE_MAX: usize = 1_000;
-/// Warnings about one workspace. Later ones are dropped.
+/// Notes on a workspace, and warnings of a submission, in one entry. A long text keeps the rest.
 pub const NOTES_MAX: usize = 10;
 /// Characters of a warning or a refused host in a submission, which has to fit an entry.
 pub const REMARK_CHARS_MAX: usize = 300;

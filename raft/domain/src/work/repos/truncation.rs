@@ -4,7 +4,9 @@
 //! task stuck. So a long text for a task's history is split into parts that entries of their own
 //! store. Anything else that is too long is shortened.
 
+use alloc::format;
 use alloc::string::String;
+use alloc::vec;
 use alloc::vec::Vec;
 
 use nexus_ids::TaskId;
@@ -80,6 +82,7 @@ fn split_report(task: TaskId, report: &mut Report) -> Vec<TextPart> {
     };
     match report {
         Report::Submitted(submission) => {
+            keep_remarks(task, submission);
             let check_chars_max = cut_submission(&mut submission.clone());
             let mut parts = split_text(task, &mut submission.text, NOTE_CHARS_MAX);
             parts.extend(split_text(task, &mut submission.evidence.output, OUTPUT_CHARS_MAX));
@@ -105,10 +108,33 @@ fn split_report(task: TaskId, report: &mut Report) -> Vec<TextPart> {
             Verdict::Refused(words) => split_text(*task, &mut words.text, NOTE_CHARS_MAX),
             Verdict::Proposed { check, .. } => split_all(*task, check.as_mut()),
         },
-        Report::Prepared { .. }
-        | Report::Checkpoint(_)
-        | Report::Blocked { .. }
-        | Report::Publishing { .. } => Vec::new(),
+        Report::Prepared { notes, .. } => {
+            let mut all = notes.join("\n");
+            let parts = split_text(task, &mut all, NOTE_CHARS_MAX);
+            if notes.len() > NOTES_MAX || !parts.is_empty() {
+                *notes = vec![all];
+            }
+            parts
+        }
+        Report::Checkpoint(_) | Report::Blocked { .. } | Report::Publishing { .. } => Vec::new(),
+    }
+}
+
+/// Copies a list of remarks that would be cut into the submission's text, which is stored whole.
+fn keep_remarks(task: TaskId, submission: &mut Submission) {
+    let Some(Remarks { warnings, refused_hosts, .. }) = &mut submission.remarks else { return };
+    for (heading, list) in [("All warnings", &*warnings), ("All refused hosts", &*refused_hosts)] {
+        if list.len() > NOTES_MAX || !list.iter().all(|it| texts::has_at_most(it, REMARK_CHARS_MAX))
+        {
+            let all = format!("{}\n\n{heading}:\n- {}", submission.text, list.join("\n- "));
+            submission.text = all.trim_start().into();
+        }
+    }
+    if warnings.len() > NOTES_MAX {
+        let more = warnings.drain(NOTES_MAX.saturating_sub(1)..).count();
+        warnings.push(format!(
+            "There are {more} more warnings. To read them, run `nexus task show {task} --full`."
+        ));
     }
 }
 
