@@ -250,7 +250,9 @@ fn agendas(state: &dyn Read, found: &mut Vec<String>) -> Result<(), Fault> {
             wanted.insert(agenda.due(&id));
         }
     }
-    let armed = timers(state, DueKind::Agenda)?;
+    let mut armed = timers(state, DueKind::Agenda)?;
+    // Later generations send the outcome of an ended meeting to further people.
+    armed.retain(|timer| timer.generation <= 1);
     if !wanted.iter().eq(&armed) {
         found.push(format!("agendas: want the timers {wanted:?}, have {armed:?}"));
     }

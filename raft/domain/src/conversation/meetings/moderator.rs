@@ -57,7 +57,7 @@ fn moderate(context: &mut Context<'_>, id: &str) -> Result<(), CommandError> {
     // outcome was not reported yet.
     if meeting.phase != Phase::Active && agenda.timer != 0 {
         set_timer(context, id, &mut agenda, 0)?;
-        report::conclude(context, &mut meeting, agenda.limit)?;
+        report::conclude(context, &mut meeting, agenda.limit, 0)?;
     }
 
     meeting.agenda = Some(agenda);
@@ -155,6 +155,9 @@ pub(super) fn set_timer(
 /// Handles a meeting's timer: repeats the request for the current turns. If the time is up instead,
 /// [`moderate_changed`] ends the meeting.
 pub(crate) fn check_time(context: &mut Context<'_>, due: &Due) -> Result<Reply, CommandError> {
+    if due.generation > 1 {
+        return Ok(continue_outcome(context, due)?);
+    }
     let mut meeting = super::existing(context.state, &due.id)?;
     let mut agenda = meeting.agenda.clone().ok_or_else(|| due.misnamed("a moderated meeting"))?;
     let waiting = turns(context.state, &meeting)?;
@@ -169,6 +172,18 @@ pub(crate) fn check_time(context: &mut Context<'_>, due: &Due) -> Result<Reply, 
     meeting.agenda = Some(agenda);
     tables::MEETINGS.put(context.state, &due.id, &meeting)?;
     context.events.push(Event::Meeting { id: meeting.id });
+    Ok(Reply::fired(1))
+}
+
+/// Sends a meeting's outcome to its next people, unless it was reopened or deleted meanwhile.
+fn continue_outcome(context: &mut Context<'_>, due: &Due) -> Result<Reply, Fault> {
+    if let Some(mut meeting) = super::meeting(context.state, &due.id)?
+        && meeting.phase != Phase::Active
+        && let Some(limit) = meeting.agenda.as_ref().map(|agenda| agenda.limit)
+    {
+        let told = usize::try_from(due.generation).unwrap_or(usize::MAX);
+        report::conclude(context, &mut meeting, limit, told)?;
+    }
     Ok(Reply::fired(1))
 }
 

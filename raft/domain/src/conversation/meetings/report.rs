@@ -15,16 +15,20 @@ use crate::conversation::mail::{self, Subject};
 use crate::conversation::meetings::tables;
 use crate::conversation::people::{PERSON, address_of, is_person};
 use crate::kernel::context::Context;
+use crate::kernel::due::Due;
 use crate::kernel::store::{Direction, Fault, KeyRange, Read};
+use crate::protocol::command::DueKind;
 use crate::protocol::command::meetings::{Approver, Opinion};
 use crate::protocol::limits::{STANCES_MAX, moderation as limits};
 use crate::protocol::texts;
 
 /// Sends the outcome of an ended meeting to its people, and makes it the summary if there is none.
+/// `told` is the number of people who already have it.
 pub(super) fn conclude(
     context: &mut Context<'_>,
     meeting: &mut Meeting,
     limit: Limit,
+    told: usize,
 ) -> Result<(), Fault> {
     let state = &*context.state;
     let stances = approvals::of_draft(state, meeting)?.unwrap_or_default();
@@ -35,7 +39,13 @@ pub(super) fn conclude(
         let text =
             texts::shorten(&text.unwrap_or_default(), limits::DRAFT_CHARS_MAX, &source(meeting));
         let summary = support(state, meeting, stances)?;
-        notify(context, meeting, &format!("has a decision:\n\n{text}\n\n{summary}"), "")?;
+        send_outcome(
+            context,
+            meeting,
+            &format!("has a decision:\n\n{text}\n\n{summary}"),
+            "",
+            told,
+        )?;
         meeting.summary = Some(summary);
         return Ok(());
     }
@@ -47,9 +57,12 @@ pub(super) fn conclude(
         Limit::None => format!("{} ended it", address_of(state, &ender)?),
     };
     let positions = positions(state, meeting, &stances)?;
-    let given = meeting.summary.as_ref().map(|text| format!("\n\n{text}")).unwrap_or_default();
-    notify(context, meeting, &format!("has no decision: {why}.{given}{positions}"), &ender)?;
-    meeting.summary.get_or_insert(format!("No decision: {why}.{positions}"));
+    let own = format!("No decision: {why}.{positions}");
+    let given = meeting.summary.as_ref().filter(|text| **text != own);
+    let given = given.map(|text| format!("\n\n{text}")).unwrap_or_default();
+    let outcome = format!("has no decision: {why}.{given}{positions}");
+    send_outcome(context, meeting, &outcome, &ender, told)?;
+    meeting.summary.get_or_insert(own);
     Ok(())
 }
 
@@ -144,21 +157,53 @@ pub(super) fn names(state: &dyn Read, ids: &[String]) -> Result<String, Fault> {
     Ok(if names.is_empty() { last } else { format!("{} and {last}", names.join(", ")) })
 }
 
-/// Sends a sentence about a meeting to its people, other than `except`.
+/// Sends a problem of a meeting to its first people, other than `except`.
 pub(super) fn notify(
     context: &mut Context<'_>,
     meeting: &Meeting,
     predicate: &str,
     except: &str,
 ) -> Result<(), Fault> {
+    notify_next(context, meeting, predicate, except, 0).map(drop)
+}
+
+/// Sends an outcome to the next people. One entry cannot reach all, so a timer continues, with the
+/// number of those who have the outcome as its generation.
+fn send_outcome(
+    context: &mut Context<'_>,
+    meeting: &Meeting,
+    predicate: &str,
+    except: &str,
+    told: usize,
+) -> Result<(), Fault> {
+    let all = notify_next(context, meeting, predicate, except, told)?;
+    let told = told.saturating_add(limits::NOTIFIED_MAX);
+    if told >= all {
+        return Ok(());
+    }
+    let generation = u64::try_from(told).unwrap_or(u64::MAX);
+    let id = meeting.id.clone();
+    let timer = Due { due: context.now.tick, kind: DueKind::Agenda, id, generation };
+    context.arm(&timer)
+}
+
+/// Sends a sentence to the people after the first `told`. Returns the number of all people.
+fn notify_next(
+    context: &mut Context<'_>,
+    meeting: &Meeting,
+    predicate: &str,
+    except: &str,
+    told: usize,
+) -> Result<usize, Fault> {
     let text = format!("Meeting {} ({}) {predicate}", short_id(&meeting.id), meeting.topic);
     let subject = Subject::Meeting(meeting.id.clone());
-    for person in people_of(context.state, meeting)?.iter().take(limits::NOTIFIED_MAX) {
+    let people = people_of(context.state, meeting)?;
+    for person in people.iter().skip(told).take(limits::NOTIFIED_MAX) {
         if person != except {
             mail::notify(context, person, &subject, &text, true)?;
         }
     }
-    Ok(())
+    Ok(people.len())
 }
 
 /// Returns the people who take part in a meeting. If agents meet alone, those are the people at the
