@@ -85,7 +85,9 @@ fn check_marks(id: &str, inbox: &Inbox, found: &mut Vec<String>) {
     if !order.is_sorted() || inbox.announced.max(inbox.notified) > inbox.last {
         found.push(format!("inbox of {id}: its marks are out of order: {inbox:?}"));
     }
-    if inbox.count > limits::INBOX_MESSAGES_MAX || inbox.bytes > limits::INBOX_BYTES_MAX {
+    if inbox.count > limits::with_reserve(limits::INBOX_MESSAGES_MAX)
+        || inbox.bytes > limits::with_reserve(limits::INBOX_BYTES_MAX)
+    {
         found.push(format!("inbox of {id}: holds too much: {inbox:?}"));
     }
 }

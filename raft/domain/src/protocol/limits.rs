@@ -476,6 +476,11 @@ pub const MAIL_KEPT_MAX: u64 = 2_000_000;
 /// Bytes of text in all inboxes; beyond that new messages are refused.
 pub const MAIL_BYTES_MAX: u64 = 1024 * 1024 * 1024;
 
+/// Adds the reserve for the cluster's notifications, a tenth, to a limit of mail.
+pub(crate) const fn with_reserve(limit: u64) -> u64 {
+    limit.saturating_add(limit / 10)
+}
+
 /// Messages that a person marks as read with one command: three rows each.
 pub const MAIL_SEEN_MAX: usize = 250;
 

@@ -11,7 +11,9 @@ use crate::kernel::capacity::{Fill, StoreKind};
 use crate::kernel::due::{self, DUE};
 use crate::kernel::store::{Direction, MemoryStore};
 use crate::protocol::command::mail::MailCommand;
-use crate::protocol::command::{Client, Command, ConversationCommand, DueKind, SystemCommand};
+use crate::protocol::command::{
+    Category, ChatCommand, Client, Command, ConversationCommand, DueKind, Room, SystemCommand,
+};
 use crate::protocol::limits;
 use crate::protocol::rejection::Rejection;
 use crate::protocol::reply::Reply;
@@ -201,6 +203,21 @@ fn full_inbox_of_a_person_refuses_until_they_delete() {
     log.run(PIA, delete(A, false)).unwrap();
     log.send(A, PIA, "hello").unwrap();
     assert_eq!(log.texts(), ["hello"]);
+}
+
+#[test]
+fn full_inbox_has_a_reserve_for_notifications() {
+    for (count, expected) in [(limits::INBOX_MESSAGES_MAX, 2), (220_000, 1)] {
+        let mut log = Log::new();
+        log.send(A, PIA, "first").unwrap();
+        log.fill(PIA, count, 5);
+        assert!(log.send(A, PIA, "hello").is_err());
+
+        let text = "@pia look".into();
+        let post = ChatCommand::Send { room: Room::Global, text, category: Category::Chat };
+        log.run(A, Command::Chat(post)).unwrap();
+        assert_eq!(log.texts().len(), expected);
+    }
 }
 
 #[test]

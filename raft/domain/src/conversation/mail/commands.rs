@@ -124,7 +124,7 @@ fn send(
     {
         return Err(refusal.into());
     }
-    let capacity = capacity(context.state, &recipient, outgoing)?;
+    let capacity = capacity(context.state, sender, &recipient, outgoing)?;
 
     // All checks have passed, so the writes begin.
     if let Some(owner) = &new_owner {
@@ -168,8 +168,8 @@ fn converse(
     Ok(id)
 }
 
-/// Sends a notification from the cluster itself. A recipient that is gone, has no inbox or has a
-/// full one is skipped, and the command still succeeds.
+/// Sends a notification from the cluster itself. A recipient that is gone, has no inbox or has
+/// filled even the reserve for notifications is skipped, and the command still succeeds.
 pub(crate) fn notify(
     context: &mut Context<'_>,
     to: &str,
@@ -272,7 +272,7 @@ pub(super) fn deliver_unless_full(
     recipient: &CallerRow,
     outgoing: &Outgoing<'_>,
 ) -> Result<Option<u64>, Fault> {
-    match capacity(context.state, recipient, outgoing) {
+    match capacity(context.state, from.0, recipient, outgoing) {
         Ok(capacity) => deliver(context, from, recipient, outgoing, capacity).map(Some),
         Err(CommandError::Refused(_)) => Ok(None),
         Err(CommandError::Fault(fault)) => Err(fault),
@@ -323,7 +323,7 @@ fn reply(
     let Some(recipient) = conversations::caller_row(context.state, asker)? else {
         return Err(Rejection::not_found(EntityKind::Sender, answered.from).into());
     };
-    let capacity = capacity(context.state, &recipient, outgoing)?;
+    let capacity = capacity(context.state, own, &recipient, outgoing)?;
 
     let caller = conversations::mark_active(context)?;
     let id = converse(context, &caller, &recipient, outgoing, Some(message), capacity)?;
@@ -341,9 +341,10 @@ struct Capacity {
     totals: MailTotals,
 }
 
-/// Checks that there is room for a message.
+/// Checks that there is room for a message. The cluster cannot retry, so it may use the reserve.
 fn capacity(
     state: &dyn Read,
+    from: &str,
     recipient: &CallerRow,
     outgoing: &Outgoing<'_>,
 ) -> Result<Capacity, CommandError> {
@@ -353,15 +354,19 @@ fn capacity(
     if inbox.last == u64::MAX || totals.last == u64::MAX {
         return Err(Rejection::Impossible { what: "the last number of a message".into() }.into());
     }
+    let limit = |max: u64| if from == chat::CLUSTER { limits::with_reserve(max) } else { max };
     let cluster_bytes = totals.bytes.saturating_add(outgoing.bytes());
-    if totals.kept >= limits::MAIL_KEPT_MAX || cluster_bytes > limits::MAIL_BYTES_MAX {
+    if totals.kept >= limit(limits::MAIL_KEPT_MAX) || cluster_bytes > limit(limits::MAIL_BYTES_MAX)
+    {
         let what = "mail: the cluster has reached its limit of 2,000,000 messages or 1 GiB of \
             text; agents can read theirs, and people can run `nexus chat --with NAME --delete`";
         return Err(Rejection::full(what).into());
     }
 
     let inbox_bytes = inbox.bytes.saturating_add(outgoing.bytes());
-    if inbox.count >= limits::INBOX_MESSAGES_MAX || inbox_bytes > limits::INBOX_BYTES_MAX {
+    if inbox.count >= limit(limits::INBOX_MESSAGES_MAX)
+        || inbox_bytes > limit(limits::INBOX_BYTES_MAX)
+    {
         let id = &recipient.id;
         let what = if people::is_person(id) {
             format!(
