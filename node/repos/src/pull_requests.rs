@@ -193,7 +193,8 @@ impl PullRequests {
     /// Only the number is taken from the URL, so the owner's login reads no other repository.
     ///
     /// # Errors
-    /// If the URL names no issue of this repository, or this machine cannot use the forge.
+    /// If the URL names no issue of this repository, the issue is too long, or this machine cannot
+    /// use the forge.
     #[boxed]
     pub async fn issue(&self, repo: &RepoId, url: &str) -> Result<Issue, RepoError> {
         let url = url.to_owned();
@@ -210,7 +211,7 @@ impl PullRequests {
         };
         let found = self.forges.call(repo, read).await;
         let found = found.unwrap_or_else(|error| Err(format!("cannot read the issue: {error}")));
-        found.map(texts::untrusted_issue).map_err(RepoError::Invalid)
+        found.and_then(texts::untrusted_issue).map_err(RepoError::Invalid)
     }
 }
 
