@@ -13,8 +13,8 @@ use crate::session_labels::AgentNames;
 use crate::{Exit, Failure};
 
 const AFTER_HELP: &str = "\
-The numbers come from the session files of Claude Code and Codex, on all machines whose agents you
-may see. IN excludes cached input tokens.
+The numbers come from the session files of your agents, on all machines whose agents you may see.
+IN excludes cached input tokens.
 
 Examples:
   nexus usage                        Show the last seven days, by agent

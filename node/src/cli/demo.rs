@@ -15,7 +15,8 @@ use viewer::Viewer;
 
 const AFTER_HELP: &str = "\
 Three real nodes run in a temporary folder. Scripted agents on two of them talk, while the third
-works on a task. You turn any machine off and on, and see that no message and no work is lost.
+works on a task. You turn any machine off and on, and see that no message is lost, and the task
+continues.
 
 The demo needs git, but no login, network or root. It does not touch your data, and removes its
 nodes and files when it ends.
