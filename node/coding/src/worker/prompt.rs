@@ -46,6 +46,8 @@ pub(crate) const CHECK_OUTSIDE: &str = "The check fails in your sandbox even wit
 /// Maximum characters of one of the worker's paragraphs, and of all of them.
 const PARAGRAPH_CHARS_MAX: usize = 4_000;
 const PARAGRAPHS_CHARS_MAX: usize = 16_000;
+/// Characters that are left for the short paragraphs which are added just before a turn starts.
+const LATER_CHARS_MAX: usize = 2_000;
 
 /// Builds a prompt from the profile's instructions, the task's brief and the worker's paragraphs,
 /// within the limit of a run.
@@ -55,6 +57,14 @@ pub(crate) fn build(attempt: &Attempt, brief: &str, paragraphs: &[String]) -> St
         heading(assignment.task.id, &title(&assignment.task), assignment.workflow.epoch);
     opening.extend(attempt.profile.as_ref().map(profiles::instructions));
     join(assignment.task.id, &opening, brief, paragraphs)
+}
+
+/// Returns the worker's paragraphs as one text, if a prompt may have to shorten them.
+pub(crate) fn too_long(paragraphs: &[String]) -> Option<String> {
+    let whole = paragraphs.join("\n\n");
+    let is_cut = whole.chars().count() > PARAGRAPHS_CHARS_MAX - LATER_CHARS_MAX
+        || paragraphs.iter().any(|paragraph| paragraph.chars().count() > PARAGRAPH_CHARS_MAX);
+    is_cut.then_some(whole)
 }
 
 /// Returns the paragraph on a sandbox's services, if it has any.
@@ -137,6 +147,16 @@ mod tests {
         let answer = format!("{} Which price is right?", "ü".repeat(30_000));
         assert!(refusal_with_answer("unfinished", &answer).ends_with(&answer));
         assert_eq!(refusal_with_answer("unfinished", " \n"), "unfinished");
+    }
+
+    #[test]
+    fn paragraphs_that_a_prompt_shortens_are_kept_whole() {
+        for (length, count, is_cut) in [(4_000, 3, false), (4_001, 1, true), (3_000, 6, true)] {
+            let paragraphs = vec!["ü".repeat(length); count];
+            let whole = paragraphs.join("\n\n");
+            assert_eq!(join(TaskId(1), "heading", "brief", &paragraphs).contains(&whole), !is_cut);
+            assert_eq!(too_long(&paragraphs), is_cut.then_some(whole));
+        }
     }
 
     #[test]

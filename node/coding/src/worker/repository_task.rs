@@ -184,6 +184,9 @@ impl RepositoryTasks {
             steps.run(attempt, || Box::pin(self.brief_on_pull_request(attempt, repo))).await?,
         );
         paragraphs.extend(prepared.notes.iter().cloned());
+        let attach = || Box::pin(self.attach_long_paragraphs(attempt, repo, &paragraphs));
+        let pointer = steps.run(attempt, attach).await?;
+        paragraphs.extend(pointer);
 
         prepared.workspace = steps.run(attempt, || self.mount(attempt, repo)).await?;
         Ok(Turn { folder: attempt.folder.clone(), session, paragraphs })

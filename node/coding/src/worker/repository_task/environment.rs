@@ -12,8 +12,11 @@ use nexus_domain::limits::team::LONG_TEXT_CHARS_MAX;
 use nexus_node_repos::{Commands, blocking, is_configuring, refused_hosts_note, target_of};
 
 use super::RepositoryTasks;
-use crate::worker::attachments;
 use crate::worker::attempt::{Attempt, TaskError};
+use crate::worker::{attachments, prompt};
+
+/// The attachment with the worker's paragraphs, if they are too long for the prompt.
+const INSTRUCTIONS_FILE: &str = "unshortened-instructions.txt";
 
 impl RepositoryTasks {
     /// Returns the kind of place in which the task's agent and commands run.
@@ -81,6 +84,20 @@ impl RepositoryTasks {
         let write =
             move || attachments::write(&files, |name, content| workspace.attach(name, content));
         Ok(Some(blocking(&self.context.jobs, write).await?))
+    }
+
+    /// Attaches paragraphs that are too long for the prompt, and returns one that names the file.
+    pub(super) async fn attach_long_paragraphs(
+        &self,
+        attempt: &Attempt,
+        repo: &RepoId,
+        paragraphs: &[String],
+    ) -> Result<Option<String>, TaskError> {
+        let Some(whole) = prompt::too_long(paragraphs) else { return Ok(None) };
+        let workspace = self.workspace(attempt, repo).await?;
+        let write = move || workspace.attach(INSTRUCTIONS_FILE, whole.as_bytes());
+        let path = blocking(&self.context.jobs, write).await?;
+        Ok(Some(format!("If these instructions omit characters, read them in {}.", path.display())))
     }
 
     /// Runs `setup` unless it has passed on the workspace's base. If it fails in a way that the

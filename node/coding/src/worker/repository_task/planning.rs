@@ -56,6 +56,8 @@ impl RepositoryTasks {
         paragraphs.extend(self.write_attachments(attempt, repo).await?);
         paragraphs.extend(prepared.summary.clone());
         paragraphs.extend(prepared.notes.iter().cloned());
+        let pointer = self.attach_long_paragraphs(attempt, repo, &paragraphs).await?;
+        paragraphs.extend(pointer);
         Ok(paragraphs)
     }
 
