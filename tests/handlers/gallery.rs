@@ -170,8 +170,15 @@ async fn every_situation_in_every_interface() {
 #[tokio::test(flavor = "multi_thread")]
 async fn inbox_does_not_say_no_new_messages_while_some_are_unread() {
     let node = Node::without_jobs("alpha").await;
-    // The node takes no messages from a shown state, as if the page had only notifications.
-    node.show(&nexus_script::state(["team", "mail pia Hello as=ada"]).unwrap());
+    // The first page has only notifications of reviews, which the Inbox's items replace.
+    let mut script = vec!["team".to_owned()];
+    for task in 1..=50 {
+        script.push("plan Poem as=pia".to_owned());
+        script.push(format!("claim {task} as=ada"));
+        script.push(format!("hand-in {task} output=Roses as=ada"));
+    }
+    script.push("mail pia Hello as=ada".to_owned());
+    node.show(&nexus_script::state(script.iter().map(String::as_str)).unwrap());
     let output = run(&node, &["inbox"]).await;
     assert!(output.contains("1 more") && !output.contains("No new messages"), "{output}");
 }

@@ -21,7 +21,6 @@ use nexus_contract::inbox::Pending;
 use nexus_domain::limits;
 use nexus_domain::mail::{self, Subject};
 use nexus_domain::meetings::{self, Phase};
-use nexus_domain::reply::IdRange;
 use nexus_node_core::machines::Machines;
 use nexus_node_core::outbox::Address;
 use nexus_node_core::{Context, errors};
@@ -77,9 +76,7 @@ pub(crate) fn review_notifications(
     person: &str,
 ) -> Result<Vec<String>, ApiError> {
     let query = |view: &View<'_>| {
-        let next = mail::next(view, person, limits::MAIL_READ_MAX, None)?;
-        let range = IdRange { after: next.again.after, upto: next.fresh.upto };
-        let mut unread = mail::load(view, person, range, usize::MAX)?;
+        let mut unread = mail::oldest_unread(view, person, limits::MAIL_READ_MAX as usize)?;
         unread.retain(|message| matches!(message.envelope.subject, Some(Subject::Review(_))));
         Ok(unread.iter().map(|message| message_id(message.envelope.id)).collect::<Vec<_>>())
     };
