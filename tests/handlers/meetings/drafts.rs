@@ -129,7 +129,7 @@ async fn draft_is_decided_when_all_required_approvers_endorse() {
         (&old["decided"], &fixture.shown().await["status"]),
         (&json!(false), &json!("active"))
     );
-    assert_eq!(fixture.last().await[2], "codex@app#2 reopened the meeting.");
+    assert_eq!(fixture.last().await[2], "codex#2 reopened the meeting.");
     assert_eq!(fixture.draft(a, "again").await, 4);
     assert_eq!(fixture.approvals().await, json!([1, of(&[a, b, c]), [], of(&[a, b, c])]));
 }

@@ -196,6 +196,6 @@ async fn retried_meeting_calls_are_idempotent() {
     again("reopen_meeting", json!({"meetingId": id}), "r-9").await;
     let list = call(&node, &a, "list_meetings", json!({})).await;
     assert_eq!((&list["count"], &list["meetings"][0]["status"]), (&json!(1), &json!("active")));
-    // The message, the draft, and one notice of a change to its approvers.
-    assert_eq!(list["meetings"][0]["messageCount"], 3, "{list}");
+    // The message, the draft, one notice of a change to its approvers, and the earlier summary.
+    assert_eq!(list["meetings"][0]["messageCount"], 4, "{list}");
 }

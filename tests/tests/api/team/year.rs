@@ -224,7 +224,7 @@ fn begin_week(node: &Node, week: u64) {
     std::fs::write(node.data().join("clock-ahead"), (week * WEEK_MILLIS).to_string()).unwrap();
 }
 
-/// Lets a last week pass, until the log has forgotten a request id. Older timers have fired by then.
+/// Lets a last week pass, until the log has forgotten a request id. Older timers fire before that.
 async fn wait_for_timers(node: &Node) {
     let caller = nexus_tests::api::codex("one");
     let probe = async || {

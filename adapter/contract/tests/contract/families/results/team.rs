@@ -77,16 +77,18 @@ pub(super) fn step() -> nexus_contract::board::Step {
 }
 
 pub(super) fn board(coverage: &mut Coverage, task: &Task) {
+    let evidence =
+        json!({"files": ["lid.rs"], "output": "3 passed", "diff": "+b", "diff_incomplete": true});
     coverage.fit::<Board>(both(json!({
         "message": "done", "task": task, "tasks": [task], "digest": ["dev, anna: hello"],
-        "evidence": {
-            "files": ["lid.rs"], "output": "3 passed", "diff": "+b", "diff_incomplete": true,
-        },
+        "evidence": evidence,
         "more": true, "more_in": ["ready"],
         "steps": [
             {"at": TIME, "by": anna(), "machine": "desk", "did": "accepted", "text": ""},
             {"at": TIME, "by": anna(), "did": "handed in", "detail": "question", "text": "",
                 "quote": "With tax?"},
+            {"at": TIME, "by": anna(), "did": "handed in", "text": "", "evidence": evidence,
+                "check": work().code.and_then(|code| code.check)},
             {"at": TIME, "by": anna(), "did": "commented", "text": "x", "file": "a.rs", "line": 3},
         ],
     })));
