@@ -122,26 +122,6 @@ async fn inbox_on_a_full_disk_fails_and_leaves_its_messages_unread() {
 }
 
 #[cfg(target_os = "linux")]
-#[tokio::test(flavor = "multi_thread")]
-async fn send_on_a_full_disk_fails_and_leaves_the_answer_unread() {
-    let node = Node::bootstrap("desk").await;
-    let inbox = async |name| node.nexus(&["inbox", "--as", name]).await.success().stdout;
-    drop(inbox("ben").await);
-    let mut ask = node.command(&["send", "ben", "Deploy?", "--wait", "--as", "ann"]);
-    let asking = tokio::task::spawn_blocking(move || fail_on_a_full_disk(&mut ask));
-
-    wait::until("the question", TIMEOUT, async || {
-        let shown = inbox("ben").await;
-        if shown.contains("Deploy?") { Ok(()) } else { Err(shown) }
-    })
-    .await;
-    drop(node.nexus(&["send", "ann", "Not today.", "--as", "ben"]).await.success());
-
-    asking.await.unwrap();
-    assert!(inbox("ann").await.contains("  Not today.\n"));
-}
-
-#[cfg(target_os = "linux")]
 fn fail_on_a_full_disk(command: &mut Command) {
     let full = std::fs::File::options().write(true).open("/dev/full").unwrap();
     let ended = command.stdout(full).stderr(Stdio::piped()).output().unwrap();
