@@ -225,6 +225,17 @@ impl Cluster {
         self.core.read(query).await
     }
 
+    /// Like [`Self::read`] without a quorum, for a caller that has already waited for one.
+    ///
+    /// # Errors
+    /// Fails if the local state cannot be read.
+    pub fn read_stale<T>(
+        &self,
+        query: impl FnOnce(&View<'_>) -> Result<T, Fault>,
+    ) -> Result<Fresh<T>, ReadError> {
+        self.core.query_now(false, query)
+    }
+
     /// Runs a query on the local state at once.
     ///
     /// # Errors

@@ -89,6 +89,18 @@ impl Core {
         query: impl FnOnce(&View<'_>) -> Result<T, Fault> + Send,
     ) -> Result<Fresh<T>, ReadError> {
         let confirmed = self.confirm().await;
+        self.query_now(confirmed, query)
+    }
+
+    /// Runs a query on the local state, which is stale unless a quorum has just `confirmed` it.
+    ///
+    /// # Errors
+    /// Fails if the local state cannot be read.
+    pub(crate) fn query_now<T>(
+        &self,
+        confirmed: bool,
+        query: impl FnOnce(&View<'_>) -> Result<T, Fault>,
+    ) -> Result<Fresh<T>, ReadError> {
         // The staleness is computed first. In the other order, entries applied in between would
         // make the answer look more complete than it is.
         let stale = (!confirmed).then(|| self.staleness());

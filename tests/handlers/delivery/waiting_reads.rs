@@ -61,6 +61,23 @@ async fn wait_outlasts_its_leader() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
+async fn wait_returns_a_message_whose_majority_vanishes_right_after_it() {
+    let [leader, second, third] = three_voters(["desk", "lap", "mini"]).await;
+    let reader = bot(&leader, "bot").await;
+    call(&leader, &codex("writer"), "set_profile", json!({"name": "writer"})).await;
+    let write = async {
+        wait_for_status(&leader, "vscode:bot", "listening").await;
+        send(&leader, "bot", "Last words").await;
+        second.disconnect();
+        third.disconnect();
+    };
+    let input = json!({"waitSeconds": 4, "confirm": "none"});
+    let (read, ()) = tokio::join!(call(&leader, &reader, "read", input), write);
+    assert_eq!(texts(&read), ["Last words"], "{read}");
+    assert!(!read.to_string().contains("have not answered in time"), "{read}");
+}
+
+#[tokio::test(flavor = "multi_thread")]
 async fn retry_returns_the_messages_of_its_first_attempt() {
     let node = Node::bootstrap("desk").await;
     let reader = bot(&node, "bot").await;

@@ -29,6 +29,8 @@ use crate::pagination;
 const APPLY_WAIT_MAX: Duration = Duration::from_secs(5);
 /// The time by which a read may outlast its wait. Most clients end a call after 60 seconds.
 const OVERRUN_MAX: Duration = Duration::from_secs(8);
+/// The time that a woken read gives the log to move its cursor, before it shows the local messages.
+const TAKE_WAIT_MAX: Duration = Duration::from_secs(3);
 /// The maximum number of pages that one `read` skips because they were read from the outbox.
 const SKIPPED_PAGES_MAX: u32 = 100;
 
@@ -39,6 +41,8 @@ struct Waited {
     is_late: bool,
     /// News has just ended it.
     is_woken: bool,
+    /// The log has not answered since then, so the read must not ask it again.
+    is_stalled: bool,
 }
 
 /// `read`.
@@ -111,7 +115,19 @@ async fn wait_and_read(
     }
 
     let is_late = call.confirmation.is_some() && began.elapsed() >= CLIENT_PATIENCE_MIN;
-    let output = Box::pin(read_unread(context, call, input, Waited { is_late, is_woken })).await?;
+    let waited = Waited { is_late, is_woken, is_stalled: false };
+    let reading = Box::pin(read_unread(context, call, input, waited));
+    if !is_woken {
+        return delivery.complete_read(&caller.id, reading.await?);
+    }
+    if let Ok(output) = tokio::time::timeout(TAKE_WAIT_MAX, reading).await {
+        return delivery.complete_read(&caller.id, output?);
+    }
+
+    // The majority has vanished right after the message, and may still move the cursor later.
+    delivery.note_undelivered(&caller.id);
+    let waited = Waited { is_stalled: true, ..waited };
+    let output = Box::pin(read_unread(context, call, input, waited)).await?;
     delivery.complete_read(&caller.id, output)
 }
 
@@ -162,7 +178,7 @@ async fn read_log(
     input: &ReadInput,
     waited: Waited,
 ) -> ToolResult {
-    let preview = peek(context, call, call.require_caller()?, input);
+    let preview = peek(context, call, call.require_caller()?, input, waited);
     let take = |attempt| take(context, call, input, waited, attempt);
     unread::read_unread(context, call, "", take, preview).await
 }
@@ -180,6 +196,9 @@ async fn take(
     waited: Waited,
     attempt: Attempt,
 ) -> Result<Option<ToolOutput>, ApiError> {
+    if waited.is_stalled {
+        return Ok(None);
+    }
     let caller = call.require_caller()?;
     let call = &attempt.call(call);
     match context.ensure_registered(call, caller).await {
@@ -311,20 +330,25 @@ async fn peek(
     call: &Call<'_>,
     caller: &Caller,
     input: &ReadInput,
+    waited: Waited,
 ) -> Result<(ToolOutput, bool), ApiError> {
-    let fresh = context
-        .read(|view| {
-            let offer = preview(view, &context.outbox, call, &caller.id, input.count)?;
-            let mut output = load_messages(view, &caller.id, offer)?;
-            let default_bytes = usize::try_from(limits::MAIL_TAKE_BYTES_MAX).unwrap_or(usize::MAX);
-            let bytes_max = call.bytes_max.unwrap_or(default_bytes);
-            let fitting = pagination::fitting(&output.messages, bytes_max);
-            output.messages.truncate(fitting.map_or(usize::MAX, |count| count as usize));
-            // The messages that are returned stay unread.
-            output.remaining = mail::unread(view, &caller.id)?;
-            Ok(output)
-        })
-        .await?;
+    let query = |view: &View<'_>| {
+        let offer = preview(view, &context.outbox, call, &caller.id, input.count)?;
+        let mut output = load_messages(view, &caller.id, offer)?;
+        let default_bytes = usize::try_from(limits::MAIL_TAKE_BYTES_MAX).unwrap_or(usize::MAX);
+        let bytes_max = call.bytes_max.unwrap_or(default_bytes);
+        let fitting = pagination::fitting(&output.messages, bytes_max);
+        output.messages.truncate(fitting.map_or(usize::MAX, |count| count as usize));
+        // The messages that are returned stay unread.
+        output.remaining = mail::unread(view, &caller.id)?;
+        Ok(output)
+    };
+    let fresh = if waited.is_stalled {
+        context.cluster.read_stale(query).map_err(errors::read_failed)?
+    } else {
+        context.read(query).await?
+    };
+
     let mut marks = context.marks(call, &fresh);
     marks.cursor_moved = Some(false);
     Ok((marks.stamp(&fresh.value)?, fresh.stale.is_some()))
