@@ -28,6 +28,18 @@ async fn long_empty_and_coloured_answers_reach_the_asker_as_text() {
     let cut = answer(&"ü".repeat(70_000)).await;
     assert_eq!(cut.chars().count(), 32_000);
     assert!(cut.starts_with('ü') && cut.contains("characters omitted. nexus keeps at most 32,000"));
+    assert!(cut.contains("Ask the sender for the rest."));
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_long_message_that_is_no_response_is_refused() {
+    let (_node, bus) = single_node().await;
+    let ann = bus.connect("ann", "team").await;
+    let chat = |length: usize| {
+        ann.envelope("event", "web-gateway", json!({"kind": "chat", "text": "x".repeat(length)}))
+    };
+    assert_eq!(bus.send(&chat(32_001)).await.0, 413);
+    ok_body(bus.send(&chat(32_000)).await);
 }
 
 #[tokio::test(flavor = "multi_thread")]

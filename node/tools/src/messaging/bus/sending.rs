@@ -23,8 +23,11 @@ use super::{Answer, Dispatch, Held, Registry, channel_in, envelopes, text, with_
 
 /// Shown in place of an answer without text.
 const EMPTY_ANSWER: &str = "(empty answer)";
-/// The reason in the note of a text that was too long.
-const OVER_LIMIT: &str = "nexus keeps at most 32,000 characters of a message.";
+/// The source in the note of a response that was too long.
+const OVER_LIMIT: &str =
+    "nexus keeps at most 32,000 characters of a message. Ask the sender for the rest.";
+/// The same for the reason of a vote.
+const ASK_VOTER: &str = "Ask the voter for the rest.";
 
 /// An envelope from a member of its channel.
 struct Sent<'a> {
@@ -52,7 +55,7 @@ impl Registry {
 
         let action = BusAction::Say {
             room: sent.room(),
-            text: sent.display_text(),
+            text: sent.display_text()?,
             envelope: Some(sent.stored_envelope()?),
         };
         // Wait for the last poll's acknowledgement, or the message would be held for unread ones.
@@ -107,7 +110,7 @@ impl Registry {
         let to = agent.or_else(named).ok_or_else(|| forbidden("Target not in channel"))?;
         let expects_reply = text(sent.envelope, "type") == "request";
         let text =
-            if to.caller_kind().is_bus() { sent.stored_envelope()? } else { sent.display_text() };
+            if to.caller_kind().is_bus() { sent.stored_envelope()? } else { sent.display_text()? };
         let send = MailCommand::Send {
             to,
             text,
@@ -141,7 +144,7 @@ impl Registry {
             Some(Subject::Vote(..)) if text(payload, "option").is_empty() => return Ok(None),
             Some(Subject::Vote(decision, round)) => {
                 let option = text(payload, "option").to_owned();
-                let why = shorten(text(payload, "rationale"), team::LINE_CHARS_MAX, "")
+                let why = shorten(text(payload, "rationale"), team::LINE_CHARS_MAX, ASK_VOTER)
                     .replace('\n', " ");
                 BusAction::Decide(DecisionCommand::Vote { decision, round, option, why })
             }
@@ -160,7 +163,7 @@ impl Registry {
                 let wake = request.expects_reply || request.reply_to.is_none();
                 BusAction::Mail(MailCommand::Reply {
                     message,
-                    text: sent.display_text(),
+                    text: sent.display_text()?,
                     expects_reply: false,
                     wake,
                     is_question: None,
@@ -182,7 +185,7 @@ impl Registry {
     /// Posts a response. Agents never resend one, so it is retried if it is held for unread
     /// messages.
     async fn post(&self, sent: &Sent<'_>, room: Room) -> Result<Option<Held>, ApiError> {
-        let action = BusAction::Say { room, text: sent.display_text(), envelope: None };
+        let action = BusAction::Say { room, text: sent.display_text()?, envelope: None };
         drop(self.lock_cursors(&sent.from).await?);
         let mut reply = self.submit(sent, action.clone()).await?;
         // Each hold means that another agent has posted, which is bounded within a round.
@@ -264,8 +267,9 @@ impl Sent<'_> {
         Room::Meeting(names::room(channel_in(self.envelope)))
     }
 
-    /// Returns the text that conversations and people see.
-    fn display_text(&self) -> String {
+    /// Returns the text that conversations and people see. A long one is refused, except in a
+    /// response, because agents never resend one.
+    fn display_text(&self) -> Result<String, ApiError> {
         let original = self.payload.as_str().or_else(|| self.payload.get("text")?.as_str());
         let error = text(&self.payload, "error");
         let shown = match original {
@@ -274,7 +278,10 @@ impl Sent<'_> {
             None if !self.payload.is_null() => self.payload.to_string(),
             Some(_) | None => EMPTY_ANSWER.to_owned(),
         };
-        shorten(&shown, limits::TEXT_CHARS_MAX, OVER_LIMIT)
+        if excess(&shown) > 0 && text(self.envelope, "type") != "response" {
+            return Err(too_large());
+        }
+        Ok(shorten(&shown, limits::TEXT_CHARS_MAX, OVER_LIMIT))
     }
 
     /// Returns the envelope to store for other bus agents. An oversized response is truncated,
@@ -295,10 +302,7 @@ impl Sent<'_> {
         }
         let kept = kept.to_string();
         if excess(&kept) > 0 {
-            return Err(ApiError::new(
-                ErrorCode::TooLarge,
-                "Message too large: send at most 32,000 characters",
-            ));
+            return Err(too_large());
         }
         Ok(kept)
     }
@@ -324,6 +328,10 @@ fn task_action(task: TaskId, epoch: Epoch, payload: &Value) -> Result<BusAction,
     };
     let text = text(payload, "error").to_owned();
     Ok(BusAction::Move { task, epoch: Some(epoch), text, what })
+}
+
+fn too_large() -> ApiError {
+    ApiError::new(ErrorCode::TooLarge, "Message too large: send at most 32,000 characters")
 }
 
 /// Returns the number of characters by which a text exceeds the limit of a message.
