@@ -13,8 +13,6 @@ use crate::forges::{Connection, ForgeResult, Pull};
 const MARKER: [&str; 2] = ["<!-- nexus:", " -->"];
 /// The starts of the lines that are for nexus. Each ends a reply or the summary.
 const FOR_NEXUS: [&str; 2] = ["commit message:", "outcome:"];
-/// The number of replies that are posted for one answer.
-const REPLIES_MAX: usize = 100;
 /// Characters of one post. GitHub allows 65,536.
 const POST_CHARS_MAX: usize = 60_000;
 
@@ -49,7 +47,6 @@ impl Answer {
             }
         }
         answer.replies.retain(|(_, text)| !text.trim().is_empty());
-        answer.replies.truncate(REPLIES_MAX);
         answer
     }
 
@@ -172,6 +169,12 @@ mod tests {
             assert_eq!(replies, [("line-1", first), ("comment-22", "Cents.")], "{form}");
         }
         assert_eq!(Answer::parse("Reply to Carla: no need\nReply to line-1:").reply_count(), 0);
+    }
+
+    #[test]
+    fn each_of_many_threads_gets_its_reply() {
+        let lines = Vec::from_iter((1..=500).map(|id| format!("Reply to line-{id}: Done.")));
+        assert_eq!(Answer::parse(&lines.join("\n")).reply_count(), 500);
     }
 
     proptest! {
