@@ -105,7 +105,13 @@ pub(crate) fn push_result(
     code.set_result(base, result);
     code.change = None;
     code.pushed_from = may_check.then_some(pusher);
-    code.retire_checkpoint(task);
+    if !code.retire_checkpoint(task) {
+        return Err(Rejection::full(format!(
+            "task {task}: has 32 rescued branches, which is the limit, so its checkpoint would be \
+             lost; push your work to a new task"
+        ))
+        .into());
+    }
     crate::work::consent::record_work(context, &mut update.workflow, pusher);
     lifecycle::renew(&mut update, context.now.tick);
     update.save(context)

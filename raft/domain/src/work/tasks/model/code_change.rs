@@ -145,16 +145,26 @@ impl CodeChange {
     }
 
     /// Ends the checkpoint, from which a worker would otherwise resume instead of the result. The
-    /// result need not contain its changes, so they stay under a rescued branch.
-    pub(crate) fn retire_checkpoint(&mut self, task: TaskId) {
-        self.checkpoint_at = None;
-        let Some(Checkpoint { files, changed, .. }) = self.checkpoint.take() else { return };
+    /// result need not contain its changes, so they stay under a rescued branch. Returns false, and
+    /// changes nothing, if the task has no room for that branch.
+    #[must_use]
+    pub(crate) fn retire_checkpoint(&mut self, task: TaskId) -> bool {
+        let Some(Checkpoint { files, changed, .. }) = &self.checkpoint else {
+            self.checkpoint_at = None;
+            return true;
+        };
         let branch = format!("rescued/{task}-checkpoint-{:.7}", files.commit);
         let is_kept = self.result.as_ref().is_some_and(|result| result.commit == files.commit)
             || self.rescued.iter().any(|(known, _)| *known == branch);
-        if !is_kept && !changed.is_empty() && self.rescued.len() < RESCUED_MAX {
-            self.rescued.push((branch, files));
+        if !is_kept && !changed.is_empty() {
+            if self.rescued.len() >= RESCUED_MAX {
+                return false;
+            }
+            self.rescued.push((branch, files.clone()));
         }
+        self.checkpoint = None;
+        self.checkpoint_at = None;
+        true
     }
 }
 
