@@ -152,7 +152,12 @@ fn shorten(entry: &mut Entry, text_bytes: usize, edit_bytes: usize, source: &str
         };
         bytes < edit_bytes
     });
-    call.is_partial |= call.edits.len() < count;
+    let omitted = count - call.edits.len();
+    call.is_partial |= omitted > 0;
+    // A page has no edits at all, and loads them when the call is opened.
+    if omitted > 0 && edit_bytes > 0 {
+        call.output = format!("{}\n[Edits omitted: {omitted}. {source}]\n", call.output);
+    }
 }
 
 /// Replaces the middle of a text with a note if it exceeds a size, and returns whether it did.

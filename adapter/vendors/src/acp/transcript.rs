@@ -20,8 +20,6 @@ use crate::sessions::{
     Ledger, Metadata, Record, SessionReader, ToolEvent, ToolLine, ToolResult, UsageParser,
 };
 
-/// Maximum size of a tool's input, output or edits. Longer texts are cut, and edits left out.
-const DETAIL_BYTES_MAX: usize = 64 * 1024;
 /// Maximum size of the first line, which has a prompt.
 const FIRST_LINE_BYTES_MAX: u64 = 1 << 20;
 
@@ -136,17 +134,13 @@ impl Recorder {
         self.write(Item::Message { text: text.to_owned() });
     }
 
-    pub(super) fn call(&mut self, id: &str, step: &str, mut call: ToolUse) {
-        call.is_partial = call.input.len() > DETAIL_BYTES_MAX;
-        call.input = cut(&call.input);
-        call.edits = within_limit(call.edits);
+    pub(super) fn call(&mut self, id: &str, step: &str, call: ToolUse) {
         self.write(Item::Call { id: id.to_owned(), step: step.to_owned(), call: Box::new(call) });
     }
 
     pub(super) fn result(&mut self, id: &str, is_ok: bool, output: &str, edits: Vec<FileEdit>) {
         let status = if is_ok { ToolStatus::Succeeded } else { ToolStatus::Failed };
-        let output = cut(output);
-        let edits = within_limit(edits);
+        let output = output.to_owned();
         self.write(Item::Result { id: id.to_owned(), status, output, edits });
     }
 
@@ -163,27 +157,6 @@ impl Recorder {
             self.error = line.and_then(|line| self.file.write_all(line.as_bytes())).err();
         }
     }
-}
-
-fn cut(text: &str) -> String {
-    let (start, rest) = text.split_at(text.floor_char_boundary(DETAIL_BYTES_MAX));
-    if rest.is_empty() {
-        return start.to_owned();
-    }
-    let source = "nexus records at most 64 KiB of a tool's input or output for this agent.";
-    format!("{start}{}", nexus_text::note(rest.chars().count(), source))
-}
-
-fn within_limit(mut edits: Vec<FileEdit>) -> Vec<FileEdit> {
-    let mut bytes = 0;
-    edits.retain(|edit| {
-        bytes += match edit {
-            FileEdit::Patch { hunks, .. } => hunks.len(),
-            FileEdit::Replace { old, new, .. } => old.len() + new.len(),
-        };
-        bytes <= DETAIL_BYTES_MAX
-    });
-    edits
 }
 
 /// Reads the recorded sessions of this vendor.

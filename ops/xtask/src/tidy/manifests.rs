@@ -18,7 +18,7 @@ const ARROWS: &[(&str, &[&str])] = &[
     ("nexus-raft", &["nexus-transport", "nexus-domain", "nexus-rt"]),
     ("nexus-discovery", &["nexus-rt"]),
     ("nexus-contract", &["nexus-contract", "nexus-domain", "nexus-ids"]),
-    ("nexus-vendors", &["nexus-contract", "nexus-text", "nexus-rt"]),
+    ("nexus-vendors", &["nexus-contract", "nexus-rt"]),
     ("nexus-git", &["nexus-rt"]),
     ("nexus-syscalls", &[]),
     (

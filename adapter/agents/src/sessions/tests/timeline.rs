@@ -113,6 +113,18 @@ fn huge_and_damaged_output_is_shortened_and_repaired() {
 }
 
 #[test]
+fn huge_edit_is_counted_where_it_is_left_out() {
+    let home = Home::new();
+    let edit =
+        json!({"file_path": "/w/a.rs", "old_string": "a", "new_string": "b".repeat(200_000)});
+    home.write(CLAUDE_FILE, lines(&[claude("user", "go"), call("1", "Edit", &edit)]), 0);
+    let position = read(&home, Anchor::Latest).entries.last().unwrap().position;
+    let entries = read(&home, Anchor::Entry { position, index: 0 }).entries;
+    let shown = tool(&entries[0]);
+    assert!(shown.output.contains("Edits omitted: 1. The session's file"), "{}", shown.output);
+}
+
+#[test]
 fn huge_message_says_how_much_is_missing() {
     let home = Home::new();
     home.write(CLAUDE_FILE, lines(&[claude("user", "#".repeat(600_000))]), 0);

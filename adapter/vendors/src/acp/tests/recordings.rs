@@ -8,7 +8,7 @@ use nexus_contract::agents::{AgentKind, Phase, Role, Usage};
 use nexus_contract::timeline::{FileEdit, ToolKind, ToolStatus};
 use serde_json::{Value, json};
 
-use super::{Fixture, sent};
+use super::{Fixture, sent, update};
 use crate::driver::{Decision, Event, Turn};
 use crate::sessions::{Ledger, Metadata, ToolEvent};
 
@@ -168,4 +168,24 @@ fn transcript_has_the_messages_tool_calls_and_usage_of_a_run() {
     let new = "one\n".to_owned();
     assert_eq!(calls[1].edits, [FileEdit::Replace { path, old, new }]);
     assert_eq!(ledger.answers[0].cost.usage, Some(turn.usage));
+}
+
+#[test]
+fn transcript_has_a_large_edit_and_output_whole() {
+    let fixture = Fixture::new(AgentKind::Opencode);
+    let (mut protocol, _requests) = fixture.open(&fixture.turn());
+    let new = "n".repeat(100_000);
+    let output = "o".repeat(100_000);
+    let _events = protocol.on_line(&update(&json!({
+        "sessionUpdate": "tool_call", "toolCallId": "1", "kind": "edit", "title": "Write",
+        "status": "completed", "content": [
+            {"type": "diff", "path": "cart.txt", "oldText": "", "newText": new},
+            {"type": "content", "content": {"type": "text", "text": output}},
+        ],
+    })));
+
+    let reader = crate::of(AgentKind::Opencode).unwrap().sessions();
+    let [file] = reader.list(&fixture.path("transcripts")).try_into().unwrap();
+    let transcript = std::fs::read_to_string(&file.path).unwrap();
+    assert!(transcript.contains(&new) && transcript.contains(&output));
 }
