@@ -7,6 +7,7 @@ mod pull_requests;
 use std::time::Duration;
 
 pub use access::Access;
+use nexus_rt::terminal::revealed;
 pub use pull_requests::PullRequestRules;
 use toml::de::{DeTable, DeValue};
 
@@ -56,6 +57,14 @@ impl ProjectFile {
     pub const NAME: &str = ".nexus.toml";
     /// Its size limit.
     pub const BYTES_MAX: u64 = 64 * 1024;
+    /// The characters of all its commands in a consent request, which has to show them whole.
+    pub const COMMANDS_CHARS_MAX: usize = 10_000;
+
+    /// Returns a text as a consent request shows it: escaped, and with its further lines indented.
+    #[must_use]
+    pub fn shown(text: &str) -> String {
+        revealed(text).replace('\n', "\n    ")
+    }
 
     /// Parses the file.
     ///
@@ -75,6 +84,13 @@ impl ProjectFile {
         for (key, value) in table.get_ref() {
             file.set(key.get_ref(), value.get_ref())
                 .map_err(|why| invalid(key.span().start, &why))?;
+        }
+        let commands = [&file.setup, &file.check, &file.preview.command].into_iter().flatten();
+        let length: usize = commands.map(|command| Self::shown(command).chars().count()).sum();
+        if length > Self::COMMANDS_CHARS_MAX {
+            let why =
+                "the commands of .nexus.toml exceed 10,000 characters: move them into a script";
+            return Err(why.to_owned());
         }
         Ok(file)
     }
@@ -171,6 +187,16 @@ mod tests {
         assert_eq!(ProjectFile::parse(text).unwrap(), expected);
         let seconds = ProjectFile::parse(b"check_timeout = 90").unwrap().check_timeout;
         assert_eq!(seconds, Some(Duration::from_secs(90)));
+    }
+
+    #[test]
+    fn commands_that_a_consent_request_cannot_show_are_refused() {
+        let parse = |check: usize| {
+            let text = format!("setup = '{}'\ncheck = '{}'", "a".repeat(5_000), "b".repeat(check));
+            ProjectFile::parse(text.as_bytes())
+        };
+        parse(5_000).unwrap();
+        assert!(parse(5_001).unwrap_err().contains("move them into a script"));
     }
 
     #[test]

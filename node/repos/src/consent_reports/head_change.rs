@@ -3,20 +3,19 @@
 use nexus_agents::GitError;
 use nexus_agents::repos::{ProjectFile, Replica};
 use nexus_domain::CommitId;
-use nexus_rt::terminal::revealed;
 
 use crate::checks::read_project_file;
 use crate::containers::dockerfile_at;
 
-/// The number of entries in each list, and the characters of each. Together, these limits keep
-/// the text below `CHANGE_CHARS_MAX`, at which the log would cut it.
+/// The number of entries in each list, and the characters of each. With the limit of the commands,
+/// which a dev container's files share, they keep the text below `CHANGE_CHARS_MAX`, at which the
+/// log would cut it.
 const ENTRIES_MAX: usize = 15;
 const ENTRY_CHARS_MAX: usize = 80;
-/// The characters of a new command, or of a dev container's file.
-const CONTENT_CHARS_MAX: usize = 2_000;
 /// The number of a dev container's files whose content is shown, and the size of one that is read.
 const FILES_MAX: usize = 3;
 const FILE_BYTES_MAX: u64 = 64 * 1024;
+const TOO_LARGE: &str = "is too large to show. Read it with the command below before you accept.";
 
 /// The difference between two heads.
 #[derive(Debug)]
@@ -43,6 +42,8 @@ impl HeadChange {
         };
         let mut lines = changed_commands(replica, old, new)?;
         let mut affects_commands = !lines.is_empty();
+        let used = lines.iter().map(|line| line.chars().count()).sum();
+        let room = ProjectFile::COMMANDS_CHARS_MAX.saturating_sub(used);
         let view = if let Some(old) = old {
             let files = replica.changes(old, new, 0)?.files.into_iter();
             let dockerfile = if has_devcontainer { dockerfile_at(replica, new)? } else { None };
@@ -52,7 +53,7 @@ impl HeadChange {
             });
             affects_commands |= !container.is_empty();
             lines.extend(listing("Dev container", &container));
-            lines.extend(contents(replica, new, &container)?);
+            lines.extend(contents(replica, new, &container, room)?);
             lines.extend(listing("Commits", &replica.subjects(old, new)?));
             lines.extend(listing("Files", &others));
             format!("diff {old:.12} {new:.12}")
@@ -69,7 +70,8 @@ impl HeadChange {
     }
 }
 
-/// Returns a line for each command that differs. An invalid file has no commands.
+/// Returns a line for each command that differs, with the new one whole. An invalid file has no
+/// commands.
 fn changed_commands(
     replica: &Replica,
     old: Option<&CommitId>,
@@ -87,25 +89,40 @@ fn changed_commands(
     ];
     for (key, old, new) in commands {
         if old != new {
-            let old = shown(old.as_deref().unwrap_or("(none)"), ENTRY_CHARS_MAX);
-            let new = shown(new.as_deref().unwrap_or("(none)"), CONTENT_CHARS_MAX);
+            let old = entry(old.as_deref().unwrap_or("(none)"));
+            let new = ProjectFile::shown(new.as_deref().unwrap_or("(none)"));
             lines.push(format!("{key} in {}: {old} -> {new}", ProjectFile::NAME));
         }
     }
     Ok(lines)
 }
 
-/// Returns the new content of the first files, and says how many are left out.
-fn contents(replica: &Replica, new: &CommitId, paths: &[String]) -> Result<Vec<String>, GitError> {
+/// Returns the new content of the first files, and says how many are left out. A file is shown
+/// whole or not at all, because a harmless start says nothing about the rest.
+fn contents(
+    replica: &Replica,
+    new: &CommitId,
+    paths: &[String],
+    mut room: usize,
+) -> Result<Vec<String>, GitError> {
     let mut lines = Vec::new();
     for path in paths.iter().take(FILES_MAX) {
         let text = match replica.read_file(new, path, FILE_BYTES_MAX) {
-            Ok(Some(bytes)) => format!("is now:\n{}", String::from_utf8_lossy(&bytes).trim_end()),
+            Ok(Some(bytes)) => {
+                let text = format!("is now:\n{}", String::from_utf8_lossy(&bytes).trim_end());
+                let text = ProjectFile::shown(&text);
+                if let Some(left) = room.checked_sub(text.chars().count()) {
+                    room = left;
+                    text
+                } else {
+                    TOO_LARGE.to_owned()
+                }
+            }
             Ok(None) => "is no longer a file.".to_owned(),
-            Err(GitError::Rejected(_)) => "is too large to show.".to_owned(),
+            Err(GitError::Rejected(_)) => TOO_LARGE.to_owned(),
             Err(error) => return Err(error),
         };
-        lines.push(format!("{} {}", shown(path, ENTRY_CHARS_MAX), shown(&text, CONTENT_CHARS_MAX)));
+        lines.push(format!("{} {text}", entry(path)));
     }
     let omitted = paths.len() - lines.len();
     lines.extend((omitted > 0).then(|| format!("Dev container files not shown: {omitted}")));
@@ -113,18 +130,15 @@ fn contents(replica: &Replica, new: &CommitId, paths: &[String]) -> Result<Vec<S
 }
 
 fn listing(label: &str, entries: &[String]) -> Option<String> {
-    let mut parts: Vec<_> =
-        entries.iter().take(ENTRIES_MAX).map(|it| shown(it, ENTRY_CHARS_MAX)).collect();
+    let mut parts: Vec<_> = entries.iter().take(ENTRIES_MAX).map(|it| entry(it)).collect();
     let omitted = entries.len() - parts.len();
     parts.extend((omitted > 0).then(|| format!("and {omitted} more")));
     (!parts.is_empty()).then(|| format!("{label}: {}", parts.join("; ")))
 }
 
-/// Escapes another machine's text, indents its further lines, and says if a part is left out.
-fn shown(text: &str, chars_max: usize) -> String {
-    let line = revealed(text).replace('\n', "\n    ");
-    let end = if line.chars().count() > chars_max { " [truncated]" } else { "" };
-    format!("{line:.chars_max$}{end}")
+/// Returns the start of a name, a subject or a replaced command.
+fn entry(text: &str) -> String {
+    nexus_text::truncate(&ProjectFile::shown(text), ENTRY_CHARS_MAX)
 }
 
 #[cfg(test)]
@@ -151,8 +165,8 @@ mod tests {
     #[test]
     fn changed_commands_and_container_files_are_shown() {
         let repo = Fixture::new();
-        let [long, too_long] =
-            [400, CONTENT_CHARS_MAX].map(|gap| format!("check = 'a{}; rm x'", " ".repeat(gap)));
+        let long = format!("check = 'a{}; rm x'", " ".repeat(9_990));
+        let [large, too_large] = [9_000, 11_000].map(|gap| format!("a{}z", " ".repeat(gap)));
         for (file, text, words) in [
             (
                 ProjectFile::NAME,
@@ -160,7 +174,8 @@ mod tests {
                 "setup in .nexus.toml: (none) -> a\n    b\\u{1b}",
             ),
             (ProjectFile::NAME, long.as_str(), "; rm x"),
-            (ProjectFile::NAME, too_long.as_str(), "[truncated]"),
+            (".devcontainer.sh", large.as_str(), large.as_str()),
+            (".devcontainer.sh", too_large.as_str(), ".sh is too large to show. Read it"),
             (".devcontainer.json", "{}", "Dev container: .devcontainer.json"),
         ] {
             let found = change(&repo, &repo.commit(&repo.root, file, text), None);
