@@ -192,9 +192,14 @@ impl RepositoryTasks {
             format!("nexus rejected your plan: {why}\nFix that, and send all of it again.");
         let mut paragraphs = planning_paragraphs(attempt);
         paragraphs.push(request);
+        let repo = attempt.repo()?;
+        let attach = || Box::pin(self.attach_long_paragraphs(attempt, repo, &paragraphs));
+        let pointer = self.steps.run(attempt, attach).await?;
+        paragraphs.extend(pointer);
+
         let start = self.agents.start(attempt, &attempt.folder, attempt.session(), &paragraphs);
         let run = Box::pin(start).await?;
-        Box::pin(self.follow_run(attempt, attempt.repo()?, workspace, &run)).await
+        Box::pin(self.follow_run(attempt, repo, workspace, &run)).await
     }
 
     /// Submits the combined answer. After an error, the log lists the subtasks' answers instead.
