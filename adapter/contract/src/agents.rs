@@ -289,7 +289,7 @@ pub struct Run {
     pub ended_at: Option<f64>,
     /// The run's status or outcome.
     pub status: RunStatus,
-    /// The last 200,000 characters of the agent's output, including a partial message.
+    /// The agent's output, including a partial message. A note replaces the middle of a long one.
     pub output: String,
     /// True if the agent resumed the requested session.
     pub resumed: bool,

@@ -13,7 +13,11 @@ use tokio::sync::watch;
 /// Number of tool steps that are shown.
 const STEPS_MAX: usize = 12;
 const OUTPUT_CHARACTERS_MAX: usize = 200_000;
-/// The way to a text that exceeds that limit.
+/// The size up to which a final message is kept whole. A run has to fit a frame between nodes.
+const ANSWER_BYTES_MAX: usize = 1_000_000;
+/// The growth of an output between two cuts, each of which reads all of it.
+const CUT_INTERVAL_BYTES: usize = 50_000;
+/// The way to a text that exceeds a limit.
 const IN_SESSION: &str = "The agent's session has all of it.";
 const ERROR_CHARACTERS_MAX: usize = 300;
 /// A reader that is further behind reads the run again.
@@ -38,8 +42,8 @@ pub(super) struct Record {
     pub(super) tool_ends: watch::Sender<()>,
     events: VecDeque<RunEvent>,
     event_bytes: usize,
-    /// The number of characters that the output has lost at its start.
-    omitted: usize,
+    /// The size of the output above which it is shortened next.
+    next_cut_bytes: usize,
     /// The start of the current message in the output, while it arrives as deltas.
     message: Option<usize>,
     /// The last complete message, or the agent's own report of its final one.
@@ -58,7 +62,7 @@ impl Record {
             tool_ends,
             events: VecDeque::new(),
             event_bytes: 0,
-            omitted: 0,
+            next_cut_bytes: OUTPUT_CHARACTERS_MAX,
             message: None,
             last_message: String::new(),
             is_finished: false,
@@ -162,7 +166,6 @@ impl Record {
     /// Restarts the record, with a remark that gives the reason.
     pub(super) fn restart(&mut self, remark: &str) {
         self.run.output.clear();
-        self.omitted = 0;
         self.run.steps.clear();
         self.run.tools = 0;
         self.run.has_unknown_api_error = false;
@@ -191,17 +194,16 @@ impl Record {
         self.run.outage = if status == RunStatus::Failed { self.run.outage } else { None };
         self.run.has_unknown_api_error &= status == RunStatus::Failed;
         self.end_unfinished_message();
-        let last =
-            shorten(&std::mem::take(&mut self.last_message), OUTPUT_CHARACTERS_MAX, IN_SESSION);
+        let mut last = std::mem::take(&mut self.last_message);
+        if last.len() > ANSWER_BYTES_MAX {
+            last = shorten(&last, OUTPUT_CHARACTERS_MAX, IN_SESSION);
+        }
         self.run.final_message = (status == RunStatus::Done).then_some(last);
         if status != RunStatus::Done {
             self.run.ending = None;
         }
         // A secret can span the deltas of an unfinished message.
-        self.run.output = redact(&self.run.output);
-        if let count @ 1.. = std::mem::take(&mut self.omitted) {
-            self.run.output.insert_str(0, &nexus_text::note(count, IN_SESSION));
-        }
+        self.run.output = shorten(&redact(&self.run.output), OUTPUT_CHARACTERS_MAX, IN_SESSION);
         self.message = None;
         self.run.error = truncate(redact(&error).trim(), ERROR_CHARACTERS_MAX - 1);
         let kind = if status == RunStatus::Done { RunEventKind::Done } else { RunEventKind::Error };
@@ -296,10 +298,19 @@ impl Record {
         }
     }
 
+    /// Replaces the middle of a long output with a note. An unfinished message keeps its own start,
+    /// because it may become the answer.
     fn cut_output(&mut self) {
-        let excess = excess(&self.run.output);
-        self.omitted += self.run.output.drain(..excess).count();
-        self.message = self.message.map(|begin| begin.saturating_sub(excess));
+        let output = &mut self.run.output;
+        if output.len() <= self.next_cut_bytes {
+            return;
+        }
+        let (earlier, current) = output.split_at(self.message.unwrap_or(output.len()));
+        let earlier = shorten(earlier, OUTPUT_CHARACTERS_MAX, IN_SESSION);
+        let current = shorten(current, OUTPUT_CHARACTERS_MAX, IN_SESSION);
+        self.message = self.message.and(Some(earlier.len()));
+        *output = earlier + &current;
+        self.next_cut_bytes = output.len() + CUT_INTERVAL_BYTES;
     }
 }
 
@@ -310,15 +321,6 @@ fn redact_strings(value: &mut Value) {
         Value::Object(fields) => fields.values_mut().for_each(redact_strings),
         Value::Null | Value::Bool(_) | Value::Number(_) => {}
     }
-}
-
-/// Returns the number of leading bytes that exceed the limit.
-fn excess(text: &str) -> usize {
-    if text.len() <= OUTPUT_CHARACTERS_MAX {
-        return 0;
-    }
-    let characters = text.chars().count().saturating_sub(OUTPUT_CHARACTERS_MAX);
-    text.char_indices().nth(characters).map_or(0, |(at, _)| at)
 }
 
 /// Strips the prefix `before` from a text, ignoring white space; `None` if it does not match.

@@ -95,12 +95,13 @@ fn restart_keeps_only_its_remark() {
 }
 
 #[test]
-fn a_flood_leaves_the_end_of_the_output_and_the_last_events() {
+fn a_flood_leaves_both_ends_of_the_output_and_the_last_events() {
     let mut record = record();
     for number in 0..30_000 {
         record.apply(part(&format!("ä{number:09}")));
     }
-    assert_eq!(record.run.output.chars().count(), OUTPUT_CHARACTERS_MAX);
+    assert!(record.run.output.chars().count() <= OUTPUT_CHARACTERS_MAX + CUT_INTERVAL_BYTES);
+    assert!(record.run.output.starts_with("ä000000000ä000000001"));
     assert!(record.run.output.ends_with("ä000029999"));
     let events = record.after(0);
     assert_eq!((events.len(), events.last().unwrap().seq), (EVENTS_MAX, 30_000));
@@ -108,4 +109,29 @@ fn a_flood_leaves_the_end_of_the_output_and_the_last_events() {
     record.apply(message(&"x".repeat(3 * EVENT_BYTES_MAX)));
     assert_eq!(record.run.output.len(), OUTPUT_CHARACTERS_MAX);
     assert!(record.event_bytes <= EVENT_BYTES_MAX);
+}
+
+#[test]
+fn long_answer_is_kept_whole() {
+    let mut record = record();
+    let text = "x".repeat(ANSWER_BYTES_MAX);
+    record.apply(message(&text));
+    record.end(Outcome::Done, 2.0);
+    assert_eq!(record.run.answer(), text);
+}
+
+#[test]
+fn streamed_answer_keeps_its_start_and_counts_the_rest() {
+    let mut record = record();
+    record.apply(message(&"earlier ".repeat(40_000)));
+    record.apply(part("Do not ship."));
+    for _ in 0..50 {
+        record.apply(part(&"#".repeat(10_000)));
+    }
+    record.end(Outcome::Done, 2.0);
+
+    let answer = record.run.answer();
+    let omitted: usize = nexus_text::notes(answer).map(|note| note.count).sum();
+    assert!(answer.starts_with("Do not ship.") && record.run.output.starts_with("earlier "));
+    assert_eq!(omitted + answer.matches('#').count(), 500_000);
 }

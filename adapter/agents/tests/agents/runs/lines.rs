@@ -32,14 +32,11 @@ async fn text_blocks_are_joined_and_other_lines_ignored() {
 async fn a_message_of_five_megabytes_leaves_both_ends_and_names_the_rest() {
     let text = format!("start{}end", "x".repeat(5_000_000));
     let run = run_of(AgentKind::Claude, &[says("assistant", &[&text])]).await;
-    let (note, rest) = run.output.trim_start().split_once('\n').unwrap();
-    assert_eq!(note, "[4800008 characters omitted. The agent's session has all of it.]");
-    assert_eq!((rest.len(), rest.ends_with("end")), (200_000, true));
-
-    let answer = run.answer();
-    assert_eq!(answer.len(), 200_000);
-    assert!(answer.starts_with("start") && answer.ends_with("end"));
-    assert!(answer.contains("characters omitted"));
+    for kept in [run.output.as_str(), run.answer()] {
+        assert_eq!(kept.len(), 200_000);
+        assert!(kept.starts_with("start") && kept.ends_with("end"));
+        assert!(kept.contains("characters omitted. The agent's session has all of it.]"));
+    }
 }
 
 #[tokio::test]
