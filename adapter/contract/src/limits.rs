@@ -25,6 +25,8 @@ pub const READ_WAIT_SECONDS_ADVISED: u32 = 45;
 pub const EVENTS_MAX: u32 = 500;
 /// The number of ended runs that a machine keeps.
 pub const ENDED_RUNS_MAX: usize = 50;
+/// The size at which a machine's audit file is rotated. One older file is kept.
+pub const AUDIT_FILE_BYTES_MAX: u64 = 4 * 1024 * 1024;
 /// Events that one `list_events` returns by default.
 pub const EVENTS_DEFAULT: u32 = 20;
 /// Bytes of one result for a model, as JSON; a single item may have half as many again. Codex shows

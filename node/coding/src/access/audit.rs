@@ -20,7 +20,7 @@ use nexus_contract::ApiError;
 use nexus_contract::agents::{AgentKind, Run};
 use nexus_contract::audit::{ALL_MACHINES, AuditEntry};
 use nexus_contract::error::coding::CodingCode;
-use nexus_contract::limits::FOLDER_CHARS_MAX;
+use nexus_contract::limits::{AUDIT_FILE_BYTES_MAX, FOLDER_CHARS_MAX};
 use nexus_domain::audit::{self, AuditRecord};
 use nexus_node_core::Context;
 use nexus_node_format::time;
@@ -31,8 +31,6 @@ use sha2::{Digest as _, Sha256};
 use crate::authors::Author;
 use crate::protocol::{AgentRequest, TransferStep, internal_error};
 
-/// The file size at which the log is rotated. One older file is kept.
-const FILE_BYTES_MAX: u64 = 4 * 1024 * 1024;
 /// The window in which a repeated read or refusal is recorded only once.
 const DEDUP_WINDOW_MILLIS: u64 = 600_000;
 /// Maximum number of reads and of refusals recorded per machine in that window.
@@ -114,7 +112,7 @@ impl AuditFile {
 
     fn append(&self, entry: &AuditEntry) -> io::Result<()> {
         self.file.parent().map_or(Ok(()), fs::create_dir_all)?;
-        if fs::metadata(&self.file).is_ok_and(|file| file.len() >= FILE_BYTES_MAX) {
+        if fs::metadata(&self.file).is_ok_and(|file| file.len() >= AUDIT_FILE_BYTES_MAX) {
             fs::rename(&self.file, self.rotated_path())?;
         }
         let line = format!("{}\n", serde_json::to_string(entry)?);
@@ -379,7 +377,7 @@ mod tests {
     fn two_files_are_kept_and_read_as_one() {
         let folder = tempfile::tempdir().unwrap();
         let audit = AuditFile::new(folder.path());
-        let long = "x".repeat((FILE_BYTES_MAX / 2).try_into().unwrap());
+        let long = "x".repeat((AUDIT_FILE_BYTES_MAX / 2).try_into().unwrap());
         for run in 1..=5 {
             let run = run.to_string();
             let workspace = long.clone();

@@ -1,9 +1,9 @@
 //! Every rule by which nexus deletes data, as `nexus retention` prints them.
 
-use nexus_contract::limits::ENDED_RUNS_MAX;
+use nexus_contract::limits::{AUDIT_FILE_BYTES_MAX, ENDED_RUNS_MAX};
 use nexus_contract::maintenance::RetentionRule;
 use nexus_domain::command::retention::Periods;
-use nexus_domain::limits::{self, audit, team};
+use nexus_domain::limits::{self, audit, notifications, team};
 use nexus_node_format::to_u64;
 
 /// Returns the rules that are in force with these periods: first those that a person sets.
@@ -15,6 +15,9 @@ pub(super) fn list(periods: Periods) -> Vec<RetentionRule> {
         events.kept = format!("{}, for {}", events.kept, days_text(periods.days.into()));
     }
     let inactive_days = limits::CLOSED_TICKS / limits::DAY_TICKS;
+    let dormant_days = team::DORMANT_TICKS / limits::DAY_TICKS;
+    let branches = format!("{} after landing; their commits stay", days_text(dormant_days));
+    let audit_file = format!("the newest {} MiB, at least", AUDIT_FILE_BYTES_MAX / (1024 * 1024));
     let refusals = to_u64(audit::REFUSALS_MAX);
     let per_machine = format!(", {} per machine", audit::REFUSALS_PER_MACHINE_MAX);
 
@@ -36,9 +39,16 @@ pub(super) fn list(periods: Periods) -> Vec<RetentionRule> {
             days: Some(inactive_days),
             ..rule("agents", "Inactive agents", &days_text(inactive_days))
         },
+        RetentionRule {
+            days: Some(dormant_days),
+            ..rule("branches", "Branches of tasks", &branches)
+        },
         events,
         newest("audit", "Audit records", audit::RECORDS_MAX, ""),
         newest("refusals", "Audited refusals", refusals, &per_machine),
+        rule("machine_audit", "A machine's audit log", &audit_file),
+        newest("notices", "Delivery notices", to_u64(limits::NOTICES_MAX), " per agent"),
+        newest("visits", "Visits to the Inbox", to_u64(notifications::PEOPLE_MAX), " people"),
         newest("runs", "Finished runs", to_u64(ENDED_RUNS_MAX), " per machine"),
         newest("keys", "Keys of deleted tasks", team::DELETED_KEYS_MAX, ""),
     ]

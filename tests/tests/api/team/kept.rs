@@ -45,6 +45,8 @@ async fn retention_prints_every_rule_in_force() {
     assert_eq!(row(&shown, "Events"), "Events --days the newest 10000");
     assert_eq!(row(&shown, "Finished runs"), "Finished runs the newest 50 per machine");
     assert_has(&shown, "messages between agents that were read");
+    assert_has(&row(&shown, "Branches of tasks"), "90 days after landing");
+    assert_has(&row(&shown, "A machine's audit log"), "the newest 4 MiB");
 
     let unconfirmed = node.nexus(&["retention", "--vote-days", "400", "--as", "anna"]).await;
     assert_eq!(unconfirmed.code(), 2, "{unconfirmed}");
@@ -53,7 +55,7 @@ async fn retention_prints_every_rule_in_force() {
     let view: Value = anna(&node, &["retention", "--json"]).await.parse().unwrap();
     let by_age = view["rules"].as_array().unwrap().iter().filter(|rule| rule["days"].is_u64());
     let by_age: Vec<_> = by_age.map(|rule| text(&rule["id"])).collect();
-    assert_eq!(by_age, ["tasks", "agents", "events"]);
+    assert_eq!(by_age, ["tasks", "agents", "branches", "events"]);
 }
 
 #[tokio::test(flavor = "multi_thread")]
