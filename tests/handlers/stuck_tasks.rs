@@ -104,6 +104,20 @@ async fn many_mistyped_tasks_of_an_agent_hide_no_confirmation() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
+async fn long_queue_hides_no_task_that_needs_a_person() {
+    let node = Node::bootstrap("desk").await;
+    let free = json!({"title": "A part", "criteria": ["it works"]});
+    for _ in 0..500 {
+        person_call(&node, "create_task", free.clone()).await;
+    }
+    let mistyped = json!({"title": "A part", "criteria": ["it works"], "project": "shpo"});
+    person_call(&node, "create_task", mistyped).await;
+    assert_eq!(escalations(&node).await, ["/tasks/1", "/tasks/501"]);
+    let inbox = node.http().get("/api/inbox?by=person:anna").await.unwrap();
+    assert_ne!(inbox["moreTasks"], true);
+}
+
+#[tokio::test(flavor = "multi_thread")]
 async fn listed_tasks_have_their_own_reasons() {
     let node = Node::bootstrap("desk").await;
     let free = json!({"title": "A part", "criteria": ["it works"]});

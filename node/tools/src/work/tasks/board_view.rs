@@ -5,7 +5,6 @@ use std::cell::{OnceCell, RefCell};
 use nexus_contract::CallerId as _;
 use nexus_contract::board::{Wait, WorkerWait};
 use nexus_domain::command::board::Placement;
-use nexus_domain::limits::TASKS_LIST_MAX;
 use nexus_domain::tasks::{self, Person, Stage, Task, Workflow};
 use nexus_domain::{
     Direction, Epoch, Fault, KeyRange, NodeId, Read, Rows, TaskId, agents, conversations,
@@ -79,7 +78,7 @@ impl<'a> BoardView<'a> {
     }
 
     fn first_without_agent(&self) -> Result<Option<TaskId>, Fault> {
-        for task in tasks::in_stage(self.state, Stage::Ready).take(TASKS_LIST_MAX) {
+        for task in tasks::in_stage(self.state, Stage::Ready) {
             let task = task?;
             let is_plain = |work: &&Workflow| work.is_confirmed && work.breakdown.is_none();
             let Some(work) = task.workflow.as_ref().filter(is_plain) else { continue };
