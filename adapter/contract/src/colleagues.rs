@@ -7,7 +7,6 @@ use serde::{Deserialize, Serialize};
 use serde_json::{Map, Value};
 
 use crate::http::Body;
-use crate::marks::is_false;
 use crate::rights::Grant;
 use crate::schema;
 
@@ -40,9 +39,6 @@ pub struct PermissionList {
     pub unbound: Vec<Grant>,
     /// True if all permanent machines have consent, unless they are denied.
     pub trusts_all: bool,
-    /// True if there are too many tasks to list all consents to single ones.
-    #[serde(skip_serializing_if = "is_false")]
-    pub has_more_tasks: bool,
 }
 
 /// All that one machine may do here.

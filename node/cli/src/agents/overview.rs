@@ -34,9 +34,6 @@ pub(crate) async fn show(local: &LocalArgs, out: &mut Out) -> Result<Exit, Failu
     if list.trusts_all {
         out.line("  needs no consent, unless it is temporary or denied");
     }
-    if list.has_more_tasks {
-        out.warning("only the first 1,000 unfinished tasks were searched for consents");
-    }
     if list.machines.iter().any(MachinePermissions::has_any) {
         out.hint("to withdraw all that a machine may do, run `nexus access deny MACHINE`");
     }

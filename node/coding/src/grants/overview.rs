@@ -30,7 +30,7 @@ fn collect(
     invited: &[Invited],
 ) -> Result<PermissionList, Fault> {
     let standing = consent::standing(state, own)?;
-    let (tasks, has_more_tasks) = consent::given_for_tasks(state, own)?;
+    let tasks = consent::given_for_tasks(state, own)?;
     let sandboxed = sandboxed_repositories(state, own)?;
     let mut machines = Vec::new();
     for member in cluster::members(state)?.into_iter().filter(|member| member.id != own) {
@@ -59,7 +59,7 @@ fn collect(
         });
     }
     machines.sort_by(|one, other| (&one.owner, &one.machine).cmp(&(&other.owner, &other.machine)));
-    Ok(PermissionList { machines, unbound, trusts_all: standing.trusts_all, has_more_tasks })
+    Ok(PermissionList { machines, unbound, trusts_all: standing.trusts_all })
 }
 
 /// Returns the repositories in which a machine is a confined worker, and so asks for no consent.

@@ -28,7 +28,6 @@ pub(super) fn render(list: &PermissionList) -> Markup {
                 }
             }
         }
-        @if list.has_more_tasks { p.muted.small { (strings::more_task_consents()) } }
     }
 }
 

@@ -81,8 +81,6 @@ catalogue! {
     has_no_permission = "Has no permission or consent of its own", "没有单独授予的权限或同意";
     has_unbound_grants = "Can also use the grants to any machine, below, until you revoke them",
         "在你撤销之前，还可以使用下方授予任何机器的权限";
-    more_task_consents = "Only the first 1,000 unfinished tasks were searched for consents.",
-        "仅在前 1,000 个未完成的任务中查找了同意记录。";
     afterwards = "Afterwards, with no expiry:", "之后长期有效：";
     allow_for_an_hour = "Allow for an hour", "允许一小时";
     always_allow(machine) = "Always allow {machine}", "始终允许 {machine}";

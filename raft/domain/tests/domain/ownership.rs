@@ -199,11 +199,11 @@ fn single_consents_are_listed_until_they_are_withdrawn() {
     let given = |owners: &Owners| consent::given_for_tasks(&owners.store, ALPHA.0).unwrap();
     owners.run(ANNA, add(AddRepo { max_agents: 1, ..holding() }));
     owners.run(BEN, plan(None));
-    assert_eq!(given(&owners), (Vec::new(), false));
+    assert!(given(&owners).is_empty());
     answer(&mut owners, Answer::Once);
-    assert_eq!(given(&owners), (vec![(TaskId(1), BETA.0)], false));
+    assert_eq!(given(&owners), [(TaskId(1), BETA.0)]);
     owners.run(ANNA, deny(BETA));
-    assert_eq!(given(&owners), (Vec::new(), false));
+    assert!(given(&owners).is_empty());
 }
 
 #[test]

@@ -17,7 +17,6 @@ use crate::conversation::{conversations, people, tokens};
 use crate::kernel::context::Context;
 use crate::kernel::store::{Direction, Fault, Read};
 use crate::protocol::limits::consent::SOURCES_MAX;
-use crate::protocol::limits::team::SCAN_MAX;
 use crate::work::tasks::tables::TASK_SOURCES;
 use crate::work::tasks::{self, Stage, Workflow};
 
@@ -331,21 +330,18 @@ impl TaskSources {
 }
 
 /// Returns the unfinished tasks that a machine may run or push by a single consent, each with the
-/// source that it covers. Reads at most 1,000 tasks, and also returns whether there are more.
+/// source that it covers.
 ///
 /// # Errors
 /// A fault if the state cannot be read.
-pub fn given_for_tasks(
-    state: &dyn Read,
-    machine: NodeId,
-) -> Result<(Vec<(TaskId, NodeId)>, bool), Fault> {
+pub fn given_for_tasks(state: &dyn Read, machine: NodeId) -> Result<Vec<(TaskId, NodeId)>, Fault> {
     let trust = Trust::load(state)?;
     let mut found = BTreeSet::new();
-    let mut keys = TASK_SOURCES.keys(state, TASK_SOURCES.all(), Direction::Forward);
+    let keys = TASK_SOURCES.keys(state, TASK_SOURCES.all(), Direction::Forward);
     let is_foreign = |key: &Result<(String, TaskId), Fault>| {
         !key.as_ref().is_ok_and(|(sources, _)| *sources == machine.to_string())
     };
-    for key in keys.by_ref().filter(is_foreign).take(SCAN_MAX) {
+    for key in keys.filter(is_foreign) {
         let id = key?.1;
         let ledger = tasks::task(state, id)?.and_then(|task| task.workflow?.consent);
         let Some(ledger) = ledger.filter(|it| it.runs.contains_key(&machine)) else { continue };
@@ -356,7 +352,7 @@ pub fn given_for_tasks(
             }
         }
     }
-    Ok((found.into_iter().collect(), keys.any(|key| is_foreign(&key))))
+    Ok(found.into_iter().collect())
 }
 
 /// Returns the machine that is responsible for a caller: the creator of its token, or its home.
