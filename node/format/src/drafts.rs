@@ -4,9 +4,6 @@
 use nexus_domain::command::{Category, Room};
 use nexus_domain::{Fault, Read, chat};
 
-/// The number of a meeting's first messages among which drafts are numbered.
-pub const NUMBERED_MESSAGES_MAX: usize = 500;
-
 /// The words before the `#` with which nexus names a draft's message, in English and in Chinese,
 /// and their replacements.
 pub const REFERENCES: [(&str, &str); 5] = [
@@ -23,8 +20,14 @@ pub const REFERENCES: [(&str, &str); 5] = [
 /// If the local state cannot be read.
 pub fn of_meeting(state: &dyn Read, meeting: &str) -> Result<Vec<u64>, Fault> {
     let room = Room::Meeting(meeting.to_owned());
-    let messages = chat::after(state, &room, 0, NUMBERED_MESSAGES_MAX)?.into_iter();
-    Ok(messages.filter(|it| it.category == Category::Proposal).map(|it| it.id).collect())
+    let mut drafts = Vec::new();
+    let mut last = 0;
+    loop {
+        let page = chat::after(state, &room, last, usize::MAX)?;
+        let Some(newest) = page.last() else { return Ok(drafts) };
+        last = newest.id;
+        drafts.extend(page.iter().filter(|it| it.category == Category::Proposal).map(|it| it.id));
+    }
 }
 
 /// Returns the number of the draft in a message. `drafts` has the ids of all drafts, oldest first.

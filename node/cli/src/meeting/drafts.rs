@@ -6,7 +6,7 @@ use std::collections::BTreeMap;
 use nexus_contract::chat::{Category, Message, ReadMessages};
 use nexus_contract::limits;
 use nexus_contract::mail::DirectMessage;
-use nexus_node_format::drafts::{NUMBERED_MESSAGES_MAX, number, rename};
+use nexus_node_format::drafts::{number, rename};
 use nexus_node_format::names::CLUSTER;
 
 use super::lookup;
@@ -17,12 +17,11 @@ use crate::{LocalArgs, chat};
 const REFERENCES: [(&str, &str); 3] =
     [("draft ", "draft "), ("Draft ", "Draft "), ("objects to ", "objects to draft ")];
 
-/// The drafts among a meeting's first messages.
+/// The drafts of a meeting.
 #[derive(Debug, Default)]
 pub(crate) struct Drafts {
     /// The ids of their messages, oldest first.
     ids: Vec<u64>,
-    messages_seen: usize,
     /// The names of the messages' authors, by id.
     authors: BTreeMap<String, String>,
 }
@@ -33,7 +32,7 @@ impl Drafts {
     pub(crate) async fn load(person: &PersonArgs, local: &LocalArgs, meeting: &str) -> Self {
         let mut drafts = Self::default();
         let mut last = 0;
-        while lookup::is_full_id(meeting) && drafts.messages_seen < NUMBERED_MESSAGES_MAX {
+        while lookup::is_full_id(meeting) {
             let input = chat::after(meeting, last, limits::MESSAGES_MAX);
             let Ok((read, _)) = Box::pin(person.call::<ReadMessages>(local, &input)).await else {
                 break;
@@ -49,12 +48,10 @@ impl Drafts {
 
     /// Records the meeting's next message.
     pub(super) fn record(&mut self, message: &Message) {
-        self.messages_seen += 1;
         if let Some(name) = &message.sender_name {
             self.authors.insert(message.from.clone(), name.clone());
         }
-        let is_draft = message.category == Some(Category::Proposal);
-        if is_draft && self.messages_seen <= NUMBERED_MESSAGES_MAX {
+        if message.category == Some(Category::Proposal) {
             self.ids.push(message.id);
         }
     }
@@ -123,8 +120,18 @@ mod tests {
 
     #[test]
     fn draft_is_found_by_its_id_or_else_by_its_number() {
-        let drafts = Drafts { ids: vec![2, 7, 9], messages_seen: 9, ..Drafts::default() };
+        let drafts = Drafts { ids: vec![2, 7, 9], ..Drafts::default() };
         assert_eq!([1, 2, 3, 4, 7].map(|given| drafts.resolve(given)), [2, 2, 9, 4, 7]);
+    }
+
+    #[test]
+    fn draft_after_many_messages_is_numbered() {
+        let mut drafts = Drafts::default();
+        for id in 1..=600 {
+            drafts.record(&message(id, "person:ann", "REST?", None));
+        }
+        drafts.record(&message(601, "person:ann", "REST.", Some(Category::Proposal)));
+        assert_eq!(drafts.label(601), "1");
     }
 
     #[test]
