@@ -31,6 +31,7 @@ mod members;
 mod moderator;
 mod news;
 mod pausing;
+mod problems;
 mod report;
 mod retention;
 mod seat;

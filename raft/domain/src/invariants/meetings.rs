@@ -251,7 +251,7 @@ fn agendas(state: &dyn Read, found: &mut Vec<String>) -> Result<(), Fault> {
         }
     }
     let mut armed = timers(state, DueKind::Agenda)?;
-    // Later generations send the outcome of an ended meeting to further people.
+    // Later generations send an outcome or a problem to further people.
     armed.retain(|timer| timer.generation <= 1);
     if !wanted.iter().eq(&armed) {
         found.push(format!("agendas: want the timers {wanted:?}, have {armed:?}"));

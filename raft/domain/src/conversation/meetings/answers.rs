@@ -9,6 +9,7 @@ use alloc::string::String;
 use nexus_ids::CallerId as _;
 
 use super::drafts::{self, NewStance};
+use super::problems::{self, Problem};
 use super::{Meeting, active_with_capacity, announce, report, turns};
 use crate::conversation::chat::{self, CLUSTER};
 use crate::conversation::conversations::{self, CallerRow};
@@ -76,9 +77,8 @@ pub(super) fn take_turn(
         let why = texts::truncate(&report::one_line(why), FAILURE_CHARS_MAX);
         if last_failure.as_ref() != Some(&why) {
             let text = format!("{} cannot answer: {}.", speaker.name, why.trim_end_matches('.'));
-            announce(context, &meeting, &text, Category::Update, CLUSTER)?;
-            let problem = format!("is blocked. {text} Invite it again to retry, or remove it.");
-            report::notify(context, &meeting, &problem, "")?;
+            let message = announce(context, &meeting, &text, Category::Update, CLUSTER)?;
+            problems::notify(context, &meeting, Problem::Failure(message), 0)?;
         }
         member.failure = Some(why);
     }
@@ -114,9 +114,8 @@ fn pause(
     let why = texts::truncate(&report::one_line(why), FAILURE_CHARS_MAX);
     let name = people::name_of(context.state, member)?;
     let text = format!("{name} waits for its model: {}.", why.trim_end_matches('.'));
-    announce(context, meeting, &text, Category::Update, CLUSTER)?;
-    let problem = format!("is delayed. {text} nexus retries until the meeting's time is up.");
-    Ok(report::notify(context, meeting, &problem, "")?)
+    let message = announce(context, meeting, &text, Category::Update, CLUSTER)?;
+    Ok(problems::notify(context, meeting, Problem::Delay(message), 0)?)
 }
 
 fn speak(

@@ -8,17 +8,18 @@ use alloc::string::String;
 use alloc::vec::Vec;
 
 use super::approvals::members_of;
+use super::problems::{self, Problem};
 use super::{
-    Agenda, Ending, Limit, Meeting, Phase, Step, Turn, announce, lifecycle, pausing, report, turns,
+    Agenda, Ending, Limit, Meeting, Phase, Step, announce, lifecycle, pausing, report, turns,
 };
 use crate::conversation::chat::{self, CLUSTER};
 use crate::conversation::meetings::tables;
 use crate::conversation::people::{self, is_person};
-use crate::conversation::{conversations, rooms};
+use crate::conversation::rooms;
 use crate::kernel::context::{CommandError, Context};
 use crate::kernel::due::{self, Due};
 use crate::kernel::store::Fault;
-use crate::protocol::command::{Category, Room, Status};
+use crate::protocol::command::{Category, Room};
 use crate::protocol::event::Event;
 use crate::protocol::limits::moderation as limits;
 use crate::protocol::reply::Reply;
@@ -156,17 +157,17 @@ pub(super) fn set_timer(
 /// [`moderate_changed`] ends the meeting.
 pub(crate) fn check_time(context: &mut Context<'_>, due: &Due) -> Result<Reply, CommandError> {
     if due.generation > 1 {
-        return Ok(continue_outcome(context, due)?);
+        return Ok(continue_notifying(context, due)?);
     }
     let mut meeting = super::existing(context.state, &due.id)?;
     let mut agenda = meeting.agenda.clone().ok_or_else(|| due.misnamed("a moderated meeting"))?;
     let waiting = turns(context.state, &meeting)?;
-    let ids: Vec<String> = waiting.iter().map(|turn| turn.member.id.clone()).collect();
+    let ids: Vec<String> = waiting.into_iter().map(|turn| turn.member.id).collect();
     let until = agenda.until_tick;
     if context.now.tick < until && !ids.is_empty() {
         let text = format!("Still waiting for {}.", report::names(context.state, &ids)?);
         agenda.asked = announce(context, &meeting, &text, Category::Update, CLUSTER)?;
-        report_ended(context, &meeting, waiting)?;
+        problems::notify(context, &meeting, Problem::EndedAgents, 0)?;
     }
     set_timer(context, &due.id, &mut agenda, until)?;
     meeting.agenda = Some(agenda);
@@ -175,40 +176,18 @@ pub(crate) fn check_time(context: &mut Context<'_>, due: &Due) -> Result<Reply, 
     Ok(Reply::fired(1))
 }
 
-/// Sends a meeting's outcome to its next people, unless it was reopened or deleted meanwhile.
-fn continue_outcome(context: &mut Context<'_>, due: &Due) -> Result<Reply, Fault> {
-    if let Some(mut meeting) = super::meeting(context.state, &due.id)?
+/// Sends a meeting's problem or outcome to its next people, unless that is out of date.
+fn continue_notifying(context: &mut Context<'_>, due: &Due) -> Result<Reply, Fault> {
+    let told = usize::try_from(due.generation).unwrap_or(usize::MAX);
+    if let Some((problem, id)) = Problem::parse(&due.id) {
+        if let Some(meeting) = super::meeting(context.state, id)? {
+            problems::notify(context, &meeting, problem, told)?;
+        }
+    } else if let Some(mut meeting) = super::meeting(context.state, &due.id)?
         && meeting.phase != Phase::Active
         && let Some(limit) = meeting.agenda.as_ref().map(|agenda| agenda.limit)
     {
-        let told = usize::try_from(due.generation).unwrap_or(usize::MAX);
         report::conclude(context, &mut meeting, limit, told)?;
     }
     Ok(Reply::fired(1))
-}
-
-/// Tells a meeting's people of the agents that have ended, and that no node has resumed.
-fn report_ended(
-    context: &mut Context<'_>,
-    meeting: &Meeting,
-    turns: Vec<Turn>,
-) -> Result<(), Fault> {
-    let mut ended = Vec::new();
-    for Turn { member, .. } in turns {
-        let row = conversations::caller_row(context.state, &member.id)?;
-        let is_resumed = member.session.is_some() || member.answered.is_some();
-        if !is_person(&member.id)
-            && !is_resumed
-            && row.is_some_and(|it| it.status == Status::Offline)
-        {
-            ended.push(member.id);
-        }
-    }
-    if ended.is_empty() {
-        return Ok(());
-    }
-
-    let names = report::names(context.state, &ended)?;
-    let problem = format!("is blocked by ended agents: {names}. Resume them, or remove them.");
-    report::notify(context, meeting, &problem, "")
 }

@@ -39,13 +39,8 @@ pub(super) fn conclude(
         let text =
             texts::shorten(&text.unwrap_or_default(), limits::DRAFT_CHARS_MAX, &source(meeting));
         let summary = support(state, meeting, stances)?;
-        send_outcome(
-            context,
-            meeting,
-            &format!("has a decision:\n\n{text}\n\n{summary}"),
-            "",
-            told,
-        )?;
+        let outcome = format!("has a decision:\n\n{text}\n\n{summary}");
+        notify(context, meeting, &outcome, "", told, meeting.id.clone())?;
         meeting.summary = Some(summary);
         return Ok(());
     }
@@ -61,7 +56,7 @@ pub(super) fn conclude(
     let given = meeting.summary.as_ref().filter(|text| **text != own);
     let given = given.map(|text| format!("\n\n{text}")).unwrap_or_default();
     let outcome = format!("has no decision: {why}.{given}{positions}");
-    send_outcome(context, meeting, &outcome, &ender, told)?;
+    notify(context, meeting, &outcome, &ender, told, meeting.id.clone())?;
     meeting.summary.get_or_insert(own);
     Ok(())
 }
@@ -157,44 +152,17 @@ pub(super) fn names(state: &dyn Read, ids: &[String]) -> Result<String, Fault> {
     Ok(if names.is_empty() { last } else { format!("{} and {last}", names.join(", ")) })
 }
 
-/// Sends a problem of a meeting to its first people, other than `except`.
+/// Sends a sentence about a meeting to the people after the first `told`, other than `except`. One
+/// entry cannot reach all, so the timer named `timer` continues, with the number of those who have
+/// the sentence as its generation.
 pub(super) fn notify(
     context: &mut Context<'_>,
     meeting: &Meeting,
     predicate: &str,
     except: &str,
-) -> Result<(), Fault> {
-    notify_next(context, meeting, predicate, except, 0).map(drop)
-}
-
-/// Sends an outcome to the next people. One entry cannot reach all, so a timer continues, with the
-/// number of those who have the outcome as its generation.
-fn send_outcome(
-    context: &mut Context<'_>,
-    meeting: &Meeting,
-    predicate: &str,
-    except: &str,
     told: usize,
+    timer: String,
 ) -> Result<(), Fault> {
-    let all = notify_next(context, meeting, predicate, except, told)?;
-    let told = told.saturating_add(limits::NOTIFIED_MAX);
-    if told >= all {
-        return Ok(());
-    }
-    let generation = u64::try_from(told).unwrap_or(u64::MAX);
-    let id = meeting.id.clone();
-    let timer = Due { due: context.now.tick, kind: DueKind::Agenda, id, generation };
-    context.arm(&timer)
-}
-
-/// Sends a sentence to the people after the first `told`. Returns the number of all people.
-fn notify_next(
-    context: &mut Context<'_>,
-    meeting: &Meeting,
-    predicate: &str,
-    except: &str,
-    told: usize,
-) -> Result<usize, Fault> {
     let text = format!("Meeting {} ({}) {predicate}", short_id(&meeting.id), meeting.topic);
     let subject = Subject::Meeting(meeting.id.clone());
     let people = people_of(context.state, meeting)?;
@@ -203,7 +171,14 @@ fn notify_next(
             mail::notify(context, person, &subject, &text, true)?;
         }
     }
-    Ok(people.len())
+
+    let told = told.saturating_add(limits::NOTIFIED_MAX);
+    if told >= people.len() {
+        return Ok(());
+    }
+    let generation = u64::try_from(told).unwrap_or(u64::MAX);
+    let due = Due { due: context.now.tick, kind: DueKind::Agenda, id: timer, generation };
+    context.arm(&due)
 }
 
 /// Returns the people who take part in a meeting. If agents meet alone, those are the people at the

@@ -22,7 +22,7 @@ pub const REMINDER_TICKS: u64 = 2 * MINUTE_TICKS;
 pub const DRAFTS_MAX: usize = 5;
 /// Posts and objections of agents, for each member, after which the meeting ends.
 pub const TURNS_PER_MEMBER: usize = 10;
-/// People whom one entry notifies. A timer sends the outcome to the rest.
+/// People whom one entry notifies. A timer notifies the rest.
 pub const NOTIFIED_MAX: usize = 6;
 /// Members, and objections, that a report lists. It counts the rest.
 pub const LISTED_MAX: usize = 20;
