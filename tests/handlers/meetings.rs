@@ -4,6 +4,7 @@ mod drafts;
 mod invitations;
 mod life_cycle;
 mod lists;
+mod long;
 mod members;
 mod pages;
 mod roles;
