@@ -72,6 +72,7 @@ pub(super) fn query(
         }
         "shown" => oldest(state, position(args, "machine")?)?.change.replace('\n', "; "),
         "trusted" => format!("{:?}", consent::standing(state, position(args, "machine")?)?.trusted),
+        "denied" => format!("{:?}", consent::standing(state, position(args, "machine")?)?.denied),
         "accepted-head" => {
             let head =
                 consent::accepted_head(state, position(args, "machine")?, &repo(args), None)?;

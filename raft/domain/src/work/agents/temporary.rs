@@ -22,6 +22,7 @@ use crate::protocol::rejection::Rejection;
 use crate::protocol::reply::Reply;
 use crate::protocol::{calendar, limits};
 use crate::work::agents::tables;
+use crate::work::consent;
 
 /// A grant that expires as soon as either of two clocks reaches its limit.
 #[derive(Clone, Debug, PartialEq, Eq, Encode, Decode)]
@@ -104,7 +105,10 @@ pub(crate) fn expire_grant(context: &mut Context<'_>, machine: NodeId) -> Result
     let target = permissions::grantee_name(context.state, &who)?;
     cluster::events::record(context, "agents.expire", Some(target), Some(detail))?;
     context.events.push(Event::Agents { node: machine });
-    crate::work::consent::reroute(context)
+    if let Grantee::Member(other) = who {
+        consent::restore_denial(context, machine, other)?;
+    }
+    consent::reroute(context)
 }
 
 /// Removes the temporary grants that a removed member gave or received.

@@ -35,6 +35,9 @@ pub(crate) struct Choices {
     /// Set instead of the fields above once a temporary machine has expired or left.
     #[n(4)]
     pub(crate) departure: Option<Departure>,
+    /// The machines that are denied again when their temporary grant expires.
+    #[cbor(n(5), with = "crate::protocol::omitted", has_nil)]
+    suspended_denials: BTreeSet<NodeId>,
 }
 
 /// The trust in a temporary machine when it expired or left. It stays in force for that machine's
@@ -219,6 +222,7 @@ pub(super) fn extend(
             let choices = all.entry(*machine).or_default();
             choices.trusted.extend(others.iter().filter(|other| *other != machine));
             choices.denied.retain(|other| !others.contains(other));
+            choices.suspended_denials.retain(|other| !others.contains(other));
         }
         for other in others {
             if let Some(departure) = all.get_mut(other).and_then(|it| it.departure.as_mut()) {
@@ -256,9 +260,7 @@ pub(crate) fn on_grant(context: &mut Context<'_>, command: &AgentCommand) -> Res
     };
     match (who, matches!(command, AgentCommand::Deny { .. })) {
         (Grantee::Member(other), true) => deny(context, *other)?,
-        (Grantee::Member(other), false) => {
-            change(context, |choices| choices.denied.retain(|denied| denied != other))?;
-        }
+        (Grantee::Member(other), false) => lift_denial(context, *other, command)?,
         (Grantee::Everybody, true) => change(context, |choices| choices.trusts_all = false)?,
         (Grantee::Everybody, false) => {}
         (Grantee::Person(_) | Grantee::PersonAt(..), _) => return Ok(()),
@@ -269,6 +271,52 @@ pub(crate) fn on_grant(context: &mut Context<'_>, command: &AgentCommand) -> Res
     }
     settings::accept_trusted(context)?;
     reroute(context)
+}
+
+/// Lifts the proposing machine's denial of `other` for as long as a new grant lasts.
+fn lift_denial(
+    context: &mut Context<'_>,
+    other: NodeId,
+    grant: &AgentCommand,
+) -> Result<(), Fault> {
+    let is_temporary = matches!(
+        grant,
+        AgentCommand::AllowFor { afterwards, .. }
+            if afterwards.as_ref().is_none_or(|terms| terms.rights.is_empty())
+    );
+    change(context, |choices| {
+        let was_denied = choices.denied.remove(&other);
+        if !is_temporary {
+            choices.suspended_denials.remove(&other);
+        } else if was_denied {
+            choices.suspended_denials.insert(other);
+        }
+    })
+}
+
+/// Restores the denial that a temporary grant from `machine` to `other` had suspended, if any.
+pub(crate) fn restore_denial(
+    context: &mut Context<'_>,
+    machine: NodeId,
+    other: NodeId,
+) -> Result<(), Fault> {
+    let mut was_suspended = false;
+    change_all(context.state, |all| {
+        let choices = all.entry(machine).or_default();
+        was_suspended = choices.suspended_denials.remove(&other);
+        if was_suspended {
+            choices.denied.insert(other);
+        }
+    })?;
+    if !was_suspended {
+        return Ok(());
+    }
+    // The leader fires the alarm, but the notices have to name the machine that denies.
+    let state = &mut *context.state;
+    let events = &mut *context.events;
+    let denier = &mut Context { state, events, node: machine, ..*context };
+    notifications::forget_denied(denier, machine, Some(other))?;
+    settings::withdraw(denier, other, Some([machine].as_slice()))
 }
 
 /// Withdraws consent on all machines that an "always" answer on the proposing machine reaches.
@@ -291,6 +339,7 @@ fn deny(context: &mut Context<'_>, other: NodeId) -> Result<(), Fault> {
             choices.withdrawn.insert(other, index);
             if deniers.contains(&node) {
                 choices.denied.insert(other);
+                choices.suspended_denials.remove(&other);
             }
         }
     })?;
@@ -329,6 +378,7 @@ pub(super) fn forget(state: &mut dyn Store, node: NodeId) -> Result<(), Fault> {
         for choices in all.values_mut() {
             choices.trusted.remove(&node);
             choices.denied.remove(&node);
+            choices.suspended_denials.remove(&node);
             choices.withdrawn.remove(&node);
         }
     })
