@@ -144,6 +144,17 @@ pub struct Member {
     /// True if a person has chosen it to have the only vote whenever it is online.
     #[cbor(n(19), with = "crate::protocol::omitted", has_nil)]
     pub is_always_on: bool,
+    /// The names that it had before, oldest first, unless another machine has taken them since.
+    #[cbor(n(20), with = "crate::protocol::omitted", has_nil)]
+    pub earlier_names: Vec<String>,
+}
+
+impl Member {
+    /// Returns whether a task that names a machine means this one, also after a rename.
+    #[must_use]
+    pub fn has_or_had_name(&self, name: &str) -> bool {
+        self.earlier_names.iter().chain([&self.name]).any(|it| it.eq_ignore_ascii_case(name))
+    }
 }
 
 /// Returns information about the cluster as a whole; `None` before it is founded.
@@ -247,6 +258,7 @@ impl Machine<'_> {
             trip_until: None,
             has_voted: false,
             is_always_on: false,
+            earlier_names: Vec::new(),
         }
     }
 }
@@ -350,6 +362,7 @@ pub(crate) fn admit(
         absence_ticks_max: reusable.limits.absence_ticks_max,
     });
 
+    release_name(context, &name)?;
     invite.mark_used(member.id);
     tables::INVITES.put(context.state, &invite.id, &invite)?;
     tables::MEMBERS.put(context.state, member.id, &member)?;
@@ -371,6 +384,18 @@ fn free_name(
         Ok(members.iter().any(|member| member.name == name && Some(member.id) != own))
     })?;
     Ok(free.ok_or_else(|| Rejection::conflict("name: is taken, choose another"))?)
+}
+
+/// Removes a name that a machine is taking from the earlier names of all members.
+fn release_name(context: &mut Context<'_>, name: &str) -> Result<(), Fault> {
+    for mut member in members(context.state)? {
+        let count = member.earlier_names.len();
+        member.earlier_names.retain(|earlier| !earlier.eq_ignore_ascii_case(name));
+        if member.earlier_names.len() < count {
+            tables::MEMBERS.put(context.state, member.id, &member)?;
+        }
+    }
+    Ok(())
 }
 
 /// The result of [`describe`].
@@ -404,6 +429,14 @@ pub(crate) fn describe(
     let mut member = before.clone();
     if !name.is_empty() {
         member.name = free_name(&members(context.state)?, name, Some(context.node))?;
+    }
+    if !member.name.eq_ignore_ascii_case(&before.name) {
+        release_name(context, &member.name)?;
+        member.earlier_names.retain(|earlier| !earlier.eq_ignore_ascii_case(&member.name));
+        if member.earlier_names.len() >= limits::EARLIER_NAMES_MAX {
+            member.earlier_names.remove(0);
+        }
+        member.earlier_names.push(before.name.clone());
     }
     member.host = host.into();
     member.addresses = addresses.to_vec();

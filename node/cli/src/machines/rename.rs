@@ -9,7 +9,7 @@ use crate::{Failure, LocalArgs};
 
 const AFTER_HELP: &str = "\
 Run this on the machine that you want to rename. Its permissions, tasks and agents stay as they are.
-A task or schedule that names the machine with --on needs `nexus task edit --on`.";
+Tasks and schedules with --on OLD-NAME still run on it, until another machine takes that name.";
 
 #[derive(Debug, clap::Args)]
 #[command(after_help = AFTER_HELP)]

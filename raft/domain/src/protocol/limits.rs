@@ -79,6 +79,8 @@ pub const VOTERS_MAX: usize = 16;
 
 /// Characters of a member's name, so that it fits a line of `nexus status`.
 pub const MEMBER_NAME_CHARS_MAX: usize = 48;
+/// Earlier names of a member by which tasks still find it.
+pub(crate) const EARLIER_NAMES_MAX: usize = 16;
 
 /// Bytes of a host id.
 pub const HOST_BYTES_MAX: usize = 200;

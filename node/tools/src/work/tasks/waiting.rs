@@ -152,8 +152,8 @@ fn missing_project(state: &dyn Read, work: &Workflow) -> Result<Option<WorkerWai
     let wanted = work.placement.as_ref().and_then(|placement| placement.machine.as_ref());
     let mut known = BTreeSet::new();
     for (node, config) in tasks::worker_configs(state)? {
-        let name = name_of(state, node)?;
-        if config.offers.len() > 1 && wanted.is_none_or(|it| it.eq_ignore_ascii_case(&name)) {
+        let Some(member) = cluster::member(state, node)? else { continue };
+        if config.offers.len() > 1 && wanted.is_none_or(|it| member.has_or_had_name(it)) {
             known.extend(config.offers.into_iter().map(|offer| offer.project));
         }
     }

@@ -51,6 +51,8 @@ impl Obstacle {
 pub(crate) struct Machine {
     pub(crate) node: NodeId,
     pub(crate) name: String,
+    /// Its names before it was renamed, which tasks and schedules may still have.
+    earlier_names: Vec<String>,
     pub(crate) config: WorkerConfig,
     pub(crate) is_up: bool,
     /// Its problems, by the repository's id.
@@ -73,7 +75,8 @@ impl Machine {
     /// Returns the offer under which the machine can take a task now.
     pub(crate) fn check(&self, work: &Workflow, repo: Option<&RepoId>) -> Result<&Offer, Obstacle> {
         let offer = self.offer(work, repo).ok_or(Obstacle::OtherProject)?;
-        if work.placed_on().is_some_and(|name| !name.eq_ignore_ascii_case(&self.name)) {
+        let mut names = self.earlier_names.iter().chain([&self.name]);
+        if work.placed_on().is_some_and(|wanted| !names.any(|it| it.eq_ignore_ascii_case(wanted))) {
             return Err(Obstacle::OtherMachine);
         }
         let agent = work.agent_under(offer);
@@ -138,10 +141,12 @@ impl Machines {
                 .iter()
                 .filter_map(|repo| Some((repo.id.clone(), repo.holder(node)?.problem.clone()?)));
             let unfit = repos.iter().filter(|repo| !config.has_labels(repo.needed_labels()));
+            let member = cluster::member(state, node)?;
             all.push(Machine {
                 unfit_for: unfit.map(|repo| repo.id.clone()).collect(),
                 node,
                 name: cluster::display_name(state, node)?,
+                earlier_names: member.map(|it| it.earlier_names).unwrap_or_default(),
                 config,
                 is_up: node_state(state, node)? == NodeState::Up,
                 problems: problems.collect(),

@@ -246,10 +246,10 @@ fn briefest(
     Ok(match obstacle {
         Obstacle::OtherProject => Some(Waiting::NoWorker),
         Obstacle::OtherMachine => {
-            let known: Vec<String> =
-                cluster::members(state)?.into_iter().map(|member| member.name).collect();
+            let members = cluster::members(state)?;
             let wanted = work.placed_on().unwrap_or_default();
-            let exists = known.iter().any(|name| name.eq_ignore_ascii_case(wanted));
+            let exists = members.iter().any(|member| member.has_or_had_name(wanted));
+            let known: Vec<String> = members.into_iter().map(|member| member.name).collect();
             Some(if exists { Waiting::NoWorker } else { Waiting::UnknownMachine { known } })
         }
         Obstacle::NoSuchAgent => {
