@@ -31,7 +31,11 @@ async fn agents_with_one_name_are_told_apart_by_machine() {
         assert_eq!(sent["to"]["name"], shown, "{sent}");
     }
     for to in ["claude@app", "Claude@App", "claude"] {
-        let (code, error) = refused(&desk, &sender, "send", json!({"to": to, "text": "?"})).await;
+        let message = json!({"to": to, "text": "?"});
+        let sent = call(&desk, &sender, "send", message.clone()).await;
+        assert_eq!(sent["to"]["id"], "claude:a", "the sender's own agent came first: {sent}");
+        // On the lap, the name meant the desk's agent until its own agent started.
+        let (code, error) = refused(&lap, &codex("colleague"), "send", message).await;
         let hint = "is ambiguous; use claude@app@desk or claude@app@lap";
         assert!(code == "conflict" && error.contains(hint), "{to}: {error}");
     }

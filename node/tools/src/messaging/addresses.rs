@@ -6,7 +6,8 @@ use nexus_contract::conversations::Status;
 use nexus_contract::{ApiError, CallerId as _, ErrorCode, Hint};
 use nexus_domain::conversations::{self, CallerRow};
 use nexus_domain::tasks::{self, Stage, Task};
-use nexus_domain::{Actor, Fault, Read, Reply, requests};
+use nexus_domain::{Actor, Fault, NodeId, Read, Reply, cluster, people, requests, tokens};
+use nexus_node_core::caller::Caller;
 use nexus_node_core::machines::Machines;
 use nexus_node_core::outbox::Address;
 use nexus_node_core::{Call, Context, errors};
@@ -23,6 +24,64 @@ pub(super) fn ambiguous(field: &'static str, name: &str, addresses: &[&str]) -> 
         .with_hint(Hint::text(format!("use {}", join_names(addresses, "or"))))
 }
 
+/// The caller who uses a name, and the machine through which it acts.
+#[derive(Clone, Copy)]
+pub(super) struct Origin<'a> {
+    pub(super) caller: &'a Caller,
+    pub(super) node: NodeId,
+}
+
+impl Origin<'_> {
+    /// Like [`Self::prefer_own`], for the agents that have a name. The first is stored without a
+    /// number.
+    pub(super) fn prefer_own_holder(
+        self,
+        state: &dyn Read,
+        name: &str,
+        rows: &mut Vec<CallerRow>,
+    ) -> Result<(), Fault> {
+        let name = name.trim().trim_start_matches('@');
+        self.prefer_own(state, rows, |row| row.name.eq_ignore_ascii_case(name))
+    }
+
+    /// Drops the agents of colleagues, if the caller's person has exactly one of these agents, and
+    /// that one came first. If a colleague's came first, the caller may still mean that one.
+    fn prefer_own(
+        self,
+        state: &dyn Read,
+        rows: &mut Vec<CallerRow>,
+        is_first: impl Fn(&CallerRow) -> bool,
+    ) -> Result<(), Fault> {
+        if rows.len() < 2 {
+            return Ok(());
+        }
+        let owner = cluster::owner_of(state, self.node)?;
+        let Caller { id, cwd, .. } = self.caller;
+        // Other people, and the agents of tokens and tasks, need not work for the machine's owner.
+        let acts_for_owner = if people::is_person(id) {
+            owner.as_ref() == Some(id)
+        } else {
+            tokens::token_of(id).is_none() && conversations::folder_task(cwd).is_none()
+        };
+        if !acts_for_owner {
+            return Ok(());
+        }
+
+        let mut own = Vec::new();
+        for row in rows.iter() {
+            let has_owner = owner.is_some() && cluster::owner_of(state, row.home)? == owner;
+            if row.home == self.node || has_owner {
+                own.push(row.clone());
+            }
+        }
+        let [only] = own.as_slice() else { return Ok(()) };
+        if is_first(only) && tokens::token_of(&only.id).is_none() {
+            *rows = own;
+        }
+        Ok(())
+    }
+}
+
 /// Checks that the recipient of a direct message is unambiguous. Returns the id of the one open
 /// agent of a client, such as `claude`, if nothing else has that name.
 pub(super) fn check_recipient(
@@ -33,7 +92,9 @@ pub(super) fn check_recipient(
     if to.caller_kind().is_conversation() {
         return Ok(None);
     }
-    let sender = call.require_caller()?.id.as_str();
+    let caller = call.require_caller()?;
+    let sender = caller.id.as_str();
+    let origin = Origin { caller, node: context.cluster.node() };
     let query = |view: &nexus_raft::View<'_>| {
         let mut named = conversations::candidates(view, to)?;
         named.retain(|row| row.id != sender);
@@ -50,9 +111,12 @@ pub(super) fn check_recipient(
         }
 
         let Some(client) = client else {
+            origin.prefer_own_holder(view, to, &mut named)?;
             return Ok((None, namesake_addresses(view, to, &named)?));
         };
-        let open = open_agents(view, client, sender)?;
+        let mut open = open_agents(view, client, sender)?;
+        let oldest = open.iter().map(|row| row.registered_at).min();
+        origin.prefer_own(view, &mut open, |row| Some(row.registered_at) == oldest)?;
         let shown = open.iter().map(|row| conversations::shown_address(view, row));
         let shown = shown.take(LISTED_MAX).collect::<Result<Vec<_>, Fault>>()?;
         Ok((open.into_iter().next().map(|row| row.id), shown))

@@ -5,6 +5,7 @@ use nexus_contract::browsers::PERSON;
 use nexus_contract::meetings::{InviteInput, InviteOutput};
 use nexus_contract::{ApiError, CallerId as _, ErrorCode, Hint, Listing, Reason};
 use nexus_domain::command::meetings::Invitees;
+use nexus_domain::conversations::CallerRow;
 use nexus_domain::limits::NAME_CHARS_MAX;
 use nexus_domain::limits::moderation::INVITEES_MAX;
 use nexus_domain::tasks::{self, Stage};
@@ -13,6 +14,7 @@ use nexus_node_coding::Replies;
 use nexus_node_core::caller::Caller;
 use nexus_node_core::{Call, Context, ToolResult};
 
+use crate::messaging::addresses::Origin;
 use crate::suggestions::{offline_with_name, participants};
 
 /// `invite_to_meeting`.
@@ -23,7 +25,7 @@ pub(crate) async fn invite(
     InviteInput { meeting_id: id, with, remove }: InviteInput,
 ) -> ToolResult {
     let invitees = invitees(context, replies, call, &id, &with).await?;
-    let removed = resolve(context, &id, "remove", &remove, |_| false).await?;
+    let removed = resolve(context, call, &id, "remove", &remove, |_| false).await?;
     let change = MeetingCommand::ChangeMembers { meeting: id.clone(), invitees, removed };
     super::propose(context, call, &id, change).await?;
     let (meeting, marks) = super::meeting(context, &id).await?;
@@ -41,7 +43,7 @@ pub(super) async fn invitees(
     let Caller { id: caller, cwd, .. } = call.require_caller()?;
     let cluster = &context.cluster;
     let is_installed = |name: &str| !cwd.is_empty() && replies.is_installed_agent(name);
-    let ids = resolve(context, meeting, "with", names, is_installed).await?;
+    let ids = resolve(context, call, meeting, "with", names, is_installed).await?;
 
     let lacks_profile = |name: &str| {
         cluster.read_local(|view| profiles::profile(view, name)).is_ok_and(|found| found.is_none())
@@ -66,6 +68,7 @@ type Matches = Result<Vec<(String, String)>, Fault>;
 /// profile may be that of an installed agent.
 async fn resolve(
     context: &Context,
+    call: &Call<'_>,
     meeting: &str,
     field: &'static str,
     given: &[String],
@@ -82,6 +85,7 @@ async fn resolve(
         return Err(ApiError::of_field(ErrorCode::InvalidArguments, field, text));
     }
 
+    let origin = Origin { caller: call.require_caller()?, node: context.cluster.node() };
     let query = |view: &nexus_raft::View<'_>| {
         let mut ids = Vec::new();
         for name in &names {
@@ -94,7 +98,7 @@ async fn resolve(
                 return Ok(Err(ApiError::of_field(ErrorCode::Conflict, field, text)));
             }
 
-            let mut found = find(view, meeting, name)?;
+            let mut found = find(view, origin, meeting, name)?;
             if found.is_empty() && is_installed(&name.to_lowercase()) {
                 found.push((profiles::id_of(&name.to_lowercase()), String::new()));
             }
@@ -110,9 +114,9 @@ async fn resolve(
     context.read(query).await?.value
 }
 
-fn find_invitee(state: &dyn Read, name: &str) -> Matches {
+fn find_invitee(state: &dyn Read, rows: Vec<CallerRow>, name: &str) -> Matches {
     let mut found = Vec::new();
-    for row in conversations::candidates(state, name)? {
+    for row in rows {
         let is_person = people::is_person(&row.id);
         let address =
             if is_person { row.id.clone() } else { conversations::full_address(state, &row)? };
@@ -129,15 +133,20 @@ fn find_invitee(state: &dyn Read, name: &str) -> Matches {
 
 /// Finds a member of the meeting, even one that has ended and lost its name. If no member matches,
 /// finds any agent, person or profile.
-fn find(state: &dyn Read, meeting: &str, name: &str) -> Matches {
-    let anywhere = find_invitee(state, name)?;
+fn find(state: &dyn Read, origin: Origin<'_>, meeting: &str, name: &str) -> Matches {
+    let mut rows = conversations::candidates(state, name)?;
+    let anywhere = find_invitee(state, rows.clone(), name)?;
     let members = meetings::members(state, meeting)?.into_iter().filter(|member| {
         member.id == name
             || member.name.as_ref().is_some_and(|own| own.eq_ignore_ascii_case(name))
             || anywhere.iter().any(|(id, _)| *id == member.id)
     });
     let found: Vec<_> = members.map(|member| (member.id.clone(), member.id)).collect();
-    Ok(if found.is_empty() { anywhere } else { found })
+    if !found.is_empty() {
+        return Ok(found);
+    }
+    origin.prefer_own_holder(state, name, &mut rows)?;
+    find_invitee(state, rows, name)
 }
 
 fn ambiguous(field: &'static str, name: &str, matches: &[(String, String)]) -> ApiError {
