@@ -43,6 +43,11 @@ pub(super) fn command(
             ProfileCommand::Answer { mention: position(args, "mention")?, text: words(args) }
         }
         "fails" => ProfileCommand::Fail { mention: position(args, "mention")?, why: words(args) },
+        "review-used" => ProfileCommand::CountReview {
+            task: position(args, "task")?,
+            tokens: key(args, "tokens")?,
+            millis: key(args, "millis")?,
+        },
         "reviewed" => {
             let task = position(args, "task")?;
             let work = tasks::task(state, task)?.and_then(|task| task.workflow);

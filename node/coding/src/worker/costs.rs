@@ -9,13 +9,14 @@ use std::sync::Arc;
 use nexus_agents::runs::Runs;
 use nexus_contract::agents::Run;
 use nexus_contract::usage::Cost;
-use nexus_domain::command::BoardCommand;
 use nexus_domain::command::board::Observation;
+use nexus_domain::command::{BoardCommand, ProfileCommand};
 use nexus_domain::limits::team::SCAN_MAX;
 use nexus_domain::tasks::{self, Used};
-use nexus_domain::{Epoch, Event, Fault, Read, TaskId};
+use nexus_domain::{Actor, Command, Epoch, Event, Fault, Read, TaskId};
 use nexus_node_core::Context;
 use nexus_node_format::time;
+use nexus_raft::{ProposeError, Request};
 use tokio::time::sleep;
 
 use super::assignments::{Assignment, RETRY_DELAY, propose, wait_for_event};
@@ -49,6 +50,31 @@ impl Costs {
         let from = self.context.clock.wall_millis().saturating_sub(age);
         let (runs, _) = self.runs_of(task.id, work.epoch);
         self.count(Some(agent), &runs, from, u64::MAX).await
+    }
+
+    /// Adds an ended run of a first review to its task's cost, as soon as a majority answers.
+    pub(crate) async fn report_review(&self, task: TaskId, run: &Run) {
+        // An agent that never began a session has used nothing.
+        if run.session_id.is_empty() {
+            return;
+        }
+        let from = time::from_seconds(run.started_at);
+        let Used { tokens, millis } =
+            self.count(None, std::slice::from_ref(run), from, u64::MAX).await;
+        loop {
+            let command = Command::Profile(ProfileCommand::CountReview { task, tokens, millis });
+            // With this id, a retry cannot count the run twice.
+            let id = Some(format!("review-cost-{}", run.id));
+            match self.context.cluster.propose(Request { actor: Actor::Node, id, command }).await {
+                Ok(_) => return,
+                Err(error @ (ProposeError::Rejected(_) | ProposeError::Abandoned { .. })) => {
+                    tracing::warn!(%error, "cannot count the tokens of a first review");
+                    return;
+                }
+                Err(error) => tracing::debug!(%error, "cannot report a cost yet"),
+            }
+            sleep(RETRY_DELAY).await;
+        }
     }
 
     /// Reports the final totals of this machine's ended attempts. Never returns.

@@ -32,6 +32,7 @@ use tokio::sync::Semaphore;
 use tokio::time::sleep;
 
 use super::assignments::{POLL_INTERVAL, RETRY_DELAY, wait_for_event};
+use super::costs::Costs;
 use super::folders::Folders;
 use super::placeholders::Placeholders;
 use super::settings::WorkerSettings;
@@ -54,6 +55,7 @@ pub(super) const FOLDER_PREFIX: &str = "review-";
 pub(crate) struct FirstReviews {
     context: Context,
     runs: Runs,
+    costs: Costs,
     placeholders: Arc<Placeholders>,
     repos: Arc<Repos>,
     router: Arc<Router>,
@@ -123,6 +125,7 @@ impl FirstReviews {
         Self {
             context: components.context.clone(),
             runs: components.runs.clone(),
+            costs: Costs::new(components),
             placeholders: Arc::clone(&folders.placeholders),
             repos: Arc::clone(&components.repos),
             router: Arc::clone(router),
@@ -235,6 +238,7 @@ impl FirstReviews {
         loop {
             let started = Box::pin(self.start(job, request.clone())).await?;
             let run = self.follow(job, &started.id).await?;
+            Box::pin(self.costs.report_review(job.task, &run)).await;
             if run.status == RunStatus::Done {
                 return Ok(run);
             }

@@ -60,6 +60,10 @@ pub(crate) fn run(
         ProfileCommand::AwaitPermission { mention } => {
             mentions::await_permission(context, *mention)?;
         }
+        ProfileCommand::CountReview { task, tokens, millis } => {
+            let used = tasks::Used { tokens: *tokens, millis: *millis };
+            return tasks::record_review_cost(context, *task, used);
+        }
         ProfileCommand::Reviewed { task, epoch, review } => {
             return tasks::report_first_review(context, *task, *epoch, review);
         }

@@ -186,6 +186,19 @@ pub enum ProfileCommand {
         #[n(0)]
         mention: u64,
     },
+    /// Adds a run of a first review to its task's cost, even if the review is not needed any more.
+    #[n(11)]
+    CountReview {
+        /// The task's number.
+        #[n(0)]
+        task: TaskId,
+        /// The run's tokens; `None` if its agent records none.
+        #[n(1)]
+        tokens: Option<u64>,
+        /// The duration of its turn.
+        #[n(2)]
+        millis: Option<u64>,
+    },
 }
 
 impl ProfileCommand {
@@ -202,6 +215,7 @@ impl ProfileCommand {
             | Self::Answer { .. }
             | Self::Fail { .. }
             | Self::AwaitPermission { .. }
+            | Self::CountReview { .. }
             | Self::Reviewed { .. } => Origin::Member,
         }
     }
@@ -220,6 +234,7 @@ impl ProfileCommand {
             Self::Fail { .. } => "mention_fail",
             Self::AwaitPermission { .. } => "mention_await_permission",
             Self::Reviewed { .. } => "profile_reviewed",
+            Self::CountReview { .. } => "profile_count_review",
         }
     }
 }

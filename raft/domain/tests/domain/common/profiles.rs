@@ -29,6 +29,13 @@ pub(super) fn command() -> BoxedStrategy<ProfileCommand> {
         (number(), text()).prop_map(|(mention, text)| ProfileCommand::Answer { mention, text }),
         number().prop_map(|mention| ProfileCommand::AwaitPermission { mention }),
         (number(), text()).prop_map(|(mention, why)| ProfileCommand::Fail { mention, why }),
+        (number(), option::of(number()), option::of(number())).prop_map(
+            |(task, tokens, millis)| ProfileCommand::CountReview {
+                task: TaskId(task),
+                tokens,
+                millis
+            }
+        ),
         (number(), number(), review()).prop_map(|(task, epoch, review)| ProfileCommand::Reviewed {
             task: TaskId(task),
             epoch: Epoch(epoch),

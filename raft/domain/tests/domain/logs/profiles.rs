@@ -12,7 +12,7 @@ use nexus_domain::{CommitId, Entry, Epoch, NodeId, RepoId, TaskId};
 use super::{Call, base};
 
 /// The number of commands about profiles.
-pub(crate) const COMMANDS: usize = 10;
+pub(crate) const COMMANDS: usize = 11;
 
 const ANNA: &str = "person:anna";
 const ADA: &str = "claude:ada";
@@ -32,6 +32,7 @@ pub(crate) fn number(command: &ProfileCommand) -> usize {
         ProfileCommand::Fail { .. } => 8,
         ProfileCommand::Reviewed { .. } => 9,
         ProfileCommand::AwaitPermission { .. } => 20_000,
+        ProfileCommand::CountReview { .. } => 10,
     }
 }
 
@@ -146,5 +147,6 @@ fn reviews() -> Vec<Call> {
         submit(TaskId(2), Epoch(1)),
         review(TaskId(2), Epoch(1), Verdict::Failed),
         submit(TaskId(3), Epoch(1)),
+        node(ProfileCommand::CountReview { task: TaskId(3), tokens: Some(700), millis: Some(9) }),
     ]
 }

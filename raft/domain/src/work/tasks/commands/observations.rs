@@ -9,6 +9,7 @@ use crate::protocol::command::board::Observation;
 use crate::protocol::limits::team;
 use crate::protocol::reply::Reply;
 use crate::protocol::texts;
+use crate::work::repos;
 use crate::work::tasks::landing::result_checks;
 use crate::work::tasks::model::{self, Action, Task, Used};
 use crate::work::tasks::plans::parents;
@@ -31,7 +32,8 @@ pub(super) fn observe(
         if ended.node != context.node {
             return Err(update.conflict("its agent is not on this machine").into());
         }
-        return Ok(record_final_cost(context, &mut update, epoch, used)?);
+        update.workflow.close_count(epoch, used);
+        return Ok(save_cost(context, &update)?);
     }
     task_update::check_epoch(&update, epoch)?;
     update.check_stage(Action::Renew, "nobody is working on it")?;
@@ -72,15 +74,22 @@ pub(super) fn observe(
     update.save(context)
 }
 
-/// Counts what an ended attempt has used since its last report. The task keeps its revision, so
-/// that a late report does not outdate what a person is looking at.
-fn record_final_cost(
+/// Counts a run of a task's first review, which any machine with its repository may have made.
+pub(crate) fn record_review_cost(
     context: &mut Context<'_>,
-    update: &mut TaskUpdate,
-    epoch: Epoch,
+    task: TaskId,
     used: Used,
-) -> Result<Reply, Fault> {
-    update.workflow.close_count(epoch, used);
+) -> Result<Reply, CommandError> {
+    let mut update = TaskUpdate::load(context, task)?;
+    let repo = repos::existing(context.state, &task_update::code_of(&mut update)?.repo)?;
+    repos::check_holder(&repo, context.node)?;
+    update.workflow.count_review(used);
+    Ok(save_cost(context, &update)?)
+}
+
+/// Saves a task of which only the cost has changed. The task keeps its revision, so that a late
+/// report does not outdate what a person is looking at.
+fn save_cost(context: &mut Context<'_>, update: &TaskUpdate) -> Result<Reply, Fault> {
     let after = Task { workflow: Some(update.workflow.clone()), ..update.task.clone() };
     rows::reindex(context.state, &update.task, &after)?;
     rows::save(context, Some(&update.task), &after)?;

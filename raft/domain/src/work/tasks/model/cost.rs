@@ -1,4 +1,4 @@
-//! The tokens and the time that a task's agents have used, over all its attempts.
+//! The tokens and the time that a task's agents have used, over all its attempts and first reviews.
 //!
 //! A worker reports running totals. An attempt can end without its last report, as in a failover
 //! or a cancellation. Its count then stays open until that worker sends the final totals, and the
@@ -103,6 +103,16 @@ impl Workflow {
             count.tokens = self.latest_tokens.unwrap_or_default();
             count.millis = self.latest_millis;
         }
+    }
+
+    /// Adds a run of a first review.
+    pub(crate) fn count_review(&mut self, used: Used) {
+        // The reviewer's tokens must not hide that the task's own agent has reported none.
+        let is_unreported = self.tokens().is_none() && self.is_cost_incomplete();
+        self.has_unknown_tokens |= is_unreported || used.tokens.is_none();
+        self.earlier_tokens =
+            self.earlier_tokens.into_iter().chain(used.tokens).reduce(u64::saturating_add);
+        self.earlier_millis = self.earlier_millis.saturating_add(used.millis.unwrap_or_default());
     }
 
     /// Records the final totals of an attempt that has ended. A running one stays open.
