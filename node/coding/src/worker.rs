@@ -38,6 +38,7 @@ mod purges;
 mod repository_task;
 mod runner;
 mod settings;
+mod shared_agents;
 mod steps;
 
 use std::collections::BTreeSet;

@@ -12,7 +12,7 @@ use nexus_contract::usage::Cost;
 use nexus_domain::command::board::Observation;
 use nexus_domain::command::{BoardCommand, ProfileCommand};
 use nexus_domain::limits::team::SCAN_MAX;
-use nexus_domain::tasks::{self, Used};
+use nexus_domain::tasks::{self, Stage, Used, Workflow};
 use nexus_domain::{Actor, Command, Epoch, Event, Fault, Read, TaskId};
 use nexus_node_core::Context;
 use nexus_node_format::time;
@@ -20,6 +20,7 @@ use nexus_raft::{ProposeError, Request};
 use tokio::time::sleep;
 
 use super::assignments::{Assignment, RETRY_DELAY, propose, wait_for_event};
+use super::shared_agents::{Period, SharedAgents};
 use crate::components::Components;
 use crate::purposes;
 use crate::sessions::ids::session_key;
@@ -31,6 +32,7 @@ pub(crate) struct Costs {
     context: Context,
     runs: Runs,
     usage: Arc<Usage>,
+    shared: SharedAgents,
 }
 
 impl Costs {
@@ -39,17 +41,52 @@ impl Costs {
             context: components.context.clone(),
             runs: components.runs.clone(),
             usage: Arc::clone(&components.usage),
+            shared: SharedAgents::open(&components.context.data),
         }
     }
 
     /// Returns what an agent has used since an assignment began.
     pub(crate) async fn so_far(&self, assignment: &Assignment, agent: &str) -> Used {
         let Assignment { task, workflow: work } = assignment;
+        let mut own = self.period(agent, task.id, work);
+        if work.started.is_some() {
+            let (runs, _) = self.runs_of(task.id, work.epoch);
+            return self.count(Some(agent), &runs, own.millis.start, u64::MAX).await;
+        }
+
+        // An agent that no worker has started may hold several tasks.
+        own.millis.end = self.context.clock.wall_millis();
+        let others = self.context.cluster.read_local(|view| self.other_periods(view, &own));
+        let mut sum = Used::default();
+        for (part, tasks) in self.shared.divide(&own, others.unwrap_or_default()) {
+            let Used { tokens, millis } = self.usage.used_in(agent, part).await;
+            let share = |all: Option<u64>| all?.checked_div(tasks);
+            sum = add(sum, Used { tokens: share(tokens), millis: share(millis) });
+        }
+        sum
+    }
+
+    /// Returns the period of an attempt in progress.
+    fn period(&self, agent: &str, task: TaskId, work: &Workflow) -> Period {
         // Use ticks, because the cluster's clock may differ from this machine's.
         let age = self.context.cluster.tick().saturating_sub(work.began_tick);
         let from = self.context.clock.wall_millis().saturating_sub(age);
-        let (runs, _) = self.runs_of(task.id, work.epoch);
-        self.count(Some(agent), &runs, from, u64::MAX).await
+        Period { agent: agent.to_owned(), task, epoch: work.epoch, millis: from..u64::MAX }
+    }
+
+    /// Returns the periods of the other tasks that an attempt's agent has in progress.
+    fn other_periods(&self, state: &dyn Read, own: &Period) -> Result<Vec<Period>, Fault> {
+        let mut periods = Vec::new();
+        for task in tasks::in_stage(state, Stage::InProgress).take(SCAN_MAX) {
+            let task = task?;
+            if let Some(work) = &task.workflow
+                && task.id != own.task
+                && work.owner.as_ref() == Some(&own.agent)
+            {
+                periods.push(self.period(&own.agent, task.id, work));
+            }
+        }
+        Ok(periods)
     }
 
     /// Adds an ended run of a first review to its task's cost, as soon as a majority answers.
@@ -152,13 +189,18 @@ impl Costs {
 
         let mut sum = Used::default();
         for agent in &agents {
-            let more = self.usage.used_in(agent, from..until).await;
-            sum.tokens = sum.tokens.into_iter().chain(more.tokens).reduce(u64::saturating_add);
-            sum.millis = sum.millis.into_iter().chain(more.millis).reduce(u64::saturating_add);
+            sum = add(sum, self.usage.used_in(agent, from..until).await);
         }
         let printed = runs.iter().map(|run| Cost { usage: run.usage, ..Cost::default() });
         // A run that prints only its price has no tokens.
         let printed = total_cost(printed).tokens().filter(|tokens| *tokens > 0);
         Used { tokens: sum.tokens.max(printed), ..sum }
+    }
+}
+
+fn add(sum: Used, more: Used) -> Used {
+    Used {
+        tokens: sum.tokens.into_iter().chain(more.tokens).reduce(u64::saturating_add),
+        millis: sum.millis.into_iter().chain(more.millis).reduce(u64::saturating_add),
     }
 }
