@@ -42,7 +42,9 @@ pub(super) fn record(
         actions.retain(|action| *action != "task.cancel");
         actions.push("task.unschedule");
     }
-    if before.settings().zip(after.settings()).is_some_and(|(old, new)| old.needs != new.needs) {
+    // A to-do has no settings before its first dependency.
+    let old_needs = before.settings().map(|old| old.needs.as_slice()).unwrap_or_default();
+    if after.settings().is_some_and(|new| new.needs != old_needs) {
         actions.insert(0, "task.depend");
     }
     let moved_to = machine(after).filter(|to| machine(before).is_some_and(|from| from != *to));
