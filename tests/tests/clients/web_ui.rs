@@ -21,6 +21,7 @@ mod keys;
 mod line_comments;
 mod machines;
 mod message_box;
+mod pause;
 mod plan;
 mod scenario;
 mod tabs;

@@ -35,6 +35,7 @@ fn is_visible(selector: &str, words: &str) -> String {
 /// Signs anna in, and makes her known to the cluster.
 async fn sign_in(browser: &mut Browser, node: &Node) {
     assert!(node.nexus(&["room", "join", "dev", "--as", "anna"]).await.status.success());
+    browser.set_viewport((1280, 800), false);
     browser.open(&link(node, "anna").await);
     browser.wait_for("document.querySelector('main h1')");
 }
@@ -42,6 +43,18 @@ async fn sign_in(browser: &mut Browser, node: &Node) {
 fn open(browser: &mut Browser, node: &Node, path: &str) {
     browser.open(&format!("{}{path}", node.http().url()));
     browser.wait_until_live();
+}
+
+/// Searches with Ctrl-K, and opens the hit that has some words.
+fn open_hit(browser: &mut Browser, query: &str, words: &str) {
+    browser.wait_for("document.readyState === 'complete'");
+    browser.press("Ctrl-k");
+    browser.wait_for("document.activeElement.matches('#palette input')");
+    // No key types an emoji.
+    browser.run(&format!("document.execCommand('insertText', false, {})", json!(query)));
+    browser.wait_for(&is_visible("#palette-results .palette-item", words));
+    browser.click("#palette-results .palette-item");
+    browser.wait_for(&is_visible(".chat-target .chat-text", words));
 }
 
 async fn tell(node: &Node, agent: &str, words: &str) {
@@ -83,11 +96,8 @@ async fn old_message_stays_visible_and_is_found_from_the_palette() {
     browser.click(".chat-entry[href$=quiet]");
     browser.wait_for(&is_visible(".chat-text", "The fee is 200."));
 
-    browser.click("[data-palette]");
-    browser.type_text("🚀");
-    browser.wait_for(&is_visible("#palette-results .palette-item", "Launched"));
-    browser.click("#palette-results .palette-item");
-    browser.wait_for(&is_visible(".chat-target .chat-text", "Launched"));
+    open_hit(&mut browser, "fee", "is 200");
+    open_hit(&mut browser, "🚀", "Launched");
     assert_eq!(browser.run(&is_visible(".chat-text", "Step 211.")), false);
     assert_eq!(browser.errors(), Vec::<String>::new());
 }

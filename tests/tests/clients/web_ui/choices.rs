@@ -106,7 +106,7 @@ async fn emptied_fields_are_removed_or_refused() {
 
     // A started task needs criteria.
     empty(&mut browser, "2");
-    wait_until_seen(&mut browser, "#edit", "1 to 20 acceptance criteria");
+    wait_until_seen(&mut browser, "#edit .toast", "1 to 20 acceptance criteria");
     assert_eq!(task(&node, "2").await["board"]["max_tokens"], 900);
 }
 
@@ -161,7 +161,7 @@ async fn opener_and_those_who_have_posted_can_vote() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn denial_and_its_end_are_announced() {
+async fn denial_is_announced_and_enter_grants_only_the_ticked_permission() {
     let node = Node::bootstrap("desk").await;
     let Some(mut browser) = sign_in(&node).await else { return };
     let mut lap = Node::new("lap");
@@ -179,6 +179,14 @@ async fn denial_and_its_end_are_announced() {
     wait_until_seen(&mut browser, "#access .row", "Denied");
     browser.click("#page-actions [popovertarget=grant]");
     wait_until_seen(&mut browser, "#grant .callout", "also lifts that denial");
+
+    fill(&mut browser, "#grant [name=who]", "lap");
+    browser.click("#grant [value=permit]");
+    browser.click("#single [name=send]");
+    browser.press("Enter");
+    wait_until_seen(&mut browser, "#access .row", "Send prompts");
+    let shown = text(&browser.run("document.querySelector('#access').innerText"));
+    assert!(!shown.contains("Read sessions") && !shown.contains("Denied"), "{shown}");
 }
 
 #[tokio::test(flavor = "multi_thread")]

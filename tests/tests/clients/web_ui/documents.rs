@@ -6,6 +6,7 @@ use nexus_tests::process::{Node, text};
 use nexus_tests::skip;
 use serde_json::json;
 
+use super::figures::{assert_unseen, sees, visit};
 use super::{fill, link, submit};
 
 async fn save_as_agent(node: &Node, content: &str) {
@@ -87,6 +88,36 @@ async fn conflict_stays_in_view_until_it_is_overwritten() {
     browser.click("#overwrite");
     browser.wait_for_text("#document", "Mine.");
     assert_eq!(browser.errors(), Vec::<String>::new());
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn edits_that_do_not_overlap_are_merged_and_two_renames_conflict() {
+    let Some(mut browser) = super::figures::browser().await else { return };
+    let node = Node::bootstrap("desk").await;
+    let rules = |first: &str, last: &str| format!("{first}\n\nNet.\n\nIn cents.\n\n{last}");
+    let rename = async |title: &str, content: &str| {
+        let document = json!({"docId": "rounding", "title": title, "content": content});
+        call(&node, &codex("other"), "sync_global_doc", document).await;
+    };
+    save_as_agent(&node, &rules("Half up.", "Per line.")).await;
+    browser.open(&link(&node, "anna").await);
+    visit(&mut browser, &node, "/documents/rounding?edit=save");
+    fill(&mut browser, "#editor textarea", &rules("Half up.", "Per order."));
+    rename("Prices", &rules("Half even.", "Per line.")).await;
+    browser.click("#save");
+    for words in ["Half even.", "Per order."] {
+        sees(&mut browser, "#document p", words);
+    }
+    sees(&mut browser, "main h1", "Prices");
+    assert_unseen(&mut browser, "#conflict", "");
+    let merged = rules("Half even.", "Per order.");
+    assert_eq!(saved_text(&node).await, merged);
+
+    visit(&mut browser, &node, "/documents/rounding?edit=save");
+    fill(&mut browser, "#editor [name=title]", "Mine");
+    rename("Theirs", &merged).await;
+    browser.click("#save");
+    sees(&mut browser, "#conflict p", "The title “Theirs” becomes “Mine”.");
 }
 
 #[tokio::test(flavor = "multi_thread")]

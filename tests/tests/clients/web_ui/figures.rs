@@ -5,9 +5,9 @@ use nexus_tests::api::bus::person_call;
 use nexus_tests::api::meetings::{draft, join, stance, start};
 use nexus_tests::api::{call, codex};
 use nexus_tests::browser::Browser;
-use nexus_tests::process::Node;
+use nexus_tests::process::{Node, TIMEOUT, text};
 use nexus_tests::repos::{Team, write_script};
-use nexus_tests::skip;
+use nexus_tests::{skip, wait};
 use serde_json::json;
 
 use super::{fill, link, submit};
@@ -39,7 +39,7 @@ pub(super) fn assert_unseen(browser: &mut Browser, selector: &str, words: &str) 
     assert_eq!(browser.run(&is_seen(selector, words)), false, "{selector} shows {words:?}");
 }
 
-fn visit(browser: &mut Browser, node: &Node, path: &str) {
+pub(super) fn visit(browser: &mut Browser, node: &Node, path: &str) {
     browser.open(&format!("{}{path}", node.http().url()));
 }
 
@@ -64,6 +64,10 @@ async fn reopened_task_is_counted_once_and_its_changes_are_in_the_history() {
     let add = ["task", "add", "Update", "--every", "mon 9:00", "-c", "it is current"];
     let _added = node.nexus(&add).await.success();
     let _removed = node.nexus(&["task", "cancel", "4", "enough"]).await.success();
+    // This to-do has had no settings so far.
+    person_call(&node, "create_task", json!({"title": "Lid"})).await;
+    let depend = json!({"action": "depend", "taskId": "5", "depends_on": ["3"]});
+    person_call(&node, "board", depend).await;
 
     browser.open(&link(&node, "anna").await);
     browser.wait_for("document.querySelector('#inbox-summary dd').innerText === '2'");
@@ -73,7 +77,12 @@ async fn reopened_task_is_counted_once_and_its_changes_are_in_the_history() {
 
     visit(&mut browser, &node, "/activity");
     browser.wait_for("document.querySelector('#summary b').innerText === '2'");
-    for words in ["was reopened", "the dependencies were changed", "the schedule was removed"] {
+    for words in [
+        "“Till” was reopened",
+        "“Till”: the dependencies were changed",
+        "“Lid”: the dependencies were changed",
+        "the schedule was removed",
+    ] {
         sees(&mut browser, ".activity-feed li", words);
     }
     for (path, words) in [
@@ -82,8 +91,8 @@ async fn reopened_task_is_counted_once_and_its_changes_are_in_the_history() {
         ("/tasks/4", "the schedule was removed"),
     ] {
         visit(&mut browser, &node, path);
-        browser.run("document.querySelectorAll('details.fold').forEach((it) => it.open = true)");
-        sees(&mut browser, "main li", words);
+        browser.run("document.querySelector('#history').scrollIntoView({block: 'center'})");
+        sees(&mut browser, "#history li", words);
     }
 }
 
@@ -108,8 +117,14 @@ async fn reopened_meeting_has_no_outcome() {
     sees(&mut browser, ".chat-draft", "Refund all");
     assert_unseen(&mut browser, "#outcome", "");
 
+    // The page searches only once.
+    wait::until("the index", TIMEOUT, async || {
+        let found = node.http().get("/api/search?words=objects").await.unwrap_or_default();
+        if found["hits"][0].is_null() { Err(found) } else { Ok(()) }
+    })
+    .await;
     visit(&mut browser, &node, "/search?q=objects");
-    sees(&mut browser, "main", "objects to Draft 1");
+    sees(&mut browser, ".search-snippet", "objects to Draft 1");
 }
 
 #[tokio::test(flavor = "multi_thread")]
@@ -146,7 +161,8 @@ async fn unfinished_and_reverted_work_is_labelled_and_can_be_reached_from_the_in
     let merged = team.add_task("Merged", "spend 7; tool sh -c 'echo a > a.txt'", &[]).await;
     team.land(&merged).await;
     team.available().nexus(&["task", "revert", &merged, "--wait"]).await;
-    browser.open(&link(node, "anna").await);
+    // A review waits only in the Inbox of the task's author.
+    browser.open(&text(&node.nexus(&["open", "--json"]).await.success().json()["url"]));
     visit(&mut browser, node, &format!("/tasks/{merged}"));
     sees(&mut browser, "main dd", "Reverted");
     sees(&mut browser, "#landing", "reverts this change");
@@ -158,8 +174,9 @@ async fn unfinished_and_reverted_work_is_labelled_and_can_be_reached_from_the_in
     let unclear = team.add_task("Unclear", "ending=''; answer='Now I will start.'", &[]).await;
     let partial = team.add_task("Partial", PARTIAL, &[]).await;
     let asks = team.add_task("Asks", "answer='Which lid?\\nOutcome: question'", &[]).await;
+    let quits = team.add_task("Quits", "answer='No API.\\nOutcome: gave up'", &[]).await;
     let fails = team.add_task("Fails", "tool sh -c \"echo $turn > broken.txt\"", &[]).await;
-    for id in [&unclear, &partial, &asks] {
+    for id in [&unclear, &partial, &asks, &quits] {
         team.wait_for_stage(id, "review").await;
     }
     team.wait_for_stage(&fails, "escalated").await;
@@ -176,7 +193,7 @@ async fn unfinished_and_reverted_work_is_labelled_and_can_be_reached_from_the_in
     sees(&mut browser, "#approve", "Partly done");
     sees(&mut browser, "#approve .danger", "check");
 
-    for (id, expected) in [(&asks, "Cancel"), (&fails, "the sum is wrong")] {
+    for (id, expected) in [(&asks, "Cancel"), (&quits, "Cancel"), (&fails, "the sum is wrong")] {
         visit(&mut browser, node, "/");
         let row = format!(".inbox-item:has(a[href$='/tasks/{id}'])");
         browser.run(&format!(

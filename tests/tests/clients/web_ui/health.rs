@@ -3,31 +3,43 @@
 use nexus_tests::agent::Home;
 use nexus_tests::process::{Node, text, three_voters};
 
-use super::figures::{assert_unseen, browser, is_seen, sees};
+use super::figures::{assert_unseen, browser, is_seen, sees, visit};
 use super::link;
+
+/// Records in `shown` each text that the health has from now on.
+const RECORD_HEALTH: &str = "window.shown = []; new MutationObserver(() => \
+    shown.push(document.querySelector('#health').innerText)).observe(document.body, \
+    {subtree: true, childList: true, characterData: true}); 0";
+/// Returns those texts as one.
+const RECORDED_HEALTH: &str = "[...new Set(shown)].join()";
 
 #[tokio::test(flavor = "multi_thread")]
 async fn election_is_no_outage_and_a_real_one_says_what_fails() {
     let Some(mut browser) = browser().await else { return };
-    let [mut desk, lap, mut mini] = three_voters(["desk", "lap", "mini"]).await;
+    let [mut desk, lap, mini] = three_voters(["desk", "lap", "mini"]).await;
     browser.open(&link(&lap, "anna").await);
     browser.click(".sections a[data-go=m]");
     sees(&mut browser, "#health", "3 machines online");
     sees(&mut browser, "#pause-work", "Pause");
-    browser.run(
-        "window.shown = []; new MutationObserver(() => \
-         shown.push(document.querySelector('#health').innerText)).observe(document.body, \
-         {subtree: true, childList: true, characterData: true})",
-    );
+    browser.run(RECORD_HEALTH);
 
     desk.kill();
     browser.wait_for_text("#history", "became the leader");
-    sees(&mut browser, "#health", "2 of 3 machines online");
-    let shown = browser.run("[...new Set(shown)].join()").to_string();
+    sees(&mut browser, "#health .attention", "2 of 3 machines online");
+    let shown = text(&browser.run(RECORDED_HEALTH));
     assert!(!shown.contains("Changes cannot be saved") && !shown.contains("wake"), "{shown}");
 
-    mini.kill();
+    // Only the leader sees a machine go silent, while that machine still counts as online.
+    let is_lap_leading = lap.status().await["leader"] == "lap";
+    let (leader, mut follower) = if is_lap_leading { (lap, mini) } else { (mini, lap) };
+    browser.open(&link(&leader, "anna").await);
+    visit(&mut browser, &leader, "/machines");
+    sees(&mut browser, "#health", "2 of 3 machines online");
+    browser.run(RECORD_HEALTH);
+    follower.kill();
     sees(&mut browser, "#health .danger", "Changes cannot be saved");
+    let shown = text(&browser.run(RECORDED_HEALTH));
+    assert!(!shown.contains("still saved"), "{shown}");
     browser.run("document.querySelector('#outage').scrollIntoView({block: 'center'})");
     sees(&mut browser, "#outage li", "editing a document or pausing your work");
     browser.wait_for(&format!("!{}", is_seen("#pause-work", "Pause")));
@@ -68,7 +80,7 @@ async fn page_that_cannot_be_updated_says_so_until_it_can() {
     let _started = sofa.nexus(&start).await.success();
     let run = text(&desk.http().get("/api/coding").await.unwrap()["runs"][0]["id"]);
     browser.open(&link(&sofa, "anna").await);
-    browser.open(&format!("{}/agents/{run}@desk", sofa.http().url()));
+    visit(&mut browser, &sofa, &format!("/agents/{run}@desk"));
     sees(&mut browser, "#page-status", "Working");
     assert_unseen(&mut browser, "#outdated", "");
 
