@@ -490,7 +490,7 @@ pub(crate) fn active_with_capacity(state: &dyn Read, id: &str) -> Result<Meeting
     let meeting = active(state, id)?;
     if chat::last_id(state, &meeting.room())? >= limits::MEETING_MESSAGES_MAX {
         let what = format!(
-            "meeting {id}: has 100,000 messages, which is the limit; end it and start another"
+            "meeting {id}: has 2,000,000 messages, which is the limit; end it and start another"
         );
         return Err(Rejection::full(what).into());
     }

@@ -372,9 +372,9 @@ pub const STANCE_NOTE_CHARS_MAX: usize = 2_000;
 /// Meetings that are kept; beyond that a new one is refused.
 pub const MEETINGS_MAX: u64 = 10_000;
 
-/// Messages of one meeting, not counting the cluster's own; after that it is time for another
-/// meeting.
-pub const MEETING_MESSAGES_MAX: u64 = 100_000;
+/// Messages of one room or meeting, not counting the cluster's own. A team's main room may get a
+/// million in ten years, so this is twice that.
+pub const MEETING_MESSAGES_MAX: u64 = 2_000_000;
 
 /// Readers of one meeting, members or not: a cursor is kept as long as the meeting.
 pub const MEETING_READERS_MAX: u64 = 10_000;

@@ -196,7 +196,8 @@ fn meeting_at_its_message_limit_can_still_end() {
         [Command::Meeting(post), send(&plan), draft(&plan), stance(&plan, 1, Opinion::Object)]
     {
         let refusal = cluster.refused("codex:b", command);
-        assert!(refusal.starts_with(&format!("meeting {plan}: has 100,000 messages")), "{refusal}");
+        let expected = format!("meeting {plan}: has 2,000,000 messages");
+        assert!(refusal.starts_with(&expected), "{refusal}");
     }
     cluster.run("codex:b", stance(&plan, 1, Opinion::Endorse));
     let last = cluster.run("codex:a", stance(&plan, 1, Opinion::Endorse));
@@ -210,10 +211,10 @@ fn nearly_full_meeting_has_a_warning_while_it_is_active() {
     cluster.register("mcp-1", Client::Instance, 1);
     let plan = start(&mut cluster, "mcp-1", "plan");
     cluster.run("mcp-1", send(&plan));
-    // Ninety thousand messages would take minutes; only their number counts here.
+    // So many messages would take minutes; only their number counts here.
     let (key, _) =
         cluster.store.scan(KeyRange::prefix(&[0x20]), Direction::Forward).next().unwrap().unwrap();
-    let value = [&[1, 0x81, 0x1a][..], &89_998_u32.to_be_bytes()[..]].concat();
+    let value = [&[1, 0x81, 0x1a][..], &1_799_998_u32.to_be_bytes()[..]].concat();
     cluster.store.put(&key, value).unwrap();
     let warnings = |cluster: &Cluster| -> Vec<_> {
         let all = capacity::nearly_full(&cluster.store).unwrap();
@@ -223,7 +224,7 @@ fn nearly_full_meeting_has_a_warning_while_it_is_active() {
     cluster.run("mcp-1", send(&plan));
     assert!(warnings(&cluster).is_empty());
     cluster.run("mcp-1", send(&plan));
-    assert_eq!(warnings(&cluster), [(StoreKind::Posts, plan.clone(), 90_000)]);
+    assert_eq!(warnings(&cluster), [(StoreKind::Posts, plan.clone(), 1_800_000)]);
     cluster.run("mcp-1", end(&plan));
     assert!(warnings(&cluster).is_empty());
     cluster.run("mcp-1", reopen(&plan));
