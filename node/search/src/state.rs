@@ -16,7 +16,9 @@ pub use items::{TextKind, Translate, untranslated};
 use nexus_contract::ApiError;
 use nexus_contract::search::{Hit, Kind};
 use nexus_domain::command::{Category, Room};
-use nexus_domain::{Fault, Read, chat, digest, documents, meetings, projects, rooms, tasks};
+use nexus_domain::{
+    Fault, Read, chat, cluster, digest, documents, meetings, projects, rooms, tasks,
+};
 use nexus_node_core::{Context, errors};
 use nexus_node_format::time;
 use nexus_raft::{Cluster, View};
@@ -146,12 +148,7 @@ impl State {
         self.list_tasks(&mut revisions)?;
         self.read(|view| list_documents(view, &mut revisions))?;
         self.read(|view| list_projects(view, &mut revisions))?;
-        self.read(|view| list_messages(view, &Room::Global, &mut revisions))?;
-        for meeting in self.read(|view| meetings::rows(view).collect::<Result<Vec<_>, _>>())? {
-            let revision = hash(&(&meeting.topic, &meeting.summary, meeting.ended_at));
-            revisions.insert(key(Kind::Chat, &meeting.id), revision);
-            self.read(|view| list_messages(view, &meeting.room(), &mut revisions))?;
-        }
+        self.read(|view| list_chat(view, &mut revisions))?;
         Ok(revisions)
     }
 
@@ -298,17 +295,36 @@ fn list_projects(state: &dyn Read, revisions: &mut Revisions) -> Result<(), Faul
     Ok(())
 }
 
-/// Lists the blocks of a room. Messages never change, so their range identifies a block's content.
-/// The time of the last one tells it from that of another history, as after a restore.
-fn list_messages(state: &dyn Read, room: &Room, revisions: &mut Revisions) -> Result<(), Fault> {
+/// Lists the meetings, and the blocks of all messages.
+fn list_chat(state: &dyn Read, revisions: &mut Revisions) -> Result<(), Fault> {
+    // A restore makes a new cluster, in which a message's number may have another text.
+    let history = hash(&cluster::info(state)?.map(|info| info.cluster));
+    list_messages(state, &Room::Global, history, revisions)?;
+    for meeting in meetings::rows(state) {
+        let meeting = meeting?;
+        let revision = hash(&(&meeting.topic, &meeting.summary, meeting.ended_at));
+        revisions.insert(key(Kind::Chat, &meeting.id), revision);
+        // A new room may have the name of a deleted one.
+        list_messages(state, &meeting.room(), hash(&(history, meeting.started)), revisions)?;
+    }
+    Ok(())
+}
+
+/// Lists the blocks of a room without reading them. Within one `history` of the room, messages
+/// never change, so their range identifies a block's content.
+fn list_messages(
+    state: &dyn Read,
+    room: &Room,
+    history: u64,
+    revisions: &mut Revisions,
+) -> Result<(), Fault> {
     let newest = chat::last_id(state, room)?;
     let mut after = newest.saturating_sub(chat::count(state, room)?);
     while after < newest {
         let block = after / BLOCK_MESSAGES;
         let last = newest.min((block + 1) * BLOCK_MESSAGES);
-        let at = chat::after(state, room, last - 1, 1)?.first().map(|message| message.at);
         let id = format!("{}/{block}", rooms::id_of(room));
-        revisions.insert(key(Kind::Chat, id), hash(&(after, last, at)));
+        revisions.insert(key(Kind::Chat, id), hash(&(after, last, history)));
         after = last;
     }
     Ok(())
