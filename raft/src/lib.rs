@@ -75,4 +75,6 @@ pub use store::StoreError;
 pub use store::database_guard::wait_until_closed;
 pub use store::state::View;
 #[cfg(feature = "testing")]
+pub use testing::history::{History, found_with_history};
+#[cfg(feature = "testing")]
 pub use testing::probe::{Ballot, ConversionStep, EntryId, RaftProbe};

@@ -3,6 +3,8 @@
 //! They have real stores and a real Raft, but no UDP socket, and do not renew their certificates.
 
 #[cfg(feature = "testing")]
+pub(crate) mod history;
+#[cfg(feature = "testing")]
 pub(crate) mod probe;
 
 use std::sync::Arc;

@@ -52,6 +52,7 @@ mod task_pages;
 mod task_plans;
 mod task_stages;
 mod tasks;
+mod ten_years;
 mod threads;
 mod tokens;
 mod write_budget;

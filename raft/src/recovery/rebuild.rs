@@ -374,7 +374,7 @@ fn describe(entry: &LogEntry) -> Option<Unconfirmed> {
 }
 
 /// Converts a state to a new cluster with one member, and writes that member's data folder.
-async fn rebuild(
+pub(crate) async fn rebuild(
     destination: &RebuildTarget,
     state: StateStore,
     action: &str,

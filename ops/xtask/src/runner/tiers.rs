@@ -9,8 +9,8 @@ use super::suites::Test;
 /// The number of shards of the last tier. Each takes about three minutes on two cores.
 pub(super) const SHARDS: u64 = 16;
 
-/// The binaries whose tests start nexus processes.
-const PROCESSES: &[&str] = &["api::", "cluster::", "clients::"];
+/// The binaries and modules whose tests start nexus processes.
+const PROCESSES: &[&str] = &["api::", "cluster::", "clients::", "handlers::ten_years::"];
 /// Those of their tests that `ops/test` runs. They need only git and curl. None is of `clients`,
 /// for which root needs a mount namespace, as a container may deny.
 const DEFAULT_PROCESSES: &[&str] = &[
