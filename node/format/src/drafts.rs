@@ -2,7 +2,7 @@
 //! which people would take for a task's number, so the CLI and the web UI count drafts from 1.
 
 use nexus_domain::command::{Category, Room};
-use nexus_domain::{Fault, Read, chat};
+use nexus_domain::{Fault, Read, chat, rooms};
 
 /// The words before the `#` with which nexus names a draft's message, in English and in Chinese,
 /// and their replacements.
@@ -19,6 +19,11 @@ pub const REFERENCES: [(&str, &str); 5] = [
 /// # Errors
 /// If the local state cannot be read.
 pub fn of_meeting(state: &dyn Read, meeting: &str) -> Result<Vec<u64>, Fault> {
+    // A named room has no drafts, and may have years of messages.
+    if rooms::is_named(meeting) {
+        return Ok(Vec::new());
+    }
+
     let room = Room::Meeting(meeting.to_owned());
     let mut drafts = Vec::new();
     let mut last = 0;
