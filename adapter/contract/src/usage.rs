@@ -164,10 +164,11 @@ pub struct Spent {
     pub conversation: Option<u64>,
 }
 
-/// Returns the seconds that every interface shows for a time of work.
+/// Returns the seconds that every interface shows for a time of work. It rounds up, so that a short
+/// piece of work does not look like none.
 #[must_use]
 pub fn whole_seconds(millis: u64) -> u64 {
-    millis / 1_000
+    millis.div_ceil(1_000)
 }
 
 /// Formats a duration as hours, minutes and seconds: `1:02:03`.
