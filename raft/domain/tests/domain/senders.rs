@@ -89,6 +89,7 @@ fn temporary_machine_is_refused_exactly_these_commands() {
     let expected = "Accept Confirm repo_add remove board_create board_schedule board_confirm_plan
         invite invite_reusable withdraw set_timing hold_key replace_authority
         chat_prune chat_clear set_quota retention_set retention_clean_up token_create token_revoke
+        mail_delete
         notification_add notification_remove notification_seen notification_visit
         room_gates decision_settle principle_pin principle_retire
         profile_add profile_set profile_remove profile_set_reviewer
