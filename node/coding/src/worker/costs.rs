@@ -137,7 +137,7 @@ impl Costs {
         let mut found = Vec::new();
         for task in tasks::uncounted(state).take(SCAN_MAX) {
             let task = task?;
-            let attempts = task.workflow.iter().flat_map(tasks::Workflow::uncounted_attempts);
+            let attempts = task.workflow.iter().flat_map(Workflow::uncounted_attempts);
             let own = attempts.filter(|attempt| attempt.node == self.context.cluster.node());
             found.extend(own.map(|attempt| (task.id, attempt.epoch)));
         }
