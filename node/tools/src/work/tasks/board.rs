@@ -233,6 +233,8 @@ pub(crate) async fn board(
             revisions::note_read(context, call, changed);
         } else if matches!(request.what, Move::Assign { .. } | Move::Depend(_)) {
             revisions::note_edit(context, call, task, revision, changed.revision);
+        } else if matches!(request.what, Move::Submit(_)) {
+            revisions::note_submission(context, call, task, changed.revision);
         }
     }
     after.marks.stamp(&output)

@@ -71,6 +71,12 @@ pub(super) fn note_edit(
     }
 }
 
+/// Like [`note_edit`], for a submission, which names no revision.
+pub(super) fn note_submission(context: &Context, call: &Call<'_>, id: TaskId, now: u64) {
+    let read = context.revisions.get(call, Subject::Task(id));
+    note_edit(context, call, id, read, now);
+}
+
 /// Adds the next step to a refusal, if the task has a newer revision than `read`.
 pub(super) fn with_hint(
     context: &Context,
