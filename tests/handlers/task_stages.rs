@@ -1,5 +1,6 @@
 //! The stages and board actions of tasks without acceptance criteria.
 
+use nexus_tests::api::bus::person_call;
 use nexus_tests::api::{call, codex, refused};
 use nexus_tests::call::{CallError, Caller};
 use nexus_tests::process::text;
@@ -116,4 +117,20 @@ async fn tasks_without_criteria_do_not_push_others_off_the_list() {
     let ids: Vec<_> = list["tasks"].as_array().unwrap().iter().map(|it| text(&it["id"])).collect();
     assert_eq!(ids, (2..=52).map(|id: u32| id.to_string()).collect::<Vec<_>>());
     assert_eq!(list["more_in"], json!(["ready"]));
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn dependencies_of_a_new_task_are_not_recorded_as_a_change() {
+    let node = Node::bootstrap("desk").await;
+    for title in ["Buy a domain", "Buy a server"] {
+        person_call(&node, "create_task", json!({"title": title})).await;
+    }
+    let dependent = json!({"title": "Use it", "criteria": ["it resolves"], "depends_on": ["1"]});
+    person_call(&node, "create_task", dependent).await;
+    let events = person_call(&node, "list_events", json!({})).await.to_string();
+    assert!(!events.contains("task.depend"), "{events}");
+
+    let depend = json!({"action": "depend", "taskId": "2", "depends_on": ["1"]});
+    person_call(&node, "board", depend).await;
+    assert_has(&person_call(&node, "list_events", json!({})).await.to_string(), "task.depend");
 }

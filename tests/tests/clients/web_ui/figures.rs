@@ -64,7 +64,7 @@ async fn reopened_task_is_counted_once_and_its_changes_are_in_the_history() {
     let add = ["task", "add", "Update", "--every", "mon 9:00", "-c", "it is current"];
     let _added = node.nexus(&add).await.success();
     let _removed = node.nexus(&["task", "cancel", "4", "enough"]).await.success();
-    // This to-do has had no settings so far.
+    // This to-do is created without settings.
     person_call(&node, "create_task", json!({"title": "Lid"})).await;
     let depend = json!({"action": "depend", "taskId": "5", "depends_on": ["3"]});
     person_call(&node, "board", depend).await;

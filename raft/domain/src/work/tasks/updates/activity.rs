@@ -42,9 +42,8 @@ pub(super) fn record(
         actions.retain(|action| *action != "task.cancel");
         actions.push("task.unschedule");
     }
-    // A to-do has no settings before its first dependency.
-    let old_needs = before.settings().map(|old| old.needs.as_slice()).unwrap_or_default();
-    if after.settings().is_some_and(|new| new.needs != old_needs) {
+    // A task lacks settings only during its creation, and its first dependencies are no change.
+    if before.settings().zip(after.settings()).is_some_and(|(old, new)| old.needs != new.needs) {
         actions.insert(0, "task.depend");
     }
     let moved_to = machine(after).filter(|to| machine(before).is_some_and(|from| from != *to));
