@@ -134,3 +134,38 @@ async fn dependencies_of_a_new_task_are_not_recorded_as_a_change() {
     person_call(&node, "board", depend).await;
     assert_has(&person_call(&node, "list_events", json!({})).await.to_string(), "task.depend");
 }
+
+#[tokio::test(flavor = "multi_thread")]
+async fn history_of_a_to_do_keeps_every_accepted_text() {
+    let node = Node::bootstrap("desk").await;
+    person_call(&node, "create_task", json!({"title": "old title", "text": "first text"})).await;
+    let steps = [
+        ("claim", "my claim"),
+        ("release", "my release"),
+        ("hand_in", "first result"),
+        ("reopen", "first reopening"),
+        ("hand_in", "second result"),
+        ("reopen", "second reopening"),
+        ("cancel", "my cancellation"),
+        ("reopen", "third reopening"),
+    ];
+    for (name, words) in steps {
+        person_call(&node, "board", json!({"action": name, "taskId": "1", "text": words})).await;
+    }
+    let late = json!({"action": "release", "taskId": "1", "text": "refused words"});
+    refused(&node, &codex("one"), "board", late).await;
+    let update = json!({"taskId": "1", "title": "new title", "text": "second text"});
+    person_call(&node, "update_task", update).await;
+    // The start clears the result. The task has criteria from then on.
+    person_call(&node, "board", action("start", "1")).await;
+    let edit = json!({"action": "edit", "taskId": "1", "details": "third text"});
+    person_call(&node, "board", edit).await;
+
+    let task = person_call(&node, "get_task", json!({"taskId": "1", "full": true})).await;
+    let history = task["history"].to_string();
+    let replaced = ["old title", "first text", "second text"];
+    for words in steps.map(|(_, words)| words).into_iter().chain(replaced) {
+        assert_has(&history, words);
+    }
+    assert!(!history.contains("refused words"), "{history}");
+}

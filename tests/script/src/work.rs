@@ -84,6 +84,7 @@ fn task_command(name: &str, args: &mut ArgumentConsumer<'_>) -> Result<Option<Ta
                 metadata: metadata(args),
                 title: args.take_key("title").map(text),
                 text: args.take_key("text").map(text),
+                note: None,
             },
         },
         "cancel-task" => {

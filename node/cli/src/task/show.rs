@@ -2,7 +2,7 @@
 
 use nexus_contract::CallerId as _;
 use nexus_contract::board::{
-    Action, Board, BoardInput, BoardOutput, Code, Participant, Stage, Step, Wait, Work,
+    Action, Board, BoardInput, BoardOutput, Code, Participant, Stage, Step, StepKind, Wait, Work,
 };
 use nexus_contract::tasks::{CreateTaskOutput, ListTasksOutput, Task};
 use nexus_node_format::names::shown_name;
@@ -251,7 +251,8 @@ pub(super) fn full(task: Task, out: &mut Out) {
         ));
         let mut parts = Vec::new();
         if let Some(evidence) = step.evidence {
-            parts.push(("Output".to_owned(), evidence.output));
+            let title = if step.did == StepKind::Edited { "Replaced text" } else { "Output" };
+            parts.push((title.to_owned(), evidence.output));
             parts.push(("Files".to_owned(), evidence.files.join("\n")));
             parts.push(("Diff".to_owned(), evidence.diff));
         }

@@ -98,7 +98,10 @@ fn task(state: &dyn Read, id: TaskId, translate: Translate) -> Result<Option<Ite
             let kind = if is_of_worker { TextKind::Submission } else { TextKind::Remark };
             texts.push(translate(kind, &tasks::whole_text(state, &step.text)?));
         }
-        if let Some(evidence) = step.evidence.filter(|it| !it.output.is_empty()) {
+        // An edit has the replaced text, which must no longer be found.
+        if step.kind != StepKind::Edited
+            && let Some(evidence) = step.evidence.filter(|it| !it.output.is_empty())
+        {
             texts.push(translate(TextKind::Remark, &tasks::whole_text(state, &evidence.output)?));
         }
     }

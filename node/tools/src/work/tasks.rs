@@ -232,6 +232,7 @@ pub(crate) async fn update_task(
         metadata: checked_metadata(call, input.metadata)?,
         title: input.title,
         text: input.text,
+        note: None,
     };
     let command = TaskCommand::Update { task, expected, change: change.clone() };
     let confirmed = propose(context, call, command).await;

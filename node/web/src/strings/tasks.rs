@@ -254,6 +254,7 @@ catalogue! {
     new_token_limit = "New token limit", "新的 Token 上限";
 
     history = "History", "历史";
+    replaced_text = "Replaced text:", "被替换的文本：";
     show_full_history = "Show all texts in full", "显示全部完整文本";
     step_created = "created the task", "创建了任务";
     step_changed = "updated it", "更新了任务";

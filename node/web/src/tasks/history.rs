@@ -52,13 +52,14 @@ pub(super) fn render(visit: &Visit<'_>, task: &Task, steps: &[Step]) -> Markup {
     }
 }
 
-/// Returns whether a task's page may lack a part of a text, or the answer before a failed check.
+/// Returns whether a task's page may lack a part of a text, the answer before a failed check, or a
+/// text that an edit has replaced.
 fn is_shortened(task: &Task, steps: &[Step]) -> bool {
     let check = task.code().and_then(|code| code.check.as_ref());
     let outputs = check.into_iter().flat_map(|check| check.flake.iter().chain([&check.output]));
     let texts = steps.iter().flat_map(|step| step.quote.iter().chain([&step.text]));
     texts.chain(outputs).any(|text| nexus_text::notes(text).next().is_some())
-        || steps.iter().any(|step| step.did == StepKind::CheckFailed)
+        || steps.iter().any(|step| matches!(step.did, StepKind::CheckFailed | StepKind::Edited))
 }
 
 /// Returns whether `updated_by` changed a task after its creation. The creation can itself advance
@@ -101,6 +102,7 @@ fn entry(task: &Task, step: &Step) -> Markup {
                 @if text == Text::Generated { p.muted.small { (ui::sentence(&shown)) } }
             }
             @if let Some(evidence) = step.evidence.as_ref().filter(|it| !it.output.is_empty()) {
+                @if step.did == StepKind::Edited { p.muted.small { (strings::replaced_text()) } }
                 div.card { (markdown::render(&evidence.output)) }
             }
             @if let Some(check) = &step.check {

@@ -115,7 +115,7 @@ pub(super) fn with_retry_hint(context: &Context, request: &Request, error: ApiEr
 
 /// Returns whether a request has a comment that its task cannot store.
 pub(super) fn drops_text(request: &Request) -> bool {
-    !request.text.trim().is_empty() && !matches!(request.what, Move::Submit(_) | Move::Cancel)
+    !request.text.trim().is_empty() && matches!(request.what, Move::Depend(_))
 }
 
 fn board_command(request: &Request, is_person: bool) -> Command {
@@ -177,29 +177,30 @@ fn change(call: &Call<'_>, request: &Request, task: &Task) -> Result<Option<Task
         Err(ApiError::new(ErrorCode::Conflict, text))
     };
     let text = request.text.trim();
+    let note = (!text.is_empty()).then(|| text.to_owned());
     Ok(Some(match &request.what {
-        Move::Claim => to(Stage::InProgress),
-        Move::Release => to(Stage::Ready),
+        Move::Claim => TaskChange { note, ..to(Stage::InProgress) },
+        Move::Release => TaskChange { note, ..to(Stage::Ready) },
         Move::Submit(evidence) => TaskChange {
             progress: Some(limits::PROGRESS_MAX),
             result_uri: result(call, text, evidence)?,
             ..to(Stage::Done)
         },
-        Move::Cancel => TaskChange {
-            error_message: (!text.is_empty()).then(|| text.to_owned()),
-            ..to(Stage::Cancelled)
+        Move::Cancel => TaskChange { error_message: note, ..to(Stage::Cancelled) },
+        Move::Reopen => TaskChange {
+            progress: Some(0),
+            error_message: Some(String::new()),
+            note,
+            ..to(Stage::Ready)
         },
-        Move::Reopen => {
-            TaskChange { progress: Some(0), error_message: Some(String::new()), ..to(Stage::Ready) }
-        }
         Move::Assign { tokens_max: Some(_), .. } => return unsupported("it has no token budget"),
         Move::Assign { owner, tokens_max: None } => {
             let metadata = with_assignee(call, task, owner.as_deref())?;
             let json = metadata.as_ref().map(|metadata| metadata.json.as_str());
-            if task.stage() == Stage::Ready && json == task.metadata.as_deref() {
+            if task.stage() == Stage::Ready && json == task.metadata.as_deref() && note.is_none() {
                 return Ok(None);
             }
-            TaskChange { metadata, ..to(Stage::Ready) }
+            TaskChange { metadata, note, ..to(Stage::Ready) }
         }
         // A script can run the same steps for every task.
         Move::Accept if task.stage() == Stage::Done => return Ok(None),

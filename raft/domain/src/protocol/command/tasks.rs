@@ -152,6 +152,9 @@ pub struct TaskChange {
     /// The new text; an empty one deletes it.
     #[n(6)]
     pub text: Option<String>,
+    /// The comment on a claim, a release, an assignment or a reopening, for the history.
+    #[n(7)]
+    pub note: Option<String>,
 }
 
 /// Commands of tasks.

@@ -147,6 +147,7 @@ impl Sequence {
                     metadata,
                     title,
                     text,
+                    note: None,
                 };
                 TaskCommand::Update { task, expected, change }
             }

@@ -55,6 +55,7 @@ pub(super) fn task() -> BoxedStrategy<TaskCommand> {
                     metadata,
                     title,
                     text,
+                    note: None,
                 };
                 TaskCommand::Update { task: TaskId(task), expected, change }
             }

@@ -48,6 +48,7 @@ fn tasks() -> Vec<Call> {
             metadata: about(""),
             title: None,
             text: None,
+            note: None,
         },
     };
     let cancel = |task| TaskCommand::Cancel {

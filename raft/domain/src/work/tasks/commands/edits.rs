@@ -63,6 +63,11 @@ pub(super) fn edit(
     if edit.criteria.as_ref().is_some_and(|criteria| *criteria != update.workflow.criteria) {
         update.workflow.withdraw_approval();
     }
+    let instructions = [
+        ("title", update.task.title.clone().unwrap_or_default()),
+        ("description", old_details),
+        ("acceptance criteria", update.workflow.criteria.join("\n")),
+    ];
     let priority = edit.priority.map(priorities::stored);
     let tokens_max = edit.tokens_max.map(|tokens| (tokens > 0).then_some(tokens));
     let changes = [
@@ -74,7 +79,9 @@ pub(super) fn edit(
         ("priority", replace(&mut update.workflow.priority, priority)),
     ];
     changed.extend(changed_names(changes));
-    if ["title", "description", "acceptance criteria"].iter().any(|it| changed.contains(it)) {
+    let replaced = instructions.into_iter().filter(|(name, _)| changed.contains(name));
+    let replaced: Vec<String> = replaced.map(|(_, text)| text).collect();
+    if !replaced.is_empty() {
         task_update::check_goal_is_editable(&update)?;
     }
     if changed.is_empty() {
@@ -86,7 +93,7 @@ pub(super) fn edit(
         summary.push_str(&format!(" ({})", edit.reason));
     }
     update.workflow.count_edit();
-    update.add_step(context, StepKind::Edited, &summary, None)?;
+    update.add_edit(context, &summary, replaced)?;
     if changed.contains(&"priority") {
         // The task may have moved ahead of a scheduler run that is under way.
         timers::schedule_assignment(context)?;

@@ -40,6 +40,13 @@ pub(crate) fn expire(context: &mut Context<'_>, due: &Due) -> Result<Reply, Comm
     let mut after = before.clone();
     after.set_stage(Stage::Failed, now);
     after.error_message = Some("TTL expired".into());
+    let mut update = TaskUpdate::load_any(context, id)?;
+    update.keep_replaced_outcome(
+        context,
+        after.result_uri.as_deref(),
+        after.error_message.as_deref(),
+    )?;
+    histories::count_steps(context, update, &mut after)?;
     after.updated_at = model::next_updated_at(&before, now);
     after.updated_by = chat::CLUSTER.into();
     after.updated_by_name.clear();

@@ -1,7 +1,8 @@
 //! The commands of tasks without criteria: create, update, cancel and start.
 
-use alloc::boxed::Box;
+use alloc::format;
 use alloc::string::String;
+use alloc::vec::Vec;
 
 use nexus_ids::TaskId;
 
@@ -10,9 +11,9 @@ use crate::kernel::context::{CommandError, Context};
 use crate::kernel::store::{Fault, Read};
 use crate::protocol::command::board::Edit;
 use crate::protocol::command::tasks::{Expected, TaskChange, TaskCommand, TaskStatus};
-use crate::protocol::limits;
 use crate::protocol::rejection::{EntityKind, Rejection};
 use crate::protocol::reply::Reply;
+use crate::protocol::{limits, texts};
 use crate::work::consent;
 use crate::work::tasks::commands::{edits, moves};
 use crate::work::tasks::model::{Stage, StepKind, Task};
@@ -20,7 +21,7 @@ use crate::work::tasks::queries::lookup;
 use crate::work::tasks::schedules;
 use crate::work::tasks::updates::new_tasks::{self, NewTask};
 use crate::work::tasks::updates::task_update::{self, TaskUpdate};
-use crate::work::tasks::updates::{drafts, rows, saving};
+use crate::work::tasks::updates::{drafts, histories, rows, saving};
 use crate::work::tasks::validation::settings;
 
 pub(crate) fn run(context: &mut Context<'_>, command: &TaskCommand) -> Result<Reply, CommandError> {
@@ -62,6 +63,8 @@ fn check_change(change: &TaskChange) -> Result<(), Rejection> {
     if long(&change.error_message, limits::TASK_ERROR_BYTES_MAX) {
         return Err(Rejection::invalid("error_message", "must have at most 8,192 bytes"));
     }
+    let note = change.note.as_deref().unwrap_or_default();
+    texts::check_length("text", note, limits::team::NOTE_CHARS_MAX)?;
     change.metadata.as_ref().map_or(Ok(()), settings::check_metadata)
 }
 
@@ -105,7 +108,7 @@ fn update(
     if change.title.is_some() {
         after.title.clone_from(&change.title);
     }
-    record_status(context, &before, &mut after)?;
+    record_history(context, &before, &mut after, change)?;
     rows::set_author(&mut after, &caller, context.now);
     rows::save(context, Some(&before), &after)?;
     rows::save_text(context.state, id, change.text.as_deref())?;
@@ -144,34 +147,76 @@ fn cancel(
     let caller = conversations::mark_active(context)?;
     let mut after = before.clone();
     after.set_stage(Stage::Cancelled, context.now);
-    record_status(context, &before, &mut after)?;
+    record_history(context, &before, &mut after, &TaskChange::default())?;
     rows::set_author(&mut after, &caller, context.now);
     rows::save(context, Some(&before), &after)?;
     saving::update_dependents(context, &before, &after)?;
     Ok(lookup::answer(context.state, &after)?)
 }
 
-/// Adds the reopening of a to-do, or the removal of a schedule, to its history.
-fn record_status(
+/// Adds the texts that a change replaces to the history, and its comment. A reopening and the
+/// removal of a schedule get a step even without one. Metadata is a program's state, and not kept.
+fn record_history(
     context: &mut Context<'_>,
     before: &Task,
     after: &mut Task,
+    change: &TaskChange,
 ) -> Result<(), CommandError> {
-    let (kind, text) = if after.workflow.is_some() {
-        return Ok(());
-    } else if before.live_schedule().is_some() && after.live_schedule().is_none() {
-        (StepKind::Cancelled, "the schedule was removed")
-    } else if before.status.is_finished() && !after.status.is_finished() {
-        // A step of the kind `Reopened` would tell a later agent that its work was rejected.
-        (StepKind::Edited, "status (reopened)")
-    } else {
-        return Ok(());
-    };
     let mut update = TaskUpdate::load_any(context, after.id)?;
-    update.add_step(context, kind, text, None)?;
-    let draft = after.draft.get_or_insert_with(|| Box::new(drafts::empty_draft(before)));
-    draft.steps = update.workflow.steps;
-    Ok(())
+    keep_replaced_instructions(context, &mut update, change)?;
+    update.keep_replaced_outcome(
+        context,
+        after.result_uri.as_deref(),
+        after.error_message.as_deref(),
+    )?;
+
+    // A step of the kind `Reopened` would tell a later agent that its work was rejected, and a
+    // comment would become a part of that agent's prompt.
+    let is_reopened = before.status.is_finished() && !after.status.is_finished();
+    let label = if is_reopened {
+        "status (reopened)"
+    } else if after.status == TaskStatus::Running {
+        "status (claimed)"
+    } else if change.metadata.is_some() || before.status == TaskStatus::Pending {
+        "status (assigned)"
+    } else {
+        "status (released)"
+    };
+    if let Some(note) = &change.note {
+        update.add_step(context, StepKind::Edited, &format!("{label}: {note}"), None)?;
+    } else if is_reopened {
+        update.add_step(context, StepKind::Edited, label, None)?;
+    }
+    if before.live_schedule().is_some() && after.live_schedule().is_none() {
+        update.add_step(context, StepKind::Cancelled, "the schedule was removed", None)?;
+    }
+    Ok(histories::count_steps(context, update, after)?)
+}
+
+/// Adds the stored title and description to the history, if a change replaces them.
+fn keep_replaced_instructions(
+    context: &mut Context<'_>,
+    update: &mut TaskUpdate,
+    change: &TaskChange,
+) -> Result<(), Fault> {
+    let text =
+        if change.text.is_some() { lookup::text(context.state, update.task.id)? } else { None };
+    let mut names = Vec::new();
+    let mut replaced = Vec::new();
+    for (name, old, new) in
+        [("title", update.task.title.clone(), &change.title), ("description", text, &change.text)]
+    {
+        if let (Some(old), Some(new)) = (old, new)
+            && old != *new
+        {
+            names.push(name);
+            replaced.push(old);
+        }
+    }
+    if replaced.is_empty() {
+        return Ok(());
+    }
+    update.add_edit(context, &names.join(", "), replaced)
 }
 
 /// Returns a task, or a refusal if it does not have the expected state.
@@ -227,6 +272,7 @@ pub(super) fn start(
         // The agent that wrote the to-do may have exited by the time of the review.
         update.workflow.approver.get_or_insert_with(|| update.by.clone());
     }
+    update.keep_replaced_outcome(context, None, None)?;
     update.task.progress = 0;
     update.task.result_uri = None;
     update.task.error_message = None;

@@ -1,5 +1,6 @@
 //! The limit of a task's history, and its erasure and deletion in bounded steps.
 
+use alloc::boxed::Box;
 use alloc::format;
 use alloc::string::ToString;
 use alloc::vec::Vec;
@@ -13,6 +14,7 @@ use crate::protocol::limits::team::{STEPS_CHANGED_MAX, STEPS_MAX};
 use crate::protocol::rejection::Rejection;
 use crate::work::tasks::model::{Stage, StepKind, Task};
 use crate::work::tasks::tables::{PAUSE_CHANGES, STEPS};
+use crate::work::tasks::updates::drafts;
 use crate::work::tasks::updates::task_update::TaskUpdate;
 use crate::work::timers::Timer;
 
@@ -31,6 +33,24 @@ pub(super) fn check_capacity(context: &Context<'_>, update: &TaskUpdate) -> Resu
          task",
         update.task.id
     )))
+}
+
+/// Counts the steps of `update` in `after`, a row that its caller changes and saves directly.
+pub(crate) fn count_steps(
+    context: &Context<'_>,
+    mut update: TaskUpdate,
+    after: &mut Task,
+) -> Result<(), Rejection> {
+    update.workflow.stage = after.stage();
+    check_capacity(context, &update)?;
+    let steps = update.workflow.steps;
+    if let Some(work) = &mut after.workflow {
+        work.steps = steps;
+    } else if steps > 0 {
+        let empty = || Box::new(drafts::empty_draft(&update.task));
+        after.draft.get_or_insert_with(empty).steps = steps;
+    }
+    Ok(())
 }
 
 /// Records the length of a long history, for the warning before it is full.

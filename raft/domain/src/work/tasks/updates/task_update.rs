@@ -2,6 +2,7 @@
 
 use alloc::format;
 use alloc::string::String;
+use alloc::vec::Vec;
 
 use nexus_ids::{Epoch, TaskId};
 
@@ -87,6 +88,41 @@ impl TaskUpdate {
     ) -> Result<(), Fault> {
         let step = Step { evidence: evidence.cloned(), ..self.step(context, kind, text)? };
         self.push_step(context.state, &step)
+    }
+
+    /// Adds the step of an edit. The replaced instructions are its evidence, which only a full
+    /// history shows, so that no agent takes them for the current ones.
+    pub(crate) fn add_edit(
+        &mut self,
+        context: &mut Context<'_>,
+        summary: &str,
+        mut replaced: Vec<String>,
+    ) -> Result<(), Fault> {
+        replaced.retain(|text| !text.is_empty());
+        let evidence = (!replaced.is_empty())
+            .then(|| Evidence { output: replaced.join("\n\n"), ..Evidence::default() });
+        self.add_step(context, StepKind::Edited, summary, evidence.as_ref())
+    }
+
+    /// Adds the stored result and error message to the history, if they differ from the new ones.
+    pub(crate) fn keep_replaced_outcome(
+        &mut self,
+        context: &mut Context<'_>,
+        result: Option<&str>,
+        error: Option<&str>,
+    ) -> Result<(), Fault> {
+        for (label, old, new) in [
+            ("earlier result", self.task.result_uri.clone(), result),
+            ("earlier reason", self.task.error_message.clone(), error),
+        ] {
+            if let Some(old) = old
+                && !old.is_empty()
+                && new != Some(old.as_str())
+            {
+                self.add_step(context, StepKind::Edited, &format!("{label}: {old}"), None)?;
+            }
+        }
+        Ok(())
     }
 
     /// Adds a step whose kind has several meanings.
