@@ -169,3 +169,45 @@ async fn history_of_a_to_do_keeps_every_accepted_text() {
     }
     assert!(!history.contains("refused words"), "{history}");
 }
+
+#[tokio::test(flavor = "multi_thread")]
+async fn stale_metadata_does_not_overwrite_that_of_another_caller() {
+    let node = Node::bootstrap("desk").await;
+    let one = named_agent(&node, "one").await;
+    let two = named_agent(&node, "two").await;
+    call(&node, &one, "create_task", json!({})).await;
+    for status in ["pending", "running"] {
+        let update = |by: &str| json!({"taskId": "1", "status": status, "metadata": {"by": by, "in": status}});
+        for reader in [&one, &two] {
+            call(&node, reader, "get_task", json!({"taskId": "1"})).await;
+        }
+        // A caller's own updates need no new reading.
+        for by in ["one", "one again"] {
+            call(&node, &one, "update_task", update(by)).await;
+        }
+        assert_eq!(refused(&node, &two, "update_task", update("two")).await.0, "conflict");
+        let task = call(&node, &two, "get_task", json!({"taskId": "1"})).await;
+        assert_eq!(task["metadata"]["by"], "one again");
+        call(&node, &two, "update_task", update("two")).await;
+    }
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn reopening_of_a_to_do_fails_after_a_result_that_was_not_read() {
+    let node = Node::bootstrap("desk").await;
+    let ann = named_agent(&node, "ann").await;
+    let bob = named_agent(&node, "bob").await;
+    let submit = |words: &str| json!({"action": "hand_in", "taskId": "1", "text": words});
+    call(&node, &ann, "create_task", json!({})).await;
+    call(&node, &ann, "board", action("show", "1")).await;
+    call(&node, &ann, "board", submit("first")).await;
+    call(&node, &bob, "board", action("show", "1")).await;
+    for args in [action("reopen", "1"), submit("second"), action("reopen", "1"), submit("third")] {
+        call(&node, &ann, "board", args).await;
+    }
+
+    assert_has(&refused(&node, &bob, "board", action("reopen", "1")).await.1, "newer submission");
+    let shown = call(&node, &bob, "board", action("show", "1")).await;
+    assert_eq!([&shown["task"]["stage"], &shown["task"]["result_uri"]], ["done", "third"]);
+    call(&node, &bob, "board", action("reopen", "1")).await;
+}

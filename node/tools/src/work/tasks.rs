@@ -221,7 +221,8 @@ pub(crate) async fn update_task(
     };
     let mut expected = expected(call, given)?;
     let read = context.revisions.get(call, Subject::Task(task));
-    if (input.title.is_some() || input.text.is_some()) && expected.updated_at.is_none() {
+    let replaces = input.title.is_some() || input.text.is_some() || input.metadata.is_some();
+    if replaces && expected.updated_at.is_none() {
         expected.revision = read;
     }
     let change = TaskChange {

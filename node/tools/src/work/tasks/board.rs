@@ -231,7 +231,7 @@ pub(crate) async fn board(
     if let Some(changed) = &output.task {
         if request.what == Move::Claim {
             revisions::note_read(context, call, changed);
-        } else if matches!(request.what, Move::Assign { .. } | Move::Depend(_)) {
+        } else if matches!(request.what, Move::Assign { .. } | Move::Depend(_) | Move::Reopen) {
             revisions::note_edit(context, call, task, revision, changed.revision);
         } else if matches!(request.what, Move::Submit(_)) {
             revisions::note_submission(context, call, task, changed.revision);

@@ -81,7 +81,7 @@ fn update(
     let before = moves::follow_update(context, before, change)?;
     let mut after = before.clone();
     drafts::record_update(context, &mut after, change)?;
-    if changes_instructions(context.state, &before, change)?
+    if (changes_instructions(context.state, &before, change)? || changes_outcome(&before, change))
         && let Some(work) = after.workflow.as_mut().or(after.draft.as_deref_mut())
     {
         work.count_edit();
@@ -116,12 +116,22 @@ fn update(
     Ok(lookup::answer(context.state, &after)?)
 }
 
-/// Returns whether an update is an edit. Once work has begun, owners use the metadata for progress.
+/// Returns whether an update completes or reopens a to-do, or replaces its result.
+fn changes_outcome(task: &Task, change: &TaskChange) -> bool {
+    let status = change.status.status().unwrap_or(task.status);
+    let is_completed = status == TaskStatus::Completed && task.status != status;
+    let is_reopened = task.status.is_finished() && !status.is_finished();
+    let has_new_result = change.result_uri.is_some() && change.result_uri != task.result_uri;
+    task.workflow.is_none() && (is_completed || is_reopened || has_new_result)
+}
+
+/// Returns whether an update is an edit. The owner of a task with criteria uses the metadata for
+/// progress, which must not make an approval fail.
 fn changes_instructions(state: &dyn Read, task: &Task, change: &TaskChange) -> Result<bool, Fault> {
     let metadata = change.metadata.as_ref().map(|metadata| &metadata.json);
     let has_new_metadata = metadata.is_some() && metadata != task.metadata.as_ref();
     if (change.title.is_some() && change.title != task.title)
-        || (has_new_metadata && task.status == TaskStatus::Pending)
+        || (has_new_metadata && (task.workflow.is_none() || task.status == TaskStatus::Pending))
     {
         return Ok(true);
     }
