@@ -73,6 +73,17 @@ async fn every_kind_is_found_on_another_node_right_after_its_write() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
+async fn result_of_a_to_do_is_found_and_its_replaced_description_is_not() {
+    let node = Node::bootstrap("sole").await;
+    person_call(&node, "create_task", json!({"title": "Feed it", "text": "the walrus"})).await;
+    person_call(&node, "update_task", json!({"taskId": "1", "text": "the otter"})).await;
+    let done = json!({"action": "hand_in", "taskId": "1", "output": "three herrings"});
+    person_call(&node, "board", done).await;
+    assert_eq!(found(&node, "herrings").await, ["task 1"]);
+    assert!(found(&node, "walrus").await.is_empty());
+}
+
+#[tokio::test(flavor = "multi_thread")]
 async fn replaced_deleted_and_pruned_content_is_not_found() {
     let node = Node::bootstrap("sole").await;
     let writer = instance("writer");

@@ -200,20 +200,8 @@ fn details(found: BoardOutput, resolution: Option<String>, plan: String, out: &m
         None => ("Diff", if evidence.diff_incomplete { String::new() } else { evidence.diff }),
     };
     let message = work.code.as_ref().and_then(|code| code.message.clone());
-    let last_task = task.schedule.as_ref().and_then(|schedule| schedule.last_task.clone());
-    let parts = [
-        ("Description", task.text.clone().unwrap_or_default()),
-        ("Project", work.project.clone().unwrap_or_default()),
-        ("Priority", task.priority.map(|it| it.label().to_owned()).unwrap_or_default()),
-        ("Key", task.key.clone().unwrap_or_default()),
-        ("After", task.draft.as_ref().map(|it| it.depends_on.join(", ")).unwrap_or_default()),
-        ("Created by schedule", task.scheduled_by.clone().unwrap_or_default()),
-        ("Last task", last_task.unwrap_or_default()),
-        ("Target branch", work.branch.clone().unwrap_or_default()),
-        ("Issue", work.issue.clone().unwrap_or_default()),
-        ("Requires", work.placement.as_ref().map(placement_text).unwrap_or_default()),
-        ("Acceptance criteria", work.criteria.join("\n")),
-        ("Code", work.code.as_ref().map(code_lines).unwrap_or_default()),
+    let mut parts = settings(task, &work);
+    parts.extend([
         ("Commit message", message.unwrap_or_default()),
         ("Overlaps", overlaps.collect()),
         ("Warnings", warning_lines(&work)),
@@ -227,7 +215,7 @@ fn details(found: BoardOutput, resolution: Option<String>, plan: String, out: &m
         ("Cost", cost(task).unwrap_or_default()),
         ("Reason", task.reason().unwrap_or_default().to_owned()),
         ("Actions", actions.join(", ")),
-    ];
+    ]);
 
     let prose_titles =
         ["Description", "Acceptance criteria", "Warnings", "Reason", summary_heading(task, &work)];
@@ -237,10 +225,34 @@ fn details(found: BoardOutput, resolution: Option<String>, plan: String, out: &m
     }
 }
 
-/// Prints a task's description and history. No text is shortened or wrapped.
+/// Returns the titles and texts of a task's description, settings and commits.
+fn settings(task: &Task, work: &Work) -> Vec<(&'static str, String)> {
+    let last_task = task.schedule.as_ref().and_then(|schedule| schedule.last_task.clone());
+    vec![
+        ("Description", task.text.clone().unwrap_or_default()),
+        ("Project", work.project.clone().unwrap_or_default()),
+        ("Priority", task.priority.map(|it| it.label().to_owned()).unwrap_or_default()),
+        ("Key", task.key.clone().unwrap_or_default()),
+        ("After", task.draft.as_ref().map(|it| it.depends_on.join(", ")).unwrap_or_default()),
+        ("Created by schedule", task.scheduled_by.clone().unwrap_or_default()),
+        ("Last task", last_task.unwrap_or_default()),
+        ("Target branch", work.branch.clone().unwrap_or_default()),
+        ("Issue", work.issue.clone().unwrap_or_default()),
+        ("Requires", work.placement.as_ref().map(placement_text).unwrap_or_default()),
+        ("Acceptance criteria", work.criteria.join("\n")),
+        ("Code", work.code.as_ref().map(code_lines).unwrap_or_default()),
+    ]
+}
+
+/// Prints a task with its result and history. No text is shortened or wrapped.
 pub(super) fn full(task: Task, out: &mut Out) {
     out.line(&heading(&task));
-    section("Description", &task.text.unwrap_or_default(), out);
+    let work = task.settings().cloned().unwrap_or_default();
+    for (title, text) in settings(&task, &work) {
+        section(title, &text, out);
+    }
+    section("Result", task.result_uri.as_deref().unwrap_or_default(), out);
+    section("Reason", task.reason().unwrap_or_default(), out);
     let indent =
         |text: &str, out: &mut Out| text.lines().for_each(|line| out.line(&format!("    {line}")));
     for step in task.history {

@@ -86,6 +86,7 @@ fn task(state: &dyn Read, id: TaskId, translate: Translate) -> Result<Option<Ite
     }
     let criteria = task.settings().into_iter().flat_map(|work| &work.criteria);
     texts.extend(criteria.chain(&task.error_message).map(|it| translate(TextKind::Remark, it)));
+    texts.extend(task.result_uri.clone());
     let has_worker = task
         .workflow
         .as_ref()

@@ -42,6 +42,7 @@ async fn commands_and_pages_treat_both_kinds_of_task_alike() {
             "is done",
         );
         assert_has(&anna(&node, &["task", "show", id]).await, "3 passed");
+        assert_has(&anna(&node, &["task", "show", id, "--full"]).await, "3 passed");
         anna(&node, &["task", "reopen", id, "it broke"]).await;
         assert_has(&anna(&node, &["task", "cancel", id]).await, "is cancelled");
         assert_has(&anna(&node, &["task", "list", "--all"]).await, title);
