@@ -177,7 +177,7 @@ async fn stale_metadata_does_not_overwrite_that_of_another_caller() {
     let two = named_agent(&node, "two").await;
     call(&node, &one, "create_task", json!({})).await;
     for status in ["pending", "running"] {
-        let update = |by: &str| json!({"taskId": "1", "status": status, "metadata": {"by": by, "in": status}});
+        let update = |by: &str| json!({"taskId": "1", "status": status, "metadata": {"by": by}});
         for reader in [&one, &two] {
             call(&node, reader, "get_task", json!({"taskId": "1"})).await;
         }
