@@ -38,6 +38,7 @@ mod profiles;
 mod projects;
 mod queueing;
 mod rate_limits;
+mod readings;
 mod schedules;
 mod search;
 mod situations;

@@ -7,6 +7,7 @@
 
 mod cluster;
 mod invites;
+mod readings;
 
 use std::sync::LazyLock;
 
@@ -23,6 +24,7 @@ pub use crate::http::cluster::{
 pub use crate::http::invites::{
     InviteList, InviteRequest, InviteState, InviteView, NewInvite, ReusableView,
 };
+pub use crate::http::readings::{Reading, ReadingKind};
 use crate::mail::{Receipt, Unanswered};
 use crate::marks::is_false;
 use crate::validate::ValueKind;
@@ -189,6 +191,10 @@ pub struct ToolCall {
     /// poll whose result nobody sees.
     #[serde(default, skip_serializing_if = "is_false")]
     pub untracked: bool,
+    /// The revisions that a command has printed, after it has fetched them with `untracked`. If
+    /// there are any, the node records them as read by the caller, and executes nothing.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub printed: Vec<Reading>,
 }
 
 /// The body of a request. It is checked against its own schema, so that errors name the field and

@@ -1,6 +1,7 @@
 //! `nexus decide`: opens votes, and casts and settles them.
 
 use nexus_contract::decisions::{Action, Decide, DecideInput, DecideOutput, Decision, State};
+use nexus_contract::http::{Reading, ReadingKind};
 use nexus_node_format::time::local_times;
 use nexus_rt::boxed;
 
@@ -123,7 +124,16 @@ pub async fn run(args: DecideArgs, out: &mut Out) -> Result<Exit, Failure> {
             DecideInput { text: Some(evidence), ..of(Action::Reopen, Some(id)) }
         }
     };
-    args.caller.call::<Decide>(&input, out, |found, out| show(&input, found, out)).await
+    let print = |found: DecideOutput, out: &mut Out| show(&input, found, out);
+    if input.action == Action::List && input.id.is_some() {
+        return Box::pin(args.caller.read::<Decide>(&input, out, reading, print)).await;
+    }
+    args.caller.call::<Decide>(&input, out, print).await
+}
+
+fn reading(found: &DecideOutput) -> Option<Reading> {
+    let Decision { id, round, .. } = found.decisions.first()?;
+    Some(Reading { kind: ReadingKind::Vote, id: id.to_string(), revision: u64::from(*round) })
 }
 
 fn settle_hint(id: u64) -> String {

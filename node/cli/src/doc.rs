@@ -11,15 +11,16 @@ use nexus_contract::documents::{
     DocumentEntry, GetGlobalDoc, GetGlobalDocInput, GetGlobalDocOutput, ListGlobalDocs,
     ListGlobalDocsInput, PATH_DOCUMENTS, SyncGlobalDoc, SyncGlobalDocInput,
 };
+use nexus_contract::http::{Reading, ReadingKind};
 use nexus_contract::{ApiError, ErrorCode, Hint, Listing, limits, spelling};
 use nexus_node_format::names::shown_name;
-use nexus_node_format::time::local_text;
+use nexus_node_format::time::{self, local_text};
 use nexus_rt::boxed;
 use serde_json::{Map, Value, json};
 
 use crate::out::{Out, age_cell};
 use crate::peers::Names;
-use crate::person::CallerArgs;
+use crate::person::{CallerArgs, print_answer};
 use crate::{Exit, Failure, call, percent_encoded};
 
 const AFTER_HELP: &str = "\
@@ -138,15 +139,9 @@ async fn all(caller: &CallerArgs) -> Result<(Vec<DocumentEntry>, Map<String, Val
 async fn get(
     caller: &CallerArgs,
     id: &str,
-    is_shown: bool,
 ) -> Result<Option<(GetGlobalDocOutput, Map<String, Value>)>, Failure> {
     let input = GetGlobalDocInput { doc_id: id.to_owned() };
-    let found = if is_shown {
-        caller.person.call::<GetGlobalDoc>(&caller.local, &input).await
-    } else {
-        caller.person.peek::<GetGlobalDoc>(&caller.local, &input).await
-    };
-    match found {
+    match caller.person.peek::<GetGlobalDoc>(&caller.local, &input).await {
         Err(Failure::Refused(error)) if error.code == ErrorCode::NotFound => Ok(None),
         other => other.map(Some),
     }
@@ -163,24 +158,27 @@ async fn not_found(caller: &CallerArgs, id: &str) -> Failure {
 }
 
 async fn show(caller: &CallerArgs, id: &str, out: &mut Out) -> Result<Exit, Failure> {
-    let Some((doc, result)) = get(caller, id, true).await? else {
+    let Some((doc, result)) = get(caller, id).await? else {
         return Err(not_found(caller, id).await);
     };
-    if out.is_json() {
-        out.value(&result);
-        return Ok(Exit::Done);
-    }
-    out.contents(&doc.content);
-    let revision = doc.entry.last_updated;
-    out.hint(&format!("to change it: nexus doc write {id} FILE --revision {revision}"));
-    call::show_marks(&result, out);
+    let reading = time::millis(&doc.entry.last_updated).map(|revision| Reading {
+        kind: ReadingKind::Document,
+        id: doc.entry.doc_id.clone(),
+        revision,
+    });
+    print_answer((doc, result), out, |doc, out| {
+        out.contents(&doc.content);
+        let revision = doc.entry.last_updated;
+        out.hint(&format!("to change it: nexus doc write {id} FILE --revision {revision}"));
+    });
+    caller.note_printed(Vec::from_iter(reading), out).await;
     Ok(Exit::Done)
 }
 
 async fn write(caller: &CallerArgs, args: WriteArgs, out: &mut Out) -> Result<Exit, Failure> {
     let WriteArgs { id, file, title, revision, force } = args;
     let content = read_text(file.as_deref())?;
-    let current = get(caller, &id, false).await?.map(|(doc, _)| doc.entry);
+    let current = get(caller, &id).await?.map(|(doc, _)| doc.entry);
     if current.is_none() && revision.is_some() {
         return Err(not_found(caller, &id).await);
     }
@@ -211,7 +209,7 @@ async fn write(caller: &CallerArgs, args: WriteArgs, out: &mut Out) -> Result<Ex
 }
 
 async fn delete(caller: &CallerArgs, id: &str, out: &mut Out) -> Result<Exit, Failure> {
-    if get(caller, id, false).await?.is_none() {
+    if get(caller, id).await?.is_none() {
         return Err(not_found(caller, id).await);
     }
     let by = percent_encoded(&caller.by());

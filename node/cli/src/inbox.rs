@@ -4,7 +4,7 @@ mod list;
 mod messages;
 pub(crate) mod pass;
 
-pub(crate) use list::next_commands;
+pub(crate) use list::{awaits_start, next_commands};
 use nexus_adapter::environment::has_agent_token;
 use nexus_contract::http::Done;
 use nexus_contract::inbox::{Dismissal, Failover, Item, PATH_INBOX, Pending, Summary};
@@ -82,6 +82,7 @@ pub async fn run(args: InboxArgs, out: &mut Out) -> Result<Exit, Failure> {
         } else if !entries.is_empty() {
             list::with_commands(&entries, &pending.tasks, out);
         }
+        caller.note_printed(list::readings(&entries, &pending.tasks, !asks), out).await;
         list::answered(pending, out);
         outbox::show_waiting(&args.local, out).await;
         if let Some(since) = &pending.paused_since {

@@ -72,7 +72,8 @@ impl Out {
         }
     }
 
-    fn note_outcome(&mut self, written: std::io::Result<()>) {
+    /// Keeps the first failure to write data.
+    pub(crate) fn note_outcome(&mut self, written: std::io::Result<()>) {
         if let Err(error) = written {
             self.failure.get_or_insert(error);
         }
@@ -98,7 +99,8 @@ impl Out {
         if std::io::IsTerminal::is_terminal(&std::io::stdout()) {
             return self.line(text);
         }
-        self.note_outcome(std::io::stdout().write_all(text.as_bytes()));
+        let mut stdout = std::io::stdout().lock();
+        self.note_outcome(stdout.write_all(text.as_bytes()).and_then(|()| stdout.flush()));
     }
 
     /// Like [`Self::contents`], for one part of a stream. The caller stops at the first error.

@@ -2,13 +2,15 @@
 
 use std::time::Duration;
 
+use nexus_adapter::LocalNode;
 use nexus_adapter::client::needs_own_node;
 use nexus_adapter::environment::has_agent_token;
 use nexus_contract::browsers::PERSON;
-use nexus_contract::http::ToolCall;
+use nexus_contract::http::{Reading, ToolCall};
 use nexus_contract::meetings::{Invite, StartMeeting};
 use nexus_contract::outbox::QUEUED_FIELD;
-use nexus_contract::{Tool, placeholders};
+use nexus_contract::tasks::GetTask;
+use nexus_contract::{ApiError, ErrorCode, Tool, placeholders};
 use nexus_node_config::{owner, value};
 use serde_json::{Map, Value};
 
@@ -63,8 +65,8 @@ impl PersonArgs {
         self.send::<T>(local, input, false).await
     }
 
-    /// Like [`Self::call`], for a result that the command does not show. The node then does not
-    /// count it as read, so a later approval or edit still applies to what the person saw.
+    /// Like [`Self::call`], but the node does not count the result as read. A command that prints
+    /// it calls [`CallerArgs::note_printed`] afterwards.
     pub(super) async fn peek<T: Tool>(
         &self,
         local: &LocalArgs,
@@ -96,21 +98,43 @@ impl PersonArgs {
         };
         placeholders::refuse::<T>(&call.args)?;
         let node = local.node()?;
-        let mut retries = 0..RATE_LIMIT_RETRIES;
-        let result = loop {
-            let seconds = match Box::pin(call::send(&node, call.clone())).await {
-                Err(error) if error.is_rate_limit() && retries.next().is_some() => {
-                    error.retry_after.unwrap_or(1)
-                }
-                result => break result?,
-            };
-            tokio::time::sleep(Duration::from_secs(seconds)).await;
-        };
+        let result = send_within_rate_limit(&node, &call).await?;
         if result.contains_key(QUEUED_FIELD) {
             return Err(Failure::Queued(result));
         }
         let output = serde_json::from_value(Value::Object(result.clone())).map_err(unreadable)?;
         Ok((output, result))
+    }
+}
+
+/// Sends a call, and repeats it while the node's rate limit refuses it.
+async fn send_within_rate_limit(
+    node: &LocalNode,
+    call: &ToolCall,
+) -> Result<Map<String, Value>, ApiError> {
+    let mut retries = 0..RATE_LIMIT_RETRIES;
+    loop {
+        let seconds = match Box::pin(call::send(node, call.clone())).await {
+            Err(error) if error.is_rate_limit() && retries.next().is_some() => {
+                error.retry_after.unwrap_or(1)
+            }
+            result => return result,
+        };
+        tokio::time::sleep(Duration::from_secs(seconds)).await;
+    }
+}
+
+/// Prints a tool's answer: as JSON, or with `show`.
+pub(crate) fn print_answer<T>(
+    (output, result): (T, Map<String, Value>),
+    out: &mut Out,
+    show: impl FnOnce(T, &mut Out),
+) {
+    if out.is_json() {
+        out.value(&result);
+    } else {
+        show(output, out);
+        call::show_marks(&result, out);
     }
 }
 
@@ -148,13 +172,56 @@ impl CallerArgs {
         out: &mut Out,
         show: impl FnOnce(T::Output, &mut Out),
     ) -> Result<Exit, Failure> {
-        let (output, result) = self.person.call::<T>(&self.local, input).await?;
-        if out.is_json() {
-            out.value(&result);
-        } else {
-            show(output, out);
-            call::show_marks(&result, out);
-        }
+        print_answer(self.person.call::<T>(&self.local, input).await?, out, show);
         Ok(Exit::Done)
+    }
+
+    /// Like [`Self::call`], for a tool that reads. `reading` names the revision in its answer,
+    /// which counts as read once it is printed.
+    pub(super) async fn read<T: Tool>(
+        &self,
+        input: &T::Input,
+        out: &mut Out,
+        reading: impl FnOnce(&T::Output) -> Option<Reading>,
+        show: impl FnOnce(T::Output, &mut Out),
+    ) -> Result<Exit, Failure> {
+        let printed = {
+            let answer = self.person.peek::<T>(&self.local, input).await?;
+            let printed = Vec::from_iter(reading(&answer.0));
+            print_answer(answer, out, show);
+            printed
+        };
+        self.note_printed(printed, out).await;
+        Ok(Exit::Done)
+    }
+
+    /// Has the node count revisions as read, unless standard output has failed. Later approvals and
+    /// edits then apply to them.
+    pub(super) async fn note_printed(&self, printed: Vec<Reading>, out: &mut Out) {
+        if printed.is_empty() || out.has_lost_data() {
+            return;
+        }
+        match Box::pin(self.report(printed)).await {
+            Ok(()) => {}
+            // An older node keeps no readings. It runs the tool, which lacks its arguments.
+            Err(Failure::Refused(error)) if error.code == ErrorCode::InvalidArguments => {}
+            Err(_) => out.warning(
+                "cannot record that you have read this: run the command again before you approve \
+                 or edit it",
+            ),
+        }
+    }
+
+    async fn report(&self, printed: Vec<Reading>) -> Result<(), Failure> {
+        let call = ToolCall {
+            tool: GetTask::NAME.to_owned(),
+            args: Value::Object(Map::new()),
+            conversation: Some(self.person.caller(&self.local)?),
+            printed,
+            ..ToolCall::default()
+        };
+        let node = self.local.node()?;
+        send_within_rate_limit(&node, &call).await?;
+        Ok(())
     }
 }

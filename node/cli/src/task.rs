@@ -23,7 +23,8 @@ mod undo;
 pub(crate) mod wait;
 
 use nexus_contract::board::{Action, Board, BoardInput, Priority, Stage};
-use nexus_contract::tasks::{GetTask, GetTaskInput, ListTasks, ListTasksInput};
+use nexus_contract::http::Reading;
+use nexus_contract::tasks::{GetTask, GetTaskInput, ListTasks, ListTasksInput, Task};
 use nexus_contract::{ErrorCode, Hint, limits};
 use nexus_node_config::value;
 use nexus_rt::boxed;
@@ -31,7 +32,7 @@ pub(crate) use show::warning_lines;
 
 use crate::out::Out;
 use crate::outbox::{self, QueueArgs};
-use crate::person::CallerArgs;
+use crate::person::{CallerArgs, print_answer};
 use crate::{Exit, Failure, words};
 
 const AFTER_HELP: &str = "\
@@ -406,14 +407,12 @@ async fn dispatch(caller: &CallerArgs, verb: Verb, out: &mut Out) -> Result<Exit
             return plan::print(caller, &id, out).await;
         }
         Verb::Show { id, diff, resolution, .. } if (diff || resolution) && !out.is_json() => {
-            // First, so that a submission in between makes an approval fail. The diff reports any
-            // error.
-            approve::read(caller, &id).await.ok();
-            return diff::print(&caller.local, &id, resolution, out).await;
+            return Box::pin(diff::show(caller, &id, resolution, out)).await;
         }
         Verb::Show { id, full: true, .. } => {
             let input = GetTaskInput { task_id: id, full: Some(true) };
-            return caller.call::<GetTask>(&input, out, show::full).await;
+            let reading = |task: &Task| Some(Reading::task(task));
+            return Box::pin(caller.read::<GetTask>(&input, out, reading, show::full)).await;
         }
         Verb::Show { id, .. } => return show::task(caller, &of(Action::Show, id), out).await,
         Verb::Wait { id, timeout } => return wait::follow(caller, &id, timeout, out).await,
@@ -495,21 +494,26 @@ async fn reopen(caller: &CallerArgs, task: TaskRef, out: &mut Out) -> Result<Exi
 }
 
 async fn change(caller: &CallerArgs, input: &BoardInput, out: &mut Out) -> Result<Exit, Failure> {
-    caller
-        .call::<Board>(input, out, |done, out| {
-            out.paragraph(&show::summary(&done.message, done.task.as_ref()), 0);
-            let cancelled = if input.action == Action::Cancel { done.task.as_ref() } else { None };
-            if let Some(branch) = cancelled.and_then(|task| task.code()?.saved_branch()) {
-                out.hint(&format!("to get its work, run `git fetch nexus {branch}`"));
-            }
-            if let Some(code) = cancelled.and_then(|task| task.code())
-                && let Some(url) = &code.pull_request
-                && code.pull_request_state == Some(nexus_contract::board::PullRequestState::Open)
-            {
-                out.hint(&format!("close {url} too: it is still open, and can be merged"));
-            }
-        })
-        .await
+    // The result of a claim has the task's details, which this command does not print.
+    let answer = if input.action == Action::Claim {
+        caller.person.peek::<Board>(&caller.local, input).await?
+    } else {
+        caller.person.call::<Board>(&caller.local, input).await?
+    };
+    print_answer(answer, out, |done, out| {
+        out.paragraph(&show::summary(&done.message, done.task.as_ref()), 0);
+        let cancelled = if input.action == Action::Cancel { done.task.as_ref() } else { None };
+        if let Some(branch) = cancelled.and_then(|task| task.code()?.saved_branch()) {
+            out.hint(&format!("to get its work, run `git fetch nexus {branch}`"));
+        }
+        if let Some(code) = cancelled.and_then(|task| task.code())
+            && let Some(url) = &code.pull_request
+            && code.pull_request_state == Some(nexus_contract::board::PullRequestState::Open)
+        {
+            out.hint(&format!("close {url} too: it is still open, and can be merged"));
+        }
+    });
+    Ok(Exit::Done)
 }
 
 fn edit_input(edit: EditArgs) -> Result<BoardInput, Failure> {

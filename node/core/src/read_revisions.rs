@@ -9,6 +9,7 @@ use std::path::Path;
 use std::sync::{Arc, Mutex};
 use std::time::Duration;
 
+use nexus_contract::http::{Reading, ReadingKind};
 use nexus_domain::{TaskId, people};
 use nexus_rt::{Jobs, JsonFile, lock};
 use serde::{Deserialize, Serialize};
@@ -26,6 +27,8 @@ const SAVE_INTERVAL: Duration = Duration::from_secs(1);
 pub enum Subject<'a> {
     /// A task.
     Task(TaskId),
+    /// The title of a task that waits for the approval of its start. Only that approval uses it.
+    TaskTitle(TaskId),
     /// A vote. Its revision is its round.
     Vote(u64),
     /// A document. The revision of a text is the time of its last write.
@@ -43,6 +46,7 @@ impl fmt::Display for Subject<'_> {
     fn fmt(&self, out: &mut fmt::Formatter<'_>) -> fmt::Result {
         match self {
             Self::Task(id) => write!(out, "task {id}"),
+            Self::TaskTitle(id) => write!(out, "title of task {id}"),
             Self::Vote(id) => write!(out, "vote {id}"),
             Self::Document(id) => write!(out, "document {id}"),
             Self::Strategy => write!(out, "strategy"),
@@ -118,6 +122,19 @@ impl ReadRevisions {
     pub fn note(&self, call: &Call<'_>, subject: Subject<'_>, revision: u64) {
         let Some(key) = key(call, subject) else { return };
         self.change(|records| records.insert(key, revision));
+    }
+
+    /// Records a revision that a command has printed. An invalid id is ignored.
+    pub fn note_printed(&self, call: &Call<'_>, Reading { kind, id, revision }: &Reading) {
+        let subject = match kind {
+            ReadingKind::Task => id.parse().ok().map(Subject::Task),
+            ReadingKind::TaskTitle => id.parse().ok().map(Subject::TaskTitle),
+            ReadingKind::Vote => id.parse().ok().map(Subject::Vote),
+            ReadingKind::Document => Some(Subject::Document(id)),
+        };
+        if let Some(subject) = subject {
+            self.note(call, subject, *revision);
+        }
     }
 
     /// Deletes a record, because the caller has replaced that revision.

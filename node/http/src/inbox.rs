@@ -57,7 +57,6 @@ pub(super) async fn get(
     notifier.mark_seen(&person, items.iter().map(|item| item.key.clone()).collect());
     let summary = Some(inbox.summary(context)?);
     if is_visit {
-        inbox.note_read(context);
         notifier.mark_visit(&person);
     }
     Ok(Json(Pending { items, summary, ..inbox.pending }))

@@ -14,9 +14,8 @@ use nexus_contract::{ApiError, CallerId as _, ErrorCode, Hint};
 use nexus_domain::command::{NotificationCommand, Room};
 use nexus_domain::{Actor, Command, Epoch, Fault, Read, TaskId, chat, notifications, repos, rooms};
 use nexus_node_coding::Approver;
-use nexus_node_core::caller::{CallerState, person_caller};
 use nexus_node_core::machines::Machines;
-use nexus_node_core::{Call, Context, errors, problems};
+use nexus_node_core::{Context, errors, problems};
 use nexus_node_format::inbox::{self, Subject, link};
 use nexus_node_format::names::shown_name;
 use nexus_node_format::outbox::answers;
@@ -29,7 +28,6 @@ use crate::consent;
 use crate::messaging::local_mail::answered_id;
 use crate::people::{self, Detail, DirectMessageView};
 use crate::work::decisions;
-use crate::work::tasks::revisions;
 
 /// The Inbox of a person.
 #[derive(Debug, Default)]
@@ -134,17 +132,6 @@ impl Inbox {
         }
         inbox::sort(&mut items, |item| item);
         items
-    }
-
-    /// Records that the person is shown the agents' answers and questions, which the Inbox has in
-    /// full. It has only the titles of other results.
-    pub fn note_read(&self, context: &Context) {
-        let call = Call::new("inbox", CallerState::Known(person_caller(&self.person)));
-        for task in &self.pending.tasks {
-            if task.outcome().is_some() {
-                revisions::note_read(context, &call, task);
-            }
-        }
     }
 
     /// Returns the number of items, and of the unread messages that have none.

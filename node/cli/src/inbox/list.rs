@@ -2,6 +2,7 @@
 
 use nexus_contract::board::{Action, NextStep, Situation};
 use nexus_contract::decisions::State;
+use nexus_contract::http::Reading;
 use nexus_contract::inbox::{Item, Pending, PlanOfItem, SavedChange};
 use nexus_contract::rights::{Access, AccessRequestView};
 use nexus_contract::tasks::Task;
@@ -32,6 +33,33 @@ pub(super) fn titles(entries: &[(Item, Subject<'_>)], out: &mut Out) {
         };
         out.line(&format!("  {}{title}", if item.plan.is_some() { "  " } else { "" }));
     }
+}
+
+/// Returns the revisions that a list of the items shows. Only [`with_commands`] prints the answers
+/// and questions of agents, and no list prints another result.
+pub(super) fn readings(
+    entries: &[(Item, Subject<'_>)],
+    tasks: &[Task],
+    has_answers: bool,
+) -> Vec<Reading> {
+    let mut readings = Vec::new();
+    for (item, subject) in entries {
+        let Subject::Task(task) = subject else { continue };
+        if !item.tasks.is_empty() {
+            let group = tasks.iter().filter(|task| item.tasks.contains(&task.id));
+            readings.extend(group.map(Reading::task_title));
+        } else if awaits_start(task) {
+            readings.push(Reading::task_title(task));
+        } else if has_answers && task.outcome().is_some() {
+            readings.push(Reading::task(task));
+        }
+    }
+    readings
+}
+
+/// Returns whether a task waits for `nexus task approve-start`.
+pub(crate) fn awaits_start(task: &Task) -> bool {
+    matches!(task.next_step(), Some(NextStep::ApproveStart | NextStep::ConfirmPlan))
 }
 
 /// Prints the tasks whose answer is queued on this machine. They have no items.

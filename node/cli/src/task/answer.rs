@@ -4,6 +4,7 @@
 
 use nexus_contract::ErrorCode;
 use nexus_contract::board::{Action, Board, BoardInput, BoardOutput, NextStep, Risk, Situation};
+use nexus_contract::http::Reading;
 use nexus_contract::tasks::Task;
 use nexus_node_config::value;
 use nexus_node_format::names::shown_name;
@@ -29,7 +30,7 @@ enum Answer {
     Cancel,
 }
 
-/// Returns a task with its result and history, which the command does not show in full.
+/// Returns a task with its result and history, without counting it as read.
 pub(super) async fn load(caller: &CallerArgs, id: &str) -> Result<BoardOutput, Failure> {
     let task_id = Some(id.to_owned());
     let input = BoardInput { action: Action::Show, task_id, ..BoardInput::default() };
@@ -47,11 +48,10 @@ pub(crate) async fn ask(
     out: &mut Out,
 ) -> Result<Option<Action>, Failure> {
     loop {
-        let task_id = Some(id.to_owned());
-        let show = BoardInput { action: Action::Show, task_id, ..BoardInput::default() };
-        let (found, _) = caller.person.call::<Board>(&caller.local, &show).await?;
+        let found = load(caller, id).await?;
         let Some(task) = &found.task else { return Ok(None) };
         present(caller, task, &found, out).await?;
+        caller.note_printed(vec![Reading::task(task)], out).await;
 
         let answered = Box::pin(answer(caller, task, comment, out)).await;
         if let Err(Failure::Refused(error)) = &answered

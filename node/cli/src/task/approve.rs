@@ -12,7 +12,7 @@ use nexus_node_format::tasks::{
     SHORT_COMMIT_CHARS, check_text, short_commit, step_text, unapproved_base_warning,
 };
 use nexus_node_format::time::local_times;
-use serde_json::Value;
+use serde_json::{Map, Value};
 
 use super::several::is_about_task;
 use super::{TaskRef, own_clone, show, wait};
@@ -118,7 +118,7 @@ pub(super) async fn run(
     let has_several = wanted.len() > 1;
     let mut hints = BTreeSet::new();
     for (request, id) in wanted {
-        match caller.person.call::<Board>(&caller.local, &request).await {
+        match send(caller, &request).await {
             Ok((done, _)) if wait => {
                 let queued = done.task.filter(|task| task.stage() == Stage::Merging);
                 if let Some(task) = &queued {
@@ -157,6 +157,17 @@ pub(super) async fn run(
         Some(error) => Ok(Exit::of(error.code)),
         None => Ok(if are_done { exit } else { Exit::Failed }),
     }
+}
+
+/// Sends an approval, or reads a task that is already approved and whose details are not printed.
+async fn send(
+    caller: &CallerArgs,
+    request: &BoardInput,
+) -> Result<(BoardOutput, Map<String, Value>), Failure> {
+    if request.action == Action::Show {
+        return caller.person.peek::<Board>(&caller.local, request).await;
+    }
+    caller.person.call::<Board>(&caller.local, request).await
 }
 
 /// Adds the command that queues an approval of the commit that this machine knows.
@@ -217,16 +228,10 @@ async fn passes_warnings(caller: &CallerArgs, id: &str, out: &mut Out) -> Result
     prompt::confirm(&format!("Approve task {id}?"), false, out)
 }
 
-/// Returns a task that the command does not show.
+/// Returns a task, without counting it as read.
 pub(super) async fn get(caller: &CallerArgs, id: &str) -> Result<Task, Failure> {
     let input = GetTaskInput { task_id: id.to_owned(), full: None };
     Ok(caller.person.peek::<GetTask>(&caller.local, &input).await?.0)
-}
-
-/// Returns a task whose result or plan the command shows.
-pub(super) async fn read(caller: &CallerArgs, id: &str) -> Result<Task, Failure> {
-    let input = GetTaskInput { task_id: id.to_owned(), full: None };
-    Ok(caller.person.call::<GetTask>(&caller.local, &input).await?.0)
 }
 
 /// Returns the revision in which a commit is in review.

@@ -3,8 +3,11 @@
 use std::io::ErrorKind;
 
 use nexus_contract::board::PATH_TASKS;
+use nexus_contract::http::Reading;
 
+use super::approve;
 use crate::out::Out;
+use crate::person::CallerArgs;
 use crate::{Exit, Failure, LocalArgs, percent_encoded};
 
 /// The size above which a task's details leave out its resolution.
@@ -39,6 +42,20 @@ async fn load(local: &LocalArgs, path: &str, bytes_max: usize) -> Option<String>
     Some(String::from_utf8_lossy(&bytes).into_owned())
 }
 
+/// Like [`print()`], and then counts the task as read.
+pub(super) async fn show(
+    caller: &CallerArgs,
+    id: &str,
+    is_resolution: bool,
+    out: &mut Out,
+) -> Result<Exit, Failure> {
+    // First, so that a submission in between makes an approval fail. The diff reports any error.
+    let reading = approve::get(caller, id).await.ok().as_ref().map(Reading::task);
+    let exit = print(&caller.local, id, is_resolution, out).await?;
+    caller.note_printed(Vec::from_iter(reading), out).await;
+    Ok(exit)
+}
+
 /// Prints the diff or the resolution. Fails if the task has none, or if only a part of it arrives.
 pub(super) async fn print(
     local: &LocalArgs,
@@ -59,7 +76,10 @@ pub(super) async fn print(
         let Some(part) = part else { return Ok(Exit::Done) };
         match out.contents_part(&part) {
             Ok(()) => {}
-            Err(error) if error.kind() == ErrorKind::BrokenPipe => return Ok(Exit::Done),
+            Err(error) if error.kind() == ErrorKind::BrokenPipe => {
+                out.note_outcome(Err(error));
+                return Ok(Exit::Done);
+            }
             Err(error) => {
                 return Err(anyhow::Error::new(error).context("cannot write the diff").into());
             }

@@ -6,6 +6,7 @@ use std::process::Command;
 
 use anyhow::{Context as _, anyhow};
 use nexus_contract::board::{Action, BoardInput, Plan, Subtask};
+use nexus_contract::http::{Reading, ReadingKind};
 use nexus_contract::tasks::Task;
 use nexus_node_format::plans::file;
 use nexus_vendors::install::quoted;
@@ -56,7 +57,7 @@ pub(super) async fn confirm(
                 proposed(approve::get(caller, &id).await?)?;
                 read(path)?
             } else {
-                let plan = proposed(approve::read(caller, &id).await?)?;
+                let plan = proposed(approve::get(caller, &id).await?)?;
                 input.revision = Some(plan.revision);
                 format!("{}\n{}", file::HELP, file::render(&plan.proposed))
             };
@@ -83,8 +84,10 @@ pub(super) async fn edit(caller: &CallerArgs, id: &str, out: &mut Out) -> Result
 
 /// Prints a proposed plan, as `--from` reads it.
 pub(super) async fn print(caller: &CallerArgs, id: &str, out: &mut Out) -> Result<Exit, Failure> {
-    let plan = proposed(approve::read(caller, id).await?)?;
-    out.contents(&file::render(&plan.proposed));
+    let task = approve::get(caller, id).await?;
+    let reading = Reading::task(&task);
+    out.contents(&file::render(&proposed(task)?.proposed));
+    caller.note_printed(vec![reading], out).await;
     Ok(Exit::Done)
 }
 
@@ -122,13 +125,20 @@ async fn edit_and_confirm(
     let has_no_edits = |text: String| {
         text == original || file::parse(&text).is_ok_and(|subtasks| subtasks.is_empty())
     };
-    if result.is_ok() || read(&path).is_ok_and(has_no_edits) {
+    let is_edited = !read(&path).is_ok_and(has_no_edits);
+    if result.is_ok() || !is_edited {
         fs::remove_file(&path).ok();
     } else {
         out.warning(&format!(
             "your edits are saved: continue with `nexus task approve-start {id} --edit --from {}`",
             quoted(&path.display().to_string())
         ));
+    }
+    // The editor has shown the plan, and `--from` continues with that revision.
+    if let Some(revision) = input.revision
+        && (result.is_ok() || is_edited)
+    {
+        caller.note_printed(vec![Reading { kind: ReadingKind::Task, id, revision }], out).await;
     }
     result
 }

@@ -4,6 +4,7 @@ use nexus_contract::CallerId as _;
 use nexus_contract::board::{
     Action, Board, BoardInput, BoardOutput, Code, Participant, Stage, Step, StepKind, Wait, Work,
 };
+use nexus_contract::http::Reading;
 use nexus_contract::tasks::{CreateTaskOutput, ListTasksOutput, Task};
 use nexus_node_format::names::shown_name;
 use nexus_node_format::tasks::{
@@ -158,9 +159,11 @@ pub(super) async fn task(
     input: &BoardInput,
     out: &mut Out,
 ) -> Result<Exit, Failure> {
-    let (found, result) = caller.person.call::<Board>(&caller.local, input).await?;
+    let (found, result) = caller.person.peek::<Board>(&caller.local, input).await?;
+    let printed = Vec::from_iter(found.task.as_ref().map(Reading::task));
     if out.is_json() {
         out.value(&result);
+        caller.note_printed(printed, out).await;
         return Ok(Exit::Done);
     }
     let resolution = match found.task.as_ref().filter(|task| task.has_resolution()) {
@@ -172,6 +175,7 @@ pub(super) async fn task(
         details(found, resolution, plan, out);
     }
     call::show_marks(&result, out);
+    caller.note_printed(printed, out).await;
     Ok(Exit::Done)
 }
 

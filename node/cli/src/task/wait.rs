@@ -10,6 +10,7 @@ use anyhow::anyhow;
 use nexus_contract::board::{
     Action, Board, BoardInput, Code, NextStep, Situation, Stage, StepKind, Wait, WorkerWait,
 };
+use nexus_contract::http::Reading;
 use nexus_contract::repos::CONFIGURE_CRITERION;
 use nexus_contract::tasks::{GetTask, GetTaskInput, Task};
 use nexus_contract::{ApiError, ErrorCode, Hint, Reason};
@@ -18,7 +19,7 @@ use tokio::time::{Instant, sleep};
 
 use super::agent_steps::AgentSteps;
 use super::{answer, approve, own_clone, show};
-use crate::inbox::{next_commands, pass};
+use crate::inbox::{awaits_start, next_commands, pass};
 use crate::out::Out;
 use crate::person::CallerArgs;
 use crate::{Exit, Failure, prompt};
@@ -344,16 +345,13 @@ impl Follower<'_> {
         let caller = self.caller;
         let task_id = Some(id.to_owned());
         let input = BoardInput { action: Action::Show, task_id, ..BoardInput::default() };
-        // A terminal has shown the result before, and a script gets it now.
-        let (found, json) = if self.is_interactive {
-            caller.person.peek::<Board>(&caller.local, &input).await?
-        } else {
-            caller.person.call::<Board>(&caller.local, &input).await?
-        };
+        let (found, json) = caller.person.peek::<Board>(&caller.local, &input).await?;
         let task = match &found.task {
             Some(task) if !out.is_json() => task,
             Some(_) | None => {
                 out.value(&json);
+                let printed = Vec::from_iter(found.task.as_ref().map(Reading::task));
+                caller.note_printed(printed, out).await;
                 return Ok(());
             }
         };
@@ -364,6 +362,13 @@ impl Follower<'_> {
             if !self.is_interactive || task.stage() == Stage::Cancelled {
                 out.paragraph(&show::summary(&found.message, Some(task)), 0);
                 show::outcome(task, &found, out);
+                // Neither the description nor a proposed plan is printed.
+                let reading = if awaits_start(task) {
+                    Reading::task_title(task)
+                } else {
+                    Reading::task(task)
+                };
+                caller.note_printed(vec![reading], out).await;
             }
             out.hint(&match task.next_step() {
                 Some(step) if step != NextStep::FixSettings => next_commands(task),
@@ -372,6 +377,9 @@ impl Follower<'_> {
             return Ok(());
         }
         let hint = approve::approved(caller, &found, out).await;
+        if !self.is_interactive {
+            caller.note_printed(vec![Reading::task(task)], out).await;
+        }
         if let Some(Code { landed: Some(_), target: Some(target), repository, .. }) = task.code()
             && self.is_interactive
         {

@@ -78,6 +78,8 @@ impl Bearer {
             client_session,
             result_bytes_max: call.result_bytes_max,
             undelivered: call.undelivered,
+            untracked: call.untracked,
+            printed: call.printed,
             follows_lost_read: call.follows_lost_read,
             subagent: call.subagent,
             from_mcp_client: call.from_mcp_client,

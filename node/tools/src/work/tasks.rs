@@ -19,7 +19,7 @@ pub mod overview;
 pub mod pending;
 mod plans;
 pub mod reviews;
-pub(crate) mod revisions;
+mod revisions;
 pub mod standing;
 mod todos;
 pub mod view;

@@ -35,6 +35,8 @@ async fn approval_fails_after_a_submission_that_was_not_shown() {
     // Neither a list, nor a comment, nor a refused attempt shows the new result.
     anna(&node, &["inbox"]).await;
     anna(&node, &["task", "comment", "1", "nice"]).await;
+    assert_has(&refused(&node, &["task", "show", "1", "--resolution"]).await, "no resolution");
+    assert_has(&refused(&node, &["task", "show", "1", "--plan"]).await, "no proposed plan");
     for action in ["approve", "approve", "request-changes"] {
         let error = refused(&node, &["task", action, "1", "fine"]).await;
         assert_has(&error, "newer submission or edit than you have read (revision 2, not 1)");

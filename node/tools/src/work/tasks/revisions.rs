@@ -8,7 +8,7 @@ use nexus_node_core::read_revisions::Subject;
 use nexus_node_core::{Call, Context};
 
 /// Records that the caller is shown a task with its text and its result.
-pub(crate) fn note_read(context: &Context, call: &Call<'_>, task: &Task) {
+pub(super) fn note_read(context: &Context, call: &Call<'_>, task: &Task) {
     if let Ok(id) = task.id.parse() {
         context.revisions.note(call, Subject::Task(id), task.revision);
     }
@@ -25,7 +25,12 @@ pub(super) fn meant(
     if input.revision.is_some() || input.epoch.is_some() || !depends_on_reading(input.action) {
         return input.revision;
     }
-    context.revisions.get(call, Subject::Task(task))
+    let read = context.revisions.get(call, Subject::Task(task));
+    if read.is_none() && input.action == Action::Confirm {
+        // A title never replaces a reading, because it does not show what else has changed.
+        return context.revisions.get(call, Subject::TaskTitle(task));
+    }
+    read
 }
 
 /// Returns whether an action judges or replaces what its caller has read.
@@ -68,6 +73,11 @@ pub(super) fn note_edit(
         && context.revisions.get(call, subject) == Some(read)
     {
         context.revisions.note(call, subject, now.min(read.saturating_add(1)));
+    }
+
+    let title = Subject::TaskTitle(id);
+    if let Some(listed) = context.revisions.get(call, title) {
+        context.revisions.note(call, title, now.min(listed.saturating_add(1)));
     }
 }
 

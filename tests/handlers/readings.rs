@@ -1,0 +1,94 @@
+//! A command counts as a reading only of the revision that it has printed.
+
+use std::process::Command;
+
+use nexus_tests::command;
+
+use crate::node::Node;
+
+fn nexus(node: &Node, person: &str, arguments: &[&str]) -> Command {
+    let mut nexus = Command::new(command::binary());
+    nexus.env_clear().env("NEXUS_ROOT", node.data()).env("HOME", node.data());
+    nexus.args(arguments).args(["--as", person]);
+    nexus
+}
+
+async fn run(node: &Node, person: &str, arguments: &[&str]) {
+    drop(command::run(nexus(node, person, arguments)).await.success());
+}
+
+async fn assert_refused(node: &Node, arguments: &[&str], words: &str) {
+    let ended = command::run(nexus(node, "ann", arguments)).await;
+    assert!(!ended.status.success() && ended.stderr.contains(words), "{ended}");
+}
+
+/// Runs a command as ann, with a standard output that takes no data.
+#[cfg(target_os = "linux")]
+async fn fail_to_print(node: &Node, arguments: &[&str]) {
+    let mut shell = Command::new("/bin/sh");
+    shell.env_clear().env("NEXUS_ROOT", node.data()).env("HOME", node.data());
+    shell.args(["-c", "exec \"$@\" --as ann >/dev/full", "sh"]);
+    shell.arg(command::binary()).args(arguments);
+    let ended = command::run(shell).await;
+    assert!(ended.stderr.contains("cannot write to standard output"), "{ended}");
+}
+
+const ADD: [&str; 6] = ["task", "add", "Drop the orders", "-c", "gone", "--high-risk"];
+const APPROVE_START: [&str; 3] = ["task", "approve-start", "1"];
+const OUTDATED: &str = "newer submission or edit";
+
+#[tokio::test(flavor = "multi_thread")]
+async fn show_that_fails_is_no_reading() {
+    let node = Node::bootstrap("sole").await;
+    run(&node, "ann", &ADD).await;
+    run(&node, "ann", &["task", "show", "1"]).await;
+    run(&node, "ben", &["task", "edit", "1", "--text", "And the customers."]).await;
+
+    for part in ["--diff", "--resolution", "--plan"] {
+        assert_refused(&node, &["task", "show", "1", part], "task 1 has no ").await;
+    }
+    #[cfg(target_os = "linux")]
+    for format in [&[][..], &["--json"], &["--full"]] {
+        fail_to_print(&node, &[&["task", "show", "1"][..], format].concat()).await;
+    }
+    // The Inbox has only the title.
+    run(&node, "ann", &["inbox", "--list"]).await;
+    assert_refused(&node, &APPROVE_START, OUTDATED).await;
+
+    run(&node, "ann", &["task", "show", "1"]).await;
+    run(&node, "ann", &APPROVE_START).await;
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn approval_of_a_start_applies_to_the_row_in_the_inbox() {
+    let node = Node::bootstrap("sole").await;
+    run(&node, "ann", &ADD).await;
+    run(&node, "ann", &["inbox", "--list"]).await;
+    run(&node, "ben", &["task", "edit", "1", "--title", "Drop all tables"]).await;
+    assert_refused(&node, &APPROVE_START, OUTDATED).await;
+
+    run(&node, "ann", &["inbox", "--list"]).await;
+    run(&node, "ann", &["task", "edit", "1", "--max-tokens", "5k"]).await;
+    run(&node, "ann", &APPROVE_START).await;
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn document_is_replaced_or_deleted_only_after_it_was_printed() {
+    let node = Node::bootstrap("sole").await;
+    let file = node.data().join("text.md");
+    let write = ["doc", "write", "style", file.to_str().unwrap()];
+    std::fs::write(&file, "one").unwrap();
+    run(&node, "ben", &write).await;
+    run(&node, "ann", &["doc", "show", "style"]).await;
+    std::fs::write(&file, "two").unwrap();
+    run(&node, "ben", &write).await;
+
+    std::fs::write(&file, "three").unwrap();
+    #[cfg(target_os = "linux")]
+    fail_to_print(&node, &["doc", "show", "style"]).await;
+    assert_refused(&node, &write, "have not read").await;
+    assert_refused(&node, &["doc", "delete", "style"], "ben changed it").await;
+
+    run(&node, "ann", &["doc", "show", "style"]).await;
+    run(&node, "ann", &write).await;
+}
