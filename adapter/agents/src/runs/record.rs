@@ -5,7 +5,7 @@ use std::time::Duration;
 
 use nexus_contract::agents::{Phase, Run, RunEvent, RunEventKind, RunStatus};
 use nexus_rt::secrets::redact;
-use nexus_text::{shorten, truncate};
+use nexus_text::{notes, shorten, truncate};
 use nexus_vendors::driver::{Event, summary_of};
 use serde_json::Value;
 use tokio::sync::watch;
@@ -194,10 +194,7 @@ impl Record {
         self.run.outage = if status == RunStatus::Failed { self.run.outage } else { None };
         self.run.has_unknown_api_error &= status == RunStatus::Failed;
         self.end_unfinished_message();
-        let mut last = std::mem::take(&mut self.last_message);
-        if last.len() > ANSWER_BYTES_MAX {
-            last = shorten(&last, OUTPUT_CHARACTERS_MAX, IN_SESSION);
-        }
+        let last = limit_answer(std::mem::take(&mut self.last_message));
         self.run.final_message = (status == RunStatus::Done).then_some(last);
         if status != RunStatus::Done {
             self.run.ending = None;
@@ -312,6 +309,23 @@ impl Record {
         *output = earlier + &current;
         self.next_cut_bytes = output.len() + CUT_INTERVAL_BYTES;
     }
+}
+
+/// Drops the middle of an answer that exceeds [`ANSWER_BYTES_MAX`].
+fn limit_answer(mut text: String) -> String {
+    while text.len() > ANSWER_BYTES_MAX {
+        let chars_max = text.chars().count().saturating_mul(ANSWER_BYTES_MAX) / text.len();
+        text = shorten(&text, chars_max, IN_SESSION);
+    }
+
+    // A later cut adds the counts of the notes in its middle to its own, and says that the task's
+    // history has them all. With another word of the same length, this line is no such note.
+    let own = notes(&text).find(|note| note.source == IN_SESSION).map(|note| note.range);
+    if let Some(range) = own {
+        let line = text.get(range.clone()).unwrap_or_default().replacen("omitted", "dropped", 1);
+        text.replace_range(range, &line);
+    }
+    text
 }
 
 fn redact_strings(value: &mut Value) {

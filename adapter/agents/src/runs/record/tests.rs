@@ -121,6 +121,22 @@ fn long_answer_is_kept_whole() {
 }
 
 #[test]
+fn answer_over_the_limit_fills_it_and_later_notes_count_only_the_kept_text() {
+    for letter in ["#", "漢"] {
+        let mut record = record();
+        record.apply(message(&letter.repeat(1_287_000)));
+        record.end(Outcome::Done, 2.0);
+
+        let answer = record.run.answer();
+        assert!((ANSWER_BYTES_MAX - 1_000..=ANSWER_BYTES_MAX).contains(&answer.len()));
+        let dropped = 1_287_000 - answer.matches(letter).count();
+        assert!(answer.contains(&format!("[{dropped} characters dropped. {IN_SESSION}]")));
+        let (short, middle) = nexus_text::split(answer, 8_000, "");
+        assert_eq!(notes(&short).next().unwrap().count, middle.chars().count());
+    }
+}
+
+#[test]
 fn streamed_answer_keeps_its_start_and_counts_the_rest() {
     let mut record = record();
     record.apply(message(&"earlier ".repeat(40_000)));
@@ -131,7 +147,7 @@ fn streamed_answer_keeps_its_start_and_counts_the_rest() {
     record.end(Outcome::Done, 2.0);
 
     let answer = record.run.answer();
-    let omitted: usize = nexus_text::notes(answer).map(|note| note.count).sum();
+    let dropped = 500_000 - answer.matches('#').count();
     assert!(answer.starts_with("Do not ship.") && record.run.output.starts_with("earlier "));
-    assert_eq!(omitted + answer.matches('#').count(), 500_000);
+    assert!(answer.contains(&format!("[{dropped} characters dropped. ")));
 }
