@@ -9,7 +9,7 @@ use nexus_node_format::{join_names, links, offline};
 use crate::out::{Out, date_cell};
 
 const COLUMNS: [&str; 9] =
-    ["ID", "NAME", "ROLE", "STATE", "SINCE", "LAG", "DELAY", "VERSION", "ADDRESSES"];
+    ["ID", "NAME", "ROLE", "STATE", "NOTICED", "LAG", "DELAY", "VERSION", "ADDRESSES"];
 const THIRD_MACHINE_HINT: &str =
     "with three machines, any two can write: add one with `nexus invite --voter`";
 const NEW_MACHINES_HINT: &str =

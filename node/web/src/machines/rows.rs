@@ -136,7 +136,7 @@ fn facts(member: &MemberView, cluster: &ClusterView) -> Markup {
             dt { (strings::version()) } dd { (ui::text(&member.version)) }
             dt { (strings::majority()) } dd { (role) }
             @if let Some(since) = &member.since {
-                dt { (strings::status_since()) } dd { (ui::time(since)) }
+                dt { (strings::status_noticed()) } dd { (ui::time(since)) }
             }
             dt { (strings::addresses()) }
             dd { @for address in &member.addresses { div { (ui::text(address)) } } }

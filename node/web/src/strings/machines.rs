@@ -79,7 +79,7 @@ catalogue! {
     coordinates = "Counts towards the majority, and coordinates changes", "计入多数，并负责协调更改";
     counts = "Counts towards the majority", "计入多数";
     does_not_count = "Only keeps a copy", "仅保存副本";
-    status_since = "Status since", "状态起始时间";
+    status_noticed = "Status noticed", "发现该状态的时间";
     addresses = "Addresses", "地址";
     about_removing_machine =
         "The machine leaves the cluster permanently. Its data stays on its disk.",
