@@ -9,10 +9,11 @@ use nexus_contract::http::Done;
 use nexus_contract::{ApiError, Listing, ReadMarks};
 use nexus_domain::command::revisions::Revision;
 use nexus_domain::documents::{self, Document};
-use nexus_domain::{DocumentCommand, Reply, limits};
+use nexus_domain::{DocumentCommand, Rejection, Reply, limits};
 use nexus_node_core::caller::{CallerState, person_caller};
 use nexus_node_core::read_revisions::Subject;
 use nexus_node_core::{Call, Context, ToolResult, errors, write_marks};
+use nexus_node_format::names::shown_name;
 use nexus_node_format::time;
 use nexus_raft::Committed;
 use nexus_rt::boxed;
@@ -60,9 +61,24 @@ pub async fn delete_document(
     let subject = Subject::Document(&id);
     let expected = revisions::expected_or_read(context, &call, subject, read_at)?;
     let delete = Revision::Document(DocumentCommand::Delete { id: id.clone() });
-    let committed = context.propose(&call, revisions::command(expected.as_ref(), delete)).await?;
+    let committed = context.propose(&call, revisions::command(expected.as_ref(), delete)).await;
+    let committed = committed.map_err(|failed| explain_refused_deletion(failed, &id))?;
     context.revisions.forget(&call, subject);
     write_marks(&committed).stamp(&done)
+}
+
+/// Rewords the refusal of an outdated deletion. The log's text is about a tool's write.
+fn explain_refused_deletion(failed: errors::WriteError, id: &str) -> ApiError {
+    let Some(Rejection::TextChanged { updated_at, by }) = &failed.rejection else {
+        return failed.error;
+    };
+    let Some(at) = updated_at.map(time::text) else {
+        return ApiError::new(failed.code(), format!("document {id} does not exist"));
+    };
+    let name = shown_name(by, "");
+    let text =
+        format!("the document was not deleted: {name} changed it at {at}; read that version first");
+    ApiError::new(failed.code(), text)
 }
 
 /// `update_global_strategy`.
