@@ -9,7 +9,7 @@ use crate::node::Node;
 fn nexus(node: &Node, person: &str, arguments: &[&str]) -> Command {
     let mut nexus = Command::new(command::binary());
     nexus.env_clear().env("NEXUS_ROOT", node.data()).env("HOME", node.data());
-    nexus.args(arguments).args(["--as", person]);
+    nexus.current_dir(node.data()).args(arguments).args(["--as", person]);
     nexus
 }
 

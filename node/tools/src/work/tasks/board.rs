@@ -187,7 +187,7 @@ pub(crate) async fn board(
     let epoch = input.epoch;
     let mut text = input.text.clone().unwrap_or_default();
     let Some(what) = to_move(context, call, input)? else {
-        return show(context, worker, call, task).await;
+        return show(context, worker, call, task, true).await;
     };
     if matches!(what, Move::Submit(_) | Move::Release) {
         worker.report_cost(task).await;
@@ -204,7 +204,8 @@ pub(crate) async fn board(
     }
     let request = Request { task, epoch: epoch.map(Epoch), revision, text, what };
     let Some(command) = actions::command(context, call, &request).await? else {
-        return show(context, worker, call, task).await;
+        // A command prints only one sentence about an action that changes nothing.
+        return show(context, worker, call, task, false).await;
     };
     let committed = context.propose(call, command).await;
     let committed = committed.map_err(|failed| {
@@ -240,7 +241,14 @@ pub(crate) async fn board(
     after.marks.stamp(&output)
 }
 
-async fn show(context: &Context, worker: &Worker, call: &Call<'_>, id: TaskId) -> ToolResult {
+/// Returns a task's details. With `is_reading`, they count as read.
+async fn show(
+    context: &Context,
+    worker: &Worker,
+    call: &Call<'_>,
+    id: TaskId,
+    is_reading: bool,
+) -> ToolResult {
     let fresh = context
         .read(|view| {
             let mut found = details(&BoardView::new(view, context), id)?;
@@ -267,7 +275,7 @@ async fn show(context: &Context, worker: &Worker, call: &Call<'_>, id: TaskId) -
         output.message = view::describe(task);
     }
     diffs::mark_incomplete(&mut output, call.bytes_max);
-    if let Some(task) = &output.task {
+    if is_reading && let Some(task) = &output.task {
         revisions::note_read(context, call, task);
     }
     marks.stamp(&output)
