@@ -31,7 +31,7 @@ fn wait_until_seen(browser: &mut Browser, selector: &str, words: &str) {
     browser.wait_for(&format!(
         "[...document.querySelectorAll({})].some((it) => {{
             const {{ top, bottom }} = it.getBoundingClientRect();
-            return it.checkVisibility() && it.innerText.includes({}) && top >= 0
+            return it.checkVisibility() && it.innerText?.includes({}) && top >= 0
                 && bottom <= innerHeight;
         }})",
         json!(selector),
