@@ -80,6 +80,7 @@ async fn document_is_replaced_or_deleted_only_after_it_was_printed() {
     std::fs::write(&file, "one").unwrap();
     run(&node, "ben", &write).await;
     run(&node, "ann", &["doc", "show", "style"]).await;
+    run(&node, "ben", &["doc", "show", "style"]).await;
     std::fs::write(&file, "two").unwrap();
     run(&node, "ben", &write).await;
 
