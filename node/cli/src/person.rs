@@ -10,7 +10,7 @@ use nexus_contract::http::{Reading, ToolCall};
 use nexus_contract::meetings::{Invite, StartMeeting};
 use nexus_contract::outbox::QUEUED_FIELD;
 use nexus_contract::tasks::GetTask;
-use nexus_contract::{ApiError, ErrorCode, Tool, placeholders};
+use nexus_contract::{ApiError, Tool, placeholders};
 use nexus_node_config::{owner, value};
 use serde_json::{Map, Value};
 
@@ -201,14 +201,11 @@ impl CallerArgs {
         if printed.is_empty() || out.has_lost_data() {
             return;
         }
-        match Box::pin(self.report(printed)).await {
-            Ok(()) => {}
-            // An older node keeps no readings. It runs the tool, which lacks its arguments.
-            Err(Failure::Refused(error)) if error.code == ErrorCode::InvalidArguments => {}
-            Err(_) => out.warning(
+        if Box::pin(self.report(printed)).await.is_err() {
+            out.warning(
                 "cannot record that you have read this: run the command again before you approve \
                  or edit it",
-            ),
+            );
         }
     }
 
