@@ -110,7 +110,7 @@ async fn coding_routes_need_the_token_and_limit_their_results() {
     let output = text(&runs[0]["output"]);
     assert_eq!(count(&runs), 10);
     assert!((3_990..=4_000).contains(&output.len()), "{} bytes", output.len());
-    assert!(output.starts_with('x') && output.ends_with('x'));
+    assert!(output.starts_with("Looking at: xxx") && output.ends_with('x'), "{output}");
     assert!(
         output.contains(&format!("`nexus runs show {}`", text(&runs[0]["run_id"]))),
         "{output}"

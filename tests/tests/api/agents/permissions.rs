@@ -338,7 +338,7 @@ async fn both_machines_audit_requests_but_not_answers() {
         );
         assert_eq!(
             (text(&sent["text"]), text(&sent["text_sha256"]).len()),
-            (long[..100].into(), 64)
+            (format!("{}…", &long[..99]), 64)
         );
         let file = std::fs::read_to_string(node.data().join("coding/audit.jsonl")).unwrap();
         assert!(sent["at"].is_string() && !file.contains("Looking") && !file.contains("secret"));

@@ -71,7 +71,10 @@ async fn page_and_palette_highlight_the_matches() {
         let _sent = desk.node.nexus(&["send", "--as", "carl", to, words]).await.success();
     }
     let (_, page) = browser.get("/search?q=walrus&view=results").await;
-    assert!(page.contains("walrus is &lt;b&gt;here") && !page.contains("has left"), "{page}");
+    assert!(
+        page.contains("<mark>walrus</mark> is &lt;b&gt;here") && !page.contains("has left"),
+        "{page}"
+    );
 
     let (_, page) = browser.get("/search?q=%3Cscript%3Ex&in=task&view=results").await;
     assert!(page.contains("No results for “&lt;script&gt;x”"), "{page}");

@@ -162,7 +162,7 @@ async fn unfinished_and_reverted_work_is_labelled_and_can_be_reached_from_the_in
     team.land(&merged).await;
     team.available().nexus(&["task", "revert", &merged, "--wait"]).await;
     // A review waits only in the Inbox of the task's author.
-    browser.open(&text(&node.nexus(&["open", "--json"]).await.success().json()["url"]));
+    browser.open(&link(node, "anna").await);
     visit(&mut browser, node, &format!("/tasks/{merged}"));
     sees(&mut browser, "main dd", "Reverted");
     sees(&mut browser, "#landing", "reverts this change");
@@ -195,7 +195,6 @@ async fn unfinished_and_reverted_work_is_labelled_and_can_be_reached_from_the_in
 
     for (id, expected) in [(&asks, "Cancel"), (&quits, "Cancel"), (&fails, "the sum is wrong")] {
         visit(&mut browser, node, "/");
-        // A row further down gets its content only when it is opened.
         browser.run(&format!(
             "{{ const row = [...document.querySelectorAll('.inbox-preview')] \
                 .find((it) => it.textContent.startsWith('#{id} ')).closest('details'); \
