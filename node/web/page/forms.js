@@ -173,19 +173,19 @@ async function sendAll(form, button, box) {
   if (!box) return send(form, button, {});
   /** @type {string | undefined} */
   let text = box.value;
-  let isSent = false;
-  const onSent = () => (isSent = true);
+  let sentCount = 0;
+  const onSent = () => (sentCount += 1);
   form.addEventListener("form:sent", onSent);
   waitingTexts.set(form, []);
   try {
     while (text !== undefined) {
       /** @type {string} */
       const sent = text;
-      isSent = false;
+      const countBefore = sentCount;
       // An update may have replaced the button.
       const current = button && !form.contains(button) ? form.querySelector("button.primary") : button;
       await send(form, /** @type {HTMLElement | null} */ (current), { [box.name]: sent });
-      if (!isSent || !form.isConnected) return;
+      if (sentCount === countBefore || !form.isConnected) return;
       const rest = (waitingTexts.get(form) ?? []).map((typed) => typedAfter(typed, sent)).filter((it) => it.trim());
       text = rest.shift();
       waitingTexts.set(form, rest);
