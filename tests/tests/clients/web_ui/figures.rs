@@ -5,7 +5,7 @@ use nexus_tests::api::bus::person_call;
 use nexus_tests::api::meetings::{draft, join, stance, start};
 use nexus_tests::api::{call, codex};
 use nexus_tests::browser::Browser;
-use nexus_tests::process::{Node, TIMEOUT, text};
+use nexus_tests::process::{Node, TIMEOUT};
 use nexus_tests::repos::{Team, write_script};
 use nexus_tests::{skip, wait};
 use serde_json::json;

@@ -20,7 +20,8 @@ fn findings() -> String {
 /// Returns the steps of task 1 in an export from a machine that has not worked on it.
 async fn exported_steps(team: &Team) -> Vec<Value> {
     let folder = team.folder().join("export");
-    team.machines[MINI].nexus(&["export", &folder.display().to_string()]).await;
+    let node = &team.machines[MINI].node;
+    drop(node.nexus(&["export", &folder.display().to_string()]).await.success());
     let board: Value =
         serde_json::from_slice(&std::fs::read(folder.join("board.json")).unwrap()).unwrap();
     let task = board.as_array().unwrap().iter().find(|it| it["task"] == "1").unwrap();
@@ -64,8 +65,8 @@ async fn long_answer_is_whole_in_show_and_export_and_shortened_in_a_prompt() {
     // An earlier answer stays whole too.
     team.agent.set_script("Audit the shop", &format!("{AUDIT}; answer=\"Second. $answer\""));
     mini.nexus(&["task", "reply", &id, "Look again"]).await;
-    team.wait_for(&id, "a second answer", |it| text(&it.code()["answer"]).starts_with("Second"))
-        .await;
+    let is_second = |answer: &Value| answer.as_str().is_some_and(|it| it.starts_with("Second"));
+    team.wait_for(&id, "a second answer", |it| is_second(&it.code()["answer"])).await;
     let full = mini.nexus(&["task", "show", &id, "--full"]).await;
     assert_eq!(full.matches(findings().trim_end()).count(), 2);
     assert!(!full.contains("omitted"));
