@@ -18,6 +18,9 @@ async fn assigning_a_task_without_criteria_keeps_its_metadata() {
     one.call("board", action("claim", "1")).await;
     assert_has(&anna(&node, &["task", "assign", "1", "anna"]).await, "Task 1 is ready for anna.");
     assert_has(&anna(&node, &["inbox"]).await, "issue 7 (task 1, to-do)");
+    let stale = one.try_call("board", action("assign", "1")).await.unwrap_err();
+    assert_has(&stale, "newer submission or edit");
+    one.call("get_task", json!({"taskId": "1"})).await;
     let unassigned = one.call("board", action("assign", "1")).await;
     assert_eq!(unassigned["task"]["metadata"], json!({"target": "issue 7"}));
 }
