@@ -44,6 +44,7 @@ struct Year<'a> {
     accepted: Vec<String>,
     refused: Vec<String>,
     texts: u64,
+    week: u64,
 }
 
 impl Year<'_> {
@@ -82,8 +83,11 @@ impl Year<'_> {
         let person = &self.people[who];
         let is_accepted = match kind {
             0 => person.post(&words).await,
-            1 => person.send("codex:away", &words).await,
-            2 => person.send(&format!("person:{}", self.people[(who + 1) % 3].name), &words).await,
+            // An agent is removed after a month without activity, and then takes no more mail.
+            1 if self.week < 4 => person.send("codex:away", &words).await,
+            1 | 2 => {
+                person.send(&format!("person:{}", self.people[(who + 1) % 3].name), &words).await
+            }
             _ => {
                 let message = json!({"to": person.name, "text": words, "expectsReply": false});
                 self.unread[who].push(words.clone());
@@ -279,6 +283,7 @@ async fn start_year(node: &Node, rng: Rng) -> Year<'_> {
         accepted: Vec::new(),
         refused: Vec::new(),
         texts: 0,
+        week: 0,
     }
 }
 
@@ -296,6 +301,7 @@ async fn year_of_work_keeps_every_accepted_text_and_all_interfaces_agree() {
     let mut year = start_year(&node, rng).await;
     for week in 0..WEEKS {
         begin_week(&node, week);
+        year.week = week;
         Agent::start(&node, "one").await;
         year.people[0].sign_in_again().await;
         for _ in 0..ACTIONS_PER_WEEK {

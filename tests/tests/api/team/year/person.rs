@@ -79,7 +79,7 @@ impl<'a> Person<'a> {
 
     pub(super) async fn send(&self, to: &str, words: &str) -> bool {
         let call = ("send", json!({"to": to, "text": words}));
-        let form = format!("do=say&text={words}");
+        let form = format!("do=send&text={words}");
         self.act((&format!("/chat/with/{to}"), &form), &["send", to, words], call).await
     }
 
