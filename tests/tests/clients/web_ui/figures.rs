@@ -195,12 +195,12 @@ async fn unfinished_and_reverted_work_is_labelled_and_can_be_reached_from_the_in
 
     for (id, expected) in [(&asks, "Cancel"), (&quits, "Cancel"), (&fails, "the sum is wrong")] {
         visit(&mut browser, node, "/");
-        browser.run(&format!(
-            "{{ const row = [...document.querySelectorAll('.inbox-preview')] \
-                .find((it) => it.textContent.startsWith('#{id} ')).closest('details'); \
-             row.open = true; row.scrollIntoView({{block: 'center'}}); }}"
-        ));
         let row = format!(".inbox-item:has(a[href$='/tasks/{id}'])");
+        browser.run(&format!(
+            "{{ const row = document.querySelector({}); row.querySelector('details').open = true; \
+             row.scrollIntoView({{block: 'center'}}); }}",
+            json!(row)
+        ));
         sees(&mut browser, &format!("{row} :is(a, pre)"), expected);
         sees(&mut browser, &format!("{row} a"), "Open the task");
     }
