@@ -163,6 +163,9 @@ async fn pull_request_that_cannot_merge_reaches_the_inbox_and_costs_no_turn() {
     server.control(json!({"canReadChecks": false, "protection": {"required": []}})).await;
     server.run_job(1, json!({"name": "lint", "conclusion": "failure", "log": "2 errors\n"})).await;
     assert_has(&team.agent.wait_for_turn("1", 2).await.prompt, "> 2 errors");
+    team.wait_for_stage("1", "review").await;
+    // An approval applies to the result that was last shown.
+    desk.nexus(&["task", "show", "1"]).await;
     team.land("1").await;
     server.squash(1).await;
     wait_for_state(&team, "1", "merged").await;

@@ -352,6 +352,9 @@ async fn images_from_the_page_reach_an_agent_on_another_machine() {
     assert_has(&transcript, "You need permission to read the sessions on");
     let line = session.upload_image(&id, b"GIF89a colour").await.1;
     assert_eq!(session.message_agent(&id, &line).await.0, 303);
+    team.wait_for_stage(&id, "review").await;
+    // An approval applies to the result that was last shown.
+    team.machines[0].nexus(&["task", "show", &id]).await;
     assert_no_failure(&team.land(&id).await);
     viewer.pull().await;
     assert_eq!(viewer.read("first.gif").unwrap(), "GIF89a layout");

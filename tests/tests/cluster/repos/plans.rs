@@ -18,8 +18,13 @@ pub(super) fn propose(subtasks: &Value) -> String {
     format!("answer='My approach.\\n{escaped}'")
 }
 
-pub(super) async fn wait_for_proposal(team: &Team, id: &str, revision: u32) {
-    team.wait_for(id, "a proposal", |task| task.0["task"]["plan"]["revision"] == revision).await;
+/// Waits for a proposal with at least this revision. Questions and edits raise the revision too.
+pub(super) async fn wait_for_proposal(team: &Team, id: &str, revision: u64) {
+    let is_proposed = |Task(shown): &Task| {
+        let task = &shown["task"];
+        task["situation"] == "plan_proposed" && task["plan"]["revision"].as_u64() >= Some(revision)
+    };
+    team.wait_for(id, "a proposal", is_proposed).await;
 }
 
 fn subtasks(parent: &Task) -> Vec<String> {
