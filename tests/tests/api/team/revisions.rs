@@ -27,7 +27,7 @@ async fn replace_result(agent: Agent<'_>, diff: &str) {
 async fn approval_fails_after_a_submission_that_was_not_shown() {
     let mut node = desk().await;
     let one = Agent::start(&node, "one").await;
-    anna(&node, &["task", "add", "Mend it", "-c", "it shuts", "--assignee", "one"]).await;
+    anna(&node, &["task", "add", "Fix it", "-c", "it shuts", "--assignee", "one"]).await;
     submit(one, "+oil\n").await;
     anna(&node, &["task", "show", "1"]).await;
     replace_result(one, "+glue\n").await;

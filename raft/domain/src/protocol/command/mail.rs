@@ -135,8 +135,8 @@ pub enum MailCommand {
         /// The id after which no message is deleted.
         #[n(1)]
         upto: u64,
-        /// True to delete the unread messages of the removed agent `with` instead, whoever sent
-        /// them. It stops at one that a person's thread has.
+        /// True to delete the unread messages of the removed agent `with` instead, from all
+        /// senders. The deletion stops at the first message that is in a person's thread.
         #[n(2)]
         is_abandoned: Option<bool>,
     },
