@@ -170,3 +170,21 @@ fn purge_deletes_the_texts_of_its_task_alone_and_refuses_new_ones() {
     owners.refuse(ALPHA, part(TaskId(2), u8::MAX), "at most 64 parts");
     assert!(owners.send(ALPHA, part(TaskId(99), 0)).is_err());
 }
+
+#[test]
+fn stored_text_cannot_be_replaced_or_extended() {
+    let mut owners = start();
+    let output = "Do not ship. ".repeat(1_000) + "Fine.";
+    let (task, stored) = submit_answer(&mut owners, &output);
+    let parts = tasks::split_text(task, &mut output.clone(), team::OUTPUT_CHARS_MAX);
+    let part = parts.first().unwrap();
+    let keep = |part| Command::Repo(RepoCommand::KeepText(part));
+
+    // A retry stores the same part again.
+    owners.run(ALPHA, keep(part.clone()));
+    for position in [0, 1, 5] {
+        let other = TextPart { position, text: "Ship it.".into(), ..part.clone() };
+        owners.refuse(ALPHA, keep(other), "must not change a text that is stored");
+    }
+    assert!(whole(&owners, &stored) == output);
+}

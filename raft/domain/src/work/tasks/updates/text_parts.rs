@@ -7,7 +7,7 @@ use alloc::vec::Vec;
 use nexus_ids::TaskId;
 
 use crate::kernel::context::{CommandError, Context};
-use crate::kernel::store::{Direction, Fault, Store};
+use crate::kernel::store::{Direction, Fault, Read, Store};
 use crate::protocol::command::repos::TextPart;
 use crate::protocol::limits::team;
 use crate::protocol::rejection::{EntityKind, Rejection};
@@ -31,8 +31,25 @@ pub(crate) fn keep_text_part(
         let what = format!("task {id}: its work was purged, so none is kept");
         return Err(Rejection::conflict(what).into());
     }
+    if changes_stored_text(context.state, part)? {
+        return Err(Rejection::invalid("text", "must not change a text that is stored").into());
+    }
     put(context.state, part)?;
     Ok(Reply::Done)
+}
+
+/// Returns whether a part would replace a different one, or follow the last part of its text. Any
+/// member may propose parts, and can read the id of a text in its note.
+fn changes_stored_text(state: &dyn Read, part: &TextPart) -> Result<bool, Fault> {
+    if let Some(stored) = TEXT_PARTS.get(state, (part.task, part.id, part.position))? {
+        return Ok(stored != part.text);
+    }
+    let range = TEXT_PARTS.prefix_range::<(TaskId, u64)>((part.task, part.id));
+    let last = TEXT_PARTS.rows(state, range, Direction::Reverse).next().transpose()?;
+    // Only the last part of a text has room for any further character, which has up to four bytes.
+    Ok(last.is_some_and(|((_, _, position), text)| {
+        position < part.position && text.len().saturating_add(4) <= team::TEXT_PART_BYTES_MAX
+    }))
 }
 
 /// Stores the middle of a long text that the state machine has, and returns the text for its step.
