@@ -340,6 +340,10 @@ pub(super) async fn submit(visit: &Visit<'_>, form: &Form, id: &str) -> Result<S
                 input.expects_reply = Some(true);
             }
             visit.call::<Reply>(form.request_id("reply"), &input).await?;
+            // A row of the Inbox shows only this message, so the sender's others stay unread.
+            let marking = read_marks::mark_one(context, visit.person, form.get("message"));
+            after_sending(visit, marking).await;
+            return Ok(visit.address.path());
         }
         "seen" => {
             let shown = Selection { upto: Some(form.get("upto")), keeps_questions: true, ..all };

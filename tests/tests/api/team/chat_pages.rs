@@ -139,6 +139,20 @@ async fn opening_a_conversation_leaves_its_question_unread() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
+async fn reply_leaves_the_other_question_of_its_sender_unread() {
+    let (node, session) = start().await;
+    let one = Agent(&node, "one");
+    let ask = |words: &str| json!({"to": "anna", "text": words, "expectsReply": true});
+    let first = text(&one.call("send", ask("Deploy?")).await["messageId"]);
+    one.call("send", ask("Drop the old table?")).await;
+
+    submit(&session, "/chat/with/codex:one", &format!("do=reply&message={first}&text=Yes")).await;
+
+    assert_has(&page(&session, "/chat").await, ">1 unread<");
+    assert_has(&page(&session, "/").await, "Drop the old table?");
+}
+
+#[tokio::test(flavor = "multi_thread")]
 async fn document_keeps_its_revisions_until_it_is_deleted() {
     let (node, session) = start().await;
     let path = "/documents/rounding-rules";
