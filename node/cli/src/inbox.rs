@@ -31,7 +31,7 @@ pub struct InboxArgs {
     /// Ask nothing, and print the commands that answer each item [default outside a terminal]
     #[arg(long)]
     list: bool,
-    /// Hide a repository's warning, or deny an access request
+    /// Hide a warning, or deny an access request
     #[arg(long, value_name = "KEY", conflicts_with = "discard")]
     dismiss: Option<String>,
     /// Discard a message or change that is queued on this machine, or was refused

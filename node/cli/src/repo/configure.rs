@@ -17,7 +17,7 @@ use crate::task::{show, wait};
 use crate::{Exit, Failure, prompt};
 
 const TITLE: &str = "Work out the commands of .nexus.toml";
-/// The length of the end of a failed command's output that the agent gets.
+/// The number of characters of a failed command's output that the agent gets.
 const OUTPUT_CHARS_MAX: usize = 2_500;
 /// The time after which the reason for which the task waits is shown.
 const START_TIMEOUT: Duration = Duration::from_secs(15);
@@ -154,9 +154,9 @@ fn describe_trial(view: &RepoView, found: &Baseline) -> String {
 
     let failure = found.result.as_ref().filter(|it| !it.passed).map(|it| &it.output);
     if let Some(output) = failure.or(found.failed_hook.as_ref()) {
-        let end = nexus_text::shorten(output, OUTPUT_CHARS_MAX, "Run the command to see all.");
-        writeln!(text, "\nThe trial failed, and its output ends with:\n").ok();
-        end.lines().for_each(|line| text.extend(["    ", line, "\n"]));
+        let shown = nexus_text::shorten(output, OUTPUT_CHARS_MAX, "Run the command to see all.");
+        writeln!(text, "\nThe trial failed with this output:\n").ok();
+        shown.lines().for_each(|line| text.extend(["    ", line, "\n"]));
     } else if view.check.is_some() {
         writeln!(text, "\nThat check passes without testing the sources.").ok();
     }
