@@ -203,28 +203,30 @@ pub async fn delete_abandoned(
 /// Returns a person's threads with an address. Several sessions may have had one name. The threads
 /// of nexus include the notifications that pages show elsewhere.
 fn find(state: &dyn Read, person: &str, with: Option<&str>) -> Result<Vec<Thread>, Fault> {
-    let mut found = Vec::new();
-    if let Some(with) = with {
-        if has_address(CLUSTER, "", with) {
-            found.extend(threads::get(state, (person, CLUSTER))?);
-            found.extend(threads::get(state, (person, POINTERS))?);
-            return Ok(found);
-        }
-        if let Some(thread) = threads::get(state, (person, with))? {
-            return Ok(vec![thread]);
-        }
+    let Some(with) = with else {
+        let mut all = threads::of_person(state, person).collect::<Result<Vec<_>, _>>()?;
+        all.retain(|thread| thread.other.id != POINTERS);
+        return Ok(all);
+    };
+    if has_address(CLUSTER, "", with) {
+        let mut found = Vec::from_iter(threads::get(state, (person, CLUSTER))?);
+        found.extend(threads::get(state, (person, POINTERS))?);
+        return Ok(found);
+    }
+    if let Some(thread) = threads::get(state, (person, with))? {
+        return Ok(vec![thread]);
     }
 
-    let holder = with.map(|with| by_address(state, with)).transpose()?.flatten();
-    for thread in threads::of_person(state, person) {
-        let thread = thread?;
-        let other = &thread.other;
-        let is_holder = holder.as_ref().is_some_and(|holder| holder.id == other.id);
-        let is_named = with.is_none_or(|with| has_address(&other.id, &other.name, with));
-        if other.id != POINTERS && (is_holder || is_named) {
-            found.push(thread);
-        }
+    // The index has the names without the remark that `shown_name` may add.
+    let name = with.split_once(" (").map_or(with, |(name, _)| name);
+    let mut found = threads::named(state, person, name)?;
+    found.extend(threads::get(state, (person, &with.to_lowercase()))?);
+    found.retain(|thread| has_address(&thread.other.id, &thread.other.name, with));
+    if let Some(holder) = by_address(state, with)? {
+        found.extend(threads::get(state, (person, &holder.id))?);
     }
+    found.sort_by(|one, two| one.other.id.cmp(&two.other.id));
+    found.dedup_by(|one, two| one.other.id == two.other.id);
     Ok(found)
 }
 

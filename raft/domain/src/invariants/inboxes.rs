@@ -12,7 +12,7 @@ use crate::conversation::conversations;
 use crate::conversation::conversations::tables::{TURNS, WATCHES};
 use crate::conversation::mail::tables::{
     ENVELOPES, EVICTABLE, INBOXES, MAIL_IDS, MAIL_TOTALS, NEARLY_FULL, RECENT_THREADS, SENT, TEXTS,
-    THREAD_MESSAGES, THREADS, UNREAD, UNREAD_BY_NUMBER, UNREAD_BY_THREAD,
+    THREAD_MESSAGES, THREAD_NAMES, THREADS, UNREAD, UNREAD_BY_NUMBER, UNREAD_BY_THREAD,
 };
 use crate::conversation::mail::{Inbox, eviction, expected_unread_entry, threads};
 use crate::conversation::notices::{NOTICE_WINDOWS, NOTICES};
@@ -170,6 +170,7 @@ fn messages(state: &dyn Read, found: &mut Vec<String>) -> Result<(), Fault> {
 fn threads(state: &dyn Read, found: &mut Vec<String>) -> Result<(), Fault> {
     let mut messages: u64 = 0;
     let mut all_unread: u64 = 0;
+    let mut names: u64 = 0;
     for row in rows!(THREADS, state) {
         let ((own, other), thread) = row?;
         let pair = (own.as_str(), other.as_str());
@@ -193,12 +194,19 @@ fn threads(state: &dyn Read, found: &mut Vec<String>) -> Result<(), Fault> {
         {
             found.push(format!("thread {pair:?}: is {thread:?}, with {unread} unread of {ids:?}"));
         }
+        if let Some(name) = thread.indexed_name() {
+            names = names.saturating_add(1);
+            if !THREAD_NAMES.has(state, (&name, &own, &other))? {
+                found.push(format!("thread {pair:?}: is not in the index of names"));
+            }
+        }
         messages = messages.saturating_add(thread.count);
         all_unread = all_unread.saturating_add(unread);
     }
     for (what, number, expected) in [
         ("messages", count(state, &THREAD_MESSAGES)?, messages),
         ("unread", count(state, &UNREAD_BY_THREAD)?, all_unread),
+        ("names", count(state, &THREAD_NAMES)?, names),
         ("recent", count(state, &RECENT_THREADS)?, count(state, &THREADS)?),
     ] {
         if number != expected {

@@ -276,6 +276,7 @@ pub(crate) enum TableId {
     UnreadByThread = 0xd4,
     Evictable = 0xd5,
     NearlyFullInboxes = 0xd6,
+    ThreadNames = 0xd7,
 
     // kernel/capacity
     Counts = 0xf0,

@@ -1,6 +1,6 @@
 //! Threads of direct messages: unread counts, deletion, and what survives a handover.
 
-use nexus_domain::command::{Command, MailCommand};
+use nexus_domain::command::{Command, ConversationCommand, MailCommand};
 use nexus_domain::mail::{self, threads};
 use nexus_domain::{Reply, invariants};
 use proptest::prelude::*;
@@ -83,6 +83,34 @@ fn agent_still_gets_a_deleted_message_that_it_has_not_read() {
     assert_eq!(threads::get(&owners.store, (ANNA.1, PEER.1)), Ok(None));
     assert_eq!([read, answer, waiting].map(|id| is_stored(&owners, id)), [false, false, true]);
     assert_eq!(mail::unread(&owners.store, PEER.1), Ok(1));
+    check(&owners);
+}
+
+#[test]
+fn thread_is_found_by_its_latest_name_until_it_is_deleted() {
+    let mut owners = start();
+    let is_found = |owners: &Owners, (_, person): Sender, name: &str| {
+        let found = threads::named(&owners.store, person, name).unwrap();
+        found.iter().any(|thread| thread.other.id == PEER.1)
+    };
+    for name in ["potter", "glazer@kiln"] {
+        let name = Some(name.to_owned());
+        let rename = ConversationCommand::SetProfile { name, note: None, title: None };
+        owners.run(PEER, Command::Conversation(rename));
+        send(&mut owners, ANNA, PEER, "hello");
+        check(&owners);
+    }
+
+    for name in ["glazer", "Glazer@Kiln"] {
+        assert!(is_found(&owners, ANNA, name), "{name}");
+    }
+    for name in ["potter", "glaze", "glazer@k", "kiln"] {
+        assert!(!is_found(&owners, ANNA, name), "{name}");
+    }
+    assert!(!is_found(&owners, BEN, "glazer"));
+
+    owners.run(ANNA, delete(PEER, u64::MAX));
+    assert!(!is_found(&owners, ANNA, "glazer"));
     check(&owners);
 }
 

@@ -31,6 +31,9 @@ pub(crate) const THREAD_MESSAGES: Table<(String, String, u64), ()> =
 /// The two sides of each thread: its person or an empty text, and its place.
 pub(crate) const RECENT_THREADS: Table<(String, u64), (String, String)> =
     Table::new(TableId::RecentThreads);
+/// The threads of people by name: the other side's name in lower case and an `@`, the two sides.
+pub(crate) const THREAD_NAMES: Table<(String, String, String), ()> =
+    Table::new(TableId::ThreadNames);
 /// The unread messages of people: person, number.
 pub(crate) const UNREAD_BY_NUMBER: Table<(String, u64), ()> = Table::new(TableId::UnreadByNumber);
 /// The same, without those that have a card: person, other side, id.

@@ -4,16 +4,19 @@
 //! the same messages, and one of them can delete theirs. Two agents share one thread, without
 //! broadcasts and notifications.
 
+use alloc::format;
 use alloc::string::String;
 use alloc::vec::Vec;
 
 use minicbor::{Decode, Encode};
-use nexus_ids::NodeId;
+use nexus_ids::{CallerId as _, NodeId};
 
 use super::{Envelope, Location, ReceiptState, Subject, receipt};
 use crate::conversation::chat::CLUSTER;
 use crate::conversation::conversations::CallerRow;
-use crate::conversation::mail::tables::{self, RECENT_THREADS, THREAD_MESSAGES, THREADS};
+use crate::conversation::mail::tables::{
+    self, RECENT_THREADS, THREAD_MESSAGES, THREAD_NAMES, THREADS,
+};
 use crate::conversation::people::is_person;
 use crate::kernel::store::{Direction, Fault, KeyRange, Read, Store};
 use crate::protocol::limits;
@@ -70,6 +73,24 @@ impl Thread {
     pub fn pair(&self) -> Pair<'_> {
         (&self.own.id, &self.other.id)
     }
+
+    /// Returns the first part of its key in the index of names. Only threads of people have one,
+    /// except those of notifications, whose entries have no rows to spare.
+    pub(crate) fn indexed_name(&self) -> Option<String> {
+        let Side { id, name, .. } = &self.other;
+        let id = id.as_str();
+        if !is_person(&self.own.id) || id == CLUSTER || id == POINTERS {
+            return None;
+        }
+        let name = if name.is_empty() { id.caller_kind().person().unwrap_or(id) } else { name };
+        Some(name_key(name))
+    }
+}
+
+/// Returns a name in the form of the index, in which `codex` is a prefix of `codex@api`, but not of
+/// `codex2`.
+fn name_key(name: &str) -> String {
+    format!("{}@", name.to_ascii_lowercase())
 }
 
 /// A message of a thread.
@@ -162,6 +183,16 @@ pub(crate) fn add(state: &mut dyn Store, to: &CallerRow, envelope: &Envelope) ->
                 &(own.into(), other.into()),
             )?;
         }
+
+        let old_name = before.as_ref().and_then(Thread::indexed_name);
+        if let Some(name) = thread.indexed_name()
+            && old_name.as_ref() != Some(&name)
+        {
+            if let Some(old_name) = &old_name {
+                THREAD_NAMES.delete(state, (old_name, own, other))?;
+            }
+            THREAD_NAMES.put(state, (&name, own, other), &())?;
+        }
         THREADS.put(state, pair, &thread)?;
         THREAD_MESSAGES.put(state, (own, other, envelope.id), &())?;
     }
@@ -177,6 +208,9 @@ pub(super) fn remove(state: &mut dyn Store, pair: Pair<'_>, id: u64) -> Result<(
         return THREADS.put(state, pair, &thread);
     }
     RECENT_THREADS.delete(state, (list_of(pair), thread.place))?;
+    if let Some(name) = thread.indexed_name() {
+        THREAD_NAMES.delete(state, (&name, pair.0, pair.1))?;
+    }
     THREADS.delete(state, pair)
 }
 
@@ -219,6 +253,23 @@ pub fn of_person<'a>(
 ) -> impl Iterator<Item = Result<Thread, Fault>> + use<'a> {
     let range = THREADS.prefix_range::<String>(person);
     THREADS.rows(state, range, Direction::Forward).map(|row| Ok(row?.1))
+}
+
+/// Returns a person's threads whose other side is named `name` or `name@...`, ignoring case. A side
+/// without a name is found by its id, without `person:`.
+///
+/// # Errors
+/// A fault if the state cannot be read.
+pub fn named(state: &dyn Read, person: &str, name: &str) -> Result<Vec<Thread>, Fault> {
+    let range = THREAD_NAMES.text_prefix_range(&name_key(name));
+    let mut found = Vec::new();
+    for key in THREAD_NAMES.keys(state, range, Direction::Forward) {
+        let (_, own, other) = key?;
+        if own == person {
+            found.push(THREADS.require(state, (person, &other))?);
+        }
+    }
+    Ok(found)
 }
 
 /// Returns the ids of at most `limit` messages before the id `before`, newest first.
