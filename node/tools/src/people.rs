@@ -18,9 +18,8 @@ pub use direct::{
 };
 use nexus_contract::ApiError;
 use nexus_contract::inbox::Pending;
-use nexus_domain::limits;
 use nexus_domain::mail::{self, Subject};
-use nexus_domain::meetings::{self, Phase};
+use nexus_domain::{limits, meetings};
 use nexus_node_core::machines::Machines;
 use nexus_node_core::outbox::Address;
 use nexus_node_core::{Context, errors};
@@ -28,9 +27,6 @@ use nexus_raft::View;
 
 use crate::messaging::mail::message_id;
 use crate::work::tasks::{BoardView, pending};
-
-/// The maximum number of active meetings and pending tasks to scan, newest first.
-const SCANNED_MAX: usize = 500;
 
 /// The parts of an Inbox that its reader needs.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -53,12 +49,8 @@ pub(crate) async fn pending_items(
     let query = |view: &View<'_>| {
         let machines = Machines::load(view)?;
         let mut drafts = Vec::new();
-        for found in meetings::newest(view, Some(Phase::Active), None)?.take(SCANNED_MAX) {
-            let found = found?;
-            let draft = found.proposal.as_ref();
-            if draft.is_some_and(|draft| draft.waits_for(person)) {
-                drafts.push(crate::messaging::meetings::view::meeting(&found, &machines));
-            }
+        for found in meetings::waiting_for(view, person)? {
+            drafts.push(crate::messaging::meetings::view::meeting(&found, &machines));
         }
         let board = BoardView::new(view, context);
         let board = match detail {

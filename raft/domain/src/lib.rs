@@ -171,7 +171,7 @@ pub mod events {
 /// Meetings: time-limited discussions, with drafts, stances and decisions.
 pub mod meetings {
     pub use crate::conversation::meetings::*;
-    pub use crate::work::meeting_views::{View, list, newest, view};
+    pub use crate::work::meeting_views::{View, list, newest, view, waiting_for};
 }
 
 /// Profiles: names for an agent with its model, instructions and image.

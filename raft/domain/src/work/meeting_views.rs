@@ -3,11 +3,12 @@
 
 use alloc::string::String;
 use alloc::vec::Vec;
+use core::cmp::Reverse;
 
 use nexus_ids::CallerId as _;
 
 use crate::conversation::meetings::tables::{
-    MEETING_SPEAKERS, MEETINGS, MEETINGS_IN_PHASE, MEETINGS_STARTED,
+    MEETING_SPEAKERS, MEETINGS, MEETINGS_IN_PHASE, MEETINGS_STARTED, NEWS_INDEX,
 };
 use crate::conversation::meetings::{self, Approvals, Meeting, MemberView, Phase, Turn};
 use crate::conversation::{chat, people};
@@ -99,6 +100,27 @@ pub fn newest<'a>(
     let ids = of_phase.into_iter().flatten().chain(all.into_iter().flatten());
     let view = |id: Result<String, Fault>| full(state, MEETINGS.require(state, &id?)?);
     Ok(ids.map(view))
+}
+
+/// Returns the active meetings whose draft waits for a person, most recently started first.
+///
+/// # Errors
+/// A fault if the state cannot be read.
+pub fn waiting_for(state: &dyn Read, person: &str) -> Result<Vec<View>, Fault> {
+    let mut found = Vec::new();
+    // A draft waits only for members, and this index has all active meetings of a member.
+    let range = NEWS_INDEX.prefix_range::<String>(person);
+    for key in NEWS_INDEX.keys(state, range, Direction::Forward) {
+        let (_, id) = key?;
+        if let Some(meeting) = meetings::meeting(state, &id)?
+            && meeting.phase == Phase::Active
+            && meetings::draft_status(state, &meeting)?.is_some_and(|it| it.waits_for(person))
+        {
+            found.push(full(state, meeting)?);
+        }
+    }
+    found.sort_by_key(|view| Reverse(view.meeting.started));
+    Ok(found)
 }
 
 fn full(state: &dyn Read, meeting: Meeting) -> Result<View, Fault> {
