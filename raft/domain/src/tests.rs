@@ -116,7 +116,7 @@ fn meeting_reader_count_is_limited() {
     MEETING_READERS.put(&mut state, &id, &limits::MEETING_READERS_MAX).unwrap();
     for (index, call) in [(7, take.clone()), (8, join.clone())] {
         let outcome = run(&mut state, index, "claude:b", call);
-        let what = format!("meeting {id}: has 10,000 readers");
+        let what = format!("meeting {id}: has 500,000 readers");
         assert!(is_full(&outcome, &what), "{outcome:?}");
     }
     MEETING_READERS.put(&mut state, &id, &(limits::MEETING_READERS_MAX - 1)).unwrap();

@@ -510,7 +510,7 @@ pub(crate) fn check_reader(
         return Ok(());
     }
     let what = format!(
-        "meeting {}: has 10,000 readers, which is the limit; read it with latest or afterId, or \
+        "meeting {}: has 500,000 readers, which is the limit; read it with latest or afterId, or \
          start another",
         meeting.id
     );

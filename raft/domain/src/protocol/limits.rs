@@ -376,8 +376,9 @@ pub const MEETINGS_MAX: u64 = 10_000;
 /// million in ten years, so this is twice that.
 pub const MEETING_MESSAGES_MAX: u64 = 2_000_000;
 
-/// Readers of one meeting, members or not: a cursor is kept as long as the meeting.
-pub const MEETING_READERS_MAX: u64 = 10_000;
+/// Readers of one meeting, members or not: a cursor is kept as long as the meeting. The agents of
+/// 50,000 tasks may read a team's main room in ten years, so this is ten times that.
+pub const MEETING_READERS_MAX: u64 = 500_000;
 
 /// Members of one meeting: every query of a draft scans all of them, and one reminder marks them
 /// all.
