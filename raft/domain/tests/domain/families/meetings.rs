@@ -113,6 +113,32 @@ fn a_thousand_meetings_cost_no_more_than_a_few() {
 }
 
 #[test]
+fn draft_waits_for_a_person_behind_many_newer_meetings() {
+    let mut cluster = Cluster::of_team();
+    cluster.register("mcp-1", Client::Instance, 1);
+    cluster.register("claude:a", Client::Claude, 1);
+    let plan = start(&mut cluster, "claude:a", "plan");
+    cluster.run("person:pia", join(&plan));
+    cluster.run("claude:a", send(&plan));
+    cluster.run("claude:a", draft(&plan));
+    let waiting = |cluster: &Cluster, person: &str| {
+        let found = meetings::waiting_for(&cluster.store, person).unwrap();
+        found.into_iter().map(|view| view.meeting.id).collect::<Vec<_>>()
+    };
+    let reads = cluster.rows_read(|state| meetings::waiting_for(state, "person:pia"));
+
+    for number in 0..600 {
+        start(&mut cluster, "mcp-1", &format!("meeting {number}"));
+    }
+    assert_eq!(waiting(&cluster, "person:pia"), [plan.as_str()]);
+    assert_eq!(waiting(&cluster, "person:pat"), [""; 0]);
+    assert_eq!(cluster.rows_read(|state| meetings::waiting_for(state, "person:pia")), reads);
+
+    cluster.run("claude:a", end(&plan));
+    assert_eq!(waiting(&cluster, "person:pia"), [""; 0]);
+}
+
+#[test]
 fn the_fullest_meeting_changes_few_rows_at_once() {
     let mut cluster = Cluster::new();
     cluster.register("claude:a", Client::Claude, 1);
