@@ -211,3 +211,28 @@ async fn reopening_of_a_to_do_fails_after_a_result_that_was_not_read() {
     assert_eq!([&shown["task"]["stage"], &shown["task"]["result_uri"]], ["done", "third"]);
     call(&node, &bob, "board", action("reopen", "1")).await;
 }
+
+#[tokio::test(flavor = "multi_thread")]
+async fn history_keeps_the_text_of_a_claim_an_assignment_and_a_dependency() {
+    let node = Node::bootstrap("desk").await;
+    let one = named_agent(&node, "one").await;
+    person_call(&node, "create_task", json!({"title": "Use it", "criteria": ["it works"]})).await;
+    person_call(&node, "create_task", json!({"title": "Buy a domain"})).await;
+    let history = async |id: &str| {
+        let task = person_call(&node, "get_task", json!({"taskId": id, "full": true})).await;
+        task["history"].to_string()
+    };
+    let before = history("1").await;
+    person_call(&node, "board", json!({"action": "depend", "taskId": "1", "text": " "})).await;
+    assert_eq!(history("1").await, before);
+
+    for (name, id) in [("depend", "2"), ("depend", "1"), ("assign", "1"), ("claim", "1")] {
+        let words = format!("my words about {name}");
+        person_call(&node, "board", json!({"action": name, "taskId": id, "text": words})).await;
+        assert_has(&history(id).await, &words);
+    }
+
+    let late = json!({"action": "claim", "taskId": "1", "text": "refused words"});
+    refused(&node, &one, "board", late).await;
+    assert!(!history("1").await.contains("refused words"));
+}

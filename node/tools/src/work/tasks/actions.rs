@@ -113,11 +113,6 @@ pub(super) fn with_retry_hint(context: &Context, request: &Request, error: ApiEr
     }
 }
 
-/// Returns whether a request has a comment that its task cannot store.
-pub(super) fn drops_text(request: &Request) -> bool {
-    !request.text.trim().is_empty() && matches!(request.what, Move::Depend(_))
-}
-
 fn board_command(request: &Request, is_person: bool) -> Command {
     let Request { task, epoch, revision, text, what } = request;
     // The state machine requires a reason of some length. Only agents have to write one.

@@ -314,11 +314,8 @@ fn outcome(
         output.evidence = None;
         output.task = output.task.map(|task| Task { text: None, ..task });
     }
-    if output.task.as_ref().is_some_and(|task| task.board.is_none()) {
-        if actions::drops_text(request) {
-            output.message.push_str(" The text was not stored: on a to-do, add it as a comment.");
-        }
-    } else if let Some(caller) = call.known_caller()
+    if output.task.as_ref().is_some_and(|task| task.board.is_some())
+        && let Some(caller) = call.known_caller()
         && matches!(request.what, Move::Submit(_) | Move::Release)
     {
         output.digest = view::digest(state, &caller.id, request.task)?;

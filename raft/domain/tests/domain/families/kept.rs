@@ -61,7 +61,11 @@ fn assert_valid(cluster: &Cluster) {
 /// Adds steps to the first task, until it has `count`.
 fn lengthen(cluster: &mut Cluster, count: u64) {
     while tasks::task(&cluster.store, FIRST).unwrap().unwrap().workflow.unwrap().steps < count {
-        cluster.run(PIA, step(FIRST, Move::Assign { owner: Some(PIA.into()), tokens_max: None }));
+        // A text would add a second step.
+        let text = String::new();
+        let what = Move::Assign { owner: Some(PIA.into()), tokens_max: None };
+        let assign = BoardCommand::Move { task: FIRST, epoch: None, text, what, revision: None };
+        cluster.run(PIA, Command::Board(assign));
     }
 }
 

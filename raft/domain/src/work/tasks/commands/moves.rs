@@ -51,6 +51,12 @@ pub(super) fn run(
     if matches!(what, Move::Assign { .. } | Move::Depend(_)) {
         update.workflow.count_edit();
     }
+    // A step of the kind `Commented` would become a part of the agent's prompt.
+    if !text.is_empty()
+        && let Some(label) = text_label(what)
+    {
+        update.add_step(context, StepKind::Edited, &format!("{label}: {text}"), None)?;
+    }
     match what {
         Move::Confirm | Move::Accept if update.workflow.has_proposal() => {
             parents::confirm(context, &mut update, text, None)?;
@@ -76,6 +82,25 @@ pub(super) fn run(
     }
     schedules::check_retry(context.state, &update)?;
     update.save_any(context)
+}
+
+/// Returns the history's label for the text of a move; `None` if the move's own step has the text.
+fn text_label(what: &Move) -> Option<&'static str> {
+    match what {
+        Move::Claim => Some("status (claimed)"),
+        Move::Renew => Some("status (renewed)"),
+        Move::Assign { .. } => Some("status (assigned)"),
+        Move::Depend(_) => Some("dependencies (set)"),
+        Move::Promise { .. } => Some("due date (proposed)"),
+        Move::Decline => Some("due date (declined)"),
+        Move::Confirm
+        | Move::Release
+        | Move::Submit(_)
+        | Move::Accept
+        | Move::Return
+        | Move::Reopen
+        | Move::Cancel => None,
+    }
 }
 
 /// Applies `update_task` to a task with criteria, and returns the updated task: `running` claims
