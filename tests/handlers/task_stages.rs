@@ -236,3 +236,22 @@ async fn history_keeps_the_text_of_a_claim_an_assignment_and_a_dependency() {
     refused(&node, &one, "board", late).await;
     assert!(!history("1").await.contains("refused words"));
 }
+
+#[tokio::test(flavor = "multi_thread")]
+async fn reason_names_every_dependency_that_a_retry_drops() {
+    let node = Node::bootstrap("desk").await;
+    for title in ["Buy a domain", "Buy a server", "Buy a disk"] {
+        person_call(&node, "create_task", json!({"title": title})).await;
+    }
+    let dependent =
+        json!({"title": "Use", "criteria": ["it works"], "depends_on": ["1", "2", "3"]});
+    person_call(&node, "create_task", dependent).await;
+    for (id, reason) in [
+        ("1", "it depends on task 1, which is cancelled"),
+        ("2", "it depends on tasks 1, 2, which will not be done"),
+    ] {
+        person_call(&node, "board", action("cancel", id)).await;
+        let task = person_call(&node, "get_task", json!({"taskId": "4"})).await;
+        assert_eq!(task["board"]["trouble"], reason);
+    }
+}

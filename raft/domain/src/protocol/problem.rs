@@ -54,7 +54,7 @@ pub enum Cause {
     /// A commit hook has rejected a task's files.
     #[n(7)]
     Hook,
-    /// A task depends on one that is cancelled.
+    /// A task depends on one that is cancelled, or on a to-do that has failed.
     #[n(8)]
     DependencyCancelled {
         /// The cancelled task.

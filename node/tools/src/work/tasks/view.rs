@@ -10,7 +10,7 @@ use nexus_contract::usage::whole_seconds;
 use nexus_domain::command::Room;
 use nexus_domain::reply::IdRange;
 use nexus_domain::tasks::{self, PromiseStatus, StepKind};
-use nexus_domain::{Fault, Read, TaskId, chat, clock, cluster, meetings, rooms};
+use nexus_domain::{Cause, Fault, Read, TaskId, chat, clock, cluster, meetings, rooms};
 use nexus_node_core::caller::participant;
 use nexus_node_format::tasks::{retry_command, short_commit, started_agent_name};
 use nexus_node_format::waiting::describe_wait;
@@ -70,7 +70,7 @@ pub(super) fn work(
         waiting_for: wait.map(Box::new),
         epoch: row.epoch.0,
         until: row.until_tick.map(moment).transpose()?,
-        trouble: trouble(state, task.id, row)?,
+        trouble: trouble(state, task.id, row, &cancelled)?,
         reason: row.reason.clone(),
         promise: row.promise.as_ref().map(|row| promise(state, row)).transpose()?,
         tokens: row.tokens(),
@@ -81,8 +81,20 @@ pub(super) fn work(
 }
 
 /// Returns why a task needs a person, with the failure that led to it.
-fn trouble(state: &dyn Read, task: TaskId, row: &tasks::Workflow) -> Result<Option<String>, Fault> {
-    let Some(reason) = row.attention_reason.as_ref().map(|it| &it.text) else { return Ok(None) };
+fn trouble(
+    state: &dyn Read,
+    task: TaskId,
+    row: &tasks::Workflow,
+    cancelled: &[TaskId],
+) -> Result<Option<String>, Fault> {
+    let Some(problem) = &row.attention_reason else { return Ok(None) };
+    // The stored reason names only the first dependency, but a retry drops all of them.
+    if cancelled.len() > 1 && matches!(problem.cause(), Some(Cause::DependencyCancelled { .. })) {
+        let ids: Vec<_> = cancelled.iter().map(TaskId::to_string).collect();
+        return Ok(Some(format!("it depends on tasks {}, which will not be done", ids.join(", "))));
+    }
+
+    let reason = &problem.text;
     if row.stage != tasks::Stage::Escalated {
         return Ok(Some(reason.clone()));
     }

@@ -121,7 +121,8 @@ impl TaskUpdate {
             if stage == Stage::Cancelled {
                 let other = lookup::task(context.state, needed)?;
                 let why = if other.is_some_and(|it| it.stage() == Stage::Failed) {
-                    format!("it depends on task {needed}, which has failed").into()
+                    let text = format!("it depends on task {needed}, which has failed");
+                    Problem::new(Cause::DependencyCancelled { task: needed }, text)
                 } else {
                     cancelled_dependency(needed)
                 };
