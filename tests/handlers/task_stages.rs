@@ -255,3 +255,25 @@ async fn reason_names_every_dependency_that_a_retry_drops() {
         assert_eq!(task["board"]["trouble"], reason);
     }
 }
+
+#[tokio::test(flavor = "multi_thread")]
+async fn stale_metadata_of_a_running_task_is_refused_without_a_new_revision() {
+    let node = Node::bootstrap("desk").await;
+    let author = named_agent(&node, "one").await;
+    let owner = named_agent(&node, "two").await;
+    call(&node, &author, "create_task", json!({"title": "Use it", "criteria": ["it works"]})).await;
+    call(&node, &owner, "board", action("claim", "1")).await;
+    let read = call(&node, &author, "get_task", json!({"taskId": "1"})).await;
+    let update = |by: &str| json!({"taskId": "1", "metadata": {"by": by}});
+    for by in ["owner", "owner again"] {
+        call(&node, &owner, "update_task", update(by)).await;
+    }
+    assert_has(&refused(&node, &author, "update_task", update("author")).await.1, "newer metadata");
+
+    let task = call(&node, &author, "get_task", json!({"taskId": "1"})).await;
+    assert_eq!(task["metadata"]["by"], "owner again");
+    assert_eq!(task["revision"], read["revision"]);
+    // Progress alone is no conflict.
+    call(&node, &owner, "update_task", json!({"taskId": "1", "progress": 0.5})).await;
+    call(&node, &author, "update_task", update("author")).await;
+}

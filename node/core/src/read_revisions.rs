@@ -61,6 +61,9 @@ struct Record {
     revision: u64,
     /// The value of [`Records::reads`] when it was last read.
     order: u64,
+    /// The `updated_at` of a task when a tool last returned it with its metadata.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    updated_at: Option<u64>,
 }
 
 #[derive(Debug, Clone, Default, Serialize, Deserialize)]
@@ -83,7 +86,8 @@ impl Records {
         }
 
         self.reads = self.reads.saturating_add(1);
-        let old = self.all.insert(key, Record { revision, order: self.reads });
+        let updated_at = self.all.get(&key).and_then(|old| old.updated_at);
+        let old = self.all.insert(key, Record { revision, order: self.reads, updated_at });
         old.is_none_or(|old| old.revision != revision)
     }
 }
@@ -122,6 +126,21 @@ impl ReadRevisions {
     pub fn note(&self, call: &Call<'_>, subject: Subject<'_>, revision: u64) {
         let Some(key) = key(call, subject) else { return };
         self.change(|records| records.insert(key, revision));
+    }
+
+    /// Like [`Self::note`], for a whole task, whose metadata is that of `updated_at`.
+    pub fn note_task(&self, call: &Call<'_>, id: TaskId, revision: u64, updated_at: Option<u64>) {
+        let Some(key) = key(call, Subject::Task(id)) else { return };
+        self.change(|records| {
+            let is_new = records.insert(key.clone(), revision);
+            let Some(record) = records.all.get_mut(&key) else { return is_new };
+            std::mem::replace(&mut record.updated_at, updated_at) != updated_at || is_new
+        });
+    }
+
+    /// Returns the `updated_at` of a task when the caller last read its metadata, if it has.
+    pub fn updated_at(&self, call: &Call<'_>, id: TaskId) -> Option<u64> {
+        lock(&self.state).records.all.get(&key(call, Subject::Task(id))?)?.updated_at
     }
 
     /// Records a revision that a command has printed. An invalid id is ignored.

@@ -62,7 +62,7 @@ fn task_command(name: &str, args: &mut ArgumentConsumer<'_>) -> Result<Option<Ta
         Ok::<_, Box<dyn std::error::Error>>(Expected {
             status,
             updated_at: key(args, "expect-at")?,
-            revision: None,
+            ..Expected::default()
         })
     };
     Ok(Some(match name {

@@ -224,6 +224,10 @@ pub(crate) async fn update_task(
     let replaces = input.title.is_some() || input.text.is_some() || input.metadata.is_some();
     if replaces && expected.updated_at.is_none() {
         expected.revision = read;
+        // The metadata of a running task with criteria changes without a new revision.
+        if input.metadata.is_some() {
+            expected.metadata_read_at = context.revisions.updated_at(call, task);
+        }
     }
     let change = TaskChange {
         status: input.status.map(into_status).into(),
@@ -449,7 +453,7 @@ fn expected(call: &Call<'_>, given: Expectation<'_>) -> Result<Expected, ApiErro
         time::millis(given).ok_or_else(invalid_time)
     });
     let status = status.map(into_status).into();
-    Ok(Expected { status, updated_at: updated_at.transpose()?, revision: None })
+    Ok(Expected { status, updated_at: updated_at.transpose()?, ..Expected::default() })
 }
 
 /// Adds the field to an error about a task: the expectation that does not hold, or else the task.

@@ -214,9 +214,10 @@ impl Command {
                 command.as_given().map(Self::Board).map_or(Cow::Borrowed(self), Cow::Owned)
             }
             Self::Task(TaskCommand::Update { task, expected, change })
-                if expected.revision.is_some() =>
+                if expected.revision.is_some() || expected.metadata_read_at.is_some() =>
             {
-                let expected = tasks::Expected { revision: None, ..*expected };
+                let expected =
+                    tasks::Expected { revision: None, metadata_read_at: None, ..*expected };
                 let update = TaskCommand::Update { task: *task, expected, change: change.clone() };
                 Cow::Owned(Self::Task(update))
             }

@@ -148,7 +148,8 @@ fn update_command(
     let updated_at = change.metadata.is_some().then_some(task.updated_at);
     let update = |from: &Stage| {
         let status = Some(from.status()).into();
-        let expected = Expected { status, updated_at, revision: request.revision };
+        let expected =
+            Expected { status, updated_at, revision: request.revision, metadata_read_at: None };
         Command::Task(TaskCommand::Update { task: task.id, expected, change: change.clone() })
     };
     let allowed = action.stages(false);

@@ -6,11 +6,12 @@ use nexus_contract::{ApiError, ErrorCode, Hint};
 use nexus_domain::{TaskId, tasks};
 use nexus_node_core::read_revisions::Subject;
 use nexus_node_core::{Call, Context};
+use nexus_node_format::time;
 
 /// Records that the caller is shown a task with its text and its result.
 pub(super) fn note_read(context: &Context, call: &Call<'_>, task: &Task) {
     if let Ok(id) = task.id.parse() {
-        context.revisions.note(call, Subject::Task(id), task.revision);
+        context.revisions.note_task(call, id, task.revision, time::millis(&task.updated_at));
     }
 }
 

@@ -115,6 +115,9 @@ pub struct Expected {
     /// The revision that the caller has read.
     #[n(2)]
     pub revision: Option<u64>,
+    /// The `updated_at` that the caller has read. The metadata must not be newer.
+    #[n(3)]
+    pub metadata_read_at: Option<u64>,
 }
 
 /// A task's metadata as given, and the part of it that is compared between tasks.

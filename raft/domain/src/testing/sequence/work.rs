@@ -169,7 +169,7 @@ impl Sequence {
         };
         let row = tasks::task(&self.state, task).ok().flatten();
         let updated_at = row.map(|row| row.updated_at.saturating_sub(self.random.below(2)));
-        Expected { status, updated_at: self.random.keep(updated_at, 20), revision: None }
+        Expected { status, updated_at: self.random.keep(updated_at, 20), ..Expected::default() }
     }
 
     fn metadata(&mut self) -> Option<Metadata> {

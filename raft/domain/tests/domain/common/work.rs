@@ -28,7 +28,7 @@ fn metadata() -> BoxedStrategy<Option<Metadata>> {
 
 fn expected() -> BoxedStrategy<Expected> {
     (given(), option::of(number()))
-        .prop_map(|(status, updated_at)| Expected { status, updated_at, revision: None })
+        .prop_map(|(status, updated_at)| Expected { status, updated_at, ..Expected::default() })
         .boxed()
 }
 

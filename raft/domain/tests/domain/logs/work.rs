@@ -30,7 +30,7 @@ fn tasks() -> Vec<Call> {
     };
     let claim = TaskCommand::Update {
         task: TaskId(1),
-        expected: Expected { status: GivenStatus::Pending, updated_at: None, revision: None },
+        expected: Expected { status: GivenStatus::Pending, ..Expected::default() },
         change: TaskChange {
             status: GivenStatus::Running,
             progress: Some(250_000),
@@ -53,7 +53,11 @@ fn tasks() -> Vec<Call> {
     };
     let cancel = |task| TaskCommand::Cancel {
         task,
-        expected: Expected { status: GivenStatus::None, updated_at: Some(7), revision: None },
+        expected: Expected {
+            status: GivenStatus::None,
+            updated_at: Some(7),
+            ..Expected::default()
+        },
     };
     let elsewhere = TaskCommand::Create {
         source_meeting: Some("20260101000000-plan-abcd".into()),

@@ -110,6 +110,11 @@ fn update(
     }
     record_history(context, &before, &mut after, change)?;
     rows::set_author(&mut after, &caller, context.now);
+    if after.metadata != before.metadata
+        && let Some(work) = &mut after.workflow
+    {
+        work.metadata_at = Some(after.updated_at);
+    }
     rows::save(context, Some(&before), &after)?;
     rows::save_text(context.state, id, change.text.as_deref())?;
     saving::update_dependents(context, &before, &after)?;
@@ -235,6 +240,11 @@ fn as_expected(state: &dyn Read, id: TaskId, expected: &Expected) -> Result<Task
         return Err(Rejection::not_found(EntityKind::Task, id).into());
     };
     expected.revision.map_or(Ok(()), |read| task_update::check_revision(state, id, read))?;
+    let metadata_at = task.workflow.as_ref().and_then(|work| work.metadata_at);
+    if metadata_at.zip(expected.metadata_read_at).is_some_and(|(written, read)| written > read) {
+        let what = format!("task {id} has newer metadata than you have read: call get_task again");
+        return Err(Rejection::conflict(what).into());
+    }
     let status = expected.status.status().is_none_or(|status| status == task.status);
     let same = expected.updated_at.is_none_or(|at| at == task.updated_at);
     if status && same { Ok(task) } else { Err(changed(&task).into()) }

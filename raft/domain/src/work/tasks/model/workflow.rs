@@ -153,6 +153,9 @@ pub struct Workflow {
     /// The number of changes to its instructions, settings, dependencies and designated owner.
     #[cbor(n(45), with = "crate::protocol::omitted", has_nil)]
     pub edits: u64,
+    /// The task's `updated_at` after the last change of its metadata since its start.
+    #[n(46)]
+    pub metadata_at: Option<u64>,
 }
 
 /// The waits of a task's agent for other agents or people.
