@@ -5,6 +5,7 @@ use std::process::Command;
 use nexus_tests::command;
 
 use crate::node::Node;
+use crate::task_pages::sign_in;
 
 fn nexus(node: &Node, person: &str, arguments: &[&str]) -> Command {
     let mut nexus = Command::new(command::binary());
@@ -92,4 +93,23 @@ async fn document_is_replaced_or_deleted_only_after_it_was_printed() {
 
     run(&node, "ann", &["doc", "show", "style"]).await;
     run(&node, "ann", &write).await;
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn own_write_of_a_document_counts_as_reading_only_that_revision() {
+    let node = Node::bootstrap("sole").await;
+    let file = node.data().join("text.md");
+    let write = ["doc", "write", "style", file.to_str().unwrap()];
+    for text in ["one", "two"] {
+        std::fs::write(&file, text).unwrap();
+        run(&node, "ann", &write).await;
+    }
+
+    let session = sign_in(&node, "ann").await;
+    let editor = session.get("/documents/style?edit=save").await.1;
+    let (_, rest) = editor.split_once("name=\"read_at\" value=\"").unwrap();
+    let (read_at, _) = rest.split_once('"').unwrap();
+    let form = format!("do=save&title=style&before_title=style&read_at={read_at}&text=web");
+    session.post("/documents/style", &form).await;
+    assert_refused(&node, &write, "have not read").await;
 }

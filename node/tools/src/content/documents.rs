@@ -40,7 +40,12 @@ pub(crate) async fn sync_global_doc(
     };
     let committed = uploads::propose_text(context, call, "content", content, &sync).await?;
     expect_written(call, &committed)?;
-    context.revisions.forget(call, subject);
+    // The caller knows the text that this entry wrote, but not a later one.
+    let stored = context.cluster.read_local(|view| documents::document(view, &doc_id));
+    match stored.ok().flatten().filter(|stored| stored.order == committed.index) {
+        Some(own) => context.revisions.note(call, subject, own.updated_at),
+        None => context.revisions.forget(call, subject),
+    }
     write_marks(&committed).stamp(&SyncGlobalDocOutput { ok: true, doc_id })
 }
 
