@@ -15,6 +15,8 @@ const STEPS_MAX: usize = 12;
 const OUTPUT_CHARACTERS_MAX: usize = 200_000;
 /// The size up to which a final message is kept whole. A run has to fit a frame between nodes.
 const ANSWER_BYTES_MAX: usize = 1_000_000;
+/// The size at which a streamed message is shortened. A cut leaves at most four fifths of it.
+const STREAMED_BYTES_MAX: usize = 5 * ANSWER_BYTES_MAX;
 /// The growth of an output between two cuts, each of which reads all of it.
 const CUT_INTERVAL_BYTES: usize = 50_000;
 /// The way to a text that exceeds a limit.
@@ -46,6 +48,9 @@ pub(super) struct Record {
     next_cut_bytes: usize,
     /// The start of the current message in the output, while it arrives as deltas.
     message: Option<usize>,
+    /// The deltas of that message. It may become the answer, which has a higher limit than the
+    /// output.
+    streamed: String,
     /// The last complete message, or the agent's own report of its final one.
     last_message: String,
     /// True once the agent has reported the successful end of its turn.
@@ -64,6 +69,7 @@ impl Record {
             event_bytes: 0,
             next_cut_bytes: OUTPUT_CHARACTERS_MAX,
             message: None,
+            streamed: String::new(),
             last_message: String::new(),
             is_finished: false,
         }
@@ -96,8 +102,7 @@ impl Record {
                 self.push(RunEvent { session_id: Some(id), model, ..event });
             }
             Event::Delta(text) => {
-                self.begin_message();
-                self.run.output.push_str(&text);
+                self.append_delta(&text);
                 let event = self.event(RunEventKind::Text, text);
                 self.push(RunEvent { partial: true, ..event });
             }
@@ -220,6 +225,16 @@ impl Record {
         });
     }
 
+    fn append_delta(&mut self, text: &str) {
+        self.begin_message();
+        self.run.output.push_str(text);
+        self.streamed.push_str(text);
+        if self.streamed.len() > STREAMED_BYTES_MAX {
+            // This counts characters, so it keeps all that `limit_answer` keeps.
+            self.streamed = shorten(&redact(&self.streamed), ANSWER_BYTES_MAX, IN_SESSION);
+        }
+    }
+
     /// Replaces the deltas of a message with its complete text.
     fn message(&mut self, text: String) {
         self.begin_message();
@@ -235,11 +250,9 @@ impl Record {
 
     /// Takes the deltas so far as the last message, because no complete one will follow.
     fn end_unfinished_message(&mut self) {
-        let text = self.message.take().and_then(|start| self.run.output.get(start..));
-        if !self.is_finished
-            && let Some(text) = text
-        {
-            self.last_message = redact(text);
+        let text = std::mem::take(&mut self.streamed);
+        if self.message.take().is_some() && !self.is_finished {
+            self.last_message = redact(&text);
         }
     }
 
@@ -249,6 +262,7 @@ impl Record {
                 self.run.output.push('\n');
             }
             self.message = Some(self.run.output.len());
+            self.streamed.clear();
         }
     }
 
@@ -296,7 +310,7 @@ impl Record {
     }
 
     /// Replaces the middle of a long output with a note. An unfinished message keeps its own start,
-    /// because it may become the answer.
+    /// because its complete text replaces the output from there.
     fn cut_output(&mut self) {
         let output = &mut self.run.output;
         if output.len() <= self.next_cut_bytes {

@@ -136,18 +136,35 @@ fn answer_over_the_limit_fills_it_and_later_notes_count_only_the_kept_text() {
     }
 }
 
-#[test]
-fn streamed_answer_keeps_its_start_and_counts_the_rest() {
+/// Returns an ended run whose last message was streamed, with `count` times 10,000 letters.
+fn streamed_run(letter: &str, count: usize) -> Run {
     let mut record = record();
+    record.apply(part("Look"));
     record.apply(message(&"earlier ".repeat(40_000)));
     record.apply(part("Do not ship."));
-    for _ in 0..50 {
-        record.apply(part(&"#".repeat(10_000)));
+    for _ in 0..count {
+        record.apply(part(&letter.repeat(10_000)));
+        assert!(record.streamed.len() <= STREAMED_BYTES_MAX);
     }
     record.end(Outcome::Done, 2.0);
+    record.run
+}
 
-    let answer = record.run.answer();
-    let dropped = 500_000 - answer.matches('#').count();
-    assert!(answer.starts_with("Do not ship.") && record.run.output.starts_with("earlier "));
-    assert!(answer.contains(&format!("[{dropped} characters dropped. ")));
+#[test]
+fn long_streamed_answer_is_kept_whole() {
+    let run = streamed_run("#", 99);
+    assert_eq!(run.answer().strip_prefix("Do not ship."), Some("#".repeat(990_000).as_str()));
+    assert!(run.output.starts_with("earlier ") && run.output.len() <= OUTPUT_CHARACTERS_MAX);
+}
+
+#[test]
+fn streamed_answer_over_the_limit_keeps_its_start_and_counts_the_rest() {
+    for (letter, count) in [("#", 110), ("漢", 180)] {
+        let run = streamed_run(letter, count);
+        let answer = run.answer();
+        assert!((ANSWER_BYTES_MAX - 1_000..=ANSWER_BYTES_MAX).contains(&answer.len()));
+        assert!(answer.starts_with("Do not ship."));
+        let dropped = count * 10_000 - answer.matches(letter).count();
+        assert!(answer.contains(&format!("[{dropped} characters dropped. ")));
+    }
 }
