@@ -21,11 +21,28 @@ const WEEKS: u64 = 53;
 const WEEK_MILLIS: u64 = 7 * 24 * 3_600 * 1_000;
 const ACTIONS_PER_WEEK: usize = 10;
 const DOCUMENTS: [&str; 2] = ["rules", "plan"];
+/// The number of cards in the board's column of done tasks, and in each other column.
+const DONE_CARDS_MAX: usize = 10;
+const OPEN_CARDS_MAX: usize = 50;
 
 /// The expected state of a task.
 struct Task {
     stage: &'static str,
+    /// The number of submissions, which is 0 for a to-do.
     submissions: u64,
+}
+
+impl Task {
+    /// Returns the task's situation in JSON, and its label on pages.
+    fn names(&self) -> (&'static str, &'static str) {
+        match self.stage {
+            "ready" => ("to_do", "To-do"),
+            "review" => ("in_review", "In review"),
+            "done" => ("done", "Done"),
+            "cancelled" => ("cancelled", "Cancelled"),
+            other => panic!("the model has no stage {other}"),
+        }
+    }
 }
 
 /// The team, and the model of what nexus must have.
@@ -67,12 +84,14 @@ impl Year<'_> {
 
     async fn act(&mut self) {
         let who = self.pick(self.people.len());
-        match self.pick(12) {
+        match self.pick(14) {
             0 | 1 => self.talk(who).await,
             2 => self.add_task(who).await,
             3 => self.comment(who).await,
             4..=6 => self.view_task(who).await,
             7..=9 => self.review(who).await,
+            10 => self.cancel(who).await,
+            11 => self.reopen(who).await,
             _ => self.edit_document(who).await,
         }
     }
@@ -160,6 +179,51 @@ impl Year<'_> {
         }
     }
 
+    fn pick_task(&mut self, stages: &[&str]) -> Option<usize> {
+        let all = (0..self.tasks.len()).filter(|task| stages.contains(&self.tasks[*task].stage));
+        let all: Vec<usize> = all.collect();
+        all.get(self.pick(all.len().max(1))).copied()
+    }
+
+    /// Cancels a task, or tries to cancel one that is done.
+    async fn cancel(&mut self, who: usize) {
+        let Some(task) = self.pick_task(&["ready", "review", "done"]) else { return };
+        let id = (task + 1).to_string();
+        let words = self.words(2_000);
+        let is_accepted = self.people[who].change_task(&id, ("cancel", "cancel"), &words).await;
+        let what = format!("{}'s cancellation of task {id}", self.people[who].name);
+        let is_open = self.tasks[task].stage != "done";
+        self.record(&what, words, (is_accepted, is_open));
+
+        if is_accepted {
+            self.tasks[task].stage = "cancelled";
+        }
+    }
+
+    /// Reopens a task. Of the cancelled ones, only a to-do can be reopened.
+    async fn reopen(&mut self, who: usize) {
+        let Some(task) = self.pick_task(&["done", "cancelled"]) else { return };
+        let id = (task + 1).to_string();
+        let is_to_do = self.tasks[task].submissions == 0;
+        let is_possible = is_to_do || self.tasks[task].stage == "done";
+        if is_possible {
+            self.people[who].view_task(&id).await;
+            self.seen_tasks.remove(&(who, task));
+        }
+
+        let words = self.words(2_000);
+        let is_accepted = self.people[who].change_task(&id, ("reopen", "reopen"), &words).await;
+        let what = format!("{}'s reopening of task {id}", self.people[who].name);
+        self.record(&what, words, (is_accepted, is_possible));
+
+        if is_to_do {
+            self.tasks[task].stage = "ready";
+        } else if is_accepted {
+            self.tasks[task].stage = "review";
+            self.submit(task).await;
+        }
+    }
+
     /// Opens a document, or saves the one that is open.
     async fn edit_document(&mut self, who: usize) {
         let document = self.pick(DOCUMENTS.len());
@@ -176,30 +240,96 @@ impl Year<'_> {
         self.documents[document] += u64::from(is_accepted);
     }
 
-    /// Compares the tasks in each interface with the model.
+    /// Compares each task's stage and label in each interface with the model.
     async fn assert_tasks_agree(&self) {
-        let expected: Vec<&str> = self.tasks.iter().rev().map(|task| task.stage).collect();
-        let stages = |list: &Value| -> Vec<String> {
-            list["tasks"].as_array().unwrap().iter().map(|task| text(&task["stage"])).collect()
-        };
         let person = &self.people[0];
-        let listed = person.call("list_tasks", json!({"limit": 500})).await.unwrap();
-        assert_eq!(stages(&listed), expected);
-        assert_eq!(stages(&person.json(&["task", "list", "--all"]).await), expected);
+        let newest_first = || self.tasks.iter().rev();
+        let stages: Vec<&str> = newest_first().map(|task| task.stage).collect();
+        let situations: Vec<&str> = newest_first().map(|task| task.names().0).collect();
+        let from_tool = person.call("list_tasks", json!({"limit": 500})).await.unwrap();
+        for list in [from_tool, person.json(&["task", "list", "--all"]).await] {
+            let all = |field: &str| -> Vec<String> {
+                list["tasks"].as_array().unwrap().iter().map(|task| text(&task[field])).collect()
+            };
+            assert_eq!(all("stage"), stages);
+            assert_eq!(all("situation"), situations);
+        }
 
-        let done = expected.iter().filter(|stage| **stage == "done").count();
+        let table = person.output(&["task", "list", "--all"]).await;
+        let rows: Vec<String> = table.lines().map(single_spaced).collect();
+        let list = person.page("/tasks?view=list").await;
+        for (task, id) in self.tasks.iter().zip(1..=self.tasks.len()) {
+            let label = task.names().1;
+            let start = format!("{id} {} Task {id}", label.to_lowercase());
+            assert!(rows.iter().any(|row| row.starts_with(&start)), "{start}: {table}");
+
+            let row = between(&list, &format!("id=\"task-{id}\""), "</li>");
+            let badge = between(row, "class=\"task-stage\">", "</span>");
+            assert!(badge.ends_with(&format!(">{label}")), "task {id} is not {label}: {badge}");
+        }
+
+        let board = person.page("/tasks").await;
+        for (status, stage) in [
+            ("pending", "ready"),
+            ("review", "review"),
+            ("completed", "done"),
+            ("cancelled", "cancelled"),
+        ] {
+            let expected = self.ids_in(stage);
+            let list = person.page(&format!("/tasks?view=list&status={status}")).await;
+            assert_eq!(self.ids_on(&list), expected, "the list of {status}");
+            if stage == "cancelled" {
+                assert!(self.ids_on(&board).is_disjoint(&expected), "{board}");
+                continue;
+            }
+
+            let column = between(&board, &format!("id=\"column-{status}\""), "</section>");
+            let cards = self.ids_on(column);
+            let cards_max = if stage == "done" { DONE_CARDS_MAX } else { OPEN_CARDS_MAX };
+            assert!(cards.is_subset(&expected), "the column {status}: {cards:?}");
+            assert_eq!(cards.len(), expected.len().min(cards_max), "the column {status}");
+        }
+    }
+
+    fn ids_in(&self, stage: &str) -> BTreeSet<usize> {
+        (1..=self.tasks.len()).filter(|id| self.tasks[id - 1].stage == stage).collect()
+    }
+
+    /// Returns the tasks that have a row or a card in some HTML.
+    fn ids_on(&self, html: &str) -> BTreeSet<usize> {
+        (1..=self.tasks.len()).filter(|id| html.contains(&format!("id=\"task-{id}\""))).collect()
+    }
+
+    /// Compares the counts of the Inbox and Activity with the model.
+    async fn assert_counts_agree(&self) {
+        let done = self.ids_in("done").len();
         let newcomer = Person::new(self.agent.0, "dora", Interface::Pages).await;
         let inbox = newcomer.json(&["inbox"]).await;
         assert_eq!(inbox["pending"]["summary"]["finished"], done, "{inbox}");
         assert!(newcomer.page("/").await.contains(&format!("<dd>{done}</dd>")));
 
-        for (status, stage) in [("completed", "done"), ("review", "review")] {
-            let board = newcomer.page(&format!("/tasks?view=list&status={status}")).await;
-            for (index, task) in self.tasks.iter().enumerate() {
-                let is_listed = board.contains(&format!("id=\"task-{}\"", index + 1));
-                assert_eq!(is_listed, task.stage == stage, "task {} in {status}", index + 1);
-            }
+        let activity = newcomer.page("/activity?period=all").await;
+        let tiles = between(&activity, "id=\"summary\"", "</nav>");
+        let finished = if done == 1 { "Task done" } else { "Tasks done" };
+        let in_review = self.ids_in("review").len().min(OPEN_CARDS_MAX);
+        for (count, title) in [(done, finished), (in_review, "In review")] {
+            let tile = format!("<b>{count}</b> <span>{title}</span>");
+            assert!(tiles.contains(&tile), "{tile}: {tiles}");
         }
+    }
+
+    /// Compares the health in `status` with that on the Machines page.
+    async fn assert_health_agrees(&self) {
+        let status = self.agent.0.nexus(&["status"]).await.success().stdout;
+        let is_healthy = status.starts_with("Healthy: 1 machine online.");
+        // The disk is the only cause that the test does not control.
+        assert!(is_healthy || status.contains("is nearly full"), "{status}");
+
+        let page = self.people[0].page("/machines").await;
+        let headline = between(&page, "id=\"health\"", "</b>");
+        let tone = if is_healthy { "success" } else { "attention" };
+        assert!(headline.contains(&format!("class=\"callout {tone}\"")), "{status}: {headline}");
+        assert!(headline.ends_with("<b>1 machine online"), "{headline}");
     }
 
     /// Checks that each person still gets the agent's messages, as many as the Chat page counts.
@@ -221,6 +351,17 @@ impl Year<'_> {
             assert_eq!(&got, expected, "{}", person.name);
         }
     }
+}
+
+/// Returns the text from the first `start` to the next `end`.
+#[track_caller]
+fn between<'a>(html: &'a str, start: &str, end: &str) -> &'a str {
+    let found = html.split_once(start).and_then(|(_, rest)| rest.split_once(end));
+    found.unwrap_or_else(|| panic!("no {start} before {end}: {html}")).0
+}
+
+fn single_spaced(line: &str) -> String {
+    line.split_whitespace().collect::<Vec<_>>().join(" ")
 }
 
 /// Sets the clock to the start of a week.
@@ -322,6 +463,8 @@ async fn year_of_work_keeps_every_accepted_text_and_all_interfaces_agree() {
     for person in &mut year.people {
         person.sign_in_again().await;
     }
-    year.assert_tasks_agree().await;
+    Box::pin(year.assert_tasks_agree()).await;
+    Box::pin(year.assert_counts_agree()).await;
+    year.assert_health_agrees().await;
     year.assert_messages_are_unread().await;
 }

@@ -56,6 +56,11 @@ impl<'a> Person<'a> {
         self.node.nexus(&[words, &["--json", "--as", self.name]].concat()).await.success().json()
     }
 
+    /// Returns the text that a command prints.
+    pub(super) async fn output(&self, words: &[&str]) -> String {
+        self.node.nexus(&[words, &["--as", self.name]].concat()).await.success().stdout
+    }
+
     async fn run(&self, words: &[&str]) -> bool {
         self.node.nexus(&[words, &["--as", self.name]].concat()).await.code() == 0
     }
@@ -124,6 +129,16 @@ impl<'a> Person<'a> {
     pub(super) async fn review(&self, id: &str, approves: bool, words: &str) -> bool {
         let (action, verb) =
             if approves { ("accept", "approve") } else { ("return", "request-changes") };
+        self.change_task(id, (action, verb), words).await
+    }
+
+    /// Applies an action to a task. `verb` is the action's name on the command line.
+    pub(super) async fn change_task(
+        &self,
+        id: &str,
+        (action, verb): (&str, &str),
+        words: &str,
+    ) -> bool {
         let path = format!("/tasks/{id}");
         let shown = self.open_pages.get(&path).cloned().unwrap_or_default();
         let call = ("board", json!({"action": action, "taskId": id, "text": words}));
