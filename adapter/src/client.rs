@@ -8,10 +8,11 @@
 //! Nothing is sent on a connection before the node has authenticated itself on it
 //! ([`crate::proof`]).
 //!
-//! With an agent token, tool calls go to [`crate::remote`] instead, and other requests are refused.
+//! With an agent token, tool calls and readings go to [`crate::remote`]. Other requests fail.
 
 mod connect;
 mod old_calls;
+mod readings;
 mod with_token;
 
 use std::error::Error;

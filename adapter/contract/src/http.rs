@@ -24,7 +24,7 @@ pub use crate::http::cluster::{
 pub use crate::http::invites::{
     InviteList, InviteRequest, InviteState, InviteView, NewInvite, ReusableView,
 };
-pub use crate::http::readings::{Reading, ReadingKind};
+pub use crate::http::readings::{PrintedReadings, Reading, ReadingKind};
 use crate::mail::{Receipt, Unanswered};
 use crate::marks::is_false;
 use crate::validate::ValueKind;
@@ -40,6 +40,8 @@ pub const PATH_HOOK: &str = "/api/hook";
 /// `POST` a [`crate::hook::WaitCall`]; returns a [`crate::hook::WaitAnswer`], at once or when there
 /// is a notification.
 pub const PATH_WAIT: &str = "/api/wait";
+/// `POST` [`PrintedReadings`]; returns [`Done`].
+pub const PATH_READINGS: &str = "/api/readings";
 /// `GET` the [`ToolList`].
 pub const PATH_TOOLS: &str = "/api/tools";
 /// `GET` the conversations, for people: a [`crate::conversations::PeersOutput`] without `self`.
@@ -191,10 +193,6 @@ pub struct ToolCall {
     /// poll whose result nobody sees.
     #[serde(default, skip_serializing_if = "is_false")]
     pub untracked: bool,
-    /// The revisions that a command has printed, after it has fetched them with `untracked`. If
-    /// there are any, the node records them as read by the caller, and executes nothing.
-    #[serde(default, skip_serializing_if = "Vec::is_empty")]
-    pub printed: Vec<Reading>,
 }
 
 /// The body of a request. It is checked against its own schema, so that errors name the field and
@@ -244,6 +242,16 @@ impl Body for ToolCall {
 
     fn schema() -> &'static Map<String, Value> {
         static SCHEMA: LazyLock<Map<String, Value>> = LazyLock::new(schema::input::<ToolCall>);
+        &SCHEMA
+    }
+}
+
+impl Body for PrintedReadings {
+    const EXAMPLE: &'static str = "{\"reader\": \"person:ann\", \"readings\": […]}";
+
+    fn schema() -> &'static Map<String, Value> {
+        static SCHEMA: LazyLock<Map<String, Value>> =
+            LazyLock::new(schema::input::<PrintedReadings>);
         &SCHEMA
     }
 }

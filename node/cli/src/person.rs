@@ -2,14 +2,12 @@
 
 use std::time::Duration;
 
-use nexus_adapter::LocalNode;
 use nexus_adapter::client::needs_own_node;
 use nexus_adapter::environment::has_agent_token;
 use nexus_contract::browsers::PERSON;
-use nexus_contract::http::{Reading, ToolCall};
+use nexus_contract::http::{PrintedReadings, Reading, ToolCall};
 use nexus_contract::meetings::{Invite, StartMeeting};
 use nexus_contract::outbox::QUEUED_FIELD;
-use nexus_contract::tasks::GetTask;
 use nexus_contract::{ApiError, Tool, placeholders};
 use nexus_node_config::{owner, value};
 use serde_json::{Map, Value};
@@ -98,7 +96,7 @@ impl PersonArgs {
         };
         placeholders::refuse::<T>(&call.args)?;
         let node = local.node()?;
-        let result = send_within_rate_limit(&node, &call).await?;
+        let result = send_within_rate_limit(|| call::send(&node, call.clone())).await?;
         if result.contains_key(QUEUED_FIELD) {
             return Err(Failure::Queued(result));
         }
@@ -107,14 +105,13 @@ impl PersonArgs {
     }
 }
 
-/// Sends a call, and repeats it while the node's rate limit refuses it.
-async fn send_within_rate_limit(
-    node: &LocalNode,
-    call: &ToolCall,
-) -> Result<Map<String, Value>, ApiError> {
+/// Sends a request, and repeats it while the node's rate limit refuses it.
+async fn send_within_rate_limit<T, F: Future<Output = Result<T, ApiError>>>(
+    send: impl Fn() -> F,
+) -> Result<T, ApiError> {
     let mut retries = 0..RATE_LIMIT_RETRIES;
     loop {
-        let seconds = match Box::pin(call::send(node, call.clone())).await {
+        let seconds = match Box::pin(send()).await {
             Err(error) if error.is_rate_limit() && retries.next().is_some() => {
                 error.retry_after.unwrap_or(1)
             }
@@ -209,16 +206,10 @@ impl CallerArgs {
         }
     }
 
-    async fn report(&self, printed: Vec<Reading>) -> Result<(), Failure> {
-        let call = ToolCall {
-            tool: GetTask::NAME.to_owned(),
-            args: Value::Object(Map::new()),
-            conversation: Some(self.person.caller(&self.local)?),
-            printed,
-            ..ToolCall::default()
-        };
+    async fn report(&self, readings: Vec<Reading>) -> Result<(), Failure> {
+        let printed = PrintedReadings { reader: self.person.caller(&self.local)?, readings };
         let node = self.local.node()?;
-        send_within_rate_limit(&node, &call).await?;
+        send_within_rate_limit(|| node.report_printed(&printed)).await?;
         Ok(())
     }
 }

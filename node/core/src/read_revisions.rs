@@ -144,7 +144,7 @@ impl ReadRevisions {
     }
 
     /// Records a revision that a command has printed. An invalid id is ignored.
-    pub fn note_printed(&self, call: &Call<'_>, Reading { kind, id, revision }: &Reading) {
+    pub fn note_printed(&self, reader: &str, Reading { kind, id, revision }: &Reading) {
         let subject = match kind {
             ReadingKind::Task => id.parse().ok().map(Subject::Task),
             ReadingKind::TaskTitle => id.parse().ok().map(Subject::TaskTitle),
@@ -152,7 +152,7 @@ impl ReadRevisions {
             ReadingKind::Document => Some(Subject::Document(id)),
         };
         if let Some(subject) = subject {
-            self.note(call, subject, *revision);
+            self.change(|records| records.insert(reader_key(reader, subject), *revision));
         }
     }
 
@@ -198,7 +198,11 @@ fn key(call: &Call<'_>, subject: Subject<'_>) -> Option<String> {
     if call.is_untracked {
         return None;
     }
-    Some(format!("{} {subject}", call.known_caller()?.id))
+    Some(reader_key(&call.known_caller()?.id, subject))
+}
+
+fn reader_key(reader: &str, subject: Subject<'_>) -> String {
+    format!("{reader} {subject}")
 }
 
 #[cfg(test)]

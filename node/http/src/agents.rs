@@ -25,8 +25,8 @@ use nexus_contract::approvals::{AskAnswer, PATH_ASK};
 use nexus_contract::catalog::ToolSet;
 use nexus_contract::hook::{HookAnswer, HookCall, WaitAnswer, WaitCall};
 use nexus_contract::http::{
-    AgentNodes, Body as _, Health, PATH_CALL, PATH_HEALTH, PATH_HOOK, PATH_MCP, PATH_NODES,
-    PATH_TOOLS, PATH_WAIT, ToolAnswer, ToolCall, ToolList,
+    AgentNodes, Body as _, Done, Health, PATH_CALL, PATH_HEALTH, PATH_HOOK, PATH_MCP, PATH_NODES,
+    PATH_READINGS, PATH_TOOLS, PATH_WAIT, PrintedReadings, ToolAnswer, ToolCall, ToolList,
 };
 use nexus_contract::limits::{BODY_BYTES_MAX, CALL_BYTES_MAX};
 use nexus_contract::{ApiError, CONTRACT_VERSION, ErrorCode, Reason, ToolSpec};
@@ -40,7 +40,7 @@ use tower_http::catch_panic::CatchPanicLayer;
 use crate::mcp::{self, Mcp, ThisNode};
 use crate::respond::{ErrorResponse, panicked, parse_body};
 use crate::socket::ClientConnection;
-use crate::{BodyLimits, Limiter, Shared, guard, health, hook};
+use crate::{BodyLimits, Limiter, Shared, guard, health, hook, readings};
 
 /// The rate of a token as a multiple of a caller's. All of its agents share it, for calls and
 /// hooks.
@@ -89,6 +89,7 @@ impl AgentServer {
             .route(PATH_HOOK, post(report_hook))
             .route(PATH_WAIT, post(wait))
             .route(PATH_ASK, post(ask))
+            .route(PATH_READINGS, post(report_readings))
             .route(PATH_TOOLS, get(list_tools))
             .route(PATH_NODES, get(list_nodes))
             .route(PATH_HEALTH, get(show_health))
@@ -253,6 +254,17 @@ async fn wait(
 /// Leaves a permission dialog to the agent's own terminal: nobody can answer it through nexus.
 async fn ask(_body: Result<Bytes, BytesRejection>) -> Json<AskAnswer> {
     Json(AskAnswer { ended: true, ..AskAnswer::default() })
+}
+
+async fn report_readings(
+    State(server): State<Arc<AgentServer>>,
+    ConnectInfo(client): ConnectInfo<ClientConnection>,
+    Extension(bearer): Extension<Bearer>,
+    body: Result<Bytes, BytesRejection>,
+) -> Answer<Done> {
+    let mut printed: PrintedReadings = parse_body(body)?;
+    printed.reader = bearer.conversation(server.context(), &printed.reader)?;
+    Ok(Json(readings::record(&server.shared, &printed, client.address.ip())?))
 }
 
 async fn list_tools() -> Json<ToolList> {

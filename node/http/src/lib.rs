@@ -28,6 +28,7 @@ mod profiles;
 pub mod query;
 mod quota;
 mod ranges;
+mod readings;
 mod receipts;
 mod repos;
 pub mod respond;
@@ -65,8 +66,8 @@ use nexus_contract::documents::PATH_DOCUMENTS;
 use nexus_contract::http::{
     Body as _, PATH_AWAY, PATH_BACKUP, PATH_CALL, PATH_CLUSTER, PATH_DIGEST, PATH_HEALTH,
     PATH_HOOK, PATH_INVITES, PATH_LAN, PATH_LEAVE, PATH_MCP, PATH_MEMBERS, PATH_METRICS, PATH_NAME,
-    PATH_PEERS, PATH_PROJECTS, PATH_QUOTA, PATH_READY, PATH_RECEIPTS, PATH_STOP, PATH_TOOLS,
-    PATH_WAIT, ToolCall,
+    PATH_PEERS, PATH_PROJECTS, PATH_QUOTA, PATH_READINGS, PATH_READY, PATH_RECEIPTS, PATH_STOP,
+    PATH_TOOLS, PATH_WAIT, ToolCall,
 };
 use nexus_contract::inbox::{PATH_INBOX, PATH_MESSAGES};
 use nexus_contract::limits::CALL_BYTES_MAX;
@@ -138,6 +139,7 @@ fn api_routes() -> Routes<Arc<Shared>> {
         .post(PATH_HOOK, hook::receive, "Report an agent's hook event")
         .post(PATH_WAIT, hook::wait, "Wait up to 50 seconds for a notification for an agent")
         .post(PATH_ASK, hook::ask, INTERNAL)
+        .post(PATH_READINGS, readings::report, INTERNAL)
         .get(PATH_TOOLS, tools::list, "List the tools with their schemas")
         .get(PATH_PEERS, tools::peers, "List the agents (`includeOffline`, `address`)")
         .get(PATH_DIRECTORY, tools::directory, INTERNAL)

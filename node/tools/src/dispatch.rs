@@ -139,11 +139,6 @@ impl Tools {
             ..Call::new(spec.name, caller)
         };
 
-        if !request.printed.is_empty() {
-            request.printed.iter().for_each(|it| self.context.revisions.note_printed(&call, it));
-            return Ok(Map::new());
-        }
-
         // Check the token first: admitting an instance as a peer may write to the log.
         if let Some(bearer) = bearer {
             Box::pin(token_rules::check(&self.context, bearer, &call, &request.args)).await?;

@@ -26,7 +26,7 @@ use nexus_contract::documents::PATH_DOCUMENTS;
 use nexus_contract::http::{
     PATH_BACKUP, PATH_CALL, PATH_CLUSTER, PATH_DIGEST, PATH_HEALTH, PATH_HOOK, PATH_INVITES,
     PATH_LAN, PATH_MCP, PATH_MEMBERS, PATH_METRICS, PATH_PEERS, PATH_PROJECTS, PATH_QUOTA,
-    PATH_READY, PATH_RECEIPTS, PATH_STOP, PATH_TOOLS, PATH_WAIT,
+    PATH_READINGS, PATH_READY, PATH_RECEIPTS, PATH_STOP, PATH_TOOLS, PATH_WAIT,
 };
 use nexus_contract::inbox::{PATH_INBOX, PATH_MESSAGES};
 use nexus_contract::limits::BODY_BYTES_MAX;
@@ -223,6 +223,7 @@ fn known_path(uri: &Uri) -> &'static str {
         PATH_HOOK,
         PATH_WAIT,
         PATH_ASK,
+        PATH_READINGS,
         PATH_TOOLS,
         PATH_HEALTH,
         PATH_READY,

@@ -140,3 +140,24 @@ async fn run_token_acts_only_as_its_new_and_resumed_sessions() {
     tokens::revoke(&node, &name).await;
     assert_refused(run.http().get("/api/tools").await, "unauthorized", "a run that has ended");
 }
+
+#[tokio::test(flavor = "multi_thread")]
+async fn agent_token_reports_printed_revisions_only_for_its_own_agents() {
+    let node = Node::bootstrap("desk").await;
+    let ci = client(&node, "ci").await;
+    let shell = Caller::Other("cli:shell".to_owned());
+    call(&ci, &shell, "create_task", json!({"title": "Buy a domain"})).await;
+    let report = async |reader: &str| {
+        let outdated = json!({"kind": "task", "id": "1", "revision": 99});
+        ci.http().post("/api/readings", &json!({"reader": reader, "readings": [outdated]})).await
+    };
+    assert_refused(report("person:pia").await, "conflict", "cannot act as person:pia");
+    report("cli:shell").await.unwrap();
+
+    let edit = json!({"taskId": "1", "title": "Buy two domains"});
+    let refused = ci.http().call_as(&shell, "update_task", edit.clone(), None).await;
+    assert_refused(refused, "conflict", "newer submission or edit");
+
+    // The same id without the token is another agent, which has read nothing.
+    call(&node, &shell, "update_task", edit).await;
+}

@@ -15,12 +15,13 @@ use crate::search::search_as_agent;
 /// The reference of routes, which is generated from the main router.
 const ROUTES: &str = include_str!("../../../ops/docs/reference/routes.md");
 /// The routes of the main router that an agent token may use on its own listeners.
-const ALLOWED_ROUTES: [(&str, &str); 7] = [
+const ALLOWED_ROUTES: [(&str, &str); 8] = [
     ("POST", "/api/tools/call"),
     ("POST", "/mcp"),
     ("POST", "/api/hook"),
     ("POST", "/api/wait"),
     ("POST", "/api/ask"),
+    ("POST", "/api/readings"),
     ("GET", "/api/tools"),
     ("GET", "/health"),
 ];

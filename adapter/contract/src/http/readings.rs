@@ -6,6 +6,15 @@ use serde::{Deserialize, Serialize};
 use crate::limits;
 use crate::tasks::Task;
 
+/// The revisions that a command has printed, after it has fetched them with `untracked`.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
+pub struct PrintedReadings {
+    /// The conversation that has read them, as `PROGRAM:ID`.
+    pub reader: String,
+    /// The revisions.
+    pub readings: Vec<Reading>,
+}
+
 /// The kind of content that was printed.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "snake_case")]

@@ -79,7 +79,6 @@ impl Bearer {
             result_bytes_max: call.result_bytes_max,
             undelivered: call.undelivered,
             untracked: call.untracked,
-            printed: call.printed,
             follows_lost_read: call.follows_lost_read,
             subagent: call.subagent,
             from_mcp_client: call.from_mcp_client,
@@ -190,8 +189,11 @@ impl Bearer {
         if is_own { Ok(id.to_owned()) } else { Err(self.not_own(&conversation)) }
     }
 
-    /// Like [`Self::session`], for a conversation that is claimed as `PROGRAM:ID`.
-    fn conversation(&self, context: &Context, claimed: &str) -> Result<String, ApiError> {
+    /// Returns the id under which this token acts when it claims a conversation as `PROGRAM:ID`.
+    ///
+    /// # Errors
+    /// If the token cannot have that conversation.
+    pub fn conversation(&self, context: &Context, claimed: &str) -> Result<String, ApiError> {
         let (program, id) = claimed.caller_kind().conversation().unwrap_or((claimed, ""));
         if RESERVED_PROGRAMS.iter().any(|reserved| reserved.eq_ignore_ascii_case(program.trim())) {
             return Err(self.not_own(claimed));
