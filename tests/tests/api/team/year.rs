@@ -12,7 +12,7 @@ use std::path::Path;
 use nexus_tests::process::{Node, Setup, TIMEOUT, text};
 use nexus_tests::random::Rng;
 use nexus_tests::{command, skip, wait};
-use serde_json::{Value, json};
+use serde_json::json;
 
 use self::person::{Interface, Person};
 use super::Agent;
