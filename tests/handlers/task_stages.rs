@@ -223,7 +223,7 @@ async fn history_keeps_the_text_of_a_claim_an_assignment_and_a_dependency() {
         task["history"].to_string()
     };
     let before = history("1").await;
-    person_call(&node, "board", json!({"action": "depend", "taskId": "1", "text": " "})).await;
+    person_call(&node, "board", json!({"action": "depend", "taskId": "1"})).await;
     assert_eq!(history("1").await, before);
 
     for (name, id) in [("depend", "2"), ("depend", "1"), ("assign", "1"), ("claim", "1")] {

@@ -189,6 +189,10 @@ impl Year<'_> {
     async fn cancel(&mut self, who: usize) {
         let Some(task) = self.pick_task(&["ready", "review", "done"]) else { return };
         let id = (task + 1).to_string();
+        // A page refuses to cancel a task that has changed since it was opened.
+        self.people[who].view_task(&id).await;
+        self.seen_tasks.remove(&(who, task));
+
         let words = self.words(2_000);
         let is_accepted = self.people[who].change_task(&id, ("cancel", "cancel"), &words).await;
         let what = format!("{}'s cancellation of task {id}", self.people[who].name);
