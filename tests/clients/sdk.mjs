@@ -33,6 +33,8 @@ saw.tools = (await client.listTools()).tools.map((tool) => tool.name);
 saw.sent = await call('send_message', { message: `from typescript, ${wire}` });
 saw.read = await call('read_messages', { latest: true, count: 1 });
 saw.refused = await call('send_message', { message: '' });
+// An earlier client may have written the document, which must then be read first.
+await call('get_global_doc', { docId: 'sdk' });
 saw.document = await call('sync_global_doc', { docId: 'sdk', title: 'SDK', content: '# text' });
 saw.resources = (await client.listResources()).resources.map((resource) => resource.uri);
 saw.templates = (await client.listResourceTemplates()).resourceTemplates.map((it) => it.uriTemplate);

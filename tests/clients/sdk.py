@@ -34,6 +34,8 @@ async def look(wire, transport):
         saw["sent"] = await call("send_message", message=f"from python, {wire}")
         saw["read"] = await call("read_messages", latest=True, count=1)
         saw["refused"] = await call("send_message", message="")
+        # An earlier client may have written the document, which must then be read first.
+        await call("get_global_doc", docId="sdk")
         saw["document"] = await call("sync_global_doc", docId="sdk", title="SDK", content="# text")
         resources = await client.list_resources()
         saw["resources"] = [str(resource.uri) for resource in resources.resources]
