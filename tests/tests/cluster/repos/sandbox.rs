@@ -258,7 +258,8 @@ async fn mistyped_setup_costs_one_turn_and_no_approval() {
     assert_no_failure(&team.wait_for_stage(&approved, "done").await);
     assert_no_failure(&team.wait_for_stage(&second, "review").await);
     assert_has(&desk.try_nexus(&["task", "approve", &first]).await.stderr, "gave up");
-    assert_has(&desk.try_nexus(&["task", "reopen", &first]).await.stderr, "REASON");
+    assert_eq!(team.task(&first).await.stage(), "review");
+    assert_has(&desk.try_nexus(&["task", "reopen", &approved]).await.stderr, "REASON");
 }
 
 #[tokio::test(flavor = "multi_thread")]
