@@ -79,7 +79,7 @@ const EVERYDAY: &[Row] = &[
 /// Ten posts have the first word at every size, and every task has the second.
 const SEARCHES: &[Row] = &[
     (Request::Command("search walrus --as pia"), "walrus"),
-    (Request::Command("search glaze --as pia"), "pot"),
+    (Request::Command("search glaze --as pia"), "Glaze"),
 ];
 
 /// A running node with a history.
