@@ -67,8 +67,10 @@ pub async fn run(args: SearchArgs, out: &mut Out) -> Result<Exit, Failure> {
     if words.is_empty() {
         return Err(Failure::Usage("the search is empty: give at least one word".to_owned()));
     }
-    let own = own_messages(&args, &words).await?;
-    let mut results = other_hits(&args, &words).await?;
+    // Each request first waits for its own index to catch up.
+    let own = Box::pin(own_messages(&args, &words));
+    let others = Box::pin(other_hits(&args, &words));
+    let (own, mut results) = tokio::try_join!(own, others)?;
     results.more |= own.more;
     if own.indexing {
         out.warning("the index of your direct messages is being built: search again soon");
