@@ -10,7 +10,7 @@ use std::hash::{DefaultHasher, Hash, Hasher as _};
 use std::io;
 use std::os::unix::fs::DirBuilderExt as _;
 use std::path::Path;
-use std::sync::LazyLock;
+use std::sync::{Arc, LazyLock};
 
 use nexus_contract::ApiError;
 use nexus_contract::search::Kind;
@@ -104,6 +104,28 @@ pub(crate) fn invalid(why: impl std::fmt::Display) -> TantivyError {
 /// The cursor of each source, by its key.
 pub(crate) type Cursors<C> = BTreeMap<String, C>;
 
+/// Returns the keys of the sources that are gone, and the sources that are new or changed. It walks
+/// both maps once, because years of data have thousands of sources, of which few have changed.
+pub(crate) fn differences<'a, C: PartialEq>(
+    indexed: &'a Cursors<C>,
+    current: &'a Cursors<C>,
+) -> (Vec<&'a String>, Vec<(&'a String, &'a C)>) {
+    let mut gone = Vec::new();
+    let mut changed = Vec::new();
+    let mut indexed = indexed.iter().peekable();
+    for (key, cursor) in current {
+        while let Some((old_key, _)) = indexed.next_if(|(old_key, _)| *old_key < key) {
+            gone.push(old_key);
+        }
+        let old = indexed.next_if(|(old_key, _)| *old_key == key);
+        if old.is_none_or(|(_, old)| old != cursor) {
+            changed.push((key, cursor));
+        }
+    }
+    gone.extend(indexed.map(|(key, _)| key));
+    (gone, changed)
+}
+
 /// The data that is committed with the entries.
 #[derive(Serialize, Deserialize)]
 struct Payload<T> {
@@ -114,7 +136,7 @@ struct Payload<T> {
 /// An index as of one commit.
 pub(crate) struct Snapshot<C> {
     pub(crate) searcher: Searcher,
-    pub(crate) cursors: Cursors<C>,
+    pub(crate) cursors: Arc<Cursors<C>>,
 }
 
 impl<C: DeserializeOwned> Snapshot<C> {
@@ -126,7 +148,7 @@ impl<C: DeserializeOwned> Snapshot<C> {
             fs::remove_file(folder)?;
         }
         DirBuilder::new().recursive(true).mode(0o700).create(folder)?;
-        Self::load(&Index::create_in_dir(folder, FIELDS.schema.clone())?, Cursors::new())
+        Self::load(&Index::create_in_dir(folder, FIELDS.schema.clone())?, Arc::default())
     }
 
     /// Opens an index. With `verify`, it first reads all files and compares their checksums.
@@ -146,11 +168,11 @@ impl<C: DeserializeOwned> Snapshot<C> {
         if payload.format != FORMAT || index.schema() != FIELDS.schema {
             return Err(invalid("it has another format"));
         }
-        Self::load(&index, payload.cursors)
+        Self::load(&index, Arc::new(payload.cursors))
     }
 
     /// Reads the last commit of an index, which has these cursors.
-    pub(crate) fn load(index: &Index, cursors: Cursors<C>) -> tantivy::Result<Self> {
+    pub(crate) fn load(index: &Index, cursors: Arc<Cursors<C>>) -> tantivy::Result<Self> {
         index.tokenizers().register(TOKENIZER, WordTokenizer);
         // The other policy keeps a thread that polls the folder.
         let reader = index.reader_builder().reload_policy(ReloadPolicy::Manual).try_into()?;
@@ -240,17 +262,17 @@ impl Batch {
     }
 
     /// Commits the changes, and returns the result.
-    pub(crate) fn commit<C: Clone + Serialize + DeserializeOwned>(
+    pub(crate) fn commit<C: Serialize + DeserializeOwned>(
         &mut self,
-        cursors: &Cursors<C>,
+        cursors: &Arc<Cursors<C>>,
     ) -> tantivy::Result<Snapshot<C>> {
-        let payload =
-            serde_json::to_string(&Payload { format: FORMAT, cursors }).map_err(invalid)?;
+        let payload = Payload { format: FORMAT, cursors: cursors.as_ref() };
+        let payload = serde_json::to_string(&payload).map_err(invalid)?;
         let mut commit = self.writer()?.prepare_commit()?;
         commit.set_payload(&payload);
         commit.commit()?;
         self.is_dirty = false;
-        Snapshot::load(&self.index, cursors.clone())
+        Snapshot::load(&self.index, Arc::clone(cursors))
     }
 
     /// Waits for the merges of segments, and ends the threads. Returns whether there was a writer.
@@ -278,4 +300,25 @@ fn new_writer(index: &Index) -> tantivy::Result<IndexWriter> {
     policy.set_del_docs_ratio_before_merge(DELETED_SHARE_MAX);
     writer.set_merge_policy(Box::new(policy));
     Ok(writer)
+}
+
+#[cfg(test)]
+mod tests {
+    use proptest::collection::btree_map;
+    use proptest::prelude::*;
+
+    use super::*;
+
+    proptest! {
+        #[test]
+        fn differences_are_those_that_lookups_find(
+            indexed in btree_map("[a-f]", 0..3_u8, 0..6),
+            current in btree_map("[a-f]", 0..3_u8, 0..6),
+        ) {
+            let gone = indexed.keys().filter(|key| !current.contains_key(*key));
+            let changed = current.iter().filter(|(key, it)| indexed.get(*key) != Some(*it));
+            let expected: (Vec<_>, Vec<_>) = (gone.collect(), changed.collect());
+            prop_assert_eq!(differences(&indexed, &current), expected);
+        }
+    }
 }

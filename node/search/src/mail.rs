@@ -19,7 +19,7 @@ use nexus_raft::{Cluster, View};
 use nexus_rt::boxed;
 use serde::{Deserialize, Serialize};
 
-use crate::index::{Batch, Cursors, Entry, Error, hash};
+use crate::index::{Batch, Cursors, Entry, Error, differences, hash};
 use crate::query::Query;
 use crate::ranking::Ranking;
 use crate::snippet::snippet;
@@ -111,13 +111,26 @@ impl MailIndex {
     }
 }
 
-/// The extent of a thread.
+/// The extent of a thread. Each commit writes those of all threads, so they have no field names.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(from = "[u64; 3]", into = "[u64; 3]")]
 struct Extent {
     count: u64,
     newest: u64,
     /// The time of the newest message, which tells it from that of another history.
     at: u64,
+}
+
+impl From<[u64; 3]> for Extent {
+    fn from([count, newest, at]: [u64; 3]) -> Self {
+        Self { count, newest, at }
+    }
+}
+
+impl From<Extent> for [u64; 3] {
+    fn from(Extent { count, newest, at }: Extent) -> Self {
+        [count, newest, at]
+    }
 }
 
 /// A person's messages as the content of an index.
@@ -193,10 +206,9 @@ impl Content for Mail {
         let mut current: Cursors<Extent> = current?;
         current.remove(POINTERS);
 
-        let gone = indexed.keys().filter(|key| !current.contains_key(*key));
-        let mut changes: Vec<Change> = gone.map(|key| (key.clone(), 1)).collect();
-        let changed = current.iter().filter(|(key, extent)| indexed.get(*key) != Some(*extent));
-        changes.extend(changed.map(|(key, extent)| (key.clone(), extent.count)));
+        let (gone, changed) = differences(indexed, &current);
+        let mut changes: Vec<Change> = gone.into_iter().map(|key| (key.clone(), 1)).collect();
+        changes.extend(changed.into_iter().map(|(key, extent)| (key.clone(), extent.count)));
         // A long conversation must not keep the short ones waiting.
         changes.sort_by_key(|(_, work)| *work);
         Ok((current, changes))

@@ -25,7 +25,7 @@ use nexus_raft::{Cluster, View};
 use nexus_rt::boxed;
 use task_blocks::TaskBlocks;
 
-use crate::index::{Batch, Cursors, Entry, Error, hash};
+use crate::index::{Batch, Cursors, Entry, Error, differences, hash};
 use crate::query::Query;
 use crate::ranking::Ranking;
 use crate::snippet::{heading, snippet};
@@ -224,12 +224,10 @@ impl Content for State {
         }
         let current = self.list()?;
         *nexus_rt::lock(&self.listed) = Some((digest, hash(&current)));
-        let gone = indexed.keys().filter(|key| !current.contains_key(key.as_str()));
-        // In reverse order, the many messages come last.
-        let changed =
-            current.iter().rev().filter(|(key, it)| indexed.get(key.as_str()) != Some(*it));
+        let (gone, changed) = differences(indexed, &current);
         let work = |key: &str| if key.matches('/').count() > 1 { BLOCK_MESSAGES } else { 1 };
-        let keys = gone.chain(changed.map(|(key, _)| key));
+        // In reverse order, the many messages come last.
+        let keys = gone.into_iter().chain(changed.into_iter().rev().map(|(key, _)| key));
         let changes = keys.map(|key| (key.clone(), work(key))).collect();
         Ok((current, changes))
     }

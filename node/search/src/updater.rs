@@ -192,7 +192,7 @@ impl<C: Content> Updater<C> {
         answer.send(Ok(searchable)).ok();
         if batch.finish().ok()? {
             // Releases the files that merges have replaced.
-            self.publish(Snapshot::load(last.searcher.index(), last.cursors.clone()).ok()?);
+            self.publish(Snapshot::load(last.searcher.index(), Arc::clone(&last.cursors)).ok()?);
         }
         fingerprint(&self.folder).ok()
     }
@@ -223,7 +223,7 @@ impl<C: Content> Updater<C> {
     ) -> Result<(Searchable<C>, Batch), Error> {
         let (listing, changes) = self.content.changes(&last.cursors)?;
         let mut batch = Batch::new(last.searcher.index());
-        let mut cursors = if changes.is_empty() { Cursors::new() } else { last.cursors.clone() };
+        let mut cursors = Arc::clone(&last.cursors);
         let total: u64 = changes.iter().map(|(_, work)| work).sum();
         let mut done = 0_u64;
         let mut committed_at = Instant::now();
@@ -242,6 +242,8 @@ impl<C: Content> Updater<C> {
                     ApiError::internal(format!("cannot update the search index: {error}"))
                 })?;
             }
+            // This copies the cursors only once after each commit.
+            let cursors = Arc::make_mut(&mut cursors);
             let old = cursors.remove(&key);
             let new = self.content.index(&listing, &key, old.as_ref(), &mut batch)?;
             batch.is_dirty |= old != new;
