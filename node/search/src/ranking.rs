@@ -4,7 +4,8 @@
 //! the size of an index. So lengths are compared with fixed averages, and the rarity of each clause
 //! sets only its share of the score. An ordinary match scores about 1 in every index.
 
-use std::collections::BTreeSet;
+use std::cmp::Reverse;
+use std::collections::{BTreeSet, BinaryHeap};
 
 use nexus_contract::search::Kind;
 use tantivy::query::{
@@ -97,12 +98,17 @@ impl Ranking {
                 }
             })?;
         }
-        candidates.sort_unstable_by(|one, other| {
-            other.score.total_cmp(&one.score).then(other.at.cmp(&one.at))
-        });
+
+        // A caller takes only the first few, so the rest stays unsorted. No score is negative, so
+        // their bits have their order.
+        let ranks = candidates.iter().enumerate();
+        let mut ranks: BinaryHeap<_> =
+            ranks.map(|(index, it)| (it.score.to_bits(), it.at, Reverse(index))).collect();
         let mut seen = BTreeSet::new();
-        let best = candidates.into_iter().filter(move |candidate| seen.insert(candidate.group));
-        Ok(best.map(move |candidate| load(searcher, &candidate)))
+        Ok(std::iter::from_fn(move || ranks.pop()).filter_map(move |(.., Reverse(index))| {
+            let candidate = candidates.get(index)?;
+            seen.insert(candidate.group).then(|| load(searcher, candidate))
+        }))
     }
 
     fn index_query(
