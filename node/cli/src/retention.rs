@@ -29,7 +29,7 @@ Examples:
 #[derive(Debug, clap::Args)]
 #[command(after_help = AFTER_HELP)]
 pub struct RetentionArgs {
-    /// Keep finished tasks and events for this many days, or off
+    /// Keep finished tasks, events and audit records for this many days, or off
     #[arg(long, value_name = "DAYS", value_parser = days, conflicts_with = "now")]
     days: Option<u32>,
     /// Keep ended meetings for this many days, or off

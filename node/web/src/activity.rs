@@ -89,15 +89,19 @@ struct Summary {
 }
 
 impl Summary {
-    /// Counts from a time on. It reads at most the 10,000 events that are kept.
+    /// Counts from a time on. It reads only the events that it counts.
     fn load(state: &dyn Read, since: u64) -> Result<Self, Fault> {
         let mut left = BTreeSet::new();
         let mut failed_checks = 0;
-        for row in events_since(state, since) {
-            let (_, EventRow { action, target, .. }) = row?;
+        let is_counted = |action: &str| LEFT.contains(&action) || action == CHECK_FAILED;
+        for row in events::of_actions(state, &is_counted, u64::MAX)? {
+            let (_, EventRow { at, action, target, .. }) = row?;
+            if at < since {
+                break;
+            }
             if LEFT.contains(&action.as_str()) {
                 left.insert(target);
-            } else if action == CHECK_FAILED {
+            } else {
                 failed_checks += 1;
             }
         }
@@ -112,25 +116,20 @@ pub(crate) fn done_since(state: &dyn Read, since: u64) -> Result<usize, Fault> {
     Ok(usize::try_from(count).unwrap_or(usize::MAX))
 }
 
-/// Returns the events from a time on with their numbers, newest first.
-fn events_since(
-    state: &dyn Read,
-    since: u64,
-) -> impl Iterator<Item = Result<(u64, EventRow), Fault>> {
-    events::newest(state).take_while(move |row| !row.as_ref().is_ok_and(|(_, it)| it.at < since))
+/// Returns whether a URL's filter includes an event.
+fn is_shown(address: &Address, event: &EventRow) -> bool {
+    includes(address, &event.action, sentences::is_internal(event))
 }
 
-/// Returns whether a URL's filter includes an event. `action` lists actions or their families.
-fn is_shown(address: &Address, event: &EventRow) -> bool {
-    let family = event.action.split('.').next().unwrap_or_default();
+/// Returns whether a URL's filter includes an action. `action` lists actions or their families.
+fn includes(address: &Address, action: &str, is_internal: bool) -> bool {
+    let family = action.split('.').next().unwrap_or_default();
     if let Some(actions) = address.get("action") {
-        return actions
-            .split(',')
-            .any(|it| it == event.action || it.trim_end_matches('.') == family);
+        return actions.split(',').any(|it| it == action || it.trim_end_matches('.') == family);
     }
     match address.get("show") {
         Some(EVERYTHING) => true,
-        _ if sentences::is_internal(event) => false,
+        _ if is_internal => false,
         Some(topic) => Topic::of(family).id() == topic,
         None => true,
     }
@@ -140,9 +139,13 @@ fn is_shown(address: &Address, event: &EventRow) -> bool {
 fn load_feed(state: &dyn Read, address: &Address, since: u64) -> Result<Vec<Entry>, Fault> {
     let before = address.number("before").unwrap_or(u64::MAX);
     let mut entries = Vec::new();
-    for row in events_since(state, since) {
+    let may_show = |action: &str| includes(address, action, sentences::is_always_internal(action));
+    for row in events::of_actions(state, &may_show, before)? {
         let (number, event) = row?;
-        if number < before && is_shown(address, &event) {
+        if event.at < since {
+            break;
+        }
+        if is_shown(address, &event) {
             entries.push(Entry::load(state, number, event)?);
             if entries.len() > PAGE {
                 break;

@@ -160,7 +160,7 @@ impl AuditLog {
         let this = Arc::clone(self);
         let read = self.context.jobs.blocking("read audit", move || this.file.latest(limit));
         let mut entries = read.await.map_err(internal_error)?;
-        let shared = self.context.read(|view| audit::entries(view)).await?.value;
+        let shared = self.context.read(move |view| audit::latest(view, limit)).await?.value;
         entries.extend(shared.into_iter().rev().map(cluster_entry));
         entries.sort_by(|one, other| other.at.cmp(&one.at));
         entries.truncate(limit);

@@ -85,6 +85,11 @@ pub(super) fn is_internal(event: &EventRow) -> bool {
     INTERNAL.contains(&event.action.as_str()) && !is_failed_run(event)
 }
 
+/// Returns whether all events of an action are internal.
+pub(super) fn is_always_internal(action: &str) -> bool {
+    INTERNAL.contains(&action) && action != "run.end"
+}
+
 fn is_failed_run(event: &EventRow) -> bool {
     event.action == "run.end" && event.detail.as_deref().is_some_and(|it| it.ends_with(", failed"))
 }

@@ -1,7 +1,7 @@
 //! The audit log for people, as `list_events` shows it: actor, action and target.
 //!
 //! Not to be confused with [`crate::protocol::event`], which only wakes waiters. Events here are
-//! part of the state: the newest 10,000. New events push out the oldest.
+//! part of the state: they stay until the retention period that a person has set is over.
 
 pub(crate) mod tables;
 
@@ -13,7 +13,7 @@ use nexus_ids::NodeId;
 
 use crate::cluster;
 use crate::kernel::context::Context;
-use crate::kernel::store::{Direction, Fault, Read, Store};
+use crate::kernel::store::{Direction, Fault, KeyRange, Read, Store};
 use crate::protocol::entry::Actor;
 use crate::protocol::limits;
 use crate::protocol::texts;
@@ -69,31 +69,50 @@ pub fn list(state: &dyn Read, action: Option<&str>, limit: usize) -> Result<Vec<
         let rows = tables::EVENTS.rows(state, tables::EVENTS.all(), Direction::Reverse);
         return rows.take(limit).map(|row| Ok(row?.1)).collect();
     };
+    merge(state, actions(state, wanted)?, u64::MAX)?.take(limit).map(|row| Ok(row?.1)).collect()
+}
+
+/// Returns the events of the wanted actions with their numbers, newest first, from the one below
+/// the number `before`. The events of other actions are not read.
+///
+/// # Errors
+/// A fault if the state cannot be read.
+pub fn of_actions<'a>(
+    state: &'a dyn Read,
+    is_wanted: &dyn Fn(&str) -> bool,
+    before: u64,
+) -> Result<impl Iterator<Item = Result<(u64, EventRow), Fault>> + use<'a>, Fault> {
+    let mut wanted = actions_in(state, tables::EVENT_ACTIONS.all(), usize::MAX)?;
+    wanted.retain(|action| is_wanted(action));
+    merge(state, wanted, before)
+}
+
+/// Merges the events of some actions that have a number below `before`, newest first.
+fn merge(
+    state: &dyn Read,
+    actions: Vec<String>,
+    before: u64,
+) -> Result<impl Iterator<Item = Result<(u64, EventRow), Fault>>, Fault> {
     let mut newest = Vec::new();
-    for action in actions(state, wanted)? {
-        let range = tables::EVENT_ACTIONS.prefix_range::<String>(&action);
+    for action in actions {
+        let mut range = tables::EVENT_ACTIONS.prefix_range::<String>(&action);
+        range.end = Some(tables::EVENT_ACTIONS.key((action.as_str(), before)));
         let mut numbers = tables::EVENT_ACTIONS.keys(state, range, Direction::Reverse);
         if let Some(first) = numbers.next().transpose()? {
             newest.push((first.1, numbers));
         }
     }
-    let mut found = Vec::new();
-    while found.len() < limit
-        && let Some((number, numbers)) = newest.iter_mut().max_by_key(|(number, _)| *number)
-    {
-        found.push(tables::EVENTS.require(state, *number)?);
+
+    Ok(core::iter::from_fn(move || {
+        let (number, numbers) = newest.iter_mut().max_by_key(|(number, _)| *number)?;
         let taken = *number;
-        match numbers.next().transpose()? {
-            Some((_, next)) => *number = next,
+        match numbers.next() {
+            Some(Ok((_, next))) => *number = next,
+            Some(Err(fault)) => return Some(Err(fault)),
             None => newest.retain(|(number, _)| *number != taken),
         }
-    }
-    Ok(found)
-}
-
-/// Returns all events that are kept with their numbers, newest first.
-pub fn newest(state: &dyn Read) -> impl Iterator<Item = Result<(u64, EventRow), Fault>> {
-    tables::EVENTS.rows(state, tables::EVENTS.all(), Direction::Reverse)
+        Some(tables::EVENTS.require(state, taken).map(|event| (taken, event)))
+    }))
 }
 
 /// Returns all events that are kept, oldest first.
@@ -114,8 +133,16 @@ fn actions(state: &dyn Read, wanted: &str) -> Result<Vec<String>, Fault> {
             found.push(wanted.into());
         }
     }
-    let mut range = tables::EVENT_ACTIONS.text_prefix_range(&family);
-    while found.len() < limits::EVENT_ACTIONS_MAX {
+    let range = tables::EVENT_ACTIONS.text_prefix_range(&family);
+    let most = limits::EVENT_ACTIONS_MAX.saturating_sub(found.len());
+    found.extend(actions_in(state, range, most)?);
+    Ok(found)
+}
+
+/// Returns the first `most` actions in a range of their index.
+fn actions_in(state: &dyn Read, mut range: KeyRange, most: usize) -> Result<Vec<String>, Fault> {
+    let mut found = Vec::new();
+    while found.len() < most {
         // One step for each action, however many events it has.
         let next = tables::EVENT_ACTIONS.keys(state, range.clone(), Direction::Forward).next();
         let Some((action, _)) = next.transpose()? else { break };
@@ -127,7 +154,7 @@ fn actions(state: &dyn Read, wanted: &str) -> Result<Vec<String>, Fault> {
     Ok(found)
 }
 
-/// Records an event. If there are more than 10,000, the oldest are deleted.
+/// Records an event.
 pub(crate) fn record(
     context: &mut Context<'_>,
     action: &str,
@@ -151,11 +178,6 @@ pub(crate) fn record(
     window.last = window.last.saturating_add(1);
     tables::EVENTS.put(context.state, window.last, &event)?;
     tables::EVENT_ACTIONS.put(context.state, (action, window.last), &())?;
-    for _ in 0..limits::EVENTS_PRUNED_MAX {
-        if window.last.saturating_sub(window.before) > limits::EVENTS_MAX {
-            forget_oldest(context.state, &mut window)?;
-        }
-    }
     tables::EVENT_WINDOW.put(context.state, (), &window)
 }
 
@@ -168,21 +190,24 @@ fn forget_oldest(state: &mut dyn Store, window: &mut Window) -> Result<(), Fault
     Ok(())
 }
 
-/// Returns the number of events up to a tick, at most `most`.
-pub(crate) fn count_until(state: &dyn Read, tick: u64, most: usize) -> Result<usize, Fault> {
+/// Returns the number of events up to a tick, at most `most`, and the time of the last of them.
+pub(crate) fn count_until(state: &dyn Read, tick: u64, most: usize) -> Result<(usize, u64), Fault> {
     let mut count: usize = 0;
+    let mut last_at = 0;
     for event in all(state).take(most) {
-        if event?.tick > tick {
+        let event = event?;
+        if event.tick > tick {
             break;
         }
         count = count.saturating_add(1);
+        last_at = event.at;
     }
-    Ok(count)
+    Ok((count, last_at))
 }
 
 /// Deletes a batch of the events up to a tick; returns their number.
 pub(crate) fn remove_until(state: &mut dyn Store, tick: u64) -> Result<usize, Fault> {
-    let count = count_until(state, tick, limits::EVENTS_SWEPT_MAX)?;
+    let (count, _) = count_until(state, tick, limits::EVENTS_SWEPT_MAX)?;
     if count > 0 {
         let mut window = tables::EVENT_WINDOW.require(state, ())?;
         for _ in 0..count {

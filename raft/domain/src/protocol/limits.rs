@@ -220,13 +220,6 @@ pub const CHAT_SWEPT_MAX: usize = 240;
 /// ([`SWEEP_CHUNKS_MAX`]).
 pub const SWEPT_BYTES_MAX: usize = 2 * 1024 * 1024;
 
-/// Events that are kept; beyond that the oldest are deleted. They only point to other data.
-pub const EVENTS_MAX: u64 = 10_000;
-
-/// Events that a new one deletes if there are too many. Two, so that a later version with a lower
-/// bound gets down to it.
-pub const EVENTS_PRUNED_MAX: usize = 2;
-
 /// Old events that one `Fire` deletes: two rows each.
 pub const EVENTS_SWEPT_MAX: usize = 120;
 

@@ -30,6 +30,7 @@ use crate::protocol::command::tasks::TaskStatus;
 use crate::protocol::limits;
 use crate::protocol::rejection::Rejection;
 use crate::protocol::reply::Reply;
+use crate::work::audit::{self, AUDIT};
 use crate::work::tasks::tables::{DEPENDENTS, TASKS};
 use crate::work::tasks::{self, Task};
 
@@ -101,7 +102,7 @@ const START: Position = Position::Tasks(0);
 pub struct Expired {
     /// The number of tasks.
     pub tasks: usize,
-    /// The number of events.
+    /// The number of events and audit records.
     pub events: usize,
     /// The number of votes.
     pub votes: usize,
@@ -133,7 +134,12 @@ pub fn expired(state: &dyn Read, periods: Periods, now: Clock) -> Result<Expired
         }
     }
     if let Some(tick) = cutoff(now.tick, periods.days) {
-        found.events = events::count_until(state, tick, usize::MAX)?;
+        let (count, last_at) = events::count_until(state, tick, usize::MAX)?;
+        found.events = count;
+        for number in audit::older_than(state, last_at) {
+            number?;
+            found.events = found.events.saturating_add(1);
+        }
     }
     if periods.meeting_days > 0 || periods.room_days > 0 {
         for meeting in meetings::rows(state) {
@@ -364,6 +370,19 @@ fn remove_revisions(
 
 fn remove_events(context: &mut Context<'_>, days: u32) -> Result<Progress, Fault> {
     let Some(tick) = cutoff(context.now.tick, days) else { return Ok((0, None)) };
+
+    // An audit record has no tick, and a step of the clock must not expire it. It has expired once
+    // a later event has, so it is deleted before that event.
+    let (_, last_at) = events::count_until(context.state, tick, limits::EVENTS_SWEPT_MAX)?;
+    let records = audit::older_than(context.state, last_at).take(limits::EVENTS_SWEPT_MAX);
+    let records = records.collect::<Result<Vec<u64>, Fault>>()?;
+    for number in &records {
+        AUDIT.delete(context.state, *number)?;
+    }
+    if !records.is_empty() {
+        return Ok((records.len(), Some(Position::Events)));
+    }
+
     let removed = events::remove_until(context.state, tick)?;
     Ok((removed, (removed > 0).then_some(Position::Events)))
 }

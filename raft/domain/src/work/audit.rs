@@ -2,8 +2,8 @@
 //! machine that sent it.
 //!
 //! Refusals are bookkeeping, because a refused command changes no content. They have their own
-//! table, so they cannot push out other records. All texts here are stored, so rewording one needs
-//! a new state version.
+//! bounded table, so a flood of them cannot fill the store. Other records stay until retention
+//! deletes them. All texts here are stored, so rewording one needs a new state version.
 
 use alloc::format;
 use alloc::string::String;
@@ -24,7 +24,7 @@ use crate::protocol::command::{
 };
 use crate::protocol::entry::Actor;
 use crate::protocol::limits::audit::{
-    DETAIL_CHARS_MAX, NAME_CHARS_MAX, RECORDS_MAX, REFUSALS_MAX, REFUSALS_PER_MACHINE_MAX,
+    DETAIL_CHARS_MAX, NAME_CHARS_MAX, REFUSALS_MAX, REFUSALS_PER_MACHINE_MAX,
 };
 use crate::protocol::rejection::Rejection;
 use crate::protocol::texts;
@@ -73,9 +73,18 @@ type Description = (&'static str, String, String);
 /// # Errors
 /// A fault if the state cannot be read.
 pub fn entries(state: &dyn Read) -> Result<Vec<AuditRecord>, Fault> {
-    let rows = AUDIT.rows(state, AUDIT.all(), Direction::Forward);
-    let rows = rows.chain(REFUSALS.rows(state, REFUSALS.all(), Direction::Forward));
+    latest(state, usize::MAX)
+}
+
+/// Returns the newest `limit` records of accepted commands, and as many refusals, oldest first.
+///
+/// # Errors
+/// A fault if the state cannot be read.
+pub fn latest(state: &dyn Read, limit: usize) -> Result<Vec<AuditRecord>, Fault> {
+    let refusals = REFUSALS.rows(state, REFUSALS.all(), Direction::Reverse).take(limit);
+    let rows = refusals.chain(AUDIT.rows(state, AUDIT.all(), Direction::Reverse).take(limit));
     let mut all = rows.map(|row| Ok(row?.1)).collect::<Result<Vec<AuditRecord>, Fault>>()?;
+    all.reverse();
     all.sort_by_key(|record| record.at);
     Ok(all)
 }
@@ -100,9 +109,13 @@ pub(crate) fn record_by(
     detail: &str,
 ) -> Result<(), Fault> {
     let record = new_record(context, by, [action, subject, detail])?;
-    let number = append(context.state, &AUDIT, &record)?;
-    let oldest = number.checked_sub(RECORDS_MAX);
-    oldest.map_or(Ok(()), |oldest| AUDIT.delete_if_present(context.state, oldest))
+    append(context.state, &AUDIT, &record)
+}
+
+/// Returns the numbers of the records of accepted commands before a time, oldest first.
+pub(crate) fn older_than(state: &dyn Read, at: u64) -> impl Iterator<Item = Result<u64, Fault>> {
+    let rows = AUDIT.rows(state, AUDIT.all(), Direction::Forward);
+    rows.take_while(move |row| !row.as_ref().is_ok_and(|(_, it)| it.at >= at)).map(|row| Ok(row?.0))
 }
 
 /// Records a command that has succeeded, if commands of its kind are audited.
@@ -153,15 +166,15 @@ pub(crate) fn keep_refusal(store: &mut dyn Store, record: &AuditRecord) -> Resul
     replaced.map_or(Ok(()), |(number, _)| REFUSALS.delete(store, *number))
 }
 
-/// Stores a record under the next number, and returns that number.
+/// Stores a record under the next number.
 fn append(
     store: &mut dyn Store,
     table: &Table<u64, AuditRecord>,
     record: &AuditRecord,
-) -> Result<u64, Fault> {
+) -> Result<(), Fault> {
     let last = table.keys(&*store, table.all(), Direction::Reverse).next().transpose()?;
     let number = last.unwrap_or_default().saturating_add(1);
-    table.put(store, number, record).map(|()| number)
+    table.put(store, number, record)
 }
 
 fn actor_id(actor: &Actor) -> &str {

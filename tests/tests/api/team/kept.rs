@@ -42,7 +42,8 @@ async fn retention_prints_every_rule_in_force() {
     };
     let shown = anna(&node, &["retention"]).await;
     assert_eq!(row(&shown, "Finished tasks"), "Finished tasks --days forever", "{shown}");
-    assert_eq!(row(&shown, "Events"), "Events --days the newest 10000");
+    assert_eq!(row(&shown, "Events"), "Events --days forever");
+    assert_eq!(row(&shown, "Audit records"), "Audit records --days forever");
     assert_eq!(row(&shown, "Finished runs"), "Finished runs the newest 50 per machine");
     assert_has(&shown, "messages between agents that were read");
     assert_has(&row(&shown, "Branches of tasks"), "90 days after landing");
@@ -55,7 +56,7 @@ async fn retention_prints_every_rule_in_force() {
     let view: Value = anna(&node, &["retention", "--json"]).await.parse().unwrap();
     let by_age = view["rules"].as_array().unwrap().iter().filter(|rule| rule["days"].is_u64());
     let by_age: Vec<_> = by_age.map(|rule| text(&rule["id"])).collect();
-    assert_eq!(by_age, ["tasks", "agents", "branches", "events"]);
+    assert_eq!(by_age, ["tasks", "agents", "branches", "events", "audit"]);
 }
 
 #[tokio::test(flavor = "multi_thread")]

@@ -129,7 +129,7 @@ fn register(
 }
 
 /// Returns whether a move is recorded as an event. A caller that alternates between nodes is not
-/// recorded, or its moves would fill the newest 10,000 events.
+/// recorded, or its moves would flood the events.
 fn should_record_move(before: &CallerRow, now: Clock) -> bool {
     let silent = now.tick.saturating_sub(before.last_active_tick);
     before.client != Client::Instance && silent >= limits::MOVE_EVENT_IDLE_TICKS

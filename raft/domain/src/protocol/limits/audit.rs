@@ -1,7 +1,5 @@
 //! Limits of the audit log.
 
-/// The maximum number of records of accepted commands. Readers load all of them.
-pub const RECORDS_MAX: u64 = 10_000;
 /// The maximum number of refusals. Each new refusal reads all of them.
 pub const REFUSALS_MAX: usize = 500;
 /// The maximum number of refusals of one machine, so that it cannot push out those of others.
