@@ -192,7 +192,6 @@ fn plan_titles(state: &dyn Read, tasks: &[Task]) -> Result<BTreeMap<String, Stri
 }
 
 fn repository_alerts(state: &dyn Read, person: &str) -> Result<Vec<RepositoryAlert>, Fault> {
-    let seen = notifications::seen(state, person)?;
     let refused = |(id, epoch): &(TaskId, Epoch)| {
         let revision = nexus_domain::tasks::task(state, *id)?.map_or(0, |task| task.revision());
         Ok(RefusedTask { id: id.to_string(), epoch: epoch.0, revision })
@@ -210,8 +209,9 @@ fn repository_alerts(state: &dyn Read, person: &str) -> Result<Vec<RepositoryAle
     });
     let mut alerts = alerts.collect::<Result<Vec<_>, Fault>>()?;
     for alert in alerts.iter_mut().filter(|alert| alert.can_be_dismissed()) {
-        alert.is_dismissed =
-            dismissals::marks(state, alert)?.iter().any(|mark| seen.includes(mark, None));
+        for mark in dismissals::marks(state, alert)? {
+            alert.is_dismissed |= notifications::is_dismissed(state, person, &mark)?;
+        }
     }
     Ok(alerts)
 }

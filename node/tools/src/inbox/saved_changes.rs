@@ -19,9 +19,9 @@ pub(super) fn list(state: &dyn Read, person: &str) -> Result<Vec<SavedChange>, F
         let Some(last) = page.last() else { return Ok(found) };
         after = last.index;
 
-        let seen = notifications::seen(state, person)?;
         for entry in page {
-            if !seen.includes(&entry.key(), Some(entry.at)) && concerns(state, &entry, person)? {
+            let is_dismissed = notifications::is_dismissed(state, person, &entry.key())?;
+            if !is_dismissed && concerns(state, &entry, person)? {
                 found.push(describe(state, entry)?);
             }
             if found.len() == SHOWN_MAX {

@@ -18,10 +18,11 @@ pub(super) fn warnings(state: &dyn Read, person: &str) -> Result<Vec<StorageWarn
     full.retain(|it| {
         it.kind != StoreKind::Inbox || !is_person(&it.subject) || it.subject == person
     });
-    let mut all: Vec<_> = full.into_iter().map(describe).collect();
-    if !all.is_empty() {
-        let seen = notifications::seen(state, person)?;
-        all.retain(|warning| !seen.includes(&dismissal_key(warning), None));
+    let mut all = Vec::new();
+    for warning in full.into_iter().map(describe) {
+        if !notifications::is_dismissed(state, person, &dismissal_key(&warning))? {
+            all.push(warning);
+        }
     }
     Ok(all)
 }

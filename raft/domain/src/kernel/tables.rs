@@ -215,6 +215,7 @@ pub(crate) enum TableId {
     NotificationTargets = 0x7d,
     SentItems = 0x7e,
     SeenItems = 0x7f,
+    Dismissals = 0xa7,
 
     // conversation/tokens
     Tokens = 0x80,

@@ -14,6 +14,7 @@ use crate::kernel::capacity::{self, COUNTS, StoreKind};
 use crate::kernel::codec::{decode_value, encode_value};
 use crate::kernel::store::{Fault, Store};
 use crate::protocol::command::Room;
+use crate::work::notifications::{self, DISMISSALS, Marks, SEEN_ITEMS};
 use crate::work::principles::{LESSONS, Lesson, Rank};
 use crate::work::tasks::tables::{FINISHED_TASKS, TASKS};
 use crate::work::tasks::{self, Task};
@@ -27,6 +28,7 @@ pub(super) fn passes() -> Vec<Pass> {
         Pass { range: DECISIONS.all(), migrate: index_decision },
         Pass { range: LESSONS.all(), migrate: count_lesson },
         Pass { range: PROJECTS.all(), migrate: track_assets },
+        Pass { range: SEEN_ITEMS.all(), migrate: index_dismissals },
     ]
 }
 
@@ -71,4 +73,13 @@ fn count_lesson(store: &mut dyn Store, key: &[u8], value: &[u8]) -> Result<(), F
 fn track_assets(store: &mut dyn Store, key: &[u8], value: &[u8]) -> Result<(), Fault> {
     let head: Head = decode_value(key, value)?;
     projects::track_count(store, &PROJECTS.parse(key)?, head.assets)
+}
+
+fn index_dismissals(store: &mut dyn Store, key: &[u8], value: &[u8]) -> Result<(), Fault> {
+    let person = SEEN_ITEMS.parse(key)?;
+    let marks: Marks = decode_value(key, value)?;
+    for (mark, _) in marks.keys.iter().filter(|(mark, _)| notifications::is_dismissal(mark)) {
+        DISMISSALS.put(store, (person.as_str(), mark.as_str()), &())?;
+    }
+    Ok(())
 }

@@ -33,6 +33,8 @@ pub(crate) const NOTIFICATION_TARGETS: Table<u64, Target> =
 pub(crate) const SENT_ITEMS: Table<u64, Deliveries> = Table::new(TableId::SentItems);
 /// The Inbox items that each person has seen.
 pub(crate) const SEEN_ITEMS: Table<String, Marks> = Table::new(TableId::SeenItems);
+/// The dismissals of Inbox items: person, key. Each is a person's decision, so none is evicted.
+pub(crate) const DISMISSALS: Table<(String, String), ()> = Table::new(TableId::Dismissals);
 
 /// A person's webhook.
 #[derive(Clone, Debug, PartialEq, Eq, Encode, Decode)]
@@ -162,6 +164,20 @@ pub fn deliveries(state: &dyn Read, target: u64) -> Result<Deliveries, Fault> {
 /// A fault if the state cannot be read.
 pub fn seen(state: &dyn Read, person: &str) -> Result<Marks, Fault> {
     Ok(SEEN_ITEMS.get(state, person)?.unwrap_or_default())
+}
+
+/// Returns whether a person has dismissed the item with a dismissal key.
+///
+/// # Errors
+/// A fault if the state cannot be read.
+pub fn is_dismissed(state: &dyn Read, person: &str, key: &str) -> Result<bool, Fault> {
+    DISMISSALS.has(state, (person, key))
+}
+
+/// Returns whether a key dismisses a warning or a saved entry. Other keys mark an item as seen.
+pub(crate) fn is_dismissal(key: &str) -> bool {
+    let is_index = |rest: &str| rest.parse::<u64>().is_ok();
+    key.starts_with("dismissed-") || key.strip_prefix("saved-").is_some_and(is_index)
 }
 
 /// Returns the node that sends the items which all nodes know: the machine on which the webhook was
@@ -355,11 +371,18 @@ fn check_person_id(person: &str) -> Result<(), CommandError> {
 fn mark_seen(context: &mut Context<'_>, person: &str, keys: &[String]) -> Result<(), CommandError> {
     check_person_id(person)?;
     check_keys(keys)?;
+
+    let (dismissals, keys): (Vec<String>, Vec<String>) =
+        keys.iter().cloned().partition(|key| is_dismissal(key));
+    for key in &dismissals {
+        DISMISSALS.put(context.state, (person, key.as_str()), &())?;
+    }
+
     if !SEEN_ITEMS.has(context.state, person)? {
         make_room_for_person(context.state)?;
     }
     let mut marks = seen(context.state, person)?;
-    marks.add(keys, context.now.at);
+    marks.add(&keys, context.now.at);
     Ok(SEEN_ITEMS.put(context.state, person, &marks)?)
 }
 

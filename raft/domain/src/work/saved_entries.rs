@@ -80,15 +80,21 @@ pub fn list(state: &dyn Read, after: u64, limit: usize) -> Result<Vec<SavedEntry
     rows.take(limit.min(PAGE_MAX)).map(|row| Ok(row?.1)).collect()
 }
 
-/// Returns the saved entries that a person has not seen, oldest first: at most `limit` and
+/// Returns the saved entries that a person has not dismissed, oldest first: at most `limit` and
 /// [`PAGE_MAX`].
 ///
 /// # Errors
 /// A fault if the state cannot be read.
 pub fn unseen(state: &dyn Read, person: &str, limit: usize) -> Result<Vec<SavedEntry>, Fault> {
-    let seen = notifications::seen(state, person)?;
-    let rows = SAVED_ENTRIES.rows(state, SAVED_ENTRIES.all(), Direction::Forward);
-    let entries = rows.map(|row| Ok(row?.1));
-    let is_seen = |entry: &SavedEntry| seen.includes(&entry.key(), Some(entry.at));
-    entries.filter(|it| !it.as_ref().is_ok_and(is_seen)).take(limit.min(PAGE_MAX)).collect()
+    let mut found = Vec::new();
+    for row in SAVED_ENTRIES.rows(state, SAVED_ENTRIES.all(), Direction::Forward) {
+        if found.len() >= limit.min(PAGE_MAX) {
+            break;
+        }
+        let (_, entry) = row?;
+        if !notifications::is_dismissed(state, person, &entry.key())? {
+            found.push(entry);
+        }
+    }
+    Ok(found)
 }

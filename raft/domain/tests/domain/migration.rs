@@ -280,6 +280,12 @@ fn refused_entry_is_saved_until_a_retry_succeeds_and_leaves_the_inbox_once_seen(
 
     let seen = NotificationCommand::Seen { person: "person:pia".into(), keys: vec![saved.key()] };
     run(&mut state, fixture.index + 1, Command::Notification(seen));
+    // Further items neither undo a dismissal nor hide an entry that was not dismissed.
+    for (round, person) in (2..).zip(["person:pia", "person:max"].repeat(3)) {
+        let keys = (0..100).map(|item| format!("item-{round}-{item}")).collect();
+        let seen = NotificationCommand::Seen { person: person.into(), keys };
+        run(&mut state, fixture.index + round, Command::Notification(seen));
+    }
     assert_eq!(saved_entries::unseen(&state, "person:pia", 10), Ok(vec![]));
     assert_eq!(saved_entries::unseen(&state, "person:max", 10), Ok(vec![saved]));
 }
