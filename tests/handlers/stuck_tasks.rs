@@ -118,6 +118,22 @@ async fn long_queue_hides_no_task_that_needs_a_person() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
+async fn many_newer_to_dos_hide_no_assigned_one() {
+    let node = Node::bootstrap("desk").await;
+    for (title, assignee) in [("Buy a domain", "anna"), ("Order a desk", "max")] {
+        let to_do = json!({"title": title, "metadata": {"assignee": assignee}});
+        person_call(&node, "create_task", to_do).await;
+    }
+    for _ in 0..501 {
+        person_call(&node, "create_task", json!({"title": "A note"})).await;
+    }
+    let inbox = node.http().get("/api/inbox?by=person:anna").await.unwrap();
+    let items = inbox["items"].to_string();
+    assert!(items.contains("Buy a domain") && !items.contains("Order a desk"), "{items}");
+    assert_ne!(inbox["moreTasks"], true);
+}
+
+#[tokio::test(flavor = "multi_thread")]
 async fn listed_tasks_have_their_own_reasons() {
     let node = Node::bootstrap("desk").await;
     let free = json!({"title": "A part", "criteria": ["it works"]});

@@ -27,6 +27,7 @@ pub(super) fn check(state: &dyn Read, found: &mut Vec<String>) -> Result<(), Fau
     for row in rows!(TASKS, state) {
         let (id, task) = row?;
         wanted.extend(tasks::index_keys(&task));
+        wanted.extend(tasks::assigned_key(&task).map(|key| STAGES.key(key)));
         let steps = task.settings().map_or(0, |work| work.steps);
         // Releases up to 0.28 kept only the last 40 steps.
         let first = STEPS.keys(state, STEPS.prefix_range::<TaskId>(id), Direction::Forward).next();

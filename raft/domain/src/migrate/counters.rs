@@ -16,7 +16,7 @@ use crate::kernel::store::{Fault, Store};
 use crate::protocol::command::Room;
 use crate::work::notifications::{self, DISMISSALS, Marks, SEEN_ITEMS};
 use crate::work::principles::{LESSONS, Lesson, Rank};
-use crate::work::tasks::tables::{FINISHED_TASKS, TASKS};
+use crate::work::tasks::tables::{FINISHED_TASKS, STAGES, TASKS};
 use crate::work::tasks::{self, Task};
 
 /// These passes come last, and count from zero, because an earlier pass may have counted too.
@@ -37,6 +37,7 @@ fn index_task(store: &mut dyn Store, key: &[u8], value: &[u8]) -> Result<(), Fau
     if task.live_schedule().is_some() {
         capacity::add(store, StoreKind::Schedules)?;
     }
+    tasks::assigned_key(&task).map_or(Ok(()), |key| STAGES.put(store, key, &()))?;
     let Some(finished) = task.finished_key() else { return Ok(()) };
 
     // Among these keys, that of a purged task is new.

@@ -70,10 +70,10 @@ pub use queries::briefs::{
     brief, comments_for_owner, comments_for_prompt, pending_comments, plan_notes,
 };
 pub use queries::fitness::has_labels;
-pub(crate) use queries::indexes::{index_keys, timer};
+pub(crate) use queries::indexes::{assigned_key, index_keys, timer};
 pub use queries::lists::{
-    Counts, Page, changed_since, counts, followed_pull_requests, held, in_stage, list, list_stage,
-    overlaps, purged, uncounted, with_profile, worked_on_since,
+    Counts, Page, assigned_to_dos, changed_since, counts, followed_pull_requests, held, in_stage,
+    list, list_stage, overlaps, purged, uncounted, with_profile, worked_on_since,
 };
 pub use queries::long_texts::{history_source, split_text, whole_text};
 pub(crate) use queries::lookup::awaits_pull_request;

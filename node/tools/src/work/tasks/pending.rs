@@ -2,17 +2,14 @@
 
 use nexus_contract::inbox::Pending;
 use nexus_domain::Fault;
-use nexus_domain::command::tasks::TaskStatus;
-use nexus_domain::limits::TASKS_LIST_MAX;
-use nexus_domain::tasks::{self, Page, Stage, Task};
+use nexus_domain::tasks::{self, Stage, Task};
 
 use super::board::STAGE_MAX;
 use super::standing::{self, Standing};
 use super::{BoardView, to_tasks};
 
-/// The number of open to-dos among which a person's are looked for. No index lists them by person,
-/// and programs may leave any number open.
-const TO_DOS_SCANNED_MAX: usize = 500;
+/// The number of a person's to-dos in an Inbox. Further ones follow when these are done.
+const TO_DOS_SHOWN_MAX: usize = 500;
 /// The stages in which a started task can wait for a person.
 const STAGES: [Stage; 6] = [
     Stage::Escalated,
@@ -60,28 +57,21 @@ pub fn tasks_for(state: &BoardView<'_>, person: &str) -> Result<Pending, Fault> 
         add(waiting);
         add(stuck);
     }
-    let open = open_to_dos(state)?;
-    for task in open.tasks {
-        if Standing::of(state, &task)?.waits_for.includes(person) {
-            found.push(task);
-        }
-    }
-    let tasks = to_tasks(state, &found)?;
-    Ok(Pending { tasks, more_tasks: more_tasks || open.more, ..Pending::default() })
-}
 
-/// Returns the newest open to-dos. Tasks with criteria do not count towards the limit, so that they
-/// hide none.
-fn open_to_dos(state: &BoardView<'_>) -> Result<Page, Fault> {
-    let mut found = Vec::new();
-    let mut before = None;
-    loop {
-        let page = tasks::list(state, Some(TaskStatus::Pending), before, TASKS_LIST_MAX)?;
-        before = page.tasks.last().map(|task| task.id);
-        let is_to_do = |task: &Task| task.workflow.is_none() && task.schedule.is_none();
-        found.extend(page.tasks.into_iter().filter(is_to_do));
-        if !page.more || found.len() >= TO_DOS_SCANNED_MAX {
-            return Ok(Page { tasks: found, more: page.more });
+    let mut to_dos = 0;
+    for task in tasks::assigned_to_dos(state) {
+        let task = task?;
+        if !Standing::of(state, &task)?.waits_for.includes(person) {
+            continue;
         }
+        if to_dos == TO_DOS_SHOWN_MAX {
+            more_tasks = true;
+            break;
+        }
+        to_dos += 1;
+        found.push(task);
     }
+
+    let tasks = to_tasks(state, &found)?;
+    Ok(Pending { tasks, more_tasks, ..Pending::default() })
 }

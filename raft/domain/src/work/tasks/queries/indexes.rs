@@ -9,6 +9,7 @@ use crate::conversation::assignments::IN_PROGRESS;
 use crate::kernel::due::Due;
 use crate::kernel::store::{Direction, Fault, KeyRange, Read};
 use crate::protocol::command::DueKind;
+use crate::protocol::command::tasks::TaskStatus;
 use crate::protocol::limits;
 use crate::work::tasks::model::{CodeChange, Stage, Task};
 use crate::work::tasks::queries::priorities;
@@ -30,6 +31,8 @@ pub(crate) enum Group {
     Uncounted,
     /// The tasks that were purged.
     Purged,
+    /// The open to-dos whose metadata may name an assignee.
+    Assigned,
 }
 
 impl Group {
@@ -42,6 +45,7 @@ impl Group {
             Self::Followed => 251,
             Self::Uncounted => 250,
             Self::Purged => 249,
+            Self::Assigned => 248,
         }
     }
 
@@ -94,6 +98,15 @@ pub(crate) fn index_keys(task: &Task) -> Vec<Vec<u8>> {
         keys.extend(groups.map(|group| STAGES.key((group.number(), task.id))));
     }
     keys
+}
+
+/// Returns a task's key in [`Group::Assigned`]. Any update can change the metadata, so this row is
+/// written with the task itself, and is not among [`index_keys`].
+pub(crate) fn assigned_key(task: &Task) -> Option<(u8, TaskId)> {
+    let is_to_do = task.workflow.is_none() && task.schedule.is_none();
+    let is_assigned = task.metadata.as_deref().is_some_and(|text| text.contains("assignee"));
+    let is_listed = is_to_do && is_assigned && task.status == TaskStatus::Pending;
+    is_listed.then_some((Group::Assigned.number(), task.id))
 }
 
 /// Returns the timer that a task must have: for the end of its time to live or of its lease, or for

@@ -161,6 +161,11 @@ pub fn purged(state: &dyn Read) -> impl Iterator<Item = Result<Task, Fault>> {
     Group::Purged.tasks(state, TaskId(0))
 }
 
+/// Returns the open to-dos that may have an assignee, oldest first.
+pub fn assigned_to_dos(state: &dyn Read) -> impl Iterator<Item = Result<Task, Fault>> {
+    Group::Assigned.tasks(state, TaskId(0))
+}
+
 /// Returns the tasks that have a hold, oldest first.
 pub fn held(state: &dyn Read) -> impl Iterator<Item = Result<Task, Fault>> {
     Group::Held.tasks(state, TaskId(0))

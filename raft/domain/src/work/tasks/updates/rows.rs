@@ -45,6 +45,12 @@ pub(crate) fn save(
         old.map_or(Ok(()), |key| tables::FINISHED_TASKS.delete(context.state, key))?;
         new.map_or(Ok(()), |key| tables::FINISHED_TASKS.put(context.state, key, &()))?;
     }
+    let old = before.and_then(indexes::assigned_key);
+    let new = indexes::assigned_key(after);
+    if old != new {
+        old.map_or(Ok(()), |key| tables::STAGES.delete(context.state, key))?;
+        new.map_or(Ok(()), |key| tables::STAGES.put(context.state, key, &()))?;
+    }
     let old = before.and_then(indexes::timer);
     let new = indexes::timer(after);
     if old != new {
@@ -85,6 +91,7 @@ pub(crate) fn remove(context: &mut Context<'_>, task: &Task) -> Result<(), Fault
         due::disarm(context.state, &timer)?;
     }
     indexes::index_keys(task).iter().try_for_each(|key| context.state.delete(key))?;
+    indexes::assigned_key(task).map_or(Ok(()), |key| tables::STAGES.delete(context.state, key))?;
     histories::delete(context, task.id)?;
     text_parts::discard(context, task.id)?;
     tables::PROPOSED_PLANS.delete_if_present(context.state, task.id)?;
