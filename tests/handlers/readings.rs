@@ -113,3 +113,39 @@ async fn own_write_of_a_document_counts_as_reading_only_that_revision() {
     session.post("/documents/style", &form).await;
     assert_refused(&node, &write, "have not read").await;
 }
+
+#[tokio::test(flavor = "multi_thread")]
+async fn to_do_is_not_done_or_cancelled_after_an_edit_that_was_not_read() {
+    let node = Node::bootstrap("sole").await;
+    run(&node, "ann", &["task", "add", "Buy a domain"]).await;
+    run(&node, "ann", &["task", "show", "1"]).await;
+    run(&node, "ben", &["task", "edit", "1", "--text", "And a server."]).await;
+    for verb in ["done", "submit", "cancel"] {
+        assert_refused(&node, &["task", verb, "1"], OUTDATED).await;
+    }
+    let complete = r#"{"taskId": "1", "status": "completed"}"#;
+    assert_refused(&node, &["call", "update_task", complete], OUTDATED).await;
+    assert_refused(&node, &["call", "cancel_task", r#"{"taskId": "1"}"#], OUTDATED).await;
+
+    run(&node, "ann", &["task", "show", "1"]).await;
+    run(&node, "ann", &["task", "edit", "1", "--title", "Buy both"]).await;
+    run(&node, "ann", &["task", "done", "1"]).await;
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn cancellation_fails_after_an_unread_result_but_not_after_progress() {
+    let node = Node::bootstrap("sole").await;
+    for id in ["1", "2"] {
+        run(&node, "ann", &["task", "add", &format!("Cart {id}"), "-c", "it sums"]).await;
+        run(&node, "ann", &["task", "show", id]).await;
+        run(&node, "ben", &["task", "claim", id]).await;
+    }
+    run(&node, "ben", &["task", "comment", "1", "half done"]).await;
+    run(&node, "ben", &["call", "update_task", r#"{"taskId": "1", "progress": 0.5}"#]).await;
+    run(&node, "ann", &["task", "cancel", "1"]).await;
+
+    run(&node, "ben", &["task", "submit", "2", "--output", "3 passed"]).await;
+    assert_refused(&node, &["task", "cancel", "2"], OUTDATED).await;
+    run(&node, "ann", &["task", "show", "2"]).await;
+    run(&node, "ann", &["task", "cancel", "2"]).await;
+}

@@ -222,7 +222,8 @@ pub(crate) async fn update_task(
     let mut expected = expected(call, given)?;
     let read = context.revisions.get(call, Subject::Task(task));
     let replaces = input.title.is_some() || input.text.is_some() || input.metadata.is_some();
-    if replaces && expected.updated_at.is_none() {
+    let ends = matches!(input.status, Some(TaskStatus::Completed | TaskStatus::Cancelled));
+    if (replaces || ends) && expected.updated_at.is_none() {
         expected.revision = read;
         // The metadata of a running task with criteria changes without a new revision.
         if input.metadata.is_some() {
@@ -261,7 +262,10 @@ pub(crate) async fn cancel_task(
         status: input.expected_status,
         updated_at: input.expected_updated_at.as_deref(),
     };
-    let expected = expected(call, given)?;
+    let mut expected = expected(call, given)?;
+    if expected.updated_at.is_none() {
+        expected.revision = context.revisions.get(call, Subject::Task(task));
+    }
     let command = TaskCommand::Cancel { task, expected };
     let confirmed = propose(context, call, command).await;
     let confirmed = confirmed.map_err(|error| explain_error(error, &input.task_id, given))?;

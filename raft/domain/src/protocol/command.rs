@@ -221,6 +221,10 @@ impl Command {
                 let update = TaskCommand::Update { task: *task, expected, change: change.clone() };
                 Cow::Owned(Self::Task(update))
             }
+            Self::Task(TaskCommand::Cancel { task, expected }) if expected.revision.is_some() => {
+                let expected = tasks::Expected { revision: None, ..*expected };
+                Cow::Owned(Self::Task(TaskCommand::Cancel { task: *task, expected }))
+            }
             Self::Revise(Revise { expected: revisions::Expected::LastRead(_), change }) => {
                 Cow::Owned(match change.clone() {
                     revisions::Revision::Project(change) => Self::Project(change),

@@ -185,19 +185,21 @@ impl Year<'_> {
         all.get(self.pick(all.len().max(1))).copied()
     }
 
-    /// Cancels a task, or tries to cancel one that is done.
+    /// Cancels a task, or tries to cancel one that is done or has a result that was not viewed.
     async fn cancel(&mut self, who: usize) {
         let Some(task) = self.pick_task(&["ready", "review", "done"]) else { return };
         let id = (task + 1).to_string();
-        // A page refuses to cancel a task that has changed since it was opened.
-        self.people[who].view_task(&id).await;
-        self.seen_tasks.remove(&(who, task));
+        let seen = self.seen_tasks.remove(&(who, task));
+        if seen.is_none() {
+            self.people[who].view_task(&id).await;
+        }
+        let is_current = seen.is_none_or(|seen| seen == self.tasks[task].submissions);
 
         let words = self.words(2_000);
         let is_accepted = self.people[who].change_task(&id, ("cancel", "cancel"), &words).await;
         let what = format!("{}'s cancellation of task {id}", self.people[who].name);
         let is_open = self.tasks[task].stage != "done";
-        self.record(&what, words, (is_accepted, is_open));
+        self.record(&what, words, (is_accepted, is_open && is_current));
 
         if is_accepted {
             self.tasks[task].stage = "cancelled";

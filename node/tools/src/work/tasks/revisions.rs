@@ -1,4 +1,4 @@
-//! Ties an approval, a reply or an edit to the revision of the task that its caller has read.
+//! Ties an action on a task to the revision that its caller has read.
 
 use nexus_contract::board::{Action, BoardInput};
 use nexus_contract::tasks::Task;
@@ -34,7 +34,7 @@ pub(super) fn meant(
     read
 }
 
-/// Returns whether an action judges or replaces what its caller has read.
+/// Returns whether an action judges, ends or replaces what its caller has read.
 fn depends_on_reading(action: Action) -> bool {
     match action {
         Action::Accept
@@ -43,6 +43,8 @@ fn depends_on_reading(action: Action) -> bool {
         | Action::Reopen
         | Action::Start
         | Action::Edit
+        | Action::HandIn
+        | Action::Cancel
         | Action::Assign
         | Action::Depend => true,
         Action::List
@@ -50,8 +52,6 @@ fn depends_on_reading(action: Action) -> bool {
         | Action::Claim
         | Action::Renew
         | Action::Release
-        | Action::HandIn
-        | Action::Cancel
         | Action::Promise
         | Action::Decline
         | Action::Comment
@@ -82,7 +82,7 @@ pub(super) fn note_edit(
     }
 }
 
-/// Like [`note_edit`], for a submission, which names no revision.
+/// Like [`note_edit`], for a submission, which may name an epoch instead of a revision.
 pub(super) fn note_submission(context: &Context, call: &Call<'_>, id: TaskId, now: u64) {
     let read = context.revisions.get(call, Subject::Task(id));
     note_edit(context, call, id, read, now);
