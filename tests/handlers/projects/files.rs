@@ -1,7 +1,7 @@
 //! Files of projects by HTTP: sent, fetched, replaced, deleted, and what is refused.
 
 use nexus_tests::api::projects::{
-    bytes, call, create_project, fetch, get, manifest, put, request, sha256,
+    bytes, call, create_project, fetch, get, manifest, put, refused, request, sha256,
 };
 use nexus_tests::call::CallError;
 use reqwest::Method;
@@ -74,7 +74,15 @@ async fn a_file_follows_its_project_and_is_replaced_and_deleted() {
     assert!(failed.to_string().contains("get_project lists a project's assets"), "{failed}");
     // Deleting a project deletes its files at once.
     put(&two, ("api_shop", "a"), new, None).await.unwrap();
-    call(&one, "host_delete_project", json!({"projectId": "api_shop"})).await;
+    let project = json!({"projectId": "api_shop"});
+    let (_, why) = refused(&one, "host_delete_project", project.clone()).await;
+    assert!(why.contains("has a newer file than you have read (a)"), "{why}");
+    get(&one, "api_shop").await;
+    let patch = json!({"projectId": "api_shop", "patch": {"description": "Sells more"}});
+    call(&two, "update_project", patch).await;
+    assert_eq!(refused(&one, "host_delete_project", project.clone()).await.0, "conflict");
+    get(&one, "api_shop").await;
+    call(&one, "host_delete_project", project).await;
     let missing = one.http().send(request(&three, Method::GET, "api_shop", "a")).await.unwrap_err();
     assert_eq!(missing.code(), "not_found", "{missing}");
     assert!(missing.to_string().contains("projectId: project api_shop does not"), "{missing}");

@@ -11,7 +11,7 @@ use nexus_contract::projects::{
     ProjectFound, RenameProjectInput, RenameProjectOutput, SearchProjectsInput,
     SearchProjectsOutput, SyncProjectAssetsInput, UpdateProjectInput,
 };
-use nexus_contract::{ApiError, Listing};
+use nexus_contract::{ApiError, ErrorCode, Listing};
 use nexus_domain::command::projects::Content;
 use nexus_domain::command::revisions::Revision;
 use nexus_domain::command::{Command, ProjectCommand};
@@ -89,10 +89,43 @@ pub(crate) async fn host_delete_project(
     input: HostDeleteProjectInput,
 ) -> ToolResult {
     let HostDeleteProjectInput { project_id } = input;
-    let delete = Command::Project(ProjectCommand::Delete { id: project_id.clone() });
-    let committed = propose(context, call, delete, "projectId", &project_id).await?;
+    let subject = Subject::Project(&project_id);
+    let expected = revisions::expected_or_read(context, call, subject, None)?;
+    check_files_are_read(context, call, &project_id).await?;
+
+    let delete = ProjectCommand::Delete { id: project_id.clone() };
+    let command = revisions::command(expected.as_ref(), Revision::Project(delete));
+    let committed = propose(context, call, command, "projectId", &project_id).await?;
+    context.revisions.forget(call, subject);
+    context.revisions.forget(call, Subject::Files(&project_id));
+
     let changed = ProjectChangedOutput { ok: true, project_id, note: None };
     answer_change(call, &committed, changed)
+}
+
+/// Checks that no other caller has written a file since this caller read the project, if it has.
+/// A file does not change the project's own revision.
+async fn check_files_are_read(
+    context: &Context,
+    call: &Call<'_>,
+    id: &str,
+) -> Result<(), ApiError> {
+    let listed = context.revisions.get(call, Subject::Files(id));
+    if listed.is_none() && context.revisions.get(call, Subject::Project(id)).is_none() {
+        return Ok(());
+    }
+
+    let caller = call.require_caller()?;
+    let files = context.read(|view| projects::assets(view, id)).await?.value;
+    let is_unread = |file: &projects::Asset| {
+        file.updated_by != caller.id && listed.is_none_or(|listed| file.updated_at > listed)
+    };
+    let Some(file) = files.into_iter().flatten().find(is_unread) else { return Ok(()) };
+    let text = format!(
+        "project {id} has a newer file than you have read ({}): call get_project again",
+        file.name
+    );
+    Err(ApiError::new(ErrorCode::Conflict, text))
 }
 
 /// `search_projects`: a read.
