@@ -3,6 +3,7 @@
 use std::process::Command;
 
 use nexus_tests::command;
+use reqwest::Method;
 
 use crate::node::Node;
 use crate::task_pages::sign_in;
@@ -148,4 +149,23 @@ async fn cancellation_fails_after_an_unread_result_but_not_after_progress() {
     assert_refused(&node, &["task", "cancel", "2"], OUTDATED).await;
     run(&node, "ann", &["task", "show", "2"]).await;
     run(&node, "ann", &["task", "cancel", "2"]).await;
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn page_of_a_task_is_a_reading_only_if_the_person_opens_it() {
+    let node = Node::bootstrap("sole").await;
+    run(&node, "ann", &ADD).await;
+    run(&node, "ann", &["task", "show", "1"]).await;
+    run(&node, "ben", &["task", "edit", "1", "--text", "And the customers."]).await;
+
+    let session = sign_in(&node, "ann").await;
+    let click = || session.request(Method::GET, "/tasks/1").header("sec-fetch-user", "?1");
+    let refresh = session.request(Method::GET, "/tasks/1");
+    for request in [refresh, click().header("sec-purpose", "prefetch")] {
+        assert!(request.send().await.unwrap().status().is_success());
+        assert_refused(&node, &APPROVE_START, OUTDATED).await;
+    }
+
+    assert!(click().send().await.unwrap().status().is_success());
+    run(&node, "ann", &APPROVE_START).await;
 }

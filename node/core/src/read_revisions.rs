@@ -143,7 +143,7 @@ impl ReadRevisions {
         lock(&self.state).records.all.get(&key(call, Subject::Task(id))?)?.updated_at
     }
 
-    /// Records a revision that a command has printed. An invalid id is ignored.
+    /// Records a revision that a command or a page has shown. An invalid id is ignored.
     pub fn note_printed(&self, reader: &str, Reading { kind, id, revision }: &Reading) {
         let subject = match kind {
             ReadingKind::Task => id.parse().ok().map(Subject::Task),

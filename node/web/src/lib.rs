@@ -177,9 +177,20 @@ async fn show(State(web): State<Arc<WebUi>>, headers: HeaderMap, uri: Uri) -> Re
         };
     }
     match view(&visit).await {
-        Ok(view) => layout::page(&visit, view, None).await.into_response(),
+        Ok(view) => {
+            if is_opened_by_person(&headers) {
+                visit.note_read();
+            }
+            layout::page(&visit, view, None).await.into_response()
+        }
         Err(error) => error_response(&visit, &error).await,
     }
+}
+
+/// Returns whether a click or a key press has caused a request. Nobody may be looking at a page
+/// that a script reloads, or that the browser loads in advance.
+fn is_opened_by_person(headers: &HeaderMap) -> bool {
+    headers.contains_key("sec-fetch-user") && !headers.contains_key("sec-purpose")
 }
 
 /// `GET /live`: the changes of all tabs of a browser, and of its Inbox.

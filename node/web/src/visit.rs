@@ -5,7 +5,7 @@ use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::{Arc, Mutex, OnceLock};
 
 use maud::{Markup, html};
-use nexus_contract::http::ToolCall;
+use nexus_contract::http::{Reading, ToolCall};
 use nexus_contract::inbox::Item;
 use nexus_contract::outbox::QUEUED_FIELD;
 use nexus_contract::tasks::Task;
@@ -42,6 +42,8 @@ pub(crate) struct Visit<'a> {
     follows: Mutex<Option<WatchTarget>>,
     /// The keys of Inbox items that the page shows, if its path does not imply them.
     shown_items: Mutex<Vec<String>>,
+    /// The revision of the task whose text and result the page shows.
+    pub(crate) shown_task: OnceLock<Reading>,
     /// Set if the page lacks data that another machine did not send in time.
     is_incomplete: AtomicBool,
     /// The machines that do not answer, if the page has asked the leader about that.
@@ -64,6 +66,7 @@ impl<'a> Visit<'a> {
             stale: Mutex::default(),
             follows: Mutex::default(),
             shown_items: Mutex::default(),
+            shown_task: OnceLock::new(),
             is_incomplete: AtomicBool::new(false),
             silent_machines: OnceLock::new(),
             invalid_field: OnceLock::new(),
@@ -128,6 +131,13 @@ impl<'a> Visit<'a> {
     /// Notes that the page shows an Inbox item, so that its reader is not notified of it.
     pub(crate) fn note_shown(&self, key: String) {
         nexus_rt::lock(&self.shown_items).push(key);
+    }
+
+    /// Counts the task on the page as read, for the person's later commands.
+    pub(crate) fn note_read(&self) {
+        if let Some(reading) = self.shown_task.get() {
+            self.node().context.revisions.note_printed(self.person, reading);
+        }
     }
 
     /// Returns the keys of the Inbox items that the page shows.

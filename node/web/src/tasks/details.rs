@@ -5,6 +5,7 @@ use nexus_contract::ApiError;
 use nexus_contract::board::{
     Action, Board, BoardInput, Code, Evidence, Risk, Situation, Stage, Step, StepKind, Work,
 };
+use nexus_contract::http::Reading;
 use nexus_contract::tasks::{GetTask, GetTaskInput, Task, TaskStatus};
 use nexus_domain::{Fault, Read, profiles, repos, rooms};
 use nexus_node_core::errors::read_failed;
@@ -33,6 +34,7 @@ pub(super) async fn view(visit: &Visit<'_>, id: &str) -> Result<View, ApiError> 
     let found = visit.query::<Board>(&input).await?;
     let mut task = found.task.ok_or_else(|| ApiError::internal("the board shows no task"))?;
     visit.keep_own_actions(&mut task)?;
+    visit.shown_task.get_or_init(|| Reading::task(&task));
     let choices = visit.node().cluster.read_local(|view| overview::choices(view));
     let choices = choices.map_err(read_failed)?;
     let work = task.settings().cloned().unwrap_or_default();
