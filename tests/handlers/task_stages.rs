@@ -277,3 +277,16 @@ async fn stale_metadata_of_a_running_task_is_refused_without_a_new_revision() {
     call(&node, &owner, "update_task", json!({"taskId": "1", "progress": 0.5})).await;
     call(&node, &author, "update_task", update("author")).await;
 }
+
+#[tokio::test(flavor = "multi_thread")]
+async fn action_that_changes_nothing_on_a_to_do_refuses_a_text() {
+    let node = Node::bootstrap("desk").await;
+    let one = named_agent(&node, "one").await;
+    call(&node, &one, "create_task", json!({"title": "Buy a domain"})).await;
+    for (before, name) in [("claim", "renew"), ("hand_in", "accept")] {
+        call(&node, &one, "board", action(before, "1")).await;
+        let with_text = json!({"action": name, "taskId": "1", "text": "it costs more"});
+        assert_has(&refused(&node, &one, "board", with_text).await.1, "stores no text");
+        call(&node, &one, "board", action(name, "1")).await;
+    }
+}

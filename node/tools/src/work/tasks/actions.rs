@@ -199,8 +199,12 @@ fn change(call: &Call<'_>, request: &Request, task: &Task) -> Result<Option<Task
             TaskChange { metadata, note, ..to(Stage::Ready) }
         }
         // A script can run the same steps for every task.
-        Move::Accept if task.stage() == Stage::Done => return Ok(None),
-        Move::Renew if task.stage() == Stage::InProgress => return Ok(None),
+        Move::Accept | Move::Renew if changes_nothing(&request.what, task) => {
+            if note.is_some() {
+                return unsupported("this action stores no text; omit it, or add a comment");
+            }
+            return Ok(None);
+        }
         Move::Accept => return unsupported("it needs no review; it is done once it is submitted"),
         Move::Return => return unsupported("it has no review; reopen it instead"),
         Move::Renew => return unsupported("it has no idle timeout"),
@@ -208,6 +212,11 @@ fn change(call: &Call<'_>, request: &Request, task: &Task) -> Result<Option<Task
         Move::Depend(_) => return unsupported("it cannot depend on other tasks"),
         Move::Promise { .. } | Move::Decline => return unsupported("it has no due date"),
     }))
+}
+
+/// Returns whether an approval or a renewal finds a to-do in the stage to which it would lead.
+fn changes_nothing(what: &Move, task: &Task) -> bool {
+    matches!((what, task.stage()), (Move::Accept, Stage::Done) | (Move::Renew, Stage::InProgress))
 }
 
 /// Joins the parts of a submission into the one result that a task without criteria stores.
