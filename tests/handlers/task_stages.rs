@@ -290,3 +290,19 @@ async fn action_that_changes_nothing_on_a_to_do_refuses_a_text() {
         call(&node, &one, "board", action(name, "1")).await;
     }
 }
+
+#[tokio::test(flavor = "multi_thread")]
+async fn history_keeps_replaced_metadata() {
+    let node = Node::bootstrap("desk").await;
+    person_call(&node, "create_task", json!({"title": "Buy", "metadata": {"shop": "first shop"}}))
+        .await;
+    for _ in 0..2 {
+        let update = json!({"taskId": "1", "metadata": {"shop": "second shop"}});
+        person_call(&node, "update_task", update).await;
+    }
+
+    let task = person_call(&node, "get_task", json!({"taskId": "1", "full": true})).await;
+    let history = task["history"].to_string();
+    assert_has(&history, "first shop");
+    assert!(!history.contains("second shop"), "{history}");
+}

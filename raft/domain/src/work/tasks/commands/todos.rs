@@ -170,7 +170,7 @@ fn cancel(
 }
 
 /// Adds the texts that a change replaces to the history, and its comment. A reopening and the
-/// removal of a schedule get a step even without one. Metadata is a program's state, and not kept.
+/// removal of a schedule get a step even without one.
 fn record_history(
     context: &mut Context<'_>,
     before: &Task,
@@ -208,7 +208,7 @@ fn record_history(
     Ok(histories::count_steps(context, update, after)?)
 }
 
-/// Adds the stored title and description to the history, if a change replaces them.
+/// Adds the stored title, description and metadata to the history, if a change replaces them.
 fn keep_replaced_instructions(
     context: &mut Context<'_>,
     update: &mut TaskUpdate,
@@ -218,9 +218,12 @@ fn keep_replaced_instructions(
         if change.text.is_some() { lookup::text(context.state, update.task.id)? } else { None };
     let mut names = Vec::new();
     let mut replaced = Vec::new();
-    for (name, old, new) in
-        [("title", update.task.title.clone(), &change.title), ("description", text, &change.text)]
-    {
+    let metadata = change.metadata.as_ref().map(|metadata| metadata.json.clone());
+    for (name, old, new) in [
+        ("title", update.task.title.clone(), &change.title),
+        ("description", text, &change.text),
+        ("metadata", update.task.metadata.clone(), &metadata),
+    ] {
         if let (Some(old), Some(new)) = (old, new)
             && old != *new
         {
