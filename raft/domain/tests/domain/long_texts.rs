@@ -59,13 +59,14 @@ fn answer_of_any_length_up_to_the_limit_comes_back_whole() {
 }
 
 #[test]
-fn answer_is_kept_if_its_turn_fails_the_check_or_misses_a_comment() {
+fn summary_and_answer_are_kept_if_their_turn_fails_the_check_or_misses_a_comment() {
     for kind in [StepKind::CheckFailed, StepKind::Superseded] {
         let mut owners = start();
         let task = unscheduled(&mut owners);
         let output = "Do not ship. ".repeat(2_000);
         let evidence = Evidence { output: output.clone(), ..Evidence::default() };
-        let mut submission = Submission { evidence, ..result() };
+        let summary = "Half is done. ".repeat(500);
+        let mut submission = Submission { text: summary.clone(), evidence, ..result() };
         if kind == StepKind::CheckFailed {
             let check = Check { commit: commit("2"), exit_code: Some(1), ..Check::default() };
             submission.check = Some(check);
@@ -75,7 +76,8 @@ fn answer_is_kept_if_its_turn_fails_the_check_or_misses_a_comment() {
         end_turn(&mut owners, task, submission);
 
         let kept = tasks::steps(&owners.store, task).flatten().find(|it| it.kind == kind).unwrap();
-        assert!(whole(&owners, &kept.evidence.unwrap().output) == output, "{kind:?}");
+        let expected = format!("{summary}\n\n{output}");
+        assert!(whole(&owners, &kept.evidence.unwrap().output) == expected, "{kind:?}");
         assert_eq!(tasks::last_submission(&owners.store, task).unwrap(), None);
     }
 }

@@ -207,7 +207,8 @@ fn submit(
         code.change.clone_from(change);
     }
     if let Some(check) = check.as_ref().filter(|check| !check.passed()) {
-        return result_checks::fail_turn(context, update, check, &evidence.output);
+        let answer = result_checks::with_summary(text, &evidence.output);
+        return result_checks::fail_turn(context, update, check, &answer);
     }
     update.workflow.check_failures = 0;
     if let Some(owner) = &update.workflow.owner {

@@ -2,6 +2,9 @@
 //! that a person or open agent has pushed is checked during its review. Either failure goes back to
 //! the task's owner.
 
+use alloc::format;
+use alloc::string::String;
+
 use nexus_ids::{CommitId, TaskId};
 
 use crate::kernel::context::{CommandError, Context};
@@ -107,6 +110,18 @@ pub(crate) fn fail_turn(
     fail(context, update, check)?;
     let step = tables::STEPS.require(context.state, key)?;
     Ok(tables::STEPS.put(context.state, key, &Step { evidence: as_evidence(answer), ..step })?)
+}
+
+/// Joins a submission's summary and its answer, for a step that is no submission and has one place
+/// for both.
+pub(crate) fn with_summary(summary: &str, answer: &str) -> String {
+    if summary.trim().is_empty() || summary == answer {
+        answer.into()
+    } else if answer.is_empty() {
+        summary.into()
+    } else {
+        format!("{summary}\n\n{answer}")
+    }
 }
 
 /// Returns an answer in the form in which steps keep it; `None` if it is empty.

@@ -31,8 +31,9 @@ pub(crate) fn submit(
     check: Option<&Check>,
 ) -> Result<(), CommandError> {
     evidence::check(evidence)?;
+    let answer = result_checks::with_summary(text, &evidence.output);
     if parents::take_answer(context, update, text, evidence)?
-        || result_checks::deliver_comments(context, update, &evidence.output)?
+        || result_checks::deliver_comments(context, update, &answer)?
     {
         return Ok(());
     }
