@@ -16,8 +16,9 @@ use crate::protocol::command::RepoCommand;
 use crate::protocol::command::landing::{PullRequestNews, Verdict};
 use crate::protocol::command::repos::{Check, Pause, Report, Submission, TextPart, WorkerProblem};
 use crate::protocol::limits::repos::{
-    AGENTS_MAX, AWAITED_NAMES_MAX, COMMAND_CHARS_MAX, FEEDBACK_KEY_BYTES_MAX, FEEDBACK_KEYS_MAX,
-    MESSAGE_CHARS_MAX, NOTES_MAX, REMARK_CHARS_MAX, SUBMISSION_BYTES_MAX, WITHHELD_NAMES_MAX,
+    AGENTS_MAX, AWAITED_NAMES_MAX, BATCH_MAX, COMMAND_CHARS_MAX, FEEDBACK_KEY_BYTES_MAX,
+    FEEDBACK_KEYS_MAX, MESSAGE_CHARS_MAX, NOTES_MAX, REMARK_CHARS_MAX, SUBMISSION_BYTES_MAX,
+    WITHHELD_NAMES_MAX,
 };
 use crate::protocol::limits::team::{
     DIFF_BYTES_MAX, FILES_MAX, LINE_CHARS_MAX, NOTE_CHARS_MAX, OUTPUT_CHARS_MAX,
@@ -97,10 +98,14 @@ fn split_report(task: TaskId, report: &mut Report) -> Vec<TextPart> {
         | Report::AwaitsAnswer { text: why }
         | Report::NeedsPerson { why } => split_text(task, why, NOTE_CHARS_MAX),
         Report::Checked { check } => split_all(task, check.as_mut()),
-        // The tasks of a batch share one check, which is stored once.
+        // Each task of a batch gets a copy of their one check, since they are deleted separately.
         Report::Passed(batch) => {
             let first = batch.candidates.first().map_or(task, |candidate| candidate.task);
-            split_all(first, batch.check.as_mut())
+            let parts = split_all(first, batch.check.as_mut());
+            let copies = batch.candidates.iter().take(BATCH_MAX).flat_map(|candidate| {
+                parts.iter().map(move |part| TextPart { task: candidate.task, ..part.clone() })
+            });
+            copies.collect()
         }
         Report::Decided { task, verdict, .. } => match &mut **verdict {
             Verdict::Conflict(_) => Vec::new(),

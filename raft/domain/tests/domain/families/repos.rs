@@ -7,7 +7,7 @@ use nexus_domain::command::repos::{AddRepo, Check, Report, Stored, Submission};
 use nexus_domain::command::{BoardCommand, Command, DueKind, RepoCommand};
 use nexus_domain::membership::{self, NewCluster};
 use nexus_domain::repos::{self, Target};
-use nexus_domain::tasks::{self, Stage, Waiting, Workflow};
+use nexus_domain::tasks::{self, Stage, StepKind, Waiting, Workflow};
 use nexus_domain::{CommitId, NodeId, Overlay, RepoId, TaskId, limits};
 
 use super::cluster::{Cluster, Cost};
@@ -190,4 +190,36 @@ fn a_restore_keeps_the_head_and_the_queue_without_holders() {
     assert_eq!((repo.target, repo.holders), (Some(before), Vec::new()));
     let second = tasks::task(&state, TaskId(2)).unwrap().unwrap();
     assert_eq!(tasks::waiting_for(&state, &second).unwrap(), Some(Waiting::Queue { ahead: 1 }));
+}
+
+#[test]
+fn each_task_of_a_batch_has_its_own_copy_of_a_long_check() {
+    let mut cluster = with_repository();
+    let ids = [TaskId(1), TaskId(2)];
+    for task in ids {
+        enqueue(&mut cluster, task);
+    }
+    let output = "one test passed\n".repeat(10_000);
+    let check =
+        Check { commit: commit(2), exit_code: Some(0), output: output.clone(), ..Check::default() };
+    let candidates =
+        ids.map(|task| Candidate { task, result: commit(task.0), commit: commit(task.0) }).into();
+    let batch = Batch { onto: commit(0), candidates, tip: stored(2), check: Some(check) };
+    let task = TaskId(1);
+    let epoch = work(&cluster, task).epoch;
+    let report = Report::Passed(Box::new(batch));
+    let mut passed = RepoCommand::Report { task, epoch, tokens: None, millis: None, report };
+    for part in passed.split_long_texts() {
+        cluster.run("", Command::Repo(RepoCommand::KeepText(part)));
+    }
+    cluster.run("", Command::Repo(passed.truncated()));
+
+    for (task, other) in [(1, 2), (2, 1)] {
+        let mut steps = tasks::steps(&cluster.store, TaskId(task)).flatten();
+        let landed = steps.find(|step| step.kind == StepKind::Landed).unwrap();
+        let short = landed.check.unwrap().output;
+        assert!(short.contains(&format!("(text {task}/")), "{short}");
+        assert!(!short.contains(&format!("task show {other}")), "{short}");
+        assert!(tasks::whole_text(&cluster.store, &short).unwrap() == output, "task {task}");
+    }
 }

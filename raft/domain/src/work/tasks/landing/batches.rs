@@ -25,7 +25,7 @@ use crate::work::tasks::landing::leftovers::Leftover;
 use crate::work::tasks::landing::pull_requests::{self, Pushed};
 use crate::work::tasks::landing::{holds, merges, queue, result_checks};
 use crate::work::tasks::model::{Stage, StepKind};
-use crate::work::tasks::queries::routing;
+use crate::work::tasks::queries::{long_texts, routing};
 use crate::work::tasks::tables;
 use crate::work::tasks::updates::task_update::{TaskUpdate, code_of};
 use crate::work::tasks::updates::{lifecycle, notifications};
@@ -165,7 +165,13 @@ pub(crate) fn finish_batch(
             Some(Leftover::take_after_push(context, &mut update, &pushed)?)
         };
         tally::count(context.state, "tasks_landed")?;
-        record(context, &mut update, branch, commit, batch.check.as_ref())?;
+        let mut check = batch.check.clone();
+        if let Some(Check { output, flake, .. }) = &mut check {
+            for text in flake.iter_mut().chain([output]) {
+                long_texts::point_to_copy(context.state, *task, text)?;
+            }
+        }
+        record(context, &mut update, branch, commit, check.as_ref())?;
         let offer = leftover.map(|it| it.settle(context, &mut update)).transpose()?.flatten();
         update.save_in_batch(context)?;
 

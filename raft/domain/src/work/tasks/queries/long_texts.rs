@@ -49,8 +49,7 @@ pub fn split_text(task: TaskId, text: &mut String, chars_max: usize) -> Vec<Text
     // A retry gets the same id, and so stores nothing twice.
     let hash = codec::sha256(format!("{chars_max} {whole}").as_bytes());
     let id = u64::from_be_bytes(hash.first_chunk().copied().unwrap_or_default());
-    let source = format!("{}{ID_OPENING}{task}/{id:x})", history_source(task));
-    let (short, mut rest) = nexus_text::split(&whole, chars_max, &source);
+    let (short, mut rest) = nexus_text::split(&whole, chars_max, &source_of(task, id));
     *text = short;
 
     let mut parts = Vec::new();
@@ -85,6 +84,26 @@ pub fn whole_text(state: &dyn Read, text: &str) -> Result<String, Fault> {
         }
     }
     Ok(whole)
+}
+
+/// Makes the note in a text that several tasks share name one task's copy, if it has one.
+pub(crate) fn point_to_copy(
+    state: &dyn Read,
+    task: TaskId,
+    text: &mut String,
+) -> Result<(), Fault> {
+    let own = nexus_text::notes(text)
+        .find_map(|note| Some((note.range, note.count, id_in(note.source)?)));
+    let Some((range, count, (_, id))) = own else { return Ok(()) };
+    if TEXT_PARTS.has(state, (task, id, 0_u8))? {
+        text.replace_range(range, &nexus_text::note(count, &source_of(task, id)));
+    }
+    Ok(())
+}
+
+/// Returns the source in the note of a stored middle.
+fn source_of(task: TaskId, id: u64) -> String {
+    format!("{}{ID_OPENING}{task}/{id:x})", history_source(task))
 }
 
 /// Reads the task and the id of a middle from the source in its note.
