@@ -25,10 +25,11 @@ async fn long_empty_and_coloured_answers_reach_the_asker_as_text() {
     }
     let longest = "ü".repeat(32_000);
     assert_eq!(answer(&longest).await, longest);
-    let cut = answer(&"ü".repeat(70_000)).await;
-    assert_eq!(cut.chars().count(), 32_000);
-    assert!(cut.starts_with('ü') && cut.contains("characters omitted. nexus keeps at most 32,000"));
-    assert!(cut.contains("Ask the sender for the rest."));
+
+    person_call(&node, "send", question.clone()).await;
+    let request = ann.next().await;
+    assert_eq!(ann.reply(&request, json!({"text": "ü".repeat(32_001)})).await.0, 413);
+    assert_eq!(person_call(&node, "read", json!({})).await["messages"], json!([]));
 }
 
 #[tokio::test(flavor = "multi_thread")]
@@ -43,18 +44,16 @@ async fn a_long_message_that_is_no_response_is_refused() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn a_long_response_to_another_agent_is_cut() {
+async fn a_long_response_to_another_agent_is_refused_and_a_shorter_one_arrives() {
     let (_node, bus) = single_node().await;
     let ann = bus.connect("ann", "team").await;
     let bob = bus.connect("bob", "team").await;
     ok_body(bus.send(&ann.envelope("request", "bob", json!({"text": "well?"}))).await);
     let long = json!({"text": "a line\n".repeat(6_000)});
-    ok_body(bob.reply(&bob.next().await, long).await);
-    let got = text(&ann.next().await["payload"]["text"]);
-    assert!(
-        got.starts_with("a line\n")
-            && got.contains("characters omitted. nexus keeps at most 32,000")
-    );
+    let request = bob.next().await;
+    assert_eq!(bob.reply(&request, long).await.0, 413);
+    ok_body(bob.reply(&request, json!({"text": "in short: no"})).await);
+    assert_eq!(text(&ann.next().await["payload"]["text"]), "in short: no");
 }
 
 #[tokio::test(flavor = "multi_thread")]

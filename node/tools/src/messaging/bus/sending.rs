@@ -23,10 +23,7 @@ use super::{Answer, Dispatch, Held, Registry, channel_in, envelopes, text, with_
 
 /// Shown in place of an answer without text.
 const EMPTY_ANSWER: &str = "(empty answer)";
-/// The source in the note of a response that was too long.
-const OVER_LIMIT: &str =
-    "nexus keeps at most 32,000 characters of a message. Ask the sender for the rest.";
-/// The same for the reason of a vote.
+/// The source in the note of a vote's reason that was too long.
 const ASK_VOTER: &str = "Ask the voter for the rest.";
 
 /// An envelope from a member of its channel.
@@ -267,8 +264,7 @@ impl Sent<'_> {
         Room::Meeting(names::room(channel_in(self.envelope)))
     }
 
-    /// Returns the text that conversations and people see. A long one is refused, except in a
-    /// response, because agents never resend one.
+    /// Returns the text that conversations and people see. A long one is refused.
     fn display_text(&self) -> Result<String, ApiError> {
         let original = self.payload.as_str().or_else(|| self.payload.get("text")?.as_str());
         let error = text(&self.payload, "error");
@@ -278,33 +274,13 @@ impl Sent<'_> {
             None if !self.payload.is_null() => self.payload.to_string(),
             Some(_) | None => EMPTY_ANSWER.to_owned(),
         };
-        if excess(&shown) > 0 && text(self.envelope, "type") != "response" {
-            return Err(too_large());
-        }
-        Ok(shorten(&shown, limits::TEXT_CHARS_MAX, OVER_LIMIT))
+        within_limit(shown)
     }
 
-    /// Returns the envelope to store for other bus agents. An oversized response is truncated,
-    /// because agents never resend one.
+    /// Returns the envelope to store for other bus agents. A long one is refused.
     fn stored_envelope(&self) -> Result<String, ApiError> {
-        let mut kept =
-            with_field(self.envelope.clone(), "channel", channel_in(self.envelope).into());
-        if text(self.envelope, "type") == "response" {
-            let over = excess(&kept.to_string());
-            let pointer = if self.payload.is_string() { "/payload" } else { "/payload/text" };
-            if over > 0
-                && let Some(Value::String(original)) = kept.pointer_mut(pointer)
-            {
-                // JSON needs a further character for each of the note's two line breaks.
-                let chars_max = original.chars().count().saturating_sub(over + 2);
-                *original = shorten(original, chars_max, OVER_LIMIT);
-            }
-        }
-        let kept = kept.to_string();
-        if excess(&kept) > 0 {
-            return Err(too_large());
-        }
-        Ok(kept)
+        let kept = with_field(self.envelope.clone(), "channel", channel_in(self.envelope).into());
+        within_limit(kept.to_string())
     }
 
     /// Returns a hash of the fields that stay the same in a retry.
@@ -330,13 +306,13 @@ fn task_action(task: TaskId, epoch: Epoch, payload: &Value) -> Result<BusAction,
     Ok(BusAction::Move { task, epoch: Some(epoch), text, what })
 }
 
-fn too_large() -> ApiError {
-    ApiError::new(ErrorCode::TooLarge, "Message too large: send at most 32,000 characters")
-}
-
-/// Returns the number of characters by which a text exceeds the limit of a message.
-fn excess(text: &str) -> usize {
-    text.chars().count().saturating_sub(limits::TEXT_CHARS_MAX)
+/// Returns a text that fits a message, or the refusal that names the limit.
+fn within_limit(text: String) -> Result<String, ApiError> {
+    if text.chars().count() > limits::TEXT_CHARS_MAX {
+        let refusal = "Message too large: send at most 32,000 characters";
+        return Err(ApiError::new(ErrorCode::TooLarge, refusal));
+    }
+    Ok(text)
 }
 
 /// Removes terminal codes, and control characters other than white space, from all strings.
