@@ -11,6 +11,7 @@ use nexus_domain::command::{BusCommand, DecisionCommand, ReminderCommand, Room};
 use nexus_domain::limits::{self, team};
 use nexus_domain::mail::{self, Subject};
 use nexus_domain::rooms::gates::Gate;
+use nexus_domain::tasks::Stage;
 use nexus_domain::{Command, Epoch, MailCommand, Reply, TaskId, tasks};
 use nexus_rt::boxed;
 use nexus_text::shorten;
@@ -167,16 +168,34 @@ impl Registry {
                 })
             }
         };
-        // Agents never resend a response, so a long one cannot be refused.
-        if let BusAction::Move { task, text, what, .. } = &mut action {
-            let mut parts = tasks::split_text(*task, text, team::NOTE_CHARS_MAX);
-            if let Move::Submit(Evidence { output, .. }) = what {
-                parts.extend(tasks::split_text(*task, output, team::OUTPUT_CHARS_MAX));
-            }
-            let kept = nexus_node_repos::keep_texts(&self.context.cluster, parts).await;
-            kept.map_err(nexus_node_repos::RepoError::from)?;
-        }
+        self.keep_long_texts(&mut action).await?;
         self.submit(sent, action).await.map(|_reply| None)
+    }
+
+    /// Stores the middles of the long texts in a response to a task, and shortens the response.
+    async fn keep_long_texts(&self, action: &mut BusAction) -> Result<(), ApiError> {
+        let BusAction::Move { task, epoch, text, what } = action else { return Ok(()) };
+        let (task, epoch) = (*task, *epoch);
+        let mut parts = tasks::split_text(task, text, team::NOTE_CHARS_MAX);
+        if let Move::Submit(Evidence { output, .. }) = what {
+            parts.extend(tasks::split_text(task, output, team::OUTPUT_CHARS_MAX));
+        }
+        if parts.is_empty() {
+            return Ok(());
+        }
+
+        // The log refuses a late response, and no step would name its parts.
+        let stored = self.read(|view| tasks::task(view, task)).await?;
+        let Some(work) = stored.and_then(|it| it.workflow) else { return Ok(()) };
+        let is_submitted = matches!(work.stage, Stage::Review | Stage::Merging);
+        if matches!(work.stage, Stage::Done | Stage::Cancelled)
+            || epoch.is_some_and(|epoch| epoch != work.epoch || is_submitted)
+        {
+            return Ok(());
+        }
+        let kept = nexus_node_repos::keep_texts(&self.context.cluster, parts).await;
+        kept.map_err(nexus_node_repos::RepoError::from)?;
+        Ok(())
     }
 
     /// Posts a response. Agents never resend one, so it is retried if it is held for unread
