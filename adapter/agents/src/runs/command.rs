@@ -29,10 +29,8 @@ use crate::sandbox::{self, Sandbox, ServerPort};
 const KILL_GRACE: Duration = Duration::from_secs(2);
 /// Timeout for the last output. A process that could not be found may keep the pipe open.
 const DRAIN_TIMEOUT: Duration = Duration::from_secs(1);
-/// The line that says how to get the output that was cut.
-const RERUN: &str = "[Run the command to see all output.]\n";
-/// The room for that line, and for the one that says how much was cut.
-const CUT_NOTE_BYTES_MAX: usize = 80;
+/// The room for the lines that say how much was cut, at which limit, and how to get it.
+const CUT_NOTE_BYTES_MAX: usize = 120;
 /// The number of bytes that are read of a container engine's standard error.
 const ENGINE_ERRORS_BYTES_MAX: u64 = 4_096;
 /// The exit code of a shell whose command has got `SIGKILL`.
@@ -289,7 +287,9 @@ impl Excerpt {
             uncut = self.whole.take().map(|whole| String::from_utf8_lossy(&whole).into_owned());
             self.cut(CUT_NOTE_BYTES_MAX);
             self.start.extend(format!("\n[{} bytes omitted]\n", self.bytes_cut).bytes());
-            self.start.extend(RERUN.bytes());
+            let max = self.bytes_max;
+            let rerun = format!("[The limit is {max} bytes. Run the command to see all output.]\n");
+            self.start.extend(rerun.bytes());
         }
         self.start.extend(self.end);
         let text = without_colours(&String::from_utf8_lossy(&self.start));

@@ -21,6 +21,8 @@ const STREAMED_BYTES_MAX: usize = 5 * ANSWER_BYTES_MAX;
 const CUT_INTERVAL_BYTES: usize = 50_000;
 /// The way to a text that exceeds a limit.
 const IN_SESSION: &str = "The agent's session has all of it.";
+/// The source in the note of an answer that exceeds [`ANSWER_BYTES_MAX`].
+const OVER_LIMIT: &str = "The limit is 1,000,000 bytes. The agent's session has all of it.";
 const ERROR_CHARACTERS_MAX: usize = 300;
 /// A reader that is further behind reads the run again.
 const EVENTS_MAX: usize = 1_000;
@@ -231,7 +233,7 @@ impl Record {
         self.streamed.push_str(text);
         if self.streamed.len() > STREAMED_BYTES_MAX {
             // This counts characters, so it keeps all that `limit_answer` keeps.
-            self.streamed = shorten(&redact(&self.streamed), ANSWER_BYTES_MAX, IN_SESSION);
+            self.streamed = shorten(&redact(&self.streamed), ANSWER_BYTES_MAX, OVER_LIMIT);
         }
     }
 
@@ -329,12 +331,12 @@ impl Record {
 fn limit_answer(mut text: String) -> String {
     while text.len() > ANSWER_BYTES_MAX {
         let chars_max = text.chars().count().saturating_mul(ANSWER_BYTES_MAX) / text.len();
-        text = shorten(&text, chars_max, IN_SESSION);
+        text = shorten(&text, chars_max, OVER_LIMIT);
     }
 
     // A later cut adds the counts of the notes in its middle to its own, and says that the task's
     // history has them all. With another word of the same length, this line is no such note.
-    let own = notes(&text).find(|note| note.source == IN_SESSION).map(|note| note.range);
+    let own = notes(&text).find(|note| note.source == OVER_LIMIT).map(|note| note.range);
     if let Some(range) = own {
         let line = text.get(range.clone()).unwrap_or_default().replacen("omitted", "dropped", 1);
         text.replace_range(range, &line);

@@ -130,7 +130,7 @@ fn answer_over_the_limit_fills_it_and_later_notes_count_only_the_kept_text() {
         let answer = record.run.answer();
         assert!((ANSWER_BYTES_MAX - 1_000..=ANSWER_BYTES_MAX).contains(&answer.len()));
         let dropped = 1_287_000 - answer.matches(letter).count();
-        assert!(answer.contains(&format!("[{dropped} characters dropped. {IN_SESSION}]")));
+        assert!(answer.contains(&format!("[{dropped} characters dropped. {OVER_LIMIT}]")));
         let (short, middle) = nexus_text::split(answer, 8_000, "");
         assert_eq!(notes(&short).next().unwrap().count, middle.chars().count());
     }

@@ -32,7 +32,10 @@ async fn text_blocks_are_joined_and_other_lines_ignored() {
 async fn a_message_of_five_megabytes_leaves_both_ends_and_names_the_rest() {
     let text = format!("start{}end", "x".repeat(5_000_000));
     let run = run_of(AgentKind::Claude, &[says("assistant", &[&text])]).await;
-    let texts = [(run.output.as_str(), 200_000, "omitted"), (run.answer(), 1_000_000, "dropped")];
+    let texts = [
+        (run.output.as_str(), 200_000, "omitted"),
+        (run.answer(), 1_000_000, "dropped. The limit is 1,000,000 bytes"),
+    ];
     for (kept, bytes, word) in texts {
         assert_eq!(kept.len(), bytes);
         assert!(kept.starts_with("start") && kept.ends_with("end"));

@@ -50,7 +50,8 @@ async fn long_output_keeps_its_start_and_end() {
         .unwrap()
         .output;
     assert!(output.starts_with("first\n") && output.ends_with("\nlast\n"), "{output}");
-    let note = "[299891 bytes omitted]\n[Run the command to see all output.]\n";
+    let note =
+        "[299931 bytes omitted]\n[The limit is 200 bytes. Run the command to see all output.]\n";
     assert!(output.contains(note) && output.chars().count() <= 200, "{output}");
 }
 
