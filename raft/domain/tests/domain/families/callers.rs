@@ -5,7 +5,7 @@ use nexus_domain::command::meetings::{Approver, Mode, Since};
 use nexus_domain::command::{Change, Client, ConversationCommand, DueKind, Status};
 use nexus_domain::testing::Random;
 use nexus_domain::{
-    Command, MeetingCommand, Reply, conversations, due, invariants, limits, meetings,
+    Command, MailCommand, MeetingCommand, Reply, conversations, due, invariants, limits, meetings,
 };
 
 use super::cluster::Cluster;
@@ -162,4 +162,25 @@ fn instances_and_conversations_are_listed_and_removed_together() {
         fire = next.filter(|due| due.kind == DueKind::Closed).and_then(|_| cluster.first_due());
     }
     assert_eq!(listed(&cluster, expected.len()), [""; 0]);
+}
+
+#[test]
+fn largest_broadcast_of_a_person_fits_one_entry() {
+    let mut cluster = Cluster::of_team();
+    let count = limits::BROADCAST_RECIPIENTS_MAX;
+    for number in 0..count {
+        cluster.register(&format!("codex:{number}"), Client::Codex, 1);
+    }
+    let broadcast = || {
+        let text = "ü".repeat(limits::BROADCAST_BYTES_MAX / count / "ü".len());
+        Command::Mail(MailCommand::Broadcast { text, folder: String::new(), expects_reply: true })
+    };
+
+    // The first one creates every inbox and thread, and the second one changes them.
+    for rows_min in [9 * count, 7 * count] {
+        let changed = cluster.cost("person:pia", broadcast()).changed;
+        assert!((rows_min..=limits::COMMAND_ROWS_MAX).contains(&changed), "{changed} rows");
+    }
+    cluster.register("codex:last", Client::Codex, 1);
+    assert!(cluster.refused("person:pia", broadcast()).contains("limited to 80 agents"));
 }
