@@ -86,7 +86,7 @@ use clap::Args;
 use error::Invocation;
 use nexus_adapter::{ClientError, EndpointSource, LocalNode, environment};
 pub use nexus_agents::sandbox::helper as sandbox_helper;
-use nexus_contract::{ApiError, ErrorCode};
+use nexus_contract::{ApiError, ErrorCode, Reason};
 use nexus_node_config::{Folder, FolderError, Holder, value};
 use out::Out;
 
@@ -218,8 +218,10 @@ pub enum Exit {
     NotReachable = 3,
     /// No quorum answers, or the outcome is unknown.
     Unavailable = 4,
-    /// The task that was followed waits for a person's answer.
+    /// The task that was followed waits for a person's answer, or a change of settings is pending.
     NeedsPerson = 5,
+    /// The time of `--timeout` has run out, and the task or the question is still open.
+    TimedOut = 6,
 }
 
 impl Exit {
@@ -244,6 +246,7 @@ impl From<Exit> for ExitCode {
             Exit::NotReachable => 3,
             Exit::Unavailable => 4,
             Exit::NeedsPerson => 5,
+            Exit::TimedOut => 6,
         })
     }
 }
@@ -255,7 +258,11 @@ pub fn report(failure: Failure, invocation: &Invocation, out: &mut Out) -> Exit 
             outbox::show_queued(&result, out);
             return Exit::Done;
         }
-        Failure::Refused(error) => (Exit::of(error.code), *error),
+        Failure::Refused(error) => match Exit::of(error.code) {
+            // An outage keeps its own code, which says more than the timeout.
+            Exit::Failed if error.is(Reason::TimedOut) => (Exit::TimedOut, *error),
+            exit => (exit, *error),
+        },
         Failure::Usage(text) => (Exit::Usage, ApiError::new(ErrorCode::BadRequest, text)),
         Failure::Failed(error) => {
             (Exit::Failed, ApiError::internal(nexus_rt::error_chain(error.as_ref())))

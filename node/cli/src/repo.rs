@@ -82,7 +82,7 @@ enum Verb {
 pub async fn run(args: RepoArgs, out: &mut Out) -> Result<Exit, Failure> {
     let RepoArgs { verb, caller } = args;
     match verb.unwrap_or(Verb::List) {
-        Verb::Add(args) => add::run(*args, &caller, out).await,
+        Verb::Add(args) => return add::run(*args, &caller, out).await,
         Verb::Check { repository } => {
             let name = name_or_current(repository, &caller).await?;
             return check::run(&name, &caller, out).await;

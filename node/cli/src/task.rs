@@ -58,8 +58,9 @@ the review.
 Exit codes:
   0  Finished work or an answer waits for its review, or the task is done
   1  The work is unfinished, has failed its check, cannot start, or was
-     cancelled. A timeout also exits with 1
-  5  A question, a plan, a subtask, an approval or a consent waits for a person";
+     cancelled
+  5  A question, a plan, a subtask, an approval or a consent waits for a person
+  6  The time of --timeout has run out";
 
 /// Arguments of `nexus task`.
 #[derive(Debug, clap::Args)]

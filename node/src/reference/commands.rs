@@ -40,8 +40,8 @@ Most commands also take these flags, and read [environment variables](settings.m
 
 {exit_codes}
 
-A `--timeout` exits with 1, as a failed task does, or with 3 or 4 during an outage. With `--json`,
-only a timeout has `timed_out` in `details.reason`. The task continues: `details.taskId` names it,
+During an outage, a `--timeout` exits with 3 or 4 instead of 6. With `--json`,
+every timeout has `timed_out` in `details.reason`. The task continues: `details.taskId` names it,
 and `nexus task wait ID` resumes watching.
 
 {sections}
@@ -146,6 +146,7 @@ fn exit_codes() -> String {
         Exit::NotReachable,
         Exit::Unavailable,
         Exit::NeedsPerson,
+        Exit::TimedOut,
     ];
     let rows = exits.map(|exit| {
         let meaning = match exit {
@@ -156,7 +157,10 @@ fn exit_codes() -> String {
             Exit::Unavailable => {
                 "No majority of the machines is reachable, or the outcome is unknown"
             }
-            Exit::NeedsPerson => "The task that was followed waits for a person's answer",
+            Exit::NeedsPerson => {
+                "The followed task waits for a person's answer, or a change of settings is pending"
+            }
+            Exit::TimedOut => "The time of `--timeout` has run out",
         };
         [(exit as u8).to_string(), meaning.to_owned()]
     });

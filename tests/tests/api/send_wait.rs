@@ -81,7 +81,7 @@ async fn wait_fails_after_its_timeout_and_refuses_invalid_flags() {
     let node = Node::bootstrap("desk").await;
     register(&node, &codex("shop"), "shop").await;
     for (flag, code, error) in [
-        ("--timeout=1s", 1, "no reply from shop within 1s: the agent is idle"),
+        ("--timeout=1s", 6, "no reply from shop within 1s: the agent is idle"),
         ("--timeout=soon", 2, "soon"),
         ("--no-answer", 2, "--no-answer"),
     ] {

@@ -22,7 +22,7 @@ use super::{check, configure, show_problems, transfer};
 use crate::machine::MachineArgs;
 use crate::out::Out;
 use crate::person::CallerArgs;
-use crate::{Failure, prompt};
+use crate::{Exit, Failure, prompt};
 
 const ACCESS_WARNING: &str = "every machine in the cluster can read this repository";
 const WORKER_WARNING: &str = "Tasks from any machine can make an agent run commands here";
@@ -143,7 +143,11 @@ fn origin_parser() -> impl TypedValueParser<Value = OriginChoice> {
         .map(|word| if word == "alias" { OriginChoice::Alias } else { OriginChoice::Replace })
 }
 
-pub(super) async fn run(args: AddArgs, caller: &CallerArgs, out: &mut Out) -> Result<(), Failure> {
+pub(super) async fn run(
+    args: AddArgs,
+    caller: &CallerArgs,
+    out: &mut Out,
+) -> Result<Exit, Failure> {
     if let Some(word @ ("true" | "false")) = args.folder.to_str()
         && !args.folder.exists()
     {
@@ -200,9 +204,10 @@ pub(super) async fn run(args: AddArgs, caller: &CallerArgs, out: &mut Out) -> Re
     Box::pin(offer_host_checks(&node, &request, &mut added.repository, out)).await?;
     warn_of_incomplete_clone(Path::new(&request.folder), out);
     Box::pin(warn_of_acp_agent_in_container(&added.repository, caller, out)).await;
+    let exit = if is_pending(&request, &added.repository) { Exit::NeedsPerson } else { Exit::Done };
     if out.is_json() {
         out.value(&added);
-        return Ok(());
+        return Ok(exit);
     }
     let RepoView { name, branch, head, .. } = &added.repository;
     let done = if added.updated { "Updated" } else { "Added" };
@@ -232,7 +237,23 @@ pub(super) async fn run(args: AddArgs, caller: &CallerArgs, out: &mut Out) -> Re
         }
         Some(_) | None => {}
     }
-    Ok(())
+    Ok(exit)
+}
+
+/// Returns whether a request names shared settings, and this machine's change is not in force yet.
+fn is_pending(request: &AddRequest, repository: &RepoView) -> bool {
+    let Some(pending) = &repository.pending_settings else { return false };
+    let is_own = repository.machines.iter().any(|it| it.is_local && it.name == pending.from);
+    let names_shared_settings = request.setup.is_some()
+        || request.check.is_some()
+        || request.check_timeout_seconds.is_some()
+        || request.caches.is_some()
+        || request.serial_checks.is_some()
+        || request.unset.is_some()
+        || request.land.is_some()
+        || request.container.is_some()
+        || request.approvers.is_some();
+    is_own && names_shared_settings
 }
 
 /// Shows the guessed commands without a shell's quotes, and asks whether to use them.
@@ -254,6 +275,7 @@ pub(crate) async fn add_clone(
 ) -> Result<(), Failure> {
     run(AddArgs { folder: folder.to_owned(), is_step: true, ..AddArgs::default() }, caller, out)
         .await
+        .map(drop)
 }
 
 /// Sends a request. In a terminal, a switch to `--land push` first asks about unapproved commits.

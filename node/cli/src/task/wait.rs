@@ -47,8 +47,7 @@ impl Deadline {
         Self { start: Instant::now(), seconds }
     }
 
-    /// Fails with `code` if the time for watching a task has run out. A failed task has the same
-    /// exit code, so scripts read the reason.
+    /// Fails with `code` if the time for watching a task has run out.
     pub(super) fn check(self, id: &str, code: ErrorCode) -> Result<(), ApiError> {
         let Some(seconds) = self.seconds.filter(|it| self.start.elapsed().as_secs() >= *it) else {
             return Ok(());

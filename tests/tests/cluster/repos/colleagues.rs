@@ -14,6 +14,13 @@ async fn colleagues(arguments: &[&str]) -> Team {
     team
 }
 
+/// Changes a shared setting from a machine that is no worker, which leaves the change pending.
+async fn propose(machine: &Machine, flag: &str, value: &str) {
+    let add = ["repo", "add", PROJECT, "--sandbox=false", "--max-agents", "0", flag, value];
+    let ended = machine.try_nexus(&add).await;
+    assert_eq!(ended.code(), 5, "{ended}");
+}
+
 /// Adds a task on one machine, and returns its id.
 async fn add_task(team: &Team, at: usize, title: &str) -> String {
     team.agent.set_script(title, &format!("{ADD_CART}; touch '{title}'"));
@@ -126,13 +133,15 @@ async fn colleagues_settings_and_project_file_run_only_after_consent() {
     let lap = &team.machines[LAP];
     let marker = lap.home().join("ran");
     let setup = format!("touch {}", marker.display());
-    desk.add_repository(&["--max-agents", "0", "--setup", &setup]).await;
+    propose(desk, "--setup", &setup).await;
+    // A flag for this machine alone applies at once.
+    desk.add_repository(&["--max-agents", "0"]).await;
     lap.node.wait_for_consent_request("settings").await;
     team.wait_for_stage(&add_task(&team, LAP, "With the old settings").await, "review").await;
     answer(lap, "settings", &setup, &["decline"]).await;
     assert!(audit(lap, "desk").await.iter().any(|line| line.contains("settings")));
 
-    desk.add_repository(&["--max-agents", "0", "--land", "push"]).await;
+    propose(desk, "--land", "push").await;
     lap.node.wait_for_consent_request("settings").await;
     lap.nexus(&["access", "deny", desk.name()]).await;
     assert!(lap.node.consent_requests().await.is_empty());

@@ -63,7 +63,7 @@ async fn script_returns_at_the_review_with_the_code_of_the_outcome() {
 /// Asserts that a command stops watching task 1 at its timeout.
 async fn assert_times_out(machine: &Machine, arguments: &[&str]) {
     let ended = command::run(in_clone(machine, &[arguments, &["--timeout", "1s"]].concat())).await;
-    assert_eq!(ended.code(), 1, "{ended}");
+    assert_eq!(ended.code(), 6, "{ended}");
     assert_has(&ended.stderr, "timed out after 1s while watching task 1");
     assert_has(&ended.stderr, "`nexus task wait 1` resumes watching");
 }
@@ -71,7 +71,7 @@ async fn assert_times_out(machine: &Machine, arguments: &[&str]) {
 /// Asserts that the JSON of a command names the timeout and task 1.
 async fn assert_json_names_timeout(machine: &Machine, arguments: &[&str]) {
     let ended = machine.try_nexus(&[arguments, &["--timeout", "1s", "--json"]].concat()).await;
-    assert_eq!(ended.code(), 1, "{ended}");
+    assert_eq!(ended.code(), 6, "{ended}");
     let details = ended.json()["details"].take();
     assert_eq!([&details["reason"], &details["taskId"]], ["timed_out", "1"]);
 }
