@@ -8,6 +8,7 @@ use std::sync::Arc;
 
 use nexus_agents::runs::Runs;
 use nexus_contract::agents::Run;
+use nexus_contract::limits::ENDED_RUNS_MAX;
 use nexus_contract::usage::Cost;
 use nexus_domain::command::board::Observation;
 use nexus_domain::command::{BoardCommand, ProfileCommand};
@@ -150,7 +151,12 @@ impl Costs {
         if runs.iter().any(|run| run.ended_at.is_none()) {
             return false;
         }
+        let stored = self.context.cluster.read_local(|view| tasks::task(view, task));
+        let created_at = stored.ok().flatten().map_or(0, |task| task.created_at);
+        let kept = self.runs.list(usize::MAX);
         let Used { tokens, millis } = match runs.first() {
+            // Unknown totals keep the earlier reports, and mark the task's sum as incomplete.
+            first if may_lack_runs(&kept, first, created_at) => Used::default(),
             Some(first) => {
                 let from = time::from_seconds(first.started_at);
                 self.count(None, &runs, from, next_start.unwrap_or(u64::MAX)).await
@@ -198,9 +204,52 @@ impl Costs {
     }
 }
 
+/// Returns whether runs of an attempt may have left the list of `kept` runs. `first` is the
+/// attempt's oldest run in that list, and `created_at` is the creation time of its task.
+fn may_lack_runs(kept: &[Run], first: Option<&Run>, created_at: u64) -> bool {
+    let since = match first {
+        Some(run) if !run.resumed => return false,
+        Some(run) => time::from_seconds(run.started_at),
+        None => created_at,
+    };
+    // The oldest ended run is dropped first, so an older one shows that later ones are kept.
+    let mut ends = kept.iter().filter_map(|run| run.ended_at).map(time::from_seconds);
+    kept.len() >= ENDED_RUNS_MAX && ends.all(|end| end > since)
+}
+
 fn add(sum: Used, more: Used) -> Used {
     Used {
         tokens: sum.tokens.into_iter().chain(more.tokens).reduce(u64::saturating_add),
         millis: sum.millis.into_iter().chain(more.millis).reduce(u64::saturating_add),
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use nexus_contract::agents::PermissionMode;
+    use serde_json::json;
+
+    use super::*;
+
+    fn run(started_at: f64, resumed: bool) -> Run {
+        let run = json!({
+            "id": "run_1", "agent": "codex", "session_id": "", "asked_session_id": "",
+            "workspace": "", "text": "", "started_at": started_at, "ended_at": started_at + 1.0,
+            "status": "done", "output": "", "resumed": resumed, "error": "", "tools": 0,
+            "freedom": PermissionMode::ReadOnly,
+        });
+        serde_json::from_value(run).unwrap()
+    }
+
+    #[test]
+    fn attempt_older_than_a_full_list_of_runs_is_not_counted_as_free() {
+        let full = vec![run(100.0, false); ENDED_RUNS_MAX];
+        assert!(may_lack_runs(&full, None, 50_000));
+        assert!(may_lack_runs(&full, Some(&run(90.0, true)), 50_000));
+
+        assert!(!may_lack_runs(&full[1..], None, 50_000));
+        assert!(!may_lack_runs(&full, None, 200_000));
+        assert!(!may_lack_runs(&full, Some(&run(90.0, false)), 50_000));
+        assert!(!may_lack_runs(&full, Some(&run(200.0, true)), 50_000));
     }
 }
