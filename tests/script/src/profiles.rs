@@ -43,6 +43,7 @@ pub(super) fn command(
             ProfileCommand::Answer { mention: position(args, "mention")?, text: words(args) }
         }
         "fails" => ProfileCommand::Fail { mention: position(args, "mention")?, why: words(args) },
+        "review-begins" => ProfileCommand::BeginReview { task: position(args, "task")? },
         "review-used" => ProfileCommand::CountReview {
             task: position(args, "task")?,
             tokens: key(args, "tokens")?,

@@ -90,19 +90,44 @@ impl Costs {
         Ok(periods)
     }
 
-    /// Adds an ended run of a first review to its task's cost, as soon as a majority answers.
+    /// Starts a run of a first review. The log learns of it first, so that the task's cost stays
+    /// incomplete if this node stops before [`Self::report_review`].
+    pub(crate) async fn start_review(
+        &self,
+        task: TaskId,
+        start: impl Future<Output = Result<Run, String>>,
+    ) -> Result<Run, String> {
+        let now = self.context.clock.wall_millis();
+        let id = format!("{task}-{}-{now}", self.context.cluster.node().0);
+        self.record(format!("review-start-{id}"), ProfileCommand::BeginReview { task }).await;
+
+        let started = start.await;
+        if started.is_err() {
+            let nothing = ProfileCommand::CountReview { task, tokens: Some(0), millis: None };
+            self.record(format!("review-cost-{id}"), nothing).await;
+        }
+        started
+    }
+
+    /// Adds an ended run of a first review to its task's cost.
     pub(crate) async fn report_review(&self, task: TaskId, run: &Run) {
         // An agent that never began a session has used nothing.
-        if run.session_id.is_empty() {
-            return;
-        }
-        let from = time::from_seconds(run.started_at);
-        let Used { tokens, millis } =
-            self.count(None, std::slice::from_ref(run), from, u64::MAX).await;
+        let Used { tokens, millis } = if run.session_id.is_empty() {
+            Used { tokens: Some(0), millis: None }
+        } else {
+            let from = time::from_seconds(run.started_at);
+            self.count(None, std::slice::from_ref(run), from, u64::MAX).await
+        };
+        let count = ProfileCommand::CountReview { task, tokens, millis };
+        self.record(format!("review-cost-{}", run.id), count).await;
+    }
+
+    /// Writes a command on a first review's cost, as soon as a majority answers.
+    async fn record(&self, id: String, command: ProfileCommand) {
         loop {
-            let command = Command::Profile(ProfileCommand::CountReview { task, tokens, millis });
+            let command = Command::Profile(command.clone());
             // With this id, a retry cannot count the run twice.
-            let id = Some(format!("review-cost-{}", run.id));
+            let id = Some(id.clone());
             match self.context.cluster.propose(Request { actor: Actor::Node, id, command }).await {
                 Ok(_) => return,
                 Err(error @ (ProposeError::Rejected(_) | ProposeError::Abandoned { .. })) => {

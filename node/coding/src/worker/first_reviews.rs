@@ -236,7 +236,8 @@ impl FirstReviews {
         let request = apply(&job.profile, request);
         let mut failures = 0;
         loop {
-            let started = Box::pin(self.start(job, request.clone())).await?;
+            let start = Box::pin(self.start(job, request.clone()));
+            let started = Box::pin(self.costs.start_review(job.task, start)).await?;
             let run = self.follow(job, &started.id).await?;
             Box::pin(self.costs.report_review(job.task, &run)).await;
             if run.status == RunStatus::Done {

@@ -60,6 +60,7 @@ pub(crate) fn run(
         ProfileCommand::AwaitPermission { mention } => {
             mentions::await_permission(context, *mention)?;
         }
+        ProfileCommand::BeginReview { task } => return tasks::begin_review_cost(context, *task),
         ProfileCommand::CountReview { task, tokens, millis } => {
             let used = tasks::Used { tokens: *tokens, millis: *millis };
             return tasks::record_review_cost(context, *task, used);

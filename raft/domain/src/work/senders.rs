@@ -59,7 +59,7 @@ const FOR_TEMPORARY: &[&str] = &[
     "repo_add", "repo_remove", "repo_keep_copy", "repo_set_agents",
     "repo_push_result", "repo_report", "repo_rescued", "repo_pause", "repo_unpause",
     "repo_set_problem", "repo_set_stuck", "repo_report_origin", "profile_reviewed",
-    "profile_count_review", "repo_keep_text", "principle_learn",
+    "profile_begin_review", "profile_count_review", "repo_keep_text", "principle_learn",
     // Meetings and messages.
     "mail_mark_read", "mail_unanswered", "mail_mark_shown", "mail_prompted", "mail_mark_seen",
     "meeting_start", "meeting_start_in_seat", "meeting_join_in_seat", "meeting_convene",

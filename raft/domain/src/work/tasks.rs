@@ -45,7 +45,7 @@ mod validation;
 pub(crate) use commands::board::run_board;
 pub use commands::dry_run::{DryRun, dry_run};
 pub(crate) use commands::expiry::{expire, fire_timer};
-pub(crate) use commands::observations::record_review_cost;
+pub(crate) use commands::observations::{begin_review_cost, record_review_cost};
 pub use commands::offered::{Person, offered_actions, refusal_of};
 pub(crate) use commands::promises::fire_promise_alarm;
 pub(crate) use commands::reports::report;

@@ -178,7 +178,9 @@ fn totals_of(task: &Task) -> WorkTotals {
         failed: u64::from(Ending::of(task) == Some(Ending::Failed)),
         tokens: work.and_then(Workflow::tokens).unwrap_or(0),
         worked_millis: work.map_or(0, Workflow::worked_millis),
-        with_unknown_tokens: u64::from(work.is_some_and(|work| work.has_unknown_tokens)),
+        with_unknown_tokens: u64::from(
+            work.is_some_and(|work| work.has_unknown_tokens || work.has_uncounted_review()),
+        ),
     }
 }
 

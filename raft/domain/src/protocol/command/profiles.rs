@@ -199,6 +199,13 @@ pub enum ProfileCommand {
         #[n(2)]
         millis: Option<u64>,
     },
+    /// Announces a run of a first review. The task's cost is incomplete until the run is counted.
+    #[n(12)]
+    BeginReview {
+        /// The task's number.
+        #[n(0)]
+        task: TaskId,
+    },
 }
 
 impl ProfileCommand {
@@ -215,6 +222,7 @@ impl ProfileCommand {
             | Self::Answer { .. }
             | Self::Fail { .. }
             | Self::AwaitPermission { .. }
+            | Self::BeginReview { .. }
             | Self::CountReview { .. }
             | Self::Reviewed { .. } => Origin::Member,
         }
@@ -234,6 +242,7 @@ impl ProfileCommand {
             Self::Fail { .. } => "mention_fail",
             Self::AwaitPermission { .. } => "mention_await_permission",
             Self::Reviewed { .. } => "profile_reviewed",
+            Self::BeginReview { .. } => "profile_begin_review",
             Self::CountReview { .. } => "profile_count_review",
         }
     }

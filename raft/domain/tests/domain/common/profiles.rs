@@ -29,6 +29,7 @@ pub(super) fn command() -> BoxedStrategy<ProfileCommand> {
         (number(), text()).prop_map(|(mention, text)| ProfileCommand::Answer { mention, text }),
         number().prop_map(|mention| ProfileCommand::AwaitPermission { mention }),
         (number(), text()).prop_map(|(mention, why)| ProfileCommand::Fail { mention, why }),
+        number().prop_map(|task| ProfileCommand::BeginReview { task: TaskId(task) }),
         (number(), option::of(number()), option::of(number())).prop_map(
             |(task, tokens, millis)| ProfileCommand::CountReview {
                 task: TaskId(task),

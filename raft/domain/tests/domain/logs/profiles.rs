@@ -33,6 +33,7 @@ pub(crate) fn number(command: &ProfileCommand) -> usize {
         ProfileCommand::Reviewed { .. } => 9,
         ProfileCommand::AwaitPermission { .. } => 20_000,
         ProfileCommand::CountReview { .. } => 10,
+        ProfileCommand::BeginReview { .. } => 11,
     }
 }
 
@@ -147,6 +148,7 @@ fn reviews() -> Vec<Call> {
         submit(TaskId(2), Epoch(1)),
         review(TaskId(2), Epoch(1), Verdict::Failed),
         submit(TaskId(3), Epoch(1)),
+        node(ProfileCommand::BeginReview { task: TaskId(3) }),
         node(ProfileCommand::CountReview { task: TaskId(3), tokens: Some(700), millis: Some(9) }),
     ]
 }

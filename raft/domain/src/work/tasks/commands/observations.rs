@@ -74,17 +74,33 @@ pub(super) fn observe(
     update.save(context)
 }
 
-/// Counts a run of a task's first review, which any machine with its repository may have made.
+/// Records that a run of a task's first review is about to start.
+pub(crate) fn begin_review_cost(
+    context: &mut Context<'_>,
+    task: TaskId,
+) -> Result<Reply, CommandError> {
+    let mut update = load_for_reviewer(context, task)?;
+    update.workflow.open_reviews = update.workflow.open_reviews.saturating_add(1);
+    Ok(save_cost(context, &update)?)
+}
+
+/// Counts a run of a task's first review.
 pub(crate) fn record_review_cost(
     context: &mut Context<'_>,
     task: TaskId,
     used: Used,
 ) -> Result<Reply, CommandError> {
+    let mut update = load_for_reviewer(context, task)?;
+    update.workflow.count_review(used);
+    Ok(save_cost(context, &update)?)
+}
+
+/// Loads a task for a report on its first review, which any machine with its repository may make.
+fn load_for_reviewer(context: &mut Context<'_>, task: TaskId) -> Result<TaskUpdate, CommandError> {
     let mut update = TaskUpdate::load(context, task)?;
     let repo = repos::existing(context.state, &task_update::code_of(&mut update)?.repo)?;
     repos::check_holder(&repo, context.node)?;
-    update.workflow.count_review(used);
-    Ok(save_cost(context, &update)?)
+    Ok(update)
 }
 
 /// Saves a task of which only the cost has changed. The task keeps its revision, so that a late

@@ -56,7 +56,14 @@ impl Workflow {
     pub fn is_cost_incomplete(&self) -> bool {
         let has_agent = self.owner.as_ref().is_some_and(|it| !it.caller_kind().is_person());
         let is_unreported = has_agent && self.epoch > Epoch(0) && self.tokens().is_none();
-        is_unreported || self.has_unknown_tokens || self.uncounted_attempts().next().is_some()
+        let is_open = self.open_reviews > 0 || self.uncounted_attempts().next().is_some();
+        is_unreported || self.has_unknown_tokens || is_open
+    }
+
+    /// Returns whether a first review has ended without the tokens of one of its runs.
+    pub(crate) fn has_uncounted_review(&self) -> bool {
+        let is_reviewing = self.stage == Stage::Review && self.first_reviewer.is_some();
+        self.open_reviews > 0 && !is_reviewing
     }
 
     /// Returns the attempts that have ended, and whose final totals are missing.
@@ -107,6 +114,8 @@ impl Workflow {
 
     /// Adds a run of a first review.
     pub(crate) fn count_review(&mut self, used: Used) {
+        self.open_reviews = self.open_reviews.saturating_sub(1);
+
         // The reviewer's tokens must not hide that the task's own agent has reported none.
         let is_unreported = self.tokens().is_none() && self.is_cost_incomplete();
         self.has_unknown_tokens |= is_unreported || used.tokens.is_none();

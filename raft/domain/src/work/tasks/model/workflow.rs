@@ -156,6 +156,9 @@ pub struct Workflow {
     /// The task's `updated_at` after the last change of its metadata since its start.
     #[n(46)]
     pub metadata_at: Option<u64>,
+    /// The number of runs of first reviews that were announced, and are not counted.
+    #[cbor(n(47), with = "crate::protocol::omitted", has_nil)]
+    pub open_reviews: u32,
 }
 
 /// The waits of a task's agent for other agents or people.
