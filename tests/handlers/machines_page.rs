@@ -92,6 +92,37 @@ async fn history_has_the_election_its_pause_and_the_lost_leader() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
+async fn time_at_which_a_machine_went_offline_outlives_the_leader() {
+    let [desk, lap, mini] = three_voters(["desk", "lap", "mini"]).await;
+    let id = mini.cluster().node();
+    let since = || {
+        let members = lap.cluster().local_status().members;
+        members.iter().find(|member| member.id == id).unwrap().since
+    };
+    mini.disconnect();
+    let left_at = wait::until("the time of the absence", TIMEOUT, async || {
+        Some(since()).filter(|time| *time > 0).ok_or("none")
+    })
+    .await;
+
+    desk.disconnect();
+    wait_for_page(&sign_in(&lap, "ann").await, &["Changes cannot be saved"]).await;
+    assert_eq!(since(), left_at);
+
+    // A machine that is back does not keep the time of its absence.
+    desk.reconnect_all();
+    wait_for_page(&sign_in(&lap, "ann").await, &["3 machines online"]).await;
+    wait::until(
+        "another time",
+        TIMEOUT,
+        async || {
+            if since() == left_at { Err("the same") } else { Ok(()) }
+        },
+    )
+    .await;
+}
+
+#[tokio::test(flavor = "multi_thread")]
 async fn new_leader_claims_no_lag_of_a_machine_that_it_has_not_heard() {
     let [desk, lap, _mini] = three_voters(["desk", "lap", "mini"]).await;
     desk.disconnect();

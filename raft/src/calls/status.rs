@@ -122,6 +122,10 @@ impl Core {
                     state = MemberState::Down;
                 }
 
+                // A new leader would otherwise date an old absence from its own election.
+                let is_offline = matches!(state, MemberState::Down | MemberState::Asleep);
+                let since = if is_offline { self.left_at(row.id).unwrap_or(since) } else { since };
+
                 let is_away = state == MemberState::Joining
                     || [NodeState::Down, NodeState::Asleep]
                         .iter()
@@ -174,6 +178,11 @@ impl Core {
             refused: None,
             is_removed: false,
         }
+    }
+
+    /// Returns the time at which any leader recorded a member's present absence.
+    fn left_at(&self, node: NodeId) -> Option<u64> {
+        self.state.view(|view| nexus_domain::conversations::left_at(view, node)).ok().flatten()
     }
 
     /// Returns the members whose rules are older than this node's, or than another member's.

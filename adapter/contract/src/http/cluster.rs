@@ -53,8 +53,8 @@ pub struct MemberView {
     pub version: String,
     /// The member's lag in log entries; null if unknown.
     pub lag: Option<u64>,
-    /// The time at which the current leader noticed this state, which may have begun before its
-    /// election; null if unknown.
+    /// The time at which the cluster noticed that the member is offline or asleep, or else at which
+    /// the current leader noticed its state; null if unknown.
     pub since: Option<String>,
     /// The lead of its machine's clock over the leader's, in milliseconds; null if unknown.
     #[serde(default)]

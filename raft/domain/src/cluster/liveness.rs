@@ -36,6 +36,10 @@ pub(crate) struct NodeRow {
     /// Set if its own limit of automatic turns replaces loop protection.
     #[cbor(n(4), with = "crate::protocol::omitted", has_nil)]
     pub(crate) has_turn_limit: bool,
+    /// The displayed time at which the present absence was recorded. A tick cannot give it, because
+    /// ticks stop while all machines are off.
+    #[n(5)]
+    pub(crate) left_at: Option<u64>,
 }
 
 impl NodeRow {
@@ -91,6 +95,14 @@ pub fn nodes(state: &dyn Read) -> Result<Vec<NodeRecord>, Fault> {
 /// A fault if the state cannot be read.
 pub fn node_state(state: &dyn Read, node: NodeId) -> Result<NodeState, Fault> {
     Ok(row(state, node)?.state)
+}
+
+/// Returns the time at which a node's present absence was recorded, in milliseconds since 1970.
+///
+/// # Errors
+/// A fault if the state cannot be read.
+pub fn left_at(state: &dyn Read, node: NodeId) -> Result<Option<u64>, Fault> {
+    Ok(row(state, node)?.left_at)
 }
 
 pub(crate) fn row(state: &dyn Read, node: NodeId) -> Result<NodeRow, Fault> {

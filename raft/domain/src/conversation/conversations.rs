@@ -23,7 +23,7 @@ use alloc::vec::Vec;
 use minicbor::{Decode, Encode};
 use nexus_ids::CallerId as _;
 
-pub use crate::cluster::liveness::{NodeRecord, has_turn_limit, node_state, nodes};
+pub use crate::cluster::liveness::{NodeRecord, has_turn_limit, left_at, node_state, nodes};
 pub(crate) use crate::conversation::conversations::addresses::signature;
 pub use crate::conversation::conversations::addresses::{
     WORKTREES, by_address, candidates, folder_task, full_address, holders, is_in_project,

@@ -95,6 +95,7 @@ pub(crate) fn set(context: &mut Context<'_>, change: NodeChange) -> Result<(), F
     // Going from asleep to down, or back, continues the same absence.
     if before.state == NodeState::Up || now == NodeState::Up {
         after.since = context.now.tick;
+        after.left_at = (now != NodeState::Up).then_some(context.now.at);
         after.away = before.away(context.now.tick);
     }
     put(context.state, node, &after)?;
