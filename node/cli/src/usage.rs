@@ -21,6 +21,11 @@ Examples:
   nexus usage --by machine --days 1  Show today, by machine
   nexus usage --by day --on desk";
 
+/// A deleted session leaves no trace, so every report from session files may lack some.
+const DELETED_NOTE: &str = "Deleted sessions are not counted. `--by task` keeps those of tasks.";
+const UNRECORDED_NOTE: &str =
+    "Some tokens are not recorded, such as those of Cursor, so the total may be too low.";
+
 /// The request timeout. The first request reads all sessions of the period.
 const REQUEST_TIMEOUT: Duration = Duration::from_secs(120);
 
@@ -79,6 +84,12 @@ pub async fn run(args: UsageArgs, out: &mut Out) -> Result<Exit, Failure> {
         let rows = rows.map(|(row, label)| line(label, row.cost.cells(args.by), &row.title));
         let rows = rows.chain([line("total", report.total.cells(args.by), "")]).collect();
         out.table(&head.iter().map(String::as_str).collect::<Vec<_>>(), rows);
+    }
+    if args.by != Grouping::Task {
+        out.line(DELETED_NOTE);
+    }
+    if report.rows.iter().any(|row| row.cost.incomplete) {
+        out.line(UNRECORDED_NOTE);
     }
     crate::agents::warn_unanswered(&report.machines, out);
     Ok(Exit::Done)

@@ -38,9 +38,13 @@ pub(crate) async fn view(visit: &Visit<'_>) -> Result<View, ApiError> {
                 @if report.rows.len() > ROWS_MAX {
                     p.muted.small { (strings::first_rows(ROWS_MAX)) }
                 }
+                @if report.rows.iter().any(|row| row.cost.incomplete) {
+                    p.muted.small { (strings::unrecorded_tokens()) }
+                }
                 p.muted.small { (strings::about_tokens()) }
             }
         }
+        @if per != Grouping::Task { p.muted.small { (strings::deleted_sessions()) } }
     };
     let groups =
         Grouping::ALL.map(|it| (it.as_str(), address.with(&[("per", it.as_str())]), heading(it)));

@@ -51,6 +51,8 @@ async fn tokens_count_every_attempt_across_a_review_and_a_failover() {
         assert_has(&team.available().nexus(command).await, "at least 12");
     }
 
+    assert_has(&team.available().nexus(&["usage", "--by", "task"]).await, "total may be too low");
+
     faults.recover(&mut team, at, Fault::Kill).await;
     team.wait_for(&id, "all its tokens", |task| is_counted(task, 1_234)).await;
     wait::until("the same figures everywhere", TIMEOUT, async || {
@@ -79,4 +81,8 @@ async fn time_of_a_task_is_that_of_its_agent_and_a_revert_costs_nothing() {
     assert!(by_task["total"]["sum"] == 7 && by_task["total"]["incomplete"].is_null(), "{by_task}");
     assert!(by_agent["total"]["duration_ms"].is_u64(), "{by_agent}");
     assert_eq!(by_task["total"]["duration_ms"], by_agent["total"]["duration_ms"]);
+
+    assert_has(&team.available().nexus(&["usage"]).await, "Deleted sessions are not counted");
+    let table = team.available().nexus(&["usage", "--by", "task"]).await;
+    assert!(!table.contains("not counted") && !table.contains("not recorded"), "{table}");
 }
