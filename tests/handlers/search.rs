@@ -84,6 +84,30 @@ async fn result_of_a_to_do_is_found_and_its_replaced_description_is_not() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
+async fn earlier_result_of_a_task_is_found() {
+    let node = Node::bootstrap("sole").await;
+    person_call(&node, "create_task", json!({"title": "Feed it"})).await;
+    for result in ["three herrings", "two sprats"] {
+        person_call(&node, "update_task", json!({"taskId": "1", "result_uri": result})).await;
+    }
+    assert_eq!(found(&node, "herrings").await, ["task 1"]);
+    assert!(found(&node, "earlier").await.is_empty());
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn strategy_is_found_until_it_is_replaced() {
+    let node = Node::bootstrap("sole").await;
+    let writer = instance("writer");
+    call(&node, &writer, "update_global_strategy", json!({"content": "feed the walrus"})).await;
+    assert_eq!(found(&node, "walrus&in=docs").await, ["document (strategy)"]);
+
+    call(&node, &writer, "get_global_strategy", json!({})).await;
+    call(&node, &writer, "update_global_strategy", json!({"content": "feed the otter"})).await;
+    assert_eq!(found(&node, "otter").await, ["document (strategy)"]);
+    assert!(found(&node, "walrus").await.is_empty());
+}
+
+#[tokio::test(flavor = "multi_thread")]
 async fn replaced_deleted_and_pruned_content_is_not_found() {
     let node = Node::bootstrap("sole").await;
     let writer = instance("writer");

@@ -18,6 +18,8 @@ pub(crate) const TOOLS: &[fn() -> ToolSpec] = &[ToolSpec::of::<Search>];
 
 /// `GET` the [`Results`] for `words=`, with `in=`, `room=` and `limit=`.
 pub const PATH_SEARCH_ALL: &str = "/api/search";
+/// The id of the strategy among the hits of [`Kind::Document`]. No document can have this id.
+pub const STRATEGY_ID: &str = "(strategy)";
 /// The default number of hits.
 pub const HITS_DEFAULT: usize = 20;
 /// The maximum number of hits.

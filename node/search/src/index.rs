@@ -25,7 +25,7 @@ use tantivy::{Index, IndexWriter, ReloadPolicy, Searcher, TantivyDocument, Tanti
 use crate::words::WordTokenizer;
 
 /// The version of the words, stems, entries and cursors. After a change, every index is rebuilt.
-const FORMAT: u32 = 6;
+const FORMAT: u32 = 7;
 /// The name of [`WordTokenizer`] in the schema.
 const TOKENIZER: &str = "words";
 /// Tantivy's list of its files, without which it verifies none of them.

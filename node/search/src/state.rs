@@ -14,7 +14,7 @@ use std::time::Duration;
 use items::Item;
 pub use items::{TextKind, Translate, untranslated};
 use nexus_contract::ApiError;
-use nexus_contract::search::{Hit, Kind};
+use nexus_contract::search::{Hit, Kind, STRATEGY_ID};
 use nexus_domain::command::{Category, Room};
 use nexus_domain::{
     Fault, Read, chat, cluster, digest, documents, meetings, projects, rooms, tasks,
@@ -270,6 +270,12 @@ fn room_key(id: &str) -> String {
 }
 
 fn list_documents(state: &dyn Read, revisions: &mut Revisions) -> Result<(), Fault> {
+    if let Some(strategy) = documents::strategy(state)? {
+        revisions.insert(
+            key(Kind::Document, STRATEGY_ID),
+            hash(&(strategy.updated_at, &strategy.updated_by)),
+        );
+    }
     let mut before = None;
     loop {
         let page = documents::list(state, before, usize::MAX)?;

@@ -7,7 +7,9 @@ mod messages;
 
 use maud::{Markup, html};
 use nexus_contract::ApiError;
-use nexus_contract::search::{Cause, Excerpt, Gap, HITS_MAX, Hit, Kind, QUERY_CHARS_MAX, Results};
+use nexus_contract::search::{
+    Cause, Excerpt, Gap, HITS_MAX, Hit, Kind, QUERY_CHARS_MAX, Results, STRATEGY_ID,
+};
 use nexus_domain::command::Room;
 use nexus_domain::rooms;
 use nexus_node_coding::{SearchRequest, TextKind};
@@ -298,6 +300,7 @@ fn title(hit: &Hit) -> Markup {
     html! {
         @if hit.kind == Kind::Task { span.search-number { "#" (hit.id) } " " }
         @if is_global_chat(hit) { (strings::global_chat()) }
+        @else if hit.id == STRATEGY_ID { (crate::strings::chat::documents::strategy()) }
         @else if hit.title.text.is_empty() { (strings::untitled()) }
         @else { (marked(&hit.title, false)) }
     }
@@ -339,6 +342,9 @@ fn url(hit: &Hit) -> String {
     let id = hit.id.as_str();
     let (page, anchor) = match hit.kind {
         Kind::Task => return link(&["tasks", id]),
+        Kind::Document if id == STRATEGY_ID => {
+            return query_link(&["documents"], &[("view", "strategy")]);
+        }
         Kind::Document => return link(&["documents", id]),
         Kind::Project => return link(&["projects", id]),
         Kind::Chat if is_global_chat(hit) => (link(&["chat"]), "message"),

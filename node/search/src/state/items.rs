@@ -1,6 +1,6 @@
 //! The titles and texts of the things in the replicated state that can be found.
 
-use nexus_contract::search::Kind;
+use nexus_contract::search::{Kind, STRATEGY_ID};
 use nexus_domain::command::Room;
 use nexus_domain::tasks::StepKind;
 use nexus_domain::{Fault, Read, TaskId, chat, documents, meetings, projects, rooms, tasks};
@@ -65,6 +65,7 @@ pub(super) fn load(
         (Kind::Task, _) => id.parse().map_or(Ok(None), |id| task(state, id, translate)),
         (Kind::Chat | Kind::Decision, Some(number)) => message(state, id, number, translate),
         (Kind::Chat, None) => meeting(state, id, translate),
+        (Kind::Document, _) if id == STRATEGY_ID => strategy(state),
         (Kind::Document, _) => document(state, id),
         (Kind::Project, _) => project(state, id, translate),
         (Kind::Decision, None) | (Kind::Session, _) => Ok(None),
@@ -94,10 +95,13 @@ fn task(state: &dyn Read, id: TaskId, translate: Translate) -> Result<Option<Ite
     for step in tasks::steps(state, id) {
         let step = step?;
         if WRITTEN_STEPS.contains(&step.kind) {
-            texts.extend(step.file);
+            texts.extend(step.file.clone());
             let is_of_worker = has_worker && step.kind == StepKind::Submitted;
             let kind = if is_of_worker { TextKind::Submission } else { TextKind::Remark };
             texts.push(translate(kind, &tasks::whole_text(state, &step.text)?));
+        }
+        if let Some(outcome) = step.replaced_outcome() {
+            texts.push(translate(TextKind::Remark, &tasks::whole_text(state, outcome)?));
         }
         // An edit has the replaced text, which must no longer be found.
         if step.kind != StepKind::Edited
@@ -159,6 +163,12 @@ fn document(state: &dyn Read, id: &str) -> Result<Option<Item>, Fault> {
     let Some(document) = documents::document(state, id)? else { return Ok(None) };
     let text = documents::content(state, document.body)?;
     Ok(Some(Item { title: document.title, text, author: None, at: document.updated_at }))
+}
+
+fn strategy(state: &dyn Read) -> Result<Option<Item>, Fault> {
+    let Some(strategy) = documents::strategy(state)? else { return Ok(None) };
+    let text = documents::content(state, strategy.body)?;
+    Ok(Some(Item { title: "Strategy".to_owned(), text, author: None, at: strategy.updated_at }))
 }
 
 fn project(state: &dyn Read, id: &str, translate: Translate) -> Result<Option<Item>, Fault> {

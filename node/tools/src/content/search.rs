@@ -1,6 +1,6 @@
 //! The tool `search`. It covers the replicated content, and never sessions or direct messages.
 
-use nexus_contract::search::{Hit, Kind, Results, SearchInput, SearchOutput, ToolHit};
+use nexus_contract::search::{Hit, Kind, Results, STRATEGY_ID, SearchInput, SearchOutput, ToolHit};
 use nexus_contract::{ApiError, ReadMarks, Reason};
 use nexus_node_coding::{ClusterSearch, SearchRequest};
 use nexus_node_core::{Call, ToolResult};
@@ -46,6 +46,10 @@ fn note(results: &Results, hides_kinds: bool) -> Option<String> {
         (
             results.hits.iter().any(|hit| hit.kind == Kind::Task),
             "For a full task, call board with action show.",
+        ),
+        (
+            results.hits.iter().any(|hit| hit.id == STRATEGY_ID),
+            "For the full strategy, call get_global_strategy.",
         ),
     ];
     let shown: Vec<&str> =

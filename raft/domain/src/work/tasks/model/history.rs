@@ -47,6 +47,19 @@ pub struct Step {
 }
 
 impl Step {
+    /// The start of an edit that keeps a replaced result.
+    pub(crate) const EARLIER_RESULT: &'static str = "earlier result: ";
+    /// The start of an edit that keeps a replaced error message.
+    pub(crate) const EARLIER_REASON: &'static str = "earlier reason: ";
+
+    /// Returns the replaced result or error message, if this step keeps one.
+    #[must_use]
+    pub fn replaced_outcome(&self) -> Option<&str> {
+        let mut labels = [Self::EARLIER_RESULT, Self::EARLIER_REASON].into_iter();
+        let outcome = labels.find_map(|label| self.text.strip_prefix(label));
+        outcome.filter(|_| self.kind == StepKind::Edited)
+    }
+
     /// Returns whether a commit hook has rejected the task's files in this step.
     #[must_use]
     pub fn is_hook_refusal(&self) -> bool {

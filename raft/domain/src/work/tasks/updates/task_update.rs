@@ -112,14 +112,14 @@ impl TaskUpdate {
         error: Option<&str>,
     ) -> Result<(), Fault> {
         for (label, old, new) in [
-            ("earlier result", self.task.result_uri.clone(), result),
-            ("earlier reason", self.task.error_message.clone(), error),
+            (Step::EARLIER_RESULT, self.task.result_uri.clone(), result),
+            (Step::EARLIER_REASON, self.task.error_message.clone(), error),
         ] {
             if let Some(old) = old
                 && !old.is_empty()
                 && new != Some(old.as_str())
             {
-                self.add_step(context, StepKind::Edited, &format!("{label}: {old}"), None)?;
+                self.add_step(context, StepKind::Edited, &format!("{label}{old}"), None)?;
             }
         }
         Ok(())
