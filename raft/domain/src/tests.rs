@@ -15,6 +15,8 @@ use nexus_ids::NodeId;
 
 use crate::apply::apply;
 use crate::cluster::Member;
+use crate::cluster::events::Window;
+use crate::cluster::events::tables::{EVENT_WINDOW, EVENTS};
 use crate::cluster::tables::MEMBERS;
 use crate::content::bodies::Storage;
 use crate::content::bodies::tables::STORAGE;
@@ -291,4 +293,21 @@ fn expiry_of_client_ids_lets_other_timers_run() {
     let fire = SystemCommand::Fire { due: 1, kind, id: "0".into(), generation: 1 };
     run(&mut state, 5, "", Command::System(fire)).unwrap();
     assert!(due::is_armed(&state, &Due { due: 105, ..first.again() }).unwrap());
+}
+
+#[test]
+fn oldest_event_makes_room_only_in_a_full_table() {
+    let mut state = cluster();
+    let change = |text: &str| {
+        Command::Document(DocumentCommand::SetStrategy { content: Content::Inline(text.into()) })
+    };
+    run(&mut state, 5, "claude:a", change("one")).unwrap();
+    EVENT_WINDOW.put(&mut state, (), &Window { before: 0, last: limits::EVENTS_MAX - 1 }).unwrap();
+
+    run(&mut state, 6, "claude:a", change("two")).unwrap();
+    assert!(EVENTS.has(&state, 1).unwrap());
+
+    run(&mut state, 7, "claude:a", change("three")).unwrap();
+    assert!(!EVENTS.has(&state, 1).unwrap());
+    assert!(EVENTS.has(&state, limits::EVENTS_MAX + 1).unwrap());
 }

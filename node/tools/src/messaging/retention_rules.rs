@@ -8,6 +8,12 @@ use nexus_node_format::to_u64;
 
 /// Returns the rules that are in force with these periods: first those that a person sets.
 pub(super) fn list(periods: Periods) -> Vec<RetentionRule> {
+    let mut events = newest("events", "Events", limits::EVENTS_MAX, "");
+    events.flag = Some("--days".to_owned());
+    if periods.days > 0 {
+        events.days = Some(periods.days.into());
+        events.kept = format!("{}, for {}", events.kept, days_text(periods.days.into()));
+    }
     let inactive_days = limits::CLOSED_TICKS / limits::DAY_TICKS;
     let dormant_days = team::DORMANT_TICKS / limits::DAY_TICKS;
     let branches = format!("{} after landing; their commits stay", days_text(dormant_days));
@@ -37,7 +43,7 @@ pub(super) fn list(periods: Periods) -> Vec<RetentionRule> {
             days: Some(dormant_days),
             ..rule("branches", "Branches of tasks", &branches)
         },
-        by_age("events", "Events", "--days", periods.days),
+        events,
         by_age("audit", "Audit records", "--days", periods.days),
         newest("refusals", "Audited refusals", refusals, &per_machine),
         rule("machine_audit", "A machine's audit log", &audit_file),

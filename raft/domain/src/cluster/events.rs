@@ -1,7 +1,7 @@
 //! The audit log for people, as `list_events` shows it: actor, action and target.
 //!
 //! Not to be confused with [`crate::protocol::event`], which only wakes waiters. Events here are
-//! part of the state: they stay until the retention period that a person has set is over.
+//! part of the state: they stay until a person's retention period is over, or their table is full.
 
 pub(crate) mod tables;
 
@@ -154,7 +154,7 @@ fn actions_in(state: &dyn Read, mut range: KeyRange, most: usize) -> Result<Vec<
     Ok(found)
 }
 
-/// Records an event.
+/// Records an event. In a full table, the oldest one makes room.
 pub(crate) fn record(
     context: &mut Context<'_>,
     action: &str,
@@ -178,6 +178,9 @@ pub(crate) fn record(
     window.last = window.last.saturating_add(1);
     tables::EVENTS.put(context.state, window.last, &event)?;
     tables::EVENT_ACTIONS.put(context.state, (action, window.last), &())?;
+    if window.last.saturating_sub(window.before) > limits::EVENTS_MAX {
+        forget_oldest(context.state, &mut window)?;
+    }
     tables::EVENT_WINDOW.put(context.state, (), &window)
 }
 

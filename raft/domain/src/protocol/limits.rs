@@ -220,6 +220,10 @@ pub const CHAT_SWEPT_MAX: usize = 240;
 /// ([`SWEEP_CHUNKS_MAX`]).
 pub const SWEPT_BYTES_MAX: usize = 2 * 1024 * 1024;
 
+/// Events that are kept; beyond that the oldest make room. They only point to other data, so a full
+/// table must not refuse the change that an event describes.
+pub const EVENTS_MAX: u64 = 2_000_000;
+
 /// Old events that one `Fire` deletes: two rows each.
 pub const EVENTS_SWEPT_MAX: usize = 120;
 

@@ -42,7 +42,7 @@ async fn retention_prints_every_rule_in_force() {
     };
     let shown = anna(&node, &["retention"]).await;
     assert_eq!(row(&shown, "Finished tasks"), "Finished tasks --days forever", "{shown}");
-    assert_eq!(row(&shown, "Events"), "Events --days forever");
+    assert_eq!(row(&shown, "Events"), "Events --days the newest 2000000");
     assert_eq!(row(&shown, "Audit records"), "Audit records --days forever");
     assert_eq!(row(&shown, "Finished runs"), "Finished runs the newest 50 per machine");
     assert_has(&shown, "messages between agents that were read");
