@@ -11,7 +11,6 @@ use nexus_domain::command::{BusCommand, DecisionCommand, ReminderCommand, Room};
 use nexus_domain::limits::{self, team};
 use nexus_domain::mail::{self, Subject};
 use nexus_domain::rooms::gates::Gate;
-use nexus_domain::tasks::Stage;
 use nexus_domain::{Command, Epoch, MailCommand, Reply, TaskId, tasks};
 use nexus_rt::boxed;
 use nexus_text::shorten;
@@ -175,7 +174,7 @@ impl Registry {
     /// Stores the middles of the long texts in a response to a task, and shortens the response.
     async fn keep_long_texts(&self, action: &mut BusAction) -> Result<(), ApiError> {
         let BusAction::Move { task, epoch, text, what } = action else { return Ok(()) };
-        let (task, epoch) = (*task, *epoch);
+        let task = *task;
         let mut parts = tasks::split_text(task, text, team::NOTE_CHARS_MAX);
         if let Move::Submit(Evidence { output, .. }) = what {
             parts.extend(tasks::split_text(task, output, team::OUTPUT_CHARS_MAX));
@@ -186,11 +185,7 @@ impl Registry {
 
         // The log refuses a late response, and no step would name its parts.
         let stored = self.read(|view| tasks::task(view, task)).await?;
-        let Some(work) = stored.and_then(|it| it.workflow) else { return Ok(()) };
-        let is_submitted = matches!(work.stage, Stage::Review | Stage::Merging);
-        if matches!(work.stage, Stage::Done | Stage::Cancelled)
-            || epoch.is_some_and(|epoch| epoch != work.epoch || is_submitted)
-        {
+        if stored.and_then(|it| it.workflow).is_none_or(|work| work.is_past(*epoch)) {
             return Ok(());
         }
         let kept = nexus_node_repos::keep_texts(&self.context.cluster, parts).await;

@@ -12,7 +12,7 @@ use nexus_domain::{CommitId, Entry, Epoch, NodeId, RepoId, TaskId};
 use super::{Call, base};
 
 /// The number of commands about profiles.
-pub(crate) const COMMANDS: usize = 11;
+pub(crate) const COMMANDS: usize = 12;
 
 const ANNA: &str = "person:anna";
 const ADA: &str = "claude:ada";

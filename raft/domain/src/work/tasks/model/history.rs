@@ -55,9 +55,11 @@ impl Step {
     /// Returns the replaced result or error message, if this step keeps one.
     #[must_use]
     pub fn replaced_outcome(&self) -> Option<&str> {
+        if self.kind != StepKind::Edited {
+            return None;
+        }
         let mut labels = [Self::EARLIER_RESULT, Self::EARLIER_REASON].into_iter();
-        let outcome = labels.find_map(|label| self.text.strip_prefix(label));
-        outcome.filter(|_| self.kind == StepKind::Edited)
+        labels.find_map(|label| self.text.strip_prefix(label))
     }
 
     /// Returns whether a commit hook has rejected the task's files in this step.

@@ -209,6 +209,13 @@ impl Workflow {
         self.edits.saturating_add(self.submissions.into())
     }
 
+    /// Returns whether a worker's response is too late: the task or the named epoch has ended.
+    #[must_use]
+    pub fn is_past(&self, epoch: Option<Epoch>) -> bool {
+        matches!(self.stage, Stage::Done | Stage::Cancelled)
+            || epoch.is_some_and(|epoch| epoch != self.epoch || self.stage.is_submitted())
+    }
+
     /// Returns the agent that runs the task under an offer.
     #[must_use]
     pub fn agent_under<'a>(&'a self, offer: &'a Offer) -> &'a str {
