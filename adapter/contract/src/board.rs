@@ -190,6 +190,10 @@ pub struct Promise {
 /// The submission for a task.
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 pub struct Evidence {
+    /// The submitter's summary: read it first. A worker's run has none, because `output` is its
+    /// agent's answer. In a history, the summary is the step's `text`.
+    #[serde(default, skip_serializing_if = "String::is_empty")]
+    pub summary: String,
     /// The files that were made or changed.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub files: Vec<String>,

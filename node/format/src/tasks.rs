@@ -96,8 +96,22 @@ pub fn owner_text(task: &Task) -> Option<String> {
     Some(format!("{} on {machine}", owner.as_ref().map_or("a new agent", started_agent_name)))
 }
 
-/// Returns the heading of the submitted output, which says whose word it is.
-pub fn summary_heading(task: &Task, work: &Work) -> &'static str {
+/// Returns the headings and texts of a submission's summary and output. Either text may be empty.
+pub fn report(
+    task: &Task,
+    work: &Work,
+    evidence: &nexus_contract::board::Evidence,
+) -> [(&'static str, String); 2] {
+    let is_answer = work.started_on.is_some() || task.plan.is_some() || task.outcome().is_some();
+    let is_summary = is_answer && evidence.summary.is_empty();
+    let summary = if is_summary { &evidence.output } else { &evidence.summary };
+    let is_repeated = evidence.output.trim() == summary.trim();
+    let output = if is_repeated { String::new() } else { evidence.output.clone() };
+    [(summary_heading(task, work), summary.clone()), ("Output (not verified by nexus)", output)]
+}
+
+/// Returns the heading of a submission's summary, which says whose word it is.
+fn summary_heading(task: &Task, work: &Work) -> &'static str {
     if task.outcome().is_some() {
         return "The agent says";
     }

@@ -8,8 +8,8 @@ use nexus_contract::http::Reading;
 use nexus_contract::tasks::{CreateTaskOutput, ListTasksOutput, Task};
 use nexus_node_format::names::shown_name;
 use nexus_node_format::tasks::{
-    INCOMPLETE_DIFF_NOTE, check_text, overlap_files, owner_text, placement_text, step_author,
-    step_text, summary_heading, unchecked_warning,
+    INCOMPLETE_DIFF_NOTE, check_text, overlap_files, owner_text, placement_text, report,
+    step_author, step_text, unchecked_warning,
 };
 use nexus_node_format::time::{local_text, local_times};
 
@@ -183,6 +183,8 @@ fn details(found: BoardOutput, resolution: Option<String>, plan: String, out: &m
     let Some(task) = &found.task else { return };
     let work = task.settings().cloned().unwrap_or_default();
     let evidence = found.evidence.unwrap_or_default();
+    let [said, output] = report(task, &work, &evidence);
+    let prose_titles = ["Description", "Acceptance criteria", "Warnings", "Reason", said.0];
     out.paragraph(&task.display_title(), 0);
     out.paragraph(&summary(&found.message, Some(task)), 0);
     let steps = found.steps.iter().map(|step| {
@@ -211,7 +213,8 @@ fn details(found: BoardOutput, resolution: Option<String>, plan: String, out: &m
         ("Warnings", warning_lines(&work)),
         ("Check (run by nexus)", check_lines(task, &work)),
         ("Result", task.result_uri.clone().unwrap_or_default()),
-        (summary_heading(task, &work), evidence.output),
+        said,
+        output,
         ("Plan", plan),
         ("Files", evidence.files.join("\n")),
         changes,
@@ -221,8 +224,6 @@ fn details(found: BoardOutput, resolution: Option<String>, plan: String, out: &m
         ("Actions", actions.join(", ")),
     ]);
 
-    let prose_titles =
-        ["Description", "Acceptance criteria", "Warnings", "Reason", summary_heading(task, &work)];
     for (title, text) in &parts {
         let print = if prose_titles.contains(title) { prose } else { section };
         print(title, text, out);
@@ -310,8 +311,11 @@ pub(super) fn outcome(task: &Task, found: &BoardOutput, out: &mut Out) {
     if task.has_proposal() {
         return;
     }
-    let output = found.evidence.as_ref().map_or("", |evidence| evidence.output.as_str());
-    prose(summary_heading(task, work), output, out);
+    if let Some(evidence) = &found.evidence {
+        let [said, output] = report(task, work, evidence);
+        prose(said.0, &said.1, out);
+        section(output.0, &output.1, out);
+    }
     section("Check (run by nexus)", &check_lines(task, work), out);
     prose("Warnings", &warning_lines(work), out);
     if work.stack && task.stage() == Stage::Review {

@@ -123,6 +123,7 @@ catalogue! {
     no_output = "The command printed nothing.", "该命令没有输出。";
     agent_says = "The agent says", "智能体自述";
     owner_says = "The assignee says", "负责人自述";
+    submitted_output = "Output", "输出";
     not_verified = "Not verified by nexus", "未经 nexus 核实";
     queue_position(position, branch) = "Queued to merge into {branch}, at position {position}.",
         "在 {branch} 的合并队列中排第 {position} 位。";

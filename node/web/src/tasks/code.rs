@@ -105,7 +105,12 @@ pub(crate) fn report(
                     }
                     span.muted.small { (strings::not_verified()) }
                 }
-                @for text in &texts { (markdown::render(&reasons::if_generated(text))) }
+                @for text in &texts {
+                    @if !own.is_empty() && *text != own {
+                        h3.muted.small { (strings::submitted_output()) }
+                    }
+                    (markdown::render(&reasons::if_generated(text)))
+                }
                 @if !files.is_empty() {
                     p.task-facts { @for file in files { code { (ui::text(file)) } } }
                 }

@@ -156,3 +156,20 @@ async fn cards_are_dragged_and_moved_with_keys() {
     browser.wait_for(&card("completed", 1));
     assert_eq!(browser.errors(), Vec::<String>::new());
 }
+
+#[tokio::test(flavor = "multi_thread")]
+async fn review_shows_the_summary_before_the_output() {
+    let node = desk().await;
+    let one = Agent::start(&node, "one").await;
+    anna(&node, &["task", "add", "Refunds", "-c", "they work", "--assignee", "one"]).await;
+    let summary = "Do not ship: refunds are broken";
+    let hand_in =
+        json!({"action": "hand_in", "taskId": "1", "text": summary, "output": "12 tests passed"});
+    one.call("board", hand_in).await;
+
+    let shown = anna(&node, &["task", "show", "1"]).await;
+    let output = "Output (not verified by nexus):\n  12 tests passed";
+    assert_has(&shown, &format!("The agent's summary:\n  {summary}\n\n{output}"));
+    let shown: Value = anna(&node, &["task", "show", "1", "--json"]).await.parse().unwrap();
+    assert_eq!(shown["evidence"]["summary"], summary);
+}

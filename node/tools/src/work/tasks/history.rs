@@ -1,5 +1,6 @@
 //! Converts a task's history from the state's types to the contract's.
 
+use nexus_contract::CallerId as _;
 use nexus_contract::board::{BoardOutput, Evidence, Happened, Step, StepDetail, StepKind};
 use nexus_domain::tasks::{self, PauseCause, PauseChange};
 use nexus_domain::{Fault, Read, TaskId};
@@ -62,6 +63,9 @@ fn convert(
 ) -> Result<(Vec<Step>, Option<Evidence>), Fault> {
     let mut steps = Vec::new();
     let mut last = None;
+    let row = tasks::task(state, task)?;
+    let workflow = row.as_ref().and_then(|row| row.workflow.as_ref());
+    let has_worker = workflow.is_some_and(|work| work.started.is_some());
     for step in tasks::steps(state, task) {
         let step = step?;
         if step.kind == tasks::StepKind::Deleted {
@@ -73,7 +77,10 @@ fn convert(
         }
         let quote = if is_full { None } else { quote(task, &step) };
         let tasks::Step { at, by, kind, evidence, check, file, line, machine, detail, .. } = step;
+        let by = participant(state, &by)?;
+        let detail = detail.and_then(step_detail);
         let mut evidence = evidence.map(|given| Evidence {
+            summary: String::new(),
             files: given.files,
             output: given.output,
             diff: given.diff,
@@ -82,15 +89,19 @@ fn convert(
         if !is_full {
             let taken = evidence.take();
             if kind == tasks::StepKind::Submitted {
-                last = last.or(taken);
+                // nexus writes the text of a worker's submission, and that of a plan.
+                let is_generated = (has_worker && !by.id.caller_kind().is_person())
+                    || matches!(detail, Some(StepDetail::Plan | StepDetail::CombinedAnswer));
+                let summary = if is_generated { String::new() } else { text.trim().to_owned() };
+                last = last.or(taken.map(|taken| Evidence { summary, ..taken }));
             }
         }
         steps.push(Step {
             at: time::text(at),
-            by: participant(state, &by)?,
+            by,
             machine,
             did: step_kind(kind),
-            detail: detail.and_then(step_detail),
+            detail,
             text,
             quote,
             file,
@@ -100,7 +111,7 @@ fn convert(
         });
     }
     steps.reverse();
-    if let Some(row) = tasks::task(state, task)? {
+    if let Some(row) = row {
         mark_forge_merges(&row, &mut steps);
         add_pauses(state, task, &mut steps)?;
     }

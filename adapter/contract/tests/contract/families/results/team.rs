@@ -77,8 +77,10 @@ pub(super) fn step() -> nexus_contract::board::Step {
 }
 
 pub(super) fn board(coverage: &mut Coverage, task: &Task) {
-    let evidence =
-        json!({"files": ["lid.rs"], "output": "3 passed", "diff": "+b", "diff_incomplete": true});
+    let evidence = json!({
+        "summary": "It shuts.", "files": ["lid.rs"], "output": "3 passed", "diff": "+b",
+        "diff_incomplete": true,
+    });
     coverage.fit::<Board>(both(json!({
         "message": "done", "task": task, "tasks": [task], "digest": ["dev, anna: hello"],
         "evidence": evidence,
