@@ -250,7 +250,10 @@ pub fn step_text(step: &Step) -> String {
         Happened::Promised(at) => return format!("committed to the due date {}", local_text(at)),
         Happened::DeclinedDueDate => return "declined the due date".to_owned(),
         Happened::RecordedMissedDueDate => return "recorded a missed due date".to_owned(),
-        Happened::SubmittedWithoutEvidence => return "submitted it without evidence".to_owned(),
+        Happened::SubmittedWithoutEvidence => {
+            let words = step.quote.as_ref().map(|quote| format!(": {quote}")).unwrap_or_default();
+            return format!("submitted it without evidence{words}");
+        }
         Happened::Merged(target) => return format!("merged it into {target}"),
         Happened::SawMerge(target) => return format!("saw it merged into {target}"),
         Happened::PreparedWorkspace if text.is_empty() => "prepared a workspace",

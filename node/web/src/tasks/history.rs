@@ -95,6 +95,9 @@ fn entry(task: &Task, step: &Step) -> Markup {
         li {
             (heading(&step.by.id, &step_author(name, step), &did, &step.at))
             @if let Some(quote) = &step.quote {
+                @if step.did == StepKind::Refused {
+                    p.muted.small { (ui::sentence(&translated(step, text))) }
+                }
                 div.card { (images::with_attachments(quote)) }
             } @else if !step.text.is_empty() {
                 @let shown = translated(step, text);

@@ -173,3 +173,17 @@ async fn review_shows_the_summary_before_the_output() {
     let shown: Value = anna(&node, &["task", "show", "1", "--json"]).await.parse().unwrap();
     assert_eq!(shown["evidence"]["summary"], summary);
 }
+
+#[tokio::test(flavor = "multi_thread")]
+async fn submission_without_evidence_says_why_and_keeps_its_summary() {
+    let node = desk().await;
+    let one = Agent::start(&node, "one").await;
+    anna(&node, &["task", "add", "Refunds", "-c", "they work", "--assignee", "one"]).await;
+    let hand_in = json!({"action": "hand_in", "taskId": "1", "text": "Rewrote it", "output": "ok"});
+    let refusal = one.try_call("board", hand_in).await.unwrap_err();
+    assert_has(&refusal, "a word such as ok or done shows no result");
+
+    let shown = anna(&node, &["task", "show", "1"]).await;
+    assert_has(&shown, "submitted it without evidence: Rewrote it");
+    assert!(!shown.contains("The agent's summary"), "{shown}");
+}

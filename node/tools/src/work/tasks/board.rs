@@ -216,8 +216,9 @@ pub(crate) async fn board(
     if matches!(request.what, Move::Submit(_))
         && matches!(committed.reply, Reply::Moved { stage: Stage::InProgress, .. })
     {
-        let what = "the submission has no evidence, so the task stays yours; finish it, then give \
-                    the changed files, a diff or the test output";
+        let what = "the submission has no evidence, so the task stays yours; a summary, a promise \
+                    or a word such as ok or done shows no result: give the changed files, a diff \
+                    or the test output";
         let violation = Violation::new("files, diff, output", what);
         return Err(ApiError::invalid_arguments(call.tool, violation));
     }

@@ -122,8 +122,9 @@ fn convert(
 fn quote(task: TaskId, step: &tasks::Step) -> Option<String> {
     use tasks::StepDetail::{Answer, GaveUp, Question};
     let words = step.evidence.as_ref()?.output.trim();
-    let has_only_words = step.kind == tasks::StepKind::Superseded
-        || matches!(step.detail, Some(Answer | GaveUp | Question));
+    let has_only_words =
+        matches!(step.kind, tasks::StepKind::Superseded | tasks::StepKind::Refused)
+            || matches!(step.detail, Some(Answer | GaveUp | Question));
     if words.is_empty() || !has_only_words {
         return None;
     }

@@ -47,7 +47,9 @@ pub(crate) fn submit(
         update.workflow.refusals = update.workflow.refusals.saturating_add(1);
         tally::count(context.state, "evidence_refused")?;
         let why = Reason::NoEvidence.render();
-        update.add_step(context, StepKind::Refused, &why, None)?;
+        let given = Evidence { output: answer, ..evidence.clone() };
+        let given = (given != Evidence::default()).then_some(&given);
+        update.add_step(context, StepKind::Refused, &why, given)?;
         if update.workflow.started.is_some() {
             // The started agent has ended its turn, so it needs a new assignment.
             match model::over_limit(&update.workflow) {
