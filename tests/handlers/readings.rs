@@ -169,3 +169,26 @@ async fn page_of_a_task_is_a_reading_only_if_the_person_opens_it() {
     assert!(click().send().await.unwrap().status().is_success());
     run(&node, "ann", &APPROVE_START).await;
 }
+
+#[tokio::test(flavor = "multi_thread")]
+async fn epoch_replaces_the_reading_only_for_a_submission() {
+    let node = Node::bootstrap("sole").await;
+    run(&node, "ann", &["task", "add", "Cart", "-c", "it sums"]).await;
+    run(&node, "ben", &["task", "claim", "1"]).await;
+    run(&node, "ben", &["task", "show", "1"]).await;
+    run(&node, "ann", &["task", "edit", "1", "--text", "In cents."]).await;
+    let submit = r#"{"action": "hand_in", "taskId": "1", "epoch": 1, "output": "3 passed"}"#;
+    run(&node, "ben", &["call", "board", submit]).await;
+
+    run(&node, "ann", &["task", "show", "1"]).await;
+    run(&node, "cal", &["task", "edit", "1", "--text", "In euros."]).await;
+    let call = |action: &str| {
+        format!(r#"{{"action": "{action}", "taskId": "1", "epoch": 1, "text": "I have read it"}}"#)
+    };
+    for action in ["accept", "return", "cancel"] {
+        assert_refused(&node, &["call", "board", &call(action)], OUTDATED).await;
+    }
+
+    run(&node, "ann", &["task", "show", "1"]).await;
+    run(&node, "ann", &["call", "board", &call("accept")]).await;
+}

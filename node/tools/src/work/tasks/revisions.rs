@@ -16,14 +16,16 @@ pub(super) fn note_read(context: &Context, call: &Call<'_>, task: &Task) {
 }
 
 /// Returns the revision to which a call applies: the one that it names, or else the one that its
-/// caller last read. A call that names an epoch has said what it means.
+/// caller last read. Only a submission may name its epoch instead: an epoch stays the same after an
+/// edit, so it does not say what a reviewer has read.
 pub(super) fn meant(
     context: &Context,
     call: &Call<'_>,
     task: TaskId,
     input: &BoardInput,
 ) -> Option<u64> {
-    if input.revision.is_some() || input.epoch.is_some() || !depends_on_reading(input.action) {
+    let names_assignment = input.action == Action::HandIn && input.epoch.is_some();
+    if input.revision.is_some() || names_assignment || !depends_on_reading(input.action) {
         return input.revision;
     }
     let read = context.revisions.get(call, Subject::Task(task));
