@@ -192,3 +192,41 @@ async fn epoch_replaces_the_reading_only_for_a_submission() {
     run(&node, "ann", &["task", "show", "1"]).await;
     run(&node, "ann", &["call", "board", &call("accept")]).await;
 }
+
+#[tokio::test(flavor = "multi_thread")]
+async fn approval_of_a_result_applies_to_the_row_in_the_inbox() {
+    let node = Node::bootstrap("sole").await;
+    run(&node, "ann", &ADD).await;
+    run(&node, "ann", &APPROVE_START).await;
+    run(&node, "ben", &["task", "claim", "1"]).await;
+    run(&node, "ben", &["task", "submit", "1", "--output", "3 passed"]).await;
+    run(&node, "ann", &["inbox", "--list"]).await;
+    run(&node, "cal", &["task", "request-changes", "1", "test more"]).await;
+    run(&node, "ben", &["task", "submit", "1", "--output", "1 failed"]).await;
+    for verb in ["approve", "request-changes"] {
+        assert_refused(&node, &["task", verb, "1", "as listed"], OUTDATED).await;
+    }
+
+    run(&node, "ann", &["inbox", "--list"]).await;
+    run(&node, "ann", &["task", "approve", "1"]).await;
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn creator_cannot_replace_a_text_that_another_person_wrote() {
+    let node = Node::bootstrap("sole").await;
+    run(&node, "ann", &ADD).await;
+    run(&node, "ann", &["task", "add", "Buy a domain"]).await;
+    for id in ["1", "2"] {
+        for text in ["First.", "Second."] {
+            run(&node, "ann", &["task", "edit", id, "--text", text]).await;
+        }
+        run(&node, "ben", &["task", "edit", id, "--text", "From ben."]).await;
+        let edit = ["task", "edit", id, "--text", "Third."];
+        assert_refused(&node, &edit, OUTDATED).await;
+        let update = format!(r#"{{"taskId": "{id}", "text": "Third."}}"#);
+        assert_refused(&node, &["call", "update_task", &update], OUTDATED).await;
+
+        run(&node, "ann", &["task", "show", id]).await;
+        run(&node, "ann", &edit).await;
+    }
+}

@@ -29,6 +29,10 @@ pub enum Subject<'a> {
     Task(TaskId),
     /// The title of a task that waits for the approval of its start. Only that approval uses it.
     TaskTitle(TaskId),
+    /// The title of a task whose result waits for approval. Only a verdict uses it.
+    ReviewTitle(TaskId),
+    /// A task as the caller created it. Only an edit of its title, text or criteria uses it.
+    CreatedTask(TaskId),
     /// A vote. Its revision is its round.
     Vote(u64),
     /// A document. The revision of a text is the time of its last write.
@@ -47,6 +51,8 @@ impl fmt::Display for Subject<'_> {
         match self {
             Self::Task(id) => write!(out, "task {id}"),
             Self::TaskTitle(id) => write!(out, "title of task {id}"),
+            Self::ReviewTitle(id) => write!(out, "review of task {id}"),
+            Self::CreatedTask(id) => write!(out, "creation of task {id}"),
             Self::Vote(id) => write!(out, "vote {id}"),
             Self::Document(id) => write!(out, "document {id}"),
             Self::Strategy => write!(out, "strategy"),
@@ -148,6 +154,7 @@ impl ReadRevisions {
         let subject = match kind {
             ReadingKind::Task => id.parse().ok().map(Subject::Task),
             ReadingKind::TaskTitle => id.parse().ok().map(Subject::TaskTitle),
+            ReadingKind::ReviewTitle => id.parse().ok().map(Subject::ReviewTitle),
             ReadingKind::Vote => id.parse().ok().map(Subject::Vote),
             ReadingKind::Document => Some(Subject::Document(id)),
         };

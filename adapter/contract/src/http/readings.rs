@@ -23,6 +23,8 @@ pub enum ReadingKind {
     Task,
     /// The title of a task that waits for the approval of its start.
     TaskTitle,
+    /// The title of a task whose result waits for approval.
+    ReviewTitle,
     /// A vote. Its revision is its round.
     Vote,
     /// A document. Its revision is the time of its last write, in milliseconds since 1970.
@@ -52,5 +54,11 @@ impl Reading {
     #[must_use]
     pub fn task_title(task: &Task) -> Self {
         Self { kind: ReadingKind::TaskTitle, ..Self::task(task) }
+    }
+
+    /// Returns the reading of the title of a task whose result waits for approval.
+    #[must_use]
+    pub fn review_title(task: &Task) -> Self {
+        Self { kind: ReadingKind::ReviewTitle, ..Self::task(task) }
     }
 }

@@ -52,6 +52,10 @@ pub(super) fn readings(
             readings.push(Reading::task_title(task));
         } else if has_answers && task.outcome().is_some() {
             readings.push(Reading::task(task));
+        } else if matches!(task.next_step(), Some(NextStep::Review | NextStep::Requeue))
+            || task.allows(Action::Accept)
+        {
+            readings.push(Reading::review_title(task));
         }
     }
     readings

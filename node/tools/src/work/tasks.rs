@@ -59,13 +59,15 @@ pub(crate) async fn create_task(
     input: CreateTaskInput,
 ) -> ToolResult {
     let has_settings = input.needs_criteria() && input.title.is_some() && input.ttl.is_none();
-    if input.needs_board() || (has_settings && input.start.is_some()) {
-        return Box::pin(board::create(context, pull_requests, call, input)).await;
-    }
-    if has_settings {
-        return Box::pin(todos::create(context, pull_requests, call, input)).await;
-    }
-    Box::pin(create_without_settings(context, call, input, None)).await
+    let result = if input.needs_board() || (has_settings && input.start.is_some()) {
+        Box::pin(board::create(context, pull_requests, call, input)).await?
+    } else if has_settings {
+        Box::pin(todos::create(context, pull_requests, call, input)).await?
+    } else {
+        Box::pin(create_without_settings(context, call, input, None)).await?
+    };
+    revisions::note_created(context, call, &result);
+    Ok(result)
 }
 
 /// Creates a to-do, and ignores its settings. `refusal` is the reason why they cannot be stored.
@@ -221,10 +223,12 @@ pub(crate) async fn update_task(
     };
     let mut expected = expected(call, given)?;
     let read = context.revisions.get(call, Subject::Task(task));
-    let replaces = input.title.is_some() || input.text.is_some() || input.metadata.is_some();
+    let created = context.revisions.get(call, Subject::CreatedTask(task));
+    let rewrites = input.title.is_some() || input.text.is_some();
+    let replaces = rewrites || input.metadata.is_some();
     let ends = matches!(input.status, Some(TaskStatus::Completed | TaskStatus::Cancelled));
     if (replaces || ends) && expected.updated_at.is_none() {
-        expected.revision = read;
+        expected.revision = read.or(created.filter(|_| rewrites));
         // The metadata of a running task with criteria changes without a new revision.
         if input.metadata.is_some() {
             expected.metadata_read_at = context.revisions.updated_at(call, task);
@@ -247,6 +251,8 @@ pub(crate) async fn update_task(
     // The result shows the whole task, and so replaces an earlier reading.
     if read.is_some() {
         revisions::note_read(context, call, &changed);
+    } else if created.is_some() {
+        context.revisions.note(call, Subject::CreatedTask(task), changed.revision);
     }
     marks.stamp(&changed)
 }

@@ -7,6 +7,7 @@ use nexus_domain::{TaskId, tasks};
 use nexus_node_core::read_revisions::Subject;
 use nexus_node_core::{Call, Context};
 use nexus_node_format::time;
+use serde_json::{Map, Value};
 
 /// Records that the caller is shown a task with its text and its result.
 pub(super) fn note_read(context: &Context, call: &Call<'_>, task: &Task) {
@@ -28,12 +29,37 @@ pub(super) fn meant(
     if input.revision.is_some() || names_assignment || !depends_on_reading(input.action) {
         return input.revision;
     }
+
+    // A title never replaces a reading, because it does not show what else has changed.
     let read = context.revisions.get(call, Subject::Task(task));
-    if read.is_none() && input.action == Action::Confirm {
-        // A title never replaces a reading, because it does not show what else has changed.
-        return context.revisions.get(call, Subject::TaskTitle(task));
+    read.or_else(|| context.revisions.get(call, fallback(task, input)?))
+}
+
+/// Returns the record to which an action applies if its caller has not read the task.
+fn fallback(task: TaskId, input: &BoardInput) -> Option<Subject<'static>> {
+    let rewrites = input.title.is_some() || input.details.is_some() || input.criteria.is_some();
+    if input.action == Action::Confirm {
+        Some(Subject::TaskTitle(task))
+    } else if matches!(input.action, Action::Accept | Action::Return) {
+        Some(Subject::ReviewTitle(task))
+    } else if matches!(input.action, Action::Edit | Action::Start) && rewrites {
+        Some(Subject::CreatedTask(task))
+    } else {
+        None
     }
-    read
+}
+
+/// Records that the caller knows the first revision of a task, if `result` says that it is new.
+pub(super) fn note_created(context: &Context, call: &Call<'_>, result: &Map<String, Value>) {
+    let is_new = result.get("existing").and_then(Value::as_bool) != Some(true);
+    let id = result.get("task").and_then(|task| task.get("id")?.as_str()?.parse().ok());
+    // A repeated request must not undo the caller's own edits since the first one.
+    if let Some(subject) = id.map(Subject::CreatedTask)
+        && is_new
+        && context.revisions.get(call, subject).is_none()
+    {
+        context.revisions.note(call, subject, 0);
+    }
 }
 
 /// Returns whether an action judges, ends or replaces what its caller has read.
@@ -78,9 +104,10 @@ pub(super) fn note_edit(
         context.revisions.note(call, subject, now.min(read.saturating_add(1)));
     }
 
-    let title = Subject::TaskTitle(id);
-    if let Some(listed) = context.revisions.get(call, title) {
-        context.revisions.note(call, title, now.min(listed.saturating_add(1)));
+    for partial in [Subject::TaskTitle(id), Subject::ReviewTitle(id), Subject::CreatedTask(id)] {
+        if let Some(known) = context.revisions.get(call, partial) {
+            context.revisions.note(call, partial, now.min(known.saturating_add(1)));
+        }
     }
 }
 
