@@ -82,7 +82,10 @@ async fn retry_says_that_it_drops_a_cancelled_dependency() {
     assert_has(&anna(&node, &["task", "show", "2"]).await, "To start it without task 1, run");
     let inbox = node.nexus(&["inbox", "--as", "anna"]).await.to_string();
     assert_has(&inbox, "to start without task 1");
-    anna(&node, &["task", "reassign", "2"]).await;
+    let retried = anna(&node, &["task", "reassign", "2"]).await;
+    assert_has(&retried, "Removed its dependency on task 1");
+    let again = anna(&node, &["task", "reassign", "2"]).await;
+    assert!(!again.contains("Removed"), "{again}");
     assert_has(&anna(&node, &["task", "show", "2"]).await, "removed the dependency on task 1");
 }
 

@@ -207,6 +207,8 @@ pub(crate) async fn board(
         // A command prints only one sentence about an action that changes nothing.
         return show(context, worker, call, task, false).await;
     };
+    let is_retry = matches!(request.what, Move::Assign { .. } | Move::Accept);
+    let needed = if is_retry { dependencies(context, task) } else { Vec::new() };
     let committed = context.propose(call, command).await;
     let committed = committed.map_err(|failed| {
         let error = actions::explain_error(&request, failed);
@@ -229,8 +231,9 @@ pub(crate) async fn board(
                     again later";
         return Err(errors::done_but_not_visible(text, call.request_id));
     }
-    let output = after.value.ok_or_else(|| errors::missing(EntityKind::Task, task))?;
+    let mut output = after.value.ok_or_else(|| errors::missing(EntityKind::Task, task))?;
     if let Some(changed) = &output.task {
+        output.message.push_str(&dropped_note(&needed, changed));
         if request.what == Move::Claim {
             revisions::note_read(context, call, changed);
         } else if matches!(request.what, Move::Assign { .. } | Move::Depend(_) | Move::Reopen) {
@@ -240,6 +243,21 @@ pub(crate) async fn board(
         }
     }
     after.marks.stamp(&output)
+}
+
+/// Returns the ids of a task's dependencies, as this machine knows them.
+fn dependencies(context: &Context, id: TaskId) -> Vec<String> {
+    let known = context.cluster.read_local(|view| tasks::task(view, id)).ok().flatten();
+    let needs = known.and_then(|task| task.workflow).map(|work| work.needs).unwrap_or_default();
+    needs.iter().map(TaskId::to_string).collect()
+}
+
+/// Returns a sentence for each dependency in `before` that a retry has dropped.
+fn dropped_note(before: &[String], task: &Task) -> String {
+    let Some(work) = &task.board else { return String::new() };
+    let dropped = before.iter().filter(|id| !work.depends_on.contains(id));
+    let sentence = |id| format!(" Removed its dependency on task {id}, which is cancelled.");
+    Vec::from_iter(dropped.map(sentence)).concat()
 }
 
 /// Returns a task's details. With `is_reading`, they count as read.
