@@ -230,3 +230,18 @@ async fn creator_cannot_replace_a_text_that_another_person_wrote() {
         run(&node, "ann", &edit).await;
     }
 }
+
+#[tokio::test(flavor = "multi_thread")]
+async fn unknown_id_among_several_changes_no_task() {
+    let node = Node::bootstrap("sole").await;
+    run(&node, "ann", &ADD).await;
+    run(&node, "ann", &["task", "add", "Buy a domain"]).await;
+    for (verb, id) in [("approve-start", "1"), ("approve", "1"), ("done", "2"), ("cancel", "2")] {
+        assert_refused(&node, &["task", verb, id, "42"], "no task was changed").await;
+    }
+
+    for (id, stage) in [("1", "pending_approval"), ("2", "ready")] {
+        let show = nexus(&node, "ann", &["task", "show", id, "--json"]);
+        assert_eq!(command::run(show).await.success().json()["task"]["stage"], stage);
+    }
+}

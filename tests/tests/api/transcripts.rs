@@ -113,6 +113,7 @@ async fn commands_act_on_several_tasks() {
         task add Three
         task add Four
         task cancel 1 9 2
+        task cancel 1 2
         task reopen 1 2
         task take 3 4
         task done 3 4";

@@ -14,7 +14,7 @@ use nexus_node_format::tasks::{
 use nexus_node_format::time::local_times;
 use serde_json::{Map, Value};
 
-use super::several::is_about_task;
+use super::several::{check_ids, is_about_task};
 use super::{TaskRef, own_clone, show, wait};
 use crate::out::Out;
 use crate::outbox::QueueArgs;
@@ -91,6 +91,7 @@ pub(super) async fn run(
         let comment = Some(text.join(" ")).filter(|it| !it.is_empty());
         return Box::pin(wait::follow_to_merge(caller, id, comment, timeout, out)).await;
     }
+    check_ids(caller, &tasks).await?;
     let mut wanted = Vec::new();
     let mut exit = Exit::Done;
     for TaskRef { id, text } in tasks {

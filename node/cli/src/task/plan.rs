@@ -11,7 +11,7 @@ use nexus_contract::tasks::Task;
 use nexus_node_format::plans::file;
 use nexus_vendors::install::quoted;
 
-use super::{TaskRef, approve, change, own_clone, text_or_stdin};
+use super::{TaskRef, approve, change, own_clone, several, text_or_stdin};
 use crate::out::Out;
 use crate::person::CallerArgs;
 use crate::{Exit, Failure};
@@ -39,6 +39,7 @@ pub(super) async fn confirm(
     if has_plan && tasks.len() > 1 {
         return Err(Failure::Usage("--edit and --from change one plan: give one id".to_owned()));
     }
+    several::check_ids(caller, &tasks).await?;
     // The confirmation reports a task that cannot be read.
     if let Some(first) = tasks.first()
         && let Ok(task) = approve::get(caller, &first.id).await

@@ -1,14 +1,15 @@
 //! Applies one action to several tasks, as in `nexus task cancel 6 7 8`.
 
-use nexus_contract::ErrorCode;
 use nexus_contract::board::{Action, BoardInput, Stage};
+use nexus_contract::{ErrorCode, Hint};
 
 use super::{TaskRef, approve, change};
 use crate::out::Out;
 use crate::person::CallerArgs;
 use crate::{Exit, Failure};
 
-/// Applies `input` to the task, or to each of several. One task's refusal does not stop the others.
+/// Applies `input` to the task, or to each of several. If all exist, one task's refusal does not
+/// stop the others.
 pub(super) async fn run(
     caller: &CallerArgs,
     input: BoardInput,
@@ -16,6 +17,7 @@ pub(super) async fn run(
     out: &mut Out,
 ) -> Result<Exit, Failure> {
     let mut tasks = task.each()?;
+    check_ids(caller, &tasks).await?;
     let has_several = tasks.len() > 1;
     if has_several && input.action == Action::Cancel {
         tasks = running_last(caller, tasks).await;
@@ -40,6 +42,23 @@ pub(super) async fn run(
         Some(error) => Ok(Exit::of(error.code)),
         None => Ok(Exit::Done),
     }
+}
+
+/// Fails if one of several ids is unknown: it may be a typo, or a number that was meant as text.
+pub(super) async fn check_ids(caller: &CallerArgs, tasks: &[TaskRef]) -> Result<(), Failure> {
+    if tasks.len() < 2 {
+        return Ok(());
+    }
+    for task in tasks {
+        // The action itself reports other failures, or queues its change.
+        if let Err(Failure::Refused(error)) = Box::pin(approve::get(caller, &task.id)).await
+            && matches!(error.code, ErrorCode::NotFound | ErrorCode::InvalidArguments)
+        {
+            let hint = "no task was changed: correct the id, and run the command again";
+            return Err(error.with_hint(Hint::text(hint)).into());
+        }
+    }
+    Ok(())
 }
 
 /// Returns whether a refusal says nothing about the other tasks.
